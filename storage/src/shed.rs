@@ -52,6 +52,13 @@ impl Doomed {
     }
 }
 
+/// Takes a file that has lost its last name, open for writing.
+impl From<File> for Doomed {
+    fn from(file: File) -> Self {
+        Doomed(Some(file))
+    }
+}
+
 impl Drop for Doomed {
     fn drop(&mut self) {
         let Some(file) = self.0.take() else { return };

@@ -153,7 +153,7 @@ impl<S: ReadAt> Check<'_, S> {
 }
 
 /// Notes a run of pages as used.
-fn meet(met: &mut PageSet, id: u64, overflow: u32) -> Result<()> {
+pub(crate) fn meet(met: &mut PageSet, id: u64, overflow: u32) -> Result<()> {
     for page in id..=id + u64::from(overflow) {
         if !met.insert(page) {
             return Err(Error::Page { page, problem: "used twice" });

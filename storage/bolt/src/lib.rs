@@ -25,9 +25,7 @@
 //!   tree ends, so the records are read twice: the first pass only sizes the pages, the second emits the very
 //!   same pages in order. That way a snapshot of any size streams into a socket with its exact length known
 //!   before the first byte, without a temporary file, in memory of a few pages.
-//!
-//! * [`Bolt`] is the format as a storage engine: commits in place, beside readers that keep their view. The server does not
-//!   offer it yet.
+//! * [`Bolt`] is the format as a storage engine: commits in place, beside readers that keep their view.
 //!
 //! Files made here have no stored free list (as etcd's have none), full pages, and no page that is not used.
 

@@ -15,6 +15,9 @@ const NO_FREE_LIST: u64 = u64::MAX;
 /// Length of a meta with its checksum.
 const META_BYTES: usize = 64;
 const SUMMED_BYTES: usize = META_BYTES - 8;
+/// Follows the meta in pages that the engine commits. bbolt ignores these bytes, and zeroes them with its own commit.
+const SIGNATURE: &[u8; 6] = b"oxetcd";
+const SIGNATURE_AT: usize = HEADER_BYTES + META_BYTES;
 
 /// A meta page's content.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -86,6 +89,22 @@ impl Meta {
             high_water: u64_at(meta, 40),
             transaction: u64_at(meta, 48),
         })
+    }
+
+    /// Id and bytes of the page that commits this meta: transactions use pages 0 and 1 in turn.
+    pub(crate) fn signed_page(&self) -> (u64, Vec<u8>) {
+        let (id, mut page) = (self.transaction % 2, Vec::new());
+        self.encode(id, &mut page);
+        page[SIGNATURE_AT..][..SIGNATURE.len()].copy_from_slice(SIGNATURE);
+        (id, page)
+    }
+
+    /// Whether `source` holds this meta as [`Meta::signed_page`] makes it.
+    pub(crate) fn is_signed(&self, source: &impl ReadAt) -> Result<bool> {
+        let (id, signed) = self.signed_page();
+        let mut found = [0; SIGNATURE_AT + SIGNATURE.len()];
+        source.read_exact_at(&mut found, id * self.page_bytes)?;
+        Ok(signed.starts_with(&found))
     }
 
     /// Appends the meta page `id` to `out`.

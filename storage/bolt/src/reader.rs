@@ -71,6 +71,14 @@ impl<S: ReadAt> Reader<S> {
         self.meta.page_bytes
     }
 
+    /// Whether [`Bolt`](crate::Bolt) made the newest commit, rather than bbolt or a bulk writer.
+    ///
+    /// # Errors
+    /// When the meta page cannot be read.
+    pub fn is_last_commit_ours(&self) -> Result<bool> {
+        self.meta.is_signed(&self.source)
+    }
+
     /// Names of its buckets in ascending order.
     ///
     /// # Errors
@@ -139,6 +147,10 @@ impl<S: ReadAt> Reader<S> {
         &self.source
     }
 
+    pub(crate) fn into_source(self) -> S {
+        self.source
+    }
+
     pub(crate) fn meta(&self) -> &Meta {
         &self.meta
     }
@@ -181,7 +193,7 @@ impl<S: ReadAt> Reader<S> {
 }
 
 /// Reads a bucket's header.
-fn bucket_root(page: &Page, at: usize) -> Result<Root> {
+pub(crate) fn bucket_root(page: &Page, at: usize) -> Result<Root> {
     if !page.is_bucket(at) {
         return Err(page.damage("a record among the buckets"));
     }

@@ -8,7 +8,7 @@ use nix::{
 use std::{
     fs::{File, OpenOptions},
     io,
-    os::unix::fs::{FileExt, MetadataExt},
+    os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt},
     path::Path,
 };
 
@@ -91,6 +91,13 @@ impl LockedFile {
         Self::lock(path, OpenOptions::new().read(true).write(true), FlockArg::LockExclusiveNonblock)
     }
 
+    /// As [`LockedFile::open_alone`]; a missing file is made, empty.
+    pub(crate) fn open_or_create(path: &Path) -> Result<LockedFile> {
+        let mut options = OpenOptions::new();
+        options.read(true).write(true).create(true).mode(0o600);
+        Self::lock(path, &options, FlockArg::LockExclusiveNonblock)
+    }
+
     /// The file itself.
     pub(crate) fn file(&self) -> &File {
         &self.0
@@ -99,16 +106,21 @@ impl LockedFile {
     fn lock(path: &Path, options: &OpenOptions, how: FlockArg) -> Result<LockedFile> {
         loop {
             let file = match Flock::lock(options.open(path)?, how) {
-                Ok(file) => file,
+                Ok(file) => LockedFile(file),
                 Err((_, Errno::EWOULDBLOCK)) => return Err(Error::InUse),
                 Err((_, errno)) => return Err(Error::Io(errno.into())),
             };
             // Its last owner may have put another file in its place just before.
-            let (locked, named) = (file.metadata()?, path.metadata()?);
-            if (locked.dev(), locked.ino()) == (named.dev(), named.ino()) {
-                return Ok(LockedFile(file));
+            if file.is_at(path)? {
+                return Ok(file);
             }
         }
+    }
+
+    /// Whether `path` names this file.
+    pub(crate) fn is_at(&self, path: &Path) -> io::Result<bool> {
+        let (locked, named) = (self.0.metadata()?, path.metadata()?);
+        Ok((locked.dev(), locked.ino()) == (named.dev(), named.ino()))
     }
 
     /// Makes the file invalid once another one has taken its name; one that still has a name is left alone.

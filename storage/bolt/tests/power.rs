@@ -6,6 +6,8 @@ use oxetcd_storage_bolt::{Bolt, Reader};
 use std::{collections::BTreeMap, fs, ops::ControlFlow, path::Path};
 
 const PAGE: usize = 4096;
+/// What a device writes whole or not at all.
+const SECTOR: usize = 512;
 
 type Records = BTreeMap<Vec<u8>, Vec<u8>>;
 
@@ -33,13 +35,13 @@ fn read(file: &[u8]) -> Records {
     records
 }
 
-/// `before` with some of the pages that differ in `after`; the two meta pages are left as they are.
+/// `before` with some of the sectors that differ in `after`; the two meta pages are left as they are.
 fn cut(before: &[u8], after: &[u8], random: &mut impl FnMut(u64) -> u64) -> Vec<u8> {
     let mut file = before.to_vec();
     file.resize(after.len().max(before.len()), 0);
-    for at in (2 * PAGE..after.len()).step_by(PAGE) {
+    for at in (2 * PAGE..after.len()).step_by(SECTOR) {
         if random(2) == 0 {
-            file[at..at + PAGE].copy_from_slice(&after[at..at + PAGE]);
+            file[at..at + SECTOR].copy_from_slice(&after[at..at + SECTOR]);
         }
     }
     file
@@ -76,7 +78,7 @@ fn a_cut_leaves_a_whole_commit() {
             let mut unflushed = half_way.clone();
             unflushed[..2 * PAGE].copy_from_slice(&older[..2 * PAGE]);
             let mut torn = half_way;
-            let differs = (0..2 * PAGE).rfind(|at| newer[*at] != older[*at]).expect("another meta page");
+            let differs = (0..2 * PAGE).find(|at| newer[*at] != older[*at]).expect("another meta page");
             torn[differs] = !torn[differs];
             for file in [unflushed, torn] {
                 assert_eq!(read(&file), read(&older), "commit {number}: its pages touch the last but one");

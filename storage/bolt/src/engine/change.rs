@@ -3,12 +3,16 @@
 //! Every page on the way to a change is written anew elsewhere, up to the root; the old ones are free once nobody can
 //! look at them any more. So a commit is a set of new pages and one meta page that points to them.
 //!
-//! A page is at most a page long, unless a single record is longer. Pages that deletions leave less than a quarter full are put
-//! together with a neighbour.
+//! Pages that deletions leave less than a quarter full are joined with a neighbour. bbolt relies on three rules that
+//! its own `check` does not look at, and panics or loses keys where they are broken:
+//!
+//! * a branch has two children at least;
+//! * a branch's key is the first key of its child;
+//! * all leaves of a tree are at the same depth.
 
 use super::{
     free::FreePages,
-    node::{self, Content, Element},
+    node::{self, Content, Element, Fill},
 };
 use crate::{
     Error, ReadAt, Result,
@@ -17,7 +21,7 @@ use crate::{
     walk::{MAX_DEPTH, Root},
 };
 use bytes::Bytes;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// What becomes of a key: an element, or nothing.
 pub(super) type Edit = (Bytes, Option<Content>);
@@ -41,6 +45,9 @@ pub(super) struct Change<'a, S> {
     taken: BTreeMap<u64, u64>,
     /// Pages behind the old high water that are not used after all.
     pub(super) unused: Vec<Run>,
+    /// New branches with one child. The branch above joins them with a neighbour before it is written.
+    lone: BTreeSet<u64>,
+    fill: Fill,
     depth: usize,
 }
 
@@ -49,7 +56,19 @@ impl<'a, S: ReadAt> Change<'a, S> {
     pub(super) fn new(source: &'a S, bounds: Bounds, free: &'a mut FreePages) -> Self {
         let high_water = bounds.high_water;
         let (pages, freed, taken, unused) = (BTreeMap::new(), Vec::new(), BTreeMap::new(), Vec::new());
-        Change { source, bounds, free, high_water, pages, freed, taken, unused, depth: 0 }
+        Change {
+            source,
+            bounds,
+            free,
+            high_water,
+            pages,
+            freed,
+            taken,
+            unused,
+            lone: BTreeSet::new(),
+            fill: Fill::Even,
+            depth: 0,
+        }
     }
 
     /// Gives back what it took: there will be no commit.
@@ -57,26 +76,43 @@ impl<'a, S: ReadAt> Change<'a, S> {
         self.taken.into_iter().for_each(|(first, length)| self.free.add(first, length));
     }
 
-    /// Makes `edits`, in order of their keys, in the tree below `root`. Answers with its new root.
-    pub(super) fn tree(&mut self, root: Root, edits: &[Edit]) -> Result<u64> {
+    /// Makes `edits`, in order of their keys, in a bucket. Answers with its new entry in the tree of buckets.
+    pub(super) fn bucket(&mut self, root: Root, edits: &[Edit], fill: Fill) -> Result<Content> {
+        let (is_leaf, elements) = self.top(root, edits, fill)?;
+        // The root's id, then bbolt's sequence number, which etcd does not use.
+        let mut entry = vec![0; BUCKET_BYTES];
+        if is_leaf && node::page_bytes(&elements) <= self.page_bytes() / 4 {
+            entry.extend(node::encode(0, &elements, true, 0));
+        } else {
+            entry[..8].copy_from_slice(&self.put(&elements, is_leaf)?.to_le_bytes());
+        }
+        Ok(Content::Bucket(entry.into()))
+    }
+
+    /// Makes `edits` in the tree of buckets. Answers with its new root.
+    pub(super) fn buckets(&mut self, root: Root, edits: &[Edit]) -> Result<u64> {
+        let (is_leaf, elements) = self.top(root, edits, Fill::Even)?;
+        self.put(&elements, is_leaf)
+    }
+
+    /// Edits a tree and writes all of it but its root, whose elements it answers with.
+    fn top(&mut self, root: Root, edits: &[Edit], fill: Fill) -> Result<(bool, Vec<Element>)> {
+        self.fill = fill;
         let (mut is_leaf, mut elements) = match root {
             Root::Page(id) => self.edited(id, edits)?,
             Root::Inline(leaf) => (true, merged(node::elements(Page::inline(leaf)?), edits)),
         };
-        loop {
-            if let (false, [only]) = (is_leaf, &elements[..])
-                && let Content::Child(page) = only.content
-            {
-                return Ok(page);
-            }
-            // All of a tree may have gone.
-            is_leaf |= elements.is_empty();
-            if node::page_bytes(&elements) <= self.page_bytes() || elements.len() < 2 {
-                return self.put(&elements, is_leaf);
-            }
+        self.join_lone(&mut elements)?;
+        while elements.len() > 1 && node::page_bytes(&elements) > self.page_bytes() {
             elements = self.put_all(elements, is_leaf)?;
             is_leaf = false;
         }
+        while let [only] = &elements[..]
+            && let Some(id) = only.child()
+        {
+            (is_leaf, elements) = self.take(id)?;
+        }
+        Ok((is_leaf || elements.is_empty(), elements))
     }
 
     fn page_bytes(&self) -> usize {
@@ -88,6 +124,7 @@ impl<'a, S: ReadAt> Change<'a, S> {
         let page = match self.pages.remove(&id) {
             // Made by this very commit.
             Some(bytes) => {
+                self.lone.remove(&id);
                 match self.taken.remove(&id) {
                     Some(length) => self.free.add(id, length),
                     None => self.unused.push((id, self.run_pages(bytes.len()))),
@@ -160,13 +197,34 @@ impl<'a, S: ReadAt> Change<'a, S> {
     }
 
     /// Puts elements into new pages; answers with what the branch above them is to hold.
-    fn put_all(&mut self, elements: Vec<Element>, is_leaf: bool) -> Result<Vec<Element>> {
-        let pieces = node::split(elements, self.page_bytes(), is_leaf);
+    fn put_all(&mut self, mut elements: Vec<Element>, is_leaf: bool) -> Result<Vec<Element>> {
+        if elements.iter().any(|element| element.child().is_none() != is_leaf) {
+            let page = self.freed.last().map_or(0, |(page, _)| *page);
+            return Err(Error::Page { page, problem: "a leaf beside a branch" });
+        }
+        self.join_lone(&mut elements)?;
+        let pieces = node::split(elements, self.page_bytes(), is_leaf, self.fill);
         let put = |piece: Vec<Element>| {
             let content = Content::Child(self.put(&piece, is_leaf)?);
             Ok(Element { key: piece[0].key.clone(), content })
         };
         pieces.into_iter().map(put).collect()
+    }
+
+    /// Joins each of `children` that is a branch with one child with its neighbour, as long as there is one.
+    fn join_lone(&mut self, children: &mut Vec<Element>) -> Result<()> {
+        while children.len() > 1
+            && let Some(at) =
+                children.iter().position(|child| child.child().is_some_and(|id| self.lone.contains(&id)))
+        {
+            let left = at.saturating_sub(1);
+            let mut joined = Vec::new();
+            for id in children[left..=left + 1].iter().filter_map(Element::child) {
+                joined.extend(self.take(id)?.1);
+            }
+            children.splice(left..=left + 1, self.put_all(joined, false)?);
+        }
+        Ok(())
     }
 
     fn put(&mut self, elements: &[Element], is_leaf: bool) -> Result<u64> {
@@ -183,6 +241,9 @@ impl<'a, S: ReadAt> Change<'a, S> {
                 self.high_water - length
             }
         };
+        if !is_leaf && elements.len() == 1 {
+            self.lone.insert(id);
+        }
         self.pages.insert(id, node::encode(id, elements, is_leaf, overflow));
         Ok(id)
     }
@@ -220,12 +281,4 @@ fn merged(elements: Vec<Element>, edits: &[Edit]) -> Vec<Element> {
     }
     edits.for_each(|edit| push(&mut out, edit));
     out
-}
-
-/// A bucket's header: its root has a page of its own.
-pub(super) fn bucket(root: u64) -> Content {
-    // Behind it the sequence number of bbolt, which no etcd ever used.
-    let mut header = vec![0; BUCKET_BYTES];
-    header[..8].copy_from_slice(&root.to_le_bytes());
-    Content::Bucket(header.into())
 }

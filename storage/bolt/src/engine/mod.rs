@@ -5,28 +5,30 @@
 //! * Defragmenting writes a dense file beside the old one, repeats on it what is committed meanwhile, and gives it the old
 //!   one's name.
 
+mod cache;
 mod change;
+mod dense;
 mod error;
+mod file;
 mod free;
+mod lookup;
 mod node;
 mod room;
 mod store;
 mod view;
 
-use crate::{Error as Bolt_, LockedFile, MAX_KEY_BYTES, format::MAX_VALUE_BYTES, plan, write};
+use crate::{Error, LockedFile, MAX_KEY_BYTES, MAX_VALUE_BYTES, ReadAt, Reader};
 use bytes::Bytes;
 use error::{NAME, failed};
 use node::Content;
 use oxetcd_storage::{
-    Batch, Checkpoint, Durability, Engine, Meanwhile, Result, Size, Table, Visit, catch_up,
+    Batch, Checkpoint, Durability, Engine, Meanwhile, Result, Size, Table, Visit, VisitFound, catch_up,
 };
 use parking_lot::{Condvar, Mutex, RwLock};
 use std::{
-    collections::BTreeMap,
-    fs::{self, File, OpenOptions},
-    io,
+    cell::RefCell,
+    fs,
     ops::ControlFlow,
-    os::unix::fs::OpenOptionsExt,
     path::{Path, PathBuf},
     sync::Arc,
 };
@@ -68,44 +70,84 @@ impl Bolt {
     /// damaged or something else.
     pub fn open(path: impl Into<PathBuf>) -> Result<Self> {
         let path = path.into();
-        if !path.exists() {
-            let temporary = temporary(&path);
-            write_dense(&temporary, |_, _| Ok(())).map_err(failed)?;
-            publish(&temporary, &path)?;
+        let mut locked = LockedFile::open_or_create(&path).map_err(failed)?;
+        let temporary = file::temporary(&path, &locked)?;
+        if locked.total_bytes()? == 0 {
+            let made = dense::write(&temporary, None).map_err(failed)?;
+            file::rename(&temporary, &path, None)?;
+            locked.retire()?;
+            locked = made;
+        } else {
+            // A killed defragmentation leaves its copy behind, or a name that is not durable yet.
+            let _ = fs::remove_file(temporary);
+            file::sync_name(&path)?;
         }
-        let file = Arc::new(LockedFile::open_alone(&path).map_err(failed)?);
-        let store = Store::open(file.clone()).map_err(failed)?;
-        Ok(Bolt {
+        Ok(Bolt::over(Store::open(locked).map_err(failed)?, path))
+    }
+
+    /// Opens the database at `from` and renames it to `path`, durably. An engine that is open on `path` goes on with the
+    /// file that was there, which is gone when that engine is dropped.
+    ///
+    /// # Errors
+    /// As [`Bolt::open`]. A file that cannot be opened is not renamed.
+    pub fn adopt(from: &Path, path: impl Into<PathBuf>) -> Result<Self> {
+        let path = path.into();
+        let store = LockedFile::open_alone(from).and_then(Store::open).map_err(failed)?;
+        file::rename(from, &path, None)?;
+        Ok(Bolt::over(store, path))
+    }
+
+    /// Goes on with the file at `path` that [`Reader::open_alone`] has opened, without letting go of its lock.
+    ///
+    /// # Errors
+    /// As [`Bolt::open`].
+    pub fn from_reader(reader: Reader, path: impl Into<PathBuf>) -> Result<Self> {
+        Ok(Bolt::over(Store::open(reader.into_source()).map_err(failed)?, path.into()))
+    }
+
+    fn over(store: Store, path: PathBuf) -> Self {
+        Bolt {
             path,
-            current: RwLock::new(Published::new(file, store.meta())),
+            current: RwLock::new(Published::new(store.file.clone(), store.meta())),
             writer: Mutex::new(Writer { store, meanwhile: None }),
             caught_up: Condvar::new(),
             copying: Mutex::default(),
-        })
+        }
     }
 
     fn view(&self) -> View {
         self.current.read().view()
     }
 
-    fn replace(&self, view: View) -> Result<()> {
-        let temporary = temporary(&self.path);
-        write_dense(&temporary, |table, visit| view.visit(table, b"", visit)).map_err(failed)?;
+    /// Copies what `view` shows to `temporary`, catches up with later commits, and goes on with the copy.
+    fn replace(&self, view: View, temporary: &Path) -> Result<()> {
+        let is_ours = view.reader().is_last_commit_ours().map_err(failed)?;
+        let copy = dense::write(temporary, Some(&view.reader())).map_err(failed)?;
         drop(view);
-        let file = Arc::new(LockedFile::open_alone(&temporary).map_err(failed)?);
-        let store = std::cell::RefCell::new(Store::open(file.clone()).map_err(failed)?);
+        let mut store = Store::open(copy).map_err(failed)?;
+        if is_ours {
+            store.write_meta(store.meta())?;
+        }
+        // One commit a round: with one for each batch the copy would be no faster than the writers that it follows.
+        let missed = RefCell::new(Vec::new());
         let repeat = |batch: &Batch| {
-            let mut store = store.borrow_mut();
-            let newest = store.meta().transaction;
-            store.commit(&edits(batch)?, newest, true, false).map_err(failed)
+            missed.borrow_mut().extend_from_slice(batch.ops());
+            Ok(())
         };
-        let flush = || store.borrow_mut().sync().map_err(failed);
-        let mut writer = catch_up(&self.writer, &self.caught_up, repeat, flush)?;
-        store.borrow_mut().sync().map_err(failed)?;
-        publish(&temporary, &self.path)?;
-        let store = store.into_inner();
-        *self.current.write() = Published::new(file, store.meta());
-        *writer = Writer { store, meanwhile: None };
+        let mut flush = || match edits(&missed.take().into_iter().collect())? {
+            edits if edits.is_empty() => store.sync().map_err(failed),
+            edits => store.commit(&edits, u64::MAX, true, true).map_err(failed),
+        };
+        let mut writer = catch_up(&self.writer, &self.caught_up, repeat, &mut flush)?;
+        flush()?;
+        writer.store.check_usable().map_err(failed)?;
+        let renamed = file::rename(temporary, &self.path, Some(&writer.store.file.locked));
+        // After an error either file may have the name.
+        writer.store.is_failed = renamed.is_err();
+        if renamed? {
+            *self.current.write() = Published::new(store.file.clone(), store.meta());
+            writer.store = store;
+        }
         Ok(())
     }
 }
@@ -116,12 +158,16 @@ impl Engine for Bolt {
     }
 
     fn get(&self, table: Table, key: &[u8]) -> Result<Option<Bytes>> {
-        let view = self.view();
-        match view.reader().get(table.name().as_bytes(), key) {
-            Ok(value) => Ok(value.map(Bytes::from)),
-            Err(Bolt_::NoBucket(_)) => Ok(None),
-            Err(error) => Err(failed(error)),
-        }
+        let mut found = None;
+        self.get_many(table, &[key], &mut |_, value| {
+            found = value.map(Bytes::copy_from_slice);
+            ControlFlow::Continue(())
+        })?;
+        Ok(found)
+    }
+
+    fn get_many(&self, table: Table, keys: &[&[u8]], visit: &mut VisitFound<'_>) -> Result<()> {
+        self.view().get_many(table, keys, visit).map_err(failed)
     }
 
     fn scan(&self, table: Table, from: &[u8], to: Option<&[u8]>, visit: &mut Visit<'_>) -> Result<()> {
@@ -160,16 +206,16 @@ impl Engine for Bolt {
 
     fn defragment(&self) -> Result<()> {
         let _one = self.copying.lock();
-        let view = {
+        let (view, temporary) = {
             let mut writer = self.writer.lock();
+            let temporary = file::temporary(&self.path, &writer.store.file.locked)?;
             writer.meanwhile = Some(Meanwhile::default());
-            self.view()
+            (self.view(), temporary)
         };
-        let replaced = self.replace(view);
-        if replaced.is_err() {
-            self.writer.lock().meanwhile = None;
-            let _ = fs::remove_file(temporary(&self.path));
-        }
+        let replaced = self.replace(view, &temporary);
+        self.writer.lock().meanwhile = None;
+        // It is still there only if it was given up.
+        let _ = fs::remove_file(temporary);
         self.caught_up.notify_all();
         replaced
     }
@@ -185,13 +231,13 @@ fn bytes(batch: &Batch) -> usize {
 
 /// The changes of a batch by bucket; of several to one key the last counts.
 fn edits(batch: &Batch) -> Result<Edits> {
-    let mut tables: BTreeMap<&'static str, BTreeMap<Bytes, Option<Content>>> = BTreeMap::new();
+    let mut tables = Edits::new();
     for op in batch.ops() {
         let value_bytes = op.value.as_ref().map_or(0, Bytes::len);
         let refused = match op.key.len() {
-            0 => Some(Bolt_::EmptyKey),
-            length if length > MAX_KEY_BYTES => Some(Bolt_::LargeKey(length)),
-            _ if value_bytes > MAX_VALUE_BYTES => Some(Bolt_::LargeValue(value_bytes)),
+            0 => Some(Error::EmptyKey),
+            length if length > MAX_KEY_BYTES => Some(Error::LargeKey(length)),
+            _ if value_bytes > MAX_VALUE_BYTES => Some(Error::LargeValue(value_bytes)),
             _ => None,
         };
         if let Some(error) = refused {
@@ -200,29 +246,13 @@ fn edits(batch: &Batch) -> Result<Edits> {
         tables
             .entry(op.table.name())
             .or_default()
-            .insert(op.key.clone(), op.value.clone().map(Content::Value));
+            .push((op.key.clone(), op.value.clone().map(Content::Value)));
     }
-    Ok(tables.into_iter().map(|(name, edits)| (name, edits.into_iter().collect())).collect())
-}
-
-/// The name of a file while it is written. A start of etcd's own server removes such files.
-fn temporary(path: &Path) -> PathBuf {
-    path.with_file_name("tmp-db")
-}
-
-/// Writes a new file without a free page, durably.
-fn write_dense(path: &Path, scan: impl Fn(Table, &mut Visit<'_>) -> crate::Result<()>) -> crate::Result<()> {
-    let text = |error| match error {
-        crate::ExportError::Scan(error) | crate::ExportError::Bolt(error) => error,
-    };
-    let buckets = Table::ALL.map(Table::name);
-    let layout = plan(&buckets, |at, visit| scan(Table::ALL[at], visit)).map_err(text)?;
-    let file = OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(path)?;
-    write(&buckets, layout, &file, |at, visit| scan(Table::ALL[at], visit)).map_err(text)?;
-    Ok(file.sync_all()?)
-}
-
-fn publish(temporary: &Path, path: &Path) -> io::Result<()> {
-    fs::rename(temporary, path)?;
-    path.parent().map_or(Ok(()), |dir| File::open(dir)?.sync_all())
+    // The write buffer hands them over in order.
+    for edits in tables.values_mut().filter(|edits| !edits.is_sorted_by(|a, b| a.0 < b.0)) {
+        edits.reverse();
+        edits.sort_by(|a, b| a.0.cmp(&b.0));
+        edits.dedup_by(|a, b| a.0 == b.0);
+    }
+    Ok(tables)
 }

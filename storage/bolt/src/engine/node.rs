@@ -8,6 +8,8 @@ use bytes::Bytes;
 
 /// Most elements of a page: their number has 16 bits, and the highest has a meaning of its own.
 const COUNT_MAX: usize = 0xfffe;
+/// Longest run that records share: a lookup reads all of it, and a fragmented file has few long ones free.
+const SHARED_RUN_PAGES: usize = 5;
 
 /// An element of a leaf or of a branch.
 #[derive(Clone, Debug)]
@@ -27,6 +29,11 @@ pub(super) enum Content {
 }
 
 impl Element {
+    /// The page below it, if it is a branch's.
+    pub(super) fn child(&self) -> Option<u64> {
+        if let Content::Child(id) = self.content { Some(id) } else { None }
+    }
+
     /// Bytes that it takes in a page.
     fn bytes(&self) -> usize {
         let value = match &self.content {
@@ -64,19 +71,42 @@ pub(super) fn elements(page: Page) -> Vec<Element> {
     places.into_iter().map(element).collect()
 }
 
-/// Cuts elements into pieces that fill a page each. One that is larger has a run of pages for itself; but a branch
-/// has two children at least, or a tree of long keys would have no top.
-pub(super) fn split(elements: Vec<Element>, page_bytes: usize, is_leaf: bool) -> Vec<Vec<Element>> {
+/// How the last two pages of a split share their elements.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Fill {
+    /// New keys come at the end, as revisions do: the last page gets only what is left over.
+    Packed,
+    /// New keys come anywhere: a full page would split again at the next one.
+    Even,
+}
+
+/// Cuts elements into pieces of a page each. A record that is larger gets a run of pages. A branch gets two children
+/// at least, however long their keys are.
+pub(super) fn split(elements: Vec<Element>, size: usize, is_leaf: bool, fill: Fill) -> Vec<Vec<Element>> {
     let least = if is_leaf { 1 } else { 2 };
     let (mut pieces, mut piece, mut used_bytes) = (Vec::new(), Vec::new(), HEADER_BYTES);
     for element in elements {
         let bytes = element.bytes();
-        if piece.len() >= least && (used_bytes + bytes > page_bytes || piece.len() == COUNT_MAX) {
+        let pages = (used_bytes + bytes).div_ceil(size);
+        // Records a little longer than a page would else leave half of their room empty.
+        let saves_a_page = pages < used_bytes.div_ceil(size) + (HEADER_BYTES + bytes).div_ceil(size);
+        let joins = saves_a_page && pages <= SHARED_RUN_PAGES && piece.len() < COUNT_MAX;
+        if piece.len() >= least && !joins {
             pieces.push(std::mem::take(&mut piece));
             used_bytes = HEADER_BYTES;
         }
         used_bytes += bytes;
         piece.push(element);
+    }
+    if let Some(before) = pieces.last_mut() {
+        while before.len() > least && (piece.len() < least || fill == Fill::Even && used_bytes < size / 3) {
+            let moved = before.remove(before.len() - 1);
+            used_bytes += moved.bytes();
+            piece.insert(0, moved);
+        }
+        if piece.len() < least {
+            before.append(&mut piece);
+        }
     }
     if !piece.is_empty() {
         pieces.push(piece);

@@ -6,8 +6,10 @@ use std::{fs::File, io};
 
 /// Room that is left to what frees room.
 const SPARE_BYTES: u64 = 2 << 20;
-/// The file grows in steps of this.
+/// Room is reserved in steps of this.
 const STEP_BYTES: u64 = 16 << 20;
+/// Lengths are whole sectors: tools take any other length for a snapshot with a checksum.
+const ALIGN_BYTES: u64 = 4096;
 
 /// Room of one file.
 pub(super) struct Room {
@@ -39,8 +41,11 @@ impl Room {
             done?;
         }
         if end > self.file_bytes {
-            file.set_len(end)?;
-            self.file_bytes = end;
+            // In steps: a sync behind a new length has to wait for the file system's journal.
+            let stepped = (end + end / 8).min(self.reserved_bytes.saturating_sub(SPARE_BYTES)) / ALIGN_BYTES
+                * ALIGN_BYTES;
+            let grow = |length| file.set_len(length).map(|()| length);
+            self.file_bytes = grow(stepped.max(end)).or_else(|_| grow(end))?;
         }
         Ok(())
     }

@@ -10,28 +10,26 @@
 //! The file keeps no list of its free pages, as etcd's do not: opening it finds out which ones are in no tree.
 
 use super::{
-    change::{Change, Edit, Run, bucket},
+    change::{Change, Edit, Run},
+    file::DbFile,
     free::FreePages,
-    node,
+    node::{self, Fill},
     room::Room,
 };
 use crate::{
-    Error, LockedFile, ReadAt, Reader, Result,
-    format::{BRANCH, HEADER_BYTES, LEAF},
-    meta::Meta,
-    page::{Bounds, Page},
-    page_set::PageSet,
-    walk::{MAX_DEPTH, Root},
+    Error, LockedFile, ReadAt, Reader, Result, check::meet, format::LEAF, meta::Meta, page::Page,
+    page_set::PageSet, walk::Root,
 };
 use bytes::Bytes;
-use std::{collections::BTreeMap, os::unix::fs::FileExt, sync::Arc};
+use oxetcd_storage::Table;
+use std::{collections::BTreeMap, io, sync::Arc};
 
 /// Changes by bucket, each in order of keys.
 pub(super) type Edits = BTreeMap<&'static str, Vec<Edit>>;
 
 /// What only the one writer knows of a file.
 pub(super) struct Store {
-    file: Arc<LockedFile>,
+    pub(super) file: Arc<DbFile>,
     meta: Meta,
     /// The newest commit that survives a power cut.
     durable: u64,
@@ -39,23 +37,35 @@ pub(super) struct Store {
     /// Pages that commits have replaced, by the number of the commit.
     replaced: BTreeMap<u64, Vec<Run>>,
     room: Room,
+    /// A write or sync has failed: what the device holds is unknown.
+    pub(super) is_failed: bool,
 }
 
 impl Store {
-    /// Opens a file that nobody else has open, and goes through its trees.
-    pub(super) fn open(file: Arc<LockedFile>) -> Result<Self> {
-        let meta = Meta::newest(&*file)?;
-        let reader = Reader::at(&*file, meta);
-        let mut used = Used { source: &*file, bounds: reader.bounds(), met: PageSet::default() };
-        used.tree(meta.root, 0)?;
-        reader.each_bucket(|_, root| match root {
-            Root::Page(id) => used.tree(id, 0),
-            Root::Inline(_) => Ok(()),
-        })?;
+    /// Opens a file, and finds its free pages.
+    pub(super) fn open(locked: LockedFile) -> Result<Self> {
+        let (file, meta) = DbFile::open(locked)?;
+        let reader = Reader::at(&file.locked, meta);
+        let mut used = used_pages(&reader)?;
+        let mut replaced = BTreeMap::new();
+        // bbolt's own tools store a free list. bbolt reads it until a commit without one is durable.
+        if let Some(list) = meta.free_list {
+            let overflow = reader.bounds().header(&file.locked, list)?.overflow;
+            meet(&mut used, list, overflow)?;
+            replaced.insert(meta.transaction.saturating_add(1), vec![(list, u64::from(overflow) + 1)]);
+        }
         let mut free = FreePages::default();
-        used.met.missing(2..meta.high_water, |first, length| free.add(first, length));
-        let room = Room::new(file.total_bytes()?);
-        Ok(Store { file, meta, durable: meta.transaction, free, replaced: BTreeMap::new(), room })
+        used.missing(2..meta.high_water, |first, length| free.add(first, length));
+        let room = Room::new(file.locked.total_bytes()?);
+        Ok(Store {
+            file: Arc::new(file),
+            meta,
+            durable: meta.transaction,
+            free,
+            replaced,
+            room,
+            is_failed: false,
+        })
     }
 
     /// What the newest commit has left.
@@ -81,16 +91,18 @@ impl Store {
         frees_room: bool,
         is_synced: bool,
     ) -> Result<()> {
+        self.check_usable()?;
+        let transaction =
+            self.meta.transaction.checked_add(1).ok_or(Error::Meta("the last transaction id"))?;
         let limit = oldest_view.min(self.durable);
         while let Some(entry) = self.replaced.first_entry().filter(|entry| *entry.key() <= limit) {
             entry.remove().into_iter().for_each(|(first, length)| self.free.add(first, length));
         }
-        let bounds = Bounds { page_bytes: self.meta.page_bytes, high_water: self.meta.high_water };
-        let mut change = Change::new(&*self.file, bounds, &mut self.free);
-        let written = change_buckets(&*self.file, self.meta, &mut change, edits).and_then(|root| {
-            let end = change.high_water * bounds.page_bytes;
-            self.room.take(self.file.file(), end, frees_room)?;
-            write(&self.file, bounds.page_bytes, &change.pages)?;
+        let (reader, page_bytes) = (Reader::at(&self.file.locked, self.meta), self.meta.page_bytes);
+        let mut change = Change::new(&self.file.locked, reader.bounds(), &mut self.free);
+        let written = change_buckets(&reader, &mut change, edits).and_then(|root| {
+            self.room.take(self.file.locked.file(), change.high_water * page_bytes, frees_room)?;
+            self.file.write(page_bytes, &change.pages)?;
             Ok(root)
         });
         let root = match written {
@@ -101,87 +113,81 @@ impl Store {
             }
         };
         let Change { high_water, freed, unused, .. } = change;
-        self.file.file().sync_data()?;
-        self.durable = self.meta.transaction;
-        let transaction = self.meta.transaction + 1;
+        self.sync()?;
         let meta = Meta { root, free_list: None, high_water, transaction, ..self.meta };
-        let (mut page, number) = (Vec::new(), transaction % 2);
-        meta.encode(number, &mut page);
-        self.file.file().write_all_at(&page, number * meta.page_bytes)?;
+        self.write_meta(meta).inspect_err(|_| self.is_failed = true)?;
         self.meta = meta;
         unused.into_iter().for_each(|(first, length)| self.free.add(first, length));
-        self.replaced.insert(transaction, freed);
+        self.replaced.entry(transaction).or_default().extend(freed);
         if is_synced { self.sync() } else { Ok(()) }
+    }
+
+    pub(super) fn write_meta(&self, meta: Meta) -> io::Result<()> {
+        self.file.write(meta.page_bytes, &[meta.signed_page()].into())
     }
 
     /// Makes everything durable.
     pub(super) fn sync(&mut self) -> Result<()> {
-        self.file.file().sync_data()?;
+        self.check_usable()?;
+        self.file.sync().inspect_err(|_| self.is_failed = true)?;
         self.durable = self.meta.transaction;
+        Ok(())
+    }
+
+    /// A second sync would succeed without writing what the first one lost.
+    pub(super) fn check_usable(&self) -> Result<()> {
+        if self.is_failed {
+            return Err(io::Error::other("an earlier write has failed; the file must be opened again").into());
+        }
         Ok(())
     }
 }
 
 /// Changes the buckets, and the tree that names them; answers with the root of that.
-fn change_buckets<S: ReadAt>(
-    source: &S,
-    meta: Meta,
-    change: &mut Change<'_, S>,
+fn change_buckets(
+    reader: &Reader<&LockedFile>,
+    change: &mut Change<'_, LockedFile>,
     edits: &Edits,
 ) -> Result<u64> {
-    let reader = Reader::at(source, meta);
     let mut buckets = Vec::new();
     for (name, edits) in edits {
         let root = reader.find_bucket(name.as_bytes())?;
         let root = root.unwrap_or_else(|| Root::Inline(node::encode(0, &[], true, 0)));
-        let root = change.tree(root, edits)?;
-        buckets.push((Bytes::from_static(name.as_bytes()), Some(bucket(root))));
+        let fill = if *name == Table::Key.name() { Fill::Packed } else { Fill::Even };
+        buckets.push((Bytes::from_static(name.as_bytes()), Some(change.bucket(root, edits, fill)?)));
     }
-    change.tree(reader.root(), &buckets)
+    change.buckets(reader.root(), &buckets)
 }
 
-/// Writes new pages, neighbours at once.
-fn write(file: &LockedFile, page_bytes: u64, pages: &BTreeMap<u64, Vec<u8>>) -> Result<()> {
-    const AT_ONCE_BYTES: usize = 1 << 20;
-    let (mut begin, mut waiting) = (0, Vec::new());
-    for (&id, page) in pages {
-        let offset = id * page_bytes;
-        if begin + waiting.len() as u64 != offset || waiting.len() >= AT_ONCE_BYTES {
-            file.file().write_all_at(&waiting, begin)?;
-            waiting.clear();
-            begin = offset;
+/// The pages of all trees. Each level is read in the file's order, so that the kernel can read ahead; of leaves only
+/// the headers are read.
+fn used_pages(reader: &Reader<&LockedFile>) -> Result<PageSet> {
+    let (source, bounds) = (reader.source(), reader.bounds());
+    let mut level = vec![reader.meta().root];
+    reader.each_bucket(|name, root| {
+        if Table::ALL.iter().all(|table| table.name().as_bytes() != name) {
+            // Refuses buckets nested in another program's bucket: their pages would be taken for free ones.
+            reader.scan(name, b"", |_, _| std::ops::ControlFlow::Continue(()))?;
         }
-        waiting.extend_from_slice(page);
-        waiting.resize(waiting.len().next_multiple_of(page_bytes as usize), 0);
-    }
-    file.file().write_all_at(&waiting, begin)?;
-    Ok(())
-}
-
-/// Looks for the pages of trees. Of leaves it reads the headers only.
-struct Used<'a, S> {
-    source: &'a S,
-    bounds: Bounds,
-    met: PageSet,
-}
-
-impl<S: ReadAt> Used<'_, S> {
-    fn tree(&mut self, id: u64, depth: usize) -> Result<()> {
-        let damage = |problem| Error::Page { page: id, problem };
-        let header = self.bounds.header(self.source, id)?;
-        for page in id..=id + u64::from(header.overflow) {
-            if !self.met.insert(page) {
-                return Err(damage("used twice"));
+        if let Root::Page(id) = root {
+            level.push(id);
+        }
+        Ok(())
+    })?;
+    let mut used = PageSet::default();
+    while !level.is_empty() {
+        level.sort_unstable();
+        for id in std::mem::take(&mut level) {
+            let header = bounds.header(source, id)?;
+            meet(&mut used, id, header.overflow)?;
+            if header.kind != LEAF {
+                let branch = Page::load(source, bounds, id, Vec::new())?;
+                if branch.count() == 0 {
+                    return Err(branch.damage("a branch without children"));
+                }
+                level.extend((0..branch.count()).map(|at| branch.child(at)));
             }
         }
-        match header.kind {
-            LEAF => Ok(()),
-            BRANCH if depth < MAX_DEPTH => {
-                let page = Page::load(self.source, self.bounds, id, Vec::with_capacity(HEADER_BYTES))?;
-                (0..page.count()).try_for_each(|at| self.tree(page.child(at), depth + 1))
-            }
-            BRANCH => Err(damage("pages nested too deep")),
-            _ => Err(damage("neither branch nor leaf")),
-        }
     }
+    Ok(used)
 }

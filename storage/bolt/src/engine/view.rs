@@ -1,14 +1,18 @@
 //! What readers see: the tree of one commit, in the file that was current then.
 
-use super::error::failed;
-use crate::{LockedFile, Reader, Result, meta::Meta};
-use oxetcd_storage::{Checkpoint, Table, Visit};
+use super::{error::failed, file::DbFile, lookup::Lookup};
+use crate::{
+    Error, LockedFile, Reader, Result,
+    meta::Meta,
+    reader::{bucket_root, plain_record},
+};
+use oxetcd_storage::{Checkpoint, Table, Visit, VisitFound};
 use parking_lot::Mutex;
 use std::{collections::BTreeMap, sync::Arc};
 
 /// A file, its newest commit, and who looks at which.
 pub(super) struct Published {
-    file: Arc<LockedFile>,
+    file: Arc<DbFile>,
     state: Mutex<State>,
 }
 
@@ -19,7 +23,7 @@ struct State {
 }
 
 impl Published {
-    pub(super) fn new(file: Arc<LockedFile>, meta: Meta) -> Arc<Self> {
+    pub(super) fn new(file: Arc<DbFile>, meta: Meta) -> Arc<Self> {
         Arc::new(Published { file, state: Mutex::new(State { meta, views: BTreeMap::new() }) })
     }
 
@@ -52,13 +56,33 @@ pub(super) struct View {
 impl View {
     /// Reads from it.
     pub(super) fn reader(&self) -> Reader<&LockedFile> {
-        Reader::at(&*self.of.file, self.meta)
+        Reader::at(&self.of.file.locked, self.meta)
     }
 
     /// Visits a table's records from `from` on; none if there is no such bucket.
     pub(super) fn visit(&self, table: Table, from: &[u8], visit: &mut Visit<'_>) -> Result<()> {
-        let (reader, bucket) = (self.reader(), table.name().as_bytes());
-        if reader.has_bucket(bucket)? { reader.scan(bucket, from, visit) } else { Ok(()) }
+        match self.reader().scan(table.name().as_bytes(), from, visit) {
+            Err(Error::NoBucket(_)) => Ok(()),
+            done => done,
+        }
+    }
+
+    /// Looks `keys` up in a table.
+    pub(super) fn get_many(&self, table: Table, keys: &[&[u8]], visit: &mut VisitFound<'_>) -> Result<()> {
+        let (reader, name) = (self.reader(), table.name().as_bytes());
+        let lookup = |root| Lookup::new(&self.of.file, reader.bounds(), root);
+        let mut bucket = match lookup(reader.root())?.find(name)? {
+            Some((page, at)) => Some(lookup(bucket_root(page, at)?)?),
+            None => None,
+        };
+        for (place, key) in keys.iter().enumerate() {
+            let found = bucket.as_mut().map_or(Ok(None), |bucket| bucket.find(key))?;
+            let record = found.map(|(page, at)| plain_record(page, at, name)).transpose()?;
+            if visit(place, record.map(|(_, value)| value)).is_break() {
+                break;
+            }
+        }
+        Ok(())
     }
 }
 

@@ -7,7 +7,7 @@ use std::io::Cursor;
 const NO_LIST: u64 = u64::MAX;
 
 /// As bbolt leaves a file after some changes: pages in no order, a free list, a newer second meta, a tail.
-fn grown_file() -> Vec<u8> {
+pub(crate) fn grown_file() -> Vec<u8> {
     let inline = leaf(0, 0, &[(false, b"term", b"\0\0\0\0\0\0\0\x02")]);
     let root = leaf(
         9,

@@ -2,6 +2,7 @@
 
 mod common;
 mod damage;
+mod engine;
 mod export;
 mod golden;
 mod round_trip;

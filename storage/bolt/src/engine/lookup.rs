@@ -1,0 +1,51 @@
+//! Lookups of single keys in one tree, through the cache.
+
+use super::file::DbFile;
+use crate::{
+    Result,
+    page::{Bounds, Page},
+    walk::{MAX_DEPTH, Root},
+};
+use std::sync::Arc;
+
+/// Remembers the path to the last key: the records of a range often share a leaf, and nearly always a branch.
+pub(super) struct Lookup<'a> {
+    file: &'a DbFile,
+    bounds: Bounds,
+    /// From the root down; never empty.
+    path: Vec<Arc<Page>>,
+}
+
+impl<'a> Lookup<'a> {
+    pub(super) fn new(file: &'a DbFile, bounds: Bounds, root: Root) -> Result<Self> {
+        let root = match root {
+            Root::Page(id) => file.page(bounds, id)?,
+            Root::Inline(leaf) => Arc::new(Page::inline(leaf)?),
+        };
+        Ok(Lookup { file, bounds, path: vec![root] })
+    }
+
+    /// The leaf that holds `key`, and its place there.
+    pub(super) fn find(&mut self, key: &[u8]) -> Result<Option<(&Page, usize)>> {
+        let spans = |page: &Page| page.count() > 0 && page.key(0) <= key && key <= page.key(page.count() - 1);
+        let mut depth = self.path.iter().rposition(|page| spans(page)).unwrap_or(0);
+        while !self.path[depth].is_leaf() {
+            let branch = &self.path[depth];
+            if branch.count() == 0 {
+                return Err(branch.damage("a branch without children"));
+            }
+            if depth >= MAX_DEPTH {
+                return Err(branch.damage("pages nested too deep"));
+            }
+            let id = branch.child(branch.up_to(key).saturating_sub(1));
+            depth += 1;
+            if self.path.get(depth).is_none_or(|page| page.id() != id) {
+                self.path.truncate(depth);
+                self.path.push(self.file.page(self.bounds, id)?);
+            }
+        }
+        let leaf = &*self.path[depth];
+        let at = leaf.below(key);
+        Ok((at < leaf.count() && leaf.key(at) == key).then_some((leaf, at)))
+    }
+}
