@@ -9,18 +9,11 @@ use crate::{
 };
 use std::{path::Path, time::Duration};
 
-/// What an operator should hear at every start.
-const SLED: &str =
-    "the sled engine may lose data in a power cut: snapshot and restore into lmdb to keep it for good";
-
 /// Logs all settings, as one line.
 pub(crate) fn announce(config: &Config) {
     let line = Notice::new(Level::Info, "starting an etcd server").with("etcd-version", crate::VERSION);
     let line = requests(cluster(addresses(member(line, config), config), config), config);
     logging::log_notices(&[line]);
-    if config.member.backend == "sled" {
-        logging::log_notices(&[Notice::new(Level::Warn, SLED)]);
-    }
 }
 
 fn member(line: Notice, config: &Config) -> Notice {

@@ -1,105 +1,75 @@
-//! The durability that sled does not give.
-//!
-//! sled hands its log to the device by `sync_file_range`, which leaves out what the file system has to know to find the
-//! bytes again, and it never syncs the files into which it puts large nodes. So after each flush of sled's the files are
-//! synced here: those large nodes first, for the log names them.
-//!
-//! That is not all that it would take. sled writes over parts of its log, and removes large nodes, as soon as it has copied
-//! them in memory, and its recovery gives up when it misses one of them. A power cut between two flushes can meet that.
-//!
-//! Before a database is opened its files are synced, and dropped from the kernel's memory: after a sync that failed, that
-//! shows more than the device has.
+//! Whether sled's own files can be trusted: only when a clean close has synced them and left the file `closed`.
 
-use crate::error::from_io;
-use oxetcd_storage::Result;
-use parking_lot::Mutex;
+use crate::{
+    error::from_io,
+    files::{FORMAT_FILE, has_journal, wait_for_sled},
+    journal::JOURNAL,
+};
+use oxetcd_storage::{Error, Result};
 use std::{
-    collections::HashMap,
-    ffi::OsString,
     fs::{self, File},
     io,
-    path::{Path, PathBuf},
+    path::Path,
 };
 
-/// sled's log, and its directory of large nodes.
-const LOG: &str = "db";
-const NODES: &str = "blobs";
+const CLOSED: &str = "closed";
 
-/// The files of an open database.
-pub(crate) struct Files {
-    path: PathBuf,
-    log: File,
-    /// Files of large nodes, and how much of each is on the device.
-    nodes: Mutex<HashMap<OsString, Synced>>,
-}
-
-/// sled writes a node's file once, from front to back, perhaps right now. One whose length is still the same later on was whole.
+/// What holds the data of a database that is being opened.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Synced {
-    UpTo(u64),
-    Whole,
+pub(crate) enum Found {
+    /// sled's files and the journal agree.
+    Both,
+    /// sled's files have to be built from the journal, which is empty for a new database.
+    Journal,
+    /// Format 1: the journal has to be written from sled's files.
+    Sled,
 }
 
-impl Files {
-    /// Of the database at `path`, which is open.
-    pub(crate) fn of(path: &Path) -> Result<Files> {
-        let log = File::open(path.join(LOG)).map_err(|error| from_io(&error, path))?;
-        let files = Files { path: path.to_owned(), log, nodes: Mutex::default() };
-        files.sync()?;
-        Ok(files)
+/// Prepares the database at `path` for sled to open it.
+pub(crate) fn prepare(path: &Path) -> Result<Found> {
+    let failed = |error: io::Error| from_io(&error, path);
+    if !has_journal(path).map_err(failed)? {
+        return sync_tree(path, &forget).map(|()| Found::Sled).map_err(failed);
     }
-
-    /// Makes durable what sled has flushed.
-    ///
-    /// # Errors
-    /// Those of the device: then nothing is known of the last commits.
-    pub(crate) fn sync(&self) -> Result<()> {
-        let synced = self.sync_nodes().and_then(|()| self.log.sync_all());
-        synced.map_err(|error| from_io(&error, &self.path))
+    if !path.join(JOURNAL).exists() {
+        return Err(Error::Corrupt(format!("{}: is missing", path.join(JOURNAL).display())));
     }
+    let found = match fs::remove_file(path.join(CLOSED)) {
+        Ok(()) => File::open(path).and_then(|dir| dir.sync_all()).map(|()| Found::Both),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => keep_journal(path).map(|()| Found::Journal),
+        Err(error) => Err(error),
+    };
+    found.map_err(failed)
+}
 
-    fn sync_nodes(&self) -> io::Result<()> {
-        let dir = self.path.join(NODES);
-        let mut nodes = self.nodes.lock();
-        let (mut found, mut is_new) = (HashMap::with_capacity(nodes.len()), false);
-        for entry in fs::read_dir(&dir)? {
-            let entry = entry?;
-            let before = nodes.get(&entry.file_name()).copied();
-            is_new |= before.is_none();
-            let now = match before {
-                Some(Synced::Whole) => Synced::Whole,
-                _ => match sync_node(&entry.path(), before) {
-                    // sled's threads have replaced it already.
-                    Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
-                    now => now?,
-                },
-            };
-            found.insert(entry.file_name(), now);
+/// Removes sled's files. The journal is read from the device then: after a failed sync the kernel shows more.
+fn keep_journal(path: &Path) -> io::Result<()> {
+    if let Ok(log) = File::open(path.join("db")) {
+        wait_for_sled(&log);
+    }
+    for entry in fs::read_dir(path)? {
+        let entry = entry?;
+        if entry.file_type()?.is_dir() {
+            fs::remove_dir_all(entry.path())?;
+        } else if entry.file_name() != JOURNAL && entry.file_name() != FORMAT_FILE {
+            fs::remove_file(entry.path())?;
         }
-        if is_new {
-            File::open(&dir)?.sync_all()?;
+    }
+    sync_tree(path, &forget)
+}
+
+/// Marks the database at a path as cleanly closed when it is dropped, which must be behind sled's handle.
+#[derive(Default)]
+pub(crate) struct Closing(pub(crate) Option<Box<Path>>);
+
+impl Drop for Closing {
+    fn drop(&mut self) {
+        let Some(path) = &self.0 else { return };
+        if File::open(path.join("db")).is_ok_and(|log| wait_for_sled(&log)) {
+            // Without the mark the next open takes longer, and loses nothing.
+            let _ = sync_tree(path, &|_| {}).and_then(|()| File::create(path.join(CLOSED)));
         }
-        *nodes = found;
-        Ok(())
     }
-}
-
-fn sync_node(path: &Path, before: Option<Synced>) -> io::Result<Synced> {
-    let file = File::open(path)?;
-    let now = Synced::UpTo(file.metadata()?.len());
-    if before == Some(now) {
-        return Ok(Synced::Whole);
-    }
-    file.sync_all()?;
-    Ok(now)
-}
-
-/// Has the next reader of the files below `path` see what the device holds.
-///
-/// # Errors
-/// Those of the device.
-pub(crate) fn settle(path: &Path) -> Result<()> {
-    sync_tree(path, &forget).map_err(|error| from_io(&error, path))
 }
 
 /// Flushes all files of a directory, and the directory; `then` gets each of them.

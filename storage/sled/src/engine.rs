@@ -152,7 +152,8 @@ impl Engine for Sled {
         }
         let store = self.store();
         room::check(&store, batch, self.options.max_bytes)?;
-        let result = store.apply(batch.ops()).and_then(|()| store.flush());
+        let result =
+            store.apply(batch.ops()).and_then(|()| store.flush()).and_then(|()| store.shorten_journal());
         writer.is_failed = result.is_err();
         if let (Ok(()), Some(meanwhile)) = (&result, &mut writer.meanwhile) {
             meanwhile.note(batch);

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   lock          held by the process that uses the directory
-//!   db.7/         sled's files; defragmenting writes db.8 and then removes this
+//!   db.7/         sled's files and the journal; defragmenting writes db.8 and then removes this
 //!   db.8/making   it is not whole yet; a crash leaves it behind, and the next open removes it all
 //! ```
 //!
@@ -10,7 +10,7 @@
 //! `making` any more; of two, the higher number counts. sled knows its files by their path, so that an open database cannot
 //! be renamed: hence that file.
 
-use crate::{durable::sync_tree, error::from_io};
+use crate::{durable::sync_tree, error::from_io, journal::JOURNAL};
 use oxetcd_storage::{Doomed, Error, Result};
 use rustix::fs::{FlockOperation, flock};
 use std::{
@@ -21,10 +21,12 @@ use std::{
 };
 
 /// What the file `format` says. A newer one is refused.
-const FORMAT: &str = "oxetcd sled 1\n";
+const FORMAT: &str = "oxetcd sled 2\n";
+/// The format without a journal. It is raised when the database is opened.
+const FORMAT_1: &str = "oxetcd sled 1\n";
 
 /// Where it says so.
-const FORMAT_FILE: &str = "format";
+pub(crate) const FORMAT_FILE: &str = "format";
 /// The file of a database that is not whole.
 const MAKING: &str = "making";
 /// How long sled's threads may take to end.
@@ -84,7 +86,8 @@ impl Dir {
     pub(crate) fn finish(&self, generation: u64) -> Result<()> {
         let path = self.db_path(generation);
         let finish = || {
-            sync_tree(&path, &|_| {})?;
+            sync_tree(&path.join(JOURNAL), &|_| {})?;
+            File::open(&path)?.sync_all()?;
             fs::remove_file(path.join(MAKING))?;
             File::open(&path)?.sync_all()
         };
@@ -127,13 +130,38 @@ impl Dir {
         let path = self.db_path(generation).join(FORMAT_FILE);
         let corrupt = |what: &str| Error::Corrupt(format!("{}: {what}", path.display()));
         match fs::read(&path) {
-            Ok(format) if format == FORMAT.as_bytes() => Ok(()),
+            Ok(format) if format == FORMAT.as_bytes() || format == FORMAT_1.as_bytes() => Ok(()),
             Ok(format) if format.starts_with(b"oxetcd sled ") => Err(corrupt("is of a newer program")),
             Ok(_) => Err(corrupt("does not say that this is a database of oxetcd")),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Err(corrupt("is missing")),
             Err(error) => Err(from_io(&error, &path)),
         }
     }
+}
+
+/// Whether the database at `path` is of a format with a journal.
+pub(crate) fn has_journal(path: &Path) -> io::Result<bool> {
+    Ok(fs::read(path.join(FORMAT_FILE))? != FORMAT_1.as_bytes())
+}
+
+/// Notes that the database at `path` has a journal now, which a program of format 1 would not keep.
+pub(crate) fn raise_format(path: &Path) -> io::Result<()> {
+    // One byte changes, so the write cannot tear.
+    let mut file = OpenOptions::new().write(true).open(path.join(FORMAT_FILE))?;
+    file.write_all(FORMAT.as_bytes())?;
+    file.sync_all()
+}
+
+/// Waits until sled's threads have closed its `log`, a little after its last handle is gone. `false` if they do not.
+pub(crate) fn wait_for_sled(log: &File) -> bool {
+    let began = Instant::now();
+    while flock(log, FlockOperation::NonBlockingLockExclusive).is_err() {
+        if began.elapsed() > END_PATIENCE {
+            return false;
+        }
+        std::thread::sleep(END_POLL);
+    }
+    true
 }
 
 /// The number in `db.<number>`.
@@ -179,12 +207,7 @@ impl Drop for Remains {
     fn drop(&mut self) {
         let (files, Some(locked)) = (std::mem::take(&mut self.files), self.locked.take()) else { return };
         let wait = move || {
-            let began = Instant::now();
-            while flock(&locked, FlockOperation::NonBlockingLockExclusive).is_err()
-                && began.elapsed() < END_PATIENCE
-            {
-                std::thread::sleep(END_POLL);
-            }
+            wait_for_sled(&locked);
             drop(files);
         };
         // Without a thread their room is given back at once.

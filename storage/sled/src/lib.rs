@@ -7,8 +7,8 @@
 //!   transaction, which sled makes expensive.
 //! * **Views**: a scan or a checkpoint sees the tables as they were when it began. While there are any, each
 //!   commit notes the values that it is about to replace; see `undo`.
-//! * **Durability**: sled's own flush does not survive a power cut, so its files are synced behind it, for `Buffered` commits as
-//!   for `Synced` ones. Most power cuts are survived then, not all: see `durable`.
+//! * **Durability**: sled's files do not survive a power cut. Every batch is also synced to a journal, from which an
+//!   open behind a crash builds them anew. That costs room, up to twice the data's, and a slower start after a crash.
 //! * **A full device**: sled's background threads stop for good at the first failed write. So room is looked
 //!   for before a batch is begun.
 //! * **Defragmenting** writes all records, as one view has them, to a new database. Commits go on meanwhile, are repeated
@@ -22,6 +22,7 @@ mod durable;
 mod engine;
 mod error;
 mod files;
+mod journal;
 mod room;
 mod store;
 mod undo;

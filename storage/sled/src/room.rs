@@ -10,8 +10,8 @@ use std::io;
 
 /// sled writes whole segments of this size, and rewrites pages around those that change.
 const SEGMENT_BYTES: u64 = 512 << 10;
-/// Bytes that sled may write for one byte of a batch.
-const AMPLIFICATION: u64 = 4;
+/// Bytes that sled and the journal may write for one byte of a batch.
+const AMPLIFICATION: u64 = 5;
 /// Room held back from batches that write, for those that delete.
 const SPARE_BYTES: u64 = 4 << 20;
 /// What deletes need at least.

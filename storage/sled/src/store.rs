@@ -1,15 +1,16 @@
 //! One open sled database: the tables of one generation.
 
 use crate::{
-    Options,
-    durable::{self, Files},
-    error::{catch, from_sled},
-    files::{Dir, Remains},
+    Options, copy,
+    durable::{self, Closing, Found},
+    error::{catch, from_io, from_sled},
+    files::{Dir, Remains, raise_format},
+    journal::{JOURNAL, Journal},
     undo::{Undo, View},
 };
 use bytes::Bytes;
 use oxetcd_storage::{Error, Op, Result, Table, Visit};
-use parking_lot::RwLock;
+use parking_lot::{Mutex, RwLock};
 use sled::{Db, IVec};
 use std::{
     collections::BTreeMap,
@@ -31,6 +32,9 @@ const LIVE: &[u8] = &[0xff, b'l', b'i', b'v', b'e'];
 const LOCK_PATIENCE: Duration = Duration::from_secs(30);
 const LOCK_POLL: Duration = Duration::from_millis(5);
 
+/// The journal is written anew when it is this much longer than twice the data.
+const JOURNAL_SLACK_BYTES: u64 = 64 << 20;
+
 /// An open database.
 pub(crate) struct Store {
     db: Db,
@@ -40,7 +44,13 @@ pub(crate) struct Store {
     /// As the record of that name.
     live: AtomicU64,
     path: PathBuf,
-    files: Files,
+    journal: Mutex<Journal>,
+    /// Length of the journal when it was last written anew, or that was tried.
+    rewritten_bytes: AtomicU64,
+    /// Whether sled may hold something else than the durable part of the journal.
+    is_dirty: AtomicBool,
+    /// Behind the database itself.
+    closing: Closing,
     /// Whether to remove the files when the last reader is gone.
     is_replaced: AtomicBool,
     /// The files then. Behind the database itself.
@@ -68,12 +78,10 @@ impl Store {
     /// Opens the database at `path`; `is_new` if there is none yet.
     pub(crate) fn open(dir: Arc<Dir>, path: &Path, is_new: bool, options: &Options) -> Result<Self> {
         let failed = |error| from_sled(error, path);
-        if !is_new {
-            durable::settle(path)?;
-        }
+        let found = if is_new { Found::Journal } else { durable::prepare(path)? };
         let (db, live) = catch(path, || {
             let db = open_patiently(path, options)?;
-            if is_new {
+            if found == Found::Journal {
                 db.insert(MARK, &[]).map_err(failed)?;
                 db.flush().map_err(failed)?;
             } else if db.get(MARK).map_err(failed)?.is_none() {
@@ -82,17 +90,52 @@ impl Store {
             let live = db.get(LIVE).map_err(failed)?.and_then(|live| live[..].try_into().ok());
             Ok((db, live.map_or(0, u64::from_be_bytes)))
         })?;
-        Ok(Store {
+        let store = Store {
             db,
             undo: Arc::default(),
             gate: RwLock::new(()),
             live: AtomicU64::new(live),
             path: path.to_owned(),
-            files: Files::of(path)?,
+            journal: Mutex::new(Journal::open(path.join(JOURNAL))?),
+            rewritten_bytes: AtomicU64::new(0),
+            is_dirty: AtomicBool::new(true),
+            closing: Closing::default(),
             is_replaced: AtomicBool::new(false),
             remains: Remains::default(),
             _dir: dir,
-        })
+        };
+        match found {
+            Found::Both => {}
+            Found::Journal => store.journal.lock().replay(|ops| store.apply_to_sled(ops))?,
+            Found::Sled => {
+                store.rewrite_journal()?;
+                raise_format(path).map_err(|error| from_io(&error, path))?;
+            }
+        }
+        store.flush()?;
+        Ok(store)
+    }
+
+    /// Writes the journal anew if most of it is obsolete. The caller is the only writer.
+    pub(crate) fn shorten_journal(&self) -> Result<()> {
+        let bytes = self.journal.lock().bytes();
+        let needed = (2 * self.live_bytes()).max(self.rewritten_bytes.load(Ordering::Relaxed));
+        if bytes <= needed + JOURNAL_SLACK_BYTES {
+            return Ok(());
+        }
+        let rewritten = self.rewrite_journal();
+        self.rewritten_bytes.store(self.journal.lock().bytes(), Ordering::Relaxed);
+        match rewritten {
+            // The long one is still whole, and deletions must go on.
+            Err(Error::Full(_)) => Ok(()),
+            done => done,
+        }
+    }
+
+    fn rewrite_journal(&self) -> Result<()> {
+        self.journal
+            .lock()
+            .rewrite(|new| copy::each_chunk(self, &self.view(), |chunk| new.append(chunk.ops())))
     }
 
     /// Where the files are.
@@ -123,6 +166,12 @@ impl Store {
     /// Applies the changes of a batch, all at once for readers and for recovery. They are not flushed yet. The
     /// caller is the only writer.
     pub(crate) fn apply(&self, ops: &[Op]) -> Result<()> {
+        self.is_dirty.store(true, Ordering::Relaxed);
+        self.journal.lock().append(ops)?;
+        self.apply_to_sled(ops)
+    }
+
+    fn apply_to_sled(&self, ops: &[Op]) -> Result<()> {
         let mut changes = BTreeMap::new();
         for Op { table, key, value } in ops {
             changes.insert(full_key(*table, key), value.as_ref());
@@ -174,7 +223,9 @@ impl Store {
     /// Makes durable what was committed.
     pub(crate) fn flush(&self) -> Result<()> {
         self.db.flush().map_err(|error| self.failed(error))?;
-        self.files.sync()
+        self.journal.lock().sync()?;
+        self.is_dirty.store(false, Ordering::Relaxed);
+        Ok(())
     }
 
     /// Visits a range as `view` sees it.
@@ -214,7 +265,7 @@ impl Store {
 
     /// Bytes of the files.
     pub(crate) fn size_bytes(&self) -> Result<u64> {
-        self.db.size_on_disk().map_err(|error| self.failed(error))
+        Ok(self.db.size_on_disk().map_err(|error| self.failed(error))? + self.journal.lock().bytes())
     }
 
     /// Bytes of all keys and values.
@@ -247,6 +298,8 @@ impl Drop for Store {
     fn drop(&mut self) {
         if self.is_replaced.load(Ordering::Acquire) {
             self.remains = Remains::of(&self.path);
+        } else if !self.is_dirty.load(Ordering::Relaxed) && self.db.flush().is_ok() {
+            self.closing.0 = Some(self.path.as_path().into());
         }
     }
 }

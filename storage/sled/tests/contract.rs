@@ -1,8 +1,11 @@
 //! sled keeps the contract.
 
-use oxetcd_storage::{Result, contract::Subject};
+use oxetcd_storage::{
+    Batch, Durability, Engine, Error, Result, Table,
+    contract::{Model, Subject},
+};
 use oxetcd_storage_sled::{Options, Sled};
-use std::path::Path;
+use std::{fs, path::Path};
 
 struct OnSled;
 
@@ -20,3 +23,58 @@ impl Subject for OnSled {
 }
 
 oxetcd_storage::engine_contract!(OnSled, durable);
+
+/// Commits `count` batches that overwrite four keys, and closes the engine.
+fn commit(dir: &Path, count: u8, value_bytes: usize) -> Model {
+    let engine = OnSled.open(dir).expect("it opens");
+    for number in 0..count {
+        let mut batch = Batch::new();
+        batch
+            .put(Table::Key, vec![number % 4], vec![number; value_bytes])
+            .delete(Table::Key, vec![(number + 1) % 4]);
+        engine.commit(&batch, Durability::Synced).expect("committed");
+    }
+    Model::read(&engine)
+}
+
+/// Opens the engine as a power cut may leave it: not closed, and with nothing of use in sled's files.
+fn open_after_crash(dir: &Path) -> Result<Model> {
+    fs::remove_file(dir.join("db.1/closed")).expect("it was closed");
+    fs::write(dir.join("db.1/db"), "rubbish").expect("written");
+    OnSled.open(dir).map(|engine| Model::read(&engine))
+}
+
+#[test]
+fn a_torn_end_of_the_journal_is_cut_off_and_damage_before_it_is_an_error() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let path = dir.path().join("db.1/journal");
+    let model = commit(dir.path(), 7, 100);
+    let mut whole = fs::read(&path).expect("a journal");
+    for tail in [&whole[..5], &whole[..50], &[0; 300]] {
+        fs::write(&path, [&whole, tail].concat()).expect("written");
+        assert_eq!(open_after_crash(dir.path()).expect("it opens"), model);
+    }
+    whole[50] ^= 1;
+    fs::write(&path, whole).expect("written");
+    assert!(matches!(open_after_crash(dir.path()), Err(Error::Corrupt(text)) if text.contains("journal")));
+}
+
+#[test]
+fn the_journal_does_not_keep_what_was_overwritten() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let model = commit(dir.path(), 80, 1 << 20);
+    assert!(fs::metadata(dir.path().join("db.1/journal")).expect("a journal").len() < 20 << 20);
+    assert!(open_after_crash(dir.path()).expect("it opens") == model);
+}
+
+#[test]
+fn a_database_of_format_1_gets_a_journal() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let model = commit(dir.path(), 7, 100);
+    for name in ["journal", "closed"] {
+        fs::remove_file(dir.path().join("db.1").join(name)).expect("removed");
+    }
+    fs::write(dir.path().join("db.1/format"), "oxetcd sled 1\n").expect("written");
+    assert_eq!(commit(dir.path(), 0, 0), model);
+    assert_eq!(open_after_crash(dir.path()).expect("it opens"), model);
+}

@@ -1,0 +1,153 @@
+//! The journal: the durability that sled does not give.
+//!
+//! sled 0.34 does not sync its files, and overwrites parts of them before their replacements are on the device. So
+//! they count only behind a clean close. After anything else the database is built anew from this file, which holds
+//! all records as of some moment and every batch since:
+//!
+//! ```text
+//!   frame    length u64 | CRC-32C of length and changes u32 | changes        (little-endian)
+//!   change   table u8 | key length u32 | value length u32, or all ones for a deletion | key | value
+//! ```
+
+use crate::error::from_io;
+use bytes::{Buf, BufMut, Bytes};
+use oxetcd_storage::{Error, Op, Result, Table};
+use std::{
+    fs::{self, File, OpenOptions},
+    io,
+    os::unix::fs::{FileExt, OpenOptionsExt},
+    path::PathBuf,
+};
+
+/// Its name in a database's directory.
+pub(crate) const JOURNAL: &str = "journal";
+const HEADER_BYTES: usize = 12;
+const DELETION: u32 = u32::MAX;
+
+/// An open journal.
+pub(crate) struct Journal {
+    file: File,
+    path: PathBuf,
+    bytes: u64,
+}
+
+impl Journal {
+    /// Opens the journal at `path`, or makes an empty one.
+    pub(crate) fn open(path: PathBuf) -> Result<Journal> {
+        let mut options = OpenOptions::new();
+        options.read(true).write(true).create(true).mode(0o600);
+        let opened = options.open(&path).and_then(|file| Ok((file.metadata()?.len(), file)));
+        let (bytes, file) = opened.map_err(|error| from_io(&error, &path))?;
+        Ok(Journal { file, path, bytes })
+    }
+
+    pub(crate) fn bytes(&self) -> u64 {
+        self.bytes
+    }
+
+    /// Appends a batch. It is durable behind [`Journal::sync`].
+    pub(crate) fn append(&mut self, ops: &[Op]) -> Result<()> {
+        let frame = encode(ops);
+        self.named(self.file.write_all_at(&frame, self.bytes))?;
+        self.bytes += frame.len() as u64;
+        Ok(())
+    }
+
+    pub(crate) fn sync(&self) -> Result<()> {
+        self.named(self.file.sync_data())
+    }
+
+    /// Hands every batch to `apply`, and cuts a torn last one off.
+    pub(crate) fn replay(&mut self, mut apply: impl FnMut(&[Op]) -> Result<()>) -> Result<()> {
+        let mut at = 0;
+        while let Some((end, ops)) = self.named(self.frame(at))? {
+            match ops {
+                Some(ops) => apply(&ops)?,
+                // A batch is appended only when the one before it is durable.
+                None if matches!(self.named(self.frame(end))?, Some((_, Some(_)))) => {
+                    return Err(Error::Corrupt(format!(
+                        "{}: wrong checksum at byte {at}",
+                        self.path.display()
+                    )));
+                }
+                None => break,
+            }
+            at = end;
+        }
+        self.cut(at)
+    }
+
+    /// Puts the batches that `fill` appends in the place of all that it holds, durably.
+    pub(crate) fn rewrite(&mut self, fill: impl FnOnce(&mut Journal) -> Result<()>) -> Result<()> {
+        let mut new = Journal::open(self.path.with_extension("tmp"))?;
+        if let Err(error) = new.cut(0).and_then(|()| fill(&mut new)).and_then(|()| new.sync()) {
+            // The next rewrite empties what cannot be removed.
+            let _ = fs::remove_file(&new.path);
+            return Err(error);
+        }
+        self.named(fs::rename(&new.path, &self.path))?;
+        (self.file, self.bytes) = (new.file, new.bytes);
+        self.named(File::open(self.path.with_file_name(".")).and_then(|dir| dir.sync_all()))
+    }
+
+    fn cut(&mut self, bytes: u64) -> Result<()> {
+        self.named(self.file.set_len(bytes))?;
+        self.bytes = bytes;
+        self.sync()
+    }
+
+    /// The end of the frame at `at`, and its changes unless it is damaged. `None` when the file ends within it.
+    fn frame(&self, at: u64) -> io::Result<Option<(u64, Option<Vec<Op>>)>> {
+        let begin = at + HEADER_BYTES as u64;
+        let Some(left) = self.bytes.checked_sub(begin) else { return Ok(None) };
+        let mut header = [0; HEADER_BYTES];
+        self.file.read_exact_at(&mut header, at)?;
+        let mut header = &header[..];
+        let (length, stated) = (header.get_u64_le(), header.get_u32_le());
+        if length > left {
+            return Ok(None);
+        }
+        let mut changes = vec![0; length as usize];
+        self.file.read_exact_at(&mut changes, begin)?;
+        let ops = if checksum(&changes) == stated { decode(changes.into()) } else { None };
+        Ok(Some((begin + length, ops)))
+    }
+
+    fn named<T>(&self, result: io::Result<T>) -> Result<T> {
+        result.map_err(|error| from_io(&error, &self.path))
+    }
+}
+
+/// Covers the length too, so that a run of zeros is no frame.
+fn checksum(changes: &[u8]) -> u32 {
+    crc32c::crc32c_append(crc32c::crc32c(&(changes.len() as u64).to_le_bytes()), changes)
+}
+
+fn encode(ops: &[Op]) -> Vec<u8> {
+    let mut frame = vec![0; HEADER_BYTES];
+    for Op { table, key, value } in ops {
+        frame.put_u8(*table as u8);
+        frame.put_u32_le(key.len() as u32);
+        frame.put_u32_le(value.as_ref().map_or(DELETION, |value| value.len() as u32));
+        frame.put_slice(key);
+        frame.put_slice(value.as_deref().unwrap_or_default());
+    }
+    let (mut header, changes) = frame.split_at_mut(HEADER_BYTES);
+    header.put_u64_le(changes.len() as u64);
+    header.put_u32_le(checksum(changes));
+    frame
+}
+
+fn decode(mut changes: Bytes) -> Option<Vec<Op>> {
+    let mut ops = Vec::new();
+    while let Ok(table) = changes.try_get_u8() {
+        let table = *Table::ALL.get(usize::from(table))?;
+        let (key_bytes, value_bytes) = (changes.try_get_u32_le().ok()?, changes.try_get_u32_le().ok()?);
+        let mut take =
+            |bytes: u32| (bytes as usize <= changes.len()).then(|| changes.split_to(bytes as usize));
+        let key = take(key_bytes)?;
+        let value = if value_bytes == DELETION { None } else { Some(take(value_bytes)?) };
+        ops.push(Op { table, key, value });
+    }
+    Some(ops)
+}
