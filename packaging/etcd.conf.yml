@@ -11,8 +11,8 @@
 # Folder of the write-ahead log, when it is not to be in the data dir.
 #wal-dir: ''
 
-# Storage engine: lmdb, memory, sled or rocksdb, as far as it was compiled in. sled may lose data in a power cut. Not a flag of etcd.
-#backend: 'lmdb'
+# Storage engine: bolt, lmdb, sled, rocksdb or memory; auto is the one that has the data, or bolt. Not a flag of etcd.
+#backend: 'auto'
 
 # Committed entries after which a snapshot of the state is taken.
 #snapshot-count: 10000

@@ -1,4 +1,4 @@
-//! What happens behind a command, on stderr, one JSON object a line, as etcd's tools log it.
+//! What happens behind a command, on stderr, a line an event, as etcd's tools log it.
 
 use std::{fmt, io, path::Path};
 use tracing::{Event, Level, Subscriber, field::Field, field::Visit};
@@ -11,19 +11,31 @@ use tracing_subscriber::{
     registry::LookupSpan,
 };
 
-/// Starts logging. Levels from info on are shown.
+/// Starts logging JSON, as etcdctl does. Levels from info on are shown.
 pub fn to_stderr() {
+    start(Encoding::Json);
+}
+
+/// Starts logging text, as etcdutl does: time, level, caller, message and fields, separated by tabs.
+pub fn text_to_stderr() {
+    start(Encoding::Console);
+}
+
+fn start(encoding: Encoding) {
     tracing_subscriber::fmt()
-        .event_format(JsonLine)
+        .event_format(encoding)
         .with_max_level(Level::INFO)
         .with_writer(io::stderr)
         .init();
 }
 
-/// Writes events in the form of zap, Go's logger.
-struct JsonLine;
+/// The encodings of zap, Go's logger.
+enum Encoding {
+    Json,
+    Console,
+}
 
-impl<S, N> FormatEvent<S, N> for JsonLine
+impl<S, N> FormatEvent<S, N> for Encoding
 where
     S: Subscriber + for<'a> LookupSpan<'a>,
     N: for<'a> FormatFields<'a> + 'static,
@@ -38,30 +50,42 @@ where
         let level = metadata.level().as_str().to_ascii_lowercase();
         let mut time = String::new();
         SystemTime.format_time(&mut Writer::new(&mut time))?;
+        let file = metadata.file().and_then(|file| Path::new(file).file_name()).unwrap_or_default();
+        let caller = format!("{}:{}", file.to_string_lossy(), metadata.line().unwrap_or(0));
+        let mut fields = Fields::default();
+        event.record(&mut fields);
+        if let Encoding::Console = self {
+            let seconds = time.split('.').next().unwrap_or_default();
+            write!(writer, "{seconds}Z\t{level}\t{caller}\t{}", fields.message)?;
+            let others: Vec<_> =
+                fields.others.iter().map(|(name, json)| format!("\"{name}\": {json}")).collect();
+            if !others.is_empty() {
+                write!(writer, "\t{{{}}}", others.join(", "))?;
+            }
+            return writeln!(writer);
+        }
         write!(writer, "{{\"level\":\"{level}\",\"ts\":\"{time}\"")?;
         if metadata.target().starts_with("oxetcd_client") {
             writer.write_str(",\"logger\":\"etcd-client\"")?;
         }
-        let file = metadata.file().and_then(|file| Path::new(file).file_name()).unwrap_or_default();
-        let caller = format!("{}:{}", file.to_string_lossy(), metadata.line().unwrap_or(0));
-        write!(writer, ",\"caller\":\"{caller}\"")?;
-        let mut fields = Fields::default();
-        event.record(&mut fields);
-        write!(writer, ",\"msg\":{}{}}}", escape(&fields.message), fields.others)?;
-        writeln!(writer)
+        write!(writer, ",\"caller\":\"{caller}\",\"msg\":{}", escape(&fields.message))?;
+        for (name, json) in &fields.others {
+            write!(writer, ",\"{name}\":{json}")?;
+        }
+        writeln!(writer, "}}")
     }
 }
 
 #[derive(Default)]
 struct Fields {
     message: String,
-    others: String,
+    /// Names, and values as JSON.
+    others: Vec<(String, String)>,
 }
 
 impl Fields {
     fn add(&mut self, field: &Field, json: &str) {
-        let name = field.name().replace('_', "-");
-        self.others.push_str(&format!(",\"{name}\":{json}"));
+        self.others.push((field.name().replace('_', "-"), json.to_owned()));
     }
 }
 

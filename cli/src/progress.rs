@@ -35,6 +35,13 @@ pub fn keys(what: &'static str) -> ProgressBar {
     bar
 }
 
+/// The time spent on work whose progress is not known.
+pub fn clock(what: &'static str) -> ProgressBar {
+    let bar = styled(ProgressBar::no_length(), "{spinner} {msg}, {elapsed}").with_message(what);
+    bar.enable_steady_tick(REDRAW_EVERY);
+    bar
+}
+
 /// Writes how far a bar is to `out`, and flushes that; a bar on the same terminal makes room for the line.
 pub fn show_position(bar: &ProgressBar, out: &Output) {
     // Asked for beforehand: the bar is locked while it is suspended.

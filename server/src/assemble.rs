@@ -45,6 +45,7 @@ pub(crate) fn boot_options(config: &Config, metrics: &Arc<Metrics>) -> BootOptio
         joining: None,
         force_new_cluster: config.member.force_new_cluster,
         backend: config.member.backend.clone(),
+        factory: None,
         engine: EngineOptions { max_bytes: None },
         leases: lease_config(config),
         election_ticks: config.raft.election_ticks(),

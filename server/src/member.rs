@@ -21,6 +21,7 @@ use crate::{
     v2http::V2Api,
 };
 use oxetcd_api::etcdserverpb::LeaseCheckpoint;
+use oxetcd_storage::EngineFactory;
 use std::{
     sync::{Arc, atomic::Ordering},
     thread::JoinHandle,
@@ -86,6 +87,19 @@ impl Member {
     /// With a sentence that names what is in the way: an address that is taken, a data dir that cannot be
     /// used, a damaged file.
     pub async fn start(config: Config) -> Result<Member, String> {
+        Member::start_on(config, None).await
+    }
+
+    /// As [`Member::start`], with its data in an engine from outside instead of the one that `config` names.
+    ///
+    /// # Errors
+    /// As [`Member::start`], and when the engine's name is not allowed or the data dir is another engine's.
+    pub async fn start_with(mut config: Config, engine: Arc<dyn EngineFactory>) -> Result<Member, String> {
+        engine.name().clone_into(&mut config.member.backend);
+        Member::start_on(config, Some(engine)).await
+    }
+
+    async fn start_on(config: Config, factory: Option<Arc<dyn EngineFactory>>) -> Result<Member, String> {
         announce(&config);
         check_finished(&config.member.data_dir)?;
         let config = discover::first_members(config).await?;
@@ -103,7 +117,7 @@ impl Member {
         if let Some(tracing) = &config.observe.tracing {
             metrics.traces.start(tracing)?;
         }
-        let options = BootOptions { joining, ..boot_options(&config, &metrics) };
+        let options = BootOptions { joining, factory, ..boot_options(&config, &metrics) };
         let booted = tokio::task::spawn_blocking(move || boot(&options)).await.map_err(text)??;
         if returns && !config.member.force_new_cluster {
             Returning::new(&booted).check(&config, &client).await?;

@@ -107,13 +107,12 @@ async fn a_log_and_an_engine_of_different_members_are_refused() {
 }
 
 #[test]
-#[cfg(feature = "lmdb")]
 fn data_of_a_newer_version_is_refused() {
     use oxetcd_storage::{Batch, Durability, Engine, Table};
     let dir = tempfile::tempdir().expect("a directory");
     Server::start(dir.path(), &[]).terminate();
-    let path = dir.path().join("member/snap/lmdb");
-    let engine = oxetcd_storage_lmdb::Lmdb::open(&path, Default::default()).expect("the engine opens");
+    let path = dir.path().join("member/snap/db");
+    let engine = oxetcd_storage_bolt::Bolt::open(&path).expect("the engine opens");
     let mut batch = Batch::new();
     batch.put(Table::Meta, &b"storageVersion"[..], &b"9.1.0"[..]);
     engine.commit(&batch, Durability::Synced).expect("a commit");

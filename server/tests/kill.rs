@@ -178,3 +178,8 @@ async fn sled_loses_nothing() {
 async fn memory_loses_nothing() {
     nothing_is_lost("memory").await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn bolt_loses_nothing() {
+    nothing_is_lost("bolt").await;
+}

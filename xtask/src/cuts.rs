@@ -14,17 +14,18 @@ pub(crate) struct Options {
     /// Chooses their moments.
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// The engine: lmdb or sled.
-    #[arg(long, default_value = "lmdb")]
-    engine: String,
+    /// The engine; each of the default build when not given.
+    #[arg(long, value_parser = ["bolt", "lmdb", "sled", "rocksdb"])]
+    engine: Option<String>,
 }
 
 /// Needs root and loop devices; the test says so when it cannot have them.
 pub(crate) fn run(options: &Options) -> Result<()> {
-    let name = format!("{}_survives_power_cuts", options.engine);
-    // sled's is left out otherwise.
-    let mut test =
-        command::cargo(&["test", "--workspace", "--test", "power", "--", &name, "--include-ignored"]);
+    let name = format!("{}_survives_power_cuts", options.engine.as_deref().unwrap_or_default());
+    let mut test = command::cargo(&["test", "--workspace", "--test", "power", &name]);
+    if name.starts_with("rocksdb") {
+        test.args(["--features", "oxetcd-server/rocksdb"]);
+    }
     test.env("OXETCD_CUTS", options.cuts.to_string()).env("OXETCD_SEED", options.seed.to_string());
     command::run(&mut test)
 }

@@ -4,7 +4,7 @@ use oxetcd_cli::{args, log, print::Output, utl};
 use std::{os::unix::ffi::OsStringExt, process::ExitCode};
 
 fn main() -> ExitCode {
-    log::to_stderr();
+    log::text_to_stderr();
     let args = std::env::args_os().skip(1).map(OsStringExt::into_vec).collect();
     // Most commands wait for nothing but files.
     let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().build() {

@@ -1,9 +1,12 @@
 //! `defrag`: gives the room that a stopped member's data does not use back to the file system.
 
 use super::{failed, require, wait};
-use crate::args::{Command, Failure, Flag, Invocation};
+use crate::{
+    args::{Command, Failure, Flag, Invocation},
+    progress,
+};
 use oxetcd_datadir::Offline;
-use std::path::Path;
+use std::{path::Path, time::Duration};
 
 static DATA_DIR: Flag = Flag::text("data-dir", "", "data dir of a member that does not run (required)");
 
@@ -18,8 +21,22 @@ async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
     let dir = invocation.matches.text(&DATA_DIR);
     let wait = wait(invocation);
     tracing::info!(path = dir, "defragmenting directory");
-    let done = Offline::find(Path::new(&dir), wait).and_then(|data| data.defragment(wait, &mut |_| {}));
+    let done = Offline::find(Path::new(&dir), wait).and_then(|data| defragment(&data, wait));
     done.map_err(|error| failed(format!("Failed to defragment etcd data[{dir}] ({error})")))?;
     tracing::info!(path = dir, "finished defragmenting directory");
     Ok(())
+}
+
+fn defragment(data: &Offline, wait: Duration) -> Result<(), String> {
+    let mut bar = progress::clock("defragmenting");
+    // The total costs a pass over the file, which only a terminal is worth.
+    if !bar.is_hidden()
+        && let Some(total) = data.record_bytes(wait)?
+    {
+        bar.finish_and_clear();
+        bar = progress::known_bytes(total);
+    }
+    let done = data.defragment(wait, &mut |bytes| bar.inc(bytes));
+    bar.finish_and_clear();
+    done
 }

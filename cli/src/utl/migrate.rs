@@ -32,9 +32,11 @@ async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
         .map_err(|message| Failure::new(exit::BAD_ARGS, message))?;
     let dir = invocation.matches.text(&DATA_DIR);
     let force = invocation.matches.bool(&FORCE);
-    let done = oxetcd_datadir::migrate(Path::new(&dir), target, force, wait(invocation)).map_err(failed)?;
+    let bar = crate::progress::clock("migrating");
+    let done = oxetcd_datadir::migrate(Path::new(&dir), target, force, wait(invocation));
+    bar.finish_and_clear();
     let version = format!("{}.{}", target.0, target.1);
-    match done {
+    match done.map_err(failed)? {
         Migrated::UpToDate => tracing::info!(storage_version = version, "storage version up-to-date"),
         Migrated::Done => tracing::info!(new_storage_version = version, "updated storage version"),
         Migrated::Forced => tracing::warn!(storage_version = version, "forcefully set storage version"),

@@ -1,6 +1,7 @@
 //! etcdutl: the tree of its commands. They work on files, of members that do not run.
 
 mod completion;
+mod convert;
 mod defrag;
 mod hashkv;
 mod help;
@@ -40,6 +41,7 @@ pub static ETCDUTL: Command = Command {
         &version::VERSION,
         &completion::COMPLETION,
         &migrate::MIGRATE,
+        &convert::CONVERT,
         &recover::RECOVER,
         &migrate_v2::MIGRATE_V2,
         &help::HELP,

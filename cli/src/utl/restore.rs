@@ -47,7 +47,7 @@ static MARK_COMPACTED: Flag = Flag::switch(
 static BACKEND: Flag = Flag::text(
     "backend",
     "",
-    "storage engine to restore into (lmdb, rocksdb, sled); without it, a database that any etcd can start on",
+    "storage engine to restore into (bolt, lmdb, rocksdb, sled); bolt, which any etcd starts on, when not given",
 );
 
 pub(super) static RESTORE: Command = Command {

@@ -3,16 +3,21 @@
 use oxetcd_storage::{Engine, Memory};
 use std::{path::Path, sync::Arc};
 
-/// Every engine that this server can be built with, and the feature that brings it.
-pub(crate) const ENGINES: [(&str, Option<&str>); 4] =
-    [("memory", None), ("lmdb", Some("lmdb")), ("sled", Some("sled")), ("rocksdb", Some("rocksdb"))];
+/// Stands for the engine that has a data dir's data, and for [`BOLT`] in a new one.
+pub(crate) const AUTO: &str = "auto";
+/// The engine that works on `member/snap/db` in place.
+pub(crate) const BOLT: &str = "bolt";
+/// The engine that keeps nothing on disk.
+pub(crate) const MEMORY: &str = "memory";
+/// The engines with a folder of their own. Each comes with the cargo feature of its name.
+pub(crate) const IN_FOLDERS: [&str; 3] = ["lmdb", "sled", "rocksdb"];
 
 /// Refuses a name that no engine has, compiled in or not.
 pub(crate) fn check_known(name: &str) -> Result<(), String> {
-    if ENGINES.iter().any(|(known, _)| *known == name) {
+    let known = [[AUTO, BOLT, MEMORY], IN_FOLDERS].concat();
+    if known.contains(&name) {
         return Ok(());
     }
-    let known: Vec<&str> = ENGINES.iter().map(|(known, _)| *known).collect();
     Err(format!("unknown storage backend {name:?}: there are {}", known.join(", ")))
 }
 
@@ -42,7 +47,7 @@ pub struct EngineOptions {
     pub max_bytes: Option<u64>,
 }
 
-/// Opens the engine `name` in the directory `path`; `None` when it was not compiled in.
+/// Opens the engine `name` at `path`; `None` when it was not compiled in.
 #[allow(unused_variables)]
 pub(crate) fn open_compiled(
     name: &str,
@@ -50,7 +55,8 @@ pub(crate) fn open_compiled(
     options: EngineOptions,
 ) -> Option<oxetcd_storage::Result<Arc<dyn Engine>>> {
     match name {
-        "memory" => Some(Ok(Arc::new(Memory::new()))),
+        MEMORY => Some(Ok(Arc::new(Memory::new()))),
+        BOLT => Some(oxetcd_storage_bolt::Bolt::open(path).map(|engine| Arc::new(engine) as _)),
         #[cfg(feature = "lmdb")]
         "lmdb" => {
             // Small: what commits look at is mostly the end of the file, again and again.

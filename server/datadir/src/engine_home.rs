@@ -1,7 +1,8 @@
 //! Where an engine's files are, and how all of its data is exchanged for other data.
 //!
 //! ```text
-//!   lmdb                     what a new member writes
+//!   db                       bolt's one file, which is etcd's own; a rename exchanges it
+//!   lmdb                     what a new member writes with any other engine
 //!   lmdb.0000000000002a17    the same, made from a database that stood at this index of the log
 //!   lmdb.tmp                 such a one while it is made
 //! ```
@@ -9,17 +10,19 @@
 //! A directory gets its name when it is whole and on the device, so of several the one with the highest index
 //! counts, and the others are remains: of an exchange whose process was killed, or of the time before it.
 
-use crate::engine::{ENGINES, EngineOptions, check_known, open_compiled};
-use oxetcd_storage::{Batch, Durability, Engine};
+use crate::engine::{AUTO, BOLT, EngineOptions, IN_FOLDERS, MEMORY, check_known, open_compiled};
+use oxetcd_storage::{Batch, Durability, Engine, EngineFactory};
+use oxetcd_storage_bolt::Bolt;
 use std::{
     fs::{self, File},
     io,
+    panic::AssertUnwindSafe,
     path::{Path, PathBuf},
     sync::Arc,
 };
 
-/// The engine that keeps nothing on disk.
-const VOLATILE: &str = "memory";
+/// The file of [`BOLT`].
+const DATABASE: &str = "db";
 
 /// An open engine and its directory; `None` for one that has none.
 pub struct Opened {
@@ -35,32 +38,57 @@ pub struct EngineHome {
     name: String,
     snap_dir: PathBuf,
     options: EngineOptions,
+    factory: Option<Factory>,
 }
 
+/// Opens an engine from outside. A home keeps no state that a panic of it could leave half changed.
+type Factory = Arc<AssertUnwindSafe<Arc<dyn EngineFactory>>>;
+
 impl EngineHome {
-    /// The home of engine `name` below `snap_dir`.
+    /// The home of engine `name` below `snap_dir`. `auto` is the engine that has data there, or else `bolt`.
     ///
     /// # Errors
     /// When there is no such engine, or the directory holds another engine's data; the text says which.
     pub fn new(name: &str, snap_dir: &Path, options: EngineOptions) -> Result<Self, String> {
         check_known(name)?;
-        let home = EngineHome { name: name.to_owned(), snap_dir: snap_dir.to_owned(), options };
-        home.refuse_others()?;
-        Ok(home)
+        let name = if name == AUTO { EngineHome::found_in(snap_dir).unwrap_or(BOLT) } else { name };
+        let home =
+            EngineHome { name: name.to_owned(), snap_dir: snap_dir.to_owned(), options, factory: None };
+        home.refuse_others().map(|()| home)
     }
 
-    /// Name of the engine that has data below `snap_dir`, if one has.
+    /// The home of an engine from outside below `snap_dir`.
+    ///
+    /// # Errors
+    /// When the factory's name is taken or cannot name a folder, or the directory holds another engine's data.
+    pub fn with_factory(factory: Arc<dyn EngineFactory>, snap_dir: &Path) -> Result<Self, String> {
+        let name = factory.name().to_owned();
+        if name.is_empty() || !name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte))
+        {
+            return Err(format!("{name:?} cannot name an engine: use ASCII letters, digits, '-' and '_'"));
+        }
+        if check_known(&name).is_ok() || name == DATABASE || name.starts_with("tmp") {
+            return Err(format!("{name:?} cannot name an engine from outside: the server uses that name"));
+        }
+        let (options, factory) =
+            (EngineOptions { max_bytes: None }, Some(Arc::new(AssertUnwindSafe(factory))));
+        let home = EngineHome { name, snap_dir: snap_dir.to_owned(), options, factory };
+        home.refuse_others().map(|()| home)
+    }
+
+    /// Name of the engine that has a folder with data below `snap_dir`, if one has. `bolt` has no folder.
     pub fn found_in(snap_dir: &Path) -> Option<&'static str> {
-        let options = EngineOptions { max_bytes: None };
-        ENGINES.iter().map(|(name, _)| *name).find(|name| {
-            let home = EngineHome { name: (*name).to_owned(), snap_dir: snap_dir.to_owned(), options };
-            *name != VOLATILE && home.generations().is_ok_and(|found| !found.is_empty())
-        })
+        IN_FOLDERS.into_iter().find(|name| generations(snap_dir, name).is_ok_and(|found| !found.is_empty()))
     }
 
     /// Whether the engine forgets everything when the process ends.
     pub fn is_volatile(&self) -> bool {
-        self.name == VOLATILE
+        self.name == MEMORY
+    }
+
+    /// Whether the engine works on etcd's own `db`, so that nothing is imported or written back.
+    pub fn is_in_place(&self) -> bool {
+        self.name == BOLT
     }
 
     /// Where the member's snapshots and databases are.
@@ -76,21 +104,44 @@ impl EngineHome {
         if self.is_volatile() {
             return self.open_at(&self.snap_dir.join(&self.name));
         }
-        let mut generations = self.generations()?;
-        let newest = generations.pop().map_or_else(|| self.snap_dir.join(&self.name), |(_, path)| path);
-        let opened = self.open_at(&newest)?;
+        let mut generations = generations(&self.snap_dir, &self.name)?;
+        let first = self.snap_dir.join(if self.is_in_place() { DATABASE } else { &self.name });
+        let opened = self.open_at(&generations.pop().unwrap_or(first))?;
         // Its name may be there by grace of memory only, and the log will let go of what it holds.
         sync_dir(&self.snap_dir)
             .map_err(|error| format!("cannot sync {}: {error}", self.snap_dir.display()))?;
-        let old = generations.into_iter().map(|(_, path)| path);
-        for path in old.chain([self.temporary()]) {
+        // An interrupted conversion leaves another engine's behind.
+        let unfinished = IN_FOLDERS.into_iter().chain([&*self.name]).map(|name| self.temporary(name));
+        for path in generations.into_iter().chain(unfinished) {
             remove(&path).map_err(|error| format!("cannot remove {}: {error}", path.display()))?;
         }
         Ok(opened)
     }
 
+    /// Makes the database file at `path`, in this home's directory, the data of `bolt`. An open engine reads on
+    /// from the old data.
+    ///
+    /// # Errors
+    /// When the file is damaged or cannot be renamed; the old data stays then.
+    pub fn adopt(&self, path: &Path) -> Result<Opened, String> {
+        let adopted = Bolt::adopt(path, self.snap_dir.join(DATABASE));
+        let engine = adopted.map_err(|error| format!("cannot install {}: {error}", path.display()))?;
+        Ok(Opened { engine: Arc::new(engine), dir: None })
+    }
+
+    /// Removes the engine's folders. Each loses its name first: half of one must not be taken for data.
+    pub(crate) fn clear(&self) -> Result<(), String> {
+        let temporary = self.temporary(&self.name);
+        for path in generations(&self.snap_dir, &self.name)? {
+            let renamed = fs::rename(&path, &temporary).and_then(|()| sync_dir(&self.snap_dir));
+            let removed = renamed.and_then(|()| remove(&temporary));
+            removed.map_err(|error| format!("cannot remove {}: {error}", path.display()))?;
+        }
+        Ok(())
+    }
+
     /// Makes an engine that holds what `fill` puts into it, durably, and opens it. `index` is where in the log
-    /// that stands: higher than that of any data here. The old data is left alone.
+    /// that stands: higher than that of any data here. An open engine reads on from the old data.
     ///
     /// # Errors
     /// What `fill` says, or that of the engine or the file system. There is no new engine then.
@@ -104,7 +155,7 @@ impl EngineHome {
             fill(&*opened.engine)?;
             return Ok(opened);
         }
-        let (temporary, path) = (self.temporary(), self.snap_dir.join(format!("{}.{index:016x}", self.name)));
+        let temporary = self.temporary(&self.name);
         let failed = |error: io::Error| format!("cannot make {}: {error}", temporary.display());
         remove(&temporary).map_err(failed)?;
         let made = self.open_at(&temporary).and_then(|opened| {
@@ -112,64 +163,63 @@ impl EngineHome {
             let synced = opened.engine.commit(&Batch::new(), Durability::Synced);
             synced.map_err(|error| error.to_string())
         });
+        // The engine is closed by now.
         let published = made.and_then(|()| {
-            // The engine is closed by now.
-            fs::rename(&temporary, &path).and_then(|()| sync_dir(&self.snap_dir)).map_err(failed)
+            if self.is_in_place() {
+                return self.adopt(&temporary);
+            }
+            let path = self.snap_dir.join(format!("{}.{index:016x}", self.name));
+            fs::rename(&temporary, &path).and_then(|()| sync_dir(&self.snap_dir)).map_err(failed)?;
+            self.open_at(&path)
         });
-        if let Err(error) = published {
-            // What stays behind by accident is removed at the next start.
-            let _ = remove(&temporary);
-            return Err(error);
-        }
-        self.open_at(&path)
+        // What stays behind by accident is removed at the next start.
+        published.inspect_err(|_| drop(remove(&temporary)))
     }
 
-    fn temporary(&self) -> PathBuf {
-        self.snap_dir.join(format!("{}.tmp", self.name))
+    fn temporary(&self, engine: &str) -> PathBuf {
+        self.snap_dir.join(format!("{engine}.tmp"))
     }
 
     fn open_at(&self, path: &Path) -> Result<Opened, String> {
-        let opened = open_compiled(&self.name, path, self.options).ok_or_else(|| {
-            let feature = ENGINES.iter().find(|(known, _)| *known == self.name).and_then(|(_, f)| *f);
-            format!(
-                "storage backend {:?} was not compiled into this program: build it with `--features {}`",
-                self.name,
-                feature.unwrap_or(&self.name)
-            )
-        })?;
-        let dir = (!self.is_volatile()).then(|| path.to_owned());
+        let name = &self.name;
+        let opened = match &self.factory {
+            Some(factory) => crate::make_dir(path).map_err(Into::into).and_then(|()| factory.open(path)),
+            None => open_compiled(name, path, self.options).ok_or_else(|| {
+                format!("storage backend {name:?} was not compiled into this program: build it with `--features {name}`")
+            })?,
+        };
+        let dir = (!self.is_volatile() && !self.is_in_place()).then(|| path.to_owned());
         opened
             .map(|engine| Opened { engine, dir })
-            .map_err(|error| format!("cannot open the {} engine in {}: {error}", self.name, path.display()))
-    }
-
-    /// Directories with whole data, oldest first.
-    fn generations(&self) -> Result<Vec<(u64, PathBuf)>, String> {
-        let failed = |error: io::Error| format!("cannot read {}: {error}", self.snap_dir.display());
-        let mut found = Vec::new();
-        for entry in fs::read_dir(&self.snap_dir).map_err(failed)? {
-            let entry = entry.map_err(failed)?;
-            let index = entry.file_name().to_str().and_then(|name| generation(name, &self.name));
-            found.extend(index.map(|index| (index, entry.path())));
-        }
-        found.sort_unstable();
-        Ok(found)
+            .map_err(|error| format!("cannot open the {name} engine in {}: {error}", path.display()))
     }
 
     /// The data is in one engine; starting with another one beside it would show an empty store.
     fn refuse_others(&self) -> Result<(), String> {
-        for (other, _) in ENGINES.iter().filter(|(other, _)| *other != self.name) {
-            let home = EngineHome { name: (*other).to_owned(), ..self.clone() };
+        for other in IN_FOLDERS.into_iter().filter(|other| *other != self.name) {
             // A directory that is not there yet holds nothing of others either.
-            if let Some((_, path)) = home.generations().unwrap_or_default().pop() {
+            if let Some(path) = generations(&self.snap_dir, other).unwrap_or_default().pop() {
                 return Err(format!(
-                    "the data is in the {other} engine ({}): start with `--backend {other}`",
+                    "the data is in the {other} engine ({}): start with `--backend {other}`, or move it with `etcdutl convert`",
                     path.display()
                 ));
             }
         }
         Ok(())
     }
+}
+
+/// An engine's directories with whole data, oldest first.
+fn generations(snap_dir: &Path, engine: &str) -> Result<Vec<PathBuf>, String> {
+    let failed = |error: io::Error| format!("cannot read {}: {error}", snap_dir.display());
+    let mut found = Vec::new();
+    for entry in fs::read_dir(snap_dir).map_err(failed)? {
+        let entry = entry.map_err(failed)?;
+        let index = entry.file_name().to_str().and_then(|name| generation(name, engine));
+        found.extend(index.map(|index| (index, entry.path())));
+    }
+    found.sort_unstable();
+    Ok(found.into_iter().map(|(_, path)| path).collect())
 }
 
 /// The index in a directory's name; 0 for the one without.
@@ -181,12 +231,12 @@ fn generation(file_name: &str, engine: &str) -> Option<u64> {
     }
 }
 
-/// Removes a directory if it is there.
+/// Removes a directory or file if it is there.
 ///
 /// # Errors
 /// Those of the file system.
 pub fn remove(dir: &Path) -> io::Result<()> {
-    match fs::remove_dir_all(dir) {
+    match if dir.is_file() { fs::remove_file(dir) } else { fs::remove_dir_all(dir) } {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
         done => done,
     }
@@ -224,7 +274,7 @@ mod tests {
 
     #[test]
     fn an_unknown_engine_is_refused_with_the_known_ones() {
-        let error = refusal("bolt", Path::new("/nonexistent"));
+        let error = refusal("clay", Path::new("/nonexistent"));
         assert!(error.contains("memory, lmdb, sled, rocksdb"), "{error}");
     }
 

@@ -48,6 +48,11 @@ impl Database {
         Ok(notes)
     }
 
+    /// Whether the file at `path` is a database whose newest commit is one of the bolt engine.
+    pub fn is_ours(path: &Path) -> bool {
+        Reader::open(path).and_then(|reader| reader.is_last_commit_ours()).unwrap_or(false)
+    }
+
     /// Copies everything into `engine`, which is empty. What has been copied is not yet on the device.
     ///
     /// # Errors

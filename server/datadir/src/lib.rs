@@ -2,8 +2,8 @@
 //!
 //! ```text
 //!   member/wal/                     the write-ahead log
-//!   member/snap/<engine>[.<index>]  the data, in one engine's files: see [`EngineHome`]
-//!   member/snap/db                  the same in etcd's own file format, when the dir came from there or must go there
+//!   member/snap/db                  the data in etcd's own file, on which the bolt engine works in place
+//!   member/snap/<engine>[.<index>]  the data in another engine's files: see [`EngineHome`]
 //!   member/snap/<term>-<index>.snap the membership, as etcd 3.6 and older read it
 //! ```
 //!
@@ -13,6 +13,7 @@
 mod altered;
 mod backup;
 mod conf_state;
+mod convert;
 mod dirs;
 mod engine;
 mod engine_home;
@@ -35,6 +36,7 @@ mod v2_tree;
 pub use altered::{Altered, Progress};
 pub use backup::Backup;
 pub use conf_state::{decode_state, encode_state};
+pub use convert::convert;
 pub use dirs::{make_dir, sync_name};
 pub use engine::{EngineOptions, check_engine};
 pub use engine_home::{EngineHome, Opened, remove};

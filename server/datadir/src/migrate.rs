@@ -3,13 +3,14 @@
 //! Layouts from 3.5 to 3.7 differ in one thing: from 3.6 on the data names its version. Downwards, the log must hold
 //! nothing that the older program would not understand.
 
-use crate::{Database, Offline, Opened, offline::rewrite, open_database};
+use crate::{Database, Offline, Opened, offline::open_waiting, open_database};
 use oxetcd_consensus::{
     OsDisk, Wal,
     raftpb::{Entry, EntryType},
 };
 use oxetcd_machine::meta::{self, Notes};
 use oxetcd_storage::{Batch, Checkpoint, Durability, Engine, Table};
+use oxetcd_storage_bolt::{Bolt, Reader};
 use prost::Message;
 use std::{
     ops::ControlFlow,
@@ -122,16 +123,22 @@ fn needed(entry: &Entry) -> Option<(u64, u64)> {
 }
 
 fn set(offline: &Offline, target: (u64, u64), wait: Duration) -> Result<(), String> {
-    let version = format!("{}.{}.0", target.0, target.1).into_bytes();
+    let mut batch = Batch::new();
+    if target >= NAMED {
+        batch.put(Table::Meta, meta::STORAGE_VERSION, format!("{}.{}.0", target.0, target.1));
+    } else {
+        batch.delete(Table::Meta, meta::STORAGE_VERSION);
+    }
     let set_in_file = |path: &Path| {
-        rewrite(path, wait, &mut |_| {}, |_, altered| {
-            let records = altered.table(Table::Meta)?;
-            records.remove(meta::STORAGE_VERSION);
-            if target >= NAMED {
-                records.insert(meta::STORAGE_VERSION.to_vec(), version.clone());
-            }
-            Ok(())
-        })
+        let reader = open_waiting(path, wait, |path| Reader::open_alone(path))?;
+        let mut batch = batch.clone();
+        // This commit hides that another program made the one before.
+        if !reader.is_last_commit_ours().map_err(text)? {
+            batch.put(Table::Meta, meta::V2_STALE, "");
+        }
+        let set =
+            Bolt::from_reader(reader, path).and_then(|engine| engine.commit(&batch, Durability::Synced));
+        set.map_err(|error| format!("{}: {error}", path.display()))
     };
     match offline {
         Offline::File(path) => set_in_file(path),
@@ -140,9 +147,6 @@ fn set(offline: &Offline, target: (u64, u64), wait: Duration) -> Result<(), Stri
             if let Some(path) = same_data_in_file(opened, wait)? {
                 set_in_file(&path)?;
             }
-            // Ours names every version here; older programs get to see it in a database file only from 3.6 on.
-            let mut batch = Batch::new();
-            batch.put(Table::Meta, meta::STORAGE_VERSION, version);
             opened.engine.commit(&batch, Durability::Synced).map_err(text)
         }
     }

@@ -70,6 +70,24 @@ impl Offline {
         Ok(Arc::new(Buffer::new(self.engine(wait)?)))
     }
 
+    /// Bytes that [`Offline::defragment`] reports in all; `None` for an engine, which reports none.
+    ///
+    /// # Errors
+    /// As [`Offline::engine`].
+    pub fn record_bytes(&self, wait: Duration) -> Result<Option<u64>, String> {
+        let Offline::File(path) = self else { return Ok(None) };
+        let (reader, mut bytes) = (open_database(path, wait)?, 0);
+        let damaged = |error: Error| format!("{}: {error}", path.display());
+        for bucket in reader.buckets().map_err(damaged)? {
+            let count = |key: &[u8], value: &[u8]| {
+                bytes += (key.len() + value.len()) as u64;
+                std::ops::ControlFlow::Continue(())
+            };
+            reader.scan(&bucket, b"", count).map_err(damaged)?;
+        }
+        Ok(Some(bytes))
+    }
+
     /// Gives room that is not used back to the file system.
     ///
     /// # Errors
@@ -77,26 +95,20 @@ impl Offline {
     pub fn defragment(&self, wait: Duration, progress: &mut Progress<'_>) -> Result<(), String> {
         match self {
             Offline::Engine(opened) => opened.engine.defragment().map_err(|error| error.to_string()),
-            Offline::File(path) => rewrite(path, wait, progress, |reader, _| reader.check().map(drop)),
+            Offline::File(path) => rewrite(path, wait, progress),
         }
     }
 }
 
-/// Writes a database file anew, with changes. Nobody else has it open meanwhile.
+/// Writes a database file anew. Nobody else has it open meanwhile.
 ///
 /// # Errors
 /// When it is in use or damaged, or cannot be written; the text names it.
-pub(crate) fn rewrite(
-    path: &Path,
-    wait: Duration,
-    progress: &mut Progress<'_>,
-    change: impl FnOnce(&Reader, &mut Altered<'_>) -> Result<(), Error>,
-) -> Result<(), String> {
+fn rewrite(path: &Path, wait: Duration, progress: &mut Progress<'_>) -> Result<(), String> {
     let damaged = |error: Error| format!("{}: {error}", path.display());
     let reader = open_waiting(path, wait, |path| Reader::open_alone(path))?;
-    let mut altered = Altered::new(&reader).map_err(damaged)?;
-    change(&reader, &mut altered).map_err(damaged)?;
-    altered.write(path, progress)?;
+    reader.check().map_err(damaged)?;
+    Altered::new(&reader).map_err(damaged)?.write(path, progress)?;
     reader.file().retire().map_err(|error| damaged(error.into()))
 }
 
@@ -116,7 +128,7 @@ pub fn open_database(path: &Path, wait: Duration) -> Result<Reader, String> {
     open_waiting(path, wait, |path| Reader::open(path))
 }
 
-fn open_waiting(
+pub(crate) fn open_waiting(
     path: &Path,
     wait: Duration,
     open: impl Fn(&Path) -> Result<Reader, Error>,

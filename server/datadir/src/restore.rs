@@ -1,8 +1,8 @@
 //! A new data dir from a snapshot: the data of an old cluster, the members of a new one.
 //!
 //! What is kept are keys, leases, users, roles and alarms, and the v2 tree if a server of ours made the snapshot; who the members are, and how far a log had been applied, is
-//! of the new cluster. Without an engine the data goes into `member/snap/db`, on which etcd's own server works and
-//! which ours takes into its engine at the first start; with one it goes there directly.
+//! of the new cluster. Without an engine the data goes into `member/snap/db`, on which etcd's own server and ours
+//! work; with one it goes there directly.
 
 use crate::{
     Altered, EngineHome, EngineOptions, altered::Progress, check_finished, new_dir::NewDir, new_log::Founding,
@@ -116,7 +116,7 @@ impl Restore {
         if self.bump_revision > 0 {
             self.bump(reader, &mut altered)?;
         }
-        match &self.backend {
+        match self.backend.as_deref().filter(|name| *name != crate::engine::BOLT) {
             None => altered.write(&snap_dir.join("db"), progress)?,
             Some(name) => {
                 let home = EngineHome::new(name, snap_dir, EngineOptions { max_bytes: None })?;

@@ -13,7 +13,7 @@ pub(crate) fn apply(
     request: InternalRaftRequest,
 ) -> Option<&'static [Elsewhere]> {
     if let Some(set) = request.cluster_version_set {
-        meta::set_storage_version(step, &set.ver);
+        meta::follow_cluster_version(step, &set.ver);
         members.set_cluster_version(step, set.ver);
         Some(&[Elsewhere::Set])
     } else if let Some(set) = request.cluster_member_attr_set {

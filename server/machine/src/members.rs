@@ -66,7 +66,7 @@ impl State {
     }
 }
 
-const CLUSTER_VERSION: &[u8] = b"clusterVersion";
+pub(crate) const CLUSTER_VERSION: &[u8] = b"clusterVersion";
 
 impl Members {
     /// Reads them back.

@@ -3,6 +3,7 @@
 //! The applied index is written in the same step as the data that it speaks of. After a crash the log is
 //! replayed from there, so nothing is applied twice and nothing is left out.
 
+use crate::members::CLUSTER_VERSION;
 use oxetcd_storage::{Batch, Buffer, Engine, Result, Step, Table};
 
 const APPLIED_INDEX: &[u8] = b"consistent_index";
@@ -10,6 +11,11 @@ const APPLIED_TERM: &[u8] = b"term";
 const CONF_STATE: &[u8] = b"confState";
 /// Key of the version of the data's layout.
 pub const STORAGE_VERSION: &[u8] = b"storageVersion";
+/// Key that is there while the v2 records may be older than the rest: etcd's own server does not update them. A start
+/// then reads the tree from the snapshot file and the log.
+pub const V2_STALE: &[u8] = b"staleV2Records";
+/// The first layout that names itself in the database.
+const NAMED_LAYOUT: (u64, u64) = (3, 6);
 
 /// Index and term of the last applied entry; 0, 0 for a new member.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -107,8 +113,26 @@ pub fn set_conf_state(step: &Step<'_>, json: Vec<u8>) {
 /// # Errors
 /// When the engine cannot be read.
 pub fn storage_version(buffer: &Buffer) -> Result<Option<String>> {
-    let value = buffer.get(Table::Meta, STORAGE_VERSION)?;
-    Ok(value.map(|v| String::from_utf8_lossy(&v).into_owned()))
+    let text = |value: bytes::Bytes| String::from_utf8_lossy(&value).into_owned();
+    match buffer.get(Table::Meta, STORAGE_VERSION)? {
+        Some(named) => Ok(Some(text(named))),
+        None => {
+            Ok(buffer.get(Table::Cluster, CLUSTER_VERSION)?.map(text).filter(|version| is_unnamed(version)))
+        }
+    }
+}
+
+fn is_unnamed(version: &str) -> bool {
+    version_parts(version).is_some_and(|version| version < NAMED_LAYOUT)
+}
+
+/// Gives the data the layout of the cluster's version. That of 3.5 is known by having no name.
+pub(crate) fn follow_cluster_version(step: &Step<'_>, version: &str) {
+    if is_unnamed(version) {
+        step.delete(Table::Meta, STORAGE_VERSION);
+    } else {
+        set_storage_version(step, version);
+    }
 }
 
 /// Major and minor of a version such as `3.7.0`.

@@ -20,7 +20,7 @@ pub(crate) fn request(machine: &Machine, step: &Step<'_>, request: &Request) -> 
             members_changed(machine, step, if known { &[Elsewhere::Set] } else { &[] });
         }
         V2Change::ClusterVersion(version) => {
-            meta::set_storage_version(step, &version);
+            meta::follow_cluster_version(step, &version);
             members.set_cluster_version(step, version);
             members_changed(machine, step, &[Elsewhere::Set]);
         }

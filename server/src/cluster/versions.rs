@@ -119,7 +119,8 @@ async fn refuse_older(client: &PeerClient, members: &[Member]) -> Result<(), Str
 pub(super) async fn refuse_older_at_takeover(config: &Config, client: &PeerClient) -> Result<(), String> {
     let snap_dir = config.member.data_dir.join("member").join("snap");
     let file = snap_dir.join("db");
-    if !file.exists() || EngineHome::found_in(&snap_dir).is_some() {
+    if !file.exists() || EngineHome::found_in(&snap_dir).is_some() || oxetcd_datadir::Database::is_ours(&file)
+    {
         return Ok(());
     }
     let read = move || {

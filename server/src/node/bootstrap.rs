@@ -22,7 +22,7 @@ use oxetcd_consensus::{
 use oxetcd_lease::LeaseConfig;
 use oxetcd_machine::{Machine, Member, meta};
 use oxetcd_mvcc::Compaction;
-use oxetcd_storage::Buffer;
+use oxetcd_storage::{Buffer, EngineFactory};
 use prost::Message;
 use std::{
     fs, io,
@@ -48,6 +48,8 @@ pub(crate) struct BootOptions {
     pub(crate) force_new_cluster: bool,
     /// Name of the storage engine.
     pub(crate) backend: String,
+    /// An engine from outside, which counts instead.
+    pub(crate) factory: Option<Arc<dyn EngineFactory>>,
     /// What the engine is told.
     pub(crate) engine: EngineOptions,
     /// Settings of the lease book.
@@ -114,7 +116,10 @@ pub(crate) fn boot(options: &BootOptions) -> Result<Booted, String> {
     let (disk, snap_disk) = disks(&options.metrics);
     let wal_options = WalOptions { fsync: options.fsync, ..WalOptions::default() };
     let known = Wal::exists(&*disk, &wal_dir);
-    let home = EngineHome::new(&options.backend, &snap_dir, options.engine)?;
+    let home = match &options.factory {
+        Some(factory) => EngineHome::with_factory(factory.clone(), &snap_dir)?,
+        None => EngineHome::new(&options.backend, &snap_dir, options.engine)?,
+    };
     // First of all: whoever has the log owns the other files, too.
     let log = if known { Some(reopen(&disk, &wal_dir, wal_options, options)?) } else { None };
     let state = install::open(&home)?;
@@ -132,9 +137,9 @@ pub(crate) fn boot(options: &BootOptions) -> Result<Booted, String> {
     check_together(&log.restored, applied, &wal_dir)?;
     log.restored.conf_state = install::conf_state(&state.buffer, &log.restored)?;
     ToldAttributes::until(&snapshots, &log.restored, applied).complete(&state.buffer)?;
-    if state.taken {
-        taken_tree::until(&snapshots, &log.restored, applied, &state.buffer)?;
-    }
+    taken_tree::if_stale(&state.buffer, |buffer| {
+        taken_tree::until(&snapshots, &log.restored, applied, buffer)
+    })?;
     if known && options.force_new_cluster {
         force_new_cluster::rewrite(&mut log.wal, &mut log.restored, log.member_id, applied)?;
     }
@@ -155,6 +160,7 @@ pub(crate) fn boot(options: &BootOptions) -> Result<Booted, String> {
     // What memory was filled from is needed again.
     let needed = if home.is_volatile() { snapshot_index } else { applied + 1 };
     snapshots.release_databases(needed).map_err(text)?;
+    let timeout = if home.is_in_place() { Duration::ZERO } else { options.stop_export_timeout };
     Ok(Booted {
         member_id: log.member_id,
         cluster_id: log.cluster_id,
@@ -165,7 +171,7 @@ pub(crate) fn boot(options: &BootOptions) -> Result<Booted, String> {
         machine,
         home,
         engine_dir: state.dir,
-        way_back: WayBack { disk, snap_dir, wal_dir, wal_options, timeout: options.stop_export_timeout },
+        way_back: WayBack { disk, snap_dir, wal_dir, wal_options, timeout },
         compaction,
         snapshots,
         snapshot_index,
@@ -268,13 +274,16 @@ fn reopen(disk: &Arc<dyn Disk>, dir: &Path, wal: WalOptions, options: &BootOptio
     Ok(Log { member_id: metadata.node_id(), cluster_id: metadata.cluster_id(), wal, restored })
 }
 
-/// Removes databases whose receiving was interrupted: the leader sends another one. Only once the engine is open: while it
+/// Removes databases whose receiving or defragmenting was interrupted. Only once the engine is open: while it
 /// was free, a command may have been writing there.
 fn remove_interrupted(snap_dir: &Path) -> Result<(), String> {
     let failed = |error: io::Error| format!("cannot clean up {}: {error}", snap_dir.display());
     for entry in fs::read_dir(snap_dir).map_err(failed)? {
         let entry = entry.map_err(failed)?;
-        let is_rubbish = entry.file_name().to_str().is_some_and(|name| name.starts_with("tmp"));
+        let is_rubbish = entry
+            .file_name()
+            .to_str()
+            .is_some_and(|name| name.starts_with("tmp") || name.starts_with("db.tmp"));
         if is_rubbish && entry.file_type().map_err(failed)?.is_file() {
             fs::remove_file(entry.path()).map_err(failed)?;
         }

@@ -42,7 +42,7 @@ impl Exchange {
         let installed = install::install_snapshot(&self.home, metadata)?;
         let buffer = Arc::new(Buffer::new(installed.engine));
         ToldAttributes::in_snapshot(&self.snapshots, metadata).complete(&buffer)?;
-        taken_tree::in_snapshot(&self.snapshots, metadata, &buffer)?;
+        taken_tree::if_stale(&buffer, |buffer| taken_tree::in_snapshot(&self.snapshots, metadata, buffer))?;
         let (machine, compaction) = Machine::open(buffer, self.leases).map_err(text)?;
         let machine = Arc::new(machine);
         let old = shared.machine.swap(machine.clone());
@@ -53,7 +53,7 @@ impl Exchange {
         if !self.home.is_volatile() {
             // The engine has it; memory would need it at the next start.
             let received = install::snapshot_path(self.home.snap_dir(), metadata.index());
-            if let Err(error) = std::fs::remove_file(&received) {
+            if let Err(error) = adapters::remove(&received) {
                 tracing::warn!(path = %received.display(), %error, "cannot remove an installed database");
             }
         }

@@ -3,6 +3,8 @@
 //! There are three of them. A leader sends one to a member that lags too far behind (`<index>.snap.db`). A start
 //! finds the same file when the process was killed before it was installed. And `db` is what etcd's own server
 //! works on: it is ahead of the engine when that server ran on this data dir last.
+//!
+//! The bolt engine works on `db` itself, and installs a file by renaming it. Other engines copy its records.
 
 use crate::{
     adapters::{self, Database, EngineHome, Opened},
@@ -16,7 +18,7 @@ use oxetcd_machine::{
     Members,
     meta::{self, Applied, Notes},
 };
-use oxetcd_storage::{Batch, Buffer, Durability};
+use oxetcd_storage::{Batch, Buffer, Durability, Engine, Table};
 use prost::Message;
 use std::{
     path::{Path, PathBuf},
@@ -29,13 +31,11 @@ pub(crate) struct State {
     pub(crate) buffer: Arc<Buffer>,
     /// The engine's directory; `None` for one that has none.
     pub(crate) dir: Option<PathBuf>,
-    /// Whether they were taken over from a database file just now.
-    pub(crate) taken: bool,
 }
 
 impl From<Opened> for State {
     fn from(opened: Opened) -> Self {
-        State { buffer: Arc::new(Buffer::new(opened.engine)), dir: opened.dir, taken: false }
+        State { buffer: Arc::new(Buffer::new(opened.engine)), dir: opened.dir }
     }
 }
 
@@ -74,6 +74,14 @@ pub(crate) fn go_path(snap_dir: &Path) -> PathBuf {
 /// When the file is missing, damaged, or not the snapshot's; the text names it.
 pub(crate) fn install_snapshot(home: &EngineHome, metadata: &SnapshotMetadata) -> Result<Opened, String> {
     let path = snapshot_path(home.snap_dir(), metadata.index());
+    if !path.exists() {
+        return Err(format!(
+            "the data is older than the log's snapshot at {}: failed to find database snapshot file (snap: snapshot \
+             file doesn't exist): {}",
+            metadata.index(),
+            path.display()
+        ));
+    }
     let database = Database::open(&path)
         .map_err(|error| format!("the snapshot at {} cannot be restored: {error}", metadata.index()))?;
     let mut notes = database.notes()?;
@@ -92,7 +100,7 @@ pub(crate) fn install_snapshot(home: &EngineHome, metadata: &SnapshotMetadata) -
     if let (None, Some(state)) = (&notes.conf_state, named) {
         notes.conf_state = Some(conf_change::encode_state(state));
     }
-    install(home, &database, &notes, &path)
+    install(home, database, &notes, &path)
 }
 
 /// Opens the engine. The database of etcd's own server becomes its data if it is ahead of the engine; the file
@@ -101,8 +109,16 @@ pub(crate) fn install_snapshot(home: &EngineHome, metadata: &SnapshotMetadata) -
 /// # Errors
 /// When the engine cannot be opened, or the file is damaged or in use; the text names it.
 pub(crate) fn open(home: &EngineHome) -> Result<State, String> {
-    let state = State::from(home.open()?);
     let path = go_path(home.snap_dir());
+    if home.is_in_place() {
+        let is_foreign = path.exists() && !Database::is_ours(&path);
+        let state = State::from(home.open()?);
+        if is_foreign {
+            state.buffer.begin().put(Table::Meta, meta::V2_STALE, "");
+        }
+        return Ok(state);
+    }
+    let state = State::from(home.open()?);
     // One without content is what is left when etcd's own server was stopped while it made the file.
     if path.metadata().map_or(0, |file| file.len()) == 0 {
         return Ok(state);
@@ -112,20 +128,24 @@ pub(crate) fn open(home: &EngineHome) -> Result<State, String> {
     if notes.applied.index <= state.applied()?.index {
         return Ok(state);
     }
-    let installed = install(home, &database, &notes, &path)?;
+    let installed = install(home, database, &notes, &path)?;
     state.discard();
-    Ok(State { taken: true, ..installed.into() })
+    Ok(installed.into())
 }
 
-fn install(home: &EngineHome, database: &Database, notes: &Notes, path: &Path) -> Result<Opened, String> {
+fn install(home: &EngineHome, database: Database, notes: &Notes, path: &Path) -> Result<Opened, String> {
     let began = Instant::now();
     tracing::info!(path = %path.display(), index = notes.applied.index, "installing database");
-    let opened = home.make(notes.applied.index, |engine| {
-        database.copy_to(engine)?;
-        let mut batch = Batch::new();
-        notes.put_into(&mut batch);
-        engine.commit(&batch, Durability::Synced).map_err(|error| error.to_string())
-    })?;
+    let mut batch = Batch::new();
+    notes.put_into(&mut batch);
+    batch.put(Table::Meta, meta::V2_STALE, "");
+    let note = |engine: &dyn Engine| engine.commit(&batch, Durability::Synced).map_err(text);
+    let opened = if home.is_in_place() {
+        drop(database);
+        home.adopt(path).and_then(|opened| note(&*opened.engine).map(|()| opened))?
+    } else {
+        home.make(notes.applied.index, |engine| database.copy_to(engine).and_then(|()| note(engine)))?
+    };
     tracing::info!(took = ?began.elapsed(), index = notes.applied.index, "installed database");
     Ok(opened)
 }
@@ -145,7 +165,7 @@ pub(crate) fn catch_up(home: &EngineHome, state: State, log: &RestoredLog) -> Re
     };
     let installed = install_snapshot(home, &metadata)?;
     state.discard();
-    Ok(State { taken: true, ..installed.into() })
+    Ok(installed.into())
 }
 
 /// Has the log name its first members. Snapshot records of etcd 3.4 and older do not: the `.snap` file does that they

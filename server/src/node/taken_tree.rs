@@ -10,8 +10,8 @@ use oxetcd_consensus::{
     raftpb::{EntryType, SnapshotMetadata},
 };
 use oxetcd_datadir::membership_json;
-use oxetcd_machine::{Roster, V2Records, v2_counts, v2_replay};
-use oxetcd_storage::Buffer;
+use oxetcd_machine::{Roster, V2Records, meta::V2_STALE, v2_counts, v2_replay};
+use oxetcd_storage::{Buffer, Table};
 use oxetcd_v2::Tree;
 
 /// Most learners that members of such versions allow.
@@ -28,6 +28,21 @@ fn saved(snapshots: &SnapStore, metadata: &SnapshotMetadata) -> Option<(Tree, Ro
             None
         }
     }
+}
+
+/// Calls `rebuild` if the v2 records in `buffer` are marked as stale, and removes the mark behind it.
+///
+/// # Errors
+/// Those of `rebuild`, or when the engine cannot be read.
+pub(crate) fn if_stale(
+    buffer: &Buffer,
+    rebuild: impl FnOnce(&Buffer) -> Result<(), String>,
+) -> Result<(), String> {
+    if buffer.get(Table::Meta, V2_STALE).map_err(|error| error.to_string())?.is_some() {
+        rebuild(buffer)?;
+        buffer.begin().delete(Table::Meta, V2_STALE);
+    }
+    Ok(())
 }
 
 /// Puts the tree of a snapshot into `buffer`, whose data came with it.

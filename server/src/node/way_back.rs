@@ -1,4 +1,4 @@
-//! The way back: every data dir stays one that etcd's own server can start on.
+//! The way back from an engine other than bolt: its data dir stays one that etcd's own server can start on.
 //!
 //! That server works on `member/snap/db`, and goes through the log from the newest snapshot record on, leaving out what
 //! the file has already. So at every clean stop the file is written anew with this member's state; the log needs no

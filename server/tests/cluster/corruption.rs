@@ -1,5 +1,4 @@
 //! A member whose data are not what they should be is found.
-#![cfg(feature = "lmdb")]
 
 use crate::harness::{
     ask::{ANSWER_LIMIT, connect, maintenance, within},
@@ -19,9 +18,9 @@ const FLAGS: [&str; 4] = ["--corrupt-check-time", "1s", "--feature-gates", "Init
 
 /// Changes one byte of the first record that a stopped member holds.
 fn damage(data_dir: &Path) {
-    let path = data_dir.join("member/snap/lmdb");
+    let path = data_dir.join("member/snap/db");
     assert!(path.exists(), "the engine is not where it was");
-    let engine = oxetcd_storage_lmdb::Lmdb::open(path, Default::default()).expect("nobody uses it");
+    let engine = oxetcd_storage_bolt::Bolt::open(path).expect("nobody uses it");
     let mut first = None;
     let visit = &mut |key: &[u8], value: &[u8]| {
         first = Some((key.to_vec(), value.to_vec()));

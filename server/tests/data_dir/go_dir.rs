@@ -6,14 +6,17 @@ use crate::{
 };
 use std::fs;
 
-#[tokio::test]
+/// An engine that imports the database, and writes it back.
+const LMDB: &str = "--backend=lmdb";
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 #[cfg(feature = "lmdb")]
 async fn the_database_is_installed_and_kept() {
     let dir = tempfile::tempdir().expect("a folder");
-    let (state, _) = go_data_dir(dir.path(), &[]).await;
+    let (state, _) = go_data_dir(dir.path(), &[LMDB]).await;
     forget_engine(dir.path());
     let database = fs::read(snap(dir.path()).join("db")).expect("read");
-    let server = Server::start(dir.path(), &[]);
+    let server = Server::start(dir.path(), &[LMDB]);
     assert_eq!(state_of(&server).await, state);
     server.kill();
     assert_eq!(fs::read(snap(dir.path()).join("db")).expect("kept"), database);
@@ -23,18 +26,18 @@ async fn the_database_is_installed_and_kept() {
     assert_eq!(state_of(&server).await, state);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 #[cfg(feature = "lmdb")]
 async fn whichever_is_ahead_counts() {
     let dir = tempfile::tempdir().expect("a folder");
-    go_data_dir(dir.path(), &[]).await;
+    go_data_dir(dir.path(), &[LMDB]).await;
     // Ours goes on, and has no time to write the database.
-    let server = Server::start(dir.path(), &[]);
+    let server = Server::start(dir.path(), &[LMDB]);
     let channel = connect(&server.url()).await;
     write(&channel, "third").await;
     let ahead = read(&channel).await;
     server.kill();
-    let server = Server::start(dir.path(), &[]);
+    let server = Server::start(dir.path(), &[LMDB]);
     assert_eq!(state_of(&server).await, ahead);
     assert!(server.terminate().success());
     // Now the database stands where the engine does; an engine that lost its directory loses nothing.
@@ -42,7 +45,7 @@ async fn whichever_is_ahead_counts() {
     let old = snap(dir.path()).join(kept);
     let aside = dir.path().join("aside");
     fs::rename(&old, &aside).expect("moved");
-    let server = Server::start(dir.path(), &[]);
+    let server = Server::start(dir.path(), &[LMDB]);
     let channel = connect(&server.url()).await;
     assert_eq!(read(&channel).await, ahead);
     write(&channel, "fourth").await;
@@ -51,12 +54,12 @@ async fn whichever_is_ahead_counts() {
     // An old engine beside a newer database: what etcd's own server leaves.
     forget_engine(dir.path());
     fs::rename(&aside, &old).expect("moved back");
-    let server = Server::start(dir.path(), &[]);
+    let server = Server::start(dir.path(), &[LMDB]);
     assert_eq!(state_of(&server).await, newest);
     assert!(!old.exists(), "data that nobody can use is removed");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 #[cfg(feature = "lmdb")]
 async fn a_damaged_database_is_named() {
     let dir = tempfile::tempdir().expect("a folder");
@@ -68,12 +71,12 @@ async fn a_damaged_database_is_named() {
     assert!(refusal.output.contains(&path.display().to_string()), "{}", refusal.output);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 #[cfg(feature = "lmdb")]
 async fn every_clean_stop_leaves_a_database_unless_told_not_to() {
     let dir = tempfile::tempdir().expect("a folder");
     let path = snap(dir.path()).join("db");
-    let server = Server::start(dir.path(), &["--stop-export-timeout", "0"]);
+    let server = Server::start(dir.path(), &[LMDB, "--stop-export-timeout", "0"]);
     write(&connect(&server.url()).await, "first").await;
     assert!(server.terminate().success());
     assert!(!path.exists());

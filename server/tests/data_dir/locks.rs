@@ -46,7 +46,7 @@ fn all_files(dir: &Path) -> Vec<(PathBuf, u64, std::time::SystemTime)> {
     found
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 #[cfg(target_os = "linux")]
 async fn a_data_dir_in_use_is_left_alone() {
     let dir = tempfile::tempdir().expect("a folder");

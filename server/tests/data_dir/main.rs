@@ -3,9 +3,13 @@
 #[path = "../support/mod.rs"]
 mod support;
 
+#[path = "../cluster/harness/dice.rs"]
+mod dice;
+mod engines;
 mod go_dir;
 mod locks;
 mod mixed;
+mod mixed_kills;
 mod older;
 mod received;
 mod state;

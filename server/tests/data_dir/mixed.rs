@@ -4,7 +4,7 @@
 
 use crate::{
     state::{State, connect, read, snap, write},
-    support::Server,
+    support::{Server, http, http_get},
 };
 use oxetcd_storage_bolt::Reader;
 use std::{
@@ -13,15 +13,17 @@ use std::{
 };
 
 const TURNS: usize = 3;
+/// One that works in place, and one that imports and writes back.
+const ENGINES: [&str; 2] = ["bolt", "lmdb"];
 
-/// Starts the member, compares it with what was there, writes, and stops it.
-async fn turn(
+/// Starts the member with the official `program`, or else with ours.
+pub(crate) fn launch(
     program: Option<&Path>,
     dir: &Path,
     ports: (u16, u16),
-    before: Option<State>,
+    more: &[&str],
     name: &str,
-) -> State {
+) -> Server {
     let (client, peer) = (format!("http://127.0.0.1:{}", ports.0), format!("http://127.0.0.1:{}", ports.1));
     let cluster = format!("m={peer}");
     let flags = [
@@ -41,9 +43,13 @@ async fn turn(
         "20",
     ];
     let mut command = Command::new(program.unwrap_or(Path::new(env!("CARGO_BIN_EXE_etcd"))));
-    command.arg("--data-dir").arg(dir).args(flags);
-    let server = Server::launch(command).unwrap_or_else(|refusal| panic!("{name}: {refusal:?}"));
-    let channel = connect(&client).await;
+    command.arg("--data-dir").arg(dir).args(flags).args(more);
+    Server::launch(command).unwrap_or_else(|refusal| panic!("{name}: {refusal:?}"))
+}
+
+/// Compares a member with what was there, writes, and stops it.
+async fn turn(server: Server, dir: &Path, before: Option<State>, name: &str) -> State {
+    let channel = connect(&server.url()).await;
     if let Some(before) = before {
         assert_eq!(read(&channel).await, before, "as {name} found it");
     }
@@ -57,7 +63,7 @@ async fn turn(
 }
 
 /// Both in turn, beginning with the official program or ours.
-async fn take_turns(official: &Path, official_begins: bool) {
+async fn take_turns(official: &Path, official_begins: bool, engine: &str) {
     let dir = tempfile::tempdir().expect("a folder");
     // The ports must stay the same from turn to turn: they are part of who the member is.
     let ports = (oxetcd_testkit::free_port(), oxetcd_testkit::free_port());
@@ -65,30 +71,65 @@ async fn take_turns(official: &Path, official_begins: bool) {
     for number in 0..2 * TURNS {
         let is_official = (number % 2 == 0) == official_begins;
         let name = format!("{}{number}", if is_official { "official" } else { "ours" });
-        state = Some(turn(is_official.then_some(official), dir.path(), ports, state, &name).await);
+        let flags = if is_official { &[][..] } else { &["--backend", engine] };
+        let server = launch(is_official.then_some(official), dir.path(), ports, flags, &name);
+        state = Some(turn(server, dir.path(), state, &name).await);
     }
 }
 
-fn official() -> PathBuf {
+/// The version of an official program: `3.7.1`.
+pub(crate) fn version(official: &Path) -> String {
+    let said = Command::new(official).arg("--version").output().expect("it runs").stdout;
+    String::from_utf8_lossy(&said).split_whitespace().nth(2).expect("etcd Version: ...").to_owned()
+}
+
+pub(crate) fn official() -> PathBuf {
     let folder =
         std::env::var_os("OXETCD_OFFICIAL").expect("OXETCD_OFFICIAL names a folder: see `cargo xtask mixed`");
     Path::new(&folder).join("etcd")
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 #[ignore = "needs the official etcd: cargo xtask mixed"]
 async fn one_data_dir_serves_the_official_program_and_ours_in_turn() {
-    take_turns(&official(), true).await;
+    for engine in ENGINES {
+        take_turns(&official(), true, engine).await;
+    }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 #[ignore = "needs the official etcd: cargo xtask mixed"]
 async fn a_mixed_life_may_begin_with_ours() {
     let official = official();
-    let version = Command::new(&official).arg("--version").output().expect("it runs").stdout;
-    if !String::from_utf8_lossy(&version).contains("Version: 3.7.") {
+    if !version(&official).starts_with("3.7.") {
         eprintln!("skipped: a new cluster of ours speaks 3.7, which this official program does not");
         return;
     }
-    take_turns(&official, false).await;
+    for engine in ENGINES {
+        take_turns(&official, false, engine).await;
+    }
+}
+
+#[test]
+#[ignore = "needs the official etcd: cargo xtask mixed"]
+fn v2_keys_that_either_program_wrote_are_found_by_the_other() {
+    let official = official();
+    if !version(&official).starts_with("3.5.") {
+        return eprintln!("skipped: this official program has no v2 API");
+    }
+    let dir = tempfile::tempdir().expect("a folder");
+    let ports = (oxetcd_testkit::free_port(), oxetcd_testkit::free_port());
+    let mut before = None;
+    for turn in 0..2 * TURNS {
+        let server = launch((turn % 2 == 0).then_some(&official), dir.path(), ports, &["--enable-v2"], "v2");
+        let keys = || http_get(server.endpoint(), "/v2/keys/?sorted=true&quorum=true");
+        assert!(before.is_none_or(|before| before == keys()), "turn {turn}: {:?}", keys());
+        for number in 0..15 {
+            assert!(
+                http(server.endpoint(), "PUT", &format!("/v2/keys/{number}?value={turn}"), "").status < 300
+            );
+        }
+        before = Some(keys());
+        server.kill();
+    }
 }

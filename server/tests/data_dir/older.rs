@@ -41,7 +41,7 @@ fn contents(dir: &Path, found: &mut BTreeMap<PathBuf, Vec<u8>>) {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 #[cfg(feature = "lmdb")]
 async fn members_of_3_4_are_not_harmed() {
     let dir = tempfile::tempdir().expect("a folder");

@@ -32,24 +32,29 @@ async fn is_installed(backend: &str) {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn bolt_takes_the_received_snapshot_for_its_file() {
+    is_installed("bolt").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 #[cfg(feature = "lmdb")]
 async fn lmdb_is_brought_up_to_the_received_snapshot() {
     is_installed("lmdb").await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 #[cfg(feature = "sled")]
 async fn sled_is_brought_up_to_the_received_snapshot() {
     is_installed("sled").await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn memory_is_filled_from_the_received_snapshot_at_every_start() {
     is_installed("memory").await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 #[cfg(feature = "lmdb")]
 async fn a_missing_or_damaged_snapshot_is_named() {
     let dir = tempfile::tempdir().expect("a folder");

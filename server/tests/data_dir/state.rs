@@ -83,7 +83,9 @@ pub(crate) async fn go_data_dir(dir: &Path, flags: &[&str]) -> (State, u64) {
         database.extend_from_slice(&piece.blob);
     }
     database.truncate(database.len() - CHECKSUM_BYTES);
-    std::fs::write(snap(dir).join("db"), database).expect("written");
+    if !snap(dir).join("db").exists() {
+        std::fs::write(snap(dir).join("db"), database).expect("written");
+    }
     write(&channel, "second").await;
     let state = read(&channel).await;
     assert!(server.terminate().success());

@@ -123,7 +123,7 @@ async fn snapshots_refusals_and_what_there_is_are_counted() -> Outcome {
             // Nobody has asked for a probe yet.
             ("etcd_server_healthcheck{name=\"linearizable_read\",type=\"readyz\"}", 1.0),
             ("etcd_server_healthcheck{name=\"serializable_read\",type=\"livez\"}", 1.0),
-            ("oxetcd_engine_info{engine=\"lmdb\"}", 1.0),
+            ("oxetcd_engine_info{engine=\"bolt\"}", 1.0),
             ("oxetcd_leases", 1.0),
             ("oxetcd_requests_refused_total{reason=\"size\"}", 1.0),
         ],

@@ -16,7 +16,14 @@ pub(crate) const BYTES: u64 = 3 << 30;
 const MEMORY: &str = "/dev/shm";
 const MEMORY_NEEDED_KB: u64 = 6 << 20;
 
+/// ext4, and XFS where the kernel and the tools for it are there.
+pub(crate) fn file_systems() -> Vec<&'static str> {
+    let has_xfs = Disk::with("xfs", BYTES).is_ok();
+    if has_xfs { vec!["ext4", "xfs"] } else { vec!["ext4"] }
+}
+
 pub(crate) struct Disk {
+    file_system: &'static str,
     dir: TempDir,
     /// The device's name: `loop3`.
     device: String,
@@ -28,7 +35,12 @@ impl Disk {
     /// # Errors
     /// With the reason, where such disks cannot be had.
     pub(crate) fn new(bytes: u64) -> Result<Disk, String> {
-        Disk::made_in(folder()?, bytes)
+        Disk::with("ext4", bytes)
+    }
+
+    /// As [`Disk::new`], with one of [`file_systems`].
+    pub(crate) fn with(file_system: &'static str, bytes: u64) -> Result<Disk, String> {
+        Disk::made_in(folder()?, file_system, bytes)
     }
 
     /// An empty disk whose device fails to write once it has taken `taken_bytes`, until it is told otherwise.
@@ -40,7 +52,7 @@ impl Disk {
         // The device's file runs out of room, which nobody on the device can foresee.
         let size = format!("size={taken_bytes}");
         run(Command::new("mount").args(["-t", "tmpfs", "-o", &size, "tmpfs"]).arg(dir.path()))?;
-        let disk = Disk::made_in(dir, BYTES)?;
+        let disk = Disk::made_in(dir, "ext4", BYTES)?;
         // Page by page: of a longer piece that finds room for a part only, the device would say that all is written.
         let pieces = format!("/sys/block/{}/queue/max_sectors_kb", disk.device);
         fs::write(&pieces, "4").map_err(|error| format!("cannot write {pieces}: {error}"))?;
@@ -53,11 +65,14 @@ impl Disk {
         run(Command::new("mount").args(["-o", &size]).arg(self.dir.path())).expect("it can be made larger");
     }
 
-    fn made_in(dir: TempDir, bytes: u64) -> Result<Disk, String> {
+    fn made_in(dir: TempDir, file_system: &'static str, bytes: u64) -> Result<Disk, String> {
         let image = image(dir.path());
         let made = fs::File::create(&image).and_then(|file| file.set_len(bytes));
         made.map_err(|error| format!("cannot make {}: {error}", image.display()))?;
-        Disk::mounted(dir, |device| {
+        Disk::mounted(dir, file_system, |device| {
+            if file_system == "xfs" {
+                return run(Command::new("mkfs.xfs").args(["-q", "-f", "-K", device])).map(drop);
+            }
             // All of it now: a thread of the kernel would go on writing to the device otherwise. And little of it.
             let eager = "lazy_itable_init=0,lazy_journal_init=0,nodiscard";
             let mut make = Command::new("mkfs.ext4");
@@ -66,16 +81,22 @@ impl Disk {
         })
     }
 
-    fn mounted(dir: TempDir, prepare: impl FnOnce(&str) -> Result<(), String>) -> Result<Disk, String> {
+    fn mounted(
+        dir: TempDir,
+        file_system: &'static str,
+        prepare: impl FnOnce(&str) -> Result<(), String>,
+    ) -> Result<Disk, String> {
         let point = mount_point(dir.path());
         fs::create_dir_all(&point).map_err(|error| format!("cannot make {}: {error}", point.display()))?;
         let device = run(Command::new("losetup").args(["--find", "--show"]).arg(image(dir.path())))?;
-        let mounted =
-            prepare(&device).and_then(|()| run(Command::new("mount").arg(&device).arg(&point)).map(drop));
+        // A copy has the id of its original.
+        let options = if file_system == "xfs" { "nouuid" } else { "defaults" };
+        let mounted = prepare(&device)
+            .and_then(|()| run(Command::new("mount").args(["-o", options, &device]).arg(&point)).map(drop));
         // Once it is mounted, this only says that the device goes with the last who uses it.
         let let_go = run(Command::new("losetup").args(["--detach", &device])).map(drop);
         mounted.and(let_go)?;
-        Ok(Disk { dir, device: device.trim_start_matches("/dev/").to_owned() })
+        Ok(Disk { file_system, dir, device: device.trim_start_matches("/dev/").to_owned() })
     }
 
     /// Where its files are.
@@ -93,7 +114,8 @@ impl Disk {
                 .expect("the image can be copied");
             // The kernel writes, too, and a sync that had begun goes on.
             if before.is_some() && before == self.writes() {
-                return Disk::mounted(dir, |_| Ok(())).expect("a file system survives a power cut");
+                return Disk::mounted(dir, self.file_system, |_| Ok(()))
+                    .expect("a file system survives a power cut");
             }
         }
     }

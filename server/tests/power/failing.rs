@@ -157,7 +157,11 @@ async fn lmdb_does_not_build_on_a_failed_sync() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[cfg(feature = "sled")]
-#[ignore = "it does not always: docs/operations.md"]
 async fn sled_does_not_build_on_a_failed_sync() {
     a_failed_sync_is_not_built_on("sled").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn bolt_does_not_build_on_a_failed_sync() {
+    a_failed_sync_is_not_built_on("bolt").await;
 }

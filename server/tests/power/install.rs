@@ -27,11 +27,11 @@ const WITHIN_US: usize = 1_500_000;
 const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Member `at` of three.
-fn member(at: usize, ports: &[u16; 3], data_dir: &Path) -> Command {
+fn member(engine: &str, at: usize, ports: &[u16; 3], data_dir: &Path) -> Command {
     let url = |at: usize| format!("http://127.0.0.1:{}", ports[at]);
     let cluster: Vec<String> = (0..ports.len()).map(|at| format!("m{at}={}", url(at))).collect();
     let mut command = Command::new(env!("CARGO_BIN_EXE_etcd"));
-    command.arg("--data-dir").arg(data_dir);
+    command.arg("--data-dir").arg(data_dir).args(["--backend", engine]);
     command.args(["--name", &format!("m{at}"), "--initial-cluster", &cluster.join(",")]);
     command.args(["--listen-peer-urls", &url(at), "--initial-advertise-peer-urls", &url(at)]);
     command.args(["--listen-client-urls", "http://127.0.0.1:0"]);
@@ -41,7 +41,7 @@ fn member(at: usize, ports: &[u16; 3], data_dir: &Path) -> Command {
 }
 
 /// Hash of the keys at `revision`, once the member has come that far.
-async fn hash(server: &Server, revision: i64) -> u32 {
+pub(crate) async fn hash(server: &Server, revision: i64) -> u32 {
     let mut client = MaintenanceClient::new(connect(server).await);
     let began = Instant::now();
     loop {
@@ -53,9 +53,7 @@ async fn hash(server: &Server, revision: i64) -> u32 {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg(feature = "lmdb")]
-async fn a_snapshot_is_installed_whole_or_again() {
+async fn a_snapshot_is_installed_whole_or_again(engine: &str) {
     let mut disk = match Disk::new(BYTES) {
         Ok(disk) => disk,
         Err(why) => return say(&format!("SKIPPED: no power is cut while a snapshot is installed: {why}")),
@@ -64,7 +62,7 @@ async fn a_snapshot_is_installed_whole_or_again() {
     let mut dice = Dice::new(7);
     // Two of them serve as soon as they have found each other.
     let others = [0, 1].map(|at| {
-        let command = member(at, &ports, &rest.path().join(at.to_string()));
+        let command = member(engine, at, &ports, &rest.path().join(at.to_string()));
         tokio::task::spawn_blocking(move || Server::launch(command).expect("it starts"))
     });
     let mut servers = Vec::new();
@@ -78,7 +76,7 @@ async fn a_snapshot_is_installed_whole_or_again() {
             let written = put(&mut client, format!("{number}"), BYTES_A_WRITE, &mut dice).await;
             revision = written.unwrap_or(0).max(revision);
         }
-        let mut command = member(2, &ports, &disk.path().join("data"));
+        let mut command = member(engine, 2, &ports, &disk.path().join("data"));
         let quiet = command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
         let mut lagging = quiet.spawn().expect("the server program can be started");
         // How far it gets is what the test varies; nothing waits for it.
@@ -88,11 +86,22 @@ async fn a_snapshot_is_installed_whole_or_again() {
         lagging.kill().and_then(|()| lagging.wait()).expect("it can be killed");
         disk = copy;
 
-        let again = member(2, &ports, &disk.path().join("data"));
+        let again = member(engine, 2, &ports, &disk.path().join("data"));
         let found =
             tokio::task::spawn_blocking(move || Server::launch(again)).await.expect("it does not panic");
         let found = found.unwrap_or_else(|refusal| panic!("it does not start: {}", refusal.output));
         assert_eq!(hash(&found, revision).await, hash(&servers[0], revision).await);
         found.kill();
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn bolt_installs_a_snapshot_whole_or_again() {
+    a_snapshot_is_installed_whole_or_again("bolt").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[cfg(feature = "lmdb")]
+async fn lmdb_installs_a_snapshot_whole_or_again() {
+    a_snapshot_is_installed_whole_or_again("lmdb").await;
 }

@@ -3,41 +3,53 @@
 use crate::{dice::Dice, support::Server};
 use oxetcd_api::etcdserverpb::PutRequest;
 use oxetcd_grpc::etcdserverpb::kv_client::KvClient;
-use std::{
-    sync::{
-        Arc,
-        atomic::{AtomicI64, Ordering},
-    },
-    time::Duration,
-};
-use tokio::task::JoinSet;
+use std::time::Duration;
+use tokio::{sync::watch, task::JoinSet};
 use tonic::transport::Channel;
 
 const WRITERS: u64 = 8;
+/// Writes between two cuts, at least.
+const WRITES_A_CUT: i64 = 50;
+const PATIENCE: Duration = Duration::from_secs(120);
 const KEYS_PER_WRITER: usize = 50;
 /// Most writers think for so long between two writes: what they write in all has to be copied at each cut.
 const THINKS: Duration = Duration::from_millis(10);
 
 /// Clients under way; they end when this is dropped.
 pub(crate) struct Load {
-    acknowledged: Arc<AtomicI64>,
+    acknowledged: watch::Sender<i64>,
+    is_running: watch::Sender<bool>,
     _writers: JoinSet<()>,
 }
 
 impl Load {
     pub(crate) async fn start(server: &Server, seed: u64) -> Load {
-        let acknowledged = Arc::new(AtomicI64::new(0));
+        let (acknowledged, is_running) = (watch::Sender::new(0), watch::Sender::new(false));
         let mut writers = JoinSet::new();
         for writer in 0..WRITERS {
             let client = KvClient::new(connect(server).await);
-            writers.spawn(write(client, writer, Dice::new(seed * WRITERS + writer), acknowledged.clone()));
+            let dice = Dice::new(seed * WRITERS + writer);
+            writers.spawn(write(client, writer, dice, acknowledged.clone(), is_running.subscribe()));
         }
-        Load { acknowledged, _writers: writers }
+        Load { acknowledged, is_running, _writers: writers }
+    }
+
+    /// Lets the clients write, and waits until they have for a while.
+    pub(crate) async fn resume(&self) {
+        let (goal, mut acknowledged) = (self.acknowledged() + WRITES_A_CUT, self.acknowledged.subscribe());
+        self.is_running.send_replace(true);
+        let reached = tokio::time::timeout(PATIENCE, acknowledged.wait_for(|revision| *revision >= goal));
+        assert!(reached.await.is_ok(), "the member takes no writes");
+    }
+
+    /// Holds the clients while a copy is judged: their writes would only make the next copy larger.
+    pub(crate) fn pause(&self) {
+        self.is_running.send_replace(false);
     }
 
     /// The newest revision of which a client was told.
     pub(crate) fn acknowledged(&self) -> i64 {
-        self.acknowledged.load(Ordering::SeqCst)
+        *self.acknowledged.borrow()
     }
 }
 
@@ -45,8 +57,14 @@ pub(crate) async fn connect(server: &Server) -> Channel {
     Channel::from_shared(server.url()).expect("a URL").connect().await.expect("the server listens")
 }
 
-async fn write(mut client: KvClient<Channel>, writer: u64, mut dice: Dice, acknowledged: Arc<AtomicI64>) {
-    loop {
+async fn write(
+    mut client: KvClient<Channel>,
+    writer: u64,
+    mut dice: Dice,
+    acknowledged: watch::Sender<i64>,
+    mut is_running: watch::Receiver<bool>,
+) {
+    while is_running.wait_for(|is_running| *is_running).await.is_ok() {
         // Engines keep large values elsewhere than small ones.
         let bytes = match dice.below(100) {
             0 => 300_000,
@@ -57,7 +75,7 @@ async fn write(mut client: KvClient<Channel>, writer: u64, mut dice: Dice, ackno
         let key = format!("{writer}/{}", dice.below(KEYS_PER_WRITER));
         // On a busy machine the member may give one up.
         if let Some(revision) = put(&mut client, key, bytes, &mut dice).await {
-            acknowledged.fetch_max(revision, Ordering::SeqCst);
+            acknowledged.send_modify(|newest| *newest = revision.max(*newest));
         }
         if writer > 0 {
             tokio::time::sleep(THINKS).await;

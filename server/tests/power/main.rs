@@ -4,6 +4,7 @@
 //! Needs root and loop devices; without them the tests say so and pass. `OXETCD_CUTS=1000` asks for more than the usual
 //! number of cuts, `OXETCD_SEED=...` for other moments: `cargo xtask cuts` sets both.
 
+mod convert;
 #[path = "../cluster/harness/dice.rs"]
 mod dice;
 mod disk;
@@ -28,7 +29,7 @@ const CUTS: u64 = 20;
 /// After so many cuts a new member begins with an empty disk: copies stay small.
 const CUTS_A_LIFE: u64 = 10;
 /// Snapshots and their purges come often.
-const FLAGS: [&str; 6] = ["--snapshot-count", "300", "--max-wals", "1", "--max-snapshots", "1"];
+const FLAGS: [&str; 6] = ["--snapshot-count", "100", "--max-wals", "1", "--max-snapshots", "1"];
 
 fn number(name: &str, otherwise: u64) -> u64 {
     std::env::var(name).ok().and_then(|value| value.parse().ok()).unwrap_or(otherwise)
@@ -48,9 +49,10 @@ fn signal(process: u32, signal: Signal) {
 async fn nothing_is_lost(engine: &str) {
     let (cuts, seed) = (number("OXETCD_CUTS", CUTS), number("OXETCD_SEED", 1));
     let flags = [&["--backend", engine][..], &FLAGS].concat();
-    let mut done = 0;
+    let (mut done, file_systems) = (0, disk::file_systems());
     while done < cuts {
-        let disk = match Disk::new(BYTES) {
+        let file_system = file_systems[(done / CUTS_A_LIFE) as usize % file_systems.len()];
+        let disk = match Disk::with(file_system, BYTES) {
             Ok(disk) => disk,
             Err(why) if done == 0 => return say(&format!("SKIPPED: no power is cut under {engine}: {why}")),
             Err(why) => panic!("there was a disk before: {why}"),
@@ -68,19 +70,21 @@ async fn nothing_is_lost(engine: &str) {
                 );
             }
             let moment = Moment::of(cut);
+            load.resume().await;
             let under_way = moment.reach(&server, &data_dir, &load, &mut compacted, &mut dice).await;
             signal(server.pid(), Signal::STOP);
             let copy = disk.cut();
             // Whatever clients have heard by now was said before the cut.
             let acknowledged = load.acknowledged();
+            load.pause();
             signal(server.pid(), Signal::CONT);
-            let seen = format!("{engine}, cut {cut} of seed {seed}, {moment:?}");
+            let seen = format!("{engine} on {file_system}, cut {cut} of seed {seed}, {moment:?}");
             verdict::of(&copy, &flags, &server, acknowledged, compacted, &seen).await;
             under_way.await.expect("it does not panic");
         }
         done = cuts.min(done + CUTS_A_LIFE);
         if cuts > CUTS {
-            say(&format!("{engine}: {done} cuts, nothing lost"));
+            say(&format!("{engine}: {done} cuts on {file_systems:?}, nothing lost"));
         }
     }
 }
@@ -93,7 +97,17 @@ async fn lmdb_survives_power_cuts() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[cfg(feature = "sled")]
-#[ignore = "it does not always: docs/operations.md"]
 async fn sled_survives_power_cuts() {
     nothing_is_lost("sled").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn bolt_survives_power_cuts() {
+    nothing_is_lost("bolt").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[cfg(feature = "rocksdb")]
+async fn rocksdb_survives_power_cuts() {
+    nothing_is_lost("rocksdb").await;
 }

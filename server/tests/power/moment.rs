@@ -29,12 +29,12 @@ pub(crate) enum Moment {
 }
 
 impl Moment {
-    /// They come in turn; the log's files are large, so that one begins once in a life only.
+    /// They come in turn; the log's files are large, so one begins only at the end of every fourth life.
     pub(crate) fn of(cut: u64) -> Moment {
         match cut % 10 {
+            9 if cut % 40 == 9 => Moment::Rotating,
             1 | 4 | 8 => Moment::Compacting,
             2 | 5 | 9 => Moment::Defragmenting,
-            6 => Moment::Rotating,
             _ => Moment::Writing,
         }
     }

@@ -9,8 +9,8 @@ pub(super) const MEMBER: &[Flag] = &[
     flag(
         "backend",
         Text,
-        "lmdb",
-        "Storage engine: lmdb, memory, sled or rocksdb, as far as it was compiled in. sled may lose data in a power cut. Not a flag of etcd.",
+        "auto",
+        "Storage engine: bolt, lmdb, sled, rocksdb or memory; auto is the one that has the data, or bolt. Not a flag of etcd.",
     ),
     flag("snapshot-count", Uint, "10000", "Committed entries after which a snapshot of the state is taken."),
     flag("heartbeat-interval", Uint, "100", "Time between heartbeats, in milliseconds."),

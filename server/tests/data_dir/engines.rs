@@ -1,0 +1,66 @@
+//! Which engine a data dir gets, and moving its data to another one.
+
+use crate::{
+    state::{connect, read, snap, state_of, write},
+    support::{Server, http, http_get},
+};
+use oxetcd_datadir::convert;
+use std::{path::Path, time::Duration};
+
+const FLAGS: [&str; 2] = ["--snapshot-count", "10"];
+
+fn expect_engine(server: &Server, engine: &str) {
+    let line = format!("oxetcd_engine_info{{engine=\"{engine}\"}} 1");
+    assert!(http_get(server.endpoint(), "/metrics").1.contains(&line), "it does not run on {engine}");
+}
+
+fn convert_to(dir: &Path, engine: &str) -> Result<&'static str, String> {
+    convert(dir, engine, Duration::from_millis(200), &mut |done, total| assert!(done <= total))
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn a_new_member_keeps_its_data_in_etcds_file_under_bbolts_lock() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let server = Server::start(dir.path(), &FLAGS);
+    expect_engine(&server, "bolt");
+    write(&connect(&server.url()).await, "first").await;
+    server.wait_for_log("saved snapshot");
+    let open = || oxetcd_storage_bolt::Reader::open(snap(dir.path()).join("db"));
+    assert!(matches!(open(), Err(oxetcd_storage_bolt::Error::InUse)));
+    server.kill();
+    assert!(open().and_then(|file| file.check()).expect("a sound file").records > 10);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+#[cfg(all(feature = "lmdb", feature = "sled"))]
+async fn data_moves_between_all_engines_and_is_found_there() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let mut server = Server::start(dir.path(), &FLAGS);
+    let mut source = "bolt";
+    for (round, target) in ["lmdb", "sled", "bolt", "sled", "lmdb", "bolt"].into_iter().enumerate() {
+        let channel = connect(&server.url()).await;
+        assert_eq!(http(server.endpoint(), "PUT", &format!("/v2/keys/{round}?value=v"), "").status, 201);
+        write(&channel, &format!("round{round}")).await;
+        let before = (read(&channel).await, http_get(server.endpoint(), "/v2/keys/?sorted=true"));
+        let refusal = convert_to(dir.path(), target).expect_err("the member runs");
+        assert!(refusal.contains("in use"), "{refusal}");
+        server.kill();
+        assert_eq!(convert_to(dir.path(), target), Ok(source));
+        server = Server::start(dir.path(), &FLAGS);
+        expect_engine(&server, target);
+        assert_eq!((state_of(&server).await, http_get(server.endpoint(), "/v2/keys/?sorted=true")), before);
+        source = target;
+    }
+}
+
+#[test]
+#[cfg(feature = "lmdb")]
+fn another_engine_than_the_datas_is_refused_with_the_way_there() {
+    let dir = tempfile::tempdir().expect("a folder");
+    Server::start(dir.path(), &["--backend", "lmdb"]).terminate();
+    let refusal = Server::try_start(dir.path(), &["--backend", "bolt"]).err().expect("it does not start");
+    assert!(refusal.output.contains("etcdutl convert"), "{}", refusal.output);
+    for wrong in ["memory", "auto", "clay"] {
+        assert!(convert_to(dir.path(), wrong).is_err_and(|error| error.contains("lmdb, sled")), "{wrong}");
+    }
+}
