@@ -59,6 +59,8 @@ pub struct Wal {
     encoder: Encoder,
     /// Bytes of the last segment that are written; the encoder's pending bytes go here.
     offset: u64,
+    /// Those of them that are durable.
+    synced: u64,
     written_bytes: u64,
     poisoned: Option<String>,
 }
@@ -115,6 +117,7 @@ impl Wal {
             last_index: 0,
             encoder,
             offset,
+            synced: offset,
             written_bytes: offset,
             poisoned: None,
         })
@@ -169,6 +172,7 @@ impl Wal {
             last_index: tail.last_index,
             encoder: Encoder::new(tail.crc),
             offset: tail.offset,
+            synced: tail.offset,
             written_bytes: 0,
             poisoned: None,
         };
@@ -336,7 +340,15 @@ impl Wal {
 
     fn write_and_sync(&mut self) -> Result<(), WalError> {
         self.write()?;
-        if self.options.fsync { self.segments.last()?.sync() } else { Ok(()) }
+        if self.options.fsync
+            && let Err(error) = self.segments.last()?.sync()
+        {
+            // None of it was acknowledged, and some kernels refuse to read it: that would stop the next start.
+            let _ = self.segments.last()?.truncate(self.synced);
+            return Err(error);
+        }
+        self.synced = self.offset;
+        Ok(())
     }
 
     /// Closes the last segment and opens the next.
@@ -345,7 +357,7 @@ impl Wal {
         self.segments.last()?.truncate(self.offset)?;
         self.write_and_sync()?;
         self.segments.take_next()?;
-        self.offset = 0;
+        (self.offset, self.synced) = (0, 0);
         self.encoder.crc_record();
         self.encoder.metadata(&self.metadata);
         if let Some(state) = &self.hard_state {

@@ -139,6 +139,8 @@ impl Disk {
 
 impl Drop for Disk {
     fn drop(&mut self) {
+        // A loop device keeps this limit for its next user; 0 is the default.
+        let _ = fs::write(format!("/sys/block/{}/queue/max_sectors_kb", self.device), "0");
         // Even if somebody still has a file of it open.
         let _ = run(Command::new("umount").arg("--lazy").arg(self.path()));
         // Only those that fail have a place of their own.

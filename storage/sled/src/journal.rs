@@ -29,6 +29,7 @@ pub(crate) struct Journal {
     file: File,
     path: PathBuf,
     bytes: u64,
+    synced_bytes: u64,
 }
 
 impl Journal {
@@ -38,7 +39,7 @@ impl Journal {
         options.read(true).write(true).create(true).mode(0o600);
         let opened = options.open(&path).and_then(|file| Ok((file.metadata()?.len(), file)));
         let (bytes, file) = opened.map_err(|error| from_io(&error, &path))?;
-        Ok(Journal { file, path, bytes })
+        Ok(Journal { file, path, bytes, synced_bytes: bytes })
     }
 
     pub(crate) fn bytes(&self) -> u64 {
@@ -53,8 +54,12 @@ impl Journal {
         Ok(())
     }
 
-    pub(crate) fn sync(&self) -> Result<()> {
-        self.named(self.file.sync_data())
+    pub(crate) fn sync(&mut self) -> Result<()> {
+        // Some kernels refuse to read what a failed sync has lost, which would stop the next replay.
+        let cut_off = |_: &io::Error| drop(self.file.set_len(self.synced_bytes.min(self.bytes)));
+        self.named(self.file.sync_data().inspect_err(cut_off))?;
+        self.synced_bytes = self.bytes;
+        Ok(())
     }
 
     /// Hands every batch to `apply`, and cuts a torn last one off.
@@ -86,7 +91,7 @@ impl Journal {
             return Err(error);
         }
         self.named(fs::rename(&new.path, &self.path))?;
-        (self.file, self.bytes) = (new.file, new.bytes);
+        *self = Journal { path: self.path.clone(), ..new };
         self.named(File::open(self.path.with_file_name(".")).and_then(|dir| dir.sync_all()))
     }
 
