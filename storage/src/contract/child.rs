@@ -70,6 +70,11 @@ pub(super) fn report(what: impl std::fmt::Display) {
 pub fn run_child<S: Subject>(subject: &S) {
     let task = std::env::var(TASK).expect("is only run by other tests");
     let dir = PathBuf::from(std::env::var_os(DIR).expect("comes with the task"));
+    // A panic in any thread ends the process: the other threads run until they are killed.
+    std::panic::set_hook(Box::new(|panic| {
+        eprintln!("the child {panic}");
+        std::process::exit(1);
+    }));
     match &task[..] {
         "commit" => crashes::commit_for_ever(subject, &dir),
         "defragment" => crashes::commit_beside_defragmenting(subject, &dir),

@@ -8,6 +8,7 @@ use crate::{Batch, Durability, Engine, Table};
 use std::{
     fs,
     path::{Path, PathBuf},
+    sync::atomic::{AtomicUsize, Ordering},
     time::{Duration, Instant},
 };
 
@@ -37,7 +38,11 @@ fn numbered(n: u64) -> Batch {
 fn last(model: &Model) -> u64 {
     let number = |table| model.table(table).get(&b"last"[..]).map(|n| n[..].try_into().expect("8 bytes"));
     let n = number(Table::Meta);
-    assert!(Table::ALL.iter().all(|&table| number(table) == n), "a batch is half there: {model:?}");
+    assert!(
+        Table::ALL.iter().all(|&table| number(table) == n),
+        "a batch is half there: the tables end at {:?}",
+        Table::ALL.map(|table| number(table).map(u64::from_be_bytes))
+    );
     n.map_or(0, u64::from_be_bytes)
 }
 
@@ -47,7 +52,7 @@ fn check(engine: &dyn Engine) -> u64 {
     let last = last(&found);
     let mut wanted = Model::new();
     (1..=last).for_each(|n| wanted.apply(&numbered(n)));
-    assert_eq!(found, wanted, "not what {last} batches leave");
+    found.assert_is(&wanted, &format!("after {last} batches"));
     last
 }
 
@@ -65,19 +70,22 @@ pub(super) fn commit_for_ever<S: Subject>(subject: &S, dir: &Path) {
     }
 }
 
-/// The child's part beside a thread that defragments again and again.
+/// The child's part beside a thread that defragments again and again. Reports each batch with the number of
+/// finished defragmentations.
 pub(super) fn commit_beside_defragmenting<S: Subject>(subject: &S, dir: &Path) {
     let engine = subject.open(dir).expect("open");
     let first = last(&Model::read(&engine)) + 1;
+    let rounds = AtomicUsize::new(0);
     std::thread::scope(|scope| {
         scope.spawn(|| {
             loop {
                 engine.defragment().expect("defragment");
+                rounds.fetch_add(1, Ordering::Relaxed);
             }
         });
         for n in first.. {
             engine.commit(&numbered(n), Durability::Buffered).expect("commit");
-            report(n);
+            report(format_args!("{n} {}", rounds.load(Ordering::Relaxed)));
         }
     });
 }
@@ -94,7 +102,7 @@ fn names(dir: &Path) -> Vec<PathBuf> {
 }
 
 /// Processes are killed in each stage of a defragmentation beside which they commit. Stages are told apart by the files
-/// that come, go and get other names.
+/// that come, go and get other names. An engine that works in place is killed after a few rounds.
 pub fn killed_processes_lose_nothing_in_any_stage_of_defragmenting<S: Subject>(subject: &S, child: &Child) {
     /// Changes of the directory after which a process is killed, at most; and how long they are waited for.
     const CHANGES: usize = 12;
@@ -103,20 +111,27 @@ pub fn killed_processes_lose_nothing_in_any_stage_of_defragmenting<S: Subject>(s
     let mut reached = 0;
     for changes in 1..=CHANGES {
         let mut process = child.command("defragment", dir.path(), None).spawn().expect("start a child");
-        let mut reports = reports(&mut process);
-        let mut reported = reports.next().expect("the child failed: see its output");
+        let mut reports = reports(&mut process).filter_map(|line| {
+            let (batch, rounds) = line.split_once(' ')?;
+            Some((batch.parse::<u64>().ok()?, rounds.parse::<usize>().ok()?))
+        });
+        let first = reports.next().expect("the child failed: see its output");
         let (mut seen, mut left, began) = (names(dir.path()), changes, Instant::now());
-        while left > 0 && began.elapsed() < PATIENCE {
-            let now = names(dir.path());
-            if now != seen {
-                (seen, left) = (now, left - 1);
+        let rounds = AtomicUsize::new(0);
+        let (reported, _) = std::thread::scope(|scope| {
+            let reader =
+                scope.spawn(|| reports.inspect(|(_, now)| rounds.store(*now, Ordering::Relaxed)).last());
+            let is_running = || !reader.is_finished() && began.elapsed() < PATIENCE;
+            while left > 0 && rounds.load(Ordering::Relaxed) <= first.1 + changes && is_running() {
+                let now = names(dir.path());
+                if now != seen {
+                    (seen, left) = (now, left - 1);
+                }
             }
-        }
-        process.kill().expect("kill the child");
-        process.wait().expect("the child's end");
-        // A last line that was cut is not a number, or a smaller one.
-        reported = reports.filter(|line| line.parse::<u64>().is_ok()).last().unwrap_or(reported);
-        let reported: u64 = reported.parse().expect("a number");
+            process.kill().expect("kill the child");
+            reader.join().expect("reading does not panic").unwrap_or(first)
+        });
+        assert_eq!(process.wait().expect("the child's end").code(), None, "the child failed: see its output");
         let found = check(&subject.open(dir.path()).expect("open after a kill"));
         assert!(found >= reported && reported > reached, "{found} of {reported} batches, {changes} changes");
         reached = found;

@@ -25,10 +25,10 @@ pub fn a_directory_has_one_user<S: Subject>(subject: &S, child: &Child) {
     assert!(matches!(subject.open(dir.path()), Err(Error::Locked(_))), "a second engine in this process");
     assert_eq!(ask_child(), ["locked"]);
     // Whoever was refused has changed nothing.
-    assert_eq!(Model::read(&engine), model);
+    Model::read(&engine).assert_is(&model, "after a refused open");
     drop(engine);
     assert_eq!(ask_child(), ["open"]);
-    assert_eq!(Model::read(&subject.open(dir.path()).expect("open again")), model);
+    Model::read(&subject.open(dir.path()).expect("open again")).assert_is(&model, "after reopening");
 }
 
 /// Files of anything else are called damaged, in an error.

@@ -71,17 +71,16 @@ pub(super) fn fill_up<S: Subject>(subject: &S, dir: &Path) {
     };
     assert!(matches!(error, Error::Full(_)), "{error}");
     assert!(n > 4, "full after {n} batches of 256 KiB");
-    assert_eq!(Model::read(&engine), model, "parts of the refused batch");
+    Model::read(&engine).assert_is(&model, "after a refused batch");
     // It is as full as before, and still whole.
     let error = engine.commit(&batch(n, 500), Durability::Synced).expect_err("no room");
     assert!(matches!(error, Error::Full(_)), "{error}");
-    assert_eq!(
-        engine.get(Table::Key, &[0; 16]).expect("get"),
-        model.table(Table::Key).get(&[0; 16][..]).cloned()
-    );
+    let found = engine.get(Table::Key, &[0; 16]).expect("get");
+    assert!(found.as_ref() == model.table(Table::Key).get(&[0; 16][..]), "a full engine reads a wrong value");
     free(subject, &engine, &mut model);
     drop(engine);
-    assert_eq!(Model::read(&subject.open(dir).expect("open without room")), model);
+    Model::read(&subject.open(dir).expect("open without room"))
+        .assert_is(&model, "after reopening without room");
     report("held");
 }
 
@@ -100,5 +99,5 @@ fn free<S: Subject>(subject: &S, engine: &S::Engine, model: &mut Model) {
         engine.commit(&next, Durability::Synced).expect("there is room again");
         model.apply(&next);
     }
-    assert_eq!(&Model::read(engine), model);
+    Model::read(engine).assert_is(model, "after freeing room");
 }

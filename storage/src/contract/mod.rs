@@ -26,9 +26,12 @@
 //!   directories that are taken or damaged. Where a test needs a process of its own, the test's program runs
 //!   itself again for just the test `child`.
 //!
-//! The limits that it checks: keys of 1 byte to 32 KiB, values of 0 bytes to 10 MiB.
+//! The limits that it checks: keys of 1 byte to 32 KiB, values of 0 bytes to 10 MiB. A batch with an empty key is
+//! refused, and a scan whose end is not above its start is empty. Opening a directory that is in use gives
+//! [`Error::Locked`](crate::Error::Locked), opening foreign files [`Error::Corrupt`](crate::Error::Corrupt).
 
 pub mod bench;
+mod brief;
 mod child;
 mod crashes;
 mod files;
@@ -72,6 +75,11 @@ pub trait Subject: Sync {
 
     /// Whether a full engine takes writes again as soon as enough was deleted.
     fn reuses_room(&self) -> bool {
+        true
+    }
+
+    /// Whether commits go on while the engine defragments. Say `false` if they wait, or if it does not defragment.
+    fn defragments_beside_commits(&self) -> bool {
         true
     }
 

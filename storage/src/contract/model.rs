@@ -1,14 +1,17 @@
 //! Random histories against the plainest of all engines.
 
-use super::Subject;
+use super::{
+    Subject,
+    brief::{brief, same},
+};
 use crate::{Batch, Checkpoint, Durability, Engine, Op, Table};
 use bytes::Bytes;
 use proptest::{
     collection::vec,
     prelude::*,
-    test_runner::{Config, TestRunner},
+    test_runner::{Config, TestError, TestRunner},
 };
-use std::{collections::BTreeMap, ops::ControlFlow, path::Path};
+use std::{cell::Cell, collections::BTreeMap, ops::ControlFlow, path::Path};
 
 /// What an engine must hold: a sorted map a table.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -44,6 +47,7 @@ impl Model {
     /// When a scan fails.
     pub fn read(engine: &dyn Engine) -> Self {
         Self::read_with(|table, visit| engine.scan(table, b"", None, visit))
+            .unwrap_or_else(|error| panic!("{error}"))
     }
 
     /// All that `checkpoint` holds.
@@ -52,22 +56,45 @@ impl Model {
     /// When a scan fails.
     pub fn read_checkpoint(checkpoint: &dyn Checkpoint) -> Self {
         Self::read_with(|table, visit| checkpoint.scan(table, b"", visit))
+            .unwrap_or_else(|error| panic!("{error}"))
     }
 
-    fn read_with(scan: impl Fn(Table, &mut crate::Visit<'_>) -> crate::Result<()>) -> Self {
+    fn read_with(scan: impl Fn(Table, &mut crate::Visit<'_>) -> crate::Result<()>) -> Checked<Self> {
         let mut model = Model::new();
         for table in Table::ALL {
-            let map = &mut model.tables[table.index()];
+            let mut records = Vec::new();
             scan(table, &mut |key, value| {
-                let last = map.last_key_value().map(|(last, _)| last);
-                assert!(last.is_none_or(|last| &last[..] < key), "{table:?}: {key:?} comes after {last:?}");
-                map.insert(Bytes::copy_from_slice(key), Bytes::copy_from_slice(value));
+                records.push((Bytes::copy_from_slice(key), Bytes::copy_from_slice(value)));
                 ControlFlow::Continue(())
             })
-            .unwrap_or_else(|error| panic!("scan of {table:?}: {error}"));
+            .map_err(|error| format!("scan of {table:?}: {error}"))?;
+            if let Some(pair) = records.windows(2).find(|pair| pair[0].0 >= pair[1].0) {
+                return Err(format!("{table:?}: {} comes after {}", brief(&pair[1].0), brief(&pair[0].0)));
+            }
+            model.tables[table.index()] = records.into_iter().collect();
         }
-        model
+        Ok(model)
     }
+
+    fn compare(&self, wanted: &Model) -> Checked {
+        let compare = |table| same(&format!("table {table:?}"), self.table(table), wanted.table(table));
+        Table::ALL.into_iter().try_for_each(compare)
+    }
+
+    /// Like `assert_eq!`, but prints only the first record that differs.
+    #[track_caller]
+    pub(super) fn assert_is(&self, wanted: &Model, what: &str) {
+        if let Err(difference) = self.compare(wanted) {
+            panic!("{what}: {difference}");
+        }
+    }
+}
+
+/// Histories fail with an error: a panic would be printed at every step of shrinking.
+type Checked<T = ()> = Result<T, String>;
+
+fn failed(call: &str) -> impl Fn(crate::Error) -> String {
+    move |error| format!("{call} failed: {error}")
 }
 
 /// One thing that happens to an engine.
@@ -123,15 +150,31 @@ fn event() -> impl Strategy<Value = Event> {
 /// Random events leave the engine, and every checkpoint, as they leave the model.
 pub fn random_histories_match_the_model<S: Subject>(subject: &S) {
     let cases = std::env::var("PROPTEST_CASES").ok().and_then(|cases| cases.parse().ok()).unwrap_or(40);
-    let mut runner = TestRunner::new(Config { cases, failure_persistence: None, ..Config::default() });
-    let history = vec(event(), 1..25);
-    let run = |events| {
-        let dir = tempfile::tempdir().expect("a temporary directory");
-        Run::new(subject, dir.path()).run(events);
-        Ok(())
+    let config = Config {
+        cases,
+        failure_persistence: None,
+        max_shrink_iters: 2000,
+        max_shrink_time: 10_000,
+        ..Config::default()
     };
-    if let Err(failure) = runner.run(&history, run) {
-        panic!("{failure}");
+    let has_panicked = Cell::new(false);
+    let run = |events| {
+        // The flag stays set when the engine panics. Such a history is not shrunk.
+        if has_panicked.replace(true) {
+            return Ok(());
+        }
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        let outcome = Run::new(subject, dir.path()).run(events);
+        has_panicked.set(false);
+        outcome.map_err(TestCaseError::fail)
+    };
+    match TestRunner::new(config).run(&vec(event(), 1..25), run) {
+        Ok(()) => {}
+        Err(TestError::Abort(reason)) => panic!("{reason}"),
+        Err(TestError::Fail(reason, events)) => {
+            let events: Vec<_> = events.iter().map(brief).collect();
+            panic!("{reason}\nin this history:\n  {}", events.join("\n  "));
+        }
     }
 }
 
@@ -152,67 +195,63 @@ impl<'s, S: Subject> Run<'s, S> {
         Run { subject, dir, engine, model: Model::new(), checkpoint: None, is_durable }
     }
 
-    fn run(mut self, events: Vec<Event>) {
-        for event in events {
-            self = self.happen(event);
-        }
-        self.check_checkpoint();
-        assert_eq!(Model::read(&self.engine), self.model);
-        if self.is_durable {
-            self = self.reopen();
-            assert_eq!(Model::read(&self.engine), self.model);
-        }
+    fn run(self, events: Vec<Event>) -> Checked {
+        let run = events.into_iter().try_fold(self, Self::happen)?;
+        run.check_checkpoint()?;
+        run.check_tables()?;
+        run.happen(Event::Reopen)?.check_tables().map_err(|error| format!("after reopening: {error}"))
     }
 
-    fn happen(mut self, event: Event) -> Self {
+    fn happen(mut self, event: Event) -> Checked<Self> {
         match event {
             Event::Commit(batch, durability) => {
-                self.engine.commit(&batch, durability).expect("commit");
+                self.engine.commit(&batch, durability).map_err(failed("commit"))?;
                 self.model.apply(&batch);
             }
-            Event::Reopen if self.is_durable => self = self.reopen(),
-            Event::Reopen => {}
-            Event::Defragment => self.engine.defragment().expect("defragment"),
-            Event::Checkpoint => {
-                self.check_checkpoint();
-                self.checkpoint = Some((self.engine.checkpoint().expect("checkpoint"), self.model.clone()));
+            Event::Reopen if self.is_durable => {
+                self.check_checkpoint()?;
+                self.checkpoint = None;
+                drop(self.engine);
+                self.engine = self.subject.open(self.dir).map_err(failed("reopening"))?;
             }
-            Event::Get(table, keys) => self.check_get(table, &keys),
-            Event::Scan(table, from, to, stop) => self.check_scan(table, &from, to.as_deref(), stop),
+            Event::Reopen => {}
+            Event::Defragment => self.engine.defragment().map_err(failed("defragment"))?,
+            Event::Checkpoint => {
+                self.check_checkpoint()?;
+                let checkpoint = self.engine.checkpoint().map_err(failed("checkpoint"))?;
+                self.checkpoint = Some((checkpoint, self.model.clone()));
+            }
+            Event::Get(table, keys) => self.check_get(table, &keys)?,
+            Event::Scan(table, from, to, stop) => self.check_scan(table, &from, to.as_deref(), stop)?,
         }
-        self
+        Ok(self)
     }
 
-    fn reopen(mut self) -> Self {
-        self.check_checkpoint();
-        self.checkpoint = None;
-        let Run { subject, dir, engine, model, checkpoint, is_durable } = self;
-        drop(engine);
-        Run { subject, dir, engine: subject.open(dir).expect("reopen"), model, checkpoint, is_durable }
+    fn check_tables(&self) -> Checked {
+        Model::read_with(|table, visit| self.engine.scan(table, b"", None, visit))?.compare(&self.model)
     }
 
-    fn check_checkpoint(&self) {
-        let Some((checkpoint, model)) = &self.checkpoint else { return };
-        assert_eq!(&Model::read_checkpoint(checkpoint.as_ref()), model, "the checkpoint has changed");
+    fn check_checkpoint(&self) -> Checked {
+        let Some((checkpoint, model)) = &self.checkpoint else { return Ok(()) };
+        let found = Model::read_with(|table, visit| checkpoint.scan(table, b"", visit))?;
+        found.compare(model).map_err(|difference| format!("in a checkpoint: {difference}"))
     }
 
-    fn check_get(&self, table: Table, keys: &[Bytes]) {
-        let map = self.model.table(table);
-        let wanted: Vec<_> = keys.iter().map(|key| map.get(key).cloned()).collect();
-        let single: Vec<_> = keys.iter().map(|key| self.engine.get(table, key).expect("get")).collect();
-        assert_eq!(single, wanted);
+    fn check_get(&self, table: Table, keys: &[Bytes]) -> Checked {
+        let wanted = keys.iter().map(|key| self.model.table(table).get(key).cloned());
+        let single: crate::Result<Vec<_>> = keys.iter().map(|key| self.engine.get(table, key)).collect();
+        same("get", single.map_err(failed("get"))?, wanted.clone())?;
         let mut many = Vec::new();
         let slices: Vec<_> = keys.iter().map(|key| &key[..]).collect();
         let visit = &mut |at: usize, value: Option<&[u8]>| {
-            assert_eq!(at, many.len());
-            many.push(value.map(Bytes::copy_from_slice));
+            many.push((at, value.map(Bytes::copy_from_slice)));
             ControlFlow::Continue(())
         };
-        self.engine.get_many(table, &slices, visit).expect("get_many");
-        assert_eq!(many, wanted);
+        self.engine.get_many(table, &slices, visit).map_err(failed("get_many"))?;
+        same("get_many", many, wanted.enumerate())
     }
 
-    fn check_scan(&self, table: Table, from: &[u8], to: Option<&[u8]>, stop: usize) {
+    fn check_scan(&self, table: Table, from: &[u8], to: Option<&[u8]>, stop: usize) -> Checked {
         let records = self.model.table(table).iter();
         let inside = records.filter(|(key, _)| &key[..] >= from && to.is_none_or(|to| &key[..] < to));
         let wanted: Vec<_> = inside.take(stop).map(|(key, value)| (key.clone(), value.clone())).collect();
@@ -221,7 +260,7 @@ impl<'s, S: Subject> Run<'s, S> {
             found.push((Bytes::copy_from_slice(key), Bytes::copy_from_slice(value)));
             if found.len() == stop { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
         };
-        self.engine.scan(table, from, to, visit).expect("scan");
-        assert_eq!(found, wanted);
+        self.engine.scan(table, from, to, visit).map_err(failed("scan"))?;
+        same("scan", found, wanted)
     }
 }

@@ -1,6 +1,6 @@
 //! The corners of single calls.
 
-use super::Subject;
+use super::{Subject, brief::brief};
 use crate::{Batch, Durability, Engine, Table};
 use std::ops::ControlFlow::{Break, Continue};
 
@@ -56,10 +56,8 @@ pub fn lookups_answer_in_order<S: Subject>(subject: &S) {
     let keys: Vec<&[u8]> = wanted.iter().map(std::slice::from_ref).collect();
     let mut found = Vec::new();
     let mut visit = |at: usize, value: Option<&[u8]>| {
-        assert_eq!(
-            value,
-            (wanted[at] < 100).then(|| vec![wanted[at]; usize::from(wanted[at]) * 100]).as_deref()
-        );
+        let stored = (wanted[at] < 100).then(|| vec![wanted[at]; usize::from(wanted[at]) * 100]);
+        assert!(value == stored.as_deref(), "key {at}: found {}, wanted {}", brief(value), brief(&stored));
         found.push(at);
         if at == 5 { Break(()) } else { Continue(()) }
     };

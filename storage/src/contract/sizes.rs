@@ -52,7 +52,7 @@ pub fn defragmenting_keeps_and_shrinks<S: Subject>(subject: &S) {
     let before = Model::read(&engine);
     assert_eq!(before.table(Table::Key).len(), 512);
     engine.defragment().expect("defragment");
-    assert_eq!(Model::read(&engine), before);
+    Model::read(&engine).assert_is(&before, "after defragmenting");
     let after = engine.size().expect("size");
     if subject.shrinks() {
         assert!(after.total_bytes < full.total_bytes / 2, "{after:?} of {full:?}");
@@ -64,7 +64,7 @@ pub fn defragmenting_keeps_and_shrinks<S: Subject>(subject: &S) {
     engine.commit(&batch, Durability::Synced).expect("commit");
     let mut wanted = before;
     wanted.apply(&batch);
-    assert_eq!(Model::read(&engine), wanted);
+    Model::read(&engine).assert_is(&wanted, "after a later commit");
 }
 
 /// What is committed while the engine is defragmented is there afterwards, deletions too, and after a reopening.
@@ -92,7 +92,7 @@ pub fn commits_beside_defragmenting_are_kept<S: Subject>(subject: &S) {
         }
         defragmenting.join().expect("defragmenting went through");
     });
-    assert_eq!(Model::read(&engine), model);
+    Model::read(&engine).assert_is(&model, "after commits beside defragmenting");
     engine.commit(&Batch::new(), Durability::Synced).expect("commit");
     drop(engine);
     if let Ok(again) = subject.open(dir.path()) {
@@ -106,7 +106,10 @@ pub fn commits_beside_defragmenting_are_kept<S: Subject>(subject: &S) {
 pub fn commits_do_not_wait_for_a_defragmentation<S: Subject>(subject: &S) {
     /// Commits that must begin and end within one defragmentation. One or two may slip in at its edges.
     const INSIDE: usize = 5;
-    const PATIENCE: Duration = Duration::from_secs(120);
+    const PATIENCE: Duration = Duration::from_secs(50);
+    if !subject.defragments_beside_commits() {
+        return eprintln!("SKIPPED: the engine does not defragment beside commits");
+    }
     let dir = tempfile::tempdir().expect("a temporary directory");
     let engine = subject.open(dir.path()).expect("an empty directory");
     for first in (0..4000_u64).step_by(500) {
@@ -118,7 +121,7 @@ pub fn commits_do_not_wait_for_a_defragmentation<S: Subject>(subject: &S) {
     let (edges, is_enough, began) = (AtomicUsize::new(0), AtomicBool::new(false), Instant::now());
     std::thread::scope(|scope| {
         scope.spawn(|| {
-            while !is_enough.load(Ordering::Acquire) && began.elapsed() < 2 * PATIENCE {
+            while !is_enough.load(Ordering::Acquire) && began.elapsed() < PATIENCE {
                 edges.fetch_add(1, Ordering::AcqRel);
                 engine.defragment().expect("defragment");
                 edges.fetch_add(1, Ordering::AcqRel);
@@ -139,6 +142,9 @@ pub fn commits_do_not_wait_for_a_defragmentation<S: Subject>(subject: &S) {
             };
         }
         is_enough.store(true, Ordering::Release);
-        assert!(run.1 >= INSIDE, "commits wait until a defragmentation has ended");
+        assert!(
+            run.1 >= INSIDE,
+            "commits wait until a defragmentation has ended: see Subject::defragments_beside_commits"
+        );
     });
 }

@@ -1,6 +1,6 @@
 //! What readers see while commits go on.
 
-use super::{Model, Subject};
+use super::{Model, Subject, brief::same};
 use crate::{Batch, Durability, Engine, Table};
 use std::{
     collections::BTreeSet,
@@ -68,13 +68,18 @@ pub fn batches_are_seen_whole<S: Subject>(subject: &S) {
                 }
             })
         });
-        for n in 1..=BATCHES {
-            engine.commit(&numbered(n), Durability::Buffered).expect("commit");
-            if n % 50 == 0 {
-                engine.defragment().expect("defragment");
+        let writer = scope.spawn(|| {
+            for n in 1..=BATCHES {
+                engine.commit(&numbered(n), Durability::Buffered).expect("commit");
+                if n % 50 == 0 {
+                    engine.defragment().expect("defragment");
+                }
             }
-        }
+        });
+        // The readers must end even if the writer panics.
+        let written = writer.join();
         is_over.store(true, Ordering::Release);
+        written.expect("the writer failed");
         for reader in readers {
             reader.join().expect("a reader saw what it must not");
         }
@@ -102,7 +107,7 @@ pub fn checkpoints_stay_as_they_were<S: Subject>(subject: &S) {
         }
         if n % 11 == 0 && checkpoints.len() > 2 {
             let (checkpoint, wanted) = checkpoints.remove(checkpoints.len() / 2);
-            assert_eq!(Model::read_checkpoint(checkpoint.as_ref()), wanted);
+            Model::read_checkpoint(checkpoint.as_ref()).assert_is(&wanted, "a checkpoint");
         }
         if n == 30 {
             engine.defragment().expect("defragment");
@@ -121,9 +126,10 @@ pub fn checkpoints_stay_as_they_were<S: Subject>(subject: &S) {
     });
     let keys: Vec<_> =
         wanted.table(Table::Key).keys().filter(|key| key[..] >= b"m"[..]).map(|key| key.to_vec()).collect();
-    assert_eq!(from_m.join().expect("scan in another thread"), keys);
+    let found = from_m.join().expect("scan in another thread");
+    same("a checkpoint's scan", found, keys).unwrap_or_else(|difference| panic!("{difference}"));
     for (checkpoint, wanted) in checkpoints {
-        assert_eq!(Model::read_checkpoint(checkpoint.as_ref()), wanted);
+        Model::read_checkpoint(checkpoint.as_ref()).assert_is(&wanted, "a checkpoint");
     }
-    assert_eq!(Model::read(&engine), model);
+    Model::read(&engine).assert_is(&model, "the engine");
 }
