@@ -1,7 +1,7 @@
 //! Compaction: forgetting superseded versions.
 //!
 //! It is declared by one log entry, in the step of that entry: from then on nobody reads below its revision,
-//! and a mark says that it is owed. The removal itself is background work in small pieces, each of which
+//! and a mark says that it is owed. The removal itself is run by the caller in small pieces, each of which
 //! takes up to `limit` records, in order of revision: a record that the compacted revision does not see any
 //! more is deleted, and its key's history shortened. All the way the records are hashed, for members compare
 //! these hashes. A crash loses nothing: the mark is there, and the work begins anew.
@@ -81,12 +81,14 @@ impl Compaction {
     /// Looks at up to `limit` records. Writes in small steps of its own, so call it outside of any.
     ///
     /// # Errors
-    /// [`Error::Storage`] and [`Error::Corrupt`]: the member must stop.
+    /// [`Error::Storage`] and [`Error::Corrupt`]: the member must stop. Inside an open step it fails with
+    /// [`Error::Storage`] before it has done anything, and can be called again.
     pub fn run_batch(&mut self, limit: usize) -> Result<Progress> {
         if self.done {
             return Ok(Progress::Done);
         }
         let shared = self.shared.clone();
+        shared.buffer.check_outside_step("a compaction batch")?;
         if shared.pins.any_below(self.revision) {
             return Ok(Progress::Waiting);
         }

@@ -1,5 +1,26 @@
 //! Multi-version key-value store: revisions, key index, transactions, compaction, hashes.
 //!
+//! # The caller commits
+//!
+//! The store starts no thread. A write is readable at once, but reaches the engine only with
+//! [`Buffer::commit`](oxetcd_storage::Buffer::commit); what is not committed is gone after reopening. Commit after each
+//! write, or periodically if you have a log to replay. Compactions are yours to run, too: [`Compaction::run_batch`].
+//!
+//! ```
+//! use oxetcd_api::etcdserverpb::PutRequest;
+//! use oxetcd_mvcc::{NoLeases, Store};
+//! use oxetcd_storage::{Buffer, Durability, Memory};
+//! use std::sync::Arc;
+//!
+//! let buffer = Arc::new(Buffer::new(Arc::new(Memory::new())));
+//! let (store, _interrupted_compaction) = Store::open(buffer.clone(), &mut |_key, _lease| {})?;
+//! let step = buffer.begin();
+//! store.apply_put(&step, &PutRequest::new("greeting", "hello"), &mut NoLeases)?;
+//! drop(step);
+//! buffer.commit(Durability::Synced)?;
+//! # Ok::<(), oxetcd_mvcc::Error>(())
+//! ```
+//!
 //! # The model
 //!
 //! The store is a log of changes and an index over it. Every transaction that changes something gets the next

@@ -45,6 +45,7 @@ impl Shared {
 /// A multi-version key-value store over a write buffer. Clones are handles to the same store.
 ///
 /// Any thread may read. Writes come from one thread at a time: whoever holds the buffer's [`Step`].
+/// They are lost with the store unless the caller runs [`Buffer::commit`].
 #[derive(Clone)]
 pub struct Store {
     pub(crate) shared: Arc<Shared>,

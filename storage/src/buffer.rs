@@ -15,12 +15,16 @@
 //! A step that was cut off ([`Step::fail`], or a panic) leaves half of a change behind. The engine must never get that:
 //! nothing is committed any more, and the member starts again from its log.
 
+mod step;
+
+pub use step::Step;
+
 use crate::{
     Batch, Checkpoint, Durability, Engine, Error, Op, Result, Size, Table, Visit, VisitFound,
     sorted_map::SortedMap,
 };
 use bytes::Bytes;
-use parking_lot::{Mutex, MutexGuard, RwLock};
+use parking_lot::{Mutex, ReentrantMutex, RwLock};
 use std::{
     iter::Peekable,
     ops::ControlFlow,
@@ -83,12 +87,14 @@ pub struct Pending {
     pub bytes: usize,
 }
 
-/// The open write batch over an engine; see the module's header.
+/// The open write batch over an engine. Writes are readable at once, and reach the engine only when the caller
+/// runs [`Buffer::commit`]. There is no background thread: dropping the buffer discards what is pending.
 pub struct Buffer {
     engine: Arc<dyn Engine>,
     layers: RwLock<Layers>,
-    /// Held by a step; taken to seal the open layer, so that no step is cut in two.
-    step: Mutex<()>,
+    /// Held by a step; taken to seal the open layer, so that no step is cut in two. It is never locked twice:
+    /// this type of mutex is used because it knows its owner.
+    step: ReentrantMutex<()>,
     /// Held for the whole of a commit: one at a time, in order.
     commit: Mutex<()>,
     /// Why the open layer holds half of a change, if it does.
@@ -101,7 +107,7 @@ impl Buffer {
         Buffer {
             engine,
             layers: RwLock::default(),
-            step: Mutex::new(()),
+            step: ReentrantMutex::new(()),
             commit: Mutex::new(()),
             failure: OnceLock::new(),
         }
@@ -110,12 +116,6 @@ impl Buffer {
     /// The engine below. What is pending is not in it.
     pub fn engine(&self) -> &Arc<dyn Engine> {
         &self.engine
-    }
-
-    /// Begins a step: all that is written through it reaches the engine in one commit. Steps take turns; a
-    /// commit can only begin between two of them, so keep them short.
-    pub fn begin(&self) -> Step<'_> {
-        Step { buffer: self, _turn: self.step.lock() }
     }
 
     /// The value of `key`, pending changes included.
@@ -241,8 +241,10 @@ impl Buffer {
     ///
     /// # Errors
     /// As [`Engine::commit`]; and when a step has failed, for then the open layer holds half of a change. The changes stay
-    /// readable and pending; the caller stops the member, whose log still has them.
+    /// readable and pending; the caller stops the member, whose log still has them. Also as
+    /// [`Buffer::check_outside_step`].
     pub fn commit(&self, durability: Durability) -> Result<bool> {
+        self.check_outside_step("a commit")?;
         let _one = self.commit.lock();
         self.commit_locked(durability)
     }
@@ -283,6 +285,7 @@ impl Buffer {
     /// # Errors
     /// As [`Engine::commit`] and [`Engine::checkpoint`].
     pub fn checkpoint(&self) -> Result<Box<dyn Checkpoint>> {
+        self.check_outside_step("a commit")?;
         let _one = self.commit.lock();
         self.commit_locked(Durability::Buffered)?;
         self.engine.checkpoint()
@@ -349,41 +352,4 @@ fn visit_before<'m>(
         }
     }
     ControlFlow::Continue(())
-}
-
-/// One atomic group of writes; see [`Buffer::begin`]. Its writes are readable at once, also by others.
-pub struct Step<'a> {
-    buffer: &'a Buffer,
-    _turn: MutexGuard<'a, ()>,
-}
-
-impl Step<'_> {
-    /// The buffer that this step writes to, for reading.
-    pub fn buffer(&self) -> &Buffer {
-        self.buffer
-    }
-
-    /// Says that this step cannot be finished: what it has written so far never reaches the engine, nor does anything
-    /// that is written later. Commits fail with `cause` from now on. A step that is dropped by a panic fails by itself.
-    pub fn fail(&self, cause: impl std::fmt::Display) {
-        let _ = self.buffer.failure.set(format!("a change was cut off half-way and is not stored: {cause}"));
-    }
-
-    /// Sets `key` to `value`.
-    pub fn put(&self, table: Table, key: impl Into<Bytes>, value: impl Into<Bytes>) {
-        self.buffer.layers.write().open.write(table, key.into(), Some(value.into()));
-    }
-
-    /// Deletes `key`.
-    pub fn delete(&self, table: Table, key: impl Into<Bytes>) {
-        self.buffer.layers.write().open.write(table, key.into(), None);
-    }
-}
-
-impl Drop for Step<'_> {
-    fn drop(&mut self) {
-        if std::thread::panicking() {
-            self.fail("a panic");
-        }
-    }
 }

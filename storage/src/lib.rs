@@ -5,8 +5,8 @@
 //! compacted revision afterwards cannot see a torn state. That is what makes engines exchangeable.
 //!
 //! * [`Engine`]: what an engine must do; [`Memory`] is the one that is always there.
-//! * [`Buffer`]: the open write batch over an engine. Writes are readable at once and reach the engine in the
-//!   background, so no engine is ever on the latency path of a request.
+//! * [`Buffer`]: the open write batch over an engine. Writes are readable at once and reach the engine when the
+//!   caller runs [`Buffer::commit`], so no engine has to be on the latency path of a request.
 //! * [`Meanwhile`] and [`Doomed`]: what engines share that put new files in the place of old ones while they are used.
 //! * `contract` (feature `contract`): the tests that every engine must pass.
 

@@ -1,0 +1,67 @@
+//! Steps: groups of writes that reach the engine in one commit.
+
+use super::Buffer;
+use crate::{Error, Result, Table};
+use bytes::Bytes;
+use parking_lot::ReentrantMutexGuard;
+
+impl Buffer {
+    /// Begins a step: all that is written through it reaches the engine in one commit. Steps take turns; a
+    /// commit can only begin between two of them, so keep them short.
+    ///
+    /// # Panics
+    /// When this thread has an open step already.
+    pub fn begin(&self) -> Step<'_> {
+        assert!(!self.step.is_owned_by_current_thread(), "steps do not nest: drop the open step first");
+        Step { buffer: self, _turn: self.step.lock() }
+    }
+
+    /// Guards `work` that waits for the open step to end.
+    ///
+    /// # Errors
+    /// When the calling thread holds that step, and so would deadlock. The buffer stays usable.
+    pub fn check_outside_step(&self, work: &str) -> Result<()> {
+        if self.step.is_owned_by_current_thread() {
+            let message = format!("{work} cannot run inside an open step: drop the step first");
+            return Err(Error::Engine { engine: "write buffer", message });
+        }
+        Ok(())
+    }
+}
+
+/// One atomic group of writes; see [`Buffer::begin`]. Its writes are readable at once, also by others.
+pub struct Step<'a> {
+    buffer: &'a Buffer,
+    _turn: ReentrantMutexGuard<'a, ()>,
+}
+
+impl Step<'_> {
+    /// The buffer that this step writes to, for reading.
+    pub fn buffer(&self) -> &Buffer {
+        self.buffer
+    }
+
+    /// Says that this step cannot be finished: what it has written so far never reaches the engine, nor does anything
+    /// that is written later. Commits fail with `cause` from now on. A step that is dropped by a panic fails by itself.
+    pub fn fail(&self, cause: impl std::fmt::Display) {
+        let _ = self.buffer.failure.set(format!("a change was cut off half-way and is not stored: {cause}"));
+    }
+
+    /// Sets `key` to `value`.
+    pub fn put(&self, table: Table, key: impl Into<Bytes>, value: impl Into<Bytes>) {
+        self.buffer.layers.write().open.write(table, key.into(), Some(value.into()));
+    }
+
+    /// Deletes `key`.
+    pub fn delete(&self, table: Table, key: impl Into<Bytes>) {
+        self.buffer.layers.write().open.write(table, key.into(), None);
+    }
+}
+
+impl Drop for Step<'_> {
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            self.fail("a panic");
+        }
+    }
+}
