@@ -14,6 +14,9 @@ pub trait StateMachine {
     /// it has come. They need not be durable: after a crash, what is above the durable applied index is
     /// taken from the log again.
     ///
+    /// Only entries of type `EntryNormal` with data are proposals. Membership changes, and the empty entry of each
+    /// new leader, just advance the applied index.
+    ///
     /// # Errors
     /// Local I/O errors.
     fn apply(&mut self, entries: Vec<raftpb::Entry>) -> io::Result<()>;
@@ -25,8 +28,8 @@ pub trait StateMachine {
     /// Local I/O errors, or a snapshot that is damaged or missing.
     fn restore(&mut self, snapshot: &raftpb::Snapshot) -> io::Result<()>;
 
-    /// The index of the last entry applied. It must not pass a membership change before
-    /// [`Node::apply_conf_change`](crate::Node::apply_conf_change) was called for it: a member may campaign
-    /// only under the membership that it knows to be committed.
+    /// The index of the last entry applied, of any type. When it reaches a membership change, the driver carries
+    /// that out. A machine that vets changes stays below the entry until its owner has called
+    /// [`Node::apply_conf_change`](crate::Node::apply_conf_change), which the driver then does not repeat.
     fn applied(&self) -> u64;
 }

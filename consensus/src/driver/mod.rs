@@ -4,7 +4,11 @@
 //! on disk before it is sent, an entry before it is confirmed), so it is written down once, here, over three
 //! traits: [`LogStore`] keeps, [`Transport`] sends, [`StateMachine`] applies. A server's raft thread calls
 //! [`Driver::turn`] after each batch of input; a simulator does it for every member of a cluster in turn.
+//!
+//! Founders start from [`bootstrap`](crate::node::bootstrap), a member that is added later from an empty
+//! [`RestoredLog`](crate::RestoredLog). [`contract`] tests your own log and state machine.
 
+pub mod contract;
 mod log_store;
 mod machine;
 mod memory_log;
@@ -38,7 +42,8 @@ pub struct Driver<L> {
 }
 
 impl<L: LogStore> Driver<L> {
-    /// Does everything that the node wants done, until it has nothing more.
+    /// Does everything that the node wants done, until it has nothing more. A committed membership change is
+    /// carried out as soon as the state machine has applied its entry; [`Node::conf_state`] shows the result.
     ///
     /// # Errors
     /// The first failure of log, snapshot or state machine. What is on disk is not known then: the member
@@ -49,7 +54,7 @@ impl<L: LogStore> Driver<L> {
         machine: &mut dyn StateMachine,
     ) -> io::Result<Turn> {
         let mut turn = Turn::default();
-        self.node.applied_to(machine.applied());
+        self.node.applied_with_changes(machine.applied())?;
         while let Some(ready) = self.node.ready() {
             turn.soft_state = ready.soft_state.or(turn.soft_state);
             turn.read_states.extend(ready.read_states);
@@ -62,9 +67,10 @@ impl<L: LogStore> Driver<L> {
             transport.send(ready.persisted_messages);
             self.node.persisted(ready.number);
             if !ready.committed.is_empty() {
+                self.node.expect_changes(&ready.committed);
                 machine.apply(ready.committed)?;
             }
-            self.node.applied_to(machine.applied());
+            self.node.applied_with_changes(machine.applied())?;
         }
         Ok(turn)
     }

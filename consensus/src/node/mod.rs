@@ -19,6 +19,7 @@
 //! message and costs a few pointer-sized copies an entry; payloads are never copied.
 
 mod cache;
+mod changes;
 mod config;
 mod convert;
 mod departure;
@@ -29,6 +30,8 @@ mod memory;
 mod ready;
 mod status;
 mod timeouts;
+
+use std::collections::VecDeque;
 
 use bytes::Bytes;
 use prost::Message;
@@ -61,6 +64,8 @@ pub struct Node {
     /// The term in which this member, as the leader, took the proposal to remove it.
     leaving_in: u64,
     memory: Memory,
+    /// Membership changes that a driver has given to its state machine, and that are not carried out yet.
+    changes: VecDeque<raftpb::Entry>,
 }
 
 impl Node {
@@ -112,6 +117,7 @@ impl Node {
             snapshot_index: 0,
             leaving_in: 0,
             memory: Memory::default(),
+            changes: VecDeque::new(),
         })
     }
 
@@ -164,7 +170,8 @@ impl Node {
         self.propose_entries(payloads.into_iter().map(entry).collect())
     }
 
-    /// Proposes a change of the members.
+    /// Proposes a change of the members. Once it is committed, a [`Driver`](crate::Driver) carries it out; without
+    /// one, call [`Node::apply_conf_change`].
     ///
     /// # Errors
     /// [`NodeError::ProposalDropped`]; [`NodeError::ConfChangePending`] while an earlier one is not applied.
@@ -193,26 +200,6 @@ impl Node {
             ..Default::default()
         };
         Ok(self.raw.raft.step(message)?)
-    }
-
-    /// Carries out a membership change that was committed, and returns the members after it. One that the
-    /// state machine refused is passed with a node id of 0 and changes nothing.
-    ///
-    /// # Errors
-    /// [`NodeError::ConfChangeRefused`]: nothing changed.
-    pub fn apply_conf_change(&mut self, change: &raftpb::ConfChange) -> Result<raftpb::ConfState, NodeError> {
-        match convert::conf_change_in(change) {
-            None => Ok(self.conf_state()),
-            Some(change) => match self.raw.apply_conf_change(&change) {
-                Ok(state) => Ok(convert::conf_state_out(state)),
-                Err(error) => Err(NodeError::ConfChangeRefused(error.to_string())),
-            },
-        }
-    }
-
-    /// The members as of the last change carried out.
-    pub fn conf_state(&self) -> raftpb::ConfState {
-        convert::conf_state_out(self.raw.raft.prs().conf().to_conf_state())
     }
 
     /// Takes a message from another member.
