@@ -3,7 +3,8 @@
 //! Everything here is built from three things that the store offers: a key that goes when its lease goes, a transaction
 //! that compares before it writes, and a watch. They are asked for through one narrow trait, [`Kv`] (and [`Leases`], for
 //! those who keep a lease alive themselves), so the crate knows neither a network nor a runtime. The client implements
-//! them over gRPC, the server over itself for its Lock and Election services, and a test over a map.
+//! them over gRPC, the server over itself for its Lock and Election services, and [`MemoryKv`] over a map.
+//! [`contract`] tests an implementation of your own.
 //!
 //! * A [`Session`] is a lease that is kept alive for as long as the process wants to be counted.
 //! * A [`Mutex`] is held by one session at a time, in the order in which they came.
@@ -32,9 +33,11 @@
 //! Keys are those of etcd's own client: `<name>/<lease id in hexadecimal>`. So holders and waiters of both see each other.
 
 mod claim;
+pub mod contract;
 mod election;
 mod error;
 mod kv;
+mod memory;
 mod mutex;
 mod observe;
 mod ops;
@@ -47,6 +50,7 @@ mod turn;
 pub use election::Election;
 pub use error::Error;
 pub use kv::{Kv, Leases, Renewal};
+pub use memory::{MemoryError, MemoryKv};
 pub use mutex::Mutex;
 pub use observe::{Observer, Proclamation};
 pub use session::Session;

@@ -1,0 +1,146 @@
+//! A store in memory, for tests of code that locks, elects or transacts.
+
+mod history;
+
+use crate::{Kv, Leases, Renewal};
+use futures::{
+    FutureExt, StreamExt,
+    channel::mpsc,
+    future::{BoxFuture, lazy, ready},
+    stream::{self, BoxStream},
+};
+use history::History;
+use oxetcd_api::{
+    LeaseId,
+    etcdserverpb::{RangeRequest, RangeResponse, TxnRequest, TxnResponse, WatchCreateRequest, WatchResponse},
+};
+use std::{
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::{Duration, Instant},
+};
+
+/// How long a renewal is valid: longer than any test.
+const VALID: Duration = Duration::from_secs(365 * 24 * 3600);
+
+/// Why [`MemoryKv`] refused a request. Nothing was changed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum MemoryError {
+    /// The lease was never granted, or is revoked.
+    #[error("requested lease not found")]
+    LeaseNotFound,
+    /// A put wants to keep the value or lease of a key that does not exist.
+    #[error("key not found")]
+    KeyNotFound,
+    /// The revision has not happened yet.
+    #[error("required revision is a future revision")]
+    FutureRevision,
+    /// A comparison without a value, or an operation without a request.
+    #[error("a comparison or an operation is empty")]
+    Empty,
+}
+
+/// A [`Kv`] with [`Leases`] in memory, for tests. Clones share the keys.
+///
+/// It keeps a copy of every revision and has no size limits. Leases end only by [`Leases::revoke`], so a test decides
+/// when a session expires.
+///
+/// ```
+/// use futures::executor::block_on;
+/// use oxetcd_concurrency::{MemoryKv, Mutex, Session};
+///
+/// // With tokio: `MemoryKv::new(tokio::spawn)`.
+/// let kv = MemoryKv::new(|work| std::thread::spawn(|| block_on(work)));
+/// let session = block_on(Session::new(kv, 60))?;
+/// block_on(Mutex::new(&session, "jobs").lock())?;
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
+#[derive(Clone)]
+pub struct MemoryKv {
+    state: Arc<Mutex<State>>,
+    spawn: Arc<dyn Fn(BoxFuture<'static, ()>) + Send + Sync>,
+}
+
+struct State {
+    history: History,
+    /// Streams to wake after a change.
+    listeners: Vec<mpsc::Sender<()>>,
+}
+
+impl MemoryKv {
+    /// An empty store. `spawn` runs a future in the background; what it returns is dropped.
+    pub fn new<T>(spawn: impl Fn(BoxFuture<'static, ()>) -> T + Send + Sync + 'static) -> Self {
+        let state = State { history: History::new(), listeners: Vec::new() };
+        MemoryKv { state: Arc::new(Mutex::new(state)), spawn: Arc::new(move |work| drop(spawn(work))) }
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn change<T>(&self, change: impl FnOnce(&mut History) -> T + Send + 'static) -> BoxFuture<'static, T> {
+        let this = self.clone();
+        lazy(move |_| {
+            let mut state = this.state();
+            // A full channel holds a wake-up already.
+            state
+                .listeners
+                .retain_mut(|listener| listener.try_send(()).err().is_none_or(|error| error.is_full()));
+            change(&mut state.history)
+        })
+        .boxed()
+    }
+
+    /// Yields at once, and after changes.
+    fn wake_ups(&self) -> BoxStream<'static, ()> {
+        let (listener, changes) = mpsc::channel(0);
+        self.state().listeners.push(listener);
+        stream::iter([()]).chain(changes).boxed()
+    }
+}
+
+impl Kv for MemoryKv {
+    type Error = MemoryError;
+
+    fn range(&self, request: RangeRequest) -> BoxFuture<'static, Result<RangeResponse, MemoryError>> {
+        let this = self.clone();
+        lazy(move |_| this.state().history.range(&request)).boxed()
+    }
+
+    fn txn(&self, request: TxnRequest) -> BoxFuture<'static, Result<TxnResponse, MemoryError>> {
+        self.change(move |history| history.txn(&request))
+    }
+
+    fn watch(
+        &self,
+        mut request: WatchCreateRequest,
+    ) -> BoxStream<'static, Result<WatchResponse, MemoryError>> {
+        if request.start_revision == 0 {
+            request.start_revision = self.state().history.revision() + 1;
+        }
+        let this = self.clone();
+        self.wake_ups()
+            .filter_map(move |()| ready(this.state().history.advance(&mut request).map(Ok)))
+            .boxed()
+    }
+
+    fn spawn(&self, work: BoxFuture<'static, ()>) {
+        (self.spawn)(work);
+    }
+}
+
+impl Leases for MemoryKv {
+    fn grant(&self, _ttl_s: i64) -> BoxFuture<'static, Result<LeaseId, MemoryError>> {
+        self.change(|history| Ok(history.grant()))
+    }
+
+    fn keep_alive(&self, lease: LeaseId) -> BoxStream<'static, Renewal> {
+        let (this, mut renewal) = (self.clone(), Some(Renewal { valid_until: Instant::now() + VALID }));
+        let alive = self.wake_ups().take_while(move |()| ready(this.state().history.has_lease(lease)));
+        alive.filter_map(move |()| ready(renewal.take())).boxed()
+    }
+
+    fn revoke(&self, lease: LeaseId) -> BoxFuture<'static, Result<(), MemoryError>> {
+        self.change(move |history| history.revoke(lease))
+    }
+}
