@@ -1,5 +1,11 @@
 //! One running member: boots it, starts its loops, serves it, and stops it in order.
 
+mod runtime;
+mod sockets;
+
+pub(crate) use runtime::MemberRuntime;
+pub use sockets::Addresses;
+
 use crate::{
     adapters::check_finished,
     announce::announce,
@@ -9,7 +15,7 @@ use crate::{
         PeerClient, contact, corruption::check_at_start, discover, downgrade, forgotten::Returning,
         hand_over_before_stopping, join, publish::publish, version_monitor,
     },
-    config::{Config, Url},
+    config::Config,
     dispatch::{Dispatch, Offer},
     http::{Access, Http, PeerHttp, Role, check_all},
     metrics::Metrics,
@@ -22,9 +28,9 @@ use crate::{
 };
 use oxetcd_api::etcdserverpb::LeaseCheckpoint;
 use oxetcd_storage::EngineFactory;
+use sockets::Sockets;
 use std::{
     sync::{Arc, atomic::Ordering},
-    thread::JoinHandle,
     time::Duration,
 };
 use tokio::task::JoinSet;
@@ -39,12 +45,16 @@ const CHECKPOINTS_PER_ENTRY: usize = 1000;
 /// How long a member that has handed leadership over goes on passing requests to the new leader at least.
 const LINGER: Duration = Duration::from_millis(200);
 
-/// A running member.
+/// A running member, on threads of its own.
+///
+/// After [`Member::stop`] its files and sockets are closed. Dropping it closes them too, and blocks until then; that cuts
+/// requests off, but loses no acknowledged write. Both wait up to ten seconds for work that cannot be cancelled, such as
+/// a defragmentation, and log a warning if it goes on.
 pub struct Member {
     /// Longest time that a successor may take to lead.
     transfer_timeout: Duration,
     shared: Arc<Shared>,
-    threads: Vec<JoinHandle<()>>,
+    addresses: Addresses,
     way_back: WayBack,
     servers: JoinSet<()>,
     /// What the other members reach; it ends after everything else.
@@ -54,30 +64,26 @@ pub struct Member {
     /// Cancelled when the other members are no longer listened to.
     leaving: CancellationToken,
     watching: Watching,
-}
-
-/// Sockets of a member, bound before anything is written.
-struct Sockets {
-    client: Vec<Listener>,
-    client_http: Vec<Listener>,
-    metrics: Vec<Listener>,
-    peer: Vec<Listener>,
+    /// Dropped last: it waits until the fields above have released the engine.
+    runtime: MemberRuntime,
 }
 
 impl Member {
-    fn of(running: Running, config: &Config) -> Self {
+    fn of(running: Running, config: &Config, addresses: Addresses, mut runtime: MemberRuntime) -> Self {
         let Running { shared, threads, watching, way_back } = running;
+        (runtime.shared, runtime.threads) = (Some(shared.clone()), threads);
         Member {
             // Raft itself gives a successor one election timeout.
             transfer_timeout: config.raft.election_timeout() * 3 / 2,
             shared,
-            threads,
+            addresses,
             way_back,
             servers: JoinSet::new(),
             peer_servers: JoinSet::new(),
             closing: CancellationToken::new(),
             leaving: CancellationToken::new(),
             watching,
+            runtime,
         }
     }
 
@@ -87,7 +93,7 @@ impl Member {
     /// With a sentence that names what is in the way: an address that is taken, a data dir that cannot be
     /// used, a damaged file.
     pub async fn start(config: Config) -> Result<Member, String> {
-        Member::start_on(config, None).await
+        Member::start_in(MemberRuntime::new(None)?, config, None).await
     }
 
     /// As [`Member::start`], with its data in an engine from outside instead of the one that `config` names.
@@ -96,10 +102,27 @@ impl Member {
     /// As [`Member::start`], and when the engine's name is not allowed or the data dir is another engine's.
     pub async fn start_with(mut config: Config, engine: Arc<dyn EngineFactory>) -> Result<Member, String> {
         engine.name().clone_into(&mut config.member.backend);
-        Member::start_on(config, Some(engine)).await
+        Member::start_in(MemberRuntime::new(None)?, config, Some(engine)).await
     }
 
-    async fn start_on(config: Config, factory: Option<Arc<dyn EngineFactory>>) -> Result<Member, String> {
+    /// Where it listens, also when it was configured with port 0.
+    pub fn addresses(&self) -> &Addresses {
+        &self.addresses
+    }
+
+    pub(crate) async fn start_in(
+        runtime: MemberRuntime,
+        config: Config,
+        factory: Option<Arc<dyn EngineFactory>>,
+    ) -> Result<Member, String> {
+        runtime::within(runtime.handle.clone(), Box::pin(Member::launch(runtime, config, factory))).await
+    }
+
+    async fn launch(
+        runtime: MemberRuntime,
+        config: Config,
+        factory: Option<Arc<dyn EngineFactory>>,
+    ) -> Result<Member, String> {
         announce(&config);
         check_finished(&config.member.data_dir)?;
         let config = discover::first_members(config).await?;
@@ -125,7 +148,8 @@ impl Member {
         if config.storage.memory_mlock {
             lock_memory()?;
         }
-        let mut member = Member::of(run(&config, booted, metrics.clone(), secure.dialer)?, &config);
+        let running = run(&config, booted, metrics.clone(), secure.dialer)?;
+        let mut member = Member::of(running, &config, sockets.addresses(), runtime);
         // The others are listened to first: without them there is no leader to be told anything.
         let Sockets { client, client_http, metrics: metrics_sockets, peer } = sockets;
         member.serve_peers(&config, peer, &metrics);
@@ -267,6 +291,12 @@ impl Member {
     /// # Errors
     /// With the cause, when the member had failed.
     pub async fn stop(mut self) -> Result<(), String> {
+        let stopped = runtime::within(self.runtime.handle.clone(), self.wind_down()).await;
+        let closed = tokio::task::spawn_blocking(move || drop(self)).await;
+        stopped.and(closed.map_err(text))
+    }
+
+    async fn wind_down(&mut self) -> Result<(), String> {
         let handed_over = hand_over_before_stopping(&*self.shared, self.transfer_timeout).await;
         self.closing.cancel();
         while self.servers.join_next().await.is_some() {}
@@ -276,7 +306,7 @@ impl Member {
         }
         self.write_leases_down().await;
         self.shared.inbox.send(Input::Stop);
-        let threads = std::mem::take(&mut self.threads);
+        let threads = std::mem::take(&mut self.runtime.threads);
         let joined =
             tokio::task::spawn_blocking(move || threads.into_iter().all(|thread| thread.join().is_ok()));
         let mut clean = joined.await.unwrap_or(false);
@@ -284,7 +314,6 @@ impl Member {
         // It may wait for the collector.
         let _ = tokio::task::spawn_blocking(move || metrics.traces.stop()).await;
         self.shared.fate.stop();
-        self.watching.stop();
         self.shared.peers.stop();
         self.leaving.cancel();
         while self.peer_servers.join_next().await.is_some() {}
@@ -339,27 +368,6 @@ impl Member {
             self.shared.propose_in_term(checkpoint(part.to_vec()), term)?.await?;
         }
         Ok(())
-    }
-}
-
-impl Sockets {
-    async fn bind(config: &Config, secure: &Secure) -> Result<Sockets, String> {
-        let listen = &config.listen;
-        let bind = async |urls: &[Url], tls| {
-            net::bind_all(urls.iter().map(Url::as_str), listen.socket, tls).await.map_err(text)
-        };
-        let to_clients = secure.client.as_ref();
-        let mut sockets = Sockets {
-            client: bind(&listen.client, to_clients).await?,
-            client_http: bind(&listen.client_http, to_clients).await?,
-            metrics: bind(&listen.metrics, to_clients).await?,
-            peer: bind(&listen.peer, secure.peer.as_ref()).await?,
-        };
-        let room = net::room_for_connections()?;
-        for listener in sockets.client.iter_mut().chain(&mut sockets.client_http) {
-            listener.room = Some(room.clone());
-        }
-        Ok(sockets)
     }
 }
 

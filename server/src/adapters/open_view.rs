@@ -7,11 +7,13 @@ use super::Export;
 use crate::metrics::Metrics;
 use oxetcd_storage::Buffer;
 use prometheus::{Histogram, IntGauge};
-use std::{ops::Deref, time::Instant};
+use std::{ops::Deref, sync::Arc, time::Instant};
 
 /// A view as a database that can be written out.
 pub(crate) struct OpenView {
     export: Export,
+    /// The view keeps the engine's files open, so it counts as a user of the buffer.
+    _buffer: Arc<Buffer>,
     open: IntGauge,
     times: Histogram,
     began: Instant,
@@ -22,12 +24,12 @@ impl OpenView {
     ///
     /// # Errors
     /// When the engine fails.
-    pub(crate) fn of(buffer: &Buffer, metrics: &Metrics) -> oxetcd_storage::Result<OpenView> {
+    pub(crate) fn of(buffer: &Arc<Buffer>, metrics: &Metrics) -> oxetcd_storage::Result<OpenView> {
         let began = Instant::now();
         let export = Export::new(buffer.checkpoint()?)?;
         let (open, times) = (metrics.mvcc.open_reads.clone(), metrics.disk.backend_snapshot.clone());
         open.inc();
-        Ok(OpenView { export, open, times, began })
+        Ok(OpenView { export, _buffer: buffer.clone(), open, times, began })
     }
 }
 

@@ -121,6 +121,21 @@ impl Config {
         })
     }
 
+    /// Reads flags of the `etcd` program, such as `["--name=a", "--data-dir=/srv/a"]`, and no environment.
+    ///
+    /// # Errors
+    /// With what is wrong.
+    pub fn from_flags(flags: impl IntoIterator<Item = impl Into<String>>) -> Result<Config, String> {
+        let args: Vec<String> =
+            ["etcd".to_owned()].into_iter().chain(flags.into_iter().map(Into::into)).collect();
+        // `load` reports a mistake as lines of a log; `read` has it in plain words.
+        Config::load(&args, &[]).map_err(|exit| match Config::read(&args, &[], &mut Vec::new()) {
+            Err(Refused::Mistake(reason)) => reason,
+            _ if exit.code == 0 => "--help and --version start no member".to_owned(),
+            _ => exit.stderr.lines().next().unwrap_or_default().to_owned(),
+        })
+    }
+
     /// [`Config::load`], with what is wrong in plain words, and what was noticed until then in `notices`.
     pub(crate) fn read(
         args: &[String],

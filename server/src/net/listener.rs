@@ -120,6 +120,14 @@ impl Listener {
         }
     }
 
+    /// The address that it is bound to; `None` for a unix socket.
+    pub(crate) fn tcp_address(&self) -> Option<SocketAddr> {
+        match &self.socket {
+            Socket::Tcp(listener) => listener.local_addr().ok(),
+            Socket::Unix(..) => None,
+        }
+    }
+
     /// Where it listens, for logs.
     pub(crate) fn address(&self) -> String {
         match &self.socket {

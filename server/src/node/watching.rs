@@ -47,9 +47,11 @@ impl Watching {
     pub(crate) fn hub(&self) -> &Arc<Hub> {
         &self.hub
     }
+}
 
-    /// Ends the thread, soon.
-    pub(crate) fn stop(&self) {
+/// Ends the thread, soon.
+impl Drop for Watching {
+    fn drop(&mut self) {
         self.over.store(true, Ordering::Release);
         let _ = self.wake.try_send(());
     }

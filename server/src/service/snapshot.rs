@@ -154,7 +154,7 @@ mod tests {
         batch.put(Table::Key, vec![1; 17], vec![2; 2 * WAITING * PIECE_BYTES]);
         engine.commit(&batch, Durability::Buffered).expect("committed");
         let metrics = Metrics::new(MetricsLevel::default());
-        let view = OpenView::of(&Buffer::new(Arc::new(engine)), &metrics).expect("a view");
+        let view = OpenView::of(&Arc::new(Buffer::new(Arc::new(engine))), &metrics).expect("a view");
         let mut pieces = pieces_within(view, Duration::from_millis(1)).expect("a thread");
         let let_go = async {
             while metrics.mvcc.open_reads.get() > 0 {

@@ -1,0 +1,62 @@
+//! Where a member listens.
+
+use super::text;
+use crate::{
+    config::{Config, Url},
+    net::{self, Listener, Secure},
+};
+use std::net::SocketAddr;
+
+/// The TCP addresses that a member has bound. Where its configuration says port 0, these name the real port; the URLs
+/// that it advertises stay as configured.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Addresses {
+    /// Of `--listen-client-urls`.
+    pub client: Vec<SocketAddr>,
+    /// Of `--listen-client-http-urls`.
+    pub client_http: Vec<SocketAddr>,
+    /// Of `--listen-metrics-urls`.
+    pub metrics: Vec<SocketAddr>,
+    /// Of `--listen-peer-urls`.
+    pub peer: Vec<SocketAddr>,
+}
+
+/// Sockets of a member, bound before anything is written.
+pub(super) struct Sockets {
+    pub(super) client: Vec<Listener>,
+    pub(super) client_http: Vec<Listener>,
+    pub(super) metrics: Vec<Listener>,
+    pub(super) peer: Vec<Listener>,
+}
+
+impl Sockets {
+    pub(super) async fn bind(config: &Config, secure: &Secure) -> Result<Sockets, String> {
+        let listen = &config.listen;
+        let bind = async |urls: &[Url], tls| {
+            net::bind_all(urls.iter().map(Url::as_str), listen.socket, tls).await.map_err(text)
+        };
+        let to_clients = secure.client.as_ref();
+        let mut sockets = Sockets {
+            client: bind(&listen.client, to_clients).await?,
+            client_http: bind(&listen.client_http, to_clients).await?,
+            metrics: bind(&listen.metrics, to_clients).await?,
+            peer: bind(&listen.peer, secure.peer.as_ref()).await?,
+        };
+        let room = net::room_for_connections()?;
+        for listener in sockets.client.iter_mut().chain(&mut sockets.client_http) {
+            listener.room = Some(room.clone());
+        }
+        Ok(sockets)
+    }
+
+    pub(super) fn addresses(&self) -> Addresses {
+        let of = |listeners: &[Listener]| listeners.iter().filter_map(Listener::tcp_address).collect();
+        Addresses {
+            client: of(&self.client),
+            client_http: of(&self.client_http),
+            metrics: of(&self.metrics),
+            peer: of(&self.peer),
+        }
+    }
+}
