@@ -1,0 +1,28 @@
+//! The engine contract on an engine from outside. A program of its own, because the suite starts child processes, which
+//! would briefly inherit the file locks of members.
+
+mod broken;
+
+use oxetcd_examples::redb_engine::Redb;
+use oxetcd_storage::{Result, contract::Subject};
+use std::path::Path;
+
+struct OnRedb;
+
+impl Subject for OnRedb {
+    type Engine = Redb;
+
+    fn open(&self, dir: &Path) -> Result<Redb> {
+        Redb::open(dir)
+    }
+
+    fn shrinks(&self) -> bool {
+        false
+    }
+
+    fn defragments_beside_commits(&self) -> bool {
+        false
+    }
+}
+
+oxetcd_storage::engine_contract!(OnRedb, durable);
