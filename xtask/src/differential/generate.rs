@@ -8,7 +8,7 @@ use prost_reflect::{DescriptorPool, DynamicMessage, FieldDescriptor, Kind, Messa
 use rand::{Rng, SeedableRng, rngs::StdRng, seq::IndexedRandom};
 
 /// Methods and how often they are called, relative to each other.
-const METHODS: [(&str, &str, u32); 29] = [
+const METHODS: [(&str, &str, u32); 33] = [
     ("KV", "Put", 300),
     ("KV", "Range", 200),
     ("KV", "DeleteRange", 60),
@@ -18,6 +18,10 @@ const METHODS: [(&str, &str, u32); 29] = [
     ("Lease", "LeaseRevoke", 20),
     ("Lease", "LeaseTimeToLive", 30),
     ("Lease", "LeaseLeases", 10),
+    ("Lease", "LeaseKeepAlive", 15),
+    ("Cluster", "MemberRemove", 1),
+    ("Cluster", "MemberPromote", 1),
+    ("Maintenance", "MoveLeader", 1),
     ("Maintenance", "HashKV", 30),
     ("Maintenance", "Alarm", 5),
     ("Maintenance", "Defragment", 1),
@@ -85,12 +89,15 @@ impl Generator {
     fn call(&mut self, users: bool) -> Result<Step> {
         let (service, method, _) = *METHODS.choose_weighted(&mut self.random, |(.., weight)| *weight)?;
         let call = Call::new(service, method, "{}")?;
-        let request = self.fill(&call.method.input(), 0);
+        let mut request = self.fill(&call.method.input(), 0);
         let user = match users {
             false => None,
             true if service == "Auth" || self.random.random_ratio(1, 3) => Some("root"),
             true => [None, Some("ann"), Some("bob")].choose(&mut self.random).copied().flatten(),
         };
+        if user.is_some_and(|user| user != "root") {
+            drop_backward_ends(&mut request);
+        }
         Ok(Step::Call(user, Box::new(Call { request, ..call })))
     }
 
@@ -209,9 +216,29 @@ impl Generator {
             "lease" | "ID" => LEASES.choose(&mut self.random).copied().unwrap_or(1),
             "TTL" => TTLS.choose(&mut self.random).copied().unwrap_or(3_600),
             "limit" => self.random.random_range(-1..6),
-            "version" | "watch_id" => self.random.random_range(-1..5),
+            "version" => self.random.random_range(-1..5),
+            // Not -1, which marks refusals and answers about progress.
+            "watch_id" => [-2, 0, 1, 2, 3, 4][self.random.random_range(0..6)],
             _ if self.random.random_ratio(1, 10) => self.random.random_range(-1..4),
             _ => RELATIVE + self.random.random_range(0..40),
+        }
+    }
+}
+
+/// Makes single keys of ranges that do not end after their start. Whether etcd permits such a range depends on the shape
+/// of its tree of permissions: see `docs/differences.md`.
+fn drop_backward_ends(message: &mut DynamicMessage) {
+    let bytes = |name| message.get_field_by_name(name)?.as_bytes().cloned();
+    if bytes("key").zip(bytes("range_end")).is_some_and(|(key, end)| end <= key && end != "\0") {
+        message.clear_field_by_name("range_end");
+    }
+    for (_, value) in message.fields_mut() {
+        match value {
+            Value::Message(inner) => drop_backward_ends(inner),
+            Value::List(list) => {
+                list.iter_mut().filter_map(Value::as_message_mut).for_each(drop_backward_ends)
+            }
+            _ => {}
         }
     }
 }

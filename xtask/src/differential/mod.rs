@@ -13,7 +13,7 @@ mod step;
 mod watches;
 
 use crate::{build, official};
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 use clap::Args;
 use generate::Generator;
 use pair::{Difference, Pair};
@@ -33,6 +33,12 @@ pub(crate) struct Options {
     /// Steps of a sequence.
     #[arg(long, default_value_t = 500)]
     steps: usize,
+    /// Stop after this many sequences, if the time is not over before.
+    #[arg(long)]
+    sequences: Option<u64>,
+    /// Print a sequence that differs in full, and go on with the next seed.
+    #[arg(long)]
+    keep_going: bool,
     /// Folder of the official programs; by default the release whose behaviour ours follows, built with Go.
     #[arg(long)]
     official: Option<PathBuf>,
@@ -41,9 +47,17 @@ pub(crate) struct Options {
     server: Option<PathBuf>,
 }
 
-/// For a minute, with what is built.
+/// For a minute at most, with what is built. The seeds are fixed, so that a failure points to the change under test.
 pub(crate) fn run_briefly(official: &Path) -> Result<()> {
-    run(&Options { minutes: 1.0, seed: None, steps: 500, official: Some(official.to_owned()), server: None })
+    run(&Options {
+        minutes: 1.0,
+        seed: Some(1),
+        steps: 500,
+        sequences: Some(30),
+        keep_going: false,
+        official: Some(official.to_owned()),
+        server: None,
+    })
 }
 
 pub(crate) fn run(options: &Options) -> Result<()> {
@@ -59,19 +73,32 @@ async fn compare(options: &Options, official: &Path, ours: &Path) -> Result<()> 
     let end = Instant::now() + Duration::from_secs_f64(options.minutes * 60.0);
     let first = options.seed.unwrap_or_else(|| u64::from(rand::random::<u32>()));
     println!("first seed: {first}");
-    let (mut seed, mut taken) = (first, 0);
-    while Instant::now() < end {
+    let (mut seed, mut taken, mut failed) = (first, 0, Vec::new());
+    while Instant::now() < end && options.sequences.is_none_or(|most| seed - first < most) {
         let steps = Generator::new(pool.clone(), seed).steps(options.steps)?;
         let pair = Pair::start((official, ours)).await?;
-        if let Some(difference) = pair.run(&steps).await.with_context(|| format!("--seed {seed}"))? {
-            println!("seed {seed} shows a difference; looking for a shorter sequence");
-            let difference = shrink::shrink((official, ours), steps, difference).await?;
-            show(&difference);
-            bail!("the servers differ: --seed {seed}");
+        match pair.run(&steps).await {
+            Ok(None) => {}
+            Ok(Some(difference)) if options.keep_going => {
+                show(&difference);
+                println!("seed {seed} shows the difference above");
+                failed.push(seed);
+            }
+            Ok(Some(difference)) => {
+                println!("seed {seed} shows a difference; looking for a shorter sequence");
+                show(&shrink::shrink((official, ours), steps, difference).await?);
+                bail!("the servers differ: --seed {seed}");
+            }
+            Err(error) if options.keep_going => {
+                println!("seed {seed} failed: {error:#}");
+                failed.push(seed);
+            }
+            Err(error) => return Err(error).with_context(|| format!("--seed {seed}")),
         }
         taken += steps.len();
         seed += 1;
     }
+    ensure!(failed.is_empty(), "of {} sequences, those of these seeds failed: {failed:?}", seed - first);
     println!("{taken} steps in {} sequences: no difference", seed - first);
     Ok(())
 }

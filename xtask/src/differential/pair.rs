@@ -62,7 +62,9 @@ impl<'a> Pair<'a> {
             Step::CancelWatch(_) => true,
             _ => false,
         };
-        if ends_watches {
+        // So would be whether an id is free again, whose watch began before a compaction.
+        let names_id = matches!(step, Step::Watch(create) if create.has_field_by_name("watch_id"));
+        if ends_watches || names_id {
             let parted = self.look().await?;
             if parted.is_some() {
                 return Ok(parted);
@@ -83,6 +85,9 @@ impl<'a> Pair<'a> {
                 let create = || create.transcode_to();
                 official.watches.create(create()?).await?;
                 ours.watches.create(create()?).await?;
+                if names_id {
+                    return self.look().await;
+                }
             }
             Step::CancelWatch(id) => {
                 // The watch that is always there stays.
@@ -110,7 +115,8 @@ impl<'a> Pair<'a> {
                 return Ok(Some(difference));
             }
             if self.revision == before {
-                // An alarm refuses writes, so watches cannot be brought to an end either.
+                // An alarm refuses writes, so the watches cannot be brought to the same point.
+                tokio::try_join!(self.official.reopen_watches(), self.ours.reopen_watches())?;
                 return Ok(None);
             }
         }

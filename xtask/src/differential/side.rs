@@ -44,6 +44,11 @@ impl<'a> Side<'a> {
         self.server = None;
         self.server = Some(start(self.program, self.dir.path(), self.addresses)?);
         self.channel = connect(self.addresses).await?;
+        self.reopen_watches().await
+    }
+
+    /// Ends all watches, and opens a new stream.
+    pub(super) async fn reopen_watches(&mut self) -> Result<()> {
         let token = self.log_in("root").await;
         self.watches = Watches::open(&self.channel, token.as_deref()).await?;
         Ok(())
@@ -73,8 +78,10 @@ impl<'a> Side<'a> {
 }
 
 fn start(program: &Path, dir: &Path, addresses: Addresses) -> Result<Server> {
-    // Passwords are hashed quickly, snapshots are frequent, and nothing is compacted unless it is asked for.
-    let extra = ["--bcrypt-cost=4", "--snapshot-count=100"].map(str::to_owned);
+    // Password hashes and elections are quick, snapshots are frequent, and nothing is compacted unless it is asked for.
+    let extra =
+        ["--bcrypt-cost=4", "--snapshot-count=100", "--heartbeat-interval=20", "--election-timeout=200"]
+            .map(str::to_owned);
     Server::start_at(&Plan { program, name: "member", dir, extra: &extra }, addresses)
 }
 

@@ -76,7 +76,13 @@ impl Watches {
         }
     }
 
-    pub(super) async fn cancel(&self, watch_id: i64) -> Result<()> {
+    /// Returns when the server has done it. An unknown id gets no answer, so a request follows that is always refused.
+    pub(super) async fn cancel(&mut self, watch_id: i64) -> Result<()> {
+        self.send_cancel(watch_id).await?;
+        self.create(WatchCreateRequest { key: "b".into(), range_end: "a".into(), ..Default::default() }).await
+    }
+
+    async fn send_cancel(&self, watch_id: i64) -> Result<()> {
         let cancel = WatchCancelRequest { watch_id };
         Ok(self.requests.send(request(RequestUnion::CancelRequest(cancel))).await?)
     }
@@ -110,7 +116,7 @@ impl Watches {
     async fn take(&mut self, answer: WatchResponse) -> Result<()> {
         // A watch that a compaction has ended counts as one that lags until it is cancelled, too.
         if answer.compact_revision != 0 {
-            self.cancel(answer.watch_id).await?;
+            self.send_cancel(answer.watch_id).await?;
         }
         self.note(answer);
         Ok(())
