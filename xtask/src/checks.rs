@@ -3,12 +3,15 @@
 //! `verify` only reads and `fix` only changes, so one can be trusted before a commit and the other undone after
 //! it. `ci` is `verify` plus the tests that are too heavy for `cargo test --workspace`.
 
-use crate::{command, compat, differential, mixed, official, paths, tidy};
+use crate::{command, compat, differential, life, mixed, official, paths, tidy};
 use anyhow::{Result, bail};
 use clap::{Args, ValueEnum};
 use std::{
     env,
+    panic::resume_unwind,
+    path::Path,
     process::{Command, Stdio},
+    thread,
 };
 
 #[derive(Args)]
@@ -78,9 +81,9 @@ pub(crate) fn ci(options: &CiOptions) -> Result<()> {
     }
     compat::run_clients_at_hand()?;
     match (options.compat, official::release(official::CURRENT)) {
-        (_, Ok(current)) => differential::run_briefly(&current)?,
+        (_, Ok(current)) => judged_by(&current)?,
         (Compat::Always, Err(error)) => return Err(error),
-        (_, Err(error)) => eprintln!("skipped: differential, for {error:#}"),
+        (_, Err(error)) => eprintln!("skipped: differential and life, for {error:#}"),
     }
     let official = match (options.compat, compat::official()) {
         (_, Ok(official)) => official,
@@ -92,6 +95,15 @@ pub(crate) fn ci(options: &CiOptions) -> Result<()> {
     };
     compat::run_all()?;
     mixed::run_all(&official)
+}
+
+/// The random tests with the official programs in this folder. They run at once, as a cluster's life is mostly waiting.
+fn judged_by(official: &Path) -> Result<()> {
+    thread::scope(|scope| {
+        let life = scope.spawn(|| life::run_briefly(official));
+        let differential = differential::run_briefly(official);
+        life.join().unwrap_or_else(|panic| resume_unwind(panic)).and(differential)
+    })
 }
 
 /// Runs the simulation of the consensus core at full length; `cargo test` runs a tenth of it.

@@ -15,7 +15,7 @@
 //! | `compat` | runs scripted commands against the official programs and ours |
 //! | `differential` | sends random requests to the official server and ours, and compares all answers |
 //! | `pauses` | how long requests wait beside a defragmentation, or beside full scans |
-//! | `soak` | keeps a member at full load for minutes, and compares what it counted |
+//! | `soak` | keeps a member at full load for minutes, and compares what it counted; `soak life` and its siblings run the random tests at length |
 
 mod bench;
 mod build;
@@ -26,6 +26,7 @@ mod command;
 mod compat;
 mod cuts;
 mod differential;
+mod life;
 mod mixed;
 mod official;
 mod paths;

@@ -14,6 +14,7 @@ mod harness;
 mod history;
 mod leadership;
 mod leases;
+mod life;
 mod mixed;
 mod mixed_auth;
 mod mixed_newer;

@@ -7,12 +7,12 @@ mod load;
 mod verdict;
 
 use crate::{
-    build,
+    build, cuts, differential, life,
     scrape::{self, Scrape},
     secured::Secured,
 };
 use anyhow::{Result, bail};
-use clap::Args;
+use clap::{Args, Subcommand};
 use load::Sent;
 use std::{
     path::PathBuf,
@@ -25,7 +25,10 @@ use tokio_util::sync::CancellationToken;
 const LOOK_EVERY: Duration = Duration::from_secs(5);
 
 #[derive(Args)]
+#[command(args_conflicts_with_subcommands = true)]
 pub(crate) struct Options {
+    #[command(subcommand)]
+    random: Option<RandomTest>,
     /// How long.
     #[arg(long, default_value_t = 10.0)]
     minutes: f64,
@@ -40,7 +43,27 @@ pub(crate) struct Options {
     server: Option<PathBuf>,
 }
 
+/// Long forms of the tests that CI runs briefly.
+#[derive(Subcommand)]
+enum RandomTest {
+    /// Add, remove, wipe, clone, move and kill members under load, also beside official ones.
+    Life(life::Options),
+    /// Send random requests to the official server and to ours.
+    Differential(differential::Options),
+    /// Cut the power of a member under load.
+    Cuts(cuts::Options),
+}
+
 pub(crate) fn run(options: &Options) -> Result<()> {
+    match &options.random {
+        Some(RandomTest::Life(options)) => life::run(options),
+        Some(RandomTest::Differential(options)) => differential::run(options),
+        Some(RandomTest::Cuts(options)) => cuts::run(options),
+        None => full_load(options),
+    }
+}
+
+fn full_load(options: &Options) -> Result<()> {
     let program = match &options.server {
         Some(program) => program.clone(),
         None => build::release()?.join("etcd"),

@@ -8,7 +8,8 @@ use super::{
     verdict::ask_until,
 };
 use oxetcd_api::etcdserverpb::{
-    Member, MemberAddRequest, MemberPromoteRequest, MemberRemoveRequest, MoveLeaderRequest,
+    Member, MemberAddRequest, MemberPromoteRequest, MemberRemoveRequest, MemberUpdateRequest,
+    MoveLeaderRequest,
 };
 use std::{path::Path, time::Duration};
 use tokio::time::{Instant, sleep};
@@ -47,6 +48,13 @@ impl Cluster {
 
     /// Adds a member and starts it, whatever becomes of it.
     pub(crate) async fn admit(&mut self, program: &Path, is_learner: bool) -> Index {
+        let index = self.register(program, is_learner).await;
+        self.member(index).launch();
+        index
+    }
+
+    /// Adds a member and does not start it.
+    pub(crate) async fn register(&mut self, program: &Path, is_learner: bool) -> Index {
         let through = self.through(&[]).await;
         let index = self.prepare(program).await;
         let peer_url = self.member(index).peer_url();
@@ -62,9 +70,7 @@ impl Cluster {
             let name = if is_there(&member) { self.member(index).name.clone() } else { member.name };
             initial.extend(member.peer_ur_ls.iter().map(|url| format!("{name}={url}")));
         }
-        let member = self.member(index);
-        member.initial = (initial.join(","), "existing");
-        member.launch();
+        self.member(index).initial = (initial.join(","), "existing");
         index
     }
 
@@ -93,10 +99,21 @@ impl Cluster {
         if member.is_running() {
             member.end().await;
         }
-        let at = self.members.iter().position(|member| member.index == index);
-        let removed = self.members.remove(at.expect("it was there just now"));
-        self.announce();
-        Removed(removed)
+        Removed(self.discard(index))
+    }
+
+    /// Gives a stopped member other addresses, and tells the cluster.
+    pub(crate) async fn relocate(&mut self, index: Index) {
+        let id = self.id(index).await;
+        let through = self.through(&[index]).await;
+        self.member(index).relocate().await;
+        self.member(index).initial.0 = self.initial_cluster();
+        let request = MemberUpdateRequest { id, peer_ur_ls: vec![self.member(index).peer_url()] };
+        let change = async || {
+            within(ANSWER_LIMIT, ask::cluster(&through).await?.member_update(request.clone())).await.map(drop)
+        };
+        let has_moved = |member: &Member| member.peer_ur_ls == request.peer_ur_ls;
+        settle(&through, change, |members| members.iter().any(has_moved)).await;
     }
 
     /// Makes this member the leader.
@@ -132,6 +149,15 @@ impl Cluster {
     pub(crate) async fn version(&mut self) -> String {
         let leader = self.leader().await;
         self.member(leader).cluster_version()
+    }
+
+    /// Waits until a new cluster has its version: etcd says 3.0.0 until its leader has asked all members.
+    pub(crate) async fn version_is_decided(&mut self) {
+        let end = Instant::now() + LIMIT;
+        while matches!(self.version().await.as_str(), "not_decided" | "3.0.0") {
+            assert!(Instant::now() < end, "the cluster has no version after {LIMIT:?}");
+            sleep(POLL).await;
+        }
     }
 
     /// The URL of the leader; of another voter if the leader is one of `not`.

@@ -2,7 +2,7 @@
 
 use super::{
     ask,
-    load::{Endpoints, Load},
+    load::{Endpoints, Load, THINK},
     member::{LIMIT, Member},
     network::{Fault, Index, Network},
 };
@@ -86,10 +86,9 @@ impl Cluster {
             cluster.flags_of_new_members(flags);
             cluster.prepare(program).await;
         }
-        let initial: Vec<String> =
-            cluster.members.iter().map(|m| format!("{}={}", m.name, m.peer_url())).collect();
+        let initial = cluster.initial_cluster();
         for member in &mut cluster.members {
-            member.initial = (initial.join(","), "new");
+            member.initial = (initial.clone(), "new");
             member.launch();
         }
         for member in &mut cluster.members {
@@ -97,6 +96,11 @@ impl Cluster {
         }
         cluster.announce();
         cluster
+    }
+
+    /// `--initial-cluster` for the members of now.
+    pub(crate) fn initial_cluster(&self) -> String {
+        self.members.iter().map(|m| format!("{}={}", m.name, m.peer_url())).collect::<Vec<_>>().join(",")
     }
 
     /// A member that is not started yet.
@@ -116,8 +120,13 @@ impl Cluster {
 
     /// Clients that read and write through whatever members there are.
     pub(crate) fn load(&self) -> Load {
+        self.paced_load(THINK)
+    }
+
+    /// The same, with this pause between the calls of each client.
+    pub(crate) fn paced_load(&self, think: Duration) -> Load {
         let endpoints: Endpoints = self.endpoints.subscribe();
-        Load::start(&endpoints)
+        Load::start(&endpoints, think)
     }
 
     /// Tells clients where the members are.
@@ -166,6 +175,23 @@ impl Cluster {
         copy_dir(&self.member(index).data_dir(), &self.member(copy).data_dir());
         self.member(copy).initial = initial;
         copy
+    }
+
+    /// Takes a member out of the test without telling the others.
+    pub(crate) fn discard(&mut self, index: Index) -> Member {
+        let at = self.members.iter().position(|member| member.index == index);
+        let member = self.members.remove(at.expect("a member of this cluster"));
+        self.announce();
+        member
+    }
+
+    /// SIGKILL for all at once; waits until all serve again.
+    pub(crate) async fn crash_and_restart_all(&mut self) {
+        self.members.iter_mut().for_each(Member::kill);
+        self.members.iter_mut().for_each(Member::launch);
+        for member in &mut self.members {
+            member.ready().await;
+        }
     }
 
     /// Mends the network.

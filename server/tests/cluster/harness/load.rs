@@ -42,7 +42,7 @@ const CALLS_PER_KEYS: u64 = 400;
 /// How long a client waits for an answer before it goes to another member.
 const CALL_LIMIT: Duration = Duration::from_secs(2);
 /// How long a client thinks between calls, and after a failure: this much load is enough.
-const THINK: Duration = Duration::from_millis(2);
+pub(super) const THINK: Duration = Duration::from_millis(2);
 const RECOVER: Duration = Duration::from_millis(50);
 /// How long a cluster may take to answer the calls that a test waits for.
 const PROGRESS_LIMIT: Duration = Duration::from_secs(60);
@@ -103,7 +103,7 @@ pub(crate) struct Load {
 }
 
 impl Load {
-    pub(crate) fn start(endpoints: &Endpoints) -> Load {
+    pub(crate) fn start(endpoints: &Endpoints, think: Duration) -> Load {
         let seen = Arc::new(Seen::default());
         let (count, answered) = watch::channel(0);
         let count = Arc::new(count);
@@ -115,6 +115,7 @@ impl Load {
                 answered: count.clone(),
                 dice: Dice::new(number as u64),
                 known: HashMap::new(),
+                think,
             };
             clients.spawn(worker.work(number, endpoints.clone(), stopped.clone()));
         }
@@ -155,6 +156,7 @@ struct Worker {
     seen: Arc<Seen>,
     answered: Arc<watch::Sender<u64>>,
     dice: Dice,
+    think: Duration,
     /// What it last saw in the keys: what its swaps expect.
     known: HashMap<String, Option<Value>>,
 }
@@ -171,7 +173,7 @@ impl Worker {
             if let Some(channel) = connect_soon(url).await {
                 let mut client = KvClient::new(channel);
                 while !*stopped.borrow() && self.call(&mut client).await {
-                    tokio::time::sleep(THINK).await;
+                    tokio::time::sleep(self.think).await;
                 }
             }
             tokio::time::sleep(RECOVER).await;

@@ -37,6 +37,8 @@ pub(crate) struct Member {
     pub(crate) flags: Vec<String>,
     dir: PathBuf,
     proxy: Proxy,
+    /// Lead nowhere, and keep other programs from addresses that members may still dial.
+    former_proxies: Vec<Proxy>,
     network: Network,
     client: SocketAddr,
     peer: SocketAddr,
@@ -59,6 +61,7 @@ impl Member {
             initial: (String::new(), "new"),
             flags: Vec::new(),
             proxy: Proxy::start(index, network.clone()).await,
+            former_proxies: Vec::new(),
             network: network.clone(),
             client,
             peer,
@@ -126,14 +129,29 @@ impl Member {
 
     /// Waits until it serves clients and is healthy.
     pub(crate) async fn ready(&mut self) {
+        if let Err(status) = self.ready_or_ended().await {
+            panic!("{} ended instead of serving ({status})", self.name);
+        }
+    }
+
+    /// The same for a member that may refuse to start.
+    pub(crate) async fn ready_or_ended(&mut self) -> Result<(), ExitStatus> {
         let end = Instant::now() + LIMIT;
         while !(self.log().contains(READY) && healthy(self.client)) {
             if let Some(status) = self.ended() {
-                panic!("{} ended instead of serving ({status})", self.name);
+                return Err(status);
             }
             assert!(Instant::now() < end, "{} is not ready after {LIMIT:?}", self.name);
             sleep(POLL).await;
         }
+        Ok(())
+    }
+
+    /// Gives it other addresses from its next start on.
+    pub(super) async fn relocate(&mut self) {
+        [self.client, self.peer] = free_ports();
+        let proxy = Proxy::start(self.index, self.network.clone()).await;
+        self.former_proxies.push(std::mem::replace(&mut self.proxy, proxy));
     }
 
     /// SIGKILL.

@@ -1,0 +1,44 @@
+//! `cargo xtask soak life`: the random life of clusters, of our members alone and beside official ones.
+//!
+//! The test is `server/tests/cluster/life.rs`; this gives it the official programs and the time.
+
+use crate::{build, command, official};
+use anyhow::Result;
+use clap::Args;
+use std::{env, path::Path, process::Command};
+
+#[derive(Args)]
+pub(crate) struct Options {
+    /// How long; each kind of cluster lives at least once.
+    #[arg(long, default_value_t = 60)]
+    minutes: u64,
+    /// The first seed; each life has the next one. By default it is drawn, and printed.
+    #[arg(long)]
+    seed: Option<u32>,
+    /// Official releases that share a cluster with ours, in turn; built with Go.
+    #[arg(long, value_delimiter = ',', default_values = ["3.5.33", "3.6.14", official::CURRENT])]
+    releases: Vec<String>,
+}
+
+/// One life beside the official programs in this folder, and the tests of mixed clusters that depend on their release.
+pub(crate) fn run_briefly(official: &Path) -> Result<()> {
+    let mut test = test(&["mixed_auth::", "mixed_newer::", "--include-ignored"]);
+    command::run(test.env("OXETCD_BESIDE", official.join("etcd")).env("OXETCD_OFFICIAL", official))
+}
+
+pub(crate) fn run(options: &Options) -> Result<()> {
+    let mut beside = vec![build::debug()?.join("etcd")];
+    for release in &options.releases {
+        beside.push(official::release(release)?.join("etcd"));
+    }
+    command::run(
+        test(&["--nocapture"])
+            .env("OXETCD_BESIDE", env::join_paths(beside)?)
+            .env("OXETCD_MINUTES", options.minutes.to_string())
+            .env("OXETCD_SEED", options.seed.unwrap_or_else(rand::random).to_string()),
+    )
+}
+
+fn test(more: &[&str]) -> Command {
+    command::cargo(&[&["test", "--workspace", "--test", "cluster", "--", "life::"], more].concat())
+}
