@@ -1,68 +1,50 @@
 #!/bin/bash
-# The foundation tests of the reference's black-box suites against the programs in a folder; docs/suites.md says
-# what comes of it.
+# Runs etcd's black-box suites against the programs in a folder; see docs/suites.md.
 #
-#   SUITES=FOLDER REFERENCE=FOLDER xtask/suites/run.sh PROGRAMS [TEST ...]
+#   SUITES=FOLDER REFERENCE=FOLDER xtask/suites/run.sh PROGRAMS OUTDIR [--failed | SUITE/TEST ...]
 #
-# SUITES holds the compiled suites, common.test and e2e.test; REFERENCE is its source tree, where the tests look for their certificates; PROGRAMS holds etcd,
-# etcdctl and etcdutl. KINDS=one (the default) runs only the kind of cluster that has one member and no TLS
-# where a test runs once a kind, KINDS=all every kind. Prints a line a test; the logs go to $LOGS.
-set -u
-: "${SUITES:?folder of common.test and e2e.test}" "${REFERENCE:?source tree of the reference}"
-programs=$(realpath "${1:?folder of the programs}")
-shift
-logs=${LOGS:-$(mktemp -d)}
-mkdir -p "$logs"
-logs=$(realpath "$logs")
-suites=$(realpath "$SUITES")
-export E2E_TEST_MINIMAL=1
+# The tests use fixed ports and mostly wait, so JOBS of them (6) run at once, each in its own network and process
+# namespace, for LIMIT_S seconds (900) at most. Needs root. --failed runs those that have not passed in OUTDIR yet.
+set -euo pipefail
+SUITES=$(realpath "${SUITES:?folder of common.test and e2e.test}")
+REFERENCE=$(realpath "${REFERENCE:?source tree of etcd}")
+programs=$(realpath "${1:?folder of etcd, etcdctl and etcdutl}")
+out=$(realpath -m "${2:?folder for logs and verdicts}")
+shift 2
+mkdir -p "$out"/{common,e2e}
+export SUITES REFERENCE programs out
 
-# Test, suite, and the subtests that need one member without TLS.
-tests='
-TestCompact common .*
-TestEndpointStatus common .*
-TestEndpointHashKV common .*
-TestEndpointHealth common .*
-TestVerifyHashKVAfterCompact common .*
-TestVerifyHashKVAfterTwoCompactsOnTombstone common .*
-TestVerifyHashKVAfterCompactOnLastTombstone common .*
-TestKVPut common NoTLS
-TestKVGet common NoTLS
-TestKVGetStream common NoTLS
-TestKVDelete common NoTLS
-TestKVGetNoQuorum common .*
-TestLeaseGrantTimeToLive common NoTLS
-TestLeaseGrantAndList common NoTLS
-TestLeaseGrantTimeToLiveExpired common NoTLS
-TestLeaseGrantKeepAliveOnce common NoTLS
-TestLeaseGrantRevoke common NoTLS
-TestStatus common NoTLS
-TestTxnSucc common NoTLS
-TestTxnFail common NoTLS
-TestWatch common NoTLS
-TestReproduce20340 e2e .*
-TestTxnRangeConsistency e2e .*
-TestWatchDelayForPeriodicProgressNotification e2e .*NoTLS
-TestWatchDelayForManualProgressNotification e2e .*NoTLS
-TestWatchDelayForEvent e2e .*NoTLS
-TestDeleteEventDrop_Issue18089 e2e .*
-TestStartWatcherFromCompactedRevision e2e .*
-'
+all_tests() {
+    for suite in common e2e; do
+        (cd "$REFERENCE/tests/$suite" && "$SUITES/$suite.test" -test.list '^Test' --bin-dir="$programs") |
+            sed -n "s|^Test|$suite/Test|p"
+    done
+}
 
-failed=0
-while read -r name suite subtests; do
-    [ -z "$name" ] && continue
-    [ $# -gt 0 ] && [[ " $* " != *" $name "* ]] && continue
-    pattern="^$name\$"
-    [ "${KINDS:-one}" = one ] && pattern+="/^$subtests\$"
-    cd "$REFERENCE/tests/$suite" || exit 1
-    timeout -k 5 200 "$suites/$suite.test" -test.run "$pattern" -test.v -test.timeout 180s \
-        --bin-dir="$programs" </dev/null >"$logs/$name.log" 2>&1
-    result=$?
-    count() { grep -cE "^ *--- $1:" "$logs/$name.log"; }
-    verdict=pass
-    [ $result = 0 ] || { verdict=FAIL; failed=1; }
-    echo "$verdict $suite $name ($(count PASS) passed, $(count FAIL) failed, $(count SKIP) skipped)"
-done <<<"$tests"
-echo "logs: $logs"
-exit $failed
+chosen_tests() {
+    case "${1:-}" in
+    "") all_tests ;;
+    --failed) for test in $(all_tests); do grep -qsE '^(PASS|SKIP)' "$out/$test.verdict" || echo "$test"; done ;;
+    *) printf '%s\n' "$@" ;;
+    esac
+}
+
+run_test() {
+    local suite=${1%/*} name=${1#*/} scratch verdict
+    scratch=$(mktemp -d /tmp/s.XXXX)
+    cd "$REFERENCE/tests/$suite" || return
+    # The tests stop programs with SIGINT, which a shell's background jobs ignore.
+    TMPDIR=$scratch env --default-signal=INT,QUIT unshare --net --pid --fork --kill-child --mount-proc \
+        sh -c 'ip link set lo up && "$@"; exit' - "$SUITES/$suite.test" -test.run "^$name\$" -test.v \
+        -test.timeout "${LIMIT_S:-900}s" --bin-dir="$programs" </dev/null >"$out/$1.log" 2>&1
+    rm -rf "$scratch"
+    # Not the exit code: after some tests the suite reports its own leaked goroutines, with etcd's programs too.
+    verdict=$(sed -nE "s/^--- (PASS|FAIL|SKIP): $name .*/\1/p" "$out/$1.log")
+    echo "${verdict:-FAIL} $1 ${SECONDS}s" | tee "$out/$1.verdict"
+}
+export -f run_test
+
+chosen_tests "$@" | xargs -r -n 1 -P "${JOBS:-6}" bash -c 'run_test "$0"'
+cat "$out"/*/*.verdict >"$out/verdicts.txt"
+cut -d/ -f1 "$out/verdicts.txt" | sort -k2 | uniq -c
+! grep '^FAIL' "$out/verdicts.txt"
