@@ -13,6 +13,7 @@ use ring::{
         KeyPair,
     },
 };
+use simple_asn1::ASN1Block;
 use std::str::FromStr;
 
 /// How tokens are signed.
@@ -85,9 +86,28 @@ fn public(algorithm: Algorithm, pem: &[u8]) -> Result<DecodingKey, JwtError> {
     match algorithm {
         Algorithm::ES256 | Algorithm::ES384 => DecodingKey::from_ec_pem(pem),
         Algorithm::EdDSA => DecodingKey::from_ed_pem(pem),
-        _ => DecodingKey::from_rsa_pem(pem),
+        _ => {
+            let blocks = pem::parse(pem).ok().and_then(|block| simple_asn1::from_der(block.contents()).ok());
+            let bits = blocks.and_then(|blocks| modulus_bits(&blocks));
+            if let Some(bits) = bits.filter(|bits| !(2048..=8192).contains(bits)) {
+                return Err(bad(format!("the public RSA key has {bits} bits; it needs 2048 to 8192")));
+            }
+            DecodingKey::from_rsa_pem(pem)
+        }
     }
     .map_err(bad)
+}
+
+/// Size of the RSA key in a public key or a certificate. ring would only tell by refusing every token.
+fn modulus_bits(blocks: &[ASN1Block]) -> Option<u64> {
+    if let [ASN1Block::Integer(_, modulus), ASN1Block::Integer(..)] = blocks {
+        return Some(modulus.bits());
+    }
+    blocks.iter().find_map(|block| match block {
+        ASN1Block::Sequence(_, inner) => modulus_bits(inner),
+        ASN1Block::BitString(_, _, key) => modulus_bits(&simple_asn1::from_der(key).ok()?),
+        _ => None,
+    })
 }
 
 fn private(algorithm: Algorithm, pem: &[u8]) -> Result<(EncodingKey, DecodingKey), JwtError> {
@@ -116,7 +136,9 @@ fn private(algorithm: Algorithm, pem: &[u8]) -> Result<(EncodingKey, DecodingKey
             } else {
                 RsaKeyPair::from_pkcs8(der)
             };
-            let parts: PublicKeyComponents<Vec<u8>> = pair.map_err(bad)?.public().into();
+            let refused =
+                |error| bad(format!("the private key is no RSA key of 2048, 3072 or 4096 bits: {error}"));
+            let parts: PublicKeyComponents<Vec<u8>> = pair.map_err(refused)?.public().into();
             let verifying = DecodingKey::from_rsa_raw_components(&parts.n, &parts.e);
             Ok((EncodingKey::from_rsa_pem(pem).map_err(bad)?, verifying))
         }

@@ -69,6 +69,9 @@ impl ServerTls {
     /// When the files or the settings cannot be used.
     pub fn new(options: TlsOptions) -> Result<ServerTls, TlsError> {
         check(&options)?;
+        if let (Some(cert), Some(key)) = (&options.client_cert_file, &options.client_key_file) {
+            load::pair(cert, key, &*provider(&options)?)?;
+        }
         let files = [&options.cert_file, &options.key_file, &options.trusted_ca_file, &options.crl_file];
         let files = files.into_iter().flatten().cloned().collect();
         let (check_address, names_users) = (options.check_caller_address, options.client_cert_auth);

@@ -6,9 +6,11 @@
 
 use crate::{
     certificate::{Certificate, IsAuthority, key_parts},
+    crypto::{KEY_RULE, SIGNATURE_RULE, has_unsupported_size},
     names,
 };
-use rustls::{CertificateError, crypto::WebPkiSupportedAlgorithms};
+use rustls::{CertificateError, OtherError, crypto::WebPkiSupportedAlgorithms};
+use std::{io, sync::Arc};
 
 /// Signatures that are checked for one certificate at most. A caller chooses what is between it and an authority.
 const SIGNATURES_MAX: usize = 100;
@@ -76,7 +78,11 @@ impl Search<'_> {
             if progress.signatures > SIGNATURES_MAX {
                 return false;
             }
-            if !self.may_vouch(parent, is_end, way.len() - 1) || !self.has_signed(parent, child) {
+            if !self.may_vouch(parent, is_end, way.len() - 1) {
+                continue;
+            }
+            if !self.has_signed(parent, child) {
+                progress.refused = self.broken_rule(parent, child).or(progress.refused.take());
                 continue;
             }
             way.push(parent);
@@ -109,6 +115,23 @@ impl Search<'_> {
                 && *algorithm.public_key_alg_id() == *key_algorithm
                 && algorithm.verify_signature(key, &child.signed.content, &child.signed.signature).is_ok()
         })
+    }
+
+    /// The rule by which the signature of `parent` on `child` cannot count, even if it is right.
+    fn broken_rule(&self, parent: &Certificate, child: &Certificate) -> Option<CertificateError> {
+        let (key_algorithm, key) = key_parts(&parent.key)?;
+        let all = self.algorithms.all;
+        let is_key_known = all.iter().any(|known| *known.public_key_alg_id() == *key_algorithm);
+        let (part, of, rule) = if !is_key_known || has_unsupported_size(key_algorithm, key) {
+            ("key", parent, KEY_RULE)
+        } else if all.iter().all(|known| *known.signature_alg_id() != *child.signed.algorithm) {
+            ("signature", child, SIGNATURE_RULE)
+        } else {
+            return None;
+        };
+        let name = of.common_name.as_deref().unwrap_or_default();
+        let text = format!("insecure or unsupported {part} in certificate {name:?}: {rule}");
+        Some(CertificateError::Other(OtherError(Arc::new(io::Error::other(text)))))
     }
 
     /// Whether all on a whole way allow what the first one is shown for.

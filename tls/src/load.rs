@@ -3,6 +3,7 @@
 use crate::{
     TlsError,
     certificate::{self, Certificate, IsAuthority, trimmed},
+    crypto::KEY_RULE,
     pem::{self, Block},
 };
 use rustls::{
@@ -109,12 +110,13 @@ pub(crate) fn pair(cert: &Path, key: &Path, provider: &CryptoProvider) -> Result
                 .to_owned();
             continue;
         }
-        let loaded = PrivateKeyDer::try_from(block.der).map_err(ToString::to_string);
-        let loaded = loaded
-            .and_then(|key| provider.key_provider.load_private_key(key).map_err(|error| error.to_string()));
+        let der = PrivateKeyDer::try_from(block.der).ok();
+        let loaded = der.and_then(|der| provider.key_provider.load_private_key(der).ok());
         match loaded {
-            Err(error) => problem = format!("tls: failed to parse private key: {error}"),
-            Ok(key) => {
+            None => {
+                problem = format!("tls: failed to parse private key in block {}: {KEY_RULE}", block.number)
+            }
+            Some(key) => {
                 let is_its = key.public_key().is_none_or(|public| *public == *shown[0].1.key);
                 if is_its {
                     let chain = shown.into_iter().map(|(der, _)| der).collect();

@@ -40,7 +40,7 @@ pub(crate) fn blocks(bytes: &[u8]) -> Result<Vec<Block>, String> {
     }
     let text = String::from_utf8_lossy(bytes);
     let (mut rest, mut found) = (&*text, Vec::new());
-    while let Some((_, behind)) = rest.split_once(BEGIN) {
+    while let Some((_, behind)) = rest.split_once(BEGIN).filter(|(before, _)| !before.contains(END)) {
         let number = found.len() + 1;
         let (label, behind) = behind
             .split_once(DASHES)
@@ -58,6 +58,9 @@ pub(crate) fn blocks(bytes: &[u8]) -> Result<Vec<Block>, String> {
         let is_encrypted = label.starts_with("ENCRYPTED") || headers.contains("ENCRYPTED");
         found.push(Block { number, label: label.to_owned(), is_encrypted, der });
         rest = behind;
+    }
+    if rest.contains(END) {
+        return Err(format!("block {} is cut off: it has an END line and no BEGIN line", found.len() + 1));
     }
     Ok(found)
 }

@@ -1,6 +1,8 @@
 //! Failures in the words of Go's TLS, which scripts and people search for.
 
-use rustls::{AlertDescription, CertificateError, Error, InvalidMessage, pki_types::ServerName};
+use rustls::{
+    AlertDescription, CertificateError, Error, InvalidMessage, PeerIncompatible, pki_types::ServerName,
+};
 use std::{io, net::Ipv4Addr};
 
 /// Marks a refusal by a rule of our own: nobody can be called under it.
@@ -46,6 +48,9 @@ fn of_tls(error: &Error) -> String {
         Error::NoCertificatesPresented => "tls: client didn't provide a certificate".to_owned(),
         Error::InvalidMessage(InvalidMessage::InvalidContentType) => {
             "tls: first record does not look like a TLS handshake".to_owned()
+        }
+        Error::PeerIncompatible(PeerIncompatible::NoCipherSuitesInCommon) => {
+            "tls: no cipher suite supported by both client and server: ECDHE with AES-GCM or ChaCha20 is required".to_owned()
         }
         Error::PeerIncompatible(what) => format!("tls: no agreement: {what:?}"),
         other => format!("tls: {other}"),

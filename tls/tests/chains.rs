@@ -222,3 +222,20 @@ fn what_is_wrong_with_a_file_is_said() {
         assert!(error.contains(expected), "{error}");
     }
 }
+
+#[test]
+fn a_block_without_its_first_line_is_named() {
+    let folder = Folder::new();
+    let pem = root(of_authority("root")).pem();
+    let error = ServerTls::new(folder.server(&format!("{pem}{}{pem}", &pem[1..]))).expect_err("damaged");
+    assert!(error.to_string().contains("block 2 is cut off"), "{error}");
+}
+
+#[test]
+fn a_client_certificate_that_does_not_exist_is_named() {
+    let folder = Folder::new();
+    let mut options = folder.server(&root(of_authority("root")).pem());
+    (options.client_cert_file, options.client_key_file) = (folder.path("none.crt"), folder.path("none.key"));
+    let error = ServerTls::new(options).expect_err("no such file");
+    assert!(error.to_string().contains("none.crt"), "{error}");
+}

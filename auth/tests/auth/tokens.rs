@@ -126,3 +126,14 @@ fn tokens_that_live_for_ever_are_limited_too() {
     (0..200_000).for_each(|login| tokens.assign(token(login), "alice", 0));
     assert!(tokens.len() <= 1 << 17);
 }
+
+#[test]
+fn a_key_that_would_verify_no_token_is_refused_at_once() {
+    let public_key = Some(include_bytes!("rsa1024.pub.pem").to_vec());
+    let method = "RS256".parse().expect("a method");
+    let refused = Jwt::new(&JwtOptions { method, public_key, private_key: None, ttl_s: 60 }).err();
+    assert_eq!(
+        refused,
+        Some(JwtError::Key("the public RSA key has 1024 bits; it needs 2048 to 8192".into()))
+    );
+}

@@ -1,92 +1,68 @@
-//! Keys of the curve P-521, which ring does not know.
+//! Private keys and key exchange on the curve P-521, which ring lacks.
 //!
-//! Go's etcd makes such keys for `--auto-tls` and `--peer-auto-tls`. Without them a client could not call such a server, a member
-//! could not call such a member, and one that took over the folder of such a member would not start. Only signatures are here: the
-//! exchange of keys stays ring's, so that Go's servers of TLS 1.2, which want the curve for both, still refuse us.
+//! etcd makes such keys for `--auto-tls` and `--peer-auto-tls`. In TLS 1.2 a certificate's curve must be offered for the key
+//! exchange as well.
 
 use p521::{
-    SecretKey,
-    ecdsa::{
-        Signature, SigningKey, VerifyingKey,
-        signature::{Signer as _, Verifier},
-    },
-    pkcs8::DecodePrivateKey,
+    PublicKey, SecretKey,
+    ecdh::EphemeralSecret,
+    ecdsa::{Signature, SigningKey, signature::Signer as _},
+    elliptic_curve::{Generate, sec1::ToSec1Point},
+    pkcs8::{DecodePrivateKey, EncodePublicKey},
 };
 use rustls::{
-    Error, SignatureAlgorithm, SignatureScheme,
-    crypto::{CryptoProvider, KeyProvider, WebPkiSupportedAlgorithms, ring},
-    pki_types::{
-        AlgorithmIdentifier, InvalidSignature, PrivateKeyDer, SignatureVerificationAlgorithm, alg_id,
-    },
+    Error, NamedGroup, PeerMisbehaved, SignatureAlgorithm, SignatureScheme,
+    crypto::{ActiveKeyExchange, SharedSecret, SupportedKxGroup},
+    pki_types::{PrivateKeyDer, SubjectPublicKeyInfoDer},
     sign::{Signer, SigningKey as TlsKey},
 };
-use std::sync::{Arc, LazyLock};
+use std::sync::Arc;
 
-const SCHEME: SignatureScheme = SignatureScheme::ECDSA_NISTP521_SHA512;
+pub(super) const SCHEME: SignatureScheme = SignatureScheme::ECDSA_NISTP521_SHA512;
 
-type Algorithm = &'static dyn SignatureVerificationAlgorithm;
+#[derive(Debug)]
+pub(super) struct KeyExchange;
 
-static ALL: LazyLock<Vec<Algorithm>> = LazyLock::new(|| {
-    let rings = ring::default_provider().signature_verification_algorithms.all;
-    rings.iter().copied().chain([&EcdsaP521 as Algorithm]).collect()
-});
+impl SupportedKxGroup for KeyExchange {
+    fn start(&self) -> Result<Box<dyn ActiveKeyExchange>, Error> {
+        let secret = EphemeralSecret::try_generate().map_err(|_| Error::FailedToGetRandomBytes)?;
+        let public = secret.public_key().to_sec1_point(false).as_bytes().to_vec();
+        Ok(Box::new(Share { secret, public }))
+    }
 
-/// Ours last: it is the slowest.
-static MAPPING: LazyLock<Vec<(SignatureScheme, &'static [Algorithm])>> = LazyLock::new(|| {
-    let rings = ring::default_provider().signature_verification_algorithms.mapping;
-    rings.iter().copied().chain([(SCHEME, &[&EcdsaP521 as Algorithm] as &[Algorithm])]).collect()
-});
-
-/// ring, and this curve beside it.
-pub(crate) fn with_ring() -> CryptoProvider {
-    CryptoProvider {
-        signature_verification_algorithms: WebPkiSupportedAlgorithms { all: &ALL, mapping: &MAPPING },
-        key_provider: &Keys,
-        ..ring::default_provider()
+    fn name(&self) -> NamedGroup {
+        NamedGroup::secp521r1
     }
 }
 
-/// ECDSA over P-521 with SHA-512.
-#[derive(Debug)]
-struct EcdsaP521;
+struct Share {
+    secret: EphemeralSecret,
+    public: Vec<u8>,
+}
 
-impl SignatureVerificationAlgorithm for EcdsaP521 {
-    fn verify_signature(
-        &self,
-        public_key: &[u8],
-        message: &[u8],
-        signature: &[u8],
-    ) -> Result<(), InvalidSignature> {
-        let key = VerifyingKey::from_sec1_bytes(public_key).map_err(|_| InvalidSignature)?;
-        let signature = Signature::from_der(signature).map_err(|_| InvalidSignature)?;
-        key.verify(message, &signature).map_err(|_| InvalidSignature)
+impl ActiveKeyExchange for Share {
+    fn complete(self: Box<Self>, peer: &[u8]) -> Result<SharedSecret, Error> {
+        // TLS allows uncompressed points only.
+        let peer = PublicKey::from_sec1_bytes(peer).ok().filter(|_| peer.len() == self.public.len());
+        let shared = self.secret.diffie_hellman(&peer.ok_or(PeerMisbehaved::InvalidKeyShare)?);
+        Ok(SharedSecret::from(&shared.raw_secret_bytes()[..]))
     }
 
-    fn public_key_alg_id(&self) -> AlgorithmIdentifier {
-        alg_id::ECDSA_P521
+    fn pub_key(&self) -> &[u8] {
+        &self.public
     }
 
-    fn signature_alg_id(&self) -> AlgorithmIdentifier {
-        alg_id::ECDSA_SHA512
+    fn group(&self) -> NamedGroup {
+        NamedGroup::secp521r1
     }
 }
 
-/// Reads keys of this curve, and leaves all others to ring.
-#[derive(Debug)]
-struct Keys;
-
-impl KeyProvider for Keys {
-    fn load_private_key(&self, key: PrivateKeyDer<'static>) -> Result<Arc<dyn TlsKey>, Error> {
-        let own = match &key {
-            PrivateKeyDer::Pkcs8(key) => SecretKey::from_pkcs8_der(key.secret_pkcs8_der()).ok(),
-            PrivateKeyDer::Sec1(key) => SecretKey::from_sec1_der(key.secret_sec1_der()).ok(),
-            _ => None,
-        };
-        match own {
-            Some(own) => Ok(Arc::new(Key(SigningKey::from(&own)))),
-            None => ring::default_provider().key_provider.load_private_key(key),
-        }
-    }
+pub(super) fn load(key: &PrivateKeyDer<'_>) -> Option<Arc<dyn TlsKey>> {
+    let secret = match key {
+        PrivateKeyDer::Sec1(_) => SecretKey::from_sec1_der(key.secret_der()).ok()?,
+        _ => SecretKey::from_pkcs8_der(key.secret_der()).ok()?,
+    };
+    Some(Arc::new(Key(SigningKey::from(&secret))))
 }
 
 #[derive(Clone, Debug)]
@@ -95,6 +71,10 @@ struct Key(SigningKey);
 impl TlsKey for Key {
     fn choose_scheme(&self, offered: &[SignatureScheme]) -> Option<Box<dyn Signer>> {
         offered.contains(&SCHEME).then(|| Box::new(self.clone()) as Box<dyn Signer>)
+    }
+
+    fn public_key(&self) -> Option<SubjectPublicKeyInfoDer<'_>> {
+        Some(self.0.verifying_key().to_public_key_der().ok()?.into_vec().into())
     }
 
     fn algorithm(&self) -> SignatureAlgorithm {
@@ -181,14 +161,15 @@ mod tests {
         let key = SigningKey::from(&SecretKey::from_sec1_pem(&pem).expect("a key"));
         let public = key.verifying_key().to_sec1_point(false);
         let mut signature = Key(key.clone()).sign(b"word").expect("signed");
+        let verifier = crate::crypto::ecdsa::verifiers(SCHEME)[0];
         let verify = |message: &[u8], signature: &[u8]| {
-            EcdsaP521.verify_signature(public.as_bytes(), message, signature)
+            verifier.verify_signature(public.as_bytes(), message, signature)
         };
         assert!(verify(b"word", &signature).is_ok());
         assert!(verify(b"work", &signature).is_err());
         assert!(verify(b"word", b"").is_err() && verify(b"word", &signature[1..]).is_err());
         *signature.last_mut().expect("it has bytes") ^= 1;
         assert!(verify(b"word", &signature).is_err());
-        assert!(EcdsaP521.verify_signature(b"no point", b"word", &signature).is_err());
+        assert!(verifier.verify_signature(b"no point", b"word", &signature).is_err());
     }
 }

@@ -1,0 +1,67 @@
+//! The cryptography behind rustls: ring wherever it can, RustCrypto for what else Go accepts.
+
+mod ecdsa;
+mod p521;
+mod rsa;
+
+use rustls::{
+    Error, SignatureScheme,
+    crypto::{CryptoProvider, KeyProvider, WebPkiSupportedAlgorithms, ring},
+    pki_types::{PrivateKeyDer, SignatureVerificationAlgorithm},
+    sign::SigningKey,
+};
+use std::sync::{Arc, LazyLock};
+
+pub(crate) use rsa::has_unsupported_size;
+
+/// The rule for keys, as error messages state it.
+pub(crate) const KEY_RULE: &str =
+    "keys must be RSA of 1024 to 8192 bits, ECDSA on P-256, P-384 or P-521, or Ed25519";
+/// The rule for signatures, as error messages state it.
+pub(crate) const SIGNATURE_RULE: &str =
+    "signatures must use SHA-256, SHA-384 or SHA-512 (RSA-PSS with a salt as long as the digest), or Ed25519";
+
+type Algorithm = &'static dyn SignatureVerificationAlgorithm;
+
+/// The algorithms of each handshake scheme. TLS 1.3 uses the first only; in TLS 1.2 a scheme names no curve.
+static SCHEMES: LazyLock<Vec<(SignatureScheme, Vec<Algorithm>)>> = LazyLock::new(|| {
+    let of_ring = ring::default_provider().signature_verification_algorithms.mapping;
+    let extended = |scheme, of_ring: &[Algorithm]| match rsa::verifier(scheme) {
+        Some(rsa) => (scheme, vec![rsa]),
+        None => (scheme, of_ring.iter().copied().chain(ecdsa::verifiers(scheme)).collect()),
+    };
+    let schemes = of_ring.iter().map(|(scheme, algorithms)| extended(*scheme, algorithms));
+    schemes.chain([extended(p521::SCHEME, &[])]).collect()
+});
+
+static MAPPING: LazyLock<Vec<(SignatureScheme, &[Algorithm])>> =
+    LazyLock::new(|| SCHEMES.iter().map(|(scheme, algorithms)| (*scheme, &algorithms[..])).collect());
+
+/// The algorithms of certificates: those of handshakes, and other encodings of them that ring knows.
+static ALL: LazyLock<Vec<Algorithm>> = LazyLock::new(|| {
+    let mut all: Vec<_> = SCHEMES.iter().flat_map(|(_, algorithms)| algorithms).copied().collect();
+    for other in ring::default_provider().signature_verification_algorithms.all {
+        if all.iter().all(|known| known.signature_alg_id() != other.signature_alg_id()) {
+            all.push(*other);
+        }
+    }
+    all
+});
+
+pub(crate) fn provider() -> CryptoProvider {
+    let mut provider = ring::default_provider();
+    provider.signature_verification_algorithms = WebPkiSupportedAlgorithms { all: &ALL, mapping: &MAPPING };
+    provider.key_provider = &Keys;
+    provider.kx_groups.push(&p521::KeyExchange);
+    provider
+}
+
+#[derive(Debug)]
+struct Keys;
+
+impl KeyProvider for Keys {
+    fn load_private_key(&self, key: PrivateKeyDer<'static>) -> Result<Arc<dyn SigningKey>, Error> {
+        ring::sign::any_supported_type(&key)
+            .or_else(|error| p521::load(&key).or_else(|| rsa::load(&key)).ok_or(error))
+    }
+}

@@ -1,0 +1,171 @@
+//! Keys, digests and names as the `openssl` program makes them, and handshakes with that program.
+
+use oxetcd_tls::{ClientTls, Protocol, ServerTls, TlsOptions};
+use std::{
+    fs,
+    net::Ipv4Addr,
+    path::Path,
+    process::{Command, Stdio},
+};
+use tokio::net::TcpListener;
+
+/// Files in `testdata/keys`: large RSA keys take minutes to make.
+const KEYS: [&str; 8] = ["rsa1024", "rsa2048", "rsa2560", "rsa8192", "p256", "p384", "p521", "ed25519"];
+const PSS: &str = "-sigopt rsa_padding_mode:pss -sigopt rsa_pss_saltlen:digest";
+
+/// A folder with the keys, `ca.crt` and `leaf.crt`.
+struct Pki(tempfile::TempDir);
+
+impl Pki {
+    fn new() -> Option<Pki> {
+        if Command::new("openssl").arg("version").output().is_err() {
+            eprintln!("SKIPPED: there is no openssl");
+            return None;
+        }
+        let dir = tempfile::tempdir().expect("a folder");
+        for key in KEYS {
+            let file = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("testdata/keys/{key}.key"));
+            fs::copy(file, dir.path().join(key)).expect("a key");
+        }
+        Some(Pki(dir))
+    }
+
+    fn command(&self, line: &str) -> Command {
+        let mut command = Command::new("openssl");
+        command.args(line.split_whitespace()).current_dir(&self.0);
+        command
+    }
+
+    fn run(&self, line: &str) {
+        let output = self.command(line).output().expect("openssl runs");
+        assert!(output.status.success(), "{line}: {}", String::from_utf8_lossy(&output.stderr));
+    }
+
+    fn authority(&self, key: &str) {
+        self.run(&format!("req -x509 -key {key} -subj /CN=ca -out ca.crt"));
+    }
+
+    /// Issues a certificate for `key`; options with which both sides show it.
+    fn issue(&self, ca_key: &str, key: &str, flags: &str) -> TlsOptions {
+        let names = "-utf8 -subj /CN=zoë -addext subjectAltName=DNS:*.example.org";
+        self.run(&format!("req -x509 -key {key} {names} -CA ca.crt -CAkey {ca_key} {flags} -out leaf.crt"));
+        let path = |name| Some(self.0.path().join(name));
+        TlsOptions {
+            cert_file: path("leaf.crt"),
+            key_file: path(key),
+            trusted_ca_file: path("ca.crt"),
+            client_cert_auth: true,
+            ..TlsOptions::default()
+        }
+    }
+}
+
+/// The client's name as the server reads it, or the first side's reason to refuse.
+async fn call(server: ServerTls, client: &TlsOptions) -> Result<String, String> {
+    let client = ClientTls::new(client.clone(), Protocol::Http1).expect("good options");
+    let (here, there) = tokio::io::duplex(64 << 10);
+    let served = server.accept(there, Some(Ipv4Addr::LOCALHOST.into()));
+    let (served, called) = tokio::join!(served, client.connect(here, "a.example.org"));
+    called.map_err(|error| error.to_string())?;
+    Ok(served.map_err(|rejected| rejected.error)?.identity.common_name.unwrap_or_default())
+}
+
+async fn handshake(options: &TlsOptions) -> Result<String, String> {
+    call(ServerTls::new(options.clone()).map_err(|error| error.to_string())?, options).await
+}
+
+#[tokio::test]
+async fn every_key_signs_certificates_with_every_digest() {
+    let Some(pki) = Pki::new() else { return };
+    for key in KEYS {
+        pki.authority(key);
+        for (digest, padding) in
+            ["sha256", "sha384", "sha512"].iter().flat_map(|digest| [(*digest, ""), (digest, PSS)])
+        {
+            if padding == PSS && (!key.starts_with("rsa") || (key, digest) == ("rsa1024", "sha512")) {
+                continue;
+            }
+            let options = pki.issue(key, "p256", &format!("-{digest} {padding}"));
+            assert_eq!(handshake(&options).await.as_deref(), Ok("zoë"), "{key} {digest} {padding}");
+            pki.run("x509 -in leaf.crt -badsig -out leaf.crt");
+            let refused = handshake(&options).await.expect_err("a wrong signature");
+            assert!(refused.contains("unknown authority"), "{key} {digest} {padding}: {refused}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn every_key_shakes_hands_with_openssl() {
+    let Some(pki) = Pki::new() else { return };
+    pki.authority("p256");
+    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+    let address = listener.local_addr().expect("an address");
+    let usual = KEYS.iter().flat_map(|key| [(*key, "-tls1_2"), (key, "-tls1_3")]);
+    let narrow = [
+        ("p256", "-tls1_3 -groups P-521"),
+        ("rsa2048", "-tls1_2 -groups P-521"),
+        ("p256", "-tls1_2 -client_sigalgs ECDSA+SHA512"),
+        ("rsa1024", "-tls1_2 -sigalgs RSA+SHA384"),
+    ];
+    for (key, flags) in usual.chain(narrow) {
+        let server = ServerTls::new(pki.issue("p256", key, "")).expect(key);
+        let line = format!(
+            "s_client -quiet -connect {address} -cert leaf.crt -key {key} -cipher ALL:@SECLEVEL=0 {flags}"
+        );
+        let mut client = pki.command(&line);
+        let client = tokio::task::spawn_blocking(move || client.stdin(Stdio::null()).output());
+        let socket = tokio::select! {
+            accepted = listener.accept() => accepted.expect("a connection").0,
+            ended = client => panic!("{line}: {ended:?}"),
+        };
+        let accepted = server.accept(socket, None).await;
+        let accepted = accepted.unwrap_or_else(|rejected| panic!("{line}: {}", rejected.error));
+        assert_eq!(accepted.identity.common_name.as_deref(), Some("zoë"));
+    }
+}
+
+#[tokio::test]
+async fn a_refusal_states_the_rule() {
+    let Some(pki) = Pki::new() else { return };
+    pki.run("genrsa -out rsa512 512");
+    pki.run("ecparam -genkey -name secp256k1 -out k256");
+    for (ca_key, key, flags, rule) in [
+        ("rsa2048", "p256", "-sha1", "signatures must use SHA-256"),
+        ("rsa512", "p256", "", "key in certificate \"ca\": keys must be"),
+        ("k256", "p256", "", "key in certificate \"ca\": keys must be"),
+        ("p256", "k256", "", "private key in block 2: keys must be"),
+        ("p256", "rsa512", "", "private key in block 1: keys must be"),
+    ] {
+        pki.authority(ca_key);
+        let refused = handshake(&pki.issue(ca_key, key, flags)).await.expect_err(rule);
+        assert!(refused.contains(rule), "{ca_key} {key}: {refused}");
+    }
+    for other in ["p521", "rsa1024"] {
+        let options =
+            TlsOptions { key_file: Some(pki.0.path().join(other)), ..pki.issue("p256", "p256", "") };
+        assert!(handshake(&options).await.is_err_and(|error| error.contains("does not match public key")));
+    }
+}
+
+#[tokio::test]
+async fn common_names_are_read_as_t61_and_bmp_strings() {
+    let Some(pki) = Pki::new() else { return };
+    pki.authority("p256");
+    for mask in ["0x4", "0x800"] {
+        let config = format!("[req]\nstring_mask=MASK:{mask}\ndistinguished_name=names\n[names]\n");
+        fs::write(pki.0.path().join("config"), config).expect("written");
+        assert_eq!(handshake(&pki.issue("p256", "p256", "-config config")).await.as_deref(), Ok("zoë"));
+    }
+}
+
+#[tokio::test]
+async fn a_wildcard_fits_the_reverse_name_of_a_member() {
+    let Some(pki) = Pki::new() else { return };
+    pki.authority("p256");
+    let options = TlsOptions { check_caller_address: true, ..pki.issue("p256", "p256", "") };
+    for (name, fits) in [("b.example.org", true), ("b.example.com", false)] {
+        let server = ServerTls::new(options.clone()).expect("good options");
+        let server = server.with_names(Box::new(move |_| Box::pin(async move { vec![name.to_owned()] })));
+        assert_eq!(call(server, &options).await.is_ok(), fits, "{name}");
+    }
+}
