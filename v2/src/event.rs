@@ -88,6 +88,16 @@ impl Event {
         self.prev_node.as_ref().filter(|node| gone && node.dir).map(|node| &*node.key)
     }
 
+    /// Lowers TTLs to what is left at `now`, in nanoseconds since 1970. Requests of etcd's own members carry no time,
+    /// so the tree counts their TTLs from the last request that had one.
+    pub fn limit_ttls(&mut self, now: i64) {
+        for node in [&mut self.node, &mut self.prev_node].into_iter().flatten() {
+            if let Some(expires) = node.expiration {
+                node.ttl = node.ttl.min(crate::time::remaining(expires, now).max(0));
+            }
+        }
+    }
+
     /// A copy for clients, who do not see the prefix under which their keys are.
     pub fn without_prefix(&self, prefix: &str) -> Event {
         // A refresh is nobody's business outside, and etcd forgets the mark here.

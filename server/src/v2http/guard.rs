@@ -1,7 +1,8 @@
 //! Whether every member can read entries of the v2 API.
 //!
 //! etcd 3.6 and later take such an entry for something else, and stop. So before the first write the other members
-//! are asked. While the tree holds anything nobody need be asked: whoever cannot read it then gets nothing from the
+//! are asked; one that is down counts by what it said last.
+//! While the tree holds anything nobody need be asked: whoever cannot read it then gets nothing from the
 //! other members, and has no part in the cluster (see `oxetcd_peer::PeerHost::has_v2`). When it is empty again such a member
 //! may be in the cluster, which is known of it by what it says in every request; whoever is away now does no harm.
 
@@ -40,7 +41,9 @@ pub(super) async fn all_can_read<M: Read + Others>(member: &M) -> Result<(), Str
         return unable.map_or(Ok(()), |unable| Err(cannot_read(unable)));
     }
     let asked = others.iter().map(|other| async move {
-        match can_read(member, other.id).await {
+        match can_read(member, other.id).await.or_else(|| member.reads_v2(other.id)) {
+            // It has never started, so it is judged when it does, like a member that is added later.
+            None if other.client_urls.is_empty() => Ok(()),
             Some(true) => Ok(()),
             Some(false) => Err(cannot_read(other)),
             None => Err(format!(

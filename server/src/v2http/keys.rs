@@ -15,7 +15,7 @@ use crate::{
     service::{Others, Propose, Read},
 };
 use http::{Method, header};
-use hyper::{Request, Response, body::Incoming};
+use hyper::{Request, Response};
 use oxetcd_v2::{Action, Code, Event, V2Error};
 use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
@@ -27,7 +27,7 @@ const METHODS: [Method; 5] = [Method::HEAD, Method::GET, Method::PUT, Method::PO
 /// Answers one request for `key`. Who waits, waits until `closing` at the longest.
 pub(super) async fn answer<M: Propose + Read + Others>(
     member: &Arc<M>,
-    request: Request<Incoming>,
+    request: Request<body::Received>,
     key: &str,
     closing: &CancellationToken,
 ) -> Response<Body> {
@@ -42,7 +42,7 @@ pub(super) async fn answer<M: Propose + Read + Others>(
 
 async fn answered<M: Propose + Read + Others>(
     member: &Arc<M>,
-    request: Request<Incoming>,
+    request: Request<body::Received>,
     key: &str,
     closing: &CancellationToken,
 ) -> Result<Response<Body>, V2Error> {
@@ -50,7 +50,7 @@ async fn answered<M: Propose + Read + Others>(
     let caller = Caller::of(&request);
     let bad_form = |cause: String| V2Error::request(Code::InvalidForm, cause);
     let query = request.uri().query().unwrap_or_default().to_owned();
-    let body = body_form(request).await.map_err(bad_form)?;
+    let body = body_form(request).map_err(bad_form)?;
     let form = Form::parse(&[&body, &query]).map_err(bad_form)?;
     let KeyRequest { request, no_value } = KeyRequest::parse(&method, key, &form, unix_nanos())?;
     if !caller.may(&**member, key, request.recursive()).await {
@@ -74,14 +74,14 @@ async fn answered<M: Propose + Read + Others>(
 }
 
 /// A form in the body of a request that may have one; empty for any other body.
-async fn body_form(request: Request<Incoming>) -> Result<String, String> {
+fn body_form(request: Request<body::Received>) -> Result<String, String> {
     let kind = request.headers().get(header::CONTENT_TYPE).and_then(|kind| kind.to_str().ok()).unwrap_or("");
     let kind = kind.split(';').next().unwrap_or_default().trim();
     let may = [Method::PUT, Method::POST].contains(request.method());
     if !may || !kind.eq_ignore_ascii_case(FORM) {
         return Ok(String::new());
     }
-    Ok(String::from_utf8_lossy(&body::read(request.into_body()).await?).into_owned())
+    Ok(String::from_utf8_lossy(&request.into_body()?).into_owned())
 }
 
 /// The answer that tells of an event.

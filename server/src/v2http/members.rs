@@ -8,7 +8,7 @@ use crate::{
     status,
 };
 use http::{Method, header};
-use hyper::{Request, body::Incoming};
+use hyper::Request;
 use oxetcd_machine::Member;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -58,7 +58,7 @@ pub(super) fn machines<M: Read>(member: &M) -> Reply {
 /// Answers a request for a member, or for all of them.
 pub(super) async fn answer<M: Propose + Read + Others>(
     member: &Arc<M>,
-    request: Request<Incoming>,
+    request: Request<body::Received>,
     rest: &str,
 ) -> Reply {
     if !METHODS.contains(request.method()) {
@@ -98,8 +98,8 @@ fn get<M: Read>(member: &M, rest: &str) -> Reply {
     }
 }
 
-async fn add<M: Propose + Read + Others>(member: &M, request: Request<Incoming>) -> Reply {
-    let urls = match wanted(request).await {
+async fn add<M: Propose + Read + Others>(member: &M, request: Request<body::Received>) -> Reply {
+    let urls = match wanted(request) {
         Ok(urls) => urls,
         Err(reply) => return reply,
     };
@@ -125,8 +125,8 @@ async fn remove<M: Propose + Read + Others>(member: &M, id: u64) -> Reply {
     }
 }
 
-async fn update<M: Propose + Read + Others>(member: &M, id: u64, request: Request<Incoming>) -> Reply {
-    let urls = match wanted(request).await {
+async fn update<M: Propose + Read + Others>(member: &M, id: u64, request: Request<body::Received>) -> Reply {
+    let urls = match wanted(request) {
         Ok(urls) => urls,
         Err(reply) => return reply,
     };
@@ -141,7 +141,7 @@ async fn update<M: Propose + Read + Others>(member: &M, id: u64, request: Reques
 }
 
 /// The peer URLs in a body, sorted.
-async fn wanted(request: Request<Incoming>) -> Result<Vec<String>, Reply> {
+fn wanted(request: Request<body::Received>) -> Result<Vec<String>, Reply> {
     let given = request.headers().get(header::CONTENT_TYPE).and_then(|kind| kind.to_str().ok()).unwrap_or("");
     let kind = match given.split_once(';') {
         Some((kind, _)) => kind.trim().to_ascii_lowercase(),
@@ -152,7 +152,7 @@ async fn wanted(request: Request<Incoming>) -> Result<Vec<String>, Reply> {
         return Err(Reply::message(415, &text));
     }
     let bad = |text: String| Reply::message(400, &text);
-    let body = body::read(request.into_body()).await.map_err(bad)?;
+    let body = request.into_body().map_err(bad)?;
     let wanted: Wanted = serde_json::from_slice(&body).map_err(|error| bad(error.to_string()))?;
     let urls = wanted.peer_urls.unwrap_or_default();
     if urls.is_empty() {

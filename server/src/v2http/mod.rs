@@ -49,6 +49,9 @@ impl V2Api {
         member: &Arc<M>,
         request: Request<Incoming>,
     ) -> Response<Body> {
+        // An answer before the end of the body resets an HTTP/2 stream, and curl then discards the answer.
+        let (head, incoming) = request.into_parts();
+        let request = Request::from_parts(head, body::read(incoming).await);
         let route = match Route::of(request.uri().path(), request.uri().query()) {
             Ok(route) => route,
             Err(redirect) => return redirect.answer(request.method()).into_response(),
@@ -79,7 +82,7 @@ impl V2Api {
 
 /// The answer to a request whose method is one of `methods`.
 fn read_only(
-    request: &Request<Incoming>,
+    request: &Request<body::Received>,
     methods: &[Method],
     answer: impl FnOnce() -> Reply,
 ) -> Response<Body> {

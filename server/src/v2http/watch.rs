@@ -1,7 +1,7 @@
 //! The answer to a `wait`: headers at once, and then what happens.
 
 use super::{JSON, PREFIX, reply::put_headers};
-use crate::service::Read;
+use crate::{node::unix_nanos, service::Read};
 use bytes::Bytes;
 use futures::stream;
 use http_body_util::StreamBody;
@@ -58,7 +58,11 @@ impl<M: Read> Watching<M> {
             }
         };
         self.done = !self.stream;
-        Some(Ok(Bytes::from(event.without_prefix(PREFIX).to_json() + "\n")))
+        let mut event = event.without_prefix(PREFIX);
+        if self.id.is_some() {
+            event.limit_ttls(unix_nanos());
+        }
+        Some(Ok(Bytes::from(event.to_json() + "\n")))
     }
 }
 

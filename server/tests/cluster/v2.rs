@@ -166,3 +166,13 @@ async fn a_member_that_was_away_for_long_gets_the_tree_in_a_snapshot() {
     cluster.restart(follower).await;
     assert_same(&mut cluster).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_first_write_does_not_need_a_member_that_is_down() {
+    let mut cluster = Cluster::start(3).await;
+    let leader = cluster.leader().await;
+    cluster.kill(cluster.others(&[leader])[0]);
+    let url = cluster.member(leader).url();
+    let answer = answered(&url, "PUT", "/v2/keys/first?value=1").await;
+    assert!(answer.body.contains(r#""key":"/first""#), "{answer:?}");
+}

@@ -47,6 +47,11 @@ impl Answer {
         (!line.is_empty()).then(|| line.trim_end().to_owned())
     }
 
+    /// What comes until the connection ends, with the framing of chunks.
+    pub(crate) fn raw(self) -> String {
+        std::io::read_to_string(self.socket).expect("the connection is closed")
+    }
+
     /// The whole body as text.
     pub(crate) fn text(mut self) -> String {
         let mut text = String::new();

@@ -86,3 +86,23 @@ fn what_has_a_ttl_goes_and_who_waits_hears_of_it() {
     assert_eq!((&told["action"], &told["prevNode"]["value"]), (&json!("expire"), &json!("v")));
     assert_eq!(json(&server, "GET", "/v2/keys/short?quorum=true", "").0, 404);
 }
+
+#[test]
+fn a_refusal_over_http2_reaches_curl() {
+    use std::process::Command;
+    if !Command::new("curl")
+        .args(["--http2-prior-knowledge", "-V"])
+        .output()
+        .is_ok_and(|run| run.status.success())
+    {
+        return eprintln!("SKIPPED: there is no curl with HTTP/2");
+    }
+    let dir = tempfile::tempdir().expect("a directory");
+    let server = Server::start(&dir.path().join("data"), &[]);
+    // More than a stream's window, so that it cannot have been sent before the server reads.
+    std::fs::write(dir.path().join("body"), vec![b'x'; 3 << 20]).expect("written");
+    let mut curl = Command::new("curl");
+    curl.args(["-sS", "--noproxy", "*", "--http2-prior-knowledge", "-XPATCH", "-d@body"]).current_dir(&dir);
+    let run = curl.arg(server.url() + "/v2/keys/a").output().expect("curl runs");
+    assert!(run.status.success() && run.stdout == b"Method Not Allowed\n", "{run:?}");
+}

@@ -69,3 +69,13 @@ fn it_survives_a_stop_and_a_kill() {
         assert_eq!(json(&server, "GET", &path, "").1["node"]["value"], round.to_string());
     }
 }
+
+#[test]
+fn a_wait_that_a_stop_ends_is_no_complete_answer() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let server = Server::start(dir.path(), &[]);
+    let waiting = ask(&server, "GET", "/v2/keys/never?wait=true", "");
+    assert_eq!(waiting.header("transfer-encoding"), Some("chunked"));
+    assert!(server.terminate().success());
+    assert_eq!(waiting.raw(), "", "no last chunk");
+}

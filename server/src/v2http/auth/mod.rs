@@ -11,7 +11,7 @@ mod store;
 use super::{DENIED, JSON, body, reply::Reply};
 use crate::service::{Others, Propose, Read};
 use http::Method;
-use hyper::{Request, body::Incoming};
+use hyper::Request;
 use model::{Role, User, is_empty};
 use serde::{Serialize, de::DeserializeOwned};
 use std::sync::Arc;
@@ -52,7 +52,7 @@ pub(super) fn is_enabled<M: Read>(member: &M) -> bool {
 /// Answers a request for what is at `rest` below `/v2/auth`.
 pub(super) async fn answer<M: Propose + Read + Others>(
     member: &Arc<M>,
-    request: Request<Incoming>,
+    request: Request<body::Received>,
     rest: &str,
 ) -> Reply {
     // Below users and roles a slash at the end does not matter.
@@ -107,8 +107,8 @@ fn wrong(text: &str) -> Answered {
 }
 
 /// What a body says; the rest of it does not matter.
-async fn read<T: DeserializeOwned>(request: Request<Incoming>) -> Option<T> {
-    let body = body::read(request.into_body()).await.ok()?;
+fn read<T: DeserializeOwned>(request: Request<body::Received>) -> Option<T> {
+    let body = request.into_body().ok()?;
     T::deserialize(&mut serde_json::Deserializer::from_slice(&body)).ok()
 }
 
@@ -130,7 +130,7 @@ fn all_roles<M: Read>(store: &Store<'_, M>) -> Answered {
 
 async fn one_user<M: Propose + Read + Others>(
     store: &Store<'_, M>,
-    request: Request<Incoming>,
+    request: Request<body::Received>,
     name: &str,
 ) -> Answered {
     match *request.method() {
@@ -144,7 +144,7 @@ async fn one_user<M: Propose + Read + Others>(
             done()
         }
         _ => {
-            let Some(user) = read::<User>(request).await else {
+            let Some(user) = read::<User>(request) else {
                 return wrong("Invalid JSON in request body.");
             };
             if user.user != name {
@@ -167,7 +167,7 @@ async fn one_user<M: Propose + Read + Others>(
 
 async fn one_role<M: Propose + Read + Others>(
     store: &Store<'_, M>,
-    request: Request<Incoming>,
+    request: Request<body::Received>,
     name: &str,
 ) -> Answered {
     match *request.method() {
@@ -177,7 +177,7 @@ async fn one_role<M: Propose + Read + Others>(
             done()
         }
         _ => {
-            let Some(role) = read::<Role>(request).await else {
+            let Some(role) = read::<Role>(request) else {
                 return wrong("Invalid JSON in request body.");
             };
             if role.role != name {
