@@ -170,7 +170,7 @@
 # Lowest level shown: debug, info, warn, error, panic or fatal.
 #log-level: 'info'
 
-# Form of a line: json or console.
+# Form of a line: json or console. Unless given, a terminal gets short text.
 #log-format: 'json'
 
 # Begin a new log file when one has grown to its limit.

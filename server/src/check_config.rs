@@ -43,7 +43,7 @@ pub fn run(args: &[String], env: &[(String, String)]) -> Exit {
     command.extend(file.map(|file| format!("--config-file={file}")));
     command.extend(flags.iter().cloned());
     let (mut findings, mut notices) = (Findings::default(), Vec::new());
-    match Config::read(&command, env, &mut notices) {
+    match Config::read(&command, env, &mut notices).map(|(config, _)| config) {
         Ok(config) => findings.look(&config),
         Err(Refused::Ended(exit)) => return exit,
         Err(Refused::Mistake(reason)) => findings.errors.push(reason),

@@ -110,7 +110,9 @@ pub(crate) fn decide(
     };
     let verdict = verdict.map(|()| change);
     match &verdict {
-        Ok(change) => tracing::info!(member = format!("{:x}", change.id()), ?change, "members changed"),
+        Ok(change) => {
+            tracing::info!(member = format!("{:x}", change.id()), change = %change, "members changed")
+        }
         Err(refusal) => {
             tracing::error!(error = %refusal, index = entry.index(), "refused a configuration change");
         }

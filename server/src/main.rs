@@ -19,13 +19,15 @@ fn main() -> ExitCode {
     let args: Vec<String> = std::env::args_os().map(|arg| arg.to_string_lossy().into_owned()).collect();
     raise_limit();
     let outcome = match Run::load(&args) {
-        Some(run) => run.map(|run| log_and_run(&run.log, &run.notices, proxy(run.program))),
+        Some(run) => run.map(|run| {
+            log_and_run(&run.log, logging::LogStyle::interactive(), &run.notices, proxy(run.program))
+        }),
         None if args.get(1).is_some_and(|arg| arg == "check-config") => {
             Err(check_config::run(&args[2..], &config::environment()))
         }
-        None => Config::load(&args, &config::environment()).map(|config| {
+        None => Config::load_styled(&args, &config::environment()).map(|(config, style)| {
             let (log, notices) = (config.log.clone(), config.notices.clone());
-            log_and_run(&log, &notices, member(config))
+            log_and_run(&log, style, &notices, member(config))
         }),
     };
     outcome.unwrap_or_else(Exit::report)
@@ -34,10 +36,11 @@ fn main() -> ExitCode {
 /// Sets the log up and runs `program` to its end.
 fn log_and_run(
     log: &logging::LogOptions,
+    style: logging::LogStyle,
     notices: &[logging::Notice],
     program: impl Future<Output = Result<(), String>>,
 ) -> ExitCode {
-    let logging = match logging::init(log) {
+    let logging = match logging::init_styled(log, style) {
         Ok(logging) => logging,
         Err(error) => {
             eprintln!("cannot set up logging: {error}");

@@ -12,8 +12,33 @@ struct Pairs(String);
 
 impl Serializer for Pairs {
     fn emit_arguments(&mut self, key: Key, value: &Arguments<'_>) -> slog::Result {
+        let mut value = value.to_string();
+        // Of a Rust structure only the members that it names are of use.
+        if value.contains('{') {
+            value = value
+                .split(|c: char| !c.is_ascii_digit())
+                .filter(|word| member_id(word).is_some())
+                .collect::<Vec<_>>()
+                .join(",");
+        }
+        if value.is_empty() {
+            return Ok(());
+        }
         write!(self.0, " {key}={value}").map_err(Into::into)
     }
+}
+
+/// The crate prints member ids as plain numbers. They are 64-bit hashes, far above any term or index.
+fn member_id(digits: &str) -> Option<u64> {
+    digits.parse().ok().filter(|number| *number >= 1 << 44)
+}
+
+fn with_hex_ids(text: &str) -> String {
+    let runs = text
+        .as_bytes()
+        .chunk_by(|a, b| a.is_ascii_digit() == b.is_ascii_digit())
+        .map(String::from_utf8_lossy);
+    runs.map(|run| member_id(&run).map_or(run, |id| format!("{id:x}").into())).collect()
 }
 
 fn enabled(level: Level) -> bool {
@@ -37,13 +62,15 @@ impl Drain for Bridge {
         let mut pairs = Pairs::default();
         // A value that cannot be printed is left out; the message is what matters.
         let _ = record.kv().serialize(record, &mut pairs);
-        let (text, pairs) = (record.msg(), pairs.0);
-        match record.level() {
-            Level::Critical | Level::Error => tracing::error!(target: "raft", "{text}{pairs}"),
-            Level::Warning => tracing::warn!(target: "raft", "{text}{pairs}"),
-            Level::Info => tracing::info!(target: "raft", "{text}{pairs}"),
-            Level::Debug => tracing::debug!(target: "raft", "{text}{pairs}"),
-            Level::Trace => tracing::trace!(target: "raft", "{text}{pairs}"),
+        let text = with_hex_ids(&format!("{}{}", record.msg(), pairs.0));
+        let is_internal = text.starts_with("newRaft") || text.starts_with("RawNode");
+        let level = if is_internal { Level::Debug } else { record.level() };
+        match level {
+            Level::Critical | Level::Error => tracing::error!(target: "raft", "{text}"),
+            Level::Warning => tracing::warn!(target: "raft", "{text}"),
+            Level::Info => tracing::info!(target: "raft", "{text}"),
+            Level::Debug => tracing::debug!(target: "raft", "{text}"),
+            Level::Trace => tracing::trace!(target: "raft", "{text}"),
         }
         Ok(())
     }

@@ -30,6 +30,20 @@ impl MemberChange {
     }
 }
 
+impl std::fmt::Display for MemberChange {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            MemberChange::Add(member) => {
+                let role = if member.is_learner { "learner" } else { "voter" };
+                write!(f, "added as {role} at {}", member.peer_urls.join(","))
+            }
+            MemberChange::Promote(_) => f.write_str("promoted"),
+            MemberChange::Update { peer_urls, .. } => write!(f, "moved to {}", peer_urls.join(",")),
+            MemberChange::Remove(_) => f.write_str("removed"),
+        }
+    }
+}
+
 /// Why a change of the members changes nothing. Every member comes to the same verdict on the same entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum MemberRefusal {

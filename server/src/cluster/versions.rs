@@ -88,7 +88,12 @@ pub(super) async fn check_versions(
             Some(true) => {}
             Some(false) => {
                 let id = format!("{:x}", member.id);
-                tracing::warn!(member = id, ?versions, "version is not compatible");
+                tracing::warn!(
+                    member = id,
+                    server = versions.server,
+                    cluster = versions.cluster,
+                    "version is not compatible"
+                );
                 return Err(INCOMPATIBLE.to_owned());
             }
         }

@@ -1,7 +1,7 @@
 //! Ends of the program before it has begun: help, a version, or a refusal.
 
 use super::help;
-use crate::logging::{Level, Notice};
+use crate::logging::{Level, Notice, for_stderr};
 use std::{
     io::{self, Write},
     process::ExitCode,
@@ -22,7 +22,7 @@ impl Exit {
     /// Prints it all.
     pub fn report(self) -> ExitCode {
         // When nobody listens any more there is nothing left to do about it.
-        let _ = io::stderr().lock().write_all(self.stderr.as_bytes());
+        let _ = io::stderr().lock().write_all(for_stderr(self.stderr).as_bytes());
         let _ = io::stdout().lock().write_all(self.stdout.as_bytes());
         ExitCode::from(self.code)
     }

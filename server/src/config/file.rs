@@ -8,11 +8,11 @@ use super::{
     duration::GoDuration,
     flag::{Flag, Kind},
     key::{Meaning, meaning},
-    number::parse_uint,
     settings::Settings,
     value::Value,
 };
 use crate::logging::{Level, Notice, system_text};
+use oxetcd_gotext::number::parse_uint;
 use serde::de::{
     Deserialize, DeserializeSeed, Deserializer, Error, IgnoredAny, MapAccess, SeqAccess, Visitor,
 };
@@ -386,6 +386,7 @@ fn old_number(text: &str) -> Option<i128> {
     let digits = text.strip_prefix(['-', '+']).unwrap_or(text);
     let is_old = digits.contains('_') || (digits.len() > 1 && digits.starts_with('0'));
     let digits = digits.replace('_', "");
-    let number = parse_uint(&digits).ok().filter(|_| is_old && text.starts_with(|c: char| c != '_'))?;
+    let number =
+        parse_uint(digits.as_bytes(), 0).ok().filter(|_| is_old && text.starts_with(|c: char| c != '_'))?;
     Some(if text.starts_with('-') { -i128::from(number) } else { i128::from(number) })
 }

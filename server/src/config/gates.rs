@@ -1,6 +1,7 @@
 //! Feature gates: switches for single features, by stage.
 
-use super::{flag::Effect, number::parse_bool};
+use super::flag::Effect;
+use oxetcd_gotext::number::parse_bool;
 use std::{collections::BTreeMap, fmt};
 
 /// How far a feature has come.
@@ -108,9 +109,8 @@ impl FeatureGates {
                 return Err(format!("missing bool value for {}", part.trim()));
             };
             let (name, value) = (name.trim(), value.trim());
-            let on = parse_bool(value).map_err(|error| {
-                format!("invalid value of {name}={value}, err: {}", error.strconv_text("ParseBool", value))
-            })?;
+            let on = parse_bool(value.as_bytes())
+                .map_err(|error| format!("invalid value of {name}={value}, err: {error}"))?;
             wanted.insert(name, on);
         }
         let mut next = self.clone();

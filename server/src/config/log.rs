@@ -1,7 +1,7 @@
 //! The log, as flags describe it.
 
 use super::settings::Settings;
-use crate::logging::{Format, Level, LogOptions, Notice, Output, Rotation};
+use crate::logging::{Format, Level, LogOptions, LogStyle, Output, Rotation};
 use serde::Deserialize;
 use std::collections::BTreeSet;
 
@@ -11,7 +11,7 @@ const DEFAULT: &str = "default";
 ///
 /// # Errors
 /// In etcd's words, for a level, form or output that there is not.
-pub(super) fn options(settings: &Settings, notices: &mut Vec<Notice>) -> Result<LogOptions, String> {
+pub(super) fn options(settings: &Settings) -> Result<(LogOptions, LogStyle), String> {
     match settings.text("logger") {
         "zap" => {}
         "capnslog" => return Err("--logger=capnslog is removed in v3.5".to_owned()),
@@ -25,8 +25,10 @@ pub(super) fn options(settings: &Settings, notices: &mut Vec<Notice>) -> Result<
         return Err("open sink \"\": open : no such file or directory".to_owned());
     }
     let outputs = outputs(names)?;
+    let is_chosen = settings.is_given("log-format") && !settings.text("log-format").is_empty();
+    let mut style = LogStyle { text_on_terminal: !is_chosen, ..LogStyle::default() };
     let rotation = match settings.bool("enable-log-rotation") {
-        true => Some(rotation(settings.text("log-rotation-config-json"), &outputs, notices)?),
+        true => Some(rotation(settings.text("log-rotation-config-json"), &outputs, &mut style)?),
         false => None,
     };
     let level = settings.text("log-level");
@@ -35,12 +37,8 @@ pub(super) fn options(settings: &Settings, notices: &mut Vec<Notice>) -> Result<
         "console" => Format::Console,
         other => return Err(format!("unknown log format: {other}, supported values json, console")),
     };
-    Ok(LogOptions {
-        level: Level::parse(level).ok_or_else(|| format!("unrecognized level: {level:?}"))?,
-        format,
-        outputs,
-        rotation,
-    })
+    let level = Level::parse(level).ok_or_else(|| format!("unrecognized level: {level:?}"))?;
+    Ok((LogOptions { level, format, outputs, rotation }, style))
 }
 
 fn outputs(names: &[String]) -> Result<Vec<Output>, String> {
@@ -80,7 +78,7 @@ struct RotationJson {
 
 const DEFAULT_MEGABYTES: u64 = 100;
 
-fn rotation(text: &str, outputs: &[Output], notices: &mut Vec<Notice>) -> Result<Rotation, String> {
+fn rotation(text: &str, outputs: &[Output], style: &mut LogStyle) -> Result<Rotation, String> {
     let files = outputs.iter().filter(|output| matches!(output, Output::File(_))).count();
     if files > 1 || (files == 0 && outputs.len() == 1) {
         return Err(
@@ -96,12 +94,7 @@ fn rotation(text: &str, outputs: &[Output], notices: &mut Vec<Notice>) -> Result
         serde_json::error::Category::Data => format!("invalid log rotation config: {error}"),
         _ => format!("improperly formatted log rotation config: {error}"),
     })?;
-    for (name, wanted) in [("localtime", json.localtime), ("compress", json.compress)] {
-        if wanted {
-            let notice = Notice::new(Level::Warn, "a part of --log-rotation-config-json has no effect yet");
-            notices.push(notice.with("part", name));
-        }
-    }
+    (style.local_file_names, style.compress_rotated) = (json.localtime, json.compress);
     let megabytes = if json.maxsize == 0 { DEFAULT_MEGABYTES } else { json.maxsize };
     Ok(Rotation {
         max_bytes: megabytes.saturating_mul(1 << 20),

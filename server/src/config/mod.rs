@@ -25,7 +25,6 @@ mod limits;
 mod listen;
 mod log;
 mod member;
-mod number;
 mod observe;
 mod raft;
 mod reference;
@@ -64,7 +63,7 @@ pub use subcommand::{Program, Run, SUBCOMMANDS, Subcommand};
 pub use table::{GROUPS, Group, REMOVED, Removed};
 pub use url::Url;
 
-use crate::logging::{Level, LogOptions, Notice};
+use crate::logging::{Level, LogOptions, LogStyle, Notice};
 use arguments::Stop;
 pub(crate) use file::UNKNOWN_KEY;
 pub(crate) use refused::Refused;
@@ -113,6 +112,14 @@ impl Config {
     /// # Errors
     /// When the program is to print something and end: help, a version, or what is wrong.
     pub fn load(args: &[String], env: &[(String, String)]) -> Result<Config, Exit> {
+        Config::load_styled(args, env).map(|(config, _)| config)
+    }
+
+    /// [`Config::load`], and the style of the log, for [`init_styled`](crate::logging::init_styled).
+    ///
+    /// # Errors
+    /// As [`Config::load`].
+    pub fn load_styled(args: &[String], env: &[(String, String)]) -> Result<(Config, LogStyle), Exit> {
         let mut notices = Vec::new();
         Config::read(args, env, &mut notices).map_err(|refused| match refused {
             Refused::Ended(exit) => exit,
@@ -141,7 +148,7 @@ impl Config {
         args: &[String],
         env: &[(String, String)],
         notices: &mut Vec<Notice>,
-    ) -> Result<Config, Refused> {
+    ) -> Result<(Config, LogStyle), Refused> {
         let flags = args.get(1..).unwrap_or_default();
         let mut settings = Settings::defaults();
         let rest = arguments::parse(flags, &mut settings).map_err(|stop| match stop {
@@ -162,18 +169,22 @@ impl Config {
                 settings
             }
         };
-        let mut config = Config::of(&settings, file.is_some(), notices).map_err(Refused::Mistake)?;
+        let (mut config, style) = Config::of(&settings, file.is_some(), notices).map_err(Refused::Mistake)?;
         if let Some(path) = &file {
             notices.push(loaded(path));
         }
         notices.push(Notice::new(Level::Info, "Running: ").with("args", shown_arguments(args)));
         config.notices.clone_from(notices);
-        Ok(config)
+        Ok((config, style))
     }
 
     /// Checks the settings and sorts them by subject.
-    fn of(settings: &Settings, from_file: bool, notices: &mut Vec<Notice>) -> Result<Config, String> {
-        let log = log::options(settings, notices)?;
+    fn of(
+        settings: &Settings,
+        from_file: bool,
+        notices: &mut Vec<Notice>,
+    ) -> Result<(Config, LogStyle), String> {
+        let (log, style) = log::options(settings)?;
         checks::check(settings, from_file, notices)?;
         tell_of_effects(settings, notices);
         let mut config = Config {
@@ -199,14 +210,14 @@ impl Config {
             let notice = Notice::new(Level::Warn, "'data-dir' was empty; using default");
             notices.push(notice.with("data-dir", config.member.data_dir.display().to_string()));
         }
-        Ok(config)
+        Ok((config, style))
     }
 }
 
 impl Default for Config {
     /// What holds when nothing is said.
     fn default() -> Self {
-        Config::of(&Settings::defaults(), false, &mut Vec::new()).expect("defaults pass the checks")
+        Config::of(&Settings::defaults(), false, &mut Vec::new()).expect("defaults pass the checks").0
     }
 }
 

@@ -1,9 +1,7 @@
 //! The store: its room, its batches, its upkeep.
 
-use super::{
-    duration::{self, GoDuration},
-    settings::Settings,
-};
+use super::settings::Settings;
+use oxetcd_gotext::duration::GoDuration;
 use std::time::Duration;
 
 /// Settings of the store.
@@ -94,9 +92,8 @@ impl AutoCompaction {
             Some(number) if revisions => number,
             Some(hours) => hours.saturating_mul(3_600_000_000_000),
             None => {
-                let duration = GoDuration::parse(retention).ok_or_else(|| {
-                    format!("error parsing CompactionRetention: {}", duration::mistake(retention))
-                })?;
+                let duration = GoDuration::parse(retention.as_bytes())
+                    .map_err(|error| format!("error parsing CompactionRetention: {error}"))?;
                 duration.0
             }
         };

@@ -4,9 +4,9 @@ use super::{
     duration::GoDuration,
     flag::Kind,
     gates::FeatureGates,
-    number::{NumberError, parse_bool, parse_int, parse_uint},
     url::{Url, join, parse_urls},
 };
+use oxetcd_gotext::number::{NumberError, parse_bool, parse_int, parse_uint, parse_uint32};
 use std::{collections::BTreeSet, fmt};
 
 /// The value of a flag.
@@ -28,12 +28,15 @@ impl Value {
     /// # Errors
     /// With what Go prints behind `invalid value "x" for flag -y:`.
     pub(super) fn parse(kind: Kind, text: &str, current: Option<&Value>) -> Result<Value, String> {
-        let flag_text = |error: NumberError| error.flag_text().to_owned();
+        let flag_text =
+            |error: NumberError| if error.is_out_of_range() { "value out of range" } else { "parse error" };
         Ok(match kind {
-            Kind::Bool => Value::Bool(parse_bool(text).map_err(flag_text)?),
-            Kind::Int => Value::Int(parse_int(text).map_err(flag_text)?),
-            Kind::Uint => Value::Uint(parse_uint(text).map_err(flag_text)?),
-            Kind::Uint32 => Value::Uint(parse_uint32(text)?),
+            Kind::Bool => Value::Bool(parse_bool(text.as_bytes()).map_err(flag_text)?),
+            Kind::Int => Value::Int(parse_int(text.as_bytes(), 0).map_err(flag_text)?),
+            Kind::Uint => Value::Uint(parse_uint(text.as_bytes(), 0).map_err(flag_text)?),
+            Kind::Uint32 => {
+                Value::Uint(parse_uint32(text.as_bytes(), 0).map_err(|error| error.to_string())?.into())
+            }
             Kind::Duration => Value::Duration(GoDuration::parse(text).ok_or("parse error")?),
             Kind::Text | Kind::Ignored => Value::Text(text.to_owned()),
             Kind::List => Value::List(split(text).collect()),
@@ -49,14 +52,6 @@ impl Value {
             Kind::Gates => gates(text, current)?,
         })
     }
-}
-
-fn parse_uint32(text: &str) -> Result<u64, String> {
-    let value = parse_uint(text).and_then(|value| match u32::try_from(value) {
-        Ok(_) => Ok(value),
-        Err(_) => Err(NumberError::Range),
-    });
-    value.map_err(|error| error.strconv_text("ParseUint", text))
 }
 
 fn split(text: &str) -> impl Iterator<Item = String> + '_ {

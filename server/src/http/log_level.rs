@@ -46,6 +46,6 @@ pub(super) async fn answer<M: Read>(member: &M, request: Request<Incoming>) -> T
     if !logging::set_level(level) {
         return Text::error(StatusCode::SERVICE_UNAVAILABLE, "this process has no log of its own");
     }
-    tracing::warn!(level = ?level, "the level of the log was changed over HTTP");
+    tracing::warn!("new-level" = level.name(), "the level of the log was changed over HTTP");
     Text::no_content()
 }

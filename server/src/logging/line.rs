@@ -1,6 +1,6 @@
 //! One line of the log: the parts in zap's order, as JSON or in columns.
 
-use super::{Format, Level, time::Civil};
+use super::{Format, Level, time::local_stamp};
 use serde::Serialize;
 use serde_json::{
     Serializer,
@@ -38,7 +38,7 @@ impl Line {
 
     /// The whole line, with its end.
     pub(super) fn finish(self, level: Level, caller: &str, message: &str) -> Vec<u8> {
-        let stamp = Civil::of(SystemTime::now()).stamp();
+        let stamp = local_stamp(SystemTime::now());
         let mut line = Vec::with_capacity(self.fields.len() + message.len() + caller.len() + 96);
         if self.format == Format::Console {
             for part in [&stamp, level.name(), caller] {

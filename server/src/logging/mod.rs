@@ -18,6 +18,7 @@ mod output;
 mod rotate;
 mod sampler;
 mod sink;
+mod terminal;
 #[cfg(test)]
 mod tests;
 mod time;
@@ -26,8 +27,9 @@ pub use json::{Json, json};
 pub use layer::FATAL;
 pub use level::Level;
 pub use notice::{Notice, log_notices};
-pub use options::{Format, LogOptions, Output, Rotation};
+pub use options::{Format, LogOptions, LogStyle, Output, Rotation};
 pub(crate) use output::system_text;
+pub(crate) use terminal::for_stderr;
 pub(crate) use time::time_stamp;
 
 use layer::{Core, ZapLayer};
@@ -63,7 +65,15 @@ pub fn set_level(level: Level) -> bool {
 /// # Errors
 /// With a sentence that names the output that cannot be opened, or when the process has a log already.
 pub fn init(options: &LogOptions) -> Result<Logging, String> {
-    let logging = Logging::open(options)?;
+    init_styled(options, LogStyle::default())
+}
+
+/// [`init`] with a style.
+///
+/// # Errors
+/// As [`init`].
+pub fn init_styled(options: &LogOptions, style: LogStyle) -> Result<Logging, String> {
+    let logging = Logging::open(options, style)?;
     let subscriber = tracing_subscriber::registry().with(ZapLayer(logging.core.clone()));
     tracing::subscriber::set_global_default(subscriber)
         .map_err(|_| "this process has a log already".to_owned())?;
@@ -73,8 +83,8 @@ pub fn init(options: &LogOptions) -> Result<Logging, String> {
 }
 
 impl Logging {
-    fn open(options: &LogOptions) -> Result<Logging, String> {
-        let open = |output| output::open(output, options.rotation.as_ref());
+    fn open(options: &LogOptions, style: LogStyle) -> Result<Logging, String> {
+        let open = |output| output::open(output, options.rotation.as_ref(), style);
         let targets = options.outputs.iter().map(open).collect::<Result<Vec<_>, String>>()?;
         Logging::over(options, targets)
     }

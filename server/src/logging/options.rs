@@ -16,6 +16,25 @@ pub struct LogOptions {
     pub rotation: Option<Rotation>,
 }
 
+/// How outputs present the lines that they get. By default all of it is off.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct LogStyle {
+    /// A terminal shows short text in place of JSON.
+    pub text_on_terminal: bool,
+    /// Rotated files are compressed with gzip.
+    pub compress_rotated: bool,
+    /// Rotated files are named by local time instead of UTC.
+    pub local_file_names: bool,
+}
+
+impl LogStyle {
+    /// The style of a program whose flags say nothing about its log.
+    pub fn interactive() -> LogStyle {
+        LogStyle { text_on_terminal: true, ..LogStyle::default() }
+    }
+}
+
 /// Form of a line.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Format {

@@ -1,6 +1,10 @@
 //! The places that lines are written to.
 
-use super::{Output, Rotation, rotate::RotatingFile};
+use super::{
+    LogStyle, Output, Rotation,
+    rotate::RotatingFile,
+    terminal::{Narrator, has_window},
+};
 use std::{
     fs::{File, OpenOptions},
     io::{self, Write},
@@ -15,7 +19,11 @@ pub(super) trait Target: Send {
 }
 
 /// Opens an output.
-pub(super) fn open(output: &Output, rotation: Option<&Rotation>) -> Result<Box<dyn Target>, String> {
+pub(super) fn open(
+    output: &Output,
+    rotation: Option<&Rotation>,
+    style: LogStyle,
+) -> Result<Box<dyn Target>, String> {
     let failed = |error: io::Error| {
         let error = system_text(&error);
         match output {
@@ -24,12 +32,13 @@ pub(super) fn open(output: &Output, rotation: Option<&Rotation>) -> Result<Box<d
         }
     };
     Ok(match (output, rotation) {
+        (Output::Stderr, _) if style.text_on_terminal && has_window() => Box::new(Narrator::new()),
         (Output::Stderr, _) => Box::new(Stderr),
         (Output::Stdout, _) => Box::new(Stdout),
         (Output::Journal, _) => Box::new(Journal::open().map_err(failed)?),
         (Output::File(path), None) => Box::new(append(path).map_err(failed)?),
         (Output::File(path), Some(rotation)) => {
-            Box::new(RotatingFile::open(path.clone(), rotation.clone()).map_err(failed)?)
+            Box::new(RotatingFile::open(path.clone(), rotation.clone(), style).map_err(failed)?)
         }
     })
 }
@@ -52,6 +61,12 @@ struct Stderr;
 impl Target for Stderr {
     fn write(&mut self, lines: &[u8]) -> io::Result<()> {
         io::stderr().lock().write_all(lines)
+    }
+}
+
+impl Target for Narrator {
+    fn write(&mut self, lines: &[u8]) -> io::Result<()> {
+        Stderr.write(self.text(&String::from_utf8_lossy(lines)).as_bytes())
     }
 }
 

@@ -2,7 +2,8 @@
 //!
 //! `etcd.log` becomes `etcd-2026-11-22T17-00-00.000.log`; old ones of that form are removed by number and age.
 
-use super::{Rotation, output::Target, time::Civil};
+use super::{LogStyle, Rotation, output::Target, time::file_stamp};
+use flate2::{Compression, write::GzEncoder};
 use std::{
     fs::{self, File, OpenOptions},
     io::{self, Write},
@@ -15,25 +16,33 @@ use std::{
 pub(super) struct RotatingFile {
     path: PathBuf,
     rule: Rotation,
+    style: LogStyle,
     file: File,
     bytes: u64,
 }
 
 impl RotatingFile {
     /// Opens `path`, which may hold lines already.
-    pub(super) fn open(path: PathBuf, rule: Rotation) -> io::Result<Self> {
+    pub(super) fn open(path: PathBuf, rule: Rotation, style: LogStyle) -> io::Result<Self> {
         if let Some(folder) = path.parent() {
             fs::create_dir_all(folder)?;
         }
         let file = append(&path)?;
         let bytes = file.metadata()?.len();
-        Ok(RotatingFile { path, rule, file, bytes })
+        Ok(RotatingFile { path, rule, style, file, bytes })
     }
 
     fn rotate(&mut self) -> io::Result<()> {
-        fs::rename(&self.path, self.backup_path(SystemTime::now()))?;
+        let backup = self.backup_path(SystemTime::now());
+        fs::rename(&self.path, &backup)?;
         self.file = append(&self.path)?;
         self.bytes = 0;
+        if self.style.compress_rotated
+            && let Err(error) = compress(&backup)
+        {
+            tracing::warn!(file = %backup.display(), %error, "a rotated log file stays uncompressed");
+            let _ = fs::remove_file(compressed(&backup));
+        }
         self.remove_old(SystemTime::now());
         Ok(())
     }
@@ -54,10 +63,10 @@ impl RotatingFile {
     fn backup_path(&self, now: SystemTime) -> PathBuf {
         let (start, end) = self.parts();
         let name = |later| {
-            let stamp = Civil::of(now + Duration::from_millis(later)).file_stamp();
+            let stamp = file_stamp(now + Duration::from_millis(later), self.style.local_file_names);
             self.folder().join(format!("{start}{stamp}{end}"))
         };
-        (0..).map(name).find(|path| !path.exists()).unwrap_or_else(|| name(0))
+        (0..).map(name).find(|path| !path.exists() && !compressed(path).exists()).unwrap_or_else(|| name(0))
     }
 
     /// Removes backups beyond the limits. One that cannot be removed is left to the next rotation.
@@ -65,7 +74,8 @@ impl RotatingFile {
         let (start, end) = self.parts();
         let Ok(entries) = fs::read_dir(self.folder()) else { return };
         let stamped = |name: &str| {
-            let stamp = name.strip_prefix(&start)?.strip_suffix(&end)?;
+            let rest = name.strip_prefix(&start)?;
+            let stamp = rest.strip_suffix(&format!("{end}.gz")).or(rest.strip_suffix(&end))?;
             (stamp.len() == 23 && stamp.as_bytes()[10] == b'T').then(|| stamp.to_owned())
         };
         let names = entries.filter_map(|entry| entry.ok()?.file_name().into_string().ok());
@@ -73,7 +83,8 @@ impl RotatingFile {
             names.filter_map(|name| Some((stamped(&name)?, name))).collect();
         backups.sort_unstable_by(|a, b| b.cmp(a));
         let age = Duration::from_secs(self.rule.max_age_days.saturating_mul(86_400));
-        let oldest = now.checked_sub(age).map_or(String::new(), |time| Civil::of(time).file_stamp());
+        let oldest =
+            now.checked_sub(age).map_or(String::new(), |time| file_stamp(time, self.style.local_file_names));
         for (rank, (stamp, name)) in backups.iter().enumerate() {
             let too_many = self.rule.max_backups > 0 && rank >= self.rule.max_backups;
             let too_old = self.rule.max_age_days > 0 && *stamp < oldest;
@@ -82,6 +93,20 @@ impl RotatingFile {
             }
         }
     }
+}
+
+fn compressed(path: &Path) -> PathBuf {
+    let mut name = path.as_os_str().to_owned();
+    name.push(".gz");
+    name.into()
+}
+
+/// Replaces a file by its compressed copy. New lines wait in the queue meanwhile.
+fn compress(path: &Path) -> io::Result<()> {
+    let mut copy = GzEncoder::new(append(&compressed(path))?, Compression::fast());
+    io::copy(&mut File::open(path)?, &mut copy)?;
+    copy.finish()?.sync_all()?;
+    fs::remove_file(path)
 }
 
 /// Opens a file to append to. As with the library that etcd uses, a new one is for its owner's eyes only.
@@ -108,7 +133,8 @@ mod tests {
 
     fn written(rule: Rotation, lines: usize) -> (tempfile::TempDir, Vec<String>) {
         let dir = tempfile::tempdir().expect("a temporary folder");
-        let mut file = RotatingFile::open(dir.path().join("etcd.log"), rule).expect("the folder is writable");
+        let mut file = RotatingFile::open(dir.path().join("etcd.log"), rule, LogStyle::default())
+            .expect("the folder is writable");
         let text: String = (0..lines).map(|number| format!("line {number:03}\n")).collect();
         file.write(text.as_bytes()).expect("the folder is writable");
         let mut names: Vec<String> = fs::read_dir(dir.path())
@@ -135,7 +161,8 @@ mod tests {
         let dir = tempfile::tempdir().expect("a temporary folder");
         let path = dir.path().join("a").join("b").join("etcd.log");
         let rule = Rotation { max_bytes: 1, max_age_days: 0, max_backups: 0 };
-        let mut file = RotatingFile::open(path.clone(), rule).expect("the folder can be made");
+        let mut file =
+            RotatingFile::open(path.clone(), rule, LogStyle::default()).expect("the folder can be made");
         file.write(b"one\ntwo\n").expect("the folder is writable");
         for entry in fs::read_dir(path.parent().expect("a folder")).expect("it is there").flatten() {
             let mode = entry.metadata().expect("a file").permissions().mode();
@@ -150,7 +177,8 @@ mod tests {
         let old = "etcd-2001-01-01T00-00-00.000.log";
         fs::write(dir.path().join(old), "old").expect("the folder is writable");
         let rule = Rotation { max_bytes: 9, max_age_days: 1, max_backups: 2 };
-        let mut file = RotatingFile::open(dir.path().join("etcd.log"), rule).expect("the folder is writable");
+        let mut file = RotatingFile::open(dir.path().join("etcd.log"), rule, LogStyle::default())
+            .expect("the folder is writable");
         file.write(b"line 001\nline 002\nline 003\nline 004\nline 005\n").expect("the folder is writable");
         let names: Vec<String> = fs::read_dir(dir.path())
             .expect("the folder is there")

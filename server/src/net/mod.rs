@@ -6,6 +6,7 @@
 mod connection;
 mod descriptors;
 mod dial;
+mod half_close;
 mod handshake;
 mod listener;
 mod secure;

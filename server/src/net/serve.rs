@@ -6,6 +6,7 @@
 use super::{
     Identity,
     connection::{Connection, Remote},
+    half_close::HalfClose,
     handshake::shake_hands,
     listener::Listener,
 };
@@ -142,7 +143,8 @@ impl<H: Handler> Attendant<H> {
             }
             handler.handle(request, remote)
         });
-        let connection = self.builder.serve_connection_with_upgrades(TokioIo::new(stream), service);
+        let connection =
+            self.builder.serve_connection_with_upgrades(TokioIo::new(HalfClose::new(stream)), service);
         if let Err(error) = self.watcher.watch(connection).await {
             tracing::debug!(error = %error, "connection ended");
         }

@@ -1,6 +1,6 @@
 //! The log while the member runs: its level, and an output that nobody reads.
 
-use crate::support::{Server, http, http_get};
+use crate::support::{Server, files, http, http_get};
 use etcd_client::Client;
 use std::{fs::OpenOptions, process::Command};
 
@@ -67,5 +67,28 @@ async fn an_output_that_nobody_reads_holds_nobody_up() -> Outcome {
     assert_eq!(http_get(server.endpoint(), "/readyz").0, 200);
     // Nor does it keep the process from ending.
     assert!(server.terminate().success());
+    Ok(())
+}
+
+#[test]
+fn rotated_files_are_compressed_and_times_are_local() -> Outcome {
+    let dir = tempfile::tempdir()?;
+    let (file, old) = (dir.path().join("etcd.log"), "x".repeat(1 << 20));
+    std::fs::write(&file, &old)?;
+    std::fs::write(dir.path().join("etcd-2001-01-01T00-00-00.000.log.gz"), "one too many")?;
+    let outputs = format!("--log-outputs=stderr,{}", file.display());
+    let rule = r#"--log-rotation-config-json={"maxSize":1,"maxBackups":1,"compress":true,"localtime":true}"#;
+    let flags = [&outputs, "--enable-log-rotation", rule];
+    let _server = Server::start_after("export TZ=IST-5:30", &dir.path().join("data"), &flags);
+    let end = std::time::Instant::now() + std::time::Duration::from_secs(60);
+    while !std::fs::read_to_string(&file).is_ok_and(|log| log.contains("+0530\",\"caller\"")) {
+        assert!(std::time::Instant::now() < end, "no line in local time");
+        std::thread::sleep(std::time::Duration::from_millis(20));
+    }
+    let [rotated] = &files(dir.path(), "gz")[..] else { panic!("not exactly one rotated file") };
+    assert!(std::io::read_to_string(flate2::read::GzDecoder::new(std::fs::File::open(rotated)?))? == old);
+    let utc = jiff::Timestamp::now().strftime("etcd-%Y-%m-%dT%H-%M-%S.z").to_string();
+    assert!(*rotated > dir.path().join(utc), "{rotated:?} is not named by a time ahead of UTC");
+    assert_eq!(files(dir.path(), "log"), [file]);
     Ok(())
 }

@@ -213,3 +213,34 @@ fn signals_that_go_ignores_do_not_end_the_server() {
     }
     assert!(server.is_running() && server.terminate().success());
 }
+
+#[test]
+fn a_client_that_closes_its_sending_side_is_answered_and_then_dropped() -> Outcome {
+    let dir = tempfile::tempdir()?;
+    let server = Server::start(dir.path(), &[]);
+    for (path, expected) in [("/version", "etcdserver"), ("/v2/keys/never?wait=true", "200 OK")] {
+        let mut socket = TcpStream::connect(server.endpoint())?;
+        socket.set_read_timeout(Some(DEADLINE))?;
+        write!(socket, "GET {path} HTTP/1.1\r\nHost: localhost\r\n\r\n")?;
+        socket.shutdown(std::net::Shutdown::Write)?;
+        let mut answer = String::new();
+        socket.read_to_string(&mut answer)?;
+        assert!(answer.contains(expected), "{path}: {answer:?}");
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn long_headers_are_taken() -> Outcome {
+    let dir = tempfile::tempdir()?;
+    let server = Server::start(dir.path(), &[]);
+    let long = "x".repeat(100_000);
+    assert_eq!(http_with(server.endpoint(), "GET", "/version", &[("X-Long", &long)], "").status, 200);
+    let socket = hyper_util::rt::TokioIo::new(tokio::net::TcpStream::connect(server.endpoint()).await?);
+    let (mut sender, connection) =
+        hyper::client::conn::http2::handshake(hyper_util::rt::TokioExecutor::new(), socket).await?;
+    tokio::spawn(connection);
+    let request = http::Request::get(server.url() + "/version").header("x-long", long).body(String::new())?;
+    assert_eq!(sender.send_request(request).await?.status(), 200);
+    Ok(())
+}

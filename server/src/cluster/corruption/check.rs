@@ -115,7 +115,7 @@ fn differs(me: &str, own: KeyValueHash, asked: &Asked) -> bool {
                 "local-member-compact-revision" = own.compact_revision,
                 "local-member-hash" = own.hash,
                 "remote-peer-id" = format!("{:x}", asked.member),
-                "remote-peer-endpoints" = ?asked.urls,
+                "remote-peer-endpoints" = asked.urls.join(","),
                 $($name = $value,)*
                 $text
             )
@@ -171,7 +171,7 @@ async fn compare_all_data<M: Propose + Read + Others>(member: &Arc<M>) -> Result
             "leader-revision" = before.revision,
             "leader-compact-revision" = before.compact_revision,
             "leader-hash" = before.hash,
-            "follower-hashes" = ?others,
+            "follower-hashes" = by_member(others.iter().map(|other| (other.member, other.hash))),
             "peer-id" = format!("{:x}", suspect.member),
             reason = suspect.why,
             "found data inconsistency between members"
@@ -213,6 +213,11 @@ async fn check_compacted<M: Propose + Read + Others>(member: &Arc<M>, agreed: &m
         }
     }
     tracing::info!("number-of-hashes-checked" = checked, "finished compaction hash check");
+}
+
+/// Hashes for the log, each behind its member's id.
+fn by_member(hashes: impl Iterator<Item = (u64, u32)>) -> String {
+    hashes.map(|(member, hash)| format!("{member:x}={hash}")).collect::<Vec<_>>().join(",")
 }
 
 /// Compares one compaction's hashes. Answers with whether that settles it: all agree, or some differ.
@@ -266,7 +271,7 @@ fn compare_compacted<M: Propose + Read>(
             "leader-id" = format!("{me:x}"),
             "leader-revision" = own.revision,
             "leader-compact-revision" = own.compact_revision,
-            hashes = ?hashes,
+            hashes = by_member(hashes.iter().copied()),
             "peer-ids" = format!("{id:x}"),
             "quorum-exist" = id != CLUSTER,
             "Detected compaction hash mismatch"

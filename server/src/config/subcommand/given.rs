@@ -2,23 +2,26 @@
 
 use super::Subcommand;
 use crate::config::{
-    duration,
     flag::{Flag, Kind},
-    number::{NumberError, parse_bool, parse_int, parse_uint},
     settings::Settings,
     value::Value,
+};
+use oxetcd_gotext::{
+    duration::GoDuration,
+    number::{parse_bool, parse_int, parse_uint},
 };
 
 /// What is wrong with a value, in the words of the pflag library, which are not those of Go's `flag`.
 fn pflag_text(kind: Kind, text: &str, error: String) -> String {
-    let number = |error: NumberError, parser| error.strconv_text(parser, text);
-    match kind {
-        Kind::Bool => parse_bool(text).err().map_or(error, |error| number(error, "ParseBool")),
-        Kind::Int => parse_int(text).err().map_or(error, |error| number(error, "ParseInt")),
-        Kind::Uint | Kind::Uint32 => parse_uint(text).err().map_or(error, |error| number(error, "ParseUint")),
-        Kind::Duration => duration::mistake(text),
-        _ => error,
-    }
+    let text = text.as_bytes();
+    let mistake = match kind {
+        Kind::Bool => parse_bool(text).err(),
+        Kind::Int => parse_int(text, 0).err(),
+        Kind::Uint | Kind::Uint32 => parse_uint(text, 0).err(),
+        Kind::Duration => return GoDuration::parse(text).err().unwrap_or(error),
+        _ => None,
+    };
+    mistake.map_or(error, |mistake| mistake.to_string())
 }
 
 /// Reads what stands beside `start`: a value for each flag.

@@ -32,7 +32,12 @@ pub(super) const LOGGING: &[Flag] = &[
         "File to write a line of JSON to for every call: who, what, which keys. Not a flag of etcd.",
     ),
     flag("log-level", Text, "info", "Lowest level shown: debug, info, warn, error, panic or fatal."),
-    flag("log-format", Text, "json", "Form of a line: json or console."),
+    flag(
+        "log-format",
+        Text,
+        "json",
+        "Form of a line: json or console. Unless given, a terminal gets short text.",
+    ),
     flag("enable-log-rotation", Bool, "false", "Begin a new log file when one has grown to its limit."),
     flag(
         "log-rotation-config-json",

@@ -1,8 +1,8 @@
 //! The log as its readers see it.
 
 use super::{
-    FATAL, Format, Level, LogOptions, Logging, Notice, Output, Rotation, json, layer::ZapLayer, log_notices,
-    output::Target,
+    FATAL, Format, Level, LogOptions, LogStyle, Logging, Notice, Output, Rotation, json, layer::ZapLayer,
+    log_notices, output::Target,
 };
 use crossbeam_channel::{Receiver, Sender, bounded};
 use serde_json::{Value, json as value};
@@ -212,7 +212,7 @@ fn files_are_appended_to_and_dropping_the_log_writes_all() {
     let path = dir.path().join("etcd.log");
     std::fs::write(&path, "before\n").expect("the folder is writable");
     let options = LogOptions { outputs: vec![Output::File(path.clone())], ..LogOptions::default() };
-    let logging = Logging::open(&options).expect("the file can be opened");
+    let logging = Logging::open(&options, LogStyle::default()).expect("the file can be opened");
     let subscriber = tracing_subscriber::registry().with(ZapLayer(logging.core.clone()));
     tracing::subscriber::with_default(subscriber, || tracing::info!("after"));
     drop(logging);
@@ -230,7 +230,7 @@ fn an_output_that_cannot_be_opened_is_named() {
     ] {
         let outputs = vec![Output::File(path.into())];
         let options = LogOptions { outputs, rotation, ..LogOptions::default() };
-        let error = Logging::open(&options).expect_err("there is no such folder");
+        let error = Logging::open(&options, LogStyle::default()).expect_err("there is no such folder");
         assert_eq!(error, format!("open sink \"{path}\": open {path}: {reason}"));
     }
 }

@@ -1,0 +1,83 @@
+//! Answers for HTTP/1 clients that close their sending side behind the request, as `nc` and health checkers do.
+//!
+//! hyper either drops the request at the end of the input, or ignores that end; then a lock or a watch would outlive its
+//! client. So the end is held back for a moment if a request is unanswered.
+
+use std::{
+    io,
+    pin::Pin,
+    task::{Context, Poll, ready},
+    time::Duration,
+};
+use tokio::{
+    io::{AsyncRead, AsyncWrite, ReadBuf},
+    time::{Sleep, sleep},
+};
+
+const GRACE: Duration = Duration::from_secs(1);
+
+pub(super) struct HalfClose<S> {
+    stream: S,
+    /// Known from the first bytes on.
+    is_http1: Option<bool>,
+    is_unanswered: bool,
+    grace: Option<Pin<Box<Sleep>>>,
+}
+
+impl<S> HalfClose<S> {
+    pub(super) fn new(stream: S) -> Self {
+        HalfClose { stream, is_http1: None, is_unanswered: false, grace: None }
+    }
+}
+
+impl<S: AsyncRead + Unpin> AsyncRead for HalfClose<S> {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        if self.grace.is_none() {
+            let before = buffer.filled().len();
+            ready!(Pin::new(&mut self.stream).poll_read(context, buffer))?;
+            let read = &buffer.filled()[before..];
+            if !read.is_empty() {
+                self.is_unanswered = *self.is_http1.get_or_insert_with(|| !read.starts_with(b"PRI "));
+            } else if self.is_unanswered && buffer.remaining() > 0 {
+                self.grace = Some(Box::pin(sleep(GRACE)));
+            }
+        }
+        self.grace.as_mut().map_or(Poll::Ready(()), |grace| grace.as_mut().poll(context)).map(Ok)
+    }
+}
+
+impl<S: AsyncWrite + Unpin> AsyncWrite for HalfClose<S> {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        self.is_unanswered = false;
+        Pin::new(&mut self.stream).poll_write(context, bytes)
+    }
+
+    fn poll_write_vectored(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        slices: &[io::IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        self.is_unanswered = false;
+        Pin::new(&mut self.stream).poll_write_vectored(context, slices)
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        self.stream.is_write_vectored()
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_flush(context)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_shutdown(context)
+    }
+}
