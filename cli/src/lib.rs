@@ -17,5 +17,6 @@ mod interrupt;
 pub mod log;
 pub mod print;
 pub mod progress;
+mod reach;
 pub mod utl;
 pub mod v2ctl;

@@ -1,6 +1,6 @@
 //! The `etcdctl` program.
 
-use oxetcd_cli::{args, ctl, exit, hide, log, print::Output, v2ctl};
+use oxetcd_cli::{ctl, exit, hide, log, print::Output, v2ctl};
 use std::{os::unix::ffi::OsStringExt, process::ExitCode};
 
 fn main() -> ExitCode {
@@ -19,7 +19,7 @@ fn main() -> ExitCode {
     let out = Output::stdout();
     let code = match std::env::var("ETCDCTL_API").as_deref() {
         Ok("2") => tasks.block_on(&runtime, v2ctl::run(args, out)),
-        Ok("3" | "") | Err(_) => tasks.block_on(&runtime, args::run(&ctl::ETCDCTL, args, out)),
+        Ok("3" | "") | Err(_) => tasks.block_on(&runtime, ctl::run(args, out)),
         Ok(other) => {
             eprintln!("unsupported API version: {other}");
             exit::ERROR

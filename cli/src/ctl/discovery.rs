@@ -17,14 +17,26 @@ use oxetcd_client::dns::{self, Resolver};
 pub(super) fn endpoints(matches: &Matches) -> Result<Vec<String>, Failure> {
     let domain = matches.text(&global::DISCOVERY_SRV);
     if !domain.is_empty() {
-        let found = look_up(domain, matches.text(&global::DISCOVERY_SRV_NAME))
-            .map_err(|error| Failure::new(exit::ERROR, error))?;
-        let found = without_insecure(found, matches.bool(&global::INSECURE_DISCOVERY));
+        let found = discover(
+            domain,
+            matches.text(&global::DISCOVERY_SRV_NAME),
+            matches.bool(&global::INSECURE_DISCOVERY),
+        )?;
         if !found.is_empty() {
             return Ok(found);
         }
     }
     Ok(matches.list(&global::ENDPOINTS).iter().map(|endpoint| endpoint.trim().to_owned()).collect())
+}
+
+/// The addresses that the SRV records of `domain` name.
+pub(crate) fn discover(
+    domain: String,
+    service: String,
+    insecure_welcome: bool,
+) -> Result<Vec<String>, Failure> {
+    let found = look_up(domain, service).map_err(|error| Failure::new(exit::ERROR, error))?;
+    Ok(without_insecure(found, insecure_welcome))
 }
 
 /// What members must prove to be. Hosts that DNS gave are nobody's word: with `--insecure-discovery=false` it is the domain.

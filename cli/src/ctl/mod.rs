@@ -4,10 +4,13 @@ mod commands;
 mod discovery;
 mod environment;
 mod global;
+mod moved;
 mod password;
 mod session;
 
 pub(crate) use commands::{API_VERSION, VERSION_NUMBER, not_started};
+pub(crate) use discovery::discover;
+pub use moved::run;
 pub(crate) use password::ask as ask_password;
 pub use session::Session;
 pub(crate) use session::encrypted;

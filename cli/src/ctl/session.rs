@@ -6,6 +6,7 @@ use crate::{
     exit,
     go::{dial_error, os_error},
     print::{Answer, Format, Output, Style, show},
+    reach,
 };
 use oxetcd_client::{Client, Config, Credentials, Endpoint, FileTls, TlsConnector, TlsError, TlsOptions};
 use std::{path::PathBuf, sync::Arc, time::Duration};
@@ -65,7 +66,7 @@ impl Session {
     /// # Errors
     /// When there is no endpoint, or the credentials are refused.
     pub async fn connect(&self) -> Result<Client, Failure> {
-        Client::connect(self.config.clone()).await.map_err(|error| Failure::new(exit::BAD_CONNECTION, error))
+        reach::connect(self.config.clone()).await.map_err(|error| Failure::new(exit::BAD_CONNECTION, error))
     }
 
     /// A client of one member.
@@ -75,7 +76,7 @@ impl Session {
     pub async fn connect_to(&self, endpoint: &str) -> Result<Client, oxetcd_client::Error> {
         let mut config = self.config.clone();
         config.endpoints = vec![endpoint.trim().to_owned()];
-        Client::connect(config).await
+        reach::connect(config).await
     }
 
     /// Gets a page that a member serves beside gRPC.
@@ -101,7 +102,7 @@ impl Session {
         config.endpoints = vec![endpoint.to_owned()];
         config.credentials = credentials;
         config.tls = tls;
-        Client::connect(config).await.map_err(|error| Failure::new(exit::BAD_CONNECTION, error))
+        reach::connect(config).await.map_err(|error| Failure::new(exit::BAD_CONNECTION, error))
     }
 
     /// A client of the whole cluster for a short command: its calls end when the command's time is up.
@@ -144,7 +145,7 @@ impl Session {
         }
         let deadline = self.deadline();
         let client =
-            Client::connect(self.config.clone()).await.map_err(|error| Failure::new(exit::ERROR, error))?;
+            reach::connect(self.config.clone()).await.map_err(|error| Failure::new(exit::ERROR, error))?;
         let request = oxetcd_api::etcdserverpb::MemberListRequest { linearizable: true };
         let list = client.with_deadline(deadline).member_list(request).await.map_err(|error| {
             Failure::new(

@@ -3,12 +3,11 @@
 //! Scripts depend on them: durations such as `1m30s`, quoted strings, numbers with a base prefix, and the very words of
 //! the errors about them.
 
-pub mod duration;
-pub mod number;
-pub mod quote;
 pub mod scan;
 pub mod size;
 pub mod url;
+
+pub use oxetcd_gotext::{duration, number, quote};
 
 /// Why a connection could not be made, from the words of our client, which name the address.
 pub fn dial_error(error: &std::io::Error) -> String {

@@ -15,6 +15,7 @@ mod output;
 mod table;
 #[cfg(test)]
 mod tests;
+mod window;
 
 pub use auth::{PasswordChanged, RoleNamed, RoleRevoked, RoleShown, UserNamed, UserRole, UserShown};
 pub use endpoint::{HashList, Health, HealthList, StatusList};
@@ -24,6 +25,7 @@ pub use lease::{LeaseRevoked, TimeToLive};
 pub use member::{DowngradeDone, LeaderMoved, MemberAction, MemberChanged};
 pub use output::{Output, Page};
 pub use table::Table;
+pub(crate) use window::Window;
 
 use crate::{args::Failure, exit};
 

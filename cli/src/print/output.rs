@@ -1,6 +1,6 @@
 //! Standard output, buffered.
 
-use super::Style;
+use super::{Style, Window};
 use std::{
     cell::{RefCell, RefMut},
     fmt,
@@ -43,6 +43,11 @@ impl Output {
         }
     }
 
+    /// The terminal that is written to, if it is one.
+    pub(crate) fn window(&self) -> Option<Window> {
+        self.0.borrow().window()
+    }
+
     /// A page to write on, in this style. One at a time.
     pub fn page(&self, style: Style) -> Page<'_> {
         Page { sink: self.0.borrow_mut(), hex: style.hex, value_only: style.value_only }
@@ -71,6 +76,13 @@ impl Output {
 }
 
 impl Sink {
+    fn window(&self) -> Option<Window> {
+        match self {
+            Sink::Stdout(out) => Window::of(out.get_ref()),
+            Sink::Memory(_) => None,
+        }
+    }
+
     fn flush(&mut self) {
         if let Sink::Stdout(out) = self {
             settle(out.flush());
@@ -105,6 +117,11 @@ pub struct Page<'a> {
 }
 
 impl Page<'_> {
+    /// The terminal that is written to, if it is one.
+    pub(crate) fn window(&self) -> Option<Window> {
+        self.sink.window()
+    }
+
     /// Writes bytes.
     pub fn bytes(&mut self, bytes: &[u8]) {
         self.sink.write(bytes);

@@ -21,7 +21,8 @@ impl Table {
         }
     }
 
-    /// Draws the table: titles in capitals and centred, cells to the right.
+    /// Draws the table: titles in capitals and centred, cells to the right. If it is wider than the terminal, each
+    /// row becomes a list.
     pub fn draw(&self, page: &mut Page<'_>) {
         let titles: Vec<_> = self.header.iter().map(|title| title.replace('_', " ").to_uppercase()).collect();
         let rows: Vec<Vec<Vec<String>>> =
@@ -31,6 +32,10 @@ impl Table {
             for (width, cell) in widths.iter_mut().zip(row) {
                 *width = cell.iter().map(|line| line.width()).fold(*width, usize::max);
             }
+        }
+        let width = widths.iter().map(|width| width + 3).sum::<usize>() + 1;
+        if page.window().is_some_and(|window| width > window.columns) {
+            return lists(page, &titles, &rows);
         }
         rule(page, &widths, ["┌", "┬", "┐"]);
         let centred = titles.iter().zip(&widths).map(|(title, width)| {
@@ -51,6 +56,19 @@ impl Table {
             }
         }
         rule(page, &widths, ["└", "┴", "┘"]);
+    }
+}
+
+/// Each cell on a line behind its title, and an empty line between rows.
+fn lists(page: &mut Page<'_>, titles: &[String], rows: &[Vec<Vec<String>>]) {
+    let width = titles.iter().map(|title| title.width()).max().unwrap_or(0);
+    for (number, row) in rows.iter().enumerate() {
+        if number > 0 {
+            page.bytes(b"\n");
+        }
+        for (title, cell) in titles.iter().zip(row) {
+            page.print(format_args!("{title:>width$} │ {}\n", cell.join(" ")));
+        }
     }
 }
 

@@ -7,7 +7,7 @@
 use super::{global, members::Members};
 use crate::{
     args::{Failure, Matches},
-    ctl::{ask_password, encrypted},
+    ctl::{ask_password, discover, encrypted},
     exit,
     go::dial_error,
     print::Output,
@@ -122,12 +122,13 @@ impl Cluster {
     /// What flags and environment say; asks nobody.
     pub(super) fn new(matches: &Matches, out: &Output) -> Result<Self, Failure> {
         let plain = |message: String| Failure::new(exit::ERROR, message);
-        if !global::text(matches, &global::DISCOVERY_SRV, "ETCDCTL_DISCOVERY_SRV").is_empty() {
-            return Err(plain(
-                "discovery by SRV records is not supported with version 2 of the API".to_owned(),
-            ));
-        }
-        let mut endpoints = global::endpoints(matches);
+        let domain = Some(global::text(matches, &global::DISCOVERY_SRV, "ETCDCTL_DISCOVERY_SRV"))
+            .filter(|domain| !domain.is_empty());
+        let insecure = matches.bool(&global::INSECURE_DISCOVERY)
+            || std::env::var_os("ETCDCTL_INSECURE_DISCOVERY").is_some_and(|value| !value.is_empty());
+        let found = domain.clone().map(|domain| discover(domain, String::new(), insecure)).transpose()?;
+        let mut endpoints =
+            found.filter(|found| !found.is_empty()).unwrap_or_else(|| global::endpoints(matches));
         for endpoint in &mut endpoints {
             check_url(endpoint).map_err(plain)?;
             if !endpoint.contains("://") {
@@ -141,6 +142,7 @@ impl Cluster {
             cert_file: file(&global::CERT_FILE, "ETCDCTL_CERT_FILE"),
             key_file: file(&global::KEY_FILE, "ETCDCTL_KEY_FILE"),
             trusted_ca_file: file(&global::CA_FILE, "ETCDCTL_CA_FILE"),
+            server_name: domain.filter(|_| !insecure),
             ..TlsOptions::default()
         };
         let tls = encrypted(options, true, &endpoints)

@@ -34,6 +34,19 @@ fn members_are_found_by_a_domain() {
     let got = ctl(&names, &[&[patience], &by_name[..]].concat());
     assert_eq!(got, (Some(0), "v\n".to_owned(), String::new()));
 
+    let mut v2 = Command::new(ETCDCTL);
+    v2.env("ETCDCTL_API", "2").env(NAME_SERVER_VARIABLE, names.address().to_string());
+    v2.args([
+        "-D",
+        "example.org",
+        "--insecure-discovery",
+        "--no-sync",
+        "--timeout=100s",
+        "--total-timeout=100s",
+    ]);
+    let set = v2.args(["set", "k", "two"]).output().expect("etcdctl can be started");
+    assert_eq!(set.stdout, b"two\n", "{set:?}");
+
     // Addresses without TLS are not good enough, and nothing is left: the given ones count again.
     let endpoint = format!("--endpoints=http://{}", server.endpoint());
     let secure = ["--discovery-srv=example.org", "--insecure-discovery=false", "--insecure-skip-tls-verify"];

@@ -7,6 +7,7 @@ mod coordination;
 mod discovery;
 mod elsewhere;
 mod hidden;
+mod messages;
 mod operations;
 mod screen;
 mod server;

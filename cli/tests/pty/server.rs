@@ -37,7 +37,7 @@ impl Server {
         self.dir.path().join("data/fixtures/client/cert.pem")
     }
 
-    fn start_with(scheme: &str, flags: &[&str]) -> Self {
+    pub(crate) fn start_with(scheme: &str, flags: &[&str]) -> Self {
         let dir = TempDir::with_prefix("pty-").expect("a folder can be made");
         let mut child = Command::new(program())
             .arg("--data-dir")

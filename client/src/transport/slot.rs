@@ -143,7 +143,10 @@ impl Slot {
                 let retry_at = Instant::now() + state.backoff;
                 state.backoff = (state.backoff * 8 / 5).min(MAX_BACKOFF);
                 state.phase = Phase::Failed { retry_at };
-                state.reason = Some(reason);
+                let address = self.endpoint.as_str().rsplit('@').next().unwrap_or_default();
+                let address = address.split_once("://").map_or(address, |(_, rest)| rest);
+                state.reason =
+                    Some(if reason.starts_with("dial ") { reason } else { format!("{address}: {reason}") });
             }
         }
     }

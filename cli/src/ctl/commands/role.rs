@@ -135,7 +135,9 @@ fn permission_type(name: &str) -> Result<Type, Failure> {
         "READ" => Ok(Type::Read),
         "WRITE" => Ok(Type::Write),
         "READWRITE" => Ok(Type::Readwrite),
-        _ => Err(bad_args(format!("invalid permission type: {name}"))),
+        _ => Err(bad_args(format!(
+            "invalid permission type: {name}\nHint: the types are read, write and readwrite"
+        ))),
     }
 }
 

@@ -77,7 +77,8 @@ async fn save(invocation: &mut Invocation) -> Result<(), Failure> {
 /// Whether `path` is a pipe, a device or the like: it is written into, where a file would be replaced by a whole new one.
 /// `/dev/stdout` is one, too, when the shell has made it a file.
 fn is_stream(path: &Path) -> bool {
-    let of_system = ["/dev", "/proc"].iter().any(|folder| path.starts_with(folder));
+    let of_system =
+        ["/dev/stdout", "/dev/stderr", "/dev/fd", "/proc"].iter().any(|folder| path.starts_with(folder));
     fs::metadata(path).is_ok_and(|data| !data.is_dir() && (of_system || !data.is_file()))
 }
 
@@ -111,7 +112,7 @@ async fn download(client: &Client, mut file: &File) -> Result<(u64, String), Str
     let text = |error: oxetcd_client::Error| error.to_string();
     let mut pieces = client.snapshot().await.map_err(text)?;
     let (mut size, mut version) = (0, None);
-    let bar = progress::bytes();
+    let mut bar = None;
     loop {
         // Whatever goes wrong after the first piece goes wrong while writing, from the user's point of view.
         let piece = pieces.next().await.map_err(|error| match version {
@@ -119,12 +120,13 @@ async fn download(client: &Client, mut file: &File) -> Result<(u64, String), Str
             Some(_) => format!("could not write snapshot: {error}"),
         })?;
         let Some(piece) = piece else {
-            bar.finish_and_clear();
             return Ok((size, version.unwrap_or_default()));
         };
-        bar.inc(piece.blob.len() as u64);
+        let length = piece.blob.len() as u64;
+        let total = piece.remaining_bytes.saturating_add(length + CHECKSUM_BYTES);
+        bar.get_or_insert_with(|| progress::known_bytes(total)).inc(length);
         file.write_all(&piece.blob).map_err(|error| format!("could not write snapshot: {error}"))?;
-        size += piece.blob.len() as u64;
+        size += length;
         version.get_or_insert(piece.version);
     }
 }

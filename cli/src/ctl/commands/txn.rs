@@ -77,26 +77,26 @@ async fn read_txn(input: &mut impl BufRead, out: &Output, interactive: bool) -> 
     };
     let mut request = TxnRequest::default();
     prompt("compares:");
-    while let Some(line) = read_line(input)? {
+    while let Some(line) = read_line(input, "comparisons")? {
         request.compare.push(parse_comparison(&line)?);
     }
     prompt("success requests (get, put, del):");
-    while let Some(line) = read_line(input)? {
+    while let Some(line) = read_line(input, "success requests")? {
         request.success.push(parse_operation(&line).await?);
     }
     prompt("failure requests (get, put, del):");
-    while let Some(line) = read_line(input)? {
+    while let Some(line) = read_line(input, "failure requests")? {
         request.failure.push(parse_operation(&line).await?);
     }
     Ok(request)
 }
 
 /// The next line; `None` when it is blank.
-fn read_line(input: &mut impl BufRead) -> Result<Option<Vec<u8>>, Failure> {
+fn read_line(input: &mut impl BufRead, part: &str) -> Result<Option<Vec<u8>>, Failure> {
     let mut line = Vec::new();
     input.read_until(b'\n', &mut line).map_err(invalid)?;
     if line.pop() != Some(b'\n') {
-        return Err(invalid("EOF"));
+        return Err(invalid(format!("EOF\nHint: the blank line that ends the {part} is missing")));
     }
     let line = line.trim_ascii();
     Ok((!line.is_empty()).then(|| line.to_vec()))

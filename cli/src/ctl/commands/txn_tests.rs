@@ -76,9 +76,9 @@ fn a_whole_transaction() {
 #[test]
 fn wrong_operations_and_a_missing_end() {
     for (text, error) in [
-        ("", "3: EOF"),
-        ("\n\nput a b\n", "3: EOF"),
-        ("\n\nput a b", "3: EOF"),
+        ("", "3: EOF\nHint: the blank line that ends the comparisons is missing"),
+        ("\n\nput a b\n", "3: EOF\nHint: the blank line that ends the failure requests is missing"),
+        ("\n\nput a b", "3: EOF\nHint: the blank line that ends the failure requests is missing"),
         ("\nput\n", "3: invalid txn compare request: put"),
         ("\nwatch a\n", "3: invalid txn request: watch a"),
         ("\nget a --nope\n", "3: invalid txn request: get a --nope"),

@@ -67,6 +67,9 @@ async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
                 // To the top, and away with what is below.
                 session.out.write(b"\x1b[H\x1b[2J");
             }
+            let window = session.out.window().filter(|_| redraws);
+            let limit =
+                window.map_or(limit, |window| limit.min(window.rows.saturating_sub(view::OTHER_LINES)));
             view::show(&session.out, &top.sums, top.revision, took, order, limit);
             session.out.flush();
             redraws

@@ -4,6 +4,9 @@ use super::sums::{Sum, Sums};
 use crate::{go::size::human_bytes, print::Output};
 use std::{cmp::Reverse, time::Duration};
 
+/// Lines beside those of prefixes: revision, titles, two sums and the cursor's.
+pub(super) const OTHER_LINES: usize = 5;
+
 /// What is shown first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Order {
@@ -52,7 +55,11 @@ pub(super) fn show(out: &Output, sums: &Sums, revision: i64, took: Duration, ord
     for (cells, prefix) in &lines {
         let columns: Vec<String> =
             cells.iter().zip(widths).map(|(cell, width)| format!("{cell:>width$}")).collect();
-        out.line(format_args!("{}  {prefix}", columns.join("  ")));
+        let line = format!("{}  {prefix}", columns.join("  "));
+        match out.window().filter(|window| line.len() > window.columns) {
+            Some(window) => out.line(format_args!("{line:.*}…", window.columns - 1)),
+            None => out.line(line),
+        }
     }
 }
 

@@ -1,0 +1,97 @@
+//! Which members a command cannot reach, and why.
+//!
+//! Calls wait for a connection, so all that they report is a timeout. The clients know the cause: it is added to the
+//! command's last message, and shown on a terminal while the command waits.
+
+use crate::print::Window;
+use oxetcd_api::etcdserverpb::StatusRequest;
+use oxetcd_client::{Client, Config, Error};
+use std::{
+    collections::BTreeMap,
+    io::{self, Write as _},
+    sync::{Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+
+const TIMED_OUT: &str = "context deadline exceeded";
+const INTERVAL: Duration = Duration::from_millis(400);
+
+/// The newest client of this process for each list of endpoints.
+fn clients() -> MutexGuard<'static, BTreeMap<Vec<String>, Client>> {
+    static CLIENTS: Mutex<BTreeMap<Vec<String>, Client>> = Mutex::new(BTreeMap::new());
+    CLIENTS.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// [`Client::connect`], for a client whose trouble is reported.
+pub(crate) async fn connect(mut config: Config) -> Result<Client, Error> {
+    let mut connecting = std::pin::pin!(Client::connect(config.clone()));
+    let client = match tokio::time::timeout(INTERVAL, &mut connecting).await {
+        Ok(client) => client?,
+        Err(_) => {
+            // A login that hangs gives us no client to ask; one without credentials meets the same obstacle.
+            config.credentials = None;
+            let probe = Client::connect(config).await?;
+            observe(&probe);
+            tokio::spawn(async move { probe.status(StatusRequest {}).await });
+            connecting.await?
+        }
+    };
+    observe(&client);
+    Ok(client)
+}
+
+fn observe(client: &Client) {
+    let mut clients = clients();
+    if clients.is_empty() && Window::of(io::stderr()).is_some() {
+        tokio::spawn(tell_terminal());
+    }
+    clients.insert(client.endpoints(), client.clone());
+}
+
+async fn tell_terminal() {
+    let mut was_told = false;
+    loop {
+        tokio::time::sleep(INTERVAL).await;
+        let trouble = trouble();
+        if let (Some(trouble), false) = (&trouble, was_told) {
+            let _ = writeln!(io::stderr(), "\rcannot reach {trouble}; still trying");
+        }
+        was_told = trouble.is_some();
+    }
+}
+
+/// Adds addresses and causes to a message that ends with a timeout.
+pub(crate) fn with_cause(message: String) -> String {
+    match trouble().filter(|_| message.ends_with(TIMED_OUT)) {
+        Some(trouble) => format!("{message}: {trouble}"),
+        None => message,
+    }
+}
+
+fn trouble() -> Option<String> {
+    let all: Vec<String> = clients().values().filter_map(Client::unreachable).collect();
+    let causes: Vec<String> = all.iter().flat_map(|trouble| trouble.split("; ")).map(cause).collect();
+    (!causes.is_empty()).then(|| causes.join("; "))
+}
+
+/// One member's trouble, with the usual remedy.
+fn cause(reason: &str) -> String {
+    const REMEDIES: [(&str, &str); 6] = [
+        ("certificate required", "give --cert and --key"),
+        ("signed by unknown authority", "give its authority with --cacert"),
+        ("does not look like a TLS handshake", "the server may speak http://"),
+        ("not SETTINGS", "the server may speak https://"),
+        ("preface: EOF", "the server may speak https://"),
+        ("handshake eof", "the server may speak http://"),
+    ];
+    let reason = reason.strip_prefix("dial tcp ").unwrap_or(reason);
+    if let Some((address, error)) =
+        reason.split_once(" (os error").and_then(|(text, _)| text.rsplit_once(": "))
+    {
+        return format!("{address}: {}", error.to_lowercase());
+    }
+    match REMEDIES.iter().find(|(sign, _)| reason.contains(sign)) {
+        Some((_, remedy)) => format!("{reason} ({remedy})"),
+        None => reason.to_owned(),
+    }
+}
