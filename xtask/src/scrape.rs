@@ -31,6 +31,11 @@ impl Scrape {
         self.0.get(series).copied().unwrap_or(0.0)
     }
 
+    /// All series, with their labels.
+    pub(crate) fn series(&self) -> impl Iterator<Item = &str> {
+        self.0.keys().map(String::as_str)
+    }
+
     /// The sum of all series that `wanted` picks.
     pub(crate) fn sum(&self, wanted: impl Fn(&str) -> bool) -> f64 {
         self.0.iter().filter(|(name, _)| wanted(name)).map(|(_, value)| value).sum()

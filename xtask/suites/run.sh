@@ -31,6 +31,10 @@ chosen_tests() {
 
 run_test() {
     local suite=${1%/*} name=${1#*/} scratch verdict
+    if [ "$1" = e2e/TestEtcdPeerLocalAddr ]; then
+        echo "SKIP $1 (dials a public address)" | tee "$out/$1.verdict"
+        return
+    fi
     scratch=$(mktemp -d /tmp/s.XXXX)
     cd "$REFERENCE/tests/$suite" || return
     # The tests stop programs with SIGINT, which a shell's background jobs ignore.

@@ -18,9 +18,11 @@ mod report;
 mod run;
 mod script;
 mod starts;
+mod surface;
 mod v2;
 
 pub(crate) use official::official;
+pub(crate) use surface::compare_surface;
 
 use crate::{build, paths};
 use anyhow::{Context, Result, bail};
@@ -45,7 +47,8 @@ pub(crate) struct Options {
     /// Folder of our `etcd` and `etcdctl`; by default they are built.
     #[arg(long)]
     ours: Option<PathBuf>,
-    /// Run only the scripts whose file name contains this; `v2` is the v2 API alone, `starts` or `starts=TEXT` starts of servers.
+    /// Run only the scripts whose file name contains this; `v2` is the v2 API alone, `starts` or `starts=TEXT` starts of servers,
+    /// `surface` the flags, routes and metrics of the current release.
     #[arg(long, default_value = "")]
     only: String,
     /// Which pairs to compare with the official one, as letters of etcdctl and server (o: official, u: ours).
@@ -84,6 +87,11 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     if options.clients {
         let ours = options.ours.clone().map_or_else(build::debug, Ok)?;
         return clients::run(&ours.join("etcd"), &options.only);
+    }
+    if options.only == "surface" {
+        let current = || crate::official::release(crate::official::CURRENT);
+        let ours = options.ours.clone().map_or_else(build::debug, Ok)?;
+        return compare_surface(&options.official.clone().map_or_else(current, Ok)?, &ours);
     }
     if options.only.starts_with("v2") {
         return run_v2(options);

@@ -10,6 +10,8 @@ use regex::{Captures, Regex};
 /// First byte of every encoded answer: field 1, a message.
 const HEADER_TAG: u8 = 0x0a;
 
+const TIMED_OUT: &str = "context deadline exceeded";
+
 /// How lines of logs begin: zap's and gRPC's.
 const LOGGED: [&str; 3] = ["{\"level\":", "INFO: 20", "WARNING: 20"];
 
@@ -77,6 +79,11 @@ impl Normaliser {
         let mut kept: Vec<&str> =
             lines.filter(|line| !LOGGED.iter().any(|start| line.starts_with(start))).collect();
         kept.retain(|line| !line.is_empty() && !is_logged_for_people(line));
+        // Ours add hints, and the cause of a timeout, to etcd's words.
+        kept.retain(|line| !line.starts_with("Hint: "));
+        for line in &mut kept {
+            *line = line.find(&format!("{TIMED_OUT}: ")).map_or(*line, |at| &line[..at + TIMED_OUT.len()]);
+        }
         kept.dedup();
         self.text(&kept.join("\n"), false)
     }

@@ -1,0 +1,154 @@
+//! What monitors and scripts see of the official server and of ours: flags, HTTP routes, and metrics after the same work.
+
+use crate::{
+    paths,
+    process::{Plan, Server},
+    scrape::Scrape,
+};
+use anyhow::{Context, Result, bail, ensure};
+use regex::Regex;
+use std::{
+    collections::BTreeSet,
+    fs,
+    io::{BufRead, BufReader, Write},
+    net::{SocketAddr, TcpStream},
+    path::Path,
+    process::Command,
+    thread,
+    time::{Duration, Instant},
+};
+
+const LIMIT: Duration = Duration::from_secs(30);
+
+/// Calls of the JSON gateway, which both servers count as gRPC calls too. Two of them fail.
+const WORK: [(&str, &str); 16] = [
+    ("lease/grant", r#"{"ID":7,"TTL":600}"#),
+    ("kv/put", r#"{"key":"YQ==","value":"b25l"}"#),
+    ("kv/put", r#"{"key":"YQ==","value":"dHdv"}"#),
+    ("kv/put", r#"{"key":"Yg==","value":"b25l","lease":7}"#),
+    ("kv/put", r#"{"key":"Yw==","value":"b25l","lease":7}"#),
+    ("kv/put", r#"{"key":"ZA==","lease":8}"#),
+    ("kv/range", r#"{"key":"YQ==","range_end":"eg=="}"#),
+    ("kv/range", r#"{"key":""}"#),
+    ("kv/txn", r#"{"success":[{"request_put":{"key":"ZQ=="}},{"request_put":{"key":"Zg=="}}]}"#),
+    ("kv/deleterange", r#"{"key":"ZQ=="}"#),
+    ("lease/timetolive", r#"{"ID":7}"#),
+    ("lease/revoke", r#"{"ID":7}"#),
+    ("auth/role/add", r#"{"name":"app"}"#),
+    ("maintenance/hashkv", "{}"),
+    ("kv/compaction", r#"{"revision":4,"physical":true}"#),
+    ("maintenance/defragment", "{}"),
+];
+
+/// Series that count the work itself: they move by the same amount. Any other moves here if it moves there.
+const EXACT: &str = "^grpc_server_|^etcd_mvcc_.*_(total|count)$|^etcd_debugging_(lease_|auth_)\
+    |^etcd_debugging_mvcc_(.*_revision|keys_total|total_put_size|events_total|watcher_total|watch_stream_total)";
+/// Series that move by the clock, by the machine's load or by the engine's layout.
+const UNSTEADY: &str =
+    "^process_|^os_|_bucket|seconds_sum|slow|pending|inflight|_db_total_size|open_read|failed";
+
+/// Compares the servers in two folders.
+pub(crate) fn compare_surface(official: &Path, ours: &Path) -> Result<()> {
+    let (official, ours, dir) = (official.join("etcd"), ours.join("etcd"), tempfile::tempdir()?);
+    let start = |program, name| Server::start(&Plan { program, name, dir: dir.path(), extra: &[] });
+    let servers = [start(&official, "official")?, start(&ours, "ours")?];
+    let differences = [flags(&official, &ours)?, metrics(&servers)?, routes(&servers)?].concat();
+    ensure!(differences.is_empty(), "the servers differ:\n{}", differences.join("\n"));
+    Ok(())
+}
+
+fn printed(program: &Path, args: &[&str]) -> Result<String> {
+    let output = Command::new(program).args(args).output()?;
+    Ok(String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned())
+}
+
+fn flags(official: &Path, ours: &Path) -> Result<Vec<String>> {
+    let help = printed(official, &["--help"])?;
+    let flags: BTreeSet<_> =
+        Regex::new(r"(?m)^\s+--[a-z0-9-]+")?.find_iter(&help).map(|flag| flag.as_str().trim()).collect();
+    ensure!(flags.len() > 80, "too few flags in the official help:\n{help}");
+    println!("{} flags", flags.len());
+    let mut differences = Vec::new();
+    for flag in flags {
+        let knows =
+            |program| printed(program, &["--version", flag]).map(|text| !text.contains("not defined"));
+        if !knows(ours)? && knows(official)? {
+            differences.push(format!("{flag} is unknown"));
+        }
+    }
+    Ok(differences)
+}
+
+/// Sends a request; the status, and the connection with the rest of the answer.
+fn send(to: SocketAddr, method: &str, path: &str, body: &str) -> Result<(String, BufReader<TcpStream>)> {
+    let mut socket = TcpStream::connect(to)?;
+    socket.set_read_timeout(Some(LIMIT))?;
+    let request =
+        format!("{method} {path} HTTP/1.1\r\nHost: {to}\r\nContent-Length: {}\r\n\r\n{body}", body.len());
+    socket.write_all(request.as_bytes())?;
+    let (mut answer, mut line) = (BufReader::new(socket), String::new());
+    answer.read_line(&mut line).with_context(|| format!("{method} {path}"))?;
+    Ok((line.split(' ').nth(1).unwrap_or_default().to_owned(), answer))
+}
+
+fn routes([official, ours]: &[Server; 2]) -> Result<Vec<String>> {
+    let list = fs::read_to_string(paths::root().join("xtask/compat/surface.routes"))?;
+    let lines: Vec<_> = list.lines().filter(|line| !line.starts_with('#')).collect();
+    println!("{} routes", lines.len());
+    let mut differences = Vec::new();
+    for line in lines {
+        let [port, method, path, ref body @ ..] = line.split(' ').collect::<Vec<_>>()[..] else {
+            bail!("no request: {line}")
+        };
+        let address = if port == "peer" { Server::peer } else { Server::client };
+        let status = |server| send(address(server), method, path, &body.concat()).map(|answer| answer.0);
+        let (expected, found) = (status(official)?, status(ours)?);
+        if expected != found {
+            differences.push(format!("{line}: status {found}, official {expected}"));
+        }
+    }
+    Ok(differences)
+}
+
+fn metrics(servers: &[Server; 2]) -> Result<Vec<String>> {
+    let scrape = || anyhow::Ok([Scrape::of(servers[0].client())?, Scrape::of(servers[1].client())?]);
+    let (before, mut watches) = (scrape()?, Vec::new());
+    for server in servers {
+        watches.push(send(server.client(), "POST", "/v3/watch", r#"{"create_request":{"key":"YQ=="}}"#)?);
+        for (path, body) in WORK {
+            send(server.client(), "POST", &format!("/v3/{path}"), body)?;
+        }
+    }
+    // Both count some things after they have answered.
+    let end = Instant::now() + LIMIT;
+    loop {
+        let after = scrape()?;
+        let differences = movements(&before, &after)?;
+        if differences.is_empty() || Instant::now() > end {
+            println!("{} series", after[0].series().count());
+            return Ok(differences);
+        }
+        thread::sleep(Duration::from_millis(500));
+    }
+}
+
+fn movements(before: &[Scrape; 2], after: &[Scrape; 2]) -> Result<Vec<String>> {
+    let page = fs::read_to_string(paths::root().join("docs/metrics.md"))?;
+    let (_, absent) = page.split_once("## Not here").context("docs/metrics.md lists no absent metrics")?;
+    let absent: Vec<_> =
+        absent.lines().filter_map(|row| row.strip_prefix("| `")?.split(['`', '*']).next()).collect();
+    let (exact, unsteady) = (Regex::new(EXACT)?, Regex::new(UNSTEADY)?);
+    let name = |series: &str| series.split('{').next().unwrap_or_default().to_owned();
+    let ours: BTreeSet<_> = after[1].series().map(name).collect();
+    let mut differences = BTreeSet::new();
+    for series in after[0].series().filter(|series| !absent.iter().any(|start| series.starts_with(start))) {
+        let [expected, found] = [0, 1].map(|side| after[side].value(series) - before[side].value(series));
+        let agrees = if exact.is_match(series) { found == expected } else { expected == 0.0 || found != 0.0 };
+        if !ours.contains(&name(series)) {
+            differences.insert(format!("{} is missing", name(series)));
+        } else if !agrees && !unsteady.is_match(series) {
+            differences.insert(format!("{series} moved by {found}, official {expected}"));
+        }
+    }
+    Ok(differences.into_iter().collect())
+}
