@@ -50,7 +50,7 @@ impl Client {
             }
             Some(Credentials::Password { user, password }) => (user, password),
         };
-        if user.is_empty() {
+        if user.is_empty() || password.is_empty() {
             return Ok(());
         }
         let request = AuthenticateRequest { name: user.clone(), password: password.clone() };
@@ -67,7 +67,7 @@ impl Client {
     }
 
     fn has_password(&self) -> bool {
-        matches!(&self.inner.config.credentials, Some(Credentials::Password { user, .. }) if !user.is_empty())
+        matches!(&self.inner.config.credentials, Some(Credentials::Password { user, password }) if !user.is_empty() && !password.is_empty())
     }
 
     /// Whether `error` is about the token, and another one or another try may help.

@@ -22,23 +22,23 @@ async fn a_token_that_is_refused_again_and_again_is_an_error() {
     let fake = Fake::default();
     let server = fake.start();
     let refuse = || fake.script().errors.extend(vec![Status::unauthenticated(INVALID_TOKEN); 200]);
-    // An empty password is one, too.
-    for password in ["pw", ""] {
+    // An empty password means no login, as in Go's client.
+    for (password, calls) in [("pw", 4), ("", 1)] {
         refuse();
         fake.script().calls = 0;
         let client = client(&[&server.endpoint], Some(password)).await.expect("the fake takes any password");
         let error = client.put(PutRequest::default()).await.expect_err("refused each time");
         assert!(error.is(INVALID_TOKEN), "{error:?}");
-        assert_eq!(fake.script().calls, 4, "with four tokens");
+        assert_eq!(fake.script().calls, calls);
     }
-    assert_eq!(fake.script().logins, 2 * 4);
+    assert_eq!(fake.script().logins, 4);
     // One that was given by somebody else cannot be replaced.
     fake.script().calls = 0;
     let client = client(&[&server.endpoint], None).await.expect("no credentials");
     let bearer = client.with_token("stale".parse().expect("ASCII"));
     assert!(bearer.put(PutRequest::default()).await.expect_err("refused").is(INVALID_TOKEN));
     let script = fake.script();
-    assert_eq!((script.calls, script.logins), (1, 8));
+    assert_eq!((script.calls, script.logins), (1, 4));
 }
 
 #[tokio::test]

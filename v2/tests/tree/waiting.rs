@@ -107,7 +107,7 @@ fn the_ttl_of_a_request_without_a_time_counts_from_now() {
         expiration: Some(now + 29_990_000_000),
         ..Default::default()
     };
-    let event = Tree::default().apply(&request).expect("applied").expect("an event");
+    let event = oxetcd_v2::Tree::default().apply(&request).expect("applied").expect("an event");
     let mut event = event.without_prefix("/1");
     event.limit_ttls(now);
     assert_eq!(event.node.as_ref().map(|node| node.ttl), Some(30));
