@@ -6,6 +6,7 @@
 
 use super::{
     duration::GoDuration,
+    file_text::{decoded, hint},
     flag::{Flag, Kind},
     key::{Meaning, meaning},
     settings::Settings,
@@ -63,22 +64,6 @@ pub(super) fn parse(text: &[u8], name: &str, notices: &mut Vec<Notice>) -> Resul
     }
 }
 
-/// The text of a file, whichever encoding its first bytes name. PowerShell writes UTF-16.
-fn decoded(bytes: &[u8]) -> Result<String, String> {
-    let wide = |bytes: &[u8], unit: fn([u8; 2]) -> u16| {
-        let units = bytes.chunks(2).map(|pair| unit([pair[0], pair.get(1).copied().unwrap_or(0)]));
-        String::from_utf16(&units.collect::<Vec<_>>()).map_err(|_| "it is no whole UTF-16 text".to_owned())
-    };
-    match bytes {
-        [0xff, 0xfe, text @ ..] => wide(text, u16::from_le_bytes),
-        [0xfe, 0xff, text @ ..] => wide(text, u16::from_be_bytes),
-        [0xef, 0xbb, 0xbf, text @ ..] | text => {
-            let text = std::str::from_utf8(text);
-            text.map(str::to_owned).map_err(|error| format!("it is no UTF-8 text: {error}"))
-        }
-    }
-}
-
 struct Reader<'a> {
     settings: Settings,
     notices: &'a mut Vec<Notice>,
@@ -99,17 +84,17 @@ impl Reader<'_> {
         // A file without any document is empty.
         let Some(first) = documents.next() else { return Ok(()) };
         let read = Section { reader: &mut *self, path: String::new() }.deserialize(first);
-        read.map_err(|error| self.tell(&error))?;
+        read.map_err(|error| self.tell(&error, text))?;
         for more in documents {
             // Where the first one ends in the middle of the file the parser says so only now.
-            IgnoredAny::deserialize(more).map_err(|error| self.tell(&error))?;
+            IgnoredAny::deserialize(more).map_err(|error| self.tell(&error, text))?;
             let notice = Notice::new(Level::Warn, "only the first document of the configuration file counts");
             self.notices.push(notice.with("file", self.name));
         }
         Ok(())
     }
 
-    fn tell(&mut self, error: &serde_yaml_ng::Error) -> String {
+    fn tell(&mut self, error: &serde_yaml_ng::Error, source: &str) -> String {
         let mut text = error.to_string();
         let Some(place) = error.location() else {
             return format!("{}: {}", self.name, self.mistake.take().unwrap_or(text));
@@ -117,7 +102,8 @@ impl Reader<'_> {
         if let Some(end) = text.rfind(" at line ") {
             text.truncate(end);
         }
-        format!("{}:{}: {}", self.name, place.line(), self.mistake.take().unwrap_or(text))
+        let hint = source.lines().nth(place.line().saturating_sub(1)).map_or("", hint);
+        format!("{}:{}: {}{hint}", self.name, place.line(), self.mistake.take().unwrap_or(text))
     }
 
     fn mistake<E: Error>(&mut self, text: String) -> E {

@@ -17,6 +17,7 @@ mod duration;
 mod environment;
 mod exit;
 mod file;
+mod file_text;
 mod flag;
 mod gates;
 mod help;

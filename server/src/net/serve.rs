@@ -176,3 +176,26 @@ async fn wait_out(error: &io::Error) {
     tracing::warn!(error = %error, "accept failed");
     tokio::time::sleep(Duration::from_millis(50)).await;
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+    #[tokio::test(start_paused = true)]
+    async fn an_idle_http1_connection_stays_open() -> io::Result<()> {
+        let (mut client, server) = tokio::io::duplex(4096);
+        let limits =
+            Limits { max_concurrent_streams: 1, keepalive_interval: GRACE, keepalive_timeout: GRACE };
+        let service = hyper::service::service_fn(|_| async { io::Result::Ok(Response::new(String::new())) });
+        tokio::spawn(builder(limits).serve_connection(TokioIo::new(server), service).into_owned());
+        for _ in 0..2 {
+            client.write_all(b"GET / HTTP/1.1\r\nHost: localhost\r\n\r\n").await?;
+            let mut answer = Vec::with_capacity(4096);
+            client.read_buf(&mut answer).await?;
+            assert!(answer.starts_with(b"HTTP/1.1 200"));
+            tokio::time::sleep(Duration::from_secs(3600)).await;
+        }
+        Ok(())
+    }
+}

@@ -182,3 +182,31 @@ async fn streams_are_counted_to_their_end() -> Outcome {
     );
     Ok(())
 }
+
+#[tokio::test]
+async fn a_removed_member_leaves_no_series() -> Outcome {
+    let dir = tempfile::tempdir()?;
+    let server = Server::start(dir.path(), &["--strict-reconfig-check=false"]);
+    let mut client = Client::connect([server.url()], None).await?;
+    let url = format!("http://127.0.0.1:{}", oxetcd_testkit::free_port());
+    let added =
+        client.member_add([url], Some(etcd_client::MemberAddOptions::new().with_is_learner())).await?;
+    let id = added.member().ok_or("no member")?.id();
+    let wait_until_shown = |shown: bool| {
+        let end = std::time::Instant::now() + std::time::Duration::from_secs(60);
+        loop {
+            let mut series = scrape(&server);
+            // As in etcd, that one stays, at 0.
+            series.retain(|name, _| name.contains(&format!("{id:x}")) && !name.contains("known_peers"));
+            if series.is_empty() != shown {
+                return;
+            }
+            assert!(std::time::Instant::now() < end, "{series:?}");
+            std::thread::sleep(std::time::Duration::from_millis(100));
+        }
+    };
+    wait_until_shown(true);
+    client.member_remove(id).await?;
+    wait_until_shown(false);
+    Ok(())
+}

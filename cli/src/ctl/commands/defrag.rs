@@ -23,7 +23,9 @@ async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
     for endpoint in session.members(invocation.matches.bool(&CLUSTER)).await? {
         let client = connect(&session, &endpoint).await?;
         let start = Instant::now();
+        let clock = crate::progress::clock("defragmenting");
         let result = client.defragment(DefragmentRequest {}).await;
+        clock.finish_and_clear();
         let took = GoDuration::from(start.elapsed());
         match result {
             Ok(_) => {

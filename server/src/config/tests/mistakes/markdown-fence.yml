@@ -1,0 +1,4 @@
+```yaml
+name: a
+```
+# error: Markdown fence

@@ -1,0 +1,2 @@
+name: a
+# error: has a no-break space

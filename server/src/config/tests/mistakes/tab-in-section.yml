@@ -1,0 +1,3 @@
+client-transport-security:
+	auto-tls: true
+# error: indent with spaces
