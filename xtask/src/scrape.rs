@@ -17,11 +17,12 @@ impl Scrape {
     pub(crate) fn of(address: SocketAddr) -> Result<Scrape> {
         let mut socket = TcpStream::connect(address)?;
         socket.set_read_timeout(Some(Duration::from_secs(60)))?;
-        write!(socket, "GET /metrics HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n")?;
+        // HTTP/1.0 has no chunks.
+        write!(socket, "GET /metrics HTTP/1.0\r\nHost: {address}\r\nConnection: close\r\n\r\n")?;
         let mut answer = String::new();
         socket.read_to_string(&mut answer)?;
-        ensure!(answer.starts_with("HTTP/1.1 200"), "no metrics: {answer}");
-        let lines = answer.lines().filter(|line| !line.starts_with('#'));
+        ensure!(answer.split(' ').nth(1) == Some("200"), "no metrics: {answer}");
+        let lines = answer.lines().skip_while(|line| !line.is_empty()).filter(|line| !line.starts_with('#'));
         let series = lines.filter_map(|line| line.rsplit_once(' '));
         Ok(Scrape(series.filter_map(|(name, value)| Some((name.to_owned(), value.parse().ok()?))).collect()))
     }

@@ -183,7 +183,6 @@ impl ApplyLoop {
         if let Some(change) = effects.auth {
             let revision = machine.auth().revision();
             self.shared.logins.applied(change, revision, self.shared.clock.now_ms());
-            self.shared.metrics.server.auth_revision.set(revision as i64);
         }
     }
 

@@ -52,6 +52,7 @@ fn look_at_member(metrics: &Metrics, member: &Shared) {
     mvcc.db_size_bytes.set(size.total_bytes as i64);
     mvcc.db_size_in_use_bytes.set(size.in_use_bytes as i64);
     let machine = member.machine.load();
+    server.auth_revision.set(machine.auth().revision() as i64);
     let store = machine.store();
     mvcc.current_revision.set(store.revision());
     mvcc.compact_revision.set(store.compacted());

@@ -5,6 +5,7 @@ use rsa::{
     Pkcs1v15Sign, PrivateKey, Pss, PublicKey,
     pkcs1::{DecodeRsaPrivateKey, DecodeRsaPublicKey},
     pkcs8::{DecodePrivateKey, EncodePublicKey},
+    traits::PublicKeyParts,
 };
 use rustls::{
     Error, SignatureAlgorithm, SignatureScheme,
@@ -85,6 +86,9 @@ pub(super) fn load(key: &PrivateKeyDer<'_>) -> Option<Arc<dyn SigningKey>> {
         PrivateKeyDer::Pkcs1(_) => PrivateKey::from_pkcs1_der(key.secret_der()).ok()?,
         _ => PrivateKey::from_pkcs8_der(key.secret_der()).ok()?,
     };
+    if secret.size() * 8 < PublicKey::MIN_SIZE {
+        return None;
+    }
     Some(Arc::new(Key(Arc::new(secret))))
 }
 

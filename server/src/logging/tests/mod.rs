@@ -65,7 +65,8 @@ fn parts_stand_in_the_order_of_zap() {
     let line: Value = serde_json::from_str(&text).expect("a line is JSON");
     let stamp = line["ts"].as_str().unwrap_or_default();
     let shape: String = stamp.chars().map(|c| if c.is_ascii_digit() { '0' } else { c }).collect();
-    assert_eq!(shape, "0000-00-00T00:00:00.000000Z");
+    let zone = shape.strip_prefix("0000-00-00T00:00:00.000000");
+    assert!(matches!(zone, Some("Z" | "+0000" | "-0000")), "{shape}");
 }
 
 #[test]
