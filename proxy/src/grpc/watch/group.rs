@@ -76,7 +76,7 @@ impl Groups {
         if let Some(joined) = found {
             return joined;
         }
-        by_key.retain(|_, group| group.strong_count() > 0);
+        super::sweep(&mut by_key, |group| group.strong_count() > 0);
         let group = Arc::new(Group {
             members: Mutex::new(Members { by_id: HashMap::new(), next: now + 1, over: false }),
             task: Mutex::default(),
@@ -92,10 +92,11 @@ impl Groups {
             prev_kv: true,
             ..Default::default()
         });
+        // Before the watch is read: it may end at once.
+        let joined = group.join(now);
         let task = tokio::spawn(hand_out(Arc::downgrade(&group), watch));
         *group.task.lock() = Some(task.abort_handle());
         by_key.insert(key, Arc::downgrade(&group));
-        let joined = group.join(now);
         joined.expect("a group that nobody else knows yet is not over")
     }
 }

@@ -19,13 +19,21 @@ use futures::Stream;
 use group::Groups;
 use oxetcd_api::etcdserverpb::{WatchRequest, WatchResponse};
 use oxetcd_grpc::etcdserverpb::watch_server::Watch;
-use std::{pin::Pin, sync::Arc};
+use std::{collections::HashMap, hash::Hash, pin::Pin, sync::Arc};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 
 /// Answers that wait for one client.
 const QUEUE: usize = 256;
+
+/// Removes dead entries when the map is about to grow, which costs constant time an insertion on average.
+fn sweep<K: Eq + Hash, V>(map: &mut HashMap<K, V>, is_alive: impl Fn(&V) -> bool) {
+    if map.len() == map.capacity() {
+        map.retain(|_, value| is_alive(value));
+        map.reserve(map.len());
+    }
+}
 
 /// The service.
 pub(crate) struct WatchProxy {

@@ -6,6 +6,7 @@ use super::{
     watcher::{NOBODY, Own, Sink, Watcher},
 };
 use crate::grpc::upstream::{Upstream, token, wants_leader};
+use bytes::Bytes;
 use oxetcd_api::etcdserverpb::{
     WatchCreateRequest, WatchRequest, WatchResponse, watch_request::RequestUnion,
 };
@@ -17,7 +18,7 @@ use tonic::{Status, Streaming, metadata::MetadataMap};
 /// See the module's header.
 pub(super) struct ClientStream {
     /// The cluster as this client sees it.
-    keys: Namespace,
+    keys: Arc<Namespace>,
     /// The stream for watches that are in no group: how far it is, is this client's business alone.
     own: Arc<Own>,
     progress: Arc<Progress>,
@@ -35,7 +36,7 @@ impl ClientStream {
         metadata: MetadataMap,
         answers: mpsc::Sender<Result<WatchResponse, Status>>,
     ) -> Self {
-        let keys = upstream.keys_for(&metadata);
+        let keys = Arc::new(upstream.keys_for(&metadata));
         let (own, progress) = (Arc::new(Own::new(&keys)), Arc::default());
         let watchers = HashMap::new();
         ClientStream { keys, own, progress, groups, metadata, answers, watchers, next_id: 0 }
@@ -50,7 +51,10 @@ impl ClientStream {
                 () = answers.closed() => return,
             };
             match request {
-                Ok(Some(WatchRequest { request_union: Some(request) })) => self.apply(request).await,
+                Ok(Some(WatchRequest { request_union: Some(request) })) => tokio::select! {
+                    () = self.apply(request) => {}
+                    () = answers.closed() => return,
+                },
                 Ok(Some(_)) => {}
                 Ok(None) => break,
                 Err(_) => return,
@@ -87,8 +91,9 @@ impl ClientStream {
     }
 
     async fn create(&mut self, mut create: WatchCreateRequest) {
-        self.watchers.retain(|_, task| !task.is_finished());
-        let taken = create.watch_id != 0 && self.watchers.contains_key(&create.watch_id);
+        super::sweep(&mut self.watchers, |task| !task.is_finished());
+        let taken = create.watch_id != 0
+            && self.watchers.get(&create.watch_id).is_some_and(|task| !task.is_finished());
         if create.start_revision < 0 || taken || create.watch_id < 0 || !is_range(&create) {
             let (watch_id, created, canceled) = (NOBODY, true, true);
             return self.send(WatchResponse { watch_id, created, canceled, ..Default::default() }).await;
@@ -98,6 +103,9 @@ impl ClientStream {
             id => id,
         };
         create.watch_id = 0;
+        // Slices of the request would keep the stream's whole read buffer alive.
+        create.key = Bytes::copy_from_slice(&create.key);
+        create.range_end = Bytes::copy_from_slice(&create.range_end);
         let watcher = Watcher {
             keys: self.keys.clone(),
             own: self.own.clone(),
@@ -107,7 +115,10 @@ impl ClientStream {
             sink: Sink::new(id, self.answers.clone(), self.progress.clone()),
             create,
         };
-        self.watchers.insert(id, tokio::spawn(watcher.run()));
+        // One at a time: clients match confirmations to requests by their order.
+        if let Some(source) = Box::pin(watcher.start()).await {
+            self.watchers.insert(id, tokio::spawn(async move { watcher.run(source).await }));
+        }
     }
 
     fn free_id(&mut self) -> i64 {

@@ -11,7 +11,7 @@ use oxetcd_api::{
     },
     mvccpb::event::EventType,
 };
-use oxetcd_client::{Error, Namespace, WatchUpdate, Watcher as Upstreams};
+use oxetcd_client::{Code, Error, Namespace, Watch, WatchUpdate, Watcher as Upstreams};
 use std::sync::{Arc, OnceLock};
 use tokio::sync::mpsc;
 use tonic::Status;
@@ -92,7 +92,7 @@ impl Own {
 
 /// See the module's header.
 pub(super) struct Watcher {
-    pub(super) keys: Namespace,
+    pub(super) keys: Arc<Namespace>,
     /// For a watch in no group.
     pub(super) own: Arc<Own>,
     pub(super) groups: Arc<Groups>,
@@ -102,21 +102,51 @@ pub(super) struct Watcher {
     pub(super) create: WatchCreateRequest,
 }
 
+/// Where a watcher's events come from.
+pub(super) enum Source {
+    Group(Joined),
+    Alone(Watch),
+}
+
 impl Watcher {
-    /// Serves the watcher until its watch is over, or it is aborted.
-    pub(super) async fn run(mut self) {
-        if self.create.start_revision == 0 {
-            match self.now().await {
-                Ok(header) => match self.in_group(header).await {
-                    // It fell behind the group.
-                    Some(next) => self.create.start_revision = next,
-                    None => return,
-                },
-                Err(error) => return self.refuse(&error).await,
+    /// Confirms the watch to the client, or refuses it (`None`).
+    pub(super) async fn start(&self) -> Option<Source> {
+        match self.source().await {
+            Ok((header, source)) => self.sink.created(header).await.then_some(source),
+            Err(error) => {
+                self.refuse(&error).await;
+                None
             }
-            return self.alone(true).await;
         }
-        self.alone(false).await;
+    }
+
+    async fn source(&self) -> Result<(ResponseHeader, Source), Error> {
+        if self.create.start_revision != 0 {
+            let watch = self.own.open().watch(self.create.clone());
+            return Ok((watch.created().await?, Source::Alone(watch)));
+        }
+        let header = self.now().await?;
+        let key = Key {
+            key: self.create.key.clone(),
+            range_end: self.create.range_end.clone(),
+            token: self.token.clone(),
+            wants_leader: self.wants_leader,
+        };
+        let joined = self.groups.join(key, &self.keys, header.revision);
+        Ok((ResponseHeader { revision: joined.from - 1, ..header }, Source::Group(joined)))
+    }
+
+    /// Serves the watcher until its watch is over, or it is aborted.
+    pub(super) async fn run(&self, source: Source) {
+        let watch = match source {
+            Source::Alone(watch) => watch,
+            Source::Group(joined) => {
+                let Some(start_revision) = self.in_group(joined).await else { return };
+                self.own.open().watch(WatchCreateRequest { start_revision, ..self.create.clone() })
+            }
+        };
+        // Boxed, so that the many watchers in groups do not carry its state.
+        Box::pin(self.alone(watch)).await;
     }
 
     /// The header of a read of the watcher's keys: the members let it see them, and this is *now*.
@@ -131,6 +161,11 @@ impl Watcher {
     }
 
     async fn refuse(&self, error: &Error) {
+        // Clients give a refused watch up for good, but open a broken stream again.
+        if matches!(error.code(), Code::Unavailable | Code::DeadlineExceeded) {
+            let _ = self.sink.answers.send(Err(Status::unavailable(error.message()))).await;
+            return;
+        }
         let reason = format!("rpc error: code = {:?} desc = {}", error.code(), error.message());
         let (watch_id, created, canceled) = (NOBODY, true, true);
         let refusal =
@@ -139,19 +174,9 @@ impl Watcher {
     }
 
     /// Follows a group. The revision to go on from by itself, or `None` when the watch is over.
-    async fn in_group(&mut self, header: ResponseHeader) -> Option<i64> {
-        let key = Key {
-            key: self.create.key.clone(),
-            range_end: self.create.range_end.clone(),
-            token: self.token.clone(),
-            wants_leader: self.wants_leader,
-        };
-        let Joined { mut updates, from, membership: _membership } =
-            self.groups.join(key, &self.keys, header.revision);
+    async fn in_group(&self, joined: Joined) -> Option<i64> {
+        let Joined { mut updates, from, membership: _membership } = joined;
         let mut next = from;
-        if !self.sink.created(ResponseHeader { revision: from - 1, ..header }).await {
-            return None;
-        }
         if self.sink.progress.is_asked() {
             // By a client that did not wait for this watcher.
             self.keys.client().request_progress();
@@ -161,7 +186,7 @@ impl Watcher {
                 continue;
             }
             if let Some(error) = &update.error {
-                self.end(update.response.clone(), error).await;
+                Box::pin(self.end(update.response.clone(), error)).await;
                 return None;
             }
             let last = last_revision(&update.response);
@@ -200,19 +225,8 @@ impl Watcher {
         (!mine.events.is_empty()).then_some(mine)
     }
 
-    /// A watch of its own, which the client was told of already or not.
-    async fn alone(&self, told: bool) {
-        let mut watch = self.own.open().watch(self.create.clone());
-        if !told {
-            match watch.created().await {
-                Ok(header) => {
-                    if !self.sink.created(header).await {
-                        return;
-                    }
-                }
-                Err(error) => return self.refuse(&error).await,
-            }
-        }
+    /// Follows a watch of its own.
+    async fn alone(&self, mut watch: Watch) {
         while let Some(update) = watch.next().await {
             if self.sink.hears(&update).await {
                 continue;
