@@ -129,7 +129,9 @@ impl Client {
         F: Fn(Channel, Request<Q>) -> Fut,
         Fut: Future<Output = Result<Response<A>, Status>>,
     {
-        if CHANGES_OR_SHOWS_KEYS.iter().any(|prefix| method.starts_with(prefix)) {
+        if self.inner.begun.any() && CHANGES_OR_SHOWS_KEYS.iter().any(|prefix| method.starts_with(prefix)) {
+            // The wait for the watches is short, and must not be used up while no member is there.
+            self.pick().await?;
             self.inner.begun.stand().await;
         }
         let (mut pause, mut renewals) = (FIRST_PAUSE, 0);
@@ -212,19 +214,35 @@ impl Client {
 
     /// A connection to a member that is not avoided; waits for one as long as there is hope.
     async fn pick_except(&self, avoided: &Avoided) -> Result<Option<Picked>, Error> {
-        let picking = self.inner.balancer.pick_except(avoided);
-        match self.options.connect_timeout {
-            Some(limit) => tokio::time::timeout(limit, picking).await.map_err(|_| Error::DeadlineExceeded),
-            None => Ok(picking.await),
-        }
+        self.connecting(self.inner.balancer.pick_except(avoided)).await
     }
 
     /// A connection to some member; waits for one.
     pub(crate) async fn pick(&self) -> Result<Picked, Error> {
-        let picking = self.inner.balancer.pick();
-        match self.options.connect_timeout {
-            Some(limit) => tokio::time::timeout(limit, picking).await.map_err(|_| Error::DeadlineExceeded),
-            None => Ok(picking.await),
+        self.connecting(self.inner.balancer.pick()).await
+    }
+
+    /// Limits the wait for a connection.
+    async fn connecting<T>(&self, picking: impl Future<Output = T>) -> Result<T, Error> {
+        let balancer = &self.inner.balancer;
+        let first = matches!(self.options.limit, Limit::None) && !balancer.has_connected();
+        let default = self.inner.config.first_connection_timeout.filter(|_| first);
+        let Some(limit) = self.options.connect_timeout.or(default) else { return Ok(picking.await) };
+        tokio::time::timeout(limit, picking).await.map_err(|_| match self.options.connect_timeout {
+            Some(_) => Error::DeadlineExceeded,
+            None => balancer.unreachable(),
+        })
+    }
+
+    /// Connects now instead of at the first call. Cancel-safe.
+    ///
+    /// # Errors
+    /// [`Error::Unreachable`] as soon as the last attempt at each endpoint has failed; a time limit, as for any call.
+    pub async fn ready(&self) -> Result<(), Error> {
+        let probe = self.connecting(self.inner.balancer.probe());
+        match self.options.deadline() {
+            Some(at) => tokio::time::timeout_at(at, probe).await.map_err(|_| Error::DeadlineExceeded)??,
+            None => probe.await?,
         }
     }
 

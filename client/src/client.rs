@@ -50,7 +50,7 @@ impl Inner {
 
 impl Client {
     /// Makes a client, and logs in if the configuration says as whom. Without credentials nothing is connected to
-    /// before the first call.
+    /// before the first call, or [`ready`](Client::ready).
     ///
     /// # Errors
     /// [`Error::NoEndpoints`] for an empty list; whatever the server answers to the credentials;
@@ -75,7 +75,9 @@ impl Client {
         let client = Client::of(inner, CallOptions::default());
         match dial_timeout {
             Some(limit) => {
-                tokio::time::timeout(limit, client.log_in()).await.unwrap_or(Err(Error::DeadlineExceeded))?;
+                tokio::time::timeout(limit, client.with_connect_timeout(limit).log_in())
+                    .await
+                    .unwrap_or(Err(Error::DeadlineExceeded))?;
             }
             None => client.log_in().await?,
         }

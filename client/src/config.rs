@@ -6,6 +6,8 @@ use std::{fmt, sync::Arc, time::Duration};
 /// Largest request that is sent by default, in bytes: a little above the server's own default limit.
 const DEFAULT_MAX_SEND_BYTES: usize = 2 * 1024 * 1024;
 
+const DEFAULT_FIRST_CONNECTION_TIMEOUT: Duration = Duration::from_secs(10);
+
 /// How a client proves who it is.
 #[derive(Clone, PartialEq, Eq)]
 pub enum Credentials {
@@ -37,6 +39,9 @@ pub struct Config {
     pub endpoints: Vec<String>,
     /// How long the first exchange of credentials may take; `None` waits for ever.
     pub dial_timeout: Option<Duration>,
+    /// How long a call or watch without a limit of its own waits while this client has never reached a member; then it fails
+    /// with [`Error::Unreachable`](crate::Error::Unreachable). Ten seconds by default; `None` waits for ever.
+    pub first_connection_timeout: Option<Duration>,
     /// How often a quiet connection with calls in flight is checked; `None` never. Not under 10 seconds: servers
     /// close connections that are checked more often.
     pub keep_alive_time: Option<Duration>,
@@ -60,6 +65,7 @@ impl Config {
         Config {
             endpoints: endpoints.into_iter().map(Into::into).collect(),
             dial_timeout: None,
+            first_connection_timeout: Some(DEFAULT_FIRST_CONNECTION_TIMEOUT),
             keep_alive_time: None,
             keep_alive_timeout: Duration::from_secs(6),
             auto_sync_interval: None,

@@ -42,6 +42,9 @@ pub enum Error {
     /// The client was dropped, or the stream was closed from this side.
     #[error("context canceled")]
     Canceled,
+    /// No member could be connected to, so nothing was sent. The text has each endpoint and the reason.
+    #[error("etcdclient: no member can be reached: {0}")]
+    Unreachable(String),
 }
 
 impl Error {
@@ -51,7 +54,7 @@ impl Error {
             Error::Etcd { code, .. } | Error::Rpc { code, .. } => *code,
             Error::DeadlineExceeded => Code::DeadlineExceeded,
             Error::WatchCanceled(_) => Code::FailedPrecondition,
-            Error::NoEndpoints | Error::NoGreaterRevision => Code::Unavailable,
+            Error::NoEndpoints | Error::NoGreaterRevision | Error::Unreachable(_) => Code::Unavailable,
             Error::Canceled => Code::Cancelled,
         }
     }

@@ -67,6 +67,7 @@ impl Service {
     /// A client of it.
     pub(crate) async fn client(&self) -> Result<Client, DiscoveryError> {
         let mut config = Config::new(self.endpoints.iter().cloned());
+        config.first_connection_timeout = None;
         config.dial_timeout = Some(self.dial_timeout);
         config.keep_alive_time = Some(self.keep_alive_time).filter(|time| !time.is_zero());
         config.keep_alive_timeout = self.keep_alive_timeout;

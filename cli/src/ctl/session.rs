@@ -44,6 +44,8 @@ impl Session {
         }
         let endpoints = discovery::endpoints(matches)?;
         let mut config = Config::new(endpoints.clone());
+        // Commands have limits of their own; `lock`, `elect` and `watch` wait for a member.
+        config.first_connection_timeout = None;
         config.dial_timeout =
             Some(matches.duration(&global::DIAL_TIMEOUT).wait()).filter(|time| !time.is_zero());
         config.keep_alive_time = Some(matches.duration(&global::KEEPALIVE_TIME).wait());

@@ -8,13 +8,13 @@ use super::{
     Endpoint,
     slot::{Offer, Slot},
 };
-use crate::Config;
+use crate::{Config, Error};
 use std::{
     collections::HashSet,
     hash::{BuildHasher as _, RandomState},
     sync::{
         Arc, PoisonError, RwLock,
-        atomic::{AtomicUsize, Ordering},
+        atomic::{AtomicBool, AtomicUsize, Ordering},
     },
 };
 use tokio::{sync::Notify, time::Instant};
@@ -25,6 +25,7 @@ pub(crate) struct Balancer {
     slots: RwLock<Slots>,
     next: AtomicUsize,
     changed: Arc<Notify>,
+    has_connected: AtomicBool,
 }
 
 type Slots = Arc<[Arc<Slot>]>;
@@ -79,6 +80,7 @@ impl Balancer {
             slots: RwLock::new(config.endpoints.iter().map(slot).collect()),
             next: AtomicUsize::new(random()),
             changed: Arc::new(Notify::new()),
+            has_connected: AtomicBool::new(false),
         }
     }
 
@@ -125,13 +127,38 @@ impl Balancer {
     /// Waits for a connection to a member that is not avoided; `None` when some are, and the others cannot be reached now.
     /// Cancel-safe.
     pub(crate) async fn pick_except(&self, avoided: &Avoided) -> Option<Picked> {
+        self.wait(avoided, avoided.0.is_empty()).await
+    }
+
+    /// Waits for a connection, until the last dial to each member has failed.
+    pub(crate) async fn probe(&self) -> Result<(), Error> {
+        self.wait(&Avoided::default(), false).await.map(drop).ok_or_else(|| self.unreachable())
+    }
+
+    /// Whether any member was ever reached.
+    pub(crate) fn has_connected(&self) -> bool {
+        self.has_connected.load(Ordering::Relaxed)
+    }
+
+    /// The error that names every endpoint with its trouble.
+    pub(crate) fn unreachable(&self) -> Error {
+        let describe = |slot: &Arc<Slot>| {
+            // Not the endpoint as it was given, which may have a password in it.
+            let name = &slot.endpoint().server_name;
+            let reason = slot.reason().unwrap_or_else(|| "no answer".to_owned());
+            if reason.contains(name) { reason } else { format!("{name}: {reason}") }
+        };
+        Error::Unreachable(self.slots().iter().map(describe).collect::<Vec<_>>().join("; "))
+    }
+
+    async fn wait(&self, avoided: &Avoided, outlasts_failures: bool) -> Option<Picked> {
         loop {
             // Registered before looking, so that a dial which ends in between is not missed.
             let changed = self.changed.notified();
             tokio::pin!(changed);
             changed.as_mut().enable();
             let Found { picked, dialing, retry_at } = self.look(Instant::now(), avoided);
-            if picked.is_some() || (!dialing && !avoided.0.is_empty()) {
+            if picked.is_some() || (!dialing && !outlasts_failures) {
                 return picked;
             }
             match retry_at {
@@ -152,6 +179,7 @@ impl Balancer {
         for slot in in_turn.filter(|slot| !avoided.contains(slot)) {
             match slot.offer(now) {
                 Offer::Ready(channel, generation) if found.picked.is_none() => {
+                    self.has_connected.store(true, Ordering::Relaxed);
                     found.picked = Some(Picked { channel, slot: slot.clone(), generation });
                 }
                 Offer::Ready(..) => {}

@@ -15,7 +15,7 @@ use std::{
 use tokio::{sync::watch, time::Instant};
 
 /// Longest wait: a member that does not answer a watch must not hold up calls to others.
-const PATIENCE: Duration = Duration::from_secs(1);
+const PATIENCE: Duration = Duration::from_secs(5);
 
 /// The watches of one client that no member has confirmed.
 #[derive(Debug, Default)]
@@ -32,12 +32,13 @@ impl Begun {
         self.any.store(true, Ordering::Release);
     }
 
+    /// Whether a watch may be unconfirmed.
+    pub(crate) fn any(&self) -> bool {
+        self.any.load(Ordering::Acquire)
+    }
+
     /// Waits until each watch that was asked for before this call stands, or is refused.
     pub(crate) async fn stand(&self) {
-        // Whoever has asked for a watch before, on this thread or another, has set this before.
-        if !self.any.load(Ordering::Acquire) {
-            return;
-        }
         let open = {
             let mut watches = self.watches.lock().unwrap_or_else(PoisonError::into_inner);
             watches.retain(is_open);

@@ -110,7 +110,8 @@ impl Driver {
                 Ok(renewed) => renewed,
                 Err(error) => return Some(error),
             };
-            let may_pass = matches!(error.code(), Code::Unavailable | Code::Internal);
+            let may_pass = matches!(error.code(), Code::Unavailable | Code::Internal)
+                && !matches!(error, Error::Unreachable(_));
             if !renewed && (!may_pass || error.is(error::NO_LEADER)) {
                 return Some(error);
             }

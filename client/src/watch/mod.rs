@@ -89,7 +89,8 @@ impl Client {
     /// own, which end with it.)
     ///
     /// A watch without a start revision sees what happens from now on: every change that is made through this client, or a clone of
-    /// it, after this call. For changes that others make, wait for [`Watch::created`].
+    /// it, after this call: such a change waits for the watch, five seconds at most. To be sure beyond that, and for changes that
+    /// others make, wait for [`Watch::created`].
     ///
     /// ```no_run
     /// # async fn example(client: oxetcd_client::Client) -> Result<(), oxetcd_client::Error> {

@@ -13,6 +13,9 @@ const FULL_BYTES: usize = 8 << 20;
 /// What an update or an event takes beside its keys and values.
 const ENVELOPE_BYTES: usize = 64;
 
+/// An update and its size. Boxed, since a channel allocates 32 places even for a watch that stays idle.
+type Queued = Box<(usize, WatchUpdate)>;
+
 /// A queue, by its two ends.
 pub(super) fn queue() -> (Sender, Receiver) {
     let (sender, receiver) = mpsc::unbounded_channel();
@@ -30,7 +33,7 @@ struct Level {
 /// Where updates go in.
 #[derive(Debug)]
 pub(crate) struct Sender {
-    updates: mpsc::UnboundedSender<(usize, WatchUpdate)>,
+    updates: mpsc::UnboundedSender<Queued>,
     level: Arc<Mutex<Level>>,
 }
 
@@ -46,7 +49,7 @@ impl Sender {
             full
         };
         // An error means that the reader is gone; its cancellation is on the way.
-        let _ = self.updates.send((bytes, update));
+        let _ = self.updates.send(Box::new((bytes, update)));
         full
     }
 }
@@ -54,7 +57,7 @@ impl Sender {
 /// Where they come out.
 #[derive(Debug)]
 pub(super) struct Receiver {
-    updates: mpsc::UnboundedReceiver<(usize, WatchUpdate)>,
+    updates: mpsc::UnboundedReceiver<Queued>,
     level: Arc<Mutex<Level>>,
 }
 
@@ -64,12 +67,12 @@ impl Receiver {
         &mut self,
         context: &mut std::task::Context<'_>,
     ) -> std::task::Poll<Option<(WatchUpdate, bool)>> {
-        self.updates.poll_recv(context).map(|taken| taken.map(|taken| self.took(taken)))
+        self.updates.poll_recv(context).map(|taken| taken.map(|taken| self.took(*taken)))
     }
 
     /// An update that is there already.
     pub(super) fn try_next(&mut self) -> Option<(WatchUpdate, bool)> {
-        self.updates.try_recv().ok().map(|taken| self.took(taken))
+        self.updates.try_recv().ok().map(|taken| self.took(*taken))
     }
 
     fn took(&self, (bytes, update): (usize, WatchUpdate)) -> (WatchUpdate, bool) {
