@@ -1,71 +1,110 @@
-//! Fifty clients that want the same lock and the same leadership, while clients, connections and members die. Half of
-//! their calls may be dropped at any moment, and the session goes on with the next one.
+//! Clients lock, campaign, watch and renew, while clients, connections, proxies and members fail. Half of their calls
+//! may be dropped at any moment, and the session goes on with the next one. A third of the clients call the members, a third
+//! `etcd grpc-proxy`, a third `etcd gateway`.
 //!
-//! Each holder writes its fence, in a transaction that compares. Afterwards the store's history is read, and tells for
-//! each such write who stood first in the line at that revision: nobody else may have written. Beside that, holders note by
-//! the clock from when until when they held for certain: no two of these times may overlap. And whenever a holder is killed, the
-//! cluster is asked for its lease until that is gone: nobody but a new leader may have given it time anew.
+//! Each holder writes its fence, in a transaction that compares. Afterwards the store's history tells for each such write
+//! who was first in line at that revision: no other client may have written. Holders also note by the clock when they held
+//! for certain: no two of these times may overlap. What each watch received must be a piece of the history without a gap. And
+//! when a holder is killed, its lease is followed until it is gone: only a new leader may extend it.
 //!
-//! `OXETCD_CONTEND_S` says for how many seconds (`cargo xtask contend`: a minute), `OXETCD_SEED` which faults are drawn. With
-//! `OXETCD_CONTEND_FAULTS=clients` only clients die. Then nobody gives a lease time anew, and no lock outlives the TTL of a dead holder's lease.
+//! | Variable | Sets |
+//! |---|---|
+//! | `OXETCD_CONTEND_S` | how many seconds it runs |
+//! | `OXETCD_CONTEND_CLIENTS` | how many clients contend |
+//! | `OXETCD_CONTEND_HOLD_MS` | how long a lock is held; faults slow down with it |
+//! | `OXETCD_CONTEND_FAULTS=clients` | that only clients fail |
+//! | `OXETCD_SEED` | which faults are drawn |
+//! | `OXETCD_SERVER_PROGRAM`, `OXETCD_PROXY_PROGRAM` | another `etcd` for the members, or for the proxies |
 
 mod board;
 mod contender;
 mod vigil;
+mod watcher;
 
-use crate::members::{Members, PATIENCE};
+use crate::{
+    members::{Members, PATIENCE},
+    proxy::{Direction, Fault, Position},
+    relay::Relay,
+};
 use board::{Board, Line};
 use contender::Contender;
-use oxetcd_client::{Client, Config};
 use rand::{Rng as _, SeedableRng as _, rngs::StdRng};
 use std::{
     sync::Arc,
     time::{Duration, Instant},
 };
 
-const CLIENTS: usize = 50;
+const DEFAULT_CLIENTS: usize = 50;
+const WATCHERS: usize = 6;
 const MEMBERS: usize = 3;
 const DEFAULT_S: u64 = 8;
-/// So often each line must have had a holder; if need be, they go on without faults until it is so.
+/// So often each line must have had a holder, and so many watches events; if need be, they go on without faults until it is so.
 const LEAST_TURNS: usize = 10;
 /// Of leases, in seconds: how long the key of a client that died stays, if the leader lives.
 const TTL_S: i64 = 2;
 
 fn setting<T: std::str::FromStr>(name: &str) -> Option<T> {
-    std::env::var(name).ok().and_then(|text| text.parse().ok())
+    let text = std::env::var(name).ok()?;
+    Some(text.parse().unwrap_or_else(|_| panic!("{name} cannot be {text:?}")))
+}
+
+fn hold_time() -> Duration {
+    Duration::from_millis(setting("OXETCD_CONTEND_HOLD_MS").unwrap_or(0))
 }
 
 /// Of a hundred faults of all kinds the first so many are done to clients.
 const ALL: u32 = 100;
-const OF_CLIENTS: u32 = 60;
+const OF_CLIENTS: u32 = 55;
 
-/// One fault of the first `kinds`.
-async fn fault(
-    kinds: u32,
-    random: &mut StdRng,
-    members: &mut Members,
-    contenders: &mut [Contender],
-    board: &Board,
-) {
-    let (client, member) = (random.random_range(0..CLIENTS), random.random_range(0..MEMBERS));
-    match random.random_range(0..kinds) {
-        0..45 => {
-            // Whoever holds is the best victim.
-            let holder = random.random_bool(0.5).then(|| board.holder()).flatten();
-            contenders[holder.unwrap_or(client)].crash(board);
-        }
-        45..OF_CLIENTS => contenders[client].give_up(board),
-        OF_CLIENTS..75 => {
-            board.count("connections cut");
-            members.front(member).cut();
-        }
-        75..90 => {
-            board.count("connections cut");
-            members.front(member).cut_after(random.random_range(0..4000));
-        }
-        _ => {
-            board.count("members killed");
-            members.kill_and_restart(member).await;
+/// Everything that can fail.
+struct World {
+    contenders: Vec<Contender>,
+    relays: [Relay; 2],
+    members: Members,
+}
+
+impl World {
+    /// One fault of the first `kinds`.
+    async fn fault(&mut self, kinds: u32, random: &mut StdRng, board: &Board) {
+        let (client, member) =
+            (random.random_range(0..self.contenders.len()), random.random_range(0..MEMBERS));
+        match random.random_range(0..kinds) {
+            0..40 => {
+                let holder = random.random_bool(0.5).then(|| board.holder()).flatten();
+                self.contenders[holder.unwrap_or(client)].crash(board);
+            }
+            40..OF_CLIENTS => self.contenders[client].give_up(board),
+            OF_CLIENTS..62 => {
+                board.count("connections cut");
+                self.members.front(member).cut();
+            }
+            62..87 => {
+                let time = Duration::from_millis(random.random_range(0..3000));
+                let (fault, name) = match random.random_range(0..3) {
+                    0 => (Fault::Cut, "connections cut"),
+                    1 => (Fault::Hold(time), "connections held back"),
+                    _ => (Fault::Swallow(time), "connections swallowed"),
+                };
+                let direction = if random.random() { Direction::Requests } else { Direction::Answers };
+                let position = match random.random() {
+                    true => Position::Byte(random.random_range(0..4000)),
+                    false => Position::Message(random.random_range(0..20)),
+                };
+                board.count(name);
+                self.members.front(member).fail_at(direction, position, fault);
+            }
+            87..91 => {
+                board.count("proxies killed");
+                self.relays[random.random_range(0..2)].kill_and_restart().await;
+            }
+            91..93 => {
+                board.count("members restarted");
+                self.members.restart(member).await;
+            }
+            _ => {
+                board.count("members killed");
+                self.members.kill_and_restart(member).await;
+            }
         }
     }
 }
@@ -78,30 +117,40 @@ async fn contend() {
     println!("OXETCD_SEED={seed}{}", if only_clients { ", only clients die" } else { "" });
     let kinds = if only_clients { OF_CLIENTS } else { ALL };
     let mut random = StdRng::seed_from_u64(seed);
-    let mut members = Members::start(MEMBERS).await;
-    let client =
-        Client::connect(Config::new(members.endpoints())).await.expect("nothing is connected to yet");
+    let members = Members::start(MEMBERS).await;
+    let direct = members.endpoints();
+    let relays =
+        [Relay::start("grpc-proxy", &direct, &[]).await, Relay::start("gateway", &direct, &[]).await];
+    let routes = [direct, relays[0].endpoints(), relays[1].endpoints()];
+    let route = |number: usize| routes[number % routes.len()].clone();
+    let client = crate::members::client(members.endpoints()).await;
     let board = Arc::new(Board::follow(&client));
-    let mut contenders: Vec<_> =
-        (0..CLIENTS).map(|number| Contender::start(number, members.endpoints(), board.clone())).collect();
+    let clients = 0..setting("OXETCD_CONTEND_CLIENTS").unwrap_or(DEFAULT_CLIENTS);
+    let contenders = clients.map(|number| Contender::start(number, route(number), board.clone())).collect();
+    let watchers: Vec<_> =
+        (0..WATCHERS).map(|number| tokio::spawn(watcher::watch(route(number), board.clone()))).collect();
+    let mut world = World { contenders, relays, members };
 
     let began = Instant::now();
     while began.elapsed() < wanted {
-        fault(kinds, &mut random, &mut members, &mut contenders, &board).await;
-        tokio::time::sleep(Duration::from_millis(random.random_range(20..250))).await;
+        world.fault(kinds, &mut random, &board).await;
+        board.assert_no_violation();
+        tokio::time::sleep(Duration::from_millis(random.random_range(20..250)) + 5 * hold_time()).await;
     }
     // On a busy machine, and with unlucky faults, most of the time may have gone by in elections.
-    while board.turns(Line::Lock).min(board.turns(Line::Election)) < LEAST_TURNS {
+    while board.turns(Line::Lock).min(board.turns(Line::Election)).min(board.watches()) < LEAST_TURNS {
         assert!(began.elapsed() < wanted + PATIENCE, "it does not go on: {board}");
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     // All die at once. What they leave behind goes with their leases.
-    for contender in &mut contenders {
-        contender.stop();
-    }
+    world.contenders.clear();
+    board.end_watches();
     let died = Instant::now();
     board.wait_until_empty(died + PATIENCE).await;
     println!("the last went {:?} after the last client", died.elapsed());
+    for watcher in watchers {
+        watcher.await.expect("a watcher does not panic");
+    }
     board.judge(&client).await;
     println!("{board}");
 }

@@ -12,6 +12,7 @@ mod namespaces;
 mod ordering;
 mod patience;
 mod proxy;
+mod relay;
 mod restarts;
 mod side_by_side;
 mod tokens;

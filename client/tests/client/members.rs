@@ -3,6 +3,7 @@
 //! The proxies keep their addresses while members come, go and listen elsewhere, and they can be cut.
 
 use crate::proxy::Proxy;
+use oxetcd_client::{Client, Config};
 use std::{
     fs::{self, File},
     path::{Path, PathBuf},
@@ -16,6 +17,13 @@ use tempfile::TempDir;
 pub(crate) const PATIENCE: Duration = Duration::from_secs(120);
 const POLL: Duration = Duration::from_millis(20);
 const READY: &str = "ready to serve client requests";
+
+/// A client without credentials, which waits for members that are slow to come.
+pub(crate) async fn client(endpoints: Vec<String>) -> Client {
+    let mut config = Config::new(endpoints);
+    config.first_connection_timeout = Some(PATIENCE);
+    Client::connect(config).await.expect("there are no credentials to refuse")
+}
 
 /// A cluster. Its processes and data go with it.
 pub(crate) struct Members {

@@ -1,6 +1,9 @@
 //! What happened: by the store's history, and by the holders' own clock.
 
-use super::vigil::Vigil;
+use super::{
+    vigil::{Vigil, insist},
+    watcher::{Received, revision},
+};
 use bytes::Bytes;
 use oxetcd_api::{
     LeaseId,
@@ -55,8 +58,10 @@ pub(super) struct Board {
 
 #[derive(Default)]
 struct State {
-    /// Every change below `contend`, and when it was heard of.
-    events: Vec<(Event, Instant)>,
+    /// Every change below `contend`.
+    events: Vec<Event>,
+    watches: Vec<Received>,
+    watches_ended: bool,
     /// Times of certain possession.
     spans: BTreeMap<&'static str, Vec<(Instant, Instant)>>,
     /// Who held last, and by which lease.
@@ -86,8 +91,7 @@ impl Board {
                 if let Some(error) = update.error {
                     board.violated(format!("the history cannot be followed: {error}"));
                 }
-                let now = Instant::now();
-                board.state().events.extend(update.response.events.into_iter().map(|event| (event, now)));
+                board.state().events.extend(update.response.events);
             }
         });
         Board { state, client: client.clone() }
@@ -147,6 +151,28 @@ impl Board {
         self.state().violations.push(what);
     }
 
+    pub(super) fn assert_no_violation(&self) {
+        let violations = self.state().violations.clone();
+        assert!(violations.is_empty(), "{violations:?}\n{self}");
+    }
+
+    pub(super) fn watched(&self, received: Option<Received>) {
+        self.state().watches.extend(received);
+    }
+
+    /// How many watches have received events.
+    pub(super) fn watches(&self) -> usize {
+        self.state().watches.len()
+    }
+
+    pub(super) fn wants_watches(&self) -> bool {
+        !self.state().watches_ended
+    }
+
+    pub(super) fn end_watches(&self) {
+        self.state().watches_ended = true;
+    }
+
     /// How often somebody held.
     pub(super) fn turns(&self, line: Line) -> usize {
         self.state().counts.get(&format!("turns of {}", line.name())).copied().unwrap_or(0)
@@ -156,7 +182,7 @@ impl Board {
     pub(super) async fn wait_until_empty(&self, end: Instant) {
         loop {
             let mut standing = BTreeMap::new();
-            for (event, _) in &self.state().events {
+            for event in &self.state().events {
                 let Some(kv) = event.kv.as_ref().filter(|kv| LINES.iter().any(|line| line.contains(&kv.key)))
                 else {
                     continue;
@@ -170,7 +196,7 @@ impl Board {
             if standing.is_empty() && open == 0 {
                 return;
             }
-            assert_eq!(self.state().violations, Vec::<String>::new());
+            self.assert_no_violation();
             assert!(
                 Instant::now() < end,
                 "these keys outlive their leases, {open} of dead holders: {standing:?}"
@@ -182,15 +208,20 @@ impl Board {
     /// Holds the history against the rules.
     pub(super) async fn judge(&self, client: &Client) {
         let put = PutRequest { key: END.into(), ..PutRequest::default() };
-        client.put(put).await.expect("the members are all up");
-        let over = |(event, _): &(Event, Instant)| event.kv.as_ref().is_some_and(|kv| kv.key == END);
+        // A fault may still be waiting for its byte.
+        let written = tokio::time::timeout(super::PATIENCE, insist(|| client.put(put.clone())));
+        written.await.expect("the members are all up");
+        let over = |event: &Event| event.kv.as_ref().is_some_and(|kv| kv.key == END);
         let end = Instant::now() + super::PATIENCE;
-        while !self.state().events.last().is_some_and(over) {
+        while !self.state().events.iter().rev().any(over) {
             assert!(Instant::now() < end, "the history does not end");
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
         let mut state = self.state();
         assert_eq!(state.violations, Vec::<String>::new());
+        judge_watches(&state.events, &state.watches);
+        let (watches, events) = (state.watches.len(), state.watches.iter().map(|watch| watch.events).sum());
+        state.counts.extend([("watches".to_owned(), watches), ("watched events".to_owned(), events)]);
         for line in LINES {
             let writes = judge_line(&state.events, line);
             state.counts.insert(format!("fenced writes of {}", line.name()), writes);
@@ -203,11 +234,29 @@ impl Board {
     }
 }
 
-/// Whoever wrote as a holder stood first in the line, with a fence that was never lower than one before. Tells how many
+/// The history has every revision once, since no other keys are written; and each watch received a piece of it.
+fn judge_watches(history: &[Event], watches: &[Received]) {
+    for (events, expected) in history.chunk_by(|a, b| revision(a) == revision(b)).zip(2..) {
+        assert_eq!(revision(&events[0]), expected, "the history has a gap");
+        let doubled = (1..events.len()).any(|at| events[..at].contains(&events[at]));
+        assert!(!doubled, "an event came twice: {events:?}");
+    }
+    for watch in watches {
+        let start = history.partition_point(|event| revision(event) < watch.first_revision);
+        let end = history.partition_point(|event| revision(event) <= watch.last_revision);
+        assert_eq!(
+            Some(watch),
+            Received::of(&history[start..end]).as_ref(),
+            "a watch differs from the history"
+        );
+    }
+}
+
+/// A client that wrote as a holder stood first in the line, with a fence that was never lower than one before. Tells how many
 /// such writes there were.
-fn judge_line(events: &[(Event, Instant)], line: Line) -> usize {
+fn judge_line(events: &[Event], line: Line) -> usize {
     let (mut standing, mut highest, mut writes, mut revision) = (BTreeMap::new(), 0, 0, 0);
-    for (event, _) in events {
+    for event in events {
         let kv = event.kv.as_ref().expect("every event is about a key");
         assert!(kv.mod_revision >= revision, "the history itself goes back");
         revision = kv.mod_revision;

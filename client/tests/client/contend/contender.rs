@@ -8,7 +8,7 @@ use super::{
 use bytes::Bytes;
 use oxetcd_api::etcdserverpb::{Compare, PutRequest, RequestOp, TxnRequest, request_op::Request};
 use oxetcd_client::{
-    Client, Config, Error,
+    Client, Error,
     concurrency::{self, Election, Mutex, Session},
 };
 use rand::Rng as _;
@@ -70,7 +70,7 @@ impl Contender {
     }
 
     /// Dies.
-    pub(super) fn stop(&mut self) {
+    fn stop(&mut self) {
         self.task = None;
         if let Some(runtime) = self.runtime.take() {
             runtime.shutdown_background();
@@ -85,7 +85,7 @@ impl Drop for Contender {
 }
 
 async fn contend(number: usize, endpoints: Vec<String>, board: Arc<Board>) {
-    let client = Client::connect(Config::new(endpoints)).await.expect("there are no credentials to refuse");
+    let client = crate::members::client(endpoints).await;
     loop {
         if let Err(error) = presence(number, &client, &board).await {
             board.failed(&error);
@@ -163,6 +163,7 @@ async fn hold(
 ) -> Result<(), Failure> {
     let since = Instant::now();
     board.holds(line, number, session.lease());
+    tokio::time::sleep(super::hold_time()).await;
     let put =
         PutRequest { key: line.record().into(), value: Board::entry(fence, &key), ..Default::default() };
     let success = vec![RequestOp { request: Some(Request::RequestPut(put)) }];

@@ -126,7 +126,7 @@ async fn term(client: &Client) -> u64 {
 }
 
 /// The answer to a question that may be asked again. A test that gets none fails elsewhere: it does not go on.
-async fn insist<T, F: Future<Output = Result<T, Error>>>(ask: impl Fn() -> F) -> T {
+pub(super) async fn insist<T, F: Future<Output = Result<T, Error>>>(ask: impl Fn() -> F) -> T {
     loop {
         if let Ok(Ok(answer)) = tokio::time::timeout(ANSWER, ask()).await {
             return answer;
