@@ -84,7 +84,7 @@ impl<K: Kv> Election<K> {
         Ok(())
     }
 
-    /// Who leads now, and what it says.
+    /// Who leads now, and what it says. Cancel-safe.
     ///
     /// # Errors
     /// [`Error::NoLeader`] when nobody does; any error of the store.

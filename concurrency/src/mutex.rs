@@ -45,7 +45,7 @@ impl<K: Kv> Mutex<K> {
         self.take(joined.claim, header)
     }
 
-    /// Takes the lock if nobody holds it.
+    /// Takes the lock if nobody holds it. May be dropped as [`lock`](Mutex::lock) may.
     ///
     /// # Errors
     /// [`Error::Locked`] when somebody does; otherwise those of [`lock`](Mutex::lock).

@@ -6,12 +6,20 @@
 
 use crate::{Error, Kv, ops};
 use bytes::Bytes;
-use futures::{StreamExt, stream::BoxStream};
+use futures::{
+    Stream, StreamExt,
+    stream::{self, BoxStream},
+};
 use oxetcd_api::{
     etcdserverpb::{ResponseHeader, WatchCreateRequest, WatchResponse},
     mvccpb::{KeyValue, event::EventType},
 };
-use std::{collections::VecDeque, fmt};
+use std::{
+    collections::VecDeque,
+    fmt,
+    pin::Pin,
+    task::{Context, Poll},
+};
 
 /// What a leader said.
 #[derive(Clone, Debug, PartialEq)]
@@ -22,8 +30,38 @@ pub struct Proclamation {
     pub kv: KeyValue,
 }
 
-/// The words of leaders, one after the other.
+/// The words of leaders, one after the other; also as a [`Stream`], which never ends.
 pub struct Observer<K: Kv> {
+    line: Bytes,
+    words: BoxStream<'static, Result<Proclamation, Error<K::Error>>>,
+}
+
+impl<K: Kv> Observer<K> {
+    pub(crate) fn new(kv: K, line: Bytes) -> Self {
+        let state = State { kv, line: line.clone(), leader: None, ready: VecDeque::new() };
+        let words = stream::unfold(state, |mut state| async move { Some((state.next().await, state)) });
+        Observer { line, words: words.boxed() }
+    }
+
+    /// The next words; the first are those of the leader of now, if there is one. Waits while nobody leads.
+    /// Cancel-safe.
+    ///
+    /// # Errors
+    /// Any error of the store. The next call begins anew.
+    pub async fn next(&mut self) -> Result<Proclamation, Error<K::Error>> {
+        self.words.next().await.unwrap_or(Err(Error::WatchLost))
+    }
+}
+
+impl<K: Kv> Stream for Observer<K> {
+    type Item = Result<Proclamation, Error<K::Error>>;
+
+    fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
+        self.words.poll_next_unpin(context)
+    }
+}
+
+struct State<K: Kv> {
     kv: K,
     line: Bytes,
     /// Changes of the leader's key, once there is one.
@@ -31,17 +69,8 @@ pub struct Observer<K: Kv> {
     ready: VecDeque<Proclamation>,
 }
 
-impl<K: Kv> Observer<K> {
-    pub(crate) fn new(kv: K, line: Bytes) -> Self {
-        Observer { kv, line, leader: None, ready: VecDeque::new() }
-    }
-
-    /// The next words; the first are those of the leader of now, if there is one. Waits while nobody leads.
-    /// If the future is dropped, nothing is lost but what a later leader's words replace.
-    ///
-    /// # Errors
-    /// Any error of the store. The next call begins anew.
-    pub async fn next(&mut self) -> Result<Proclamation, Error<K::Error>> {
+impl<K: Kv> State<K> {
+    async fn next(&mut self) -> Result<Proclamation, Error<K::Error>> {
         loop {
             if let Some(ready) = self.ready.pop_front() {
                 return Ok(ready);

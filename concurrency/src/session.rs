@@ -140,7 +140,8 @@ impl<K: Kv> Session<K> {
 }
 
 impl<K: Leases> Session<K> {
-    /// A session with a new lease of `ttl_s` seconds: how long others wait when this process dies.
+    /// A session with a new lease of `ttl_s` seconds: how long others wait when this process dies. If the future is
+    /// dropped, the lease ends after its TTL.
     ///
     /// # Errors
     /// When the lease cannot be made, or not be renewed even once.
@@ -164,7 +165,8 @@ impl<K: Leases> Session<K> {
         Ok(Session { kv, lease, keeping: Some(Arc::new(keeping)), standing: Arc::default() })
     }
 
-    /// Ends the lease, and with it every lock and leadership of this session.
+    /// Ends the lease, and with it every lock and leadership of this session. If the future is dropped, the lease ends
+    /// after its TTL at the latest.
     ///
     /// # Errors
     /// When the lease cannot be ended; it then ends after its TTL.
