@@ -97,6 +97,11 @@ impl Client {
         }
     }
 
+    /// The same client without a time limit, for work that outlasts one call.
+    pub(crate) fn without_limit(&self) -> Self {
+        Client { options: CallOptions { limit: Limit::None, ..self.options }, ..self.clone() }
+    }
+
     /// The same client, with calls that end at this moment at the latest.
     #[must_use]
     pub fn with_deadline(&self, deadline: Instant) -> Self {

@@ -11,7 +11,8 @@ const DEFAULT_FIRST_CONNECTION_TIMEOUT: Duration = Duration::from_secs(10);
 /// How a client proves who it is.
 #[derive(Clone, PartialEq, Eq)]
 pub enum Credentials {
-    /// A user and its password, which are exchanged for a token; the token is renewed when it runs out.
+    /// A user and its password, which are exchanged for a token; the token is renewed when it runs out. If either is empty
+    /// there is no login, as with Go's client.
     Password {
         /// Name of the user.
         user: String,

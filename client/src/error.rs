@@ -1,5 +1,8 @@
 //! What can go wrong with a call.
 
+mod kind;
+
+pub use kind::ErrorKind;
 use std::error::Error as _;
 pub use tonic::Code;
 use tonic::Status;
@@ -67,6 +70,15 @@ impl Error {
         }
     }
 
+    /// Which of etcd's errors this is, also for a watch that was refused with it; `None` for any other.
+    pub fn kind(&self) -> Option<ErrorKind> {
+        match self {
+            Error::Etcd { message, .. } => ErrorKind::of(message),
+            Error::WatchCanceled(reason) => ErrorKind::of(reason.split_once("desc = ")?.1),
+            _ => None,
+        }
+    }
+
     /// Whether this is the etcd error of that text.
     pub fn is(&self, etcd_message: &str) -> bool {
         matches!(self, Error::Etcd { message, .. } if message == etcd_message)
@@ -74,10 +86,16 @@ impl Error {
 
     /// The error that etcd's clients make of a text alone: watches report some failures only that way.
     pub(crate) fn from_reason(reason: &str) -> Self {
-        match ETCD_ERRORS.iter().find(|(_, known)| *known == reason) {
-            Some((code, message)) => Error::Etcd { code: *code, message: (*message).to_owned() },
-            None => Error::WatchCanceled(reason.to_owned()),
-        }
+        ErrorKind::of(reason).map_or_else(|| Error::WatchCanceled(reason.to_owned()), Error::of_kind)
+    }
+
+    fn of_kind(kind: ErrorKind) -> Self {
+        Error::Etcd { code: kind.code(), message: kind.message().to_owned() }
+    }
+
+    /// An argument that is refused on this side.
+    pub(crate) fn invalid(message: &str) -> Self {
+        Error::Rpc { code: Code::InvalidArgument, message: message.to_owned() }
     }
 
     /// The etcd error of this text.
@@ -135,101 +153,34 @@ impl From<Status> for Error {
         if let Some(message) = broken(&status) {
             return Error::Rpc { code: Code::Unavailable, message };
         }
-        match ETCD_ERRORS.iter().find(|(_, message)| *message == status.message()) {
+        match ErrorKind::of(status.message()) {
             // The code of the definition counts: servers send some of these with code Unknown.
-            Some((code, message)) => Error::Etcd { code: *code, message: (*message).to_owned() },
+            Some(kind) => Error::of_kind(kind),
             None => Error::Rpc { code: status.code(), message: status.message().to_owned() },
         }
     }
 }
 
 /// A request named no key.
-pub(crate) const EMPTY_KEY: &str = "etcdserver: key is not provided";
+pub(crate) const EMPTY_KEY: &str = ErrorKind::EmptyKey.message();
 /// A watch asked for a revision that is no longer kept.
-pub(crate) const COMPACTED: &str = "etcdserver: mvcc: required revision has been compacted";
+pub(crate) const COMPACTED: &str = ErrorKind::Compacted.message();
 /// A watch was refused without a reason.
-pub(crate) const FUTURE_REVISION: &str = "etcdserver: mvcc: required revision is a future revision";
+pub(crate) const FUTURE_REVISION: &str = ErrorKind::FutureRevision.message();
 /// No member of the cluster leads it.
-pub(crate) const NO_LEADER: &str = "etcdserver: no leader";
+pub(crate) const NO_LEADER: &str = ErrorKind::NoLeader.message();
 /// The lease does not exist (any more).
-pub(crate) const LEASE_NOT_FOUND: &str = "etcdserver: requested lease not found";
+pub(crate) const LEASE_NOT_FOUND: &str = ErrorKind::LeaseNotFound.message();
 /// The call carried no token.
-pub(crate) const USER_EMPTY: &str = "etcdserver: user name is empty";
+pub(crate) const USER_EMPTY: &str = ErrorKind::UserEmpty.message();
 /// The token is unknown or has run out.
-pub(crate) const INVALID_TOKEN: &str = "etcdserver: invalid auth token";
+pub(crate) const INVALID_TOKEN: &str = ErrorKind::InvalidAuthToken.message();
 /// Users or roles changed since the token was made.
-pub(crate) const OLD_REVISION: &str = "etcdserver: revision of auth store is old";
+pub(crate) const OLD_REVISION: &str = ErrorKind::AuthOldRevision.message();
 /// There is nobody to log in with.
-pub(crate) const AUTH_NOT_ENABLED: &str = "etcdserver: authentication is not enabled";
+pub(crate) const AUTH_NOT_ENABLED: &str = ErrorKind::AuthNotEnabled.message();
 /// A learner does not serve this call.
-pub(crate) const NOT_FOR_LEARNER: &str = "etcdserver: rpc not supported for learner";
-
-/// The errors that etcd's clients know by their text.
-const ETCD_ERRORS: &[(Code, &str)] = {
-    use Code::{
-        DataLoss, FailedPrecondition, InvalidArgument, NotFound, OutOfRange, PermissionDenied,
-        ResourceExhausted, Unauthenticated, Unavailable,
-    };
-    &[
-        (InvalidArgument, EMPTY_KEY),
-        (InvalidArgument, "etcdserver: key not found"),
-        (InvalidArgument, "etcdserver: value is provided"),
-        (InvalidArgument, "etcdserver: lease is provided"),
-        (InvalidArgument, "etcdserver: too many operations in txn request"),
-        (InvalidArgument, "etcdserver: duplicate key given in txn request"),
-        (InvalidArgument, "etcdserver: invalid sort option"),
-        (OutOfRange, COMPACTED),
-        (OutOfRange, FUTURE_REVISION),
-        (ResourceExhausted, "etcdserver: mvcc: database space exceeded"),
-        (NotFound, LEASE_NOT_FOUND),
-        (FailedPrecondition, "etcdserver: lease already exists"),
-        (OutOfRange, "etcdserver: too large lease TTL"),
-        (FailedPrecondition, "etcdserver: member ID already exist"),
-        (FailedPrecondition, "etcdserver: Peer URLs already exists"),
-        (FailedPrecondition, "etcdserver: re-configuration failed due to not enough started members"),
-        (InvalidArgument, "etcdserver: given member URLs are invalid"),
-        (NotFound, "etcdserver: member not found"),
-        (FailedPrecondition, "etcdserver: can only promote a learner member"),
-        (FailedPrecondition, "etcdserver: can only promote a learner member which is in sync with leader"),
-        (FailedPrecondition, "etcdserver: too many learner members in cluster"),
-        (FailedPrecondition, "etcdserver: cluster ID mismatch"),
-        (InvalidArgument, "etcdserver: request is too large"),
-        (ResourceExhausted, "etcdserver: too many requests"),
-        (FailedPrecondition, "etcdserver: root user does not exist"),
-        (FailedPrecondition, "etcdserver: root user does not have root role"),
-        (FailedPrecondition, "etcdserver: user name already exists"),
-        (InvalidArgument, USER_EMPTY),
-        (FailedPrecondition, "etcdserver: user name not found"),
-        (FailedPrecondition, "etcdserver: role name already exists"),
-        (FailedPrecondition, "etcdserver: role name not found"),
-        (InvalidArgument, "etcdserver: role name is empty"),
-        (InvalidArgument, "etcdserver: authentication failed, invalid user ID or password"),
-        (PermissionDenied, "etcdserver: permission denied"),
-        (FailedPrecondition, "etcdserver: role is not granted to the user"),
-        (FailedPrecondition, "etcdserver: permission is not granted to the role"),
-        (FailedPrecondition, AUTH_NOT_ENABLED),
-        (Unauthenticated, INVALID_TOKEN),
-        (InvalidArgument, "etcdserver: invalid auth management"),
-        (InvalidArgument, OLD_REVISION),
-        (Unavailable, NO_LEADER),
-        (FailedPrecondition, "etcdserver: not leader"),
-        (Unavailable, "etcdserver: leader changed"),
-        (FailedPrecondition, "etcdserver: not capable"),
-        (Unavailable, "etcdserver: server stopped"),
-        (Unavailable, "etcdserver: request timed out"),
-        (Unavailable, "etcdserver: request timed out, possibly due to previous leader failure"),
-        (Unavailable, "etcdserver: request timed out, possibly due to connection lost"),
-        (Unavailable, "etcdserver: unhealthy cluster"),
-        (DataLoss, "etcdserver: corrupt cluster"),
-        (FailedPrecondition, NOT_FOR_LEARNER),
-        (FailedPrecondition, "etcdserver: bad leader transferee"),
-        (FailedPrecondition, "etcdserver: cluster version not found during downgrade"),
-        (InvalidArgument, "etcdserver: wrong downgrade target version format"),
-        (InvalidArgument, "etcdserver: invalid downgrade target version"),
-        (FailedPrecondition, "etcdserver: cluster has a downgrade job in progress"),
-        (FailedPrecondition, "etcdserver: no inflight downgrade job"),
-    ]
-};
+pub(crate) const NOT_FOR_LEARNER: &str = ErrorKind::NotSupportedForLearner.message();
 
 #[cfg(test)]
 mod tests {

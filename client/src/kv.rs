@@ -29,7 +29,7 @@ unary_calls! { KvClient;
 }
 
 impl Client {
-    /// Reads a key or a range of keys.
+    /// Reads a key or a range of keys. Cancel-safe.
     ///
     /// # Errors
     /// Any error of the call: see [`Error`].
@@ -42,7 +42,7 @@ impl Client {
         self.read_in_order(order, read, |answer| answer.header.as_ref()).await
     }
 
-    /// Writes a key.
+    /// Writes a key. Dropped before it has an answer, the call may have been made or not.
     ///
     /// # Errors
     /// Any error of the call: see [`Error`].
@@ -52,7 +52,7 @@ impl Client {
         Ok(answer)
     }
 
-    /// Deletes a key or a range of keys.
+    /// Deletes a key or a range of keys. Dropped before it has an answer, the call may have been made or not.
     ///
     /// # Errors
     /// Any error of the call: see [`Error`].
@@ -63,6 +63,7 @@ impl Client {
     }
 
     /// Compares, and does one of two lists of operations, as one change.
+    /// Dropped before it has an answer, the call may have been made or not.
     ///
     /// # Errors
     /// Any error of the call: see [`Error`].
@@ -79,7 +80,7 @@ impl Client {
         self.read_in_order(order, read, |answer| answer.header.as_ref()).await
     }
 
-    /// Reads a range of keys in chunks, so that neither side has to hold it as a whole.
+    /// Reads a range of keys in chunks, so that neither side has to hold it as a whole. Cancel-safe.
     ///
     /// # Errors
     /// When the stream cannot be opened, and always for a client that is [`ordered`](Client::ordered).
@@ -131,7 +132,7 @@ impl RangeStream {
         }))
     }
 
-    /// Reads to the end and puts the chunks together.
+    /// Reads to the end and puts the chunks together. Dropping the future drops the stream.
     ///
     /// # Errors
     /// When the stream breaks.

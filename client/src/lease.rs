@@ -27,7 +27,7 @@ unary_calls! { LeaseClient;
 }
 
 impl Client {
-    /// Renews a lease once.
+    /// Renews a lease once. Dropped before it has an answer, the call may have been made or not.
     ///
     /// # Errors
     /// `etcdserver: requested lease not found` for a lease that has ended; any error of the call.

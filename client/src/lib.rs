@@ -18,6 +18,13 @@
 //! | find members by DNS | [`dns::clients`] |
 //! | log in, encrypt | [`Credentials`], [`FileTls`] |
 //! | lock, elect, transact | [`concurrency`] |
+//! | copy a prefix and follow it | [`mirror`] |
+//! | read from memory, and never stale | [`leasing`] |
+//! | register and find instances of a service | [`naming`] |
+//! | tell errors apart | [`Error::kind`] |
+//! | learn at once that no member is there | [`Client::ready`], [`Config::first_connection_timeout`] |
+//!
+//! The features `tls` ([`FileTls`]), `dns` (SRV records) and `naming` are on by default.
 //!
 //! # What it promises
 //! * **A member that is down costs nothing**: calls wait for any member that is up, until their deadline.
@@ -45,6 +52,7 @@
 //! A domain's SRV records instead of addresses:
 //!
 //! ```no_run
+//! # #[cfg(feature = "dns")]
 //! # async fn example() -> Result<(), Box<dyn std::error::Error>> {
 //! use oxetcd_client::{Client, Config, dns};
 //!
@@ -87,8 +95,12 @@ mod http;
 mod keep_alive;
 mod kv;
 mod lease;
+pub mod leasing;
 mod maintenance;
+pub mod mirror;
 mod namespace;
+#[cfg(feature = "naming")]
+pub mod naming;
 mod ordering;
 mod shared;
 mod sync;
@@ -99,7 +111,7 @@ mod watch;
 pub use self::http::http_exchange;
 pub use client::Client;
 pub use config::{Config, Credentials};
-pub use error::{Code, Error};
+pub use error::{Code, Error, ErrorKind};
 pub use keep_alive::KeepAlive;
 pub use kv::RangeStream;
 pub use maintenance::SnapshotStream;
@@ -109,6 +121,9 @@ pub use oxetcd_api as api;
 /// Sessions, locks, elections and transactions, over a [`Client`].
 pub use oxetcd_concurrency as concurrency;
 /// Endpoints by DNS, for [`Config::new`]: see [`dns::clients`].
+#[cfg(feature = "dns")]
 pub use oxetcd_dns as dns;
-pub use transport::{Connecting, Endpoint, FileTls, Stream, TlsConnector, TlsError, TlsOptions};
+pub use transport::{Connecting, Endpoint, Stream, TlsConnector};
+#[cfg(feature = "tls")]
+pub use transport::{FileTls, TlsError, TlsOptions};
 pub use watch::{Watch, WatchUpdate, Watcher};

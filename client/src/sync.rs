@@ -22,7 +22,7 @@ impl Client {
     }
 
     /// Asks the cluster for its members, and takes their client URLs as endpoints: of those that have started and have a
-    /// vote.
+    /// vote. Cancel-safe.
     ///
     /// # Errors
     /// Any error of the call; the endpoints stay as they are then.

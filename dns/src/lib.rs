@@ -17,18 +17,26 @@
 //! # }
 //! ```
 
+#[cfg(feature = "resolver")]
 mod clients;
 mod connect;
+#[cfg(feature = "resolver")]
 mod members;
+#[cfg(feature = "resolver")]
 mod resolver;
+#[cfg(feature = "resolver")]
 mod service;
 #[cfg(feature = "testing")]
 pub mod testing;
 
+#[cfg(feature = "resolver")]
 pub use clients::{ClientsError, clients};
 pub use connect::connect;
+#[cfg(feature = "resolver")]
 pub use members::{MembersError, members};
+#[cfg(feature = "resolver")]
 pub use resolver::{LookupError, NAME_SERVER_VARIABLE, Resolver};
+#[cfg(feature = "resolver")]
 pub use service::{Place, service};
 
 use std::{future::Future, io};

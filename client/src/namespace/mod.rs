@@ -51,7 +51,19 @@ impl Client {
     }
 }
 
+/// All keys.
+impl From<Client> for Namespace {
+    fn from(client: Client) -> Self {
+        Namespace { client, prefix: Prefix::default() }
+    }
+}
+
 impl Namespace {
+    /// The same keys, through another client.
+    pub(crate) fn with_client(&self, client: Client) -> Namespace {
+        Namespace { client, prefix: self.prefix.clone() }
+    }
+
     /// The client of the whole store.
     pub fn client(&self) -> &Client {
         &self.client

@@ -8,6 +8,7 @@ mod connector;
 mod endpoint;
 mod preface;
 mod slot;
+#[cfg(feature = "tls")]
 mod tls;
 
 pub(crate) use balancer::{Avoided, Balancer, Picked};
@@ -15,4 +16,5 @@ pub(crate) use connector::connect;
 pub use connector::{Connecting, Stream, TlsConnector};
 pub use endpoint::Endpoint;
 pub(crate) use endpoint::TlsNeed;
+#[cfg(feature = "tls")]
 pub use tls::{FileTls, TlsError, TlsOptions};

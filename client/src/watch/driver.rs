@@ -149,7 +149,7 @@ impl Driver {
             tokio::select! {
                 message = stream.message() => match message {
                     Ok(Some(response)) => {
-                        if let Some(error) = self.token_refused(&response) {
+                        if let Some(error) = self.passing_refusal(&response) {
                             return Ended::Broken(error);
                         }
                         let actions = self.session.received(response);
@@ -170,13 +170,17 @@ impl Driver {
     }
 
     /// A watcher that is refused because of the token is asked for again over another stream, with another token, as are the
-    /// others of this one: a stream carries the token that it was opened with.
-    fn token_refused(&self, response: &WatchResponse) -> Option<Error> {
+    /// others of this one: a stream carries the token that it was opened with. So is one that etcd's own proxy refuses
+    /// because its member is away.
+    fn passing_refusal(&self, response: &WatchResponse) -> Option<Error> {
         if !(response.created && response.canceled) {
             return None;
         }
-        let (_, message) = response.cancel_reason.split_once("desc = ")?;
+        let (code, message) = response.cancel_reason.split_once("desc = ")?;
         let error = Error::from_reason(message);
+        if code.ends_with("code = Unavailable ") && !error.is(error::NO_LEADER) {
+            return Some(Error::Rpc { code: Code::Unavailable, message: message.to_owned() });
+        }
         self.client.is_about_token(&error).then_some(error)
     }
 

@@ -22,13 +22,13 @@ async fn a_token_that_is_refused_again_and_again_is_an_error() {
     let fake = Fake::default();
     let server = fake.start();
     let refuse = || fake.script().errors.extend(vec![Status::unauthenticated(INVALID_TOKEN); 200]);
-    // An empty password means no login, as in Go's client.
+    // With an empty password there is no login, so no other token to try.
     for (password, calls) in [("pw", 4), ("", 1)] {
         refuse();
         fake.script().calls = 0;
         let client = client(&[&server.endpoint], Some(password)).await.expect("the fake takes any password");
         let error = client.put(PutRequest::default()).await.expect_err("refused each time");
-        assert!(error.is(INVALID_TOKEN), "{error:?}");
+        assert_eq!(error.kind(), Some(oxetcd_client::ErrorKind::InvalidAuthToken), "{error:?}");
         assert_eq!(fake.script().calls, calls);
     }
     assert_eq!(fake.script().logins, 4);
@@ -130,4 +130,38 @@ async fn a_lease_is_renewed_elsewhere_when_a_member_is_silent() {
     for renewal in futures::future::join_all(renewed).await {
         assert_eq!(renewal.expect("the other member renews it").ttl, 60);
     }
+}
+
+#[tokio::test]
+async fn an_endpoint_that_was_never_reached_is_named_with_the_reason() {
+    use crate::members::soon;
+    let address = format!("127.0.0.1:{}", oxetcd_testkit::free_port());
+    let mut config = Config::new([&address]);
+    assert!(config.first_connection_timeout.take().is_some(), "there is a limit by default");
+    let patient = Client::connect(config.clone()).await.expect("nothing is dialled yet");
+    let text = soon(patient.ready()).await.expect_err("nothing listens").to_string();
+    assert!(text.contains(&address) && text.contains("refused"), "{text}");
+
+    config.first_connection_timeout = Some(Duration::from_millis(100));
+    let client = Client::connect(config).await.expect("nothing is dialled yet");
+    let of_call = soon(client.put(PutRequest::new("k", "v"))).await.expect_err("nothing listens");
+    let of_watch = soon(client.watch(Default::default()).created()).await.expect_err("nothing listens");
+    for error in [of_call, of_watch] {
+        assert!(matches!(&error, Error::Unreachable(text) if text.contains(&address)), "{error:?}");
+    }
+    let fake = Fake::default();
+    let server = fake.start();
+    patient.set_endpoints([&address, &server.endpoint]);
+    soon(patient.ready()).await.expect("one member is enough");
+}
+
+#[tokio::test]
+async fn a_watch_that_a_proxy_refuses_for_want_of_a_member_is_asked_for_again() {
+    let fake = Fake::default();
+    let denied = Status::permission_denied("etcdserver: permission denied");
+    fake.script().errors.extend([Status::unavailable("error reading from server: EOF"), denied]);
+    let server = fake.start();
+    let client = client(&[&server.endpoint], None).await.expect("no credentials");
+    let error = client.watch(Default::default()).created().await.expect_err("the second refusal is final");
+    assert_eq!(error.kind(), Some(oxetcd_client::ErrorKind::PermissionDenied));
 }

@@ -1,6 +1,6 @@
 //! `make-mirror`: copies keys to another cluster, and goes on with every change.
 
-use super::{bad_args, failed, prefix_range};
+use super::{bad_args, failed};
 use crate::{
     args::{Command, Failure, Flag, Invocation, Kind, Matches},
     ctl::{Session, UTILITY, encrypted, password},
@@ -12,17 +12,12 @@ use bytes::Bytes;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use indicatif::ProgressBar;
 use oxetcd_api::{
-    etcdserverpb::{
-        DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest, WatchCreateRequest,
-        request_op::Request,
-    },
+    etcdserverpb::{DeleteRangeRequest, PutRequest, RequestOp, TxnRequest, request_op::Request},
     mvccpb::{Event, event::EventType},
 };
-use oxetcd_client::{Client, Credentials, Error, TlsConnector, TlsOptions};
+use oxetcd_client::{Client, Credentials, Error, TlsConnector, TlsOptions, mirror::Syncer};
 use std::{path::PathBuf, sync::Arc, time::Duration};
 
-/// Keys that are read at once.
-const BATCH: i64 = 1000;
 /// Writes of the first copy that are under way at once; their order does not matter.
 const CONCURRENT_WRITES: usize = 32;
 /// How often the number of mirrored changes is shown.
@@ -156,18 +151,12 @@ impl Mirror {
     }
 
     /// Mirrors what comes after `revision`; from 0, the state as it is first.
-    async fn run(&self, mut revision: i64) -> Result<(), Error> {
+    async fn run(&self, revision: i64) -> Result<(), Error> {
+        let mut syncer = Syncer::new(self.from.clone(), self.prefix.clone(), revision).await?;
         if revision == 0 {
-            revision = self.copy_state().await?;
+            self.copy_state(&mut syncer).await?;
         }
-        let (key, range_end) = prefix_range(&self.prefix);
-        let request = WatchCreateRequest {
-            key,
-            range_end,
-            start_revision: revision + 1,
-            ..WatchCreateRequest::default()
-        };
-        let mut watch = self.from.watch(request);
+        let mut watch = syncer.updates();
         while let Some(update) = watch.next().await {
             if let Some(error) = update.error {
                 return Err(error);
@@ -181,25 +170,9 @@ impl Mirror {
         Ok(())
     }
 
-    /// Copies all keys as they are at one revision, which is returned.
-    async fn copy_state(&self) -> Result<i64, Error> {
-        let (mut key, range_end) = prefix_range(&self.prefix);
-        let mut revision = 0;
-        loop {
-            let (start, end) = (key.clone(), range_end.clone());
-            let request = RangeRequest {
-                key: start,
-                range_end: end,
-                limit: BATCH,
-                revision,
-                ..RangeRequest::default()
-            };
-            let batch = self.from.range(request).await?;
-            if revision == 0 {
-                revision = batch.header.map_or(0, |header| header.revision);
-            }
-            let last = batch.kvs.last().map(|kv| kv.key.clone());
-            let puts = batch.kvs.into_iter().map(|kv| self.put(kv.key, kv.value));
+    async fn copy_state(&self, syncer: &mut Syncer) -> Result<(), Error> {
+        while let Some(page) = syncer.next_page().await? {
+            let puts = page.into_iter().map(|kv| self.put(kv.key, kv.value));
             let writes = stream::iter(puts.map(|put| self.to.put(put))).buffer_unordered(CONCURRENT_WRITES);
             writes
                 .try_for_each(|_| async {
@@ -207,12 +180,8 @@ impl Mirror {
                     Ok(())
                 })
                 .await?;
-            match last {
-                // The next key in byte order.
-                Some(last) if batch.more => key = [&last[..], &[0]].concat().into(),
-                _ => return Ok(revision),
-            }
         }
+        Ok(())
     }
 
     fn operation(&self, event: &Event) -> RequestOp {

@@ -210,13 +210,15 @@ impl Watch for Fake {
                 let Some(watch_request::RequestUnion::CreateRequest(create)) = request.request_union else {
                     continue;
                 };
-                if token < fake.script().oldest_token {
-                    let cancel_reason = format!("rpc error: code = Unauthenticated desc = {INVALID_TOKEN}");
+                let stale = token < fake.script().oldest_token;
+                let stale = stale.then(|| Status::unauthenticated(INVALID_TOKEN));
+                if let Some(why) = stale.or_else(|| fake.script().errors.pop_front()) {
+                    let reason = format!("rpc error: code = {:?} desc = {}", why.code(), why.message());
                     let refused = WatchResponse {
                         watch_id: -1,
                         created: true,
                         canceled: true,
-                        cancel_reason,
+                        cancel_reason: reason,
                         ..Default::default()
                     };
                     let _ = sender.send(Ok(refused));

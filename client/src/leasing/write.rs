@@ -1,0 +1,116 @@
+//! Writes that wait until their keys have no owner.
+
+use super::{Leasing, REVOKE, malformed, reads};
+use crate::{Error, Namespace};
+use bytes::Bytes;
+use oxetcd_api::{
+    etcdserverpb::{
+        Compare, DeleteRangeRequest, DeleteRangeResponse, PutRequest, PutResponse, RangeRequest, RequestOp,
+        ResponseHeader, TxnRequest, TxnResponse, WatchCreateRequest, request_op::Request,
+        response_op::Response, watch_create_request::FilterType,
+    },
+    mvccpb::KeyValue,
+};
+use std::collections::BTreeSet;
+
+type Written = (Option<ResponseHeader>, Response);
+
+impl Leasing {
+    /// As [`Client::put`](crate::Client::put), once the key's owner has given it up.
+    ///
+    /// # Errors
+    /// Any error of the calls.
+    pub async fn put(&self, request: PutRequest) -> Result<PutResponse, Error> {
+        match self.write(request.into()).await? {
+            (header, Response::ResponsePut(response)) => Ok(PutResponse { header, ..response }),
+            _ => Err(malformed()),
+        }
+    }
+
+    /// As [`Client::delete_range`](crate::Client::delete_range), once the keys' owners have given them up.
+    ///
+    /// # Errors
+    /// Any error of the calls.
+    pub async fn delete_range(&self, request: DeleteRangeRequest) -> Result<DeleteRangeResponse, Error> {
+        match self.write(request.into()).await? {
+            (header, Response::ResponseDeleteRange(response)) => {
+                Ok(DeleteRangeResponse { header, ..response })
+            }
+            _ => Err(malformed()),
+        }
+    }
+
+    /// As [`Client::txn`](crate::Client::txn), once no key that either branch writes has an owner. Each such key counts twice
+    /// towards the members' limit of operations.
+    ///
+    /// # Errors
+    /// Any error of the calls.
+    pub async fn txn(&self, request: TxnRequest) -> Result<TxnResponse, Error> {
+        match self.write(request.into()).await? {
+            (header, Response::ResponseTxn(response)) => Ok(TxnResponse { header, ..response }),
+            _ => Err(malformed()),
+        }
+    }
+
+    async fn write(&self, operation: RequestOp) -> Result<Written, Error> {
+        let mut guarded = TxnRequest::default();
+        for (key, range_end) in written_ranges(&operation) {
+            let markers = self.markers.range_request(RangeRequest { range_end, ..RangeRequest::key(key) })?;
+            let range_end = markers.range_end.clone();
+            guarded.compare.push(Compare { range_end, ..Compare::absent(markers.key.clone()) });
+            guarded.failure.push(markers.into());
+        }
+        let keys = self.keys_with_deadline();
+        let writing = commit(&keys, guarded.and_then(operation));
+        match keys.client().options.deadline() {
+            Some(at) => tokio::time::timeout_at(at, writing).await.map_err(|_| Error::DeadlineExceeded)?,
+            None => writing.await,
+        }
+    }
+}
+
+/// Sends the transaction until no marker stands in its way.
+async fn commit(keys: &Namespace, guarded: TxnRequest) -> Result<Written, Error> {
+    loop {
+        let mut done = keys.txn(guarded.clone()).await?;
+        if done.succeeded {
+            return Ok((done.header, done.responses.pop().and_then(|op| op.response).ok_or_else(malformed)?));
+        }
+        let markers: Vec<_> = reads(done.responses).flat_map(|read| read.kvs).collect();
+        for marker in markers.iter().filter(|marker| marker.value != REVOKE) {
+            let same = Compare::create_revision_eq(marker.key.clone(), marker.create_revision);
+            let revoke = PutRequest { ignore_lease: true, ..PutRequest::new(marker.key.clone(), REVOKE) };
+            keys.txn(TxnRequest::when([same]).and_then(revoke)).await?;
+        }
+        // The next round finds any of the others that is slower.
+        let (last, header) = markers.last().zip(done.header).ok_or_else(malformed)?;
+        deleted(keys, last, header.revision).await?;
+    }
+}
+
+/// Waits until a marker that stood at `revision` may be gone.
+async fn deleted(keys: &Namespace, marker: &KeyValue, revision: i64) -> Result<(), Error> {
+    let mut watch = keys.with_client(keys.client().without_limit()).watch(WatchCreateRequest {
+        start_revision: revision + 1,
+        filters: vec![FilterType::Noput as i32],
+        ..WatchCreateRequest::key(marker.key.clone())
+    });
+    let update = watch.next().await.filter(|update| update.response.compact_revision == 0);
+    update.and_then(|update| update.error).map_or(Ok(()), Err)
+}
+
+/// Key and range end of all that an operation may write.
+fn written_ranges(operation: &RequestOp) -> BTreeSet<(Bytes, Bytes)> {
+    let (mut ranges, mut open) = (BTreeSet::new(), vec![operation]);
+    while let Some(operation) = open.pop() {
+        match &operation.request {
+            Some(Request::RequestPut(put)) => ranges.extend([(put.key.clone(), Bytes::new())]),
+            Some(Request::RequestDeleteRange(delete)) => {
+                ranges.extend([(delete.key.clone(), delete.range_end.clone())])
+            }
+            Some(Request::RequestTxn(txn)) => open.extend(txn.success.iter().chain(&txn.failure)),
+            Some(Request::RequestRange(_)) | None => {}
+        }
+    }
+    ranges
+}

@@ -1,0 +1,86 @@
+//! The keys below a prefix at one revision, and every change after it: what Go has as `clientv3/mirror`.
+//!
+//! ```no_run
+//! # async fn example(client: oxetcd_client::Client) -> Result<(), oxetcd_client::Error> {
+//! let mut syncer = oxetcd_client::mirror::Syncer::new(client, "jobs/", 0).await?;
+//! while let Some(page) = syncer.next_page().await? {
+//!     println!("{} keys", page.len());
+//! }
+//! let mut updates = syncer.updates();
+//! while let Some(update) = updates.next().await {
+//!     println!("{:?}", update.response.events);
+//! }
+//! # Ok(())
+//! # }
+//! ```
+
+use crate::{Error, Namespace, Watch};
+use bytes::Bytes;
+use oxetcd_api::{
+    etcdserverpb::{RangeRequest, WatchCreateRequest},
+    mvccpb::KeyValue,
+};
+
+const PAGE_KEYS: i64 = 1000;
+
+/// Reads a prefix in pages, and follows it from there without a gap or an overlap.
+#[derive(Debug)]
+pub struct Syncer {
+    keys: Namespace,
+    prefix: Bytes,
+    revision: i64,
+    next_page: Option<RangeRequest>,
+}
+
+impl Syncer {
+    /// The keys of a [`Client`](crate::Client) or a [`Namespace`] that start with `prefix`, as of `revision`; 0 is the current
+    /// one. Cancel-safe.
+    ///
+    /// # Errors
+    /// When the current revision cannot be read.
+    pub async fn new(
+        keys: impl Into<Namespace>,
+        prefix: impl Into<Bytes>,
+        mut revision: i64,
+    ) -> Result<Self, Error> {
+        let (keys, prefix) = (keys.into(), prefix.into());
+        let all = RangeRequest::prefix(prefix.clone());
+        if revision <= 0 {
+            // A key within the prefix: the user may have no right to others.
+            let probe = RangeRequest { count_only: true, ..RangeRequest::key(all.key.clone()) };
+            revision = keys.range(probe).await?.header.unwrap_or_default().revision;
+        }
+        Ok(Syncer {
+            keys,
+            prefix,
+            revision,
+            next_page: Some(RangeRequest { limit: PAGE_KEYS, revision, ..all }),
+        })
+    }
+
+    /// The revision that all pages show.
+    pub fn revision(&self) -> i64 {
+        self.revision
+    }
+
+    /// The next thousand keys in order; `None` after the last. Cancel-safe.
+    ///
+    /// # Errors
+    /// Any error of the call; the next call asks for the same page. After [`Compacted`](crate::ErrorKind::Compacted), begin anew.
+    pub async fn next_page(&mut self) -> Result<Option<Vec<KeyValue>>, Error> {
+        let Some(request) = &mut self.next_page else { return Ok(None) };
+        let page = self.keys.range(request.clone()).await?;
+        match page.kvs.last() {
+            Some(last) if page.more => request.key = [&last.key[..], &[0]].concat().into(),
+            _ => self.next_page = None,
+        }
+        Ok(Some(page.kvs).filter(|kvs| !kvs.is_empty()))
+    }
+
+    /// Every change after [`revision`](Syncer::revision).
+    pub fn updates(&self) -> Watch {
+        let start_revision = self.revision.saturating_add(1);
+        self.keys
+            .watch(WatchCreateRequest { start_revision, ..WatchCreateRequest::prefix(self.prefix.clone()) })
+    }
+}

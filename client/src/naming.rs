@@ -1,0 +1,147 @@
+//! Service discovery: the instances of a service register their addresses, and its clients follow them.
+//!
+//! Instance `name` of `service` is the key `service/name`, in the JSON of Go's `clientv3/naming/endpoints`, so programs of both
+//! languages find each other. A value of another form is logged, and counts as no instance.
+//!
+//! ```no_run
+//! # async fn example(client: oxetcd_client::Client) -> Result<(), Box<dyn std::error::Error>> {
+//! use oxetcd_client::{concurrency::Session, naming::{Instance, Registry}};
+//!
+//! let session = Session::new(client.clone(), 10).await?;
+//! let registry = Registry::new(client, "services/search");
+//! registry.add("one", &Instance::new("10.0.0.1:50051"), session.lease()).await?;
+//! let mut instances = registry.follow();
+//! loop {
+//!     println!("{:?}", instances.next().await?);
+//! }
+//! # }
+//! ```
+
+use crate::{Error, Namespace, Watch};
+use oxetcd_api::{
+    LeaseId,
+    etcdserverpb::{DeleteRangeRequest, PutRequest, RangeRequest, WatchCreateRequest},
+    mvccpb::{KeyValue, event::EventType},
+};
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+
+/// The instances of a service, by name.
+pub type Instances = BTreeMap<String, Instance>;
+
+/// One instance of a service.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Instance {
+    /// Where it is reached.
+    pub address: String,
+    /// Anything else that its clients should know; null for nothing.
+    pub metadata: Value,
+}
+
+impl Instance {
+    /// An instance without metadata.
+    pub fn new(address: impl Into<String>) -> Self {
+        Instance { address: address.into(), metadata: Value::Null }
+    }
+
+    fn decode(json: &[u8]) -> Option<Self> {
+        let value: Value = serde_json::from_slice(json).ok()?;
+        Some(Instance { address: value["Addr"].as_str()?.to_owned(), metadata: value["Metadata"].clone() })
+    }
+}
+
+/// The instances of one service. Cheap to clone. A change that is dropped before its answer may have been made or not.
+#[derive(Clone, Debug)]
+pub struct Registry {
+    keys: Namespace,
+}
+
+impl Registry {
+    /// The registry of `service`, in the keys of a [`Client`](crate::Client) or a [`Namespace`].
+    pub fn new(keys: impl Into<Namespace>, service: &str) -> Self {
+        Registry { keys: keys.into().namespace(format!("{service}/")) }
+    }
+
+    /// Adds or replaces an instance. It goes with `lease`; with 0 it stays until it is removed.
+    ///
+    /// # Errors
+    /// For an empty name; any error of the call.
+    pub async fn add(&self, name: &str, instance: &Instance, lease: LeaseId) -> Result<(), Error> {
+        let value = json!({ "Op": 0, "Addr": instance.address, "Metadata": instance.metadata });
+        self.keys.put(PutRequest::new(name.to_owned(), value.to_string()).with_lease(lease)).await.map(drop)
+    }
+
+    /// Removes an instance, if it is there.
+    ///
+    /// # Errors
+    /// For an empty name; any error of the call.
+    pub async fn remove(&self, name: &str) -> Result<(), Error> {
+        self.keys.delete_range(DeleteRangeRequest::key(name.to_owned())).await.map(drop)
+    }
+
+    /// The instances as one member knows them, which may lag, but needs no leader. Cancel-safe.
+    ///
+    /// # Errors
+    /// Any error of the call.
+    pub async fn list(&self) -> Result<Instances, Error> {
+        Ok(self.read().await?.0)
+    }
+
+    /// Follows the instances as they come and go.
+    pub fn follow(&self) -> Follower {
+        Follower { registry: self.clone(), instances: Instances::new(), watch: None }
+    }
+
+    async fn read(&self) -> Result<(Instances, i64), Error> {
+        let found = self.keys.range(RangeRequest { serializable: true, ..RangeRequest::prefix("") }).await?;
+        let mut instances = Instances::new();
+        found.kvs.iter().for_each(|kv| apply(&mut instances, EventType::Put, kv));
+        Ok((instances, found.header.unwrap_or_default().revision))
+    }
+}
+
+/// The instances of a service over time. It outlasts broken connections and compactions.
+#[derive(Debug)]
+pub struct Follower {
+    registry: Registry,
+    instances: Instances,
+    watch: Option<Watch>,
+}
+
+impl Follower {
+    /// All instances: at once the first time, and then after the next change. Cancel-safe.
+    ///
+    /// # Errors
+    /// Any error of the read or the watch. The next call begins anew.
+    pub async fn next(&mut self) -> Result<&Instances, Error> {
+        while let Some(watch) = &mut self.watch {
+            match watch.next().await.filter(|update| update.response.compact_revision == 0) {
+                None => self.watch = None,
+                Some(update) => {
+                    update.error.map_or(Ok(()), Err)?;
+                    for event in &update.response.events {
+                        event.kv.iter().for_each(|kv| apply(&mut self.instances, event.r#type(), kv));
+                    }
+                    if !update.response.events.is_empty() {
+                        return Ok(&self.instances);
+                    }
+                }
+            }
+        }
+        let (instances, revision) = self.registry.read().await?;
+        let request = WatchCreateRequest { start_revision: revision + 1, ..WatchCreateRequest::prefix("") };
+        (self.instances, self.watch) = (instances, Some(self.registry.keys.watch(request)));
+        Ok(&self.instances)
+    }
+}
+
+fn apply(instances: &mut Instances, change: EventType, kv: &KeyValue) {
+    let name = String::from_utf8_lossy(&kv.key).into_owned();
+    instances.remove(&name);
+    if change == EventType::Put {
+        match Instance::decode(&kv.value) {
+            Some(instance) => drop(instances.insert(name, instance)),
+            None => tracing::warn!(name, "naming: a registration is not JSON with an \"Addr\""),
+        }
+    }
+}
