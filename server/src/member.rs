@@ -23,7 +23,6 @@ use crate::{
     node::{BootOptions, Input, Shared, Watching, WayBack, boot, checkpoint},
     port::{Port, Speaks},
     service::{HealthService, Propose, Read, WatchService},
-    status,
     v2http::V2Api,
 };
 use oxetcd_api::etcdserverpb::LeaseCheckpoint;
@@ -356,7 +355,7 @@ impl Member {
             // The others may be stopping, too, and a majority that is gone does not come back.
             false => tokio::time::timeout(self.transfer_timeout, writing)
                 .await
-                .unwrap_or_else(|_| Err(status::timeout())),
+                .unwrap_or_else(|_| Err(Status::unavailable("a majority does not answer"))),
         };
         if let Err(status) = written {
             tracing::warn!(error = %status.message(), "remaining TTLs of leases were not written down");

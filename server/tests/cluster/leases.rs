@@ -224,3 +224,26 @@ async fn a_removed_leader_renews_nothing() {
     };
     assert_eq!(renewed, None, "its successor will not hear of that");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_leader_that_stops_last_does_not_wait_until_its_checkpoints_time_out() {
+    let mut cluster = Cluster::start(3).await;
+    let leader = cluster.leader().await;
+    let url = cluster.member(leader).url();
+    let mut leases = LeaseClient::new(connect(&url).await.expect("a member that serves"));
+    within(ANSWER_LIMIT, leases.lease_grant(LeaseGrantRequest { ttl: 600, id: ID })).await.expect("granted");
+    // A lease that has all of its time needs no checkpoint.
+    let request = LeaseTimeToLiveRequest { id: ID, keys: false };
+    while within(ANSWER_LIMIT, leases.lease_time_to_live(request)).await.expect("an answer").ttl > 597 {
+        tokio::time::sleep(PAUSE).await;
+    }
+    drop(leases);
+    for follower in cluster.others(&[leader]) {
+        cluster.kill(follower);
+    }
+    cluster.member(leader).terminate().await;
+    let log = cluster.member(leader).log();
+    let given_up = log.lines().find(|line| line.contains("TTLs of leases were not written down"));
+    println!("{given_up:?}");
+    assert!(given_up.is_none_or(|line| !line.contains("request timed out")), "{log}");
+}
