@@ -20,7 +20,7 @@ fn main() -> ExitCode {
     raise_limit();
     let outcome = match Run::load(&args) {
         Some(run) => run.map(|run| {
-            log_and_run(&run.log, logging::LogStyle::interactive(), &run.notices, proxy(run.program))
+            log_and_run(&run.log, logging::LogStyle::interactive(), &run.notices, proxy(run.program, &args))
         }),
         None if args.get(1).is_some_and(|arg| arg == "check-config") => {
             Err(check_config::run(&args[2..], &config::environment()))
@@ -80,7 +80,7 @@ async fn member(config: Config) -> Result<(), String> {
     member.stop().await
 }
 
-async fn proxy(program: Program) -> Result<(), String> {
+async fn proxy(program: Program, args: &[String]) -> Result<(), String> {
     let mut signals = Signals::new()?;
     match program {
         Program::Gateway(options) => {
@@ -89,9 +89,13 @@ async fn proxy(program: Program) -> Result<(), String> {
             tokio::select! { () = signals.any() => {}, () = gateway.run() => {} }
         }
         Program::GrpcProxy(options) => {
-            let proxy = oxetcd_proxy::grpc::Proxy::bind(*options).await?;
+            let meter = oxetcd_server::metrics::ProxyMeter::default();
+            let mut proxy = oxetcd_proxy::grpc::Proxy::bind(*options).await?.with_meter(meter);
+            if let Some(prefix) = Run::leasing_prefix(args) {
+                proxy = proxy.with_leasing(prefix)?;
+            }
             notify::ready();
-            tokio::select! { () = signals.any() => {}, () = proxy.run() => {} }
+            proxy.run_until(signals.any()).await;
         }
     }
     Ok(())

@@ -7,7 +7,6 @@ use super::upstream::{Upstream, status};
 use bytes::Bytes;
 use http::{Request, Response};
 use http_body_util::{BodyExt as _, Full, Limited};
-use hyper::body::Incoming;
 use tonic::{Status, body::Body};
 
 /// Paths of calls whose client sends more than one message.
@@ -16,7 +15,7 @@ const STREAMS: [&str; 2] = ["/etcdserverpb.Watch/Watch", "/etcdserverpb.Lease/Le
 const OF_THE_CONNECTION: [&str; 4] = ["connection", "host", "proxy-connection", "upgrade"];
 
 /// Reads the one message of a call, up to `limit_bytes`.
-pub(crate) async fn read(body: Incoming, limit_bytes: usize) -> Result<Bytes, Status> {
+pub(crate) async fn read(body: Body, limit_bytes: usize) -> Result<Bytes, Status> {
     match Limited::new(body, limit_bytes).collect().await {
         Ok(body) => Ok(body.to_bytes()),
         Err(error) if error.is::<http_body_util::LengthLimitError>() => Err(Status::resource_exhausted(
@@ -29,7 +28,7 @@ pub(crate) async fn read(body: Incoming, limit_bytes: usize) -> Result<Bytes, St
 /// Passes a call on, and its answer back.
 pub(crate) async fn forward(
     upstream: &Upstream,
-    request: Request<Incoming>,
+    request: Request<Body>,
     limit_bytes: usize,
 ) -> Response<Body> {
     let (mut head, body) = request.into_parts();
@@ -38,7 +37,7 @@ pub(crate) async fn forward(
     let path = head.uri.path_and_query().map_or("/", |path| path.as_str());
     head.uri = path.parse().unwrap_or_default();
     if STREAMS.contains(&head.uri.path()) {
-        let request = Request::from_parts(head, Body::new(body));
+        let request = Request::from_parts(head, body);
         return upstream
             .client()
             .forward_stream(request)

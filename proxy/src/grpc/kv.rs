@@ -11,18 +11,24 @@ use oxetcd_api::etcdserverpb::{
     CompactionRequest, CompactionResponse, DeleteRangeRequest, DeleteRangeResponse, PutRequest, PutResponse,
     RangeRequest, RangeResponse, RangeStreamResponse, RequestOp, TxnRequest, TxnResponse, request_op,
 };
+use oxetcd_client::leasing::Leasing;
 use oxetcd_grpc::etcdserverpb::kv_server::Kv;
 use std::{pin::Pin, sync::Arc, time::Instant};
-use tonic::{Request, Response, Status};
+use tonic::{Request, Response, Status, metadata::MetadataMap};
 
 /// The service.
 pub(crate) struct KvProxy {
     pub(crate) upstream: Upstream,
+    pub(crate) leasing: Option<Leasing>,
     pub(crate) cache: Cache,
     pub(crate) metrics: Arc<Metrics>,
 }
 
 impl KvProxy {
+    fn leasing_for(&self, metadata: &MetadataMap) -> Option<Leasing> {
+        Some(self.leasing.as_ref()?.with_client(self.upstream.client_for(metadata)))
+    }
+
     /// Forgets the keys that these operations write, before they are done and behind that.
     fn forget(&self, written: &[(Bytes, Bytes)]) {
         written.iter().for_each(|(key, end)| self.cache.forget(key, end));
@@ -57,7 +63,10 @@ impl Kv for KvProxy {
             self.metrics.cache_misses.inc();
         }
         let changes = self.cache.changes();
-        let response = self.upstream.keys_for(&metadata).range(range.clone()).await;
+        let response = match self.leasing_for(&metadata) {
+            Some(leasing) => Box::pin(leasing.range(range.clone())).await,
+            None => self.upstream.keys_for(&metadata).range(range.clone()).await,
+        };
         let response = response.map_err(|error| status(&error))?;
         self.cache.add(question, &range, &response, changes, Instant::now());
         self.metrics.cache_keys.set(self.cache.len() as i64);
@@ -68,7 +77,10 @@ impl Kv for KvProxy {
         let (metadata, _, put) = request.into_parts();
         let written = [(put.key.clone(), Bytes::new())];
         self.forget(&written);
-        let response = self.upstream.keys_for(&metadata).put(put).await;
+        let response = match self.leasing_for(&metadata) {
+            Some(leasing) => Box::pin(leasing.put(put)).await,
+            None => self.upstream.keys_for(&metadata).put(put).await,
+        };
         self.forget(&written);
         response.map(Response::new).map_err(|error| status(&error))
     }
@@ -80,7 +92,10 @@ impl Kv for KvProxy {
         let (metadata, _, delete) = request.into_parts();
         let written = [(delete.key.clone(), delete.range_end.clone())];
         self.forget(&written);
-        let response = self.upstream.keys_for(&metadata).delete_range(delete).await;
+        let response = match self.leasing_for(&metadata) {
+            Some(leasing) => Box::pin(leasing.delete_range(delete)).await,
+            None => self.upstream.keys_for(&metadata).delete_range(delete).await,
+        };
         self.forget(&written);
         response.map(Response::new).map_err(|error| status(&error))
     }
@@ -90,7 +105,10 @@ impl Kv for KvProxy {
         let mut keys = Vec::new();
         written(&txn, &mut keys);
         self.forget(&keys);
-        let response = self.upstream.keys_for(&metadata).txn(txn).await;
+        let response = match self.leasing_for(&metadata) {
+            Some(leasing) => Box::pin(leasing.txn(txn)).await,
+            None => self.upstream.keys_for(&metadata).txn(txn).await,
+        };
         self.forget(&keys);
         response.map(Response::new).map_err(|error| status(&error))
     }

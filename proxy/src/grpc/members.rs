@@ -1,11 +1,8 @@
 //! The list of members that clients get: proxies rather than members, so that whoever asks for it stays behind them.
 
 use super::upstream::Upstream;
-use bytes::Bytes;
-use oxetcd_api::{
-    KeyRange,
-    etcdserverpb::{Member, MemberListRequest, MemberListResponse, RangeRequest},
-};
+use oxetcd_api::etcdserverpb::{Member, MemberListRequest, MemberListResponse};
+use oxetcd_client::naming::{Instance, Registry};
 use serde_json::Value;
 use tonic::{Status, metadata::MetadataMap};
 
@@ -38,13 +35,8 @@ impl Members {
     /// Proxies that have registered.
     async fn registered(&self, upstream: &Upstream) -> Vec<Member> {
         let Some(prefix) = &self.prefix else { return Vec::new() };
-        let (key, range_end) = match KeyRange::prefix(format!("{prefix}/").into()) {
-            KeyRange::Between(key, end) => (key, end),
-            KeyRange::Single(key) | KeyRange::From(key) => (key, Bytes::from_static(b"\0")),
-        };
-        let range = RangeRequest { key, range_end, serializable: true, ..Default::default() };
-        match upstream.keys().range(range).await {
-            Ok(found) => found.kvs.iter().filter_map(|kv| read(&kv.value)).collect(),
+        match Registry::new(upstream.keys(), prefix).list().await {
+            Ok(found) => found.into_values().filter_map(read).collect(),
             Err(error) => {
                 tracing::warn!(%error, prefix, "cannot read which proxies have registered");
                 Vec::new()
@@ -58,15 +50,14 @@ fn member(name: String, address: String) -> Member {
 }
 
 /// What a proxy writes of itself, in the form of etcd's naming: an address, and a name in JSON in JSON.
-pub(crate) fn registration(address: &str) -> String {
-    let metadata = serde_json::json!({ "name": host_name() }).to_string();
-    serde_json::json!({ "Op": 0, "Addr": address, "Metadata": metadata }).to_string()
+pub(crate) fn registration(address: &str) -> Instance {
+    let metadata = serde_json::json!({ "name": host_name() }).to_string().into();
+    Instance { address: address.to_owned(), metadata }
 }
 
-fn read(registration: &[u8]) -> Option<Member> {
-    let value: Value = serde_json::from_slice(registration).ok()?;
-    let metadata: Value = serde_json::from_str(value["Metadata"].as_str()?).ok()?;
-    Some(member(metadata["name"].as_str()?.to_owned(), value["Addr"].as_str()?.to_owned()))
+fn read(registration: Instance) -> Option<Member> {
+    let metadata: Value = serde_json::from_str(registration.metadata.as_str()?).ok()?;
+    Some(member(metadata["name"].as_str()?.to_owned(), registration.address))
 }
 
 fn host_name() -> String {
@@ -79,10 +70,10 @@ mod tests {
 
     #[test]
     fn a_registration_is_read_as_it_was_written() {
-        let member = read(registration("10.0.0.1:23790").as_bytes()).expect("our own");
+        let member = read(registration("10.0.0.1:23790")).expect("our own");
         assert_eq!((member.name, member.client_ur_ls), (host_name(), vec!["10.0.0.1:23790".to_owned()]));
-        for bad in ["", "{}", "{\"Addr\":\"a\"}", "{\"Addr\":\"a\",\"Metadata\":\"x\"}"] {
-            assert_eq!(read(bad.as_bytes()), None, "{bad}");
+        for metadata in [Value::Null, "x".into(), "{}".into()] {
+            assert_eq!(read(Instance { metadata, ..Instance::new("a") }), None);
         }
     }
 }

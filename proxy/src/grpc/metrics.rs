@@ -1,10 +1,12 @@
 //! What the proxy counts, by etcd's names.
 
+use super::Meter;
 use prometheus::{IntCounter, IntGauge, Registry, TextEncoder};
 
 /// The counters.
 pub(crate) struct Metrics {
     registry: Registry,
+    pub(crate) meter: Option<Box<dyn Meter>>,
     /// Watchers that share another's watch.
     pub(crate) watchers_coalescing: IntGauge,
     /// Events that were asked for once and sent to several.
@@ -18,7 +20,7 @@ pub(crate) struct Metrics {
 }
 
 impl Metrics {
-    pub(crate) fn new() -> Self {
+    pub(crate) fn new(meter: Option<Box<dyn Meter>>) -> Self {
         let name = |name: &str| format!("etcd_grpc_proxy_{name}_total");
         let counter =
             |of: &str, help: &str| IntCounter::new(name(of), help).expect("the name is a constant and good");
@@ -26,6 +28,7 @@ impl Metrics {
             |of: &str, help: &str| IntGauge::new(name(of), help).expect("the name is a constant and good");
         let metrics = Metrics {
             registry: Registry::new(),
+            meter,
             watchers_coalescing: gauge("watchers_coalescing", "Watchers that share another's watch."),
             events_coalescing: counter("events_coalescing", "Events sent to several watchers."),
             cache_keys: gauge("cache_keys", "Answers in the cache."),
@@ -47,6 +50,7 @@ impl Metrics {
 
     /// In the text format.
     pub(crate) fn text(&self) -> String {
-        TextEncoder::new().encode_to_string(&self.registry.gather()).unwrap_or_default()
+        let own = TextEncoder::new().encode_to_string(&self.registry.gather()).unwrap_or_default();
+        own + &self.meter.as_ref().map(|meter| meter.render()).unwrap_or_default()
     }
 }

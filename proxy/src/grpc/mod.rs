@@ -14,6 +14,7 @@ mod forward;
 mod frame;
 mod kv;
 mod members;
+mod meter;
 mod metrics;
 mod options;
 mod pages;
@@ -22,20 +23,29 @@ mod routes;
 mod upstream;
 mod watch;
 
+pub use meter::{Meter, OnAnswer};
 pub use options::Options;
 
 use crate::listen::Listener;
 use metrics::Metrics;
+use oxetcd_client::leasing::Leasing;
 use oxetcd_tls::{ServerTls, TlsOptions, self_signed};
 use routes::Routes;
-use std::{io, net::SocketAddr, sync::Arc};
+use std::{io, net::SocketAddr, sync::Arc, time::Duration};
 use upstream::Upstream;
+
+/// How long writers wait for the keys of a proxy that has died, in seconds.
+const LEASING_TTL_S: i64 = 60;
+/// How long a stop waits to give its keys up.
+const RELEASE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A proxy that listens.
 pub struct Proxy {
     listener: Listener,
     metrics_listener: Option<Listener>,
-    routes: Arc<Routes>,
+    upstream: Upstream,
+    leasing: Option<Leasing>,
+    meter: Option<Box<dyn Meter>>,
     options: Options,
 }
 
@@ -57,9 +67,23 @@ impl Proxy {
                 Some(Listener::bind(address.trim_end_matches('/'), tls).await?)
             }
         };
-        let metrics = Arc::new(Metrics::new());
-        let routes = Arc::new(Routes::new(upstream, metrics, &options));
-        Ok(Proxy { listener, metrics_listener, routes, options })
+        Ok(Proxy { listener, metrics_listener, upstream, leasing: None, meter: None, options })
+    }
+
+    /// Answers reads without a token from memory, by [leasing](oxetcd_client::leasing) with markers below `prefix`.
+    ///
+    /// # Errors
+    /// For an empty prefix.
+    pub fn with_leasing(self, prefix: String) -> Result<Proxy, String> {
+        let leasing =
+            Leasing::new(self.upstream.keys(), prefix, LEASING_TTL_S).map_err(|error| error.message())?;
+        Ok(Proxy { leasing: Some(leasing), ..self })
+    }
+
+    /// Has its calls counted by `meter`.
+    #[must_use]
+    pub fn with_meter(self, meter: impl Meter + 'static) -> Proxy {
+        Proxy { meter: Some(Box::new(meter)), ..self }
     }
 
     /// Where it listens.
@@ -70,11 +94,24 @@ impl Proxy {
         self.listener.address()
     }
 
+    /// Serves clients until `stop`, and then gives up the keys that it owns by leasing.
+    pub async fn run_until(self, stop: impl Future<Output = ()>) {
+        let client = self.upstream.client().with_timeout(RELEASE_TIMEOUT);
+        let leasing = self.leasing.as_ref().map(|leasing| leasing.with_client(client));
+        tokio::select! { () = stop => {}, () = self.run() => {} }
+        if let Some(leasing) = leasing
+            && let Err(error) = leasing.close().await
+        {
+            tracing::warn!(%error, "writers of leased keys wait until the lease has ended");
+        }
+    }
+
     /// Serves clients, until dropped.
     pub async fn run(self) {
-        let Proxy { listener, metrics_listener, routes, options } = self;
+        let Proxy { listener, metrics_listener, upstream, leasing, meter, options } = self;
         tracing::info!(address = options.listen, "started gRPC proxy");
-        let upstream = routes.upstream().clone();
+        let routes =
+            Arc::new(Routes::new(upstream.clone(), leasing, Arc::new(Metrics::new(meter)), &options));
         let all = routes.clone();
         let serve = listener.serve(options.limits, move |request| {
             let routes = all.clone();

@@ -1,8 +1,8 @@
 //! Keeps this proxy in the list of proxies, below a lease: who is gone is off it after a while.
 
 use super::{Options, members::registration, upstream::Upstream};
-use oxetcd_api::etcdserverpb::{LeaseGrantRequest, PutRequest};
-use oxetcd_client::Error;
+use oxetcd_api::etcdserverpb::LeaseGrantRequest;
+use oxetcd_client::{Error, naming::Registry};
 use std::time::Duration;
 
 /// Wait before registering again.
@@ -26,9 +26,7 @@ pub(crate) async fn keep_registered(upstream: &Upstream, options: &Options) {
 async fn register(upstream: &Upstream, prefix: &str, address: &str, ttl_s: i64) -> Result<(), Error> {
     let lease = upstream.client().lease_grant(LeaseGrantRequest { ttl: ttl_s, id: 0 }).await?.id;
     let mut alive = upstream.client().keep_alive(lease);
-    let key = format!("{prefix}/{address}").into();
-    let put = PutRequest { key, value: registration(address).into(), lease, ..Default::default() };
-    upstream.keys().put(put).await?;
+    Registry::new(upstream.keys(), prefix).add(address, &registration(address), lease).await?;
     tracing::info!(addr = address, "lease-ttl" = ttl_s, "registered session with lease");
     while alive.next().await.is_some() {}
     Ok(())

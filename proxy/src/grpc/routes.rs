@@ -14,6 +14,7 @@ use super::{
 };
 use http::{Request, Response};
 use hyper::body::Incoming;
+use oxetcd_client::leasing::Leasing;
 use oxetcd_grpc::etcdserverpb::{kv_server::KvServer, watch_server::WatchServer};
 use std::sync::Arc;
 use tonic::{Status, body::Body, metadata::MetadataMap};
@@ -34,9 +35,19 @@ pub(crate) struct Routes {
 }
 
 impl Routes {
-    pub(crate) fn new(upstream: Upstream, metrics: Arc<Metrics>, options: &Options) -> Self {
+    pub(crate) fn new(
+        upstream: Upstream,
+        leasing: Option<Leasing>,
+        metrics: Arc<Metrics>,
+        options: &Options,
+    ) -> Self {
         let limit_bytes = options.max_send_bytes.saturating_add(ENVELOPE_BYTES);
-        let kv = KvProxy { upstream: upstream.clone(), cache: Cache::default(), metrics: metrics.clone() };
+        let kv = KvProxy {
+            upstream: upstream.clone(),
+            leasing,
+            cache: Cache::default(),
+            metrics: metrics.clone(),
+        };
         let kv = KvServer::new(kv);
         let watch = WatchServer::new(WatchProxy::new(upstream.clone(), metrics.clone()));
         let prefix = options.register.as_ref().map(|(prefix, _)| prefix.clone());
@@ -51,25 +62,26 @@ impl Routes {
         }
     }
 
-    pub(crate) fn upstream(&self) -> &Upstream {
-        &self.upstream
-    }
-
     /// Answers a request of a client.
     pub(crate) async fn answer(&self, request: Request<Incoming>) -> Response<Body> {
         let kind = request.headers().get("content-type").map(|kind| kind.as_bytes());
         if !kind.is_some_and(|kind| kind.starts_with(b"application/grpc")) {
             return self.page(request).await;
         }
+        let request = request.map(Body::new);
+        let Some(meter) = &self.metrics.meter else { return self.call(request).await };
+        let (request, on_answer) = meter.begin(request);
+        on_answer(self.call(request).await)
+    }
+
+    async fn call(&self, request: Request<Body>) -> Response<Body> {
         let path = request.uri().path().to_owned();
         if self.log_calls {
             tracing::info!(method = path, "a call");
         }
         match path.as_str() {
-            "/etcdserverpb.Watch/Watch" => infallible(self.watch.clone().call(request.map(Body::new)).await),
-            path if path.starts_with("/etcdserverpb.KV/") => {
-                infallible(self.kv.clone().call(request.map(Body::new)).await)
-            }
+            "/etcdserverpb.Watch/Watch" => infallible(self.watch.clone().call(request).await),
+            path if path.starts_with("/etcdserverpb.KV/") => infallible(self.kv.clone().call(request).await),
             "/etcdserverpb.Cluster/MemberList" => frame::answer(self.list_members(request).await),
             "/etcdserverpb.Lease/LeaseTimeToLive" if self.upstream.is_part() => {
                 frame::answer(self.time_to_live(request).await)
@@ -85,7 +97,7 @@ impl Routes {
 
     async fn list_members(
         &self,
-        request: Request<Incoming>,
+        request: Request<Body>,
     ) -> Result<oxetcd_api::etcdserverpb::MemberListResponse, Status> {
         let (head, body) = request.into_parts();
         let message = frame::message(read(body, self.limit_bytes).await?)?;
@@ -95,7 +107,7 @@ impl Routes {
     /// Of the keys of a lease those that the client can see, by the names that it knows.
     async fn time_to_live(
         &self,
-        request: Request<Incoming>,
+        request: Request<Body>,
     ) -> Result<oxetcd_api::etcdserverpb::LeaseTimeToLiveResponse, Status> {
         let (head, body) = request.into_parts();
         let message = frame::message(read(body, self.limit_bytes).await?)?;

@@ -7,12 +7,14 @@
 mod audited;
 mod inflated;
 mod metered;
+mod proxy_meter;
 pub(crate) mod timeout;
 mod until;
 
 pub(crate) use audited::Audited;
 pub(crate) use inflated::{inflated, is_compressed};
 pub(crate) use metered::{Metered, Sees};
+pub use proxy_meter::ProxyMeter;
 pub(crate) use until::Until;
 
 use crate::{

@@ -30,6 +30,7 @@ mod store;
 mod tests;
 mod text;
 
+pub use crate::call::ProxyMeter;
 pub use absent::ABSENT;
 pub use appends::{AppendStats, Rate};
 pub use disk::DiskMetrics;

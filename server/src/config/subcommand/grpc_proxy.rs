@@ -32,7 +32,7 @@ pub(super) const GRPC_PROXY: &[Flag] = &[
         "experimental-leasing-prefix",
         Text,
         "",
-        "Where leases on keys are kept for reads without a member; not taken.",
+        "Own keys by markers below this prefix, and read them from memory; all writers must use the same prefix.",
     ),
     flag(
         "experimental-serializable-ordering",
@@ -82,10 +82,6 @@ pub(super) fn options(given: &Settings) -> Result<Options, String> {
             return Err("invalid advertise-client-url \"\"".to_owned());
         }
         _ => {}
-    }
-    if !given.text("experimental-leasing-prefix").is_empty() {
-        // To ignore it would be slow at least; to do it half would be wrong.
-        return Err("--experimental-leasing-prefix is not supported: reads go to the members".to_owned());
     }
     let size =
         |name: &str| usize::try_from(given.int(name)).ok().filter(|size| *size > 0).unwrap_or(usize::MAX);

@@ -66,6 +66,14 @@ impl Run {
         Some(Run::of(command, &given, args).map_err(|mistake| Exit::plain(1, &mistake)))
     }
 
+    /// `--experimental-leasing-prefix` of a command line that was [loaded](Run::load) as `etcd grpc-proxy start`, for
+    /// [`Proxy::with_leasing`](oxetcd_proxy::grpc::Proxy::with_leasing).
+    pub fn leasing_prefix(args: &[String]) -> Option<String> {
+        let command = SUBCOMMANDS.iter().find(|command| command.name == "grpc-proxy")?;
+        let given = given::parse(command, &without_start(command, args.get(2..)?)?).ok()?;
+        Some(given.text("experimental-leasing-prefix").to_owned()).filter(|prefix| !prefix.is_empty())
+    }
+
     fn of(command: &Subcommand, given: &Settings, args: &[String]) -> Result<Run, String> {
         let mut log = LogOptions::default();
         let program = match command.name {
