@@ -103,3 +103,18 @@ fn a_command_that_went_well_counts_though_the_lock_is_gone() {
     assert_eq!(code, Some(0), "{problem}");
     assert!(out.ends_with("revoked\n"), "{out}");
 }
+
+#[test]
+fn lock_and_elect_wait_for_a_member_beyond_the_command_timeout() {
+    let folder = tempfile::tempdir().expect("a folder can be made");
+    let address = format!("127.0.0.1:{}", oxetcd_testkit::free_port());
+    let open = |words: &[&str]| {
+        let args = [&["--command-timeout=1ms", "--endpoints", &address], words].concat();
+        Terminal::run(ETCDCTL, &args, folder.path(), &[])
+    };
+    let (mut lock, mut elect) = (open(&["lock", "m"]), open(&["elect", "e", "proposal"]));
+    assert_eq!(open(&["get", "k"]).wait().code(), Some(1), "other commands give up");
+    let _server = Server::start_with("http", &["--listen-client-urls", &format!("http://{address}")]);
+    lock.expect("m/");
+    elect.expect("proposal");
+}

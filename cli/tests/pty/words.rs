@@ -39,3 +39,31 @@ fn a_name_that_is_no_text_is_refused() {
     let (_, users, _) = server.ctl(&["user", "list"]);
     assert_eq!(users, "");
 }
+
+#[test]
+fn save_and_restore_log_the_lines_that_scripts_wait_for_and_leave_no_spare_file() {
+    let server = Server::start();
+    let file = server.dir.path().join("s.db").display().to_string();
+    let (_, _, log) = server.ctl(&["snapshot", "save", &file]);
+    for line in
+        ["opened snapshot stream; downloading", "completed snapshot read; closing", "fetched snapshot"]
+    {
+        assert!(log.contains(line), "no {line:?} in {log}");
+    }
+    let data = server.dir.path().join("restored");
+    let restored = std::process::Command::new(env!("CARGO_BIN_EXE_etcdutl"))
+        .args(["snapshot", "restore", &file, "--bump-revision=10", "--mark-compacted", "--data-dir"])
+        .arg(&data)
+        .output()
+        .expect("etcdutl can be started");
+    let log = String::from_utf8_lossy(&restored.stderr);
+    for line in
+        ["restoring snapshot", "bumping latest revision", "marking revision compacted", "restored snapshot"]
+    {
+        assert!(log.contains(line), "no {line:?} in {log}");
+    }
+    for entry in std::fs::read_dir(data.join("member/wal")).expect("a log") {
+        let path = entry.expect("an entry").path();
+        assert!(path.extension().is_none_or(|extension| extension != "tmp"), "{path:?}");
+    }
+}

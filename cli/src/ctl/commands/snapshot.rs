@@ -111,6 +111,7 @@ async fn fetch(session: &Session, limited: bool, path: &Path) -> Result<String, 
 async fn download(client: &Client, mut file: &File) -> Result<(u64, String), String> {
     let text = |error: oxetcd_client::Error| error.to_string();
     let mut pieces = client.snapshot().await.map_err(text)?;
+    tracing::info!("opened snapshot stream; downloading");
     let (mut size, mut version) = (0, None);
     let mut bar = None;
     loop {
@@ -120,6 +121,8 @@ async fn download(client: &Client, mut file: &File) -> Result<(u64, String), Str
             Some(_) => format!("could not write snapshot: {error}"),
         })?;
         let Some(piece) = piece else {
+            drop(bar);
+            tracing::info!("completed snapshot read; closing");
             return Ok((size, version.unwrap_or_default()));
         };
         let length = piece.blob.len() as u64;
