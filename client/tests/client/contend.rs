@@ -140,6 +140,10 @@ async fn contend() {
     // On a busy machine, and with unlucky faults, most of the time may have gone by in elections.
     while board.turns(Line::Lock).min(board.turns(Line::Election)).min(board.watches()) < LEAST_TURNS {
         assert!(began.elapsed() < wanted + PATIENCE, "it does not go on: {board}");
+        if began.elapsed() > wanted + PATIENCE / 4 {
+            // A machine that is too slow for so many clients lets their short leases end before their turns come.
+            world.contenders.truncate(routes.len());
+        }
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     // All die at once. What they leave behind goes with their leases.

@@ -25,6 +25,13 @@ pub(crate) async fn client(endpoints: Vec<String>) -> Client {
     Client::connect(config).await.expect("there are no credentials to refuse")
 }
 
+/// Waits for what must happen.
+#[track_caller]
+pub(crate) fn soon<T>(work: impl Future<Output = T>) -> impl Future<Output = T> {
+    let (caller, work) = (std::panic::Location::caller(), Box::pin(work));
+    async move { tokio::time::timeout(PATIENCE, work).await.unwrap_or_else(|_| panic!("{caller} waits for ever")) }
+}
+
 /// A cluster. Its processes and data go with it.
 pub(crate) struct Members {
     list: Vec<Member>,

@@ -1,0 +1,41 @@
+//! Each message of a lock and of a write is cut off, held back or swallowed in turn, on its way there and on its way back.
+
+use crate::{
+    members::{Members, client, soon},
+    proxy::{Direction, Fault, Position, Proxy},
+};
+use oxetcd_api::etcdserverpb::{PutRequest, RangeRequest};
+use oxetcd_client::concurrency::{Mutex, Session};
+use std::time::Duration;
+
+const MOMENT: Duration = Duration::from_millis(50);
+/// Longer than any wait here: no key goes with its lease.
+const TTL_S: i64 = 600;
+
+#[tokio::test]
+async fn no_write_is_doubled_and_no_lock_is_orphaned() {
+    let members = Members::start(1).await;
+    let link = Proxy::start(Some(&members.endpoints()[0])).await;
+    let rival = Session::new(client(members.endpoints()).await, TTL_S).await.expect("a lease");
+    for direction in [Direction::Requests, Direction::Answers] {
+        for fault in [Fault::Cut, Fault::Hold(MOMENT), Fault::Swallow(MOMENT)] {
+            // The lock, the write and the release.
+            for message in 0..3 {
+                let name = format!("{direction:?} {fault:?} {message}");
+                let session = Session::new(client(vec![link.address()]).await, TTL_S).await.expect("a lease");
+                link.fail_at(direction, Position::Message(message), fault);
+                let (mut mutex, mut written) = (Mutex::new(&session, &name), false);
+                if soon(mutex.lock()).await.is_ok() {
+                    written = soon(session.kv().put(PutRequest::new(name.clone(), ""))).await.is_ok();
+                    let _ = soon(mutex.unlock()).await;
+                }
+                assert!(!link.cancel_fault(), "{name} did not happen");
+                soon(Mutex::new(&rival, &name).lock()).await.expect("the lock is free");
+                assert!(session.is_alive() && !mutex.is_held(), "{name}");
+                let found = rival.kv().range(RangeRequest::key(name.clone())).await.expect("a read");
+                let writes = found.kvs.first().map_or(0, |kv| kv.version);
+                assert!((i64::from(written)..=1).contains(&writes), "{name}: {writes} writes");
+            }
+        }
+    }
+}

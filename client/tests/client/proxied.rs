@@ -1,0 +1,70 @@
+//! `etcd grpc-proxy`: the order of its confirmations, what its watches cost, and its metrics.
+
+use crate::{
+    members::{Members, client, soon},
+    relay::Relay,
+};
+use futures::{StreamExt as _, stream};
+use oxetcd_api::etcdserverpb::{PutRequest, WatchCreateRequest, WatchRequest, watch_request::RequestUnion};
+use oxetcd_client::Client;
+use oxetcd_grpc::etcdserverpb::watch_client::WatchClient;
+use tonic::transport::Channel;
+
+/// The sum of the samples whose lines contain all of `parts`.
+async fn metric(client: &Client, parts: &[&str]) -> f64 {
+    let page = client.http_get(&client.endpoints()[0], "/proxy/metrics").await.expect("the page");
+    let page = String::from_utf8_lossy(&page);
+    let lines =
+        page.lines().filter(|line| !line.starts_with('#') && parts.iter().all(|part| line.contains(part)));
+    let values = lines.filter_map(|line| line.rsplit(' ').next()?.parse::<f64>().ok());
+    values.reduce(|a, b| a + b).unwrap_or_else(|| panic!("no {parts:?} in\n{page}"))
+}
+
+#[tokio::test]
+async fn calls_are_counted_by_method_and_code() {
+    let members = Members::start(1).await;
+    let relay = Relay::start("grpc-proxy", &members.endpoints(), &[]).await;
+    let client = client(relay.endpoints()).await;
+    client.put(PutRequest::new("k", "v")).await.expect("a write");
+    client.put(PutRequest::new("k", "v").with_lease(7)).await.expect_err("no such lease");
+    client.lease_leases(Default::default()).await.expect("it is forwarded");
+    assert_eq!(metric(&client, &["grpc_server_started_total", "\"Put\""]).await, 2.0);
+    for (method, code) in [("\"Put\"", "\"OK\""), ("\"Put\"", "\"NotFound\""), ("\"LeaseLeases\"", "\"OK\"")]
+    {
+        assert_eq!(
+            metric(&client, &["grpc_server_handled_total", method, code]).await,
+            1.0,
+            "{method} {code}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn many_watches_are_confirmed_in_order_and_cost_little() {
+    let count: i64 = std::env::var("OXETCD_WATCHES").map_or(2000, |count| count.parse().expect("a number"));
+    let members = Members::start(1).await;
+    let relay = Relay::start("grpc-proxy", &members.endpoints(), &[]).await;
+    let client = client(relay.endpoints()).await;
+    client.put(PutRequest::new("k", "v")).await.expect("a write");
+    let before = metric(&client, &["process_resident_memory_bytes"]).await;
+    let requests = (0..count).map(|number| {
+        let start_revision = i64::from(number % 100 == 0);
+        let create = WatchCreateRequest { start_revision, ..WatchCreateRequest::key(format!("w{number}")) };
+        WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) }
+    });
+    let channel =
+        Channel::from_shared(format!("http://{}", relay.endpoints()[0])).expect("a URL").connect_lazy();
+    let opened = WatchClient::new(channel).watch(stream::iter(requests).chain(stream::pending())).await;
+    let mut answers = opened.expect("a stream").into_inner();
+    let mut ids = Vec::new();
+    for _ in 0..count {
+        let answer = soon(answers.message()).await.expect("it stands").expect("an answer");
+        assert!(answer.created && !answer.canceled, "{answer:?}");
+        ids.push(answer.watch_id);
+    }
+    let after = metric(&client, &["process_resident_memory_bytes"]).await;
+    let each = (after - before) / count as f64;
+    println!("{count} watches: from {before} to {after} bytes, {each:.0} each");
+    assert!(ids.is_sorted(), "confirmations overtake each other");
+    assert!(each < 12_000.0, "{each} bytes a watch");
+}
