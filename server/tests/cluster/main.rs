@@ -15,6 +15,7 @@ mod history;
 mod leadership;
 mod leases;
 mod life;
+mod limits;
 mod mixed;
 mod mixed_auth;
 mod mixed_newer;
