@@ -4,10 +4,20 @@ use crate::{command, paths};
 use anyhow::Result;
 use std::path::PathBuf;
 
-/// Builds the server and the command-line tools as they are shipped, and returns the folder that holds them.
+/// Builds the server and the command-line tools for release, and returns the folder that holds them.
 pub(crate) fn release() -> Result<PathBuf> {
-    command::run(&mut command::cargo(&["build", "--release", "-p", "oxetcd-server", "-p", "oxetcd-cli"]))?;
-    Ok(paths::target().join("release"))
+    with_profile("release")
+}
+
+/// Builds them as they are shipped.
+pub(crate) fn dist() -> Result<PathBuf> {
+    with_profile("dist")
+}
+
+fn with_profile(profile: &str) -> Result<PathBuf> {
+    let build = ["build", "--locked", "--profile", profile, "-p", "oxetcd-server", "-p", "oxetcd-cli"];
+    command::run(&mut command::cargo(&build))?;
+    Ok(paths::target().join(profile))
 }
 
 /// Builds them as they are tested, which is quicker where their speed does not matter: a test of each package has Cargo

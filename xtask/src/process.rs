@@ -51,6 +51,7 @@ impl Addresses {
 /// A running server.
 pub(crate) struct Server {
     child: Child,
+    command: Command,
     addresses: Addresses,
     log: PathBuf,
 }
@@ -65,17 +66,29 @@ impl Server {
     pub(crate) fn start_at(plan: &Plan<'_>, addresses: Addresses) -> Result<Server> {
         let initial_cluster = format!("{}=http://{}", plan.name, addresses.peer);
         let mut server = Server::spawn(plan, addresses, &initial_cluster)?;
+        server.wait_healthy()?;
+        Ok(server)
+    }
+
+    /// Starts a server that has ended, with the same flags and data, and waits until it is healthy.
+    pub(crate) fn start_again(&mut self) -> Result<()> {
+        self.child = self.command.spawn().context("cannot start the server again")?;
+        self.wait_healthy()
+    }
+
+    /// Waits until it says that it is healthy.
+    pub(crate) fn wait_healthy(&mut self) -> Result<()> {
         let end = Instant::now() + START_LIMIT;
-        while !server.healthy() {
-            if let Some(status) = server.ended()? {
-                bail!("the server ended at its start ({status}); its log:\n{}", server.log_tail());
+        while !self.healthy() {
+            if let Some(status) = self.ended()? {
+                bail!("the server ended at its start ({status}); its log:\n{}", self.log_tail());
             }
             if Instant::now() > end {
-                bail!("the server is not healthy after {START_LIMIT:?}; its log:\n{}", server.log_tail());
+                bail!("the server is not healthy after {START_LIMIT:?}; its log:\n{}", self.log_tail());
             }
             thread::sleep(POLL);
         }
-        Ok(server)
+        Ok(())
     }
 
     /// Starts a member of some cluster and does not wait.
@@ -95,7 +108,7 @@ impl Server {
         let out = File::create(&log).with_context(|| format!("cannot write {}", log.display()))?;
         command.stdin(Stdio::null()).stdout(out.try_clone()?).stderr(out);
         let child = command.spawn().with_context(|| format!("cannot start {}", plan.program.display()))?;
-        Ok(Server { child, addresses, log })
+        Ok(Server { child, command, addresses, log })
     }
 
     /// Whether it says now that it is healthy.

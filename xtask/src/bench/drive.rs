@@ -5,7 +5,6 @@
 //! first request is sent, and only what happens from then on is measured.
 
 use super::{sample::Sample, target::Target};
-use crate::process;
 use anyhow::{Context, Result, anyhow};
 use futures::future::try_join_all;
 use std::{
@@ -89,7 +88,7 @@ pub(crate) fn drive<C: Client>(
         wall,
         latencies_us: all.latencies_us,
         cpu_us,
-        rss_kib: target.pid().map(process::peak_rss_kib).transpose()?,
+        rss_kib: target.peak_rss_kib()?,
     })
 }
 
@@ -138,18 +137,15 @@ pub(crate) struct Meter<'a> {
 impl<'a> Meter<'a> {
     /// The first moment.
     pub(crate) fn start(target: &'a Target) -> Self {
-        if let Some(pid) = target.pid() {
-            process::reset_peak(pid);
-        }
-        let cpu_us = target.pid().and_then(|pid| process::cpu_us(pid).ok());
+        target.reset_peak();
+        let cpu_us = target.cpu_us().ok().flatten();
         Meter { target, start: Instant::now(), cpu_us }
     }
 
     /// The second moment; the CPU time is `None` when the server's process is not known.
     pub(crate) fn stop(self) -> Result<(std::time::Duration, Option<u64>)> {
         let wall = self.start.elapsed();
-        let now_us =
-            self.target.pid().map(process::cpu_us).transpose().context("the server ended under load")?;
+        let now_us = self.target.cpu_us().context("the server ended under load")?;
         Ok((wall, now_us.zip(self.cpu_us).map(|(now, before)| now.saturating_sub(before))))
     }
 }

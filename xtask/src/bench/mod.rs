@@ -6,12 +6,13 @@
 
 mod drive;
 pub(crate) mod paced;
+mod page;
 mod report;
 mod sample;
 mod scenario;
 pub(crate) mod target;
 
-use crate::{build, command, compat};
+use crate::{build, command, compat, official, paths};
 use anyhow::{Context, Result, bail};
 use clap::Args;
 use report::Report;
@@ -50,10 +51,21 @@ pub(crate) struct Options {
     /// Also writes the figures here, tab-separated.
     #[arg(long)]
     out: Option<PathBuf>,
+    /// Measures one and three members, maintenance and a restart, and rewrites the figures and plots of this page.
+    /// Without `--server`: the current official release, and ours with bolt and with LMDB.
+    #[arg(long, value_name = "FILE", num_args = 0..=1, default_missing_value = "docs/performance.md")]
+    #[arg(conflicts_with_all = ["endpoint", "scenario", "out"])]
+    page: Option<PathBuf>,
+    /// Our server, instead of building it with the `dist` profile.
+    #[arg(long, value_name = "PROGRAM", conflicts_with_all = ["server", "endpoint"])]
+    ours: Option<PathBuf>,
+    /// Does not rebuild the load generator with optimisation. It then limits the rates: for trying the task only.
+    #[arg(long)]
+    unoptimised: bool,
 }
 
 pub(crate) fn run(options: &Options) -> Result<()> {
-    if cfg!(debug_assertions) {
+    if cfg!(debug_assertions) && !options.unoptimised {
         return run_optimised();
     }
     let sources = sources(options)?;
@@ -61,6 +73,9 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     let scenarios = if options.scenario.is_empty() { &all } else { &options.scenario };
     if !(options.scale > 0.0 && options.scale.is_finite()) {
         bail!("--scale must be a positive number");
+    }
+    if let Some(path) = &options.page {
+        return page::write(&paths::root().join(path), &sources, options);
     }
     let mut report = Report::new(sources.iter().map(|source| source.name.clone()).collect());
     for round in 1..=options.rounds.max(1) {
@@ -104,13 +119,33 @@ fn sources(options: &Options) -> Result<Vec<Source>> {
         sources.push(Source::endpoint(name, address, pid));
     }
     if sources.is_empty() {
-        sources.push(Source::program("official", compat::official()?.join("etcd")));
-        sources.push(Source::program("oxetcd", build::release()?.join("etcd")));
+        sources = usual_sources(options)?;
     }
     for named in &options.server_arg {
         let (name, flag) = named.split_once('=').context("--server-arg wants NAME=FLAG")?;
         let source = sources.iter_mut().find(|source| source.name == name);
         source.with_context(|| format!("no server is named {name}"))?.extra.push(flag.to_owned());
+    }
+    Ok(sources)
+}
+
+fn usual_sources(options: &Options) -> Result<Vec<Source>> {
+    let ours = match &options.ours {
+        Some(program) => program.clone(),
+        None => build::dist()?.join("etcd"),
+    };
+    if options.page.is_none() {
+        return Ok(vec![
+            Source::program("official", compat::official()?.join("etcd")),
+            Source::program("oxetcd", ours),
+        ]);
+    }
+    let theirs = official::release(official::CURRENT)?.join("etcd");
+    let mut sources = vec![Source::program(&format!("etcd {}", official::CURRENT), theirs)];
+    for engine in ["bolt", "lmdb"] {
+        let mut source = Source::program(&format!("oxetcd {engine}"), &ours);
+        source.extra.push(format!("--backend={engine}"));
+        sources.push(source);
     }
     Ok(sources)
 }

@@ -40,9 +40,21 @@ pub(crate) async fn pace<F>(total: usize, per_s: u32, send: impl Fn(usize) -> F)
 where
     F: Future<Output = Result<(), Status>> + Send + 'static,
 {
+    pace_while(|number| number < total, per_s, send).await
+}
+
+/// Sends `per_s` requests a second while `more` holds for the number of the next one.
+pub(crate) async fn pace_while<F>(
+    more: impl Fn(usize) -> bool,
+    per_s: u32,
+    send: impl Fn(usize) -> F,
+) -> Waits
+where
+    F: Future<Output = Result<(), Status>> + Send + 'static,
+{
     let waits = Arc::new(Mutex::new(Waits::default()));
     let (start, mut tasks) = (Instant::now(), JoinSet::new());
-    for number in 0..total {
+    for number in (0..).take_while(|number| more(*number)) {
         let due = start + Duration::from_secs(1) * number as u32 / per_s;
         tokio::time::sleep_until(due.into()).await;
         let (answer, waits) = (send(number), waits.clone());

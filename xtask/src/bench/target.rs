@@ -1,10 +1,12 @@
 //! A server under load.
 
-use crate::process::{Plan, Server};
-use anyhow::{Context, Result};
+use crate::process::{self, Addresses, Plan, Server};
+use anyhow::{Context, Result, bail};
+use oxetcd_api::etcdserverpb::StatusRequest;
+use oxetcd_grpc::etcdserverpb::maintenance_client::MaintenanceClient;
 use std::{
     path::{Path, PathBuf},
-    time::Duration,
+    time::{Duration, Instant},
 };
 use tempfile::TempDir;
 use tonic::transport::{Channel, Endpoint};
@@ -38,56 +40,127 @@ impl Source {
     }
 }
 
-/// A server that can be driven.
+/// A server or a cluster that can be driven.
 pub(crate) struct Target {
     uri: String,
-    pid: Option<u32>,
-    // Declared before the folder, so that the server stops before its data goes.
-    server: Option<Server>,
+    /// The process of a server that was not started here.
+    foreign_pid: Option<u32>,
+    servers: Vec<Server>,
     _dir: Option<TempDir>,
 }
 
 impl Target {
     /// Starts the server, if it is one to start.
     pub(crate) fn open(source: &Source, dir: Option<&Path>) -> Result<Target> {
-        match &source.kind {
+        Target::cluster(source, dir, 1)
+    }
+
+    /// The same with several members. Requests go to the leader, so that the election does not decide the result.
+    pub(crate) fn cluster(source: &Source, dir: Option<&Path>, members: usize) -> Result<Target> {
+        let program = match &source.kind {
+            Kind::Program(program) => program,
             Kind::Endpoint { address, pid } => {
-                Ok(Target { uri: format!("http://{address}"), pid: *pid, server: None, _dir: None })
+                let uri = format!("http://{address}");
+                return Ok(Target { uri, foreign_pid: *pid, servers: Vec::new(), _dir: None });
             }
-            Kind::Program(program) => {
-                let dir = match dir {
-                    Some(dir) => TempDir::with_prefix_in("bench-", dir),
-                    None => TempDir::with_prefix("bench-"),
-                }
-                .context("no room for the server's data")?;
-                let mut extra = vec![format!("--quota-backend-bytes={}", 8_u64 << 30)];
-                extra.extend(source.extra.iter().cloned());
-                let plan = Plan { program, name: "bench", dir: dir.path(), extra: &extra };
-                let server = Server::start(&plan).with_context(|| format!("server {}", source.name))?;
-                let (uri, pid) = (format!("http://{}", server.client()), Some(server.pid()));
-                Ok(Target { uri, pid, server: Some(server), _dir: Some(dir) })
-            }
+        };
+        let dir = match dir {
+            Some(dir) => TempDir::with_prefix_in("bench-", dir),
+            None => TempDir::with_prefix("bench-"),
         }
+        .context("no room for the server's data")?;
+        let mut extra = vec![format!("--quota-backend-bytes={}", 8_u64 << 30)];
+        extra.extend(source.extra.iter().cloned());
+        let all: Vec<_> = (1..=members).map(|number| (format!("m{number}"), Addresses::free())).collect();
+        let initial: Vec<_> = all.iter().map(|(name, at)| format!("{name}=http://{}", at.peer)).collect();
+        let mut servers = Vec::new();
+        for (name, at) in &all {
+            let plan = Plan { program, name, dir: dir.path(), extra: &extra };
+            servers.push(Server::spawn(&plan, *at, &initial.join(","))?);
+        }
+        for server in &mut servers {
+            server.wait_healthy().with_context(|| format!("server {}", source.name))?;
+        }
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        let leader = runtime.block_on(leader(&servers))?;
+        servers.swap(0, leader);
+        Ok(Target {
+            uri: format!("http://{}", servers[0].client()),
+            foreign_pid: None,
+            servers,
+            _dir: Some(dir),
+        })
     }
 
     /// A new connection.
     pub(crate) async fn connect(&self) -> Result<Channel> {
-        let endpoint = Endpoint::from_shared(self.uri.clone())?.connect_timeout(CONNECT_LIMIT);
-        endpoint.connect().await.with_context(|| format!("cannot connect to {}", self.uri))
+        connect(&self.uri).await
     }
 
     /// Where a server that was started here listens.
     pub(crate) fn address(&self) -> Option<std::net::SocketAddr> {
-        self.server.as_ref().map(Server::client)
+        self.servers.first().map(Server::client)
     }
 
-    /// Process to measure, if there is one on this machine.
-    pub(crate) fn pid(&self) -> Option<u32> {
-        self.pid
+    /// Kills the server and starts it again. Returns the time until it is healthy.
+    pub(crate) fn restart(&mut self) -> Result<Duration> {
+        let server = self.servers.first_mut().context("the server was not started here")?;
+        server.kill()?;
+        let began = Instant::now();
+        server.start_again()?;
+        Ok(began.elapsed())
+    }
+
+    fn pids(&self) -> impl Iterator<Item = u32> {
+        self.servers.iter().map(Server::pid).chain(self.foreign_pid)
+    }
+
+    fn sum(&self, figure: fn(u32) -> Result<u64>) -> Result<Option<u64>> {
+        self.pids().try_fold(None, |sum, pid| Ok(Some(sum.unwrap_or(0) + figure(pid)?)))
+    }
+
+    /// CPU time of all members; `None` when their processes are not known.
+    pub(crate) fn cpu_us(&self) -> Result<Option<u64>> {
+        self.sum(process::cpu_us)
+    }
+
+    /// The sum of the members' peaks of memory since [`Target::reset_peak`].
+    pub(crate) fn peak_rss_kib(&self) -> Result<Option<u64>> {
+        self.sum(process::peak_rss_kib)
+    }
+
+    pub(crate) fn reset_peak(&self) {
+        self.pids().for_each(process::reset_peak);
     }
 
     /// What a failed server logged last.
     pub(crate) fn log_tail(&self) -> String {
-        self.server.as_ref().map_or_else(String::new, |server| format!("; its log:\n{}", server.log_tail()))
+        self.servers.first().map_or_else(String::new, |server| format!("; its log:\n{}", server.log_tail()))
     }
+}
+
+impl Drop for Target {
+    /// The data is thrown away, so a clean stop would only take time.
+    fn drop(&mut self) {
+        for server in &mut self.servers {
+            let _ = server.kill();
+        }
+    }
+}
+
+async fn connect(uri: &str) -> Result<Channel> {
+    let endpoint = Endpoint::from_shared(uri.to_owned())?.connect_timeout(CONNECT_LIMIT);
+    endpoint.connect().await.with_context(|| format!("cannot connect to {uri}"))
+}
+
+/// The position of the leader.
+async fn leader(servers: &[Server]) -> Result<usize> {
+    for (at, server) in servers.iter().enumerate() {
+        let channel = connect(&format!("http://{}", server.client())).await?;
+        let status = MaintenanceClient::new(channel).status(StatusRequest {}).await?.into_inner();
+        if status.header.is_some_and(|header| header.member_id == status.leader) {
+            return Ok(at);
+        }
+    }
+    bail!("the cluster has no leader")
 }

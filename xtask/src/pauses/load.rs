@@ -3,14 +3,14 @@
 use super::report::Part;
 use crate::{
     bench::{
-        paced::pace,
+        paced::{Waits, pace, pace_while},
         target::{MAX_ANSWER_BYTES, Target},
     },
     scrape::Scrape,
 };
 use anyhow::{Context, Result};
 use bytes::Bytes;
-use futures::future::try_join_all;
+use futures::{FutureExt, future::try_join_all};
 use oxetcd_api::etcdserverpb::{
     CompactionRequest, DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, StatusRequest, TxnRequest,
     request_op::Request,
@@ -26,7 +26,7 @@ const PREPARE_WIDTH: usize = 400;
 /// Keys that one transaction deletes.
 const DELETES: usize = 100;
 /// More of the commit loop's turns than one are over by then.
-const SETTLE: Duration = Duration::from_secs(3);
+pub(super) const SETTLE: Duration = Duration::from_secs(3);
 
 /// Connections, and what is asked over them.
 pub(super) struct Load {
@@ -83,7 +83,7 @@ impl Load {
         try_join_all((0..PREPARE_WIDTH).map(worker)).await.map(drop)
     }
 
-    /// Deletes so many of a hundred keys, all over the key space, and compacts.
+    /// Deletes so many of a hundred keys, all over the key space.
     pub(super) async fn delete(&self, percent: usize) -> Result<()> {
         let gone: Vec<usize> = (0..self.keys).filter(|number| number % 100 < percent).collect();
         let worker = async |first: usize| -> Result<()> {
@@ -96,11 +96,14 @@ impl Load {
             }
             Ok(())
         };
-        try_join_all((0..CONNECTIONS).map(worker)).await?;
+        try_join_all((0..CONNECTIONS).map(worker)).await.map(drop)
+    }
+
+    /// Compacts all history, and waits until its records are gone.
+    pub(super) async fn compact(&self) -> Result<()> {
         let now = self.kv(0).range(RangeRequest { key: key(0), ..Default::default() }).await?.into_inner();
         let revision = now.header.context("a header")?.revision;
         self.kv(0).compact(CompactionRequest { revision, physical: true }).await?;
-        tokio::time::sleep(SETTLE).await;
         Ok(())
     }
 
@@ -110,6 +113,21 @@ impl Load {
         let status = maintenance.status(StatusRequest {}).await?.into_inner();
         let mib = |bytes: i64| bytes >> 20;
         Ok(format!("{} MiB, {} in use", mib(status.db_size), mib(status.db_size_in_use)))
+    }
+
+    /// Sends puts for as long as `work` takes, and at least one.
+    pub(super) async fn puts_during<T>(&self, work: impl Future<Output = Result<T>>) -> Result<Waits> {
+        let over = CancellationToken::new();
+        let puts = pace_while(
+            |number| number == 0 || !over.is_cancelled(),
+            self.per_s,
+            |number| {
+                let (mut kv, put) = (self.kv(number), self.put(scattered(number, self.keys)));
+                async move { kv.put(put).await.map(drop) }
+            },
+        );
+        let (waits, done) = tokio::join!(puts, work.inspect(|_| over.cancel()));
+        done.map(|_| waits)
     }
 
     /// Lets requests come for `length`, and `work` go on beside them. Work that does not end by itself ends when the

@@ -7,6 +7,9 @@
 mod load;
 mod neighbour;
 mod report;
+pub(crate) mod survey;
+
+pub(crate) use report::machine_load;
 
 use crate::bench::{
     self,
@@ -68,7 +71,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     }
     let program = match &options.server {
         Some(program) => program.clone(),
-        None => build::release()?.join("etcd"),
+        None => build::dist()?.join("etcd"),
     };
     let mut source = Source::program("ours", program);
     source.extra.clone_from(&options.server_arg);
@@ -88,6 +91,8 @@ async fn filled(options: &Options, target: &Target) -> Result<Load> {
     let load = Load::new(target, options.keys(), options.value_bytes, options.per_s).await?;
     load.fill().await?;
     load.delete(options.deleted_percent).await?;
+    load.compact().await?;
+    tokio::time::sleep(load::SETTLE).await;
     Ok(load)
 }
 
@@ -104,7 +109,7 @@ async fn measure(options: &Options, target: &Target, elsewhere: Option<&Target>)
         options.deleted_percent,
         load.room().await?,
         options.per_s,
-        report::machine_load()
+        machine_load()
     );
     let length = Duration::from_secs_f64(options.seconds);
     let mut all = report::Report::default();

@@ -66,7 +66,7 @@ impl Report {
 }
 
 /// Median, p99 and longest, in milliseconds.
-fn figures(waits: &Waits) -> [f64; 3] {
+pub(super) fn figures(waits: &Waits) -> [f64; 3] {
     let sorted = waits.sorted_us();
     let last = sorted.len().saturating_sub(1);
     [0.5, 0.99, 1.0].map(|share| {
@@ -76,7 +76,7 @@ fn figures(waits: &Waits) -> [f64; 3] {
 }
 
 /// The load of the machine over the last minute.
-pub(super) fn machine_load() -> String {
+pub(crate) fn machine_load() -> String {
     let text = std::fs::read_to_string("/proc/loadavg").unwrap_or_default();
     text.split_whitespace().next().unwrap_or("unknown").to_owned()
 }

@@ -3,12 +3,9 @@
 //! Here the load comes at a fixed pace, whatever the server does; see [`paced`](crate::bench::paced).
 
 use super::{Sample, Target, data};
-use crate::{
-    bench::{
-        drive::Meter,
-        paced::{Waits, pace},
-    },
-    process,
+use crate::bench::{
+    drive::Meter,
+    paced::{Waits, pace},
 };
 use anyhow::{Result, anyhow};
 use oxetcd_api::etcdserverpb::{
@@ -119,7 +116,7 @@ pub(super) fn run(target: &Target, mix: Mix, seconds: f64) -> Result<Sample> {
             first_error: times.first_error,
             wall,
             cpu_us,
-            rss_kib: target.pid().map(process::peak_rss_kib).transpose()?,
+            rss_kib: target.peak_rss_kib()?,
         })
     })
 }

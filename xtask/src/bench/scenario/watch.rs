@@ -2,7 +2,6 @@
 //! the moment at which its put was sent.
 
 use super::{Sample, Target, data, drive::Meter, target::MAX_ANSWER_BYTES};
-use crate::process;
 use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
 use futures::future::{try_join, try_join_all};
@@ -39,7 +38,7 @@ pub(super) fn run(target: &Target, puts: usize) -> Result<Sample> {
         let (wall, cpu_us) = meter.stop()?;
         let mut latencies_us: Vec<u32> = received.into_iter().flatten().collect();
         latencies_us.sort_unstable();
-        let rss_kib = target.pid().map(process::peak_rss_kib).transpose()?;
+        let rss_kib = target.peak_rss_kib()?;
         let requests = latencies_us.len();
         Ok(Sample { requests, errors: 0, first_error: None, wall, latencies_us, cpu_us, rss_kib })
     })

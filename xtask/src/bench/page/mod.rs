@@ -1,0 +1,138 @@
+//! `cargo xtask bench --page`: the measured part of docs/performance.md, and its plots.
+
+mod plot;
+mod table;
+
+use super::{
+    Options,
+    scenario::Scenario,
+    target::{Source, Target},
+};
+use crate::{
+    command,
+    pauses::{self, survey},
+};
+use anyhow::{Context, Result, bail};
+use std::{env, fs, path::Path, process::Command, thread, time::Duration};
+use table::{Figure, Table};
+
+const BEGIN: &str = "<!-- measured: begin -->\n";
+const END: &str = "<!-- measured: end -->";
+const KEYS: f64 = 500_000.0;
+/// How long work without an end of its own is measured.
+const PART_S: f64 = 4.0;
+
+const ONE_MEMBER: &[(Scenario, &str)] = &[
+    (Scenario::Put1, "Put, 1 client"),
+    (Scenario::Put1000, "Put, 1,000 clients"),
+    (Scenario::Txn8, "8-put transaction, 100 clients"),
+    (Scenario::RangeLin, "Get, 1,000 clients"),
+    (Scenario::Range1000, "1,000-key range, 10 clients"),
+];
+const THREE_MEMBERS: &[(Scenario, &str)] = &[
+    (Scenario::Put1, "3 members: put, 1 client"),
+    (Scenario::Put1000, "3 members: put, 1,000 clients"),
+    (Scenario::RangeLin, "3 members: get, 1,000 clients"),
+];
+const PLOTS: [(Figure, &str, &str); 3] = [
+    (Figure::Rate, "rate", "Requests a second (more is better)"),
+    (Figure::Memory, "memory", "Peak memory in MiB (less is better)"),
+    (Figure::Longest, "pauses", "Longest put in ms (less is better)"),
+];
+
+/// Measures all servers and replaces what stands between the page's marks. A failed request leaves the page as it is.
+pub(super) fn write(path: &Path, sources: &[Source], options: &Options) -> Result<()> {
+    let page = fs::read_to_string(path).with_context(|| format!("cannot read {}", path.display()))?;
+    let unmarked = || format!("{} needs the lines {} and {END}", path.display(), BEGIN.trim());
+    let (before, rest) = page.split_once(BEGIN).with_context(unmarked)?;
+    let (_, after) = rest.split_once(END).with_context(unmarked)?;
+    let mut text = conditions(options)?;
+    let mut table = Table::new(sources.iter().map(|source| source.name.clone()).collect());
+    for _ in 0..options.rounds.max(1) {
+        for (column, source) in sources.iter().enumerate() {
+            let mut record = |load: &str, figure, value| table.add(load, figure, column, value);
+            requests(source, options, &mut record)?;
+            maintenance(source, options, &mut record)?;
+        }
+    }
+    for (figure, name, title) in PLOTS {
+        let file = format!("performance-{name}.svg");
+        fs::write(path.with_file_name(&file), plot::bars(title, &table, figure))
+            .with_context(|| format!("cannot write {file}"))?;
+        text += &format!("![{title}]({file})\n\n");
+    }
+    print!("{table}");
+    fs::write(path, format!("{before}{BEGIN}{text}{table}\n{END}{after}"))
+        .with_context(|| format!("cannot write {}", path.display()))
+}
+
+fn requests(source: &Source, options: &Options, record: &mut impl FnMut(&str, Figure, f64)) -> Result<()> {
+    for (members, scenarios) in [(1, ONE_MEMBER), (3, THREE_MEMBERS)] {
+        let target = Target::cluster(source, options.dir.as_deref(), members)?;
+        for (scenario, load) in scenarios {
+            let sample = scenario
+                .run(&target, options.threads.max(1), options.scale)
+                .with_context(|| format!("{load} on {}{}", source.name, target.log_tail()))?;
+            eprintln!("{:<12} {load:<32} {sample}", source.name);
+            if let Some(error) = &sample.first_error {
+                bail!("{load} on {}: {error}", source.name);
+            }
+            record(load, Figure::Rate, sample.rate());
+            record(load, Figure::P99, sample.quantile_us(0.99) / 1e3);
+            record(load, Figure::Cpu, sample.cpu_per_request_us());
+            if *scenario == Scenario::Put1000 {
+                record(load, Figure::Memory, sample.rss_mib());
+            }
+        }
+    }
+    Ok(())
+}
+
+fn maintenance(source: &Source, options: &Options, record: &mut impl FnMut(&str, Figure, f64)) -> Result<()> {
+    let mut target = Target::open(source, options.dir.as_deref())?;
+    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
+    let length = Duration::try_from_secs_f64(PART_S * options.scale)?;
+    let latencies = runtime
+        .block_on(survey::run(&target, keys(options), length))
+        .with_context(|| format!("maintenance on {}{}", source.name, target.log_tail()))?;
+    for latency in latencies {
+        let load = format!("Puts beside {}", latency.during);
+        record(&load, Figure::P99, latency.p99_ms);
+        record(&load, Figure::Longest, latency.longest_ms);
+    }
+    let peak_mib = |target: &Target| -> Result<f64> {
+        Ok(target.peak_rss_kib()?.context("no process to measure")? as f64 / 1024.0)
+    };
+    record("Maintenance and scans", Figure::Memory, peak_mib(&target)?);
+    let load = "Restart after kill -9";
+    record(load, Figure::UntilHealthy, target.restart()?.as_secs_f64());
+    record(load, Figure::Memory, peak_mib(&target)?);
+    Ok(())
+}
+
+fn keys(options: &Options) -> usize {
+    (KEYS * options.scale).ceil() as usize
+}
+
+/// When, where and how the figures are taken.
+fn conditions(options: &Options) -> Result<String> {
+    let date = command::output_of(Command::new("date").args(["-u", "+%F"]))?;
+    let cpus = fs::read_to_string("/proc/cpuinfo")?;
+    let model = cpus.lines().find_map(|line| Some(line.strip_prefix("model name")?.split_once(": ")?.1));
+    let arguments: Vec<String> = env::args().skip(1).collect();
+    Ok(format!(
+        "Measured on {date} on {cores} cores ({model}; load average {load} beforehand), {rounds}:\n\n\
+         ```sh\ncargo xtask {arguments}\n```\n\n\
+         Values are 256 bytes; gets are linearizable. With three members, clients call the leader, and CPU and memory\n\
+         are sums. Maintenance and restart use {keys} keys, a quarter of them deleted, and {puts} puts a second, each\n\
+         timed from when it was due.\n\n",
+        date = date.trim(),
+        cores = thread::available_parallelism()?,
+        model = model.unwrap_or(env::consts::ARCH),
+        load = pauses::machine_load(),
+        rounds = if options.rounds > 1 { "as medians of all rounds" } else { "in one round" },
+        arguments = shlex::try_join(arguments.iter().map(String::as_str))?,
+        keys = table::number(keys(options) as f64),
+        puts = table::number(survey::PUTS_PER_S.into()),
+    ))
+}

@@ -1,0 +1,67 @@
+//! The latency of puts during each kind of heavy work, once, for the page of performance.
+
+use super::{
+    load::{Load, SETTLE},
+    neighbour::Neighbour,
+    report::figures,
+};
+use crate::bench::target::{MAX_ANSWER_BYTES, Target};
+use anyhow::{Result, bail};
+use oxetcd_api::etcdserverpb::SnapshotRequest;
+use oxetcd_grpc::etcdserverpb::maintenance_client::MaintenanceClient;
+use std::time::Duration;
+use tokio::time::sleep;
+use tokio_util::sync::CancellationToken;
+
+pub(crate) const PUTS_PER_S: u32 = 1_000;
+const VALUE_BYTES: usize = 256;
+/// Gives the compaction and the defragmentation something to remove.
+const DELETED_PERCENT: usize = 25;
+
+/// What puts waited for during one kind of work.
+pub(crate) struct Latency {
+    pub(crate) during: &'static str,
+    pub(crate) p99_ms: f64,
+    pub(crate) longest_ms: f64,
+}
+
+/// Fills the server with `keys` and measures it. Work without an end of its own lasts for `length`.
+pub(crate) async fn run(target: &Target, keys: usize, length: Duration) -> Result<Vec<Latency>> {
+    let load = Load::new(target, keys, VALUE_BYTES, PUTS_PER_S).await?;
+    load.fill().await?;
+    load.delete(DELETED_PERCENT).await?;
+    sleep(SETTLE.min(length)).await;
+    let wait = async |over: CancellationToken| {
+        sleep(length).await;
+        over.cancel();
+        Ok(())
+    };
+    let scans = async {
+        let over = CancellationToken::new();
+        tokio::try_join!(Neighbour::Scan.work(&load, over.clone()), wait(over))
+    };
+    let parts = [
+        ("nothing", load.puts_during(wait(CancellationToken::new())).await?),
+        ("snapshot", load.puts_during(snapshot(&load)).await?),
+        ("compaction", load.puts_during(load.compact()).await?),
+        ("defragmentation", load.puts_during(Neighbour::Defrag.work(&load, CancellationToken::new())).await?),
+        // Last, because the server may go on with the scan that is cancelled.
+        ("full scans", load.puts_during(scans).await?),
+    ];
+    let mut all = Vec::new();
+    for (during, waits) in parts {
+        if let Some(error) = &waits.first_error {
+            bail!("{} puts failed beside {during}, first: {error}", waits.errors);
+        }
+        let [_, p99_ms, longest_ms] = figures(&waits);
+        all.push(Latency { during, p99_ms, longest_ms });
+    }
+    Ok(all)
+}
+
+async fn snapshot(load: &Load) -> Result<()> {
+    let mut client = MaintenanceClient::new(load.own_channel()).max_decoding_message_size(MAX_ANSWER_BYTES);
+    let mut pieces = client.snapshot(SnapshotRequest {}).await?.into_inner();
+    while pieces.message().await?.is_some() {}
+    Ok(())
+}
