@@ -2,9 +2,9 @@
 FROM rust:1-bookworm AS build
 WORKDIR /src
 COPY . .
-# Without the lines of backtraces, which take 190 MB.
-RUN cargo build --locked --release -p oxetcd-server -p oxetcd-cli --bin etcd --bin etcdctl --bin etcdutl \
-    && strip target/release/etcd target/release/etcdctl target/release/etcdutl
+RUN cargo xtask dist --format tar \
+    && mkdir /unpacked \
+    && tar -xzf target/packages/oxetcd-*.tar.gz --strip-components=1 -C /unpacked
 
 FROM debian:bookworm-slim
 RUN apt-get update \
@@ -12,7 +12,7 @@ RUN apt-get update \
     && rm -rf /var/lib/apt/lists/* \
     && useradd --system --home-dir /var/lib/etcd --shell /usr/sbin/nologin etcd \
     && install -d -o etcd -g etcd -m 0700 /var/lib/etcd
-COPY --from=build /src/target/release/etcd /src/target/release/etcdctl /src/target/release/etcdutl /usr/local/bin/
+COPY --from=build /unpacked /usr/local
 COPY packaging/etcd.conf.yml /etc/etcd/etcd.conf.yml
 USER etcd
 WORKDIR /var/lib/etcd

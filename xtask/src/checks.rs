@@ -3,7 +3,7 @@
 //! `verify` only reads and `fix` only changes, so one can be trusted before a commit and the other undone after
 //! it. `ci` is `verify` plus the tests that are too heavy for `cargo test --workspace`.
 
-use crate::{command, compat, differential, life, mixed, official, paths, tidy};
+use crate::{command, compat, differential, life, manual, mixed, official, paths, tidy};
 use anyhow::{Result, bail};
 use clap::{Args, ValueEnum};
 use std::{
@@ -79,6 +79,7 @@ pub(crate) fn ci(options: &CiOptions) -> Result<()> {
     if options.compat == Compat::Never {
         return Ok(());
     }
+    manual::run(&manual::Options::default())?;
     compat::run_clients_at_hand()?;
     match (options.compat, official::release(official::CURRENT)) {
         (_, Ok(current)) => judged_by(&current)?,

@@ -11,6 +11,8 @@
 //! | `bench` | drives servers with one load, side by side |
 //! | `mixed` | runs members of the official etcd and ours in one cluster |
 //! | `cuts` | cuts the power of a member a thousand times |
+//! | `dist` | makes the tarball, the Debian package and the image |
+//! | `manual` | runs the commands of the manual, and checks its links |
 //! | `certs` | makes certificates to try TLS with |
 //! | `compat` | runs scripted commands against the official programs and ours |
 //! | `differential` | sends random requests to the official server and ours, and compares all answers |
@@ -26,7 +28,9 @@ mod command;
 mod compat;
 mod cuts;
 mod differential;
+mod dist;
 mod life;
+mod manual;
 mod mixed;
 mod official;
 mod paths;
@@ -67,6 +71,10 @@ enum Task {
     Mixed(mixed::Options),
     /// Make certificates to try TLS with: good ones, and such as must be refused.
     Certs(certs::Options),
+    /// Make the tarball, the Debian package and the container image.
+    Dist(dist::Options),
+    /// Run the commands of the manual, and check its links.
+    Manual(manual::Options),
     /// Run scripted commands against the official programs and ours, and compare.
     Compat(compat::Options),
     /// Cut the power of a member under load, again and again, and look for what is lost.
@@ -90,6 +98,8 @@ fn main() -> ExitCode {
         Task::Bench(options) => bench::run(&options),
         Task::Mixed(options) => mixed::run(&options),
         Task::Certs(options) => certs::run(&options),
+        Task::Dist(options) => dist::run(&options),
+        Task::Manual(options) => manual::run(&options),
         Task::Compat(options) => compat::run(&options),
         Task::Cuts(options) => cuts::run(&options),
         Task::Differential(options) => differential::run(&options),

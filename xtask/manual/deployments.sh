@@ -1,0 +1,21 @@
+# Members start and serve with the settings of the compose file and of the static pod. Loopback addresses stand in for
+# the containers' networks.
+needs openssl curl
+for m in 1 2 3; do
+    sed -E "s|//m([123]):|//127.0.1.\1:|g; s|0\.0\.0\.0|127.0.1.$m|; s|/var/lib/etcd|m$m|" \
+        "$CHECKOUT/packaging/compose.yaml" >m$m.yaml
+    env $(grep -o 'ETCD_.*' m$m.yaml) etcd $(grep -o -e "--name=m$m.*" m$m.yaml) 2>m$m.log &
+done
+eventually etcdctl --endpoints 127.0.1.1:2379 put from compose
+for m in 2 3; do eventually has from compose --endpoints 127.0.1.$m:2379; done
+
+follow docs/security.md "Create certificates"
+sed 's|NODE_IP|127.0.0.2|g; s|/etc/kubernetes/pki/etcd/||; s|/var/lib/etcd|pod|' \
+    "$CHECKOUT/packaging/kubeadm-etcd.yaml" >pod.yaml
+etcd $(grep -o -e '--.*' pod.yaml) 2>pod.log &
+probes=$(sed -nE 's|.*httpGet: \{host: (.*), port: (.*), path: (.*)\}|http://\1:\2\3|p' pod.yaml)
+[ -n "$probes" ]
+for probe in $probes; do eventually curl -fsS "$probe"; done
+export ETCDCTL_ENDPOINTS=https://127.0.0.1:2379 ETCDCTL_CACERT=ca.crt ETCDCTL_CERT=root.crt ETCDCTL_KEY=root.key
+etcdctl put from pod
+has from pod

@@ -1,0 +1,24 @@
+# Runs the script named by $1, with the helpers that all share. Started by `cargo xtask manual`, which isolates it.
+[ $$ = 1 ] || { echo "run this by: cargo xtask manual" >&2; exit 1; }
+set -eu
+ip link set lo up
+
+# Prints the `sh` blocks under heading $2 of page $1; fails if there are none.
+commands() {
+    awk -v wanted="$2" '
+        /^```/ { fenced = !fenced; shell = ($0 == "```sh"); next }
+        !fenced && sub(/^#+ /, "") { heading = $0 }
+        shell && heading == wanted { print; found = 1 }
+        END { exit !found }' "$CHECKOUT/$1"
+}
+# Types them into this shell.
+follow() { commands "$@" >typed.sh; . ./typed.sh; }
+
+skip() { set +x; echo "$*"; exit 77; }
+needs() { for tool; do command -v "$tool" || skip "$tool is not installed"; done; }
+eventually() { until "$@"; do sleep 0.2; done; }
+has() { [ "$(etcdctl get "$1" --print-value-only "${@:3}")" = "$2" ]; }
+exits() { local code=0; "${@:2}" || code=$?; [ $code = "$1" ]; }
+
+set -x
+. "$CHECKOUT/xtask/manual/$1.sh"

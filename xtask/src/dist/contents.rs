@@ -1,0 +1,64 @@
+//! The files of every package.
+
+use super::{man, tree::Tree};
+use crate::{command, paths};
+use anyhow::Result;
+use std::{fs, path::Path, process::Command};
+
+pub(super) const PROGRAMS: [&str; 3] = ["etcd", "etcdctl", "etcdutl"];
+/// They keep their places relative to each other, for the sake of their links.
+const DOCUMENTS: [&str; 10] = [
+    "README.md",
+    "CHANGELOG.md",
+    "ARCHITECTURE.md",
+    "CONTRIBUTING.md",
+    "LICENSE",
+    "docs",
+    "packaging/compose.yaml",
+    "packaging/kubeadm-etcd.yaml",
+    "packaging/grafana",
+    "packaging/prometheus",
+];
+
+/// Where the files go in a package.
+#[derive(Clone, Copy)]
+pub(super) struct Layout<'a> {
+    /// Holds `bin`, `lib` and `share`.
+    pub(super) prefix: &'a str,
+    pub(super) etc: &'a str,
+    /// Whether the prefix ends up as /usr/local, and not as /usr.
+    pub(super) local: bool,
+}
+
+pub(super) fn install(programs: &Path, tree: &Tree, layout: &Layout<'_>) -> Result<()> {
+    let (Layout { prefix, etc, local }, packaging) = (*layout, paths::root().join("packaging"));
+    for name in PROGRAMS {
+        let (program, stripped) = (programs.join(name), tree.place(&format!("{prefix}/bin/{name}"))?);
+        command::output_of(Command::new("strip").arg("-o").arg(stripped).arg(&program))?;
+        tree.write(&format!("{prefix}/share/man/man1/{name}.1"), &man::page(name, &program)?)?;
+    }
+    let zsh = if local { "site-functions" } else { "vendor-completions" };
+    for name in ["etcdctl", "etcdutl"] {
+        for (from, to) in [
+            (format!("{name}.bash"), format!("bash-completion/completions/{name}")),
+            (format!("_{name}"), format!("zsh/{zsh}/_{name}")),
+            (format!("{name}.fish"), format!("fish/vendor_completions.d/{name}.fish")),
+        ] {
+            tree.copy(&packaging.join("completions").join(from), &format!("{prefix}/share/{to}"), 0o644)?;
+        }
+    }
+    let unit = fs::read_to_string(packaging.join("etcd.service"))?;
+    let unit = if local { unit.replace("/usr/bin/", "/usr/local/bin/") } else { unit };
+    tree.write(&format!("{prefix}/lib/systemd/system/etcd.service"), &unit)?;
+    tree.copy(&packaging.join("etcd.conf.yml"), &format!("{etc}/etcd/etcd.conf.yml"), 0o644)?;
+    DOCUMENTS.iter().try_for_each(|name| document(name, tree, prefix))
+}
+
+fn document(name: &str, tree: &Tree, prefix: &str) -> Result<()> {
+    let path = paths::root().join(name);
+    if !path.is_dir() {
+        return tree.copy(&path, &format!("{prefix}/share/doc/oxetcd/{name}"), 0o644);
+    }
+    fs::read_dir(path)?
+        .try_for_each(|entry| document(&format!("{name}/{}", entry?.file_name().display()), tree, prefix))
+}

@@ -1,0 +1,48 @@
+//! The Debian package.
+
+use super::{
+    VERSION,
+    contents::{self, Layout, PROGRAMS},
+    tree::Tree,
+};
+use crate::{command::output_of, paths};
+use anyhow::{Context, Result};
+use std::{
+    path::{Path, PathBuf},
+    process::Command,
+};
+
+pub(super) fn make(programs: &Path, out: &Path) -> Result<PathBuf> {
+    let tree = Tree::new()?;
+    contents::install(programs, &tree, &Layout { prefix: "usr", etc: "etc", local: false })?;
+    let libraries =
+        libraries(&tree).context("the Debian package needs dpkg-dev; --format tar,image does not")?;
+    let architecture = output_of(Command::new("dpkg").arg("--print-architecture"))?;
+    let architecture = architecture.trim();
+    let control = format!(
+        "Package: oxetcd\nVersion: {VERSION}-1\nArchitecture: {architecture}\n\
+         Maintainer: The oxetcd developers\nSection: database\nPriority: optional\n\
+         Depends: {libraries}, passwd\nConflicts: etcd-server, etcd-client, etcd\nProvides: etcd\n\
+         Description: etcd, reimplemented in Rust\n The server etcd, and the tools etcdctl and etcdutl.\n"
+    );
+    tree.write("DEBIAN/control", &control)?;
+    tree.write("DEBIAN/conffiles", "/etc/etcd/etcd.conf.yml\n")?;
+    for script in ["postinst", "prerm"] {
+        tree.copy(&paths::root().join("packaging").join(script), &format!("DEBIAN/{script}"), 0o755)?;
+    }
+    let file = out.join(format!("oxetcd_{VERSION}-1_{architecture}.deb"));
+    let flags = ["--root-owner-group", "-Zgzip", "-z6", "--build"];
+    output_of(Command::new("dpkg-deb").args(flags).arg(tree.root()).arg(&file))?;
+    Ok(file)
+}
+
+/// The packages of the shared libraries that the programs need, with their lowest versions.
+fn libraries(tree: &Tree) -> Result<String> {
+    // dpkg-shlibdeps runs only in what looks like a source package.
+    let source = Tree::new()?;
+    source.write("debian/control", "Source: oxetcd\n")?;
+    let programs = PROGRAMS.map(|name| tree.root().join("usr/bin").join(name));
+    let found =
+        output_of(Command::new("dpkg-shlibdeps").arg("-O").args(programs).current_dir(source.root()))?;
+    Ok(found.trim().strip_prefix("shlibs:Depends=").context("dpkg-shlibdeps names no library")?.to_owned())
+}

@@ -1,0 +1,85 @@
+//! The container image, in the format of `docker save`. Making it needs no container engine and no base image.
+
+use super::{
+    VERSION,
+    contents::{self, Layout, PROGRAMS},
+    tree::Tree,
+};
+use crate::command::output_of;
+use anyhow::{Context, Result};
+use serde_json::{Value, json};
+use std::{
+    env::consts::ARCH,
+    path::{Path, PathBuf},
+    process::Command,
+};
+
+const USER: u32 = 999;
+const DATA: &str = "var/lib/etcd";
+/// Where Debian and Fedora keep the system's authorities.
+const CA_BUNDLES: [&str; 2] = ["/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt"];
+
+pub(super) fn make(programs: &Path, out: &Path) -> Result<PathBuf> {
+    let (root, archive) = (file_system(programs)?, Tree::new()?);
+    let layer = archive.place("layer.tar")?;
+    output_of(root.tar("-cf", &layer, 0).args(["--exclude", DATA, "."]))?;
+    output_of(root.tar("-rf", &layer, USER).arg(format!("./{DATA}")))?;
+    let sum = output_of(Command::new("sha256sum").arg(&layer))?;
+    let digest = sum.split_whitespace().next().context("sha256sum printed nothing")?;
+    archive.write("config.json", &config(digest).to_string())?;
+    let tags = ["latest", VERSION].map(|tag| format!("oxetcd:{tag}"));
+    let manifest = json!([{"Config": "config.json", "RepoTags": tags, "Layers": ["layer.tar"]}]);
+    archive.write("manifest.json", &manifest.to_string())?;
+    let file = out.join(format!("{}.image.tar", super::name()));
+    output_of(archive.tar("-cf", &file, 0).args(["manifest.json", "config.json", "layer.tar"]))?;
+    Ok(file)
+}
+
+fn file_system(programs: &Path) -> Result<Tree> {
+    let root = Tree::new()?;
+    contents::install(programs, &root, &Layout { prefix: "usr/local", etc: "etc", local: true })?;
+    for name in PROGRAMS {
+        // Cargo's search path must not decide where libraries lie in the image.
+        let needed = output_of(Command::new("ldd").arg(programs.join(name)).env_remove("LD_LIBRARY_PATH"))?;
+        for library in needed.split_whitespace().filter(|word| word.starts_with('/')) {
+            root.copy(Path::new(library), library, 0o755)?;
+        }
+    }
+    let bundle = CA_BUNDLES.iter().map(Path::new).find(|path| path.exists());
+    root.copy(bundle.context("the image needs the package ca-certificates")?, CA_BUNDLES[0], 0o644)?;
+    root.write("etc/passwd", &format!("root:x:0:0::/:\netcd:x:{USER}:{USER}::/{DATA}:\n"))?;
+    root.write("etc/group", &format!("root:x:0:\netcd:x:{USER}:\n"))?;
+    root.write("etc/nsswitch.conf", "hosts: files dns\n")?;
+    root.folder("tmp", 0o1777)?;
+    root.folder(DATA, 0o700)?;
+    Ok(root)
+}
+
+/// The same settings as in packaging/Dockerfile.
+fn config(layer_digest: &str) -> Value {
+    let architecture = match ARCH {
+        "x86_64" => "amd64",
+        "aarch64" => "arm64",
+        "powerpc64" => "ppc64le",
+        other => other,
+    };
+    json!({
+        "architecture": architecture,
+        "os": "linux",
+        "rootfs": {"type": "layers", "diff_ids": [format!("sha256:{layer_digest}")]},
+        "history": [{"created_by": "cargo xtask dist"}],
+        "config": {
+            "User": format!("{USER}:{USER}"),
+            "Env": ["PATH=/usr/local/bin"],
+            "WorkingDir": format!("/{DATA}"),
+            "Volumes": {format!("/{DATA}"): {}},
+            "ExposedPorts": {"2379/tcp": {}, "2380/tcp": {}},
+            "Entrypoint": ["etcd"],
+            "Cmd": [
+                format!("--data-dir=/{DATA}"),
+                "--listen-client-urls=http://0.0.0.0:2379",
+                "--advertise-client-urls=http://localhost:2379",
+            ],
+        },
+    })
+}

@@ -1,0 +1,70 @@
+//! `cargo xtask dist`: a tarball, a Debian package and a container image, all with the files of [`contents`].
+
+mod contents;
+mod deb;
+mod image;
+mod man;
+mod tree;
+
+use crate::{build, command, paths};
+use anyhow::{Context, Result};
+use clap::{Args, ValueEnum};
+use rustix::{fs::Mode, process::umask};
+use std::{
+    env::consts::{ARCH, OS},
+    fs,
+    path::{Path, PathBuf},
+};
+use tree::Tree;
+
+const VERSION: &str = env!("CARGO_PKG_VERSION");
+
+#[derive(Args)]
+pub(crate) struct Options {
+    /// Folder with etcd, etcdctl and etcdutl for this machine; by default they are built with the `dist` profile.
+    #[arg(long)]
+    programs: Option<PathBuf>,
+    /// Packages to make, comma-separated.
+    #[arg(long, value_delimiter = ',', default_value = "tar,image,deb")]
+    format: Vec<Format>,
+    /// Folder for them; target/packages by default.
+    #[arg(long)]
+    out: Option<PathBuf>,
+}
+
+#[derive(Clone, Copy, ValueEnum)]
+enum Format {
+    Tar,
+    Deb,
+    Image,
+}
+
+pub(crate) fn run(options: &Options) -> Result<()> {
+    let programs = options.programs.clone().map_or_else(build::dist, Ok)?;
+    let out = options.out.clone().unwrap_or_else(|| paths::target().join("packages"));
+    fs::create_dir_all(&out).with_context(|| format!("cannot make {}", out.display()))?;
+    // Modes in the packages must not depend on the builder's settings.
+    umask(Mode::WGRP | Mode::WOTH);
+    for format in &options.format {
+        let package = match format {
+            Format::Tar => tarball(&programs, &out),
+            Format::Deb => deb::make(&programs, &out),
+            Format::Image => image::make(&programs, &out),
+        };
+        println!("{}", package?.display());
+    }
+    Ok(())
+}
+
+fn name() -> String {
+    format!("oxetcd-{VERSION}-{OS}-{ARCH}")
+}
+
+fn tarball(programs: &Path, out: &Path) -> Result<PathBuf> {
+    let (tree, name) = (Tree::new()?, name());
+    let layout = contents::Layout { prefix: &name, etc: &format!("{name}/etc"), local: true };
+    contents::install(programs, &tree, &layout)?;
+    let file = out.join(format!("{name}.tar.gz"));
+    command::output_of(tree.tar("-czf", &file, 0).arg(name))?;
+    Ok(file)
+}
