@@ -73,7 +73,7 @@ pub const GATES: &[Gate] = &[
     gate("LeaseCheckpointPersist", Stage::Alpha, "Keep what is left of leases over a restart.")
         .but(CHECKPOINTS),
     gate("PriorityRequest", Stage::Alpha, "Admit lease revocations, compactions and alarms under overload.")
-        .but("no request is refused here because many wait, so that none needs to go before others"),
+        .but("these requests are always admitted"),
     gate(
         "SetMemberLocalAddr",
         Stage::Alpha,
