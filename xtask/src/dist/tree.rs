@@ -49,7 +49,7 @@ impl Tree {
     pub(super) fn tar(&self, action: &str, archive: &Path, owner: u32) -> Command {
         let mut tar = Command::new("tar");
         tar.arg(action).arg(archive).args(["--sort=name", "--numeric-owner"]);
-        tar.args([format!("--owner=+{owner}"), format!("--group=+{owner}")]).arg("-C").arg(self.root());
+        tar.args([format!("--owner={owner}"), format!("--group={owner}")]).arg("-C").arg(self.root());
         tar
     }
 }
