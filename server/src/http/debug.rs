@@ -1,17 +1,29 @@
 //! `/debug/vars`: where the member stands in the log, for the curious. etcd adds numbers of the Go run time.
 
 use super::Text;
-use crate::{config::shown_arguments, service::Read};
+use crate::{
+    config::shown_arguments,
+    service::{Others, Read},
+};
+use oxetcd_consensus::node::PeerProgress;
 use serde_json::json;
+use std::time::Duration;
+
+/// A raft loop that waits for its disk must not block this route.
+const RAFT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Answers `/debug/vars`.
-pub(crate) fn vars<M: Read>(member: &M) -> Text {
+pub(crate) async fn vars<M: Read + Others>(member: &M) -> Text {
+    let raft =
+        tokio::time::timeout(RAFT_TIMEOUT, member.raft_status()).await.ok().flatten().unwrap_or_default();
     let (progress, id) = (member.progress(), member.header().member_id);
     let hex = |id: u64| format!("{id:x}");
     let leads = progress.leader == id;
-    let followed =
-        json!({ "match": progress.committed, "next": progress.committed + 1, "state": "StateReplicate" });
-    let others = if leads { json!({ hex(id): followed }) } else { json!({}) };
+    let followed = |peer: &PeerProgress| {
+        let state = if peer.snapshot_pending { "StateSnapshot" } else { "StateReplicate" };
+        (hex(peer.id), json!({ "match": peer.matched, "next": peer.next, "state": state }))
+    };
+    let others: serde_json::Map<_, _> = raft.progress.iter().map(followed).collect();
     let status = json!({
         "id": hex(id),
         "term": progress.term,

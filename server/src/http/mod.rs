@@ -70,7 +70,7 @@ impl<M: Propose + Read + Others> Http<M> {
                     None if request.uri().path() == log_level::PATH => {
                         log_level::answer(&*self.member, request).await
                     }
-                    None => self.told(&request),
+                    None => self.told(&request).await,
                 };
                 answer.into_response()
             }
@@ -107,12 +107,12 @@ impl<M: Propose + Read + Others> Http<M> {
     }
 
     /// Answers what only clients ask.
-    fn told(&self, request: &Request<Incoming>) -> Text {
+    async fn told(&self, request: &Request<Incoming>) -> Text {
         let get = request.method() == Method::GET;
         match request.uri().path() {
             "/version" | "/debug/vars" if !get => Text::method_not_allowed("GET"),
             "/version" => version(&*self.member),
-            "/debug/vars" => debug::vars(&*self.member),
+            "/debug/vars" => debug::vars(&*self.member).await,
             _ => Text::not_found(),
         }
     }
