@@ -77,6 +77,9 @@
 # Answer JSON over HTTP beside gRPC.
 #enable-grpc-gateway: true
 
+# Serve the browser console at /console/, if the gateway is on.
+#enable-console: true
+
 # Answer the v2 API, which weighs nothing until somebody writes to it.
 #enable-v2: true
 

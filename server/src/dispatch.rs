@@ -46,6 +46,8 @@ pub(crate) struct Offer {
     pub(crate) access: Access,
     /// Whether there is a JSON gateway.
     pub(crate) gateway: bool,
+    /// Whether the browser console is served.
+    pub(crate) console: bool,
     /// The v2 API, if there is one.
     pub(crate) v2: Option<V2Api>,
     /// Where calls are written down, if they are.
@@ -263,6 +265,14 @@ impl<M: Propose + Read + Others> Dispatch<M> {
         boxed(async move {
             if let Some(refusal) = this.offer.access.refusal(&request) {
                 return refusal.into_response();
+            }
+            if let Some(refusal) = this.offer.access.foreign_write(&request) {
+                return refusal.into_response();
+            }
+            if this.offer.console
+                && let Some(file) = oxetcd_console::respond(request.method(), request.uri().path())
+            {
+                return file.map(|text| Body::new(http_body_util::Full::<Bytes>::from(text)));
             }
             let through_gateway = this.offer.gateway && gateway::serves(request.uri().path());
             if through_gateway

@@ -201,6 +201,7 @@ impl Member {
                 hosts: config.listen.host_whitelist.clone(),
             },
             gateway: config.listen.grpc_gateway,
+            console: config.listen.grpc_gateway && config.features.console(),
             v2: self.v2(config),
             audit,
         };

@@ -93,9 +93,12 @@ pub const GATES: &[Gate] = &[
     .but("all reads see the open write buffer here, without a copy of it"),
 ];
 
-/// Which gates were set, and to what.
+/// Which gates were set, and to what; and whether the console is on.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct FeatureGates(BTreeMap<&'static str, bool>);
+pub struct FeatureGates {
+    gates: BTreeMap<&'static str, bool>,
+    console_disabled: bool,
+}
 
 impl FeatureGates {
     /// Reads `Name=true,Other=false` on top of what is set already.
@@ -117,7 +120,7 @@ impl FeatureGates {
         for (name, on) in wanted {
             let gate = GATES.iter().find(|gate| gate.name == name);
             let gate = gate.ok_or_else(|| format!("unrecognized feature gate: {name}"))?;
-            next.0.insert(gate.name, on);
+            next.gates.insert(gate.name, on);
         }
         next.spread();
         *self = next;
@@ -127,9 +130,9 @@ impl FeatureGates {
     /// A gate for a whole stage sets those of its gates that are not set by name.
     fn spread(&mut self) {
         for (all, stage) in [(ALL_ALPHA, Stage::Alpha), (ALL_BETA, Stage::Beta)] {
-            let Some(on) = self.0.get(all).copied() else { continue };
+            let Some(on) = self.gates.get(all).copied() else { continue };
             for gate in GATES.iter().filter(|gate| gate.stage == stage) {
-                self.0.entry(gate.name).or_insert(on);
+                self.gates.entry(gate.name).or_insert(on);
             }
         }
     }
@@ -137,7 +140,18 @@ impl FeatureGates {
     /// Whether a gate is on. A name that is no gate is off.
     pub fn enabled(&self, name: &str) -> bool {
         let default = || GATES.iter().any(|gate| gate.name == name && gate.default);
-        self.0.get(name).copied().unwrap_or_else(default)
+        self.gates.get(name).copied().unwrap_or_else(default)
+    }
+
+    /// Whether the browser console is served beside the JSON gateway (`--enable-console`).
+    pub fn console(&self) -> bool {
+        !self.console_disabled
+    }
+
+    /// The same gates, with the browser console on or off.
+    #[must_use]
+    pub fn with_console(self, enabled: bool) -> Self {
+        FeatureGates { console_disabled: !enabled, ..self }
     }
 
     /// Every gate with its state.
@@ -148,7 +162,7 @@ impl FeatureGates {
 
 impl fmt::Display for FeatureGates {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let parts: Vec<String> = self.0.iter().map(|(name, on)| format!("{name}={on}")).collect();
+        let parts: Vec<String> = self.gates.iter().map(|(name, on)| format!("{name}={on}")).collect();
         f.write_str(&parts.join(","))
     }
 }

@@ -199,7 +199,7 @@ impl Config {
             auth: AuthConfig::of(settings),
             log,
             observe: ObserveConfig::of(settings)?,
-            features: settings.gates("feature-gates").clone(),
+            features: settings.gates("feature-gates").clone().with_console(settings.bool("enable-console")),
             notices: Vec::new(),
         };
         let name = config.member.name.clone();

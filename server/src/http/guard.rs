@@ -34,8 +34,7 @@ impl Access {
         if request.extensions().get::<Arc<Identity>>().is_some() {
             return None;
         }
-        let named = request.headers().get(header::HOST).and_then(|host| host.to_str().ok());
-        let host = host_name(named.or_else(|| request.uri().authority().map(|at| at.as_str())).unwrap_or(""));
+        let host = host_name(authority(request));
         if allows(&self.hosts, host) {
             return None;
         }
@@ -46,6 +45,20 @@ impl Access {
              The list keeps web pages from reaching this server (DNS rebinding, CVE-2018-5702).\n"
         );
         Some(Text::error(StatusCode::MISDIRECTED_REQUEST, text))
+    }
+
+    /// The answer to a write from a page whose origin is neither this server nor on the list. Browsers send a simple
+    /// POST without a preflight, so CORS headers alone would hide the response but not prevent the write.
+    pub(crate) fn foreign_write<B>(&self, request: &Request<B>) -> Option<Text> {
+        let headers = request.headers();
+        let origin = headers.get(header::ORIGIN)?.to_str().unwrap_or_default();
+        let is_own = match headers.get("sec-fetch-site") {
+            Some(site) => site == "same-origin",
+            // Browsers send that header only over TLS and to loopback.
+            None => origin.split_once("://").is_some_and(|(_, host)| host == authority(request)),
+        };
+        let allowed = is_own || request.method().is_safe() || allows(&self.origins, origin);
+        (!allowed).then(|| Text::error(StatusCode::FORBIDDEN, "this origin is not on the list of --cors"))
     }
 
     /// The answer to a request for the JSON gateway whose certificate names a user. There a token says who asks; to take
@@ -73,6 +86,12 @@ impl Access {
         }
         headers.insert(header::ACCESS_CONTROL_ALLOW_ORIGIN, origin);
     }
+}
+
+/// Host and port by which the request calls this server.
+fn authority<B>(request: &Request<B>) -> &str {
+    let named = request.headers().get(header::HOST).and_then(|host| host.to_str().ok());
+    named.or_else(|| request.uri().authority().map(|at| at.as_str())).unwrap_or("")
 }
 
 fn allows(list: &BTreeSet<String>, name: &str) -> bool {

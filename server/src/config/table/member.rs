@@ -76,6 +76,7 @@ pub(super) const MEMBER: &[Flag] = &[
     )
     .at("socket-options.reuse-address"),
     flag("enable-grpc-gateway", Bool, "true", "Answer JSON over HTTP beside gRPC."),
+    flag("enable-console", Bool, "true", "Serve the browser console at /console/, if the gateway is on."),
     flag("raft-read-timeout", Duration, "5s", "Longest wait for bytes of a peer; at least 5s.").no_key(),
     flag("enable-v2", Bool, "true", "Answer the v2 API, which weighs nothing until somebody writes to it."),
     flag("raft-write-timeout", Duration, "5s", "Longest wait for a peer to take bytes; at least 5s.")

@@ -114,6 +114,7 @@ fn there_are_no_flags_beyond_those_of_etcd_but_a_few() {
         extra,
         [
             "backend",
+            "enable-console",
             "enable-v2",
             "metrics-prefixes",
             "audit-log",

@@ -1,0 +1,83 @@
+/** One character per byte, as `atob` returns it. Such strings compare in etcd's key order. */
+type Bytes = string;
+/** The keys from `start` up to, but without, `end`. An `end` of "\0" is no bound. */
+type Span = { start: Bytes; end: Bytes };
+type Entry = { key: Bytes; value: Bytes; version: number; created: number; modified: number; lease: string };
+type Change = Entry & { deleted: boolean };
+type Grant = Span & { role: string; type: string; wire: Wire.Permission };
+type Child = Node | string | false | undefined | Child[];
+/** Builds a page; `signal` aborts when the user leaves it. */
+type View = (params: URLSearchParams, signal: AbortSignal) => Child;
+
+/** A row of the tree: a folder if it has `list`. */
+type Item = { key: Bytes; label: string; count?: number; v2?: boolean; list?: Lister };
+/** Loads one page of rows. `next` loads the one after it. */
+type Lister = () => Promise<{ items: Item[]; next?: Lister; note?: string }>;
+
+/** The gateway's JSON: 64-bit numbers are strings, bytes are base64, zero values are absent. */
+declare namespace Wire {
+  type Header = { revision: string; member_id: string };
+  type KeyValue = {
+    key: string;
+    value?: string;
+    version?: string;
+    create_revision?: string;
+    mod_revision: string;
+    lease?: string;
+  };
+  type Permission = { permType?: string; key?: string; range_end?: string };
+  type Member = { ID: string; name?: string; clientURLs?: string[]; isLearner?: boolean };
+  type Alarm = { memberID: string; alarm: string };
+  type Lease = { ID: string; TTL?: string; grantedTTL?: string; keys?: string[] };
+  type Status = {
+    header: Header;
+    version: string;
+    storageVersion?: string;
+    leader?: string;
+    raftTerm: string;
+    raftIndex: string;
+    raftAppliedIndex: string;
+    dbSize?: string;
+    dbSizeInUse?: string;
+    dbSizeQuota?: string;
+    errors?: string[];
+  };
+  type V2Node = {
+    key: string;
+    value?: string;
+    dir?: boolean;
+    nodes?: V2Node[];
+    ttl?: number;
+    createdIndex: number;
+    modifiedIndex: number;
+  };
+  type Responses = {
+    "kv/range": { header: Header; kvs?: KeyValue[]; count?: string; more?: boolean };
+    "kv/txn": { succeeded?: boolean };
+    "lease/grant": Lease;
+    "lease/timetolive": Lease;
+    "lease/leases": { leases?: Lease[] };
+    "cluster/member/list": { members: Member[] };
+    "maintenance/status": Status;
+    "maintenance/alarm": { alarms?: Alarm[] };
+    "auth/authenticate": { token: string };
+    "auth/status": { enabled?: boolean };
+    "auth/user/list": { users?: string[] };
+    "auth/user/get": { roles?: string[] };
+    "auth/role/list": { roles?: string[] };
+    "auth/role/get": { perm?: Permission[] };
+    [other: string]: unknown;
+  };
+  type Streams = {
+    watch: {
+      header: Header;
+      watch_id?: string;
+      created?: boolean;
+      canceled?: boolean;
+      cancel_reason?: string;
+      compact_revision?: string;
+      events?: { type?: string; kv: KeyValue }[];
+    };
+    "maintenance/snapshot": { blob?: string };
+  };
+}

@@ -1,0 +1,94 @@
+// The cluster as this member sees it. The page calls no other host, so it links to the other members' consoles.
+import { call, request } from "../etcd/gateway.js";
+import { hexId, number, size } from "../text/units.js";
+import { badge, button, code, div, facts, h, heading, note, polled, table, titled } from "../ui/dom.js";
+import { compact, defragment, disarm, moveLeader, snapshot } from "./actions.js";
+import { sample } from "./metrics.js";
+import { plots } from "./plots.js";
+
+/** @type {View} */
+export function clusterView(_, signal) {
+  const actions = [
+    button("Snapshot", snapshot),
+    button("Defragment", defragment),
+    button("Compact", compact),
+  ];
+  return div("page stack", heading("This member", actions), polled(overview, signal));
+}
+
+async function overview() {
+  const json = async (path = "") => (await request(path)).json();
+  const [status, { members }, metrics, vars, versions] = await Promise.all([
+    call("maintenance/status"),
+    call("cluster/member/list"),
+    sample(),
+    json("debug/vars"),
+    json("version"),
+  ]);
+  // Listing alarms takes a log entry, so it is done only when the status reports an error.
+  const { alarms = [] } = status.leader && status.errors ? await call("maintenance/alarm") : {};
+  const nameOf = (id = "0") => members.find(({ ID }) => ID === id)?.name ?? hexId(id);
+  const summary = facts({
+    Name: nameOf(status.header.member_id),
+    Leader: status.leader ? nameOf(status.leader) : "none",
+    Version: status.version,
+    "Cluster version": versions.etcdcluster,
+    Keys: number(metrics.keys),
+    "In use": size(status.dbSizeInUse),
+    "On disk": size(status.dbSize),
+    Quota: size(status.dbSizeQuota),
+    Term: number(status.raftTerm),
+    "To apply": `${number(Math.max(0, Number(status.raftIndex) - Number(status.raftAppliedIndex)))} entries`,
+  });
+  members.sort((a, b) => nameOf(a.ID).localeCompare(nameOf(b.ID)));
+  const memberRows = members.map((member) =>
+    rowOf(member, status, metrics.peers, vars["raft.status"].progress),
+  );
+  const alarmRows = alarms.map((alarm) => [
+    badge(alarm.alarm, "bad"),
+    nameOf(alarm.memberID),
+    titled(
+      button("Disarm", () => disarm(alarm)),
+      `${alarm.alarm} on ${hexId(alarm.memberID)}`,
+    ),
+  ]);
+  return [
+    div("card padded", summary),
+    plots(),
+    heading(
+      "Members",
+      status.leader !== status.header.member_id &&
+        note("The leader's console shows lag and moves the leader."),
+    ),
+    table(["Name", "Role", "Connection", "Lag", "ID", "Console", ""], memberRows),
+    heading("Alarms"),
+    table(["Alarm", "Member", ""], alarmRows, status.leader ? "No alarms." : "Unknown without a leader."),
+  ];
+}
+
+/**
+ * @param {Wire.Member} member @param {Wire.Status} status @param {Map<string, number>} peers
+ * @param {Record<string, {match: number}>} progress Empty unless this member leads.
+ */
+function rowOf(member, { leader, header }, peers, progress) {
+  const id = hexId(member.ID);
+  const own = member.ID === header.member_id;
+  const lag = progress[hexId(header.member_id)]?.match - progress[id]?.match;
+  const urls = (member.clientURLs ?? []).map((url) =>
+    div("", /^https?:\/\//.test(url) ? h("a", { href: `${url}/console/#cluster` }, url) : url),
+  );
+  const eligible = leader === header.member_id && !own && !member.isLearner;
+  return [
+    h("b", {}, member.name ?? "not started"),
+    member.ID === leader ? badge("leader", "good") : badge(member.isLearner ? "learner" : "follower"),
+    own ? "this member" : peers.get(id) ? "connected" : badge("unreachable", "bad"),
+    Number.isNaN(lag) ? "–" : `${number(Math.max(0, lag))} entries`,
+    code(id),
+    urls,
+    eligible &&
+      titled(
+        button("Make leader", () => moveLeader(member)),
+        id,
+      ),
+  ];
+}

@@ -1,0 +1,112 @@
+// The open key: its facts, value and history, kept current by a watch.
+import { call } from "../etcd/gateway.js";
+import { range } from "../etcd/kv.js";
+import { keySpan } from "../etcd/spans.js";
+import { repeat } from "../etcd/timing.js";
+import { Watch } from "../etcd/watch.js";
+import { brief } from "../text/bytes.js";
+import { duration, hexId, number, size } from "../text/units.js";
+import { badge, button, code, div, facts, fill, h, loading, note, polled, tabs } from "../ui/dom.js";
+import { copy, destroy, edit, restore } from "./edit.js";
+import { historyOf } from "./history.js";
+import { valueView } from "./value.js";
+
+const REDRAW_MS = 250;
+
+/** @typedef {{revision: number, list(): void, changed(key?: Bytes): void, travel(revision: number): void}} Page */
+
+/** @param {Bytes} key @param {Page} page @param {AbortSignal} signal */
+export function keyDetail(key, page, signal) {
+  const actions = div("row");
+  const body = loading(async () => {
+    const { entries, revision } = await range(keySpan(key), { revision: page.revision });
+    let entry = entries.at(0);
+    /** Outlives a deletion, so the history can still be shown. */
+    let lastSeen = entry;
+    let [tab, news, stale] = ["Value", "", true];
+    let drawn = new AbortController();
+    const position = { format: "", page: 0 };
+    const [summary, content, state, update] = [div(""), div("stack"), div(""), h("div", { role: "status" })];
+    const showTab = (name = tab) => {
+      tab = name;
+      if (tab === "History" && lastSeen) fill(content, historyOf(lastSeen, page));
+      else
+        fill(
+          content,
+          entry ? valueView(entry.value, position) : div("card empty", "This key does not exist."),
+        );
+    };
+    /** Actions apply to the version on the screen, not to one that is yet to be drawn. */
+    let shown = entry;
+    const buttons = actionsOf(() => shown, page);
+    const draw = () => {
+      if (!stale) return;
+      [stale, shown] = [false, lastSeen];
+      drawn.abort();
+      drawn = new AbortController();
+      buttons.forEach(
+        (each, at) => (each.hidden = !lastSeen || (at === 0) === Boolean(entry && !page.revision)),
+      );
+      fill(summary, entry && factsOf(entry, page.revision > 0, AbortSignal.any([signal, drawn.signal])));
+      fill(update, news && badge(news, "warn"));
+      if (news && tab === "Value") showTab();
+    };
+    if (!page.revision) {
+      new Watch([keySpan(key)], revision + 1, {
+        changes(changes) {
+          const last = changes[changes.length - 1];
+          entry = last.deleted ? undefined : last;
+          lastSeen = changes.findLast((change) => !change.deleted) ?? lastSeen;
+          news = `${last.deleted ? "Deleted" : "Updated"} at revision ${number(last.modified)}`;
+          stale = true;
+        },
+        state: (text) => fill(state, badge(text, text === "Watching" ? "good" : "bad")),
+        gap: () => page.changed(key),
+      }).run(signal);
+    }
+    fill(actions, buttons);
+    repeat(draw, REDRAW_MS, signal);
+    return [
+      summary,
+      div("row ruled", tabs(["Value", "History"], tab, showTab, "tabs"), update, state),
+      content,
+    ];
+  });
+  return [div("row heading", h("h1", {}, brief(key, 2000)), actions), body];
+}
+
+/** First the action for a past or deleted key, then those for a present one. @param {() => Entry | undefined} current @param {Page} page */
+function actionsOf(current, page) {
+  /** @param {string} label @param {(entry: Entry) => Promise<Bytes | undefined>} run */
+  const action = (label, run, className = "") => {
+    const click = async (entry = current()) => page.changed(entry && (await run(entry)));
+    return button(label, click, className);
+  };
+  return [
+    action("Restore", restore),
+    action("Edit", edit),
+    action("Rename", (entry) => copy(entry, "Rename")),
+    action("Copy", (entry) => copy(entry, "Copy")),
+    // The deleted key stays open, so it can be restored.
+    action(
+      "Delete",
+      async (entry) => {
+        if (await destroy(entry)) page.list();
+        return undefined;
+      },
+      "danger",
+    ),
+  ];
+}
+
+/** @param {Entry} entry @param {boolean} past @param {AbortSignal} signal */
+function factsOf({ value, version, created, modified, lease }, past, signal) {
+  const left = async () => note(`${duration((await call("lease/timetolive", { ID: lease })).TTL)} left`);
+  return facts({
+    Size: size(value.length),
+    Version: number(version),
+    Created: `rev ${number(created)}`,
+    Modified: `rev ${number(modified)}`,
+    Lease: lease === "0" ? "none" : div("row", code(hexId(lease)), !past && polled(left, signal)),
+  });
+}

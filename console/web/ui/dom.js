@@ -1,0 +1,148 @@
+// Builds elements. Strings always become text nodes, never markup.
+import { repeat } from "../etcd/timing.js";
+import { brief, escaped } from "../text/bytes.js";
+
+const TOAST_MS = 5000;
+
+/** @param {Child} child @returns {(Node | string)[]} */
+const flatten = (child) => (Array.isArray(child) ? child.flatMap(flatten) : child ? [child] : []);
+
+/** @param {Element} element @param {Child[]} children */
+export const fill = (element, ...children) => element.replaceChildren(...flatten(children));
+
+/**
+ * @template {keyof HTMLElementTagNameMap} T
+ * @param {T} tag @param {Record<string, string | number | boolean>} attributes @param {Child[]} children
+ */
+export function h(tag, attributes, ...children) {
+  const element = document.createElement(tag);
+  for (const [name, value] of Object.entries(attributes)) {
+    if (value !== false) element.setAttribute(name, String(value));
+  }
+  fill(element, children);
+  return element;
+}
+
+/** @param {string} className @param {Child[]} children */
+export const div = (className, ...children) => h("div", { class: className }, children);
+/** @param {Child[]} children */
+export const note = (...children) => h("p", { class: "note" }, children);
+/** @param {string} text */
+export const badge = (text, tone = "") => h("span", { class: `badge ${tone}` }, text);
+/** @param {string} text */
+export const code = (text) => h("code", {}, text);
+/** @param {unknown} error */
+export const messageOf = (error) => (error instanceof Error ? error.message : String(error));
+
+/** @param {string} text */
+export function toast(text, tone = "") {
+  document.querySelector(".toast")?.remove();
+  const element = h("div", { class: `toast ${tone}`, role: "alert" }, text);
+  document.body.append(element);
+  setTimeout(() => element.remove(), TOAST_MS);
+}
+
+/** A button that reports the failure of its action. @param {string} label @param {() => unknown} action */
+export function button(label, action, className = "") {
+  const element = h("button", { type: "button", class: className }, label);
+  element.onclick = async () => {
+    try {
+      await action();
+    } catch (error) {
+      toast(messageOf(error), "bad");
+    }
+  };
+  return element;
+}
+
+/** @param {unknown} error @param {() => unknown} [retry] */
+export const problem = (error, retry) =>
+  h("div", { class: "problem", role: "alert" }, messageOf(error), retry && button("Retry", retry));
+
+/** A placeholder that fills itself. @param {() => Promise<Child>} load */
+export function loading(load) {
+  const element = div("stack");
+  const run = async () => {
+    fill(element, note("Loading…"));
+    fill(element, await load().catch((error) => problem(error, run)));
+  };
+  run();
+  return element;
+}
+
+/**
+ * Content that reloads itself. Unchanged elements stay, with their focus, selection, scroll position and handlers,
+ * so a handler's subject must show in its element's attributes.
+ * @param {() => Promise<Child>} load @param {AbortSignal} signal
+ */
+export function polled(load, signal, everyMs = 2000) {
+  const element = div("stack", note("Loading…"));
+  repeat(async () => patch(element, div("stack", await load().catch(problem))), everyMs, signal);
+  return element;
+}
+
+/** @param {ChildNode} shown @param {ChildNode} fresh */
+function patch(shown, fresh) {
+  if (shown.isEqualNode(fresh)) return;
+  if (shown.nodeName === "BUTTON" || !shown.cloneNode().isEqualNode(fresh.cloneNode()))
+    return shown.replaceWith(fresh);
+  const [old, next] = [[...shown.childNodes], [...fresh.childNodes]];
+  next.forEach((child, at) => (old[at] ? patch(old[at], child) : shown.appendChild(child)));
+  old.slice(next.length).forEach((child) => child.remove());
+}
+
+/** @param {HTMLElement} element @param {string} title */
+export const titled = (element, title) => Object.assign(element, { title });
+
+/** Buttons of which one is pressed. @param {string[]} names @param {string} first @param {(name: string) => void} pick */
+export function tabs(names, first, pick, className = "segments") {
+  const select = (name = first) => {
+    buttons.forEach((each, at) => (each.ariaPressed = String(names[at] === name)));
+    pick(name);
+  };
+  const buttons = names.map((name) => button(name, () => select(name)));
+  select();
+  return div(className, buttons);
+}
+
+/** @param {string[]} headings @param {Child[][]} rows */
+export function table(headings, rows, whenEmpty = "None.") {
+  if (rows.length === 0) return div("card empty", whenEmpty);
+  const head = h(
+    "tr",
+    {},
+    headings.map((heading) => h("th", {}, heading)),
+  );
+  const body = rows.map((row) =>
+    h(
+      "tr",
+      {},
+      row.map((cell, at) => h("td", { "data-label": headings[at] }, div("", cell))),
+    ),
+  );
+  return div("card", h("table", {}, h("thead", {}, head), h("tbody", {}, body)));
+}
+
+/** @param {string} title @param {Child[]} actions */
+export const heading = (title, ...actions) => div("row heading", h("h2", {}, title), div("row", actions));
+
+/** @param {Record<string, Child>} pairs */
+export const facts = (pairs) =>
+  h(
+    "dl",
+    {},
+    Object.entries(pairs).map(([name, value]) => div("", h("dt", {}, name), h("dd", {}, value))),
+  );
+
+/** @param {Bytes} key */
+export function keyLink(key, revision = 0, label = brief(key)) {
+  const params = new URLSearchParams({ key: escaped(key), ...(revision && { revision: String(revision) }) });
+  return h("a", { href: `#keys?${params}`, class: "mono" }, label);
+}
+
+/** @param {string} name @param {BlobPart[]} parts */
+export function download(name, parts) {
+  const href = URL.createObjectURL(new Blob(parts, { type: "application/octet-stream" }));
+  h("a", { href, download: name }).click();
+  setTimeout(() => URL.revokeObjectURL(href), 60_000);
+}

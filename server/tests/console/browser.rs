@@ -1,0 +1,172 @@
+//! A browser, driven as a user would: by labels and visible text. Every step waits until it can be done.
+
+use crate::Outcome;
+use fantoccini::{Client, ClientBuilder, Locator, elements::Element};
+use hyper_util::client::legacy::connect::HttpConnector;
+use rustix::process::{Pid, Signal, geteuid, kill_process_group};
+use serde_json::{Value, json};
+use std::{
+    io::{ErrorKind, Write},
+    os::unix::process::CommandExt,
+    process::{Child, Command, Stdio},
+    time::{Duration, Instant},
+};
+use tempfile::TempDir;
+use tokio::sync::{Semaphore, SemaphorePermit};
+
+const PATIENCE: Duration = Duration::from_secs(60);
+const FLAGS: [&str; 10] = [
+    "--headless",
+    "--disable-gpu",
+    "--disable-quic",
+    "--disable-background-networking",
+    "--disable-component-update",
+    "--disable-sync",
+    "--disable-dev-shm-usage",
+    "--no-proxy-server",
+    "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
+    "--window-size=1400,1000",
+];
+/// In XPath: not behind a modal dialog.
+const REACHABLE: &str = "[not(@hidden)][not(//dialog) or ancestor::dialog[not(following::dialog)]]";
+
+static BROWSERS: Semaphore = Semaphore::const_new(2);
+
+/// Repeats `attempt` until it succeeds or patience ends.
+pub(crate) async fn eventually<T>(attempt: impl AsyncFn() -> Outcome<T>) -> Outcome<T> {
+    let end = Instant::now() + PATIENCE;
+    loop {
+        match attempt().await {
+            Err(_) if Instant::now() < end => tokio::time::sleep(Duration::from_millis(40)).await,
+            outcome => return outcome,
+        }
+    }
+}
+
+/// chromedriver, which leads the process group of its browser.
+pub(crate) struct Driver(pub(crate) Child);
+
+impl Drop for Driver {
+    fn drop(&mut self) {
+        let _ = kill_process_group(Pid::from_child(&self.0), Signal::KILL);
+        let _ = self.0.wait();
+    }
+}
+
+pub(crate) struct Browser {
+    pub(crate) client: Client,
+    pub(crate) driver: Driver,
+    /// Profile and downloads.
+    pub(crate) dir: TempDir,
+    _turn: SemaphorePermit<'static>,
+}
+
+impl Browser {
+    /// `None` where chromedriver is not installed.
+    pub(crate) async fn start() -> Outcome<Option<Browser>> {
+        let turn = BROWSERS.acquire().await?;
+        let (port, dir) = (oxetcd_testkit::free_port(), tempfile::tempdir()?);
+        let mut command = Command::new("chromedriver");
+        command.arg(format!("--port={port}")).env("TMPDIR", dir.path()).process_group(0);
+        let driver = match command.stdout(Stdio::null()).stderr(Stdio::null()).spawn() {
+            Err(error) if error.kind() == ErrorKind::NotFound => {
+                // The test harness would capture eprintln.
+                std::io::stderr().write_all(b"SKIPPED: this test needs chromium and chromedriver\n")?;
+                return Ok(None);
+            }
+            child => Driver(child?),
+        };
+        // Chromium's sandbox does not start as root.
+        let args: Vec<_> = FLAGS.into_iter().chain(geteuid().is_root().then_some("--no-sandbox")).collect();
+        let prefs = json!({ "download.default_directory": dir.path(), "credentials_enable_service": false });
+        let wanted =
+            json!({ "acceptInsecureCerts": true, "goog:chromeOptions": { "args": args, "prefs": prefs } });
+        let mut builder = ClientBuilder::new(HttpConnector::new());
+        builder.capabilities(serde_json::from_value(wanted)?);
+        let client =
+            eventually(async || Ok(builder.connect(&format!("http://127.0.0.1:{port}")).await?)).await?;
+        Ok(Some(Browser { client, driver, dir, _turn: turn }))
+    }
+
+    pub(crate) async fn open(&self, url: &str, page: &str) -> Outcome {
+        Ok(self.client.goto(&format!("{url}/console/#{page}")).await?)
+    }
+
+    pub(crate) async fn eval(&self, expression: &str) -> Outcome<Value> {
+        Ok(self.client.execute(&format!("return {expression}"), vec![]).await?)
+    }
+
+    /// The visible text of all elements that match `css`, with white space collapsed.
+    pub(crate) async fn text(&self, css: &str) -> Outcome<String> {
+        let text = self
+            .eval(&format!("[...document.querySelectorAll({css:?})].map(e => e.innerText).join(' ')"))
+            .await?;
+        Ok(text.as_str().ok_or("no text")?.split_whitespace().collect::<Vec<_>>().join(" "))
+    }
+
+    async fn step(&self, what: String, attempt: impl AsyncFn() -> Outcome) -> Outcome {
+        let Err(error) = eventually(attempt).await else { return Ok(()) };
+        Err(format!("{what}: {error}; the page shows: {:.2000}", self.text("body").await?).into())
+    }
+
+    async fn until(&self, css: &str, text: &str, present: bool) -> Outcome {
+        self.step(format!("{text:?} in {css} should be present: {present}"), async || {
+            let shown = self.text(css).await?;
+            if shown.contains(text) == present { Ok(()) } else { Err(format!("{shown:.500}").into()) }
+        })
+        .await
+    }
+
+    pub(crate) async fn sees(&self, css: &str, text: &str) -> Outcome {
+        self.until(css, text, true).await
+    }
+
+    pub(crate) async fn sees_no(&self, css: &str, text: &str) -> Outcome {
+        self.until(css, text, false).await
+    }
+
+    async fn act(&self, xpath: &str, action: impl AsyncFn(Element) -> Outcome) -> Outcome {
+        let reachable = format!("{xpath}{REACHABLE}[not(ancestor::*[@aria-busy])]");
+        self.step(xpath.to_owned(), async || {
+            action(self.client.find(Locator::XPath(&reachable)).await?).await
+        })
+        .await
+    }
+
+    /// Clicks the first button, link, option or row of the tree with this text.
+    pub(crate) async fn click(&self, label: &str) -> Outcome {
+        let xpath = format!(
+            "//*[self::button or self::a or self::option or @role='treeitem'][.='{label}' or @title='{label}' or @aria-label='{label}']"
+        );
+        self.act(&xpath, async |element| Ok(element.click().await?)).await
+    }
+
+    /// Replaces the content of a field by typing.
+    pub(crate) async fn fill(&self, label: &str, text: &str) -> Outcome {
+        const SELECT_ALL: &str = "\u{e009}a\u{e000}";
+        self.act(&format!("//*[@aria-label='{label}']"), async |field| {
+            Ok(field.send_keys(&format!("{SELECT_ALL}{text}")).await?)
+        })
+        .await
+    }
+
+    pub(crate) async fn press(&self, keys: &str) -> Outcome {
+        Ok(self.client.active_element().await?.send_keys(keys).await?)
+    }
+
+    /// Fills in the open dialog and submits it.
+    pub(crate) async fn submit(&self, fields: &[(&str, &str)]) -> Outcome {
+        for (label, text) in fields {
+            self.fill(label, text).await?;
+        }
+        self.act("//dialog//button[not(@type)][not(@disabled)]", async |button| Ok(button.click().await?))
+            .await
+    }
+
+    /// Opens a dialog by its button, submits it, and waits until it has closed.
+    pub(crate) async fn dialog(&self, button: &str, fields: &[(&str, &str)]) -> Outcome {
+        self.click(button).await?;
+        self.submit(fields).await?;
+        self.sees_no("dialog:has(button[type])", " ").await
+    }
+}

@@ -1,0 +1,86 @@
+//! Members, maintenance, leases and locks.
+
+use crate::{
+    Outcome,
+    browser::{Browser, eventually},
+    member::{Member, free_url},
+    support::{Server, http},
+};
+use etcd_client::{LockOptions, PutOptions};
+use sha2::{Digest, Sha256};
+
+#[tokio::test]
+async fn a_member_is_observed_and_maintained() -> Outcome {
+    let Some(page) = Browser::start().await? else { return Ok(()) };
+    let mut member = Member::start(&[]).await?;
+    for id in [0xa1, 0xb2] {
+        member.client.lease_grant(9000, Some(etcd_client::LeaseGrantOptions::new().with_id(id))).await?;
+    }
+    member.client.lock("job", Some(LockOptions::new().with_lease(0xb2))).await?;
+    member.client.put("job/a1", "", Some(PutOptions::new().with_lease(0xa1))).await?;
+    member.client.campaign("chief", "anna", 0xa1).await?;
+    page.open(&member.url, "leases").await?;
+    page.sees("table", "chief a1 anna empty job b2 a1").await?;
+    page.sees("table", "2 h 30 min job/b2").await?;
+    page.dialog("Revoke", &[]).await?;
+    assert_eq!(member.get("chief/a1").await?, None);
+
+    let id = member.client.status().await?.leader();
+    let alarm = format!(r#"{{"action":"ACTIVATE","alarm":"NOSPACE","memberID":"{id}"}}"#);
+    assert_eq!(http(member.server.endpoint(), "POST", "/v3/maintenance/alarm", &alarm).status, 200);
+    page.click("Cluster").await?;
+    page.sees(".banner", "NOSPACE").await?;
+    page.sees(".plot b", "/s").await?;
+    page.sees(".plot b", "MiB").await?;
+    page.dialog("Disarm", &[]).await?;
+    page.sees("main", "No alarms").await?;
+    page.dialog("Defragment", &[]).await?;
+    let metrics = http(member.server.endpoint(), "GET", "/metrics", "").body;
+    assert!(
+        metrics.lines().any(|line| line.contains(r#""OK",grpc_method="Defragment""#) && line.ends_with(" 1"))
+    );
+    page.dialog("Snapshot", &[]).await?;
+    eventually(async || {
+        let file = std::fs::read(page.dir.path().join("snapshot.db"))?;
+        let (database, hash) = file.split_last_chunk::<32>().ok_or("the snapshot is empty")?;
+        assert_eq!(Sha256::digest(database)[..], hash[..]);
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
+async fn lag_is_shown_and_the_leader_is_moved() -> Outcome {
+    let Some(page) = Browser::start().await? else { return Ok(()) };
+    let peers = [free_url(), free_url()];
+    let flags = |at: usize| {
+        [
+            "--name",
+            ["one", "two"][at],
+            "--listen-peer-urls",
+            &peers[at],
+            "--initial-advertise-peer-urls",
+            &peers[at],
+            "--election-timeout=5000",
+        ]
+    };
+    let cluster = format!("--initial-cluster=one={}", peers[0]);
+    let mut first = Member::start(&[&flags(0)[..], &[&cluster]].concat()).await?;
+    let learner = etcd_client::MemberAddOptions::new().with_is_learner();
+    let id = first.client.member_add([&peers[1]], Some(learner)).await?.member().ok_or("no member")?.id();
+    page.open(&first.url, "cluster").await?;
+    eventually(async || {
+        let row =
+            format!("learner unreachable {} entries", first.client.clone().status().await?.raft_index());
+        let shown = page.text("table").await?;
+        if shown.contains(&row) { Ok(()) } else { Err(format!("no {row:?} in {shown}").into()) }
+    })
+    .await?;
+    let (dir, cluster) = (tempfile::tempdir()?, format!("{cluster},two={}", peers[1]));
+    let _second =
+        Server::start(dir.path(), &[&flags(1)[..], &[&cluster, "--initial-cluster-state=existing"]].concat());
+    eventually(async || Ok(first.client.clone().member_promote(id).await?)).await?;
+    page.sees("table", "two follower connected 0 entries").await?;
+    page.dialog("Make leader", &[]).await?;
+    page.sees("table", "two leader").await
+}

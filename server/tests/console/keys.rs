@@ -1,0 +1,168 @@
+//! Browsing, editing, history and live changes.
+
+use crate::{
+    Outcome,
+    browser::Browser,
+    member::{Member, free_url},
+    support::{Server, http},
+};
+use fantoccini::key::Key;
+
+#[tokio::test]
+async fn keys_are_walked_formatted_and_searched() -> Outcome {
+    let Some(page) = Browser::start().await? else { return Ok(()) };
+    let member = Member::start(&[]).await?;
+    member.put("/app/config", r#"{"id":18446744073709551615,"to":[{"a":"no","b":[]},"x"]}"#).await?;
+    member.put("cache:user", "needle").await?;
+    assert_eq!(http(member.server.endpoint(), "PUT", "/v2/keys/old/a%3Fb?value=legacy", "").status, 201);
+    page.open(&member.url, "keys").await?;
+    page.sees(".tree", "/app/ 1 cache:user v2 keys").await?;
+    page.press(&format!("/{}{}{}", Key::Down, Key::Down, Key::Right)).await?;
+    page.sees(".tree", "config").await?;
+    page.press(&format!("{}{}", Key::Down, Key::Enter)).await?;
+    page.sees(".value", r#"{ "id": 18446744073709551615, "to": ["#).await?;
+    page.sees("dl", "Size 56 B Version 1 Created rev 2 Modified rev 2 Lease none").await?;
+    page.click("YAML").await?;
+    let yaml = page.eval("document.querySelector('.value').textContent").await?;
+    assert_eq!(yaml, "id: 18446744073709551615\nto:\n  - a: \"no\"\n    b: []\n  - x");
+    page.click("Hex").await?;
+    page.sees(".value", "00000000 7b 22 69 64").await?;
+    for row in ["v2 keys", "old/", "a?b"] {
+        page.click(row).await?;
+    }
+    page.sees(".value", "legacy").await?;
+    page.fill("Separator", ":").await?;
+    page.sees(".tree", "/app/config cache: 1").await?;
+    page.fill("Search", "eedl").await?;
+    page.sees(".tree", "No keys").await?;
+    page.click("Value").await?;
+    page.sees(".tree", "cache:user").await?;
+    page.sees_no(".tree", "config").await
+}
+
+#[tokio::test]
+async fn writes_never_replace_an_unseen_change() -> Outcome {
+    let Some(page) = Browser::start().await? else { return Ok(()) };
+    let member = Member::start(&[]).await?;
+    page.open(&member.url, "keys").await?;
+    page.dialog("New key", &[("Key", "a"), ("Value", "one")]).await?;
+    page.click("Edit").await?;
+    member.put("a", "theirs").await?;
+    page.sees(".detail", "Updated at revision 3").await?;
+    page.submit(&[("Value", "mine"), ("Lifetime in seconds", "9000")]).await?;
+    page.sees("dialog", "Stored, revision 3 Yours theirs mine").await?;
+    assert_eq!(member.get("a").await?, Some("theirs".into()));
+    page.submit(&[]).await?;
+    page.sees("dl", "min left").await?;
+    page.dialog("Copy", &[("New name", "b")]).await?;
+    page.click("Rename").await?;
+    page.submit(&[("New name", "a")]).await?;
+    page.sees("dialog", "already exists").await?;
+    page.submit(&[("New name", "c")]).await?;
+    page.sees(".tree", "a c").await?;
+    page.sees("dl", "min left").await?;
+    assert_eq!(member.get("c").await?, Some("mine".into()));
+    page.click("Delete").await?;
+    member.put("c", "newer").await?;
+    page.submit(&[]).await?;
+    page.sees("dialog", "Nothing was written").await?;
+    page.click("Cancel").await?;
+    page.sees(".value", "newer").await?;
+    page.dialog("Delete", &[]).await?;
+    assert_eq!(member.get("c").await?, None);
+    page.dialog("Restore", &[]).await?;
+    page.sees(".tree:not([aria-busy])", "a c").await?;
+    member.put("d", "").await?;
+    page.sees("aside", "Keys were added or removed").await?;
+    page.click("Refresh").await?;
+    page.sees(".tree", "a c d").await
+}
+
+#[tokio::test]
+async fn the_past_is_shown_and_restored_until_it_is_compacted() -> Outcome {
+    let Some(page) = Browser::start().await? else { return Ok(()) };
+    let member = Member::start(&[]).await?;
+    for (key, value) in [("k", "first\nsame"), ("k", "same\nlast"), ("later", "")] {
+        member.put(key, value).await?;
+    }
+    page.open(&member.url, "keys?key=k").await?;
+    page.click("History").await?;
+    page.sees("del, ins", "first last first same").await?;
+    page.dialog("Restore version 1", &[]).await?;
+    assert_eq!(member.get("k").await?, Some("first\nsame".into()));
+    page.sees(".tree", "later").await?;
+    page.fill("At revision", "3\n").await?;
+    page.sees(".value", "same last").await?;
+    page.sees_no(".tree", "later").await?;
+    page.click("Cluster").await?;
+    page.dialog("Compact", &[]).await?;
+    page.open(&member.url, "keys?key=k&revision=3").await?;
+    page.sees(".tree", "has been compacted").await?;
+    page.click("Back to now").await?;
+    page.click("History").await?;
+    page.sees(".detail", "Older versions were compacted").await
+}
+
+#[tokio::test]
+async fn stored_bytes_stay_text() -> Outcome {
+    const NAME: &str = "<img src=x onerror=window.ran=1>";
+    const SCRIPT: &str = "<script>window.ran=1</script>";
+    let Some(page) = Browser::start().await? else { return Ok(()) };
+    let member = Member::start(&[]).await?;
+    page.open(&member.url, "live").await?;
+    page.sees("main", "Watching").await?;
+    let all_bytes: Vec<u8> = (0..=255).chain(*b"\\x41\r\n").collect();
+    member.put(b"\xff\0", all_bytes.clone()).await?;
+    member.put("large", vec![0xfe; 1 << 20]).await?;
+    member.put(NAME, SCRIPT).await?;
+    page.sees(".feed", SCRIPT).await?;
+    page.click(NAME).await?;
+    page.sees(".tree", NAME).await?;
+    page.sees(".value", SCRIPT).await?;
+    assert_eq!(
+        page.eval("'ran' in window || !!document.querySelector('main :is(img, script)')").await?,
+        false
+    );
+    let refusal = page.eval("document.body.innerHTML = '<b>'").await.expect_err("the policy forbids markup");
+    assert!(refusal.to_string().contains("TrustedHTML"), "{refusal}");
+    page.click("large").await?;
+    page.click("Previous").await?;
+    page.sees(".detail", "Part 64 of 64").await?;
+    page.sees(".value", "000ffff0 fe").await?;
+    page.click(r"\xff\x00").await?;
+    page.dialog("Edit", &[]).await?;
+    page.sees("dl", "Version 2").await?;
+    assert_eq!(member.get(b"\xff\0").await?, Some(all_bytes));
+    Ok(())
+}
+
+#[tokio::test]
+async fn live_changes_survive_a_pause_and_a_killed_member() -> Outcome {
+    let Some(page) = Browser::start().await? else { return Ok(()) };
+    let flags = ["--listen-client-urls", &free_url()];
+    let member = Member::start(&flags).await?;
+    page.open(&member.url, "live?prefix=in/").await?;
+    page.sees("main", "Watching").await?;
+    page.click("Pause").await?;
+    member.put("in/1", "").await?;
+    member.put("out", "").await?;
+    page.sees("header", "Revision 3").await?;
+    assert_eq!(page.text(".feed").await?, "");
+    page.click("Resume").await?;
+    page.sees(".feed", "in/1").await?;
+    member.server.kill();
+    page.sees(".banner", "No connection").await?;
+    page.sees("main", "Reconnecting").await?;
+    let member = Member::of(Server::start(member.dir.path(), &flags), member.dir).await?;
+    member.put("in/2", "").await?;
+    page.sees(".feed", "in/2").await?;
+    assert_eq!(page.text(".feed a").await?, "in/2 in/1");
+    page.sees_no(".banner", "No connection").await?;
+    page.click("Pause").await?;
+    member.put("in/3", "").await?;
+    member.put("in/4", "").await?;
+    member.client.kv_client().compact(6, None).await?;
+    page.click("Resume").await?;
+    page.sees("main", "Changes may be missing").await?;
+    page.sees(".feed a", "in/4 in/2 in/1").await
+}

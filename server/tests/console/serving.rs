@@ -1,0 +1,69 @@
+//! Where the console is served, and to whom.
+
+use crate::{
+    Outcome,
+    browser::Browser,
+    member::Member,
+    support::{Server, http, http_with},
+};
+use oxetcd_tls::{Authority, Subject};
+
+#[tokio::test]
+async fn it_is_served_only_beside_the_gateway() -> Outcome {
+    for (flags, status) in
+        [(&[][..], 200), (&["--enable-console=false"], 404), (&["--enable-grpc-gateway=false"], 404)]
+    {
+        let member = Member::start(flags).await?;
+        assert_eq!(http(member.server.endpoint(), "GET", "/console/", "").status, status, "{flags:?}");
+        assert_eq!(http(member.server.endpoint(), "GET", "/console/../Cargo.toml", "").status, 404);
+        assert_eq!(http(member.server.peer(), "GET", "/console/", "").status, 404);
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn pages_that_cors_does_not_list_cannot_write() -> Outcome {
+    let member = Member::start(&["--cors=https://listed.example:443"]).await?;
+    let put = |headers: &[(&str, &str)]| {
+        http_with(member.server.endpoint(), "POST", "/v3/kv/put", headers, r#"{"key":"YQ=="}"#).status
+    };
+    assert_eq!(put(&[("Origin", "https://other.example")]), 403);
+    assert_eq!(put(&[("Origin", "null"), ("Sec-Fetch-Site", "cross-site")]), 403);
+    assert_eq!(member.get("a").await?, None);
+    assert_eq!(put(&[]), 200);
+    assert_eq!(put(&[("Origin", &member.url)]), 200);
+    assert_eq!(put(&[("Origin", "https://listed.example:443")]), 200);
+    assert_eq!(put(&[("Origin", "https://proxy.example"), ("Sec-Fetch-Site", "same-origin")]), 200);
+    Ok(())
+}
+
+#[tokio::test]
+async fn it_works_over_tls_and_needs_a_certificate_where_clients_do() -> Outcome {
+    let Some(page) = Browser::start().await? else { return Ok(()) };
+    let (dir, authority) = (tempfile::tempdir()?, Authority::new("test")?);
+    let subject =
+        Subject { common_name: "server".into(), hosts: vec!["127.0.0.1".into()], expired: false, serial: 1 };
+    let issued = authority.issue(&subject)?;
+    let file = |flag: &str, pem: &str| {
+        let path = dir.path().join(flag);
+        std::fs::write(&path, pem).map(|()| format!("--{flag}={}", path.display()))
+    };
+    let (cert, key) = (file("cert-file", &issued.cert)?, file("key-file", &issued.key)?);
+    let flags =
+        ["--listen-client-urls=https://127.0.0.1:0", "--cors=https://listed.example:443", &cert, &key];
+    let open = Server::start(&dir.path().join("open"), &flags);
+    page.client.goto(&format!("https://{}/console", open.endpoint())).await?;
+    page.dialog("New key", &[("Key", "a"), ("Value", "secure")]).await?;
+    page.sees(".value", "secure").await?;
+    page.sees(".detail", "Watching").await?;
+
+    let trusted = file("trusted-ca-file", &authority.cert())?;
+    let closed =
+        Server::start(&dir.path().join("closed"), &[&flags[..], &[&trusted, "--client-cert-auth"]].concat());
+    let shown = match page.open(&format!("https://{}", closed.endpoint()), "keys").await {
+        Ok(()) => page.text("body").await?,
+        Err(error) => error.to_string(),
+    };
+    assert!(shown.contains("ERR_"), "{shown}");
+    Ok(())
+}
