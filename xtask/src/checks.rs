@@ -71,6 +71,7 @@ pub(crate) fn fix() -> Result<()> {
 /// Everything that a change must pass, `cargo test --workspace` aside.
 pub(crate) fn ci(options: &CiOptions) -> Result<()> {
     verify()?;
+    crate::packages::run(&Default::default())?;
     simulation()?;
     contend()?;
     if options.engines == Engines::All {

@@ -16,6 +16,7 @@
 //! | `certs` | makes certificates to try TLS with |
 //! | `compat` | runs scripted commands against the official programs and ours |
 //! | `differential` | sends random requests to the official server and ours, and compares all answers |
+//! | `packages` | packages all crates, and runs the examples and READMEs against the packages |
 //! | `pauses` | how long requests wait beside a defragmentation, or beside full scans |
 //! | `soak` | keeps a member at full load for minutes, and compares what it counted; `soak life` and its siblings run the random tests at length |
 
@@ -33,6 +34,7 @@ mod life;
 mod manual;
 mod mixed;
 mod official;
+mod packages;
 mod paths;
 mod pauses;
 mod process;
@@ -81,6 +83,8 @@ enum Task {
     Cuts(cuts::Options),
     /// Send random requests to the official server and to ours, and compare all answers.
     Differential(differential::Options),
+    /// Package all crates, and run the examples and READMEs against the packages, outside the checkout.
+    Packages(packages::Options),
     /// Measure how long requests wait beside a defragmentation, or beside a client that scans everything.
     Pauses(pauses::Options),
     /// Keep a member at full load for minutes, with TLS and users: no error, flat memory, true counts.
@@ -103,6 +107,7 @@ fn main() -> ExitCode {
         Task::Compat(options) => compat::run(&options),
         Task::Cuts(options) => cuts::run(&options),
         Task::Differential(options) => differential::run(&options),
+        Task::Packages(options) => packages::run(&options),
         Task::Pauses(options) => pauses::run(&options),
         Task::Soak(options) => soak::run(&options),
     };

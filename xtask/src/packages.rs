@@ -1,0 +1,139 @@
+//! `cargo xtask packages`: the crates as their users get them.
+//!
+//! All crates are packaged and unpacked into a workspace outside the checkout, where `examples/` and the code of every
+//! README run against them. That workspace shares target folder, lock file, profiles and third-party features with the
+//! tests, so only our crates compile. The price: a feature that one crate forgets and another asks for is not noticed.
+
+use crate::{command, paths};
+use anyhow::{Context, Result, ensure};
+use clap::Args;
+use serde::Deserialize;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fs,
+    path::{Path, PathBuf},
+    process::Command,
+};
+
+const EXAMPLES: &str = "oxetcd-examples";
+
+#[derive(Args, Default)]
+pub(crate) struct Options {
+    /// Only write the workspace into this new folder, to try things in it.
+    #[arg(long)]
+    into: Option<PathBuf>,
+}
+
+#[derive(Deserialize)]
+struct Metadata {
+    packages: Vec<Package>,
+    target_directory: PathBuf,
+}
+
+#[derive(Deserialize)]
+struct Package {
+    name: String,
+    version: String,
+    /// `None` allows every registry.
+    publish: Option<Vec<String>>,
+    dependencies: Vec<Dependency>,
+}
+
+#[derive(Deserialize)]
+struct Dependency {
+    name: String,
+    req: String,
+    kind: Option<String>,
+    path: Option<PathBuf>,
+    optional: bool,
+    uses_default_features: bool,
+    features: Vec<String>,
+}
+
+pub(crate) fn run(options: &Options) -> Result<()> {
+    let metadata = command::output_of(&mut command::cargo(&["metadata", "--format-version=1", "--no-deps"]))?;
+    let metadata: Metadata = serde_json::from_str(&metadata)?;
+    if let Some(dir) = &options.into {
+        fs::create_dir(dir).with_context(|| format!("cannot create {}", dir.display()))?;
+        return write_workspace(&metadata, dir);
+    }
+    let dir = tempfile::tempdir()?;
+    write_workspace(&metadata, dir.path())?;
+    command::run(
+        command::cargo(&["test", "--manifest-path"])
+            .arg(dir.path().join("Cargo.toml"))
+            .arg("--target-dir")
+            .arg(&metadata.target_directory),
+    )
+}
+
+fn write_workspace(metadata: &Metadata, dir: &Path) -> Result<()> {
+    let packaged =
+        metadata.packages.iter().filter(|package| package.publish.is_none() || package.name == EXAMPLES);
+    let mut cargo =
+        command::cargo(&["package", "--quiet", "--no-verify", "--allow-dirty", "--exclude-lockfile"]);
+    command::run(cargo.args(packaged.clone().flat_map(|package| ["-p", &package.name])))?;
+    let (mut members, mut patches) = (vec!["readmes"], String::new());
+    for Package { name, version, publish, .. } in packaged {
+        let (archive, folder) =
+            (metadata.target_directory.join(format!("package/{name}-{version}.crate")), dir.join(name));
+        fs::create_dir(&folder)?;
+        // `-m`: the archives carry a fixed date, with which cargo would take an earlier build for fresh.
+        command::output_of(
+            Command::new("tar").args(["--strip-components=1", "-xzmf"]).arg(archive).current_dir(&folder),
+        )?;
+        members.push(name);
+        if publish.is_none() {
+            for file in ["README.md", "LICENSE"] {
+                ensure!(folder.join(file).exists(), "the package {name} has no {file}");
+            }
+            patches += &format!("{name}.path = {name:?}\n");
+        }
+    }
+    let ours = fs::read_to_string(paths::root().join("Cargo.toml"))?;
+    let profiles: Vec<_> = ours.split("\n[").filter(|section| section.starts_with("profile.")).collect();
+    let manifest = format!(
+        "[workspace]\nresolver = '3'\nmembers = {members:?}\ndefault-members = ['readmes', '{EXAMPLES}']\n\n\
+         [patch.crates-io]\n{patches}\n[{}",
+        profiles.join("\n[")
+    );
+    fs::write(dir.join("Cargo.toml"), manifest)?;
+    fs::copy(paths::root().join("Cargo.lock"), dir.join("Cargo.lock"))?;
+    write_readmes(&metadata.packages, &dir.join("readmes"))
+}
+
+/// A crate that depends on every package, and has their READMEs as its doctests.
+fn write_readmes(packages: &[Package], dir: &Path) -> Result<()> {
+    let mut manifest =
+        "[package]\nname = 'readmes'\nedition = '2024'\n\n[lib]\ntest = false\n\n[dependencies]\n".to_owned();
+    let mut source = String::new();
+    for Package { name, version, .. } in packages.iter().filter(|package| package.publish.is_none()) {
+        manifest += &format!("{name} = '{version}'\n");
+        source += &format!(
+            "#[doc = include_str!(\"../../{name}/README.md\")]\nmod {} {{}}\n",
+            name.replace('-', "_")
+        );
+    }
+    fs::create_dir_all(dir.join("src"))?;
+    fs::write(dir.join("Cargo.toml"), manifest + &third_parties(packages))?;
+    Ok(fs::write(dir.join("src/lib.rs"), source)?)
+}
+
+/// Lines of a manifest that switch on what the workspace's tests switch on in other people's crates.
+fn third_parties(packages: &[Package]) -> String {
+    let mut merged: BTreeMap<_, (bool, BTreeSet<_>)> = BTreeMap::new();
+    for dependency in packages.iter().flat_map(|package| &package.dependencies) {
+        if dependency.path.is_none() && !dependency.optional && dependency.kind.as_deref() != Some("build") {
+            let (defaults, features) = merged.entry((&dependency.name, &dependency.req)).or_default();
+            *defaults |= dependency.uses_default_features;
+            features.extend(&dependency.features);
+        }
+    }
+    let lines = merged.into_iter().map(|((name, version), (defaults, features))| {
+        let features = Vec::from_iter(features);
+        format!(
+            "{name} = {{ version = '{version}', default-features = {defaults}, features = {features:?} }}\n"
+        )
+    });
+    lines.collect()
+}
