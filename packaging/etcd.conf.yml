@@ -224,7 +224,7 @@
 # Take a member's NOSPACE alarm back by itself once deletions and compaction have made room. Not a flag of etcd.
 #auto-disarm-nospace: false
 
-# How long a stop may take to copy the data into member/snap/db, on which etcd's own server starts; 0s for no copy. Not a flag of etcd.
+# How long a stop may take to copy the data of an engine other than bolt into member/snap/db, on which etcd's own server starts; 0s for no copy. Not a flag of etcd.
 #stop-export-timeout: 60000000000 # 1m0s
 
 # Most learners in the cluster.

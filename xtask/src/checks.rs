@@ -102,6 +102,7 @@ pub(crate) fn ci(options: &CiOptions) -> Result<()> {
 /// The random tests with the official programs in this folder. They run at once, as a cluster's life is mostly waiting.
 fn judged_by(official: &Path) -> Result<()> {
     compat::compare_surface(official, &crate::build::debug()?)?;
+    mixed::share_data_dir(official)?;
     thread::scope(|scope| {
         let life = scope.spawn(|| life::run_briefly(official));
         let differential = differential::run_briefly(official);

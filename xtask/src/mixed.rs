@@ -24,6 +24,9 @@ pub(crate) struct Options {
     /// Run only the tests whose name contains this (`snapshots` and `v2-keys` are alone quick).
     #[arg(long, default_value = "mixed")]
     only: String,
+    /// How often the official program and ours are killed in turn on one data dir.
+    #[arg(long, default_value_t = 50)]
+    turns: u32,
 }
 
 /// A test that gets the folders of the official programs and of ours.
@@ -34,7 +37,13 @@ const OWN: [(&str, OwnTest); 2] = [("snapshots", snapshots::run), ("v2-keys", v2
 
 /// With this official etcd and what is built.
 pub(crate) fn run_all(official: &Path) -> Result<()> {
-    run(&Options { official: Some(official.to_owned()), server: None, only: "mixed".to_owned() })
+    run(&Options { official: Some(official.to_owned()), server: None, only: "mixed".to_owned(), turns: 6 })
+}
+
+/// Only the tests in which this official etcd and ours take turns on one data dir.
+pub(crate) fn share_data_dir(official: &Path) -> Result<()> {
+    let mut test = command::cargo(&["test", "--workspace", "--test", "data_dir", "--", "--ignored", "mixed"]);
+    command::run(test.env("OXETCD_OFFICIAL", official))
 }
 
 pub(crate) fn run(options: &Options) -> Result<()> {
@@ -59,7 +68,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         &options.only,
     ];
     let mut test = command::cargo(&test);
-    test.env("OXETCD_OFFICIAL", &official);
+    test.env("OXETCD_OFFICIAL", &official).env("OXETCD_TURNS", options.turns.to_string());
     if let Some(server) = &options.server {
         test.env("OXETCD_CLUSTER_PROGRAM", server);
     }

@@ -135,9 +135,10 @@ impl Source {
             let last = last.unwrap_or(start);
             format!("the data holds entries up to {index}, which are not in the log ({start} to {last})")
         })?;
+        let is_stale = engine.get(Table::Meta, meta::V2_STALE).map_err(text)?.is_some();
         let tree = match &data {
-            Offline::Engine(_) => None,
-            Offline::File(_) => Some(v2_tree::until(&replay, &of.data_dir.join("member/snap"), index)?),
+            Offline::Engine(_) if !is_stale => None,
+            _ => Some(v2_tree::until(&replay, &of.data_dir.join("member/snap"), index)?),
         };
         let committed = replay.hard_state.commit().clamp(index, last.unwrap_or(start).max(index));
         let applied = Applied { index, term };

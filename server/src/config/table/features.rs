@@ -42,7 +42,7 @@ pub(super) const FEATURES: &[Flag] = &[
         "stop-export-timeout",
         Duration,
         "1m0s",
-        "How long a stop may take to copy the data into member/snap/db, on which etcd's own server starts; 0s for no copy. \
+        "How long a stop may take to copy the data of an engine other than bolt into member/snap/db, on which etcd's own server starts; 0s for no copy. \
          Not a flag of etcd.",
     ),
     flag("max-learners", Int, "1", "Most learners in the cluster."),
