@@ -6,7 +6,10 @@ use oxetcd_server::{
     logging, notify, raise_limit,
 };
 use std::{future::Future, process::ExitCode, time::Duration};
-use tokio::signal::unix::{Signal, SignalKind, signal};
+use tokio::{
+    runtime::Builder,
+    signal::unix::{Signal, SignalKind, signal},
+};
 
 /// Costs less CPU than the system's under many threads. Built without huge pages, which were half of the process.
 #[global_allocator]
@@ -20,14 +23,21 @@ fn main() -> ExitCode {
     raise_limit();
     let outcome = match Run::load(&args) {
         Some(run) => run.map(|run| {
-            log_and_run(&run.log, logging::LogStyle::interactive(), &run.notices, proxy(run.program, &args))
+            log_and_run(
+                &run.log,
+                logging::LogStyle::interactive(),
+                &run.notices,
+                Builder::new_multi_thread(),
+                proxy(run.program, &args),
+            )
         }),
         None if args.get(1).is_some_and(|arg| arg == "check-config") => {
             Err(check_config::run(&args[2..], &config::environment()))
         }
         None => Config::load_styled(&args, &config::environment()).map(|(config, style)| {
             let (log, notices) = (config.log.clone(), config.notices.clone());
-            log_and_run(&log, style, &notices, member(config))
+            // A member brings its own worker threads.
+            log_and_run(&log, style, &notices, Builder::new_current_thread(), member(config))
         }),
     };
     outcome.unwrap_or_else(Exit::report)
@@ -38,6 +48,7 @@ fn log_and_run(
     log: &logging::LogOptions,
     style: logging::LogStyle,
     notices: &[logging::Notice],
+    mut runtime: Builder,
     program: impl Future<Output = Result<(), String>>,
 ) -> ExitCode {
     let logging = match logging::init_styled(log, style) {
@@ -48,7 +59,7 @@ fn log_and_run(
         }
     };
     logging::log_notices(notices);
-    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
+    let runtime = runtime.enable_all().build();
     let outcome = match runtime {
         Ok(runtime) => {
             let outcome = runtime.block_on(program);

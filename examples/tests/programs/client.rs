@@ -34,3 +34,14 @@ async fn compare_and_swap() -> Outcome {
     assert_eq!(client.range(RangeRequest::prefix("jobs/")).await?.kvs[0].value, "taken");
     Ok(())
 }
+
+#[tokio::test]
+async fn an_error_names_the_address_and_the_reason() -> Outcome {
+    // Bound but not listening: connections are refused, and no other test gets the port.
+    let socket = tokio::net::TcpSocket::new_v4()?;
+    socket.bind("127.0.0.1:0".parse()?)?;
+    let address = socket.local_addr()?.to_string();
+    let error = Client::connect(Config::new([&address])).await?.ready().await.unwrap_err().to_string();
+    assert!(error.contains(&address) && error.contains("refused"), "{error}");
+    Ok(())
+}

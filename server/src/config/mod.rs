@@ -136,12 +136,15 @@ impl Config {
     pub fn from_flags(flags: impl IntoIterator<Item = impl Into<String>>) -> Result<Config, String> {
         let args: Vec<String> =
             ["etcd".to_owned()].into_iter().chain(flags.into_iter().map(Into::into)).collect();
-        // `load` reports a mistake as lines of a log; `read` has it in plain words.
-        Config::load(&args, &[]).map_err(|exit| match Config::read(&args, &[], &mut Vec::new()) {
-            Err(Refused::Mistake(reason)) => reason,
-            _ if exit.code == 0 => "--help and --version start no member".to_owned(),
-            _ => exit.stderr.lines().next().unwrap_or_default().to_owned(),
-        })
+        match Config::read(&args, &[], &mut Vec::new()) {
+            Ok((config, _)) => Ok(config),
+            Err(Refused::Ended(Exit { code: 0, .. })) => {
+                Err("--help and --version start no member".to_owned())
+            }
+            Err(Refused::Ended(exit)) => Err(exit.stderr.lines().next().unwrap_or_default().to_owned()),
+            Err(Refused::Conflict(conflict)) => Err(conflict.message),
+            Err(Refused::Mistake(reason)) => Err(reason),
+        }
     }
 
     /// [`Config::load`], with what is wrong in plain words, and what was noticed until then in `notices`.
