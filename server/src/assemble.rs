@@ -52,7 +52,7 @@ pub(crate) fn boot_options(config: &Config, metrics: &Arc<Metrics>) -> BootOptio
         pre_vote: config.raft.pre_vote,
         fsync: !config.storage.unsafe_no_fsync,
         defrag_threshold_mb: config.storage.bootstrap_defrag_threshold_mb,
-        stop_export_timeout: config.storage.stop_export_timeout,
+        stop_export_timeout: config.features.stop_export_timeout(),
         metrics: metrics.clone(),
     }
 }

@@ -2,7 +2,7 @@
 
 use super::flag::Effect;
 use oxetcd_gotext::number::parse_bool;
-use std::{collections::BTreeMap, fmt};
+use std::{collections::BTreeMap, fmt, time::Duration};
 
 /// How far a feature has come.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -93,11 +93,13 @@ pub const GATES: &[Gate] = &[
     .but("all reads see the open write buffer here, without a copy of it"),
 ];
 
-/// Which gates were set, and to what; and whether the console is on.
+/// Which gates were set, and to what; and the settings of features that etcd lacks. They are here because a new field
+/// in the other parts of the configuration would break programs that construct them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct FeatureGates {
     gates: BTreeMap<&'static str, bool>,
     console_disabled: bool,
+    stop_export_timeout: Option<Duration>,
 }
 
 impl FeatureGates {
@@ -152,6 +154,18 @@ impl FeatureGates {
     #[must_use]
     pub fn with_console(self, enabled: bool) -> Self {
         FeatureGates { console_disabled: !enabled, ..self }
+    }
+
+    /// How long a stop may take to write a database for etcd's own server (`--stop-export-timeout`); 0 for none.
+    pub fn stop_export_timeout(&self) -> Duration {
+        self.stop_export_timeout
+            .unwrap_or_else(|| super::Settings::defaults().duration("stop-export-timeout").wait())
+    }
+
+    /// The same gates, with another [`stop_export_timeout`](FeatureGates::stop_export_timeout).
+    #[must_use]
+    pub fn with_stop_export_timeout(self, timeout: Duration) -> Self {
+        FeatureGates { stop_export_timeout: Some(timeout), ..self }
     }
 
     /// Every gate with its state.

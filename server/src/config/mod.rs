@@ -202,7 +202,11 @@ impl Config {
             auth: AuthConfig::of(settings),
             log,
             observe: ObserveConfig::of(settings)?,
-            features: settings.gates("feature-gates").clone().with_console(settings.bool("enable-console")),
+            features: settings
+                .gates("feature-gates")
+                .clone()
+                .with_console(settings.bool("enable-console"))
+                .with_stop_export_timeout(settings.duration("stop-export-timeout").wait()),
             notices: Vec::new(),
         };
         let name = config.member.name.clone();

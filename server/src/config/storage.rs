@@ -27,8 +27,6 @@ pub struct StorageConfig {
     pub compact_hash_check_time: Duration,
     /// Megabytes that a defragmentation at the start must free to be worth it; 0 for never.
     pub bootstrap_defrag_threshold_mb: u64,
-    /// How long a stop may take to write a database for etcd's own server; 0 for none.
-    pub stop_export_timeout: Duration,
     /// Whether the disk is not waited for.
     pub unsafe_no_fsync: bool,
     /// Whether the process is kept out of swap.
@@ -70,7 +68,6 @@ impl StorageConfig {
                 .filter(|time| !time.is_zero()),
             compact_hash_check_time: settings.duration("compact-hash-check-time").wait(),
             bootstrap_defrag_threshold_mb: settings.uint("bootstrap-defrag-threshold-megabytes"),
-            stop_export_timeout: settings.duration("stop-export-timeout").wait(),
             unsafe_no_fsync: settings.bool("unsafe-no-fsync"),
             memory_mlock: settings.bool("memory-mlock"),
         })
