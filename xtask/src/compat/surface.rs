@@ -43,11 +43,11 @@ const WORK: [(&str, &str); 16] = [
 /// Series that count the work itself: they move by the same amount. Any other moves here if it moves there.
 /// Messages and ranges are not among them: see `docs/differences.md`.
 const EXACT: &str = "^grpc_server_(started|handled)|^etcd_mvcc_(put|delete|txn)_total|^etcd_debugging_(lease_|auth_)\
-    |^etcd_server_(apply|range|request)_duration_seconds_count|^etcd_server_client_requests\
+    |^etcd_server_(apply|request)_duration_seconds_count|^etcd_server_client_requests\
     |^etcd_debugging_mvcc_(.*_revision|keys_total|total_put_size|events_total|watcher_total|watch_stream_total)";
-/// Series that move by the clock, the machine's load, the engine's layout, or the last steps of a start.
+/// Series that move by the clock, the machine's load, the engine's layout, or the last steps and health checks of a start.
 const UNSTEADY: &str = "^process_|^os_|_bucket|seconds_sum|slow|pending|inflight|_db_total_size|open_read|failed\
-    |leader|cluster_version|ClusterVersion|ClusterMember|op=.unknown";
+    |leader|cluster_version|ClusterVersion|ClusterMember|op=.unknown|health|type=.Range|range_duration";
 
 /// Compares the servers in two folders.
 pub(crate) fn compare_surface(official: &Path, ours: &Path) -> Result<()> {
