@@ -27,7 +27,13 @@ const FAILED: &str = "failed";
 /// A directory that is ours alone.
 pub(crate) struct Dir {
     path: PathBuf,
-    _lock: File,
+    lock: File,
+}
+
+impl Drop for Dir {
+    fn drop(&mut self) {
+        os::unlock(&self.lock);
+    }
 }
 
 impl Dir {
@@ -39,7 +45,7 @@ impl Dir {
         options.create(true).truncate(false).write(true);
         let lock = options.open(&lock_path).map_err(|error| from_io(&error, &lock_path))?;
         match os::try_lock(&lock) {
-            Ok(true) => Ok(Dir { path: path.to_owned(), _lock: lock }),
+            Ok(true) => Ok(Dir { path: path.to_owned(), lock }),
             Ok(false) => Err(Error::Locked(path.display().to_string())),
             Err(error) => Err(from_io(&error, &lock_path)),
         }

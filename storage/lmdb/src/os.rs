@@ -16,6 +16,12 @@ pub(crate) fn try_lock(file: &File) -> io::Result<bool> {
     if error.kind() == io::ErrorKind::WouldBlock { Ok(false) } else { Err(error) }
 }
 
+/// Releases the lock now. Closing the file would not, while a child that another thread is starting shares it.
+pub(crate) fn unlock(file: &File) {
+    // SAFETY: the descriptor is open for the whole call.
+    unsafe { libc::flock(file.as_raw_fd(), libc::LOCK_UN) };
+}
+
 /// Has the next reader of the file ask the device, whatever the kernel remembers. Nobody has it mapped.
 #[cfg(target_os = "linux")]
 pub(crate) fn forget(file: &File) -> io::Result<()> {
