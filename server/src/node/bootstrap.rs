@@ -116,10 +116,7 @@ pub(crate) fn boot(options: &BootOptions) -> Result<Booted, String> {
     let (disk, snap_disk) = disks(&options.metrics);
     let wal_options = WalOptions { fsync: options.fsync, ..WalOptions::default() };
     let known = Wal::exists(&*disk, &wal_dir);
-    let home = match &options.factory {
-        Some(factory) => EngineHome::with_factory(factory.clone(), &snap_dir)?,
-        None => EngineHome::new(&options.backend, &snap_dir, options.engine)?,
-    };
+    let home = engine_home(options, &snap_dir)?;
     // First of all: whoever has the log owns the other files, too.
     let log = if known { Some(reopen(&disk, &wal_dir, wal_options, options)?) } else { None };
     let state = install::open(&home)?;
@@ -176,6 +173,13 @@ pub(crate) fn boot(options: &BootOptions) -> Result<Booted, String> {
         snapshots,
         snapshot_index,
     })
+}
+
+fn engine_home(options: &BootOptions, snap_dir: &Path) -> Result<EngineHome, String> {
+    match &options.factory {
+        Some(factory) => EngineHome::with_factory(factory.clone(), snap_dir),
+        None => EngineHome::new(&options.backend, snap_dir, options.engine),
+    }
 }
 
 /// Data of another member's cluster would be served as this one's.
