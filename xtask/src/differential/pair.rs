@@ -74,6 +74,10 @@ impl<'a> Pair<'a> {
         match step {
             Step::Call(user, call) => {
                 resolve(&mut call.request, *revision);
+                // It spoils etcd's HashKV: see docs/differences.md.
+                if call.method.name() == "Compact" && !call.request.has_field_by_name("revision") {
+                    return Ok(None);
+                }
                 let (official, ours) = tokio::try_join!(official.call(*user, call), ours.call(*user, call))?;
                 if let Answer::Message(message) = &official {
                     *revision = revision_of(message).unwrap_or(0).max(*revision);
