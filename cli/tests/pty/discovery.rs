@@ -1,6 +1,7 @@
 //! Members by DNS, with a name server of our own.
 //!
 //! covers: etcdctl --discovery-srv -d --discovery-srv-name --insecure-discovery
+//! covers: etcdctl2 --discovery-srv
 
 use super::server::{ETCDCTL, Server};
 use oxetcd_dns::{NAME_SERVER_VARIABLE, testing::NameServer};

@@ -5,7 +5,6 @@
 //! covers: etcdctl2 cluster-health --forever
 //! covers: etcdctl top --once --depth --limit --sort --interval
 //! covers: etcdutl recover --data-dir --dry-run
-//! covers: etcdctl2 --discovery-srv
 //! covers: etcdctl2 backup --data-dir --wal-dir --backup-dir --backup-wal-dir --with-v3
 //! covers: etcdutl migrate-v2 --cacert --cert --key --from-cacert --from-cert --from-key
 
@@ -87,18 +86,6 @@ fn recovery_says_what_it_needs() {
     assert_eq!(code, Some(1));
     assert!(problem.starts_with("Error: required flag(s) \"data-dir\" not set"), "{problem}");
     assert_eq!(recover(&["--data-dir=/no/such", "--dry-run"]).0, Some(1));
-}
-
-#[test]
-fn version_2_does_not_look_for_members_in_dns() {
-    let output = Command::new(ETCDCTL)
-        .env("ETCDCTL_API", "2")
-        .args(["--discovery-srv=example.invalid", "get", "a"])
-        .output()
-        .expect("etcdctl can be started");
-    assert_eq!(output.status.code(), Some(1));
-    let said = String::from_utf8_lossy(&output.stderr);
-    assert_eq!(said, "discovery by SRV records is not supported with version 2 of the API\n");
 }
 
 #[test]
