@@ -19,6 +19,8 @@ use tonic::transport::Channel;
 
 /// How long a disk hangs, in seconds, unless `OXETCD_HANG_S` says otherwise.
 const HANG_S: u64 = 4;
+/// Enough for the engine to catch up with the log.
+const FREED_BYTES: u64 = 150_000_000;
 
 /// Writes a new key; whether a client was told that it is there.
 async fn put(channel: Channel, number: usize, bytes: usize) -> bool {
@@ -28,7 +30,7 @@ async fn put(channel: Channel, number: usize, bytes: usize) -> bool {
 
 /// Writes keys one after the other until the member gives up. Answers with how many it has acknowledged.
 async fn fill(server: &Server, first: usize, bytes: usize) -> usize {
-    let channel = connect(server).await;
+    let channel = Channel::from_shared(server.url()).expect("a URL").connect_lazy();
     let mut number = first;
     while put(channel.clone(), number, bytes).await {
         number += 1;
@@ -73,25 +75,34 @@ fn fill_up(path: &Path) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_full_disk_loses_nothing() {
-    // Two files of the log, and a little.
-    let disk = match Disk::new(220_000_000) {
+    // Two files of the log, a little, and the room that is freed in the end.
+    let disk = match Disk::new(220_000_000 + FREED_BYTES) {
         Ok(disk) => disk,
         Err(why) => return say(&format!("SKIPPED: no disk runs full: {why}")),
     };
     let (data_dir, ballast) = (disk.path().join("data"), disk.path().join("ballast"));
+    let reserved = fs::File::create(&ballast).expect("made");
+    rustix::fs::fallocate(reserved, rustix::fs::FallocateFlags::empty(), 0, FREED_BYTES)
+        .expect("there is room");
     let flags = ["--quota-backend-bytes", "-1"];
     let server = Server::start(&data_dir, &flags);
     let acknowledged = fill(&server, 0, 500_000).await;
     expect_stopped(server);
-    fill_up(&ballast);
+    fill_up(&disk.path().join("rest"));
+    let mut later = acknowledged + 1..acknowledged + 1;
     match Server::try_start(&data_dir, &flags) {
-        Ok(server) => expect_all(&server, 0..acknowledged).await,
+        // It serves until its engine's first commit, or until the room that the log has reserved is gone.
+        Ok(server) => {
+            later.end = fill(&server, later.start, 500_000).await;
+            let (status, log) = server.wait();
+            assert!(status.code() == Some(1) && !log.contains("panicked"), "{status}: {log}");
+        }
         Err(Refusal { output, .. }) => {
             assert!(output.contains("No space left") && !output.contains("panicked"), "{output}");
         }
     }
     fs::remove_file(ballast).expect("it is there");
-    expect_all(&Server::start(&data_dir, &flags), 0..acknowledged).await;
+    expect_all(&Server::start(&data_dir, &flags), (0..acknowledged).chain(later)).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
