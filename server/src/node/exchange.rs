@@ -10,11 +10,7 @@ use oxetcd_lease::LeaseConfig;
 use oxetcd_machine::Machine;
 use oxetcd_mvcc::Compaction;
 use oxetcd_storage::Buffer;
-use std::{
-    path::PathBuf,
-    sync::{Arc, Weak},
-    time::Duration,
-};
+use std::{path::PathBuf, sync::Arc, time::Duration};
 
 /// How often it is looked whether the old state is still read from.
 const LOOK: Duration = Duration::from_millis(100);
@@ -65,9 +61,11 @@ impl Exchange {
 /// does it.
 fn retire(machine: &Arc<Machine>, dir: Option<PathBuf>) {
     let Some(dir) = dir else { return };
-    let readers: Weak<Buffer> = Arc::downgrade(machine.buffer());
+    let mut buffer = machine.buffer().clone();
     let wait = move || {
-        while readers.strong_count() > 0 {
+        // This thread closes the engine, so that it is closed before its files go.
+        while let Err(in_use) = Arc::try_unwrap(buffer) {
+            buffer = in_use;
             std::thread::sleep(LOOK);
         }
         if let Err(error) = adapters::remove(&dir) {

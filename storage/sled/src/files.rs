@@ -186,31 +186,17 @@ fn remove(path: &Path) -> io::Result<()> {
     fs::remove_dir_all(path)
 }
 
-/// What is left of a database that another one took the place of: files without names. To be dropped behind the database.
+/// Removes a replaced database when it is dropped, which must be behind sled's handle. sled writes until it is closed,
+/// and if a file cannot be made then, it waits for ever under a lock that all databases of the process share.
 #[derive(Default)]
-pub(crate) struct Remains {
-    files: Vec<Doomed>,
-    /// The one that sled holds locked while it uses any of them.
-    locked: Option<File>,
-}
-
-impl Remains {
-    /// Takes the names from all files of the database at `path`, as far as that goes.
-    pub(crate) fn of(path: &Path) -> Remains {
-        let locked = File::open(path.join("db")).ok();
-        // What stays behind by accident is removed at the next open.
-        Remains { files: Doomed::unlink_all(path), locked }
-    }
-}
+pub(crate) struct Remains(pub(crate) Option<PathBuf>);
 
 impl Drop for Remains {
     fn drop(&mut self) {
-        let (files, Some(locked)) = (std::mem::take(&mut self.files), self.locked.take()) else { return };
-        let wait = move || {
-            wait_for_sled(&locked);
-            drop(files);
-        };
-        // Without a thread their room is given back at once.
-        let _ = std::thread::Builder::new().name("remains".into()).spawn(wait);
+        let Some(path) = &self.0 else { return };
+        // What stays behind is removed at the next open.
+        if File::open(path.join("db")).is_ok_and(|log| wait_for_sled(&log)) {
+            drop(Doomed::unlink_all(path));
+        }
     }
 }

@@ -297,7 +297,7 @@ fn open_patiently(path: &Path, options: &Options) -> Result<Db> {
 impl Drop for Store {
     fn drop(&mut self) {
         if self.is_replaced.load(Ordering::Acquire) {
-            self.remains = Remains::of(&self.path);
+            self.remains.0 = Some(self.path.clone());
         } else if !self.is_dirty.load(Ordering::Relaxed) && self.db.flush().is_ok() {
             self.closing.0 = Some(self.path.as_path().into());
         }
