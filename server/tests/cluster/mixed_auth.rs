@@ -169,6 +169,10 @@ async fn become_ours(cluster: &mut Cluster, index: Index) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the official etcd: cargo xtask mixed"]
 async fn users_and_roles_are_the_same_everywhere() {
+    let version = std::process::Command::new(official()).arg("--version").output().expect("it runs").stdout;
+    if (0..3).any(|patch| version.starts_with(format!("etcd Version: 3.5.{patch}\n").as_bytes())) {
+        return eprintln!("SKIPPED: simple tokens of etcd before 3.5.3 end in another index than later ones");
+    }
     let mut cluster = Cluster::start_with(&official(), SIZE, &["--bcrypt-cost", "4"]).await;
     let indices = cluster.indices();
     become_ours(&mut cluster, indices[0]).await;
