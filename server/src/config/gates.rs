@@ -145,6 +145,15 @@ impl FeatureGates {
         self.gates.get(name).copied().unwrap_or_else(default)
     }
 
+    /// An operator who has running members compared more than once a minute asks for etcd's way: a damaged member starts
+    /// and gets the alarm. The check at the start is then made only where its gate is named.
+    pub(super) fn with_check_times(mut self, times: [Duration; 2]) -> Self {
+        if times.iter().any(|time| !time.is_zero() && *time < Duration::from_secs(60)) {
+            self.gates.entry("InitialCorruptCheck").or_insert(false);
+        }
+        self
+    }
+
     /// Whether the browser console is served beside the JSON gateway (`--enable-console`).
     pub fn console(&self) -> bool {
         !self.console_disabled

@@ -205,6 +205,10 @@ impl Config {
             features: settings
                 .gates("feature-gates")
                 .clone()
+                .with_check_times(
+                    ["corrupt-check-time", "compact-hash-check-time"]
+                        .map(|flag| settings.duration(flag).wait()),
+                )
                 .with_console(settings.bool("enable-console"))
                 .with_stop_export_timeout(settings.duration("stop-export-timeout").wait()),
             notices: Vec::new(),

@@ -13,8 +13,8 @@ use tonic::{Code, Status};
 
 const LIMIT: Duration = Duration::from_secs(60);
 const POLL: Duration = Duration::from_millis(100);
-/// All data are compared each second, and a member that differs may start.
-const FLAGS: [&str; 4] = ["--corrupt-check-time", "1s", "--feature-gates", "InitialCorruptCheck=false"];
+/// All data are compared each second, so a member that differs may start.
+const FLAGS: [&str; 2] = ["--corrupt-check-time", "1s"];
 
 /// Changes one byte of the first record that a stopped member holds.
 fn damage(data_dir: &Path) {
