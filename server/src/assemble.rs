@@ -119,6 +119,7 @@ fn share(
         compacted: tokio::sync::watch::Sender::new(compacted),
         machine: ArcSwap::from_pointee(machine),
     });
+    shared.meter(&shared.machine.load());
     shared.measure();
     shared.note_role();
     introduce(&shared, config);

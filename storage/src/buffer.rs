@@ -29,6 +29,7 @@ use std::{
     iter::Peekable,
     ops::ControlFlow,
     sync::{Arc, OnceLock},
+    time::{Duration, Instant},
 };
 
 type Map = SortedMap<Option<Bytes>>;
@@ -99,6 +100,7 @@ pub struct Buffer {
     commit: Mutex<()>,
     /// Why the open layer holds half of a change, if it does.
     failure: OnceLock<String>,
+    observer: OnceLock<Box<dyn Fn(Duration) + Send + Sync>>,
 }
 
 impl Buffer {
@@ -110,7 +112,14 @@ impl Buffer {
             step: ReentrantMutex::new(()),
             commit: Mutex::new(()),
             failure: OnceLock::new(),
+            observer: OnceLock::new(),
         }
+    }
+
+    /// Reports the duration of every commit to `observer`, including those that a checkpoint or a defragmentation makes.
+    /// A buffer keeps its first observer.
+    pub fn observe_commits(&self, observer: impl Fn(Duration) + Send + Sync + 'static) {
+        self.observer.get_or_init(|| Box::new(observer));
     }
 
     /// The engine below. What is pending is not in it.
@@ -258,7 +267,11 @@ impl Buffer {
 
     fn commit_sealed(&self, durability: Durability) -> Result<bool> {
         let Some(sealed) = self.layers.read().sealed.clone() else { return Ok(false) };
+        let timer = self.observer.get().map(|observer| (observer, Instant::now()));
         self.engine.commit(&sealed.to_batch(), durability)?;
+        if let Some((observer, began)) = timer {
+            observer(began.elapsed());
+        }
         // Taken under the lock and dropped behind it: a layer of many changes takes its time to be freed.
         let done = self.layers.write().sealed.take();
         drop(done);

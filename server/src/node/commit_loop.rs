@@ -40,6 +40,8 @@ struct Worker {
     snapshots: Arc<SnapStore>,
     /// Index of the newest snapshot.
     snapshot_index: u64,
+    /// The number of commits when the engine's size was last measured.
+    measured_commits: u64,
 }
 
 impl CommitLoop {
@@ -54,7 +56,7 @@ impl CommitLoop {
         snapshot_index: u64,
     ) -> std::io::Result<(CommitLoop, JoinHandle<()>)> {
         let (wake, wakes) = bounded(1);
-        let mut worker = Worker { shared, limits, snapshots, snapshot_index };
+        let mut worker = Worker { shared, limits, snapshots, snapshot_index, measured_commits: 0 };
         let thread = std::thread::Builder::new().name("commit".into());
         let thread = thread.spawn(move || worker.run(&wakes))?;
         Ok((CommitLoop { wake, limit_ops: limits.ops }, thread))
@@ -90,12 +92,13 @@ impl Worker {
     }
 
     fn commit(&mut self) -> Result<(), String> {
-        let began = Instant::now();
         let machine = self.shared.machine.load();
         let buffer = machine.buffer();
         // The log still has what a power cut would take from the engine: no need to wait for the device.
-        if buffer.commit(Durability::Buffered).map_err(text)? {
-            self.shared.metrics.backend_committed(began.elapsed());
+        buffer.commit(Durability::Buffered).map_err(text)?;
+        // Hashes, snapshots and compactions commit too.
+        let commits = self.shared.metrics.disk.backend_commit.get_sample_count();
+        if std::mem::replace(&mut self.measured_commits, commits) != commits {
             *self.shared.size.lock() = buffer.size().map_err(text)?;
         }
         if self.shared.snapshot_wanted.swap(false, Ordering::Relaxed) {

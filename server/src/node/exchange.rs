@@ -40,6 +40,7 @@ impl Exchange {
         ToldAttributes::in_snapshot(&self.snapshots, metadata).complete(&buffer)?;
         taken_tree::if_stale(&buffer, |buffer| taken_tree::in_snapshot(&self.snapshots, metadata, buffer))?;
         let (machine, compaction) = Machine::open(buffer, self.leases).map_err(text)?;
+        shared.meter(&machine);
         let machine = Arc::new(machine);
         let old = shared.machine.swap(machine.clone());
         machine.v2().lock().adopt_watchers(&mut old.v2().lock());

@@ -99,6 +99,12 @@ impl Shared {
         }
     }
 
+    /// Times the commits of `machine`.
+    pub(crate) fn meter(&self, machine: &Machine) {
+        let metrics = self.metrics.clone();
+        machine.buffer().observe_commits(move |took| metrics.backend_committed(took));
+    }
+
     /// Encodes a request under a new id. Answers with the id.
     fn encode(&self, mut request: InternalRaftRequest) -> (u64, Vec<u8>) {
         let id = self.ids.next();

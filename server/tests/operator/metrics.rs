@@ -1,7 +1,7 @@
 //! `/metrics` tells what was done.
 
 use crate::support::{Server, http_get};
-use etcd_client::{Client, PutOptions, Txn, TxnOp, WatchOptions};
+use etcd_client::{Client, CompactionOptions, PutOptions, Txn, TxnOp, WatchOptions};
 use std::collections::HashMap;
 
 type Outcome = Result<(), Box<dyn std::error::Error>>;
@@ -208,5 +208,24 @@ async fn a_removed_member_leaves_no_series() -> Outcome {
     wait_until_shown(true);
     client.member_remove(id).await?;
     wait_until_shown(false);
+    Ok(())
+}
+
+#[tokio::test]
+async fn commits_are_counted_whatever_causes_them() -> Outcome {
+    let dir = tempfile::tempdir()?;
+    let server = Server::start(dir.path(), &["--backend-batch-interval=1h"]);
+    let mut client = Client::connect([server.url()], None).await?;
+    let commits = || scrape(&server)["etcd_disk_backend_commit_duration_seconds_count"];
+    for cause in ["hash", "defragmentation", "compaction"] {
+        let before = commits();
+        client.put("a", cause, None).await?;
+        match cause {
+            "hash" => drop(client.hash().await?),
+            "defragmentation" => drop(client.defragment().await?),
+            _ => drop(client.compact(3, Some(CompactionOptions::new().with_physical())).await?),
+        }
+        assert!(commits() > before, "{cause}");
+    }
     Ok(())
 }
