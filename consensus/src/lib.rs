@@ -2,8 +2,8 @@
 //!
 //! * [`node`]: one member of a raft group, as a state machine. Input goes in, work comes out as data.
 //! * [`wal`]: the write-ahead log. [`snap`]: the snapshot files. Both in etcd's format, byte for byte.
-//! * [`driver`]: puts a node and a log together in the one order that is safe, and names the traits that the
-//!   rest of a member implements.
+//! * [`replica`]: a node with everything that a server needs around it, still as a state machine.
+//! * [`driver`]: the short way to run a node over your own log, transport and state machine.
 //! * [`disk`]: what the files lie on, as a trait, so that tests can break it.
 //!
 //! Time is the caller's: it counts ticks. The same input gives the same output, provided that election
@@ -14,6 +14,7 @@ pub mod disk;
 pub mod driver;
 pub mod node;
 mod pb;
+pub mod replica;
 pub mod snap;
 pub mod wal;
 
@@ -21,5 +22,6 @@ pub use disk::{Disk, OsDisk};
 pub use driver::{Driver, LogStore, StateMachine, Transport};
 pub use node::{Node, NodeConfig, NodeError, Ready, RestoredLog};
 pub use pb::{raftpb, snappb, walpb};
+pub use replica::Replica;
 pub use snap::{SnapError, SnapStore};
 pub use wal::{Replay, Wal, WalError, WalOptions};

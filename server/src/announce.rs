@@ -3,17 +3,16 @@
 //! Names, order and forms are those of etcd's line, for scripts read them. What only Go has (its version, its processors) is left
 //! out.
 
-use crate::{
-    config::{AutoCompaction, ClusterState, Config, GoDuration, Url},
-    logging::{self, Level, Notice},
-};
+use oxetcd_config::{AutoCompaction, ClusterState, Config, GoDuration, Url};
+use oxetcd_logging::{Level, Notice};
 use std::{path::Path, time::Duration};
 
 /// Logs all settings, as one line.
 pub(crate) fn announce(config: &Config) {
-    let line = Notice::new(Level::Info, "starting an etcd server").with("etcd-version", crate::VERSION);
+    let line =
+        Notice::new(Level::Info, "starting an etcd server").with("etcd-version", oxetcd_config::VERSION);
     let line = requests(cluster(addresses(member(line, config), config), config), config);
-    logging::log_notices(&[line]);
+    oxetcd_logging::log_notices(&[line]);
 }
 
 fn member(line: Notice, config: &Config) -> Notice {

@@ -4,14 +4,10 @@
 //! storage engine, the first members. Nothing is written and no socket is opened, so that a running member is not
 //! disturbed and a unit of systemd can ask before each start.
 
-use crate::{
-    access::Logins,
-    adapters::{EngineHome, EngineOptions},
-    cluster::join::has_log,
-    config::{ClusterState, Config, Exit, Refused, UNKNOWN_KEY},
-    logging::{Level, Notice},
-    net::Secure,
-};
+use oxetcd_config::{ClusterState, Config, Exit, Refused, UNKNOWN_KEY};
+use oxetcd_datadir::{EngineHome, EngineOptions};
+use oxetcd_logging::{Level, Notice};
+use oxetcd_node::{cluster::join::has_log, logins::Logins, net::Secure};
 use rustix::fs::{Access, access};
 use std::{fmt::Write as _, path::Path};
 
@@ -123,7 +119,7 @@ fn certificates(config: &Config) -> Result<(), String> {
         config.listen.peer.clear();
         config.cluster.advertise_peer.clear();
     }
-    Secure::of(&config).map(drop)
+    Secure::of(&config).map(drop).map_err(String::from)
 }
 
 /// Whether a member can have its files in `dir`, which need not be there yet.
@@ -136,7 +132,7 @@ fn folder(flag: &str, dir: &Path) -> Result<(), String> {
     }
     access(found, Access::READ_OK | Access::WRITE_OK | Access::EXEC_OK).map_err(|error| {
         let error = std::io::Error::from(error);
-        format!("{flag}: {shown} cannot be written: {}", crate::logging::system_text(&error))
+        format!("{flag}: {shown} cannot be written: {}", oxetcd_logging::system_text(&error))
     })
 }
 

@@ -1,45 +1,33 @@
 //! The etcd server, as a library: [`Member::start`] runs one member inside any tokio program, from
 //! [`Config::from_flags`](config::Config::from_flags). For tests, the feature `testing` adds `TestMember` and `TestCluster`.
 //!
-//! This is the composition root. It picks a storage engine, joins the crates that do not know each other
-//! (`adapters`), runs the loops around the cores (`node`), and offers the result to clients (`service`, `http`).
+//! This is the composition root: it starts a member of `oxetcd-node` and puts the APIs in front of it.
 
-mod access;
-mod adapters;
-mod admission;
 mod announce;
-mod assemble;
-mod audit;
-mod background;
-mod call;
+mod apis;
 pub mod check_config;
-mod cluster;
-mod conf_change;
-pub mod config;
-mod describe;
-mod dispatch;
-mod gateway;
 mod http;
-mod identity;
-pub mod logging;
 mod member;
-pub mod metrics;
-mod net;
-mod node;
 pub mod notify;
 mod port;
-mod service;
-mod status;
 #[cfg(feature = "testing")]
 mod testing;
-#[cfg_attr(not(feature = "otlp"), path = "no_traces.rs")]
-mod traces;
-mod v2http;
 
 pub use member::{Addresses, Member};
-pub use net::raise_limit;
+#[doc(inline)]
+pub use oxetcd_config as config;
+#[doc(inline)]
+pub use oxetcd_logging as logging;
+pub use oxetcd_node::net::raise_limit;
 #[cfg(feature = "testing")]
 pub use testing::{TestCluster, TestMember};
 
+/// What the member counts and measures, under etcd's names.
+pub mod metrics {
+    pub use oxetcd_metrics::*;
+    #[cfg(not(without_grpc))]
+    pub use oxetcd_services::ProxyMeter;
+}
+
 /// The version of etcd whose behaviour this server has, as it tells clients.
-pub const VERSION: &str = "3.7.1";
+pub const VERSION: &str = config::VERSION;

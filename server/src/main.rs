@@ -100,8 +100,11 @@ async fn proxy(program: Program, args: &[String]) -> Result<(), String> {
             tokio::select! { () = signals.any() => {}, () = gateway.run() => {} }
         }
         Program::GrpcProxy(options) => {
-            let meter = oxetcd_server::metrics::ProxyMeter::default();
-            let mut proxy = oxetcd_proxy::grpc::Proxy::bind(*options).await?.with_meter(meter);
+            let mut proxy = oxetcd_proxy::grpc::Proxy::bind(*options).await?;
+            #[cfg(not(without_grpc))]
+            {
+                proxy = proxy.with_meter(oxetcd_server::metrics::ProxyMeter::default());
+            }
             if let Some(prefix) = Run::leasing_prefix(args) {
                 proxy = proxy.with_leasing(prefix)?;
             }

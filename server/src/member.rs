@@ -7,39 +7,37 @@ pub(crate) use runtime::MemberRuntime;
 pub use sockets::Addresses;
 
 use crate::{
-    adapters::check_finished,
     announce::announce,
+    apis::{
+        Apis,
+        grpc::{Audit, Services},
+    },
+    http::{Http, PeerHttp, Role, check_all},
+    port::{Port, Speaks},
+};
+use oxetcd_config::Config;
+use oxetcd_datadir::check_finished;
+use oxetcd_metrics::Metrics;
+use oxetcd_node::{
     assemble::{Running, boot_options, run},
-    audit::Audit,
+    boot::{BootOptions, StopExport, boot},
     cluster::{
-        PeerClient, contact, corruption::check_at_start, discover, downgrade, forgotten::Returning,
+        contact, corruption::check_at_start, discover, downgrade, forgotten::Returning,
         hand_over_before_stopping, join, publish::publish, version_monitor,
     },
-    config::Config,
-    dispatch::{Dispatch, Offer},
-    http::{Access, Http, PeerHttp, Role, check_all},
-    metrics::Metrics,
+    loops::{Watching, write_leases_down},
     net::{self, Listener, Secure},
-    node::{BootOptions, Input, Shared, Watching, WayBack, boot, checkpoint},
-    port::{Port, Speaks},
-    service::{HealthService, Propose, Read, WatchService},
-    v2http::V2Api,
+    peer_client::PeerClient,
+    state::Shared,
 };
-use oxetcd_api::etcdserverpb::LeaseCheckpoint;
 use oxetcd_storage::EngineFactory;
 use sockets::Sockets;
-use std::{
-    sync::{Arc, atomic::Ordering},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
-use tonic::Status;
 
 /// What a member that was removed still has to say to the others takes no longer.
 const LEAVE_AFTER: Duration = Duration::from_secs(1);
-/// Leases of one entry that writes remaining TTLs down.
-const CHECKPOINTS_PER_ENTRY: usize = 1000;
 
 /// How long a member that has handed leadership over goes on passing requests to the new leader at least.
 const LINGER: Duration = Duration::from_millis(200);
@@ -54,7 +52,7 @@ pub struct Member {
     transfer_timeout: Duration,
     shared: Arc<Shared>,
     addresses: Addresses,
-    way_back: WayBack,
+    stop_export: StopExport,
     servers: JoinSet<()>,
     /// What the other members reach; it ends after everything else.
     peer_servers: JoinSet<()>,
@@ -69,14 +67,14 @@ pub struct Member {
 
 impl Member {
     fn of(running: Running, config: &Config, addresses: Addresses, mut runtime: MemberRuntime) -> Self {
-        let Running { shared, threads, watching, way_back } = running;
+        let Running { shared, threads, watching, stop_export } = running;
         (runtime.shared, runtime.threads) = (Some(shared.clone()), threads);
         Member {
             // Raft itself gives a successor one election timeout.
             transfer_timeout: config.raft.election_timeout() * 3 / 2,
             shared,
             addresses,
-            way_back,
+            stop_export,
             servers: JoinSet::new(),
             peer_servers: JoinSet::new(),
             closing: CancellationToken::new(),
@@ -155,8 +153,8 @@ impl Member {
         member.serve_http(&config, [(metrics_sockets, Role::Metrics, "metrics")], &metrics);
         member.check_data(&config).await?;
         member.join_cluster(&config).await?;
-        check_all(&*member.shared).await;
-        member.serve_clients(&config, (client, client_http), metrics, audit);
+        check_all(&member.shared).await;
+        member.serve_clients(&config, (client, client_http), audit);
         Ok(member)
     }
 
@@ -176,7 +174,7 @@ impl Member {
         publish(&self.shared, &config.member.name, &client_urls).await?;
         let raise = config.cluster.raise_version;
         // The first leader of a cluster settles on one before it serves.
-        if let Err(status) = version_monitor::update(&*self.shared, raise).await {
+        if let Err(status) = version_monitor::update(&self.shared, raise).await {
             tracing::warn!(error = status.message(), "the cluster has no version yet");
         }
         tokio::spawn(version_monitor::watch(self.shared.clone(), raise));
@@ -189,25 +187,11 @@ impl Member {
         &mut self,
         config: &Config,
         (listeners, http_listeners): (Vec<Listener>, Vec<Listener>),
-        metrics: Arc<Metrics>,
         audit: Option<Arc<Audit>>,
     ) {
-        let shared = &self.shared;
-        let watch = WatchService::new(shared.clone(), self.watching.hub().clone(), self.closing.clone());
-        let health = HealthService::new(self.closing.clone());
-        let offer = Offer {
-            access: Access {
-                origins: config.listen.cors.clone(),
-                hosts: config.listen.host_whitelist.clone(),
-            },
-            gateway: config.listen.grpc_gateway,
-            console: config.listen.grpc_gateway && config.features.console(),
-            v2: self.v2(config),
-            audit,
-        };
-        let closing = self.closing.clone();
-        let dispatch =
-            Arc::new(Dispatch::new(shared.clone(), watch, health, metrics.clone(), closing, offer));
+        let grpc =
+            Services::new(self.shared.clone(), self.watching.hub().clone(), self.closing.clone(), audit);
+        let apis = Arc::new(Apis::new(config, &self.shared, grpc, &self.closing));
         let limits = net_limits(config);
         let speaks = if http_listeners.is_empty() { Speaks::Everything } else { Speaks::Grpc };
         let listeners = listeners.into_iter().map(|listener| (listener, speaks));
@@ -224,7 +208,7 @@ impl Member {
                     "serving client traffic insecurely; this is strongly discouraged!"
                 );
             }
-            let port = Arc::new(Port { dispatch: dispatch.clone(), speaks });
+            let port = Arc::new(Port { apis: apis.clone(), speaks });
             self.servers.spawn(net::serve(listener, port, limits, self.closing.clone()));
         }
         tracing::info!("ready to serve client requests");
@@ -233,8 +217,8 @@ impl Member {
     fn serve_peers(&mut self, config: &Config, listeners: Vec<Listener>, metrics: &Arc<Metrics>) {
         for listener in listeners {
             tracing::info!(address = listener.address(), traffic = "peer", "serving peers");
-            let (member, metrics, v2) = (self.shared.clone(), metrics.clone(), None);
-            let http = Http { member, metrics, role: Role::Peer, v2 };
+            let (member, metrics) = (self.shared.clone(), metrics.clone());
+            let http = Http { member, metrics, role: Role::Peer };
             let handler = Arc::new(PeerHttp { peers: self.shared.peers.clone(), rest: Arc::new(http) });
             let serve = net::serve(listener, handler, net_limits(config), self.leaving.clone());
             self.peer_servers.spawn(serve);
@@ -250,23 +234,19 @@ impl Member {
         for (listeners, role, traffic) in listeners {
             for listener in listeners {
                 tracing::info!(address = listener.address(), traffic, "serving HTTP");
-                let (member, metrics, v2) = (self.shared.clone(), metrics.clone(), self.v2(config));
-                let http = Http { member, metrics, role, v2 };
+                let (member, metrics) = (self.shared.clone(), metrics.clone());
+                let http = Http { member, metrics, role };
                 let limits = net_limits(config);
                 self.servers.spawn(net::serve(listener, Arc::new(http), limits, self.closing.clone()));
             }
         }
     }
 
-    fn v2(&self, config: &Config) -> Option<V2Api> {
-        config.listen.v2.then(|| V2Api { closing: self.closing.clone() })
-    }
-
     /// Resolves when the member cannot go on, or must not: the others have removed it.
     pub async fn failed(&self) {
-        let removed = self.shared.fate.removed();
+        let removed = self.shared.shutdown.removed();
         tokio::select! {
-            () = self.shared.fate.token().cancelled_owned() => {}
+            () = self.shared.shutdown.token().cancelled_owned() => {}
             () = async {
                 removed.cancelled().await;
                 let left = tokio::time::Instant::now() + LEAVE_AFTER;
@@ -282,7 +262,7 @@ impl Member {
         let applied = self.shared.when_applied(self.shared.progress().committed);
         let _ = tokio::time::timeout(LEAVE_AFTER, applied).await;
         self.closing.cancel();
-        self.shared.waiters.close();
+        self.shared.fail_proposals();
     }
 
     /// Stops the member: another one leads, requests that have begun are finished, and everything is written to
@@ -297,15 +277,15 @@ impl Member {
     }
 
     async fn wind_down(&mut self) -> Result<(), String> {
-        let handed_over = hand_over_before_stopping(&*self.shared, self.transfer_timeout).await;
+        let handed_over = hand_over_before_stopping(&self.shared, self.transfer_timeout).await;
         self.closing.cancel();
         while self.servers.join_next().await.is_some() {}
         if let Some(then) = handed_over {
             // Until they have heard of the new leader, others send their clients' requests here, to be passed on.
             tokio::time::sleep_until((then + LINGER).into()).await;
         }
-        self.write_leases_down().await;
-        self.shared.inbox.send(Input::Stop);
+        write_leases_down(&self.shared, self.transfer_timeout).await;
+        self.shared.stop_loops();
         let threads = std::mem::take(&mut self.runtime.threads);
         let joined =
             tokio::task::spawn_blocking(move || threads.into_iter().all(|thread| thread.join().is_ok()));
@@ -313,14 +293,14 @@ impl Member {
         let metrics = self.shared.metrics.clone();
         // It may wait for the collector.
         let _ = tokio::task::spawn_blocking(move || metrics.traces.stop()).await;
-        self.shared.fate.stop();
+        self.shared.shutdown.stop();
         self.shared.peers.stop();
         self.leaving.cancel();
         while self.peer_servers.join_next().await.is_some() {}
-        if clean && self.shared.fate.cause().is_none() {
-            clean = self.write_way_back().await;
+        if clean && self.shared.shutdown.cause().is_none() {
+            clean = self.export_database().await;
         }
-        match self.shared.fate.cause() {
+        match self.shared.shutdown.cause() {
             Some(cause) => Err(cause),
             None if clean => Ok(()),
             None => Err("a thread of the member panicked".to_owned()),
@@ -328,46 +308,11 @@ impl Member {
     }
 
     /// Leaves the data dir as etcd's own server wants it. `false` when that panicked.
-    async fn write_way_back(&mut self) -> bool {
+    async fn export_database(&mut self) -> bool {
         let machine = self.shared.machine.load_full();
-        let way_back = self.way_back.clone();
-        let write = move || way_back.write(machine.buffer());
+        let stop_export = self.stop_export.clone();
+        let write = move || stop_export.write(machine.buffer());
         tokio::task::spawn_blocking(write).await.is_ok()
-    }
-
-    /// What is left of each lease must outlive this process.
-    async fn write_leases_down(&self) {
-        let now_ms = self.shared.clock.now_ms();
-        let seen = self.shared.leadership.seen();
-        if seen.leader != self.shared.member_id {
-            return;
-        }
-        let due = {
-            let machine = self.shared.machine.load();
-            let mut book = machine.leases().lock();
-            let due = book.checkpoint_all(now_ms);
-            // From here on nothing is renewed that was written down.
-            book.demote();
-            due
-        };
-        let writing = self.propose_checkpoints(&due, seen.term);
-        let written = match self.shared.position.sole_leader.load(Ordering::Relaxed) {
-            true => writing.await,
-            // The others may be stopping, too, and a majority that is gone does not come back.
-            false => tokio::time::timeout(self.transfer_timeout, writing)
-                .await
-                .unwrap_or_else(|_| Err(Status::unavailable("a majority does not answer"))),
-        };
-        if let Err(status) = written {
-            tracing::warn!(error = %status.message(), "remaining TTLs of leases were not written down");
-        }
-    }
-
-    async fn propose_checkpoints(&self, due: &[LeaseCheckpoint], term: u64) -> Result<(), Status> {
-        for part in due.chunks(CHECKPOINTS_PER_ENTRY) {
-            self.shared.propose_in_term(checkpoint(part.to_vec()), term)?.await?;
-        }
-        Ok(())
     }
 }
 
@@ -385,8 +330,8 @@ fn lock_memory() -> Result<(), String> {
     Ok(())
 }
 
-fn net_limits(config: &Config) -> net::Limits {
-    net::Limits {
+fn net_limits(config: &Config) -> net::ConnectionLimits {
+    net::ConnectionLimits {
         max_concurrent_streams: config.listen.max_concurrent_streams,
         keepalive_interval: config.listen.keepalive.interval,
         keepalive_timeout: config.listen.keepalive.timeout,

@@ -1,13 +1,9 @@
 //! What is spoken on a port for clients: gRPC and HTTP together, or, with `--listen-client-http-urls`, each on ports of its own.
 
-use crate::{
-    dispatch::Dispatch,
-    http::{Text, boxed},
-    net::{Answer, Handler, Remote},
-    service::{Others, Propose, Read},
-};
+use crate::{apis::Apis, http::Text};
 use http::{StatusCode, header::CONTENT_TYPE};
 use hyper::{Request, body::Incoming};
+use oxetcd_node::net::{Answer, Handler, Remote, boxed};
 use std::sync::Arc;
 
 /// What is spoken on a port.
@@ -30,18 +26,18 @@ impl Speaks {
 }
 
 /// A port for clients.
-pub(crate) struct Port<M> {
-    pub(crate) dispatch: Arc<Dispatch<M>>,
+pub(crate) struct Port {
+    pub(crate) apis: Arc<Apis>,
     pub(crate) speaks: Speaks,
 }
 
-impl<M: Propose + Read + Others> Handler for Port<M> {
+impl Handler for Port {
     fn handle(self: &Arc<Self>, request: Request<Incoming>, remote: Remote) -> Answer {
         let content_type = request.headers().get(CONTENT_TYPE);
         let is_grpc = content_type.is_some_and(|kind| kind.as_bytes().starts_with(b"application/grpc"));
         match (self.speaks, is_grpc) {
-            (Speaks::Everything | Speaks::Grpc, true) => self.dispatch.rpc(request, remote),
-            (Speaks::Everything | Speaks::Http, _) => self.dispatch.plain(request, remote),
+            (Speaks::Everything | Speaks::Grpc, true) => self.apis.grpc.handle(request, remote),
+            (Speaks::Everything | Speaks::Http, _) => boxed(self.apis.clone().plain(request, remote)),
             (Speaks::Grpc, false) => boxed(async {
                 let text =
                     "only gRPC is spoken here: HTTP has addresses of its own (--listen-client-http-urls)";

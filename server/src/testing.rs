@@ -1,7 +1,8 @@
 //! Members for tests, in one line (feature `testing`).
 
-use crate::{Member, config::Config, member::MemberRuntime};
+use crate::{Member, member::MemberRuntime};
 use futures::future::try_join_all;
+use oxetcd_config::Config;
 use std::{io, net::Ipv4Addr};
 use tempfile::TempDir;
 use tokio::net::TcpSocket;

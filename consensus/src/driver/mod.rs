@@ -1,9 +1,7 @@
-//! A node with its log: the order of writing, sending and applying, in one place.
+//! The short way to a replicated state machine: a node with its log, driven over three traits.
 //!
-//! A [`Node`] only says what is to be done. The order in which it is done is what makes raft safe (a vote is
-//! on disk before it is sent, an entry before it is confirmed), so it is written down once, here, over three
-//! traits: [`LogStore`] keeps, [`Transport`] sends, [`StateMachine`] applies. A server's raft thread calls
-//! [`Driver::turn`] after each batch of input; a simulator does it for every member of a cluster in turn.
+//! [`LogStore`] keeps, [`Transport`] sends, [`StateMachine`] applies. Call [`Driver::turn`] after each batch of input. It works
+//! in the same order as a [`Replica`](crate::Replica), which also queues proposals, batches reads and trims the log.
 //!
 //! Founders start from [`bootstrap`](crate::node::bootstrap), a member that is added later from an empty
 //! [`RestoredLog`](crate::RestoredLog). [`contract`] tests your own log and state machine.
@@ -22,16 +20,22 @@ pub use memory_log::MemoryLog;
 pub use transport::Transport;
 
 use crate::node::{Node, ReadState, SoftState};
-use crate::pb::{raftpb, walpb};
+use crate::replica::Work;
+pub use crate::replica::order::snapshot_record;
+use crate::replica::order::{Step, Steps};
 
 /// What happened in a turn, besides writing, sending and applying.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Turn {
+pub struct Outcome {
     /// The last change of leader or role.
     pub soft_state: Option<SoftState>,
     /// Answers to reads.
     pub read_states: Vec<ReadState>,
 }
+
+/// The former name of [`Outcome`].
+#[deprecated(note = "use `Outcome`")]
+pub type Turn = Outcome;
 
 /// A node and its log.
 pub struct Driver<L> {
@@ -52,32 +56,33 @@ impl<L: LogStore> Driver<L> {
         &mut self,
         transport: &mut dyn Transport,
         machine: &mut dyn StateMachine,
-    ) -> io::Result<Turn> {
-        let mut turn = Turn::default();
+    ) -> io::Result<Outcome> {
+        let mut turn = Outcome::default();
         self.node.applied_with_changes(machine.applied())?;
-        while let Some(ready) = self.node.ready() {
+        let mut steps = Steps::<()>::default();
+        while let Some(mut ready) = self.node.ready() {
             turn.soft_state = ready.soft_state.or(turn.soft_state);
-            turn.read_states.extend(ready.read_states);
-            transport.send(ready.messages);
-            if let Some(snapshot) = &ready.snapshot {
-                machine.restore(snapshot)?;
-                self.log.save_snapshot(&snapshot_record(snapshot))?;
-            }
-            self.log.append(&ready.entries, ready.hard_state.as_ref(), ready.must_sync)?;
-            transport.send(ready.persisted_messages);
-            self.node.persisted(ready.number);
-            if !ready.committed.is_empty() {
-                self.node.expect_changes(&ready.committed);
-                machine.apply(ready.committed)?;
+            turn.read_states.append(&mut ready.read_states);
+            self.node.expect_changes(&ready.committed);
+            steps.add(ready);
+            while let Some(step) = steps.pop() {
+                match step {
+                    Step::Work(Work::Send(messages)) => transport.send(messages),
+                    // This kind of machine keeps a snapshot durably by restoring it.
+                    Step::Work(Work::SaveSnapshot(snapshot)) => machine.restore(&snapshot)?,
+                    Step::Work(Work::RecordSnapshot(record)) => self.log.save_snapshot(&record)?,
+                    Step::Work(Work::Append { entries, hard_state, sync }) => {
+                        self.log.append(&entries, hard_state.as_ref(), sync)?;
+                    }
+                    Step::Work(Work::Apply(entries)) => machine.apply(entries)?,
+                    Step::Work(Work::ChangeMembers(entry)) => machine.apply(vec![entry])?,
+                    Step::Persisted(number) => self.node.persisted(number),
+                    // The machine reports its own progress, and the caller trims the log.
+                    Step::Work(_) | Step::HandedOver(_) => {}
+                }
             }
             self.node.applied_with_changes(machine.applied())?;
         }
         Ok(turn)
     }
-}
-
-/// The log's record of a snapshot.
-pub fn snapshot_record(snapshot: &raftpb::Snapshot) -> walpb::Snapshot {
-    let metadata = snapshot.metadata.clone().unwrap_or_default();
-    walpb::Snapshot { index: metadata.index, term: metadata.term, conf_state: metadata.conf_state }
 }

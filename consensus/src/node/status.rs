@@ -95,6 +95,11 @@ impl Node {
         self.raw.raft.term
     }
 
+    /// The highest index known to be committed.
+    pub fn commit(&self) -> u64 {
+        self.raw.raft.raft_log.committed
+    }
+
     /// Whether this member leads, and in this term.
     pub fn leads_in(&self, term: u64) -> bool {
         self.raw.raft.state == StateRole::Leader && self.raw.raft.term == term

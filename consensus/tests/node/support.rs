@@ -1,7 +1,7 @@
 //! What the tests share.
 
 use bytes::Bytes;
-use oxetcd_consensus::driver::{Driver, LogStore, Turn};
+use oxetcd_consensus::driver::{Driver, LogStore, Outcome};
 use oxetcd_consensus::raftpb::{ConfState, Entry, HardState, Message, MessageType};
 use oxetcd_consensus::{Node, NodeConfig, RestoredLog, Transport};
 
@@ -22,8 +22,8 @@ pub(crate) fn settle<L: LogStore>(
     driver: &mut Driver<L>,
     outbox: &mut Outbox,
     machine: &mut Machine,
-) -> std::io::Result<Turn> {
-    let mut all = Turn::default();
+) -> std::io::Result<Outcome> {
+    let mut all = Outcome::default();
     loop {
         let turn = driver.turn(outbox, machine)?;
         all.soft_state = turn.soft_state.or(all.soft_state);

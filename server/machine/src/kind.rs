@@ -1,9 +1,12 @@
-//! The kinds of requests that entries hold, for whoever counts or times them.
+//! The requests that entries hold. On the wire they are thirty optional fields; here they are one enum.
 
-use oxetcd_api::etcdserverpb::InternalRaftRequest;
+use oxetcd_api::{
+    etcdserverpb::{self as pb, InternalRaftRequest},
+    membershippb,
+};
 
 macro_rules! kinds {
-    ($($(#[$doc:meta])* $kind:ident = $field:ident,)*) => {
+    ($($(#[$doc:meta])* $kind:ident = $field:ident: $message:ty,)*) => {
         /// What an entry asked for.
         #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
         pub enum Kind {
@@ -16,10 +19,31 @@ macro_rules! kinds {
         impl Kind {
             /// The kind of a request.
             pub fn of(request: &InternalRaftRequest) -> Kind {
-                $(if request.$field.is_some() {
-                    return Kind::$kind;
+                Request::of(request).kind()
+            }
+        }
+
+        /// The request of an entry.
+        #[derive(Clone, Copy)]
+        #[expect(dead_code, reason = "some messages have no fields to read")]
+        pub(crate) enum Request<'a> {
+            $($kind(&'a $message),)*
+            Other,
+        }
+
+        impl<'a> Request<'a> {
+            pub(crate) fn of(entry: &'a InternalRaftRequest) -> Self {
+                $(if let Some(message) = &entry.$field {
+                    return Request::$kind(message);
                 })*
-                Kind::Other
+                Request::Other
+            }
+
+            pub(crate) fn kind(self) -> Kind {
+                match self {
+                    $(Request::$kind(_) => Kind::$kind,)*
+                    Request::Other => Kind::Other,
+                }
             }
         }
     };
@@ -28,63 +52,63 @@ macro_rules! kinds {
 // In the order of their frequency.
 kinds! {
     /// A put.
-    Put = put,
+    Put = put: pb::PutRequest,
     /// A transaction.
-    Txn = txn,
+    Txn = txn: pb::TxnRequest,
     /// A deletion.
-    DeleteRange = delete_range,
+    DeleteRange = delete_range: pb::DeleteRangeRequest,
     /// A range that went through the log.
-    Range = range,
+    Range = range: pb::RangeRequest,
     /// A new lease.
-    LeaseGrant = lease_grant,
+    LeaseGrant = lease_grant: pb::LeaseGrantRequest,
     /// The end of a lease.
-    LeaseRevoke = lease_revoke,
+    LeaseRevoke = lease_revoke: pb::LeaseRevokeRequest,
     /// Remaining times of leases.
-    LeaseCheckpoint = lease_checkpoint,
+    LeaseCheckpoint = lease_checkpoint: pb::LeaseCheckpointRequest,
     /// A compaction.
-    Compaction = compaction,
+    Compaction = compaction: pb::CompactionRequest,
     /// An alarm's raising, listing or taking back.
-    Alarm = alarm,
+    Alarm = alarm: pb::AlarmRequest,
     /// A login.
-    Authenticate = authenticate,
+    Authenticate = authenticate: pb::InternalAuthenticateRequest,
     /// The question whether auth is on.
-    AuthStatus = auth_status,
+    AuthStatus = auth_status: pb::AuthStatusRequest,
     /// Auth on.
-    AuthEnable = auth_enable,
+    AuthEnable = auth_enable: pb::AuthEnableRequest,
     /// Auth off.
-    AuthDisable = auth_disable,
+    AuthDisable = auth_disable: pb::AuthDisableRequest,
     /// A new user.
-    AuthUserAdd = auth_user_add,
+    AuthUserAdd = auth_user_add: pb::AuthUserAddRequest,
     /// A user's end.
-    AuthUserDelete = auth_user_delete,
+    AuthUserDelete = auth_user_delete: pb::AuthUserDeleteRequest,
     /// A new password.
-    AuthUserChangePassword = auth_user_change_password,
+    AuthUserChangePassword = auth_user_change_password: pb::AuthUserChangePasswordRequest,
     /// A role for a user.
-    AuthUserGrantRole = auth_user_grant_role,
+    AuthUserGrantRole = auth_user_grant_role: pb::AuthUserGrantRoleRequest,
     /// The roles of a user.
-    AuthUserGet = auth_user_get,
+    AuthUserGet = auth_user_get: pb::AuthUserGetRequest,
     /// A role taken from a user.
-    AuthUserRevokeRole = auth_user_revoke_role,
+    AuthUserRevokeRole = auth_user_revoke_role: pb::AuthUserRevokeRoleRequest,
     /// All users.
-    AuthUserList = auth_user_list,
+    AuthUserList = auth_user_list: pb::AuthUserListRequest,
     /// A new role.
-    AuthRoleAdd = auth_role_add,
+    AuthRoleAdd = auth_role_add: pb::AuthRoleAddRequest,
     /// A permission for a role.
-    AuthRoleGrantPermission = auth_role_grant_permission,
+    AuthRoleGrantPermission = auth_role_grant_permission: pb::AuthRoleGrantPermissionRequest,
     /// The permissions of a role.
-    AuthRoleGet = auth_role_get,
+    AuthRoleGet = auth_role_get: pb::AuthRoleGetRequest,
     /// A permission taken from a role.
-    AuthRoleRevokePermission = auth_role_revoke_permission,
+    AuthRoleRevokePermission = auth_role_revoke_permission: pb::AuthRoleRevokePermissionRequest,
     /// A role's end.
-    AuthRoleDelete = auth_role_delete,
+    AuthRoleDelete = auth_role_delete: pb::AuthRoleDeleteRequest,
     /// All roles.
-    AuthRoleList = auth_role_list,
+    AuthRoleList = auth_role_list: pb::AuthRoleListRequest,
     /// A new version of the cluster.
-    ClusterVersionSet = cluster_version_set,
+    ClusterVersionSet = cluster_version_set: membershippb::ClusterVersionSetRequest,
     /// A member's name and URLs.
-    ClusterMemberAttrSet = cluster_member_attr_set,
+    ClusterMemberAttrSet = cluster_member_attr_set: membershippb::ClusterMemberAttrSetRequest,
     /// A downgrade's begin or end.
-    DowngradeInfoSet = downgrade_info_set,
+    DowngradeInfoSet = downgrade_info_set: membershippb::DowngradeInfoSetRequest,
     /// A test of etcd's own.
-    DowngradeVersionTest = downgrade_version_test,
+    DowngradeVersionTest = downgrade_version_test: pb::DowngradeVersionTestRequest,
 }

@@ -1,7 +1,7 @@
-//! The machine: all that the log's entries change, and the way to read it. Entries are applied by a [`Turn`].
+//! The machine: all that the log's entries change, and the way to read it. Entries are applied by a [`Turn`](crate::Turn).
 
 use crate::{
-    Alarms, Failure, Members, Turn,
+    Alarms, Failure, Members,
     meta::{self, Applied},
     v2_records::V2Records,
 };
@@ -87,10 +87,5 @@ impl Machine {
     /// When the engine cannot be read.
     pub fn applied(&self) -> Result<Applied, Failure> {
         Ok(meta::applied(&self.buffer)?)
-    }
-
-    /// Begins a turn at `now_ms` of the member's clock. One at a time: a second one waits.
-    pub fn begin(&self, now_ms: u64) -> Turn<'_> {
-        Turn::new(self, self.buffer.begin(), self.leases.lock(), now_ms)
     }
 }

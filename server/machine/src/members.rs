@@ -3,43 +3,13 @@
 //! A member is added by a configuration change that carries its id and peer URLs; it tells its name and client
 //! URLs later, once it serves. Both are stored as etcd does: JSON in table `members` under the id in hex.
 
-use crate::{Downgrade, MemberChange, Roster};
+use crate::{Downgrade, Member, MemberChange, Roster};
 use oxetcd_storage::{Buffer, Result, Step, Table};
 use parking_lot::RwLock;
-use serde::{Deserialize, Deserializer, Serialize};
 use std::{
     collections::{BTreeMap, BTreeSet},
     ops::ControlFlow,
 };
-
-/// One member.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct Member {
-    /// Its id.
-    pub id: u64,
-    /// Where the other members reach it.
-    #[serde(rename = "peerURLs", deserialize_with = "null_is_empty")]
-    pub peer_urls: Vec<String>,
-    /// Whether it has no vote.
-    #[serde(rename = "isLearner", skip_serializing_if = "std::ops::Not::not")]
-    pub is_learner: bool,
-    /// Its name; empty until it has told it.
-    #[serde(skip_serializing_if = "String::is_empty")]
-    pub name: String,
-    /// Where clients reach it; empty until it has told them.
-    #[serde(
-        rename = "clientURLs",
-        skip_serializing_if = "Vec::is_empty",
-        deserialize_with = "null_is_empty"
-    )]
-    pub client_urls: Vec<String>,
-}
-
-/// Go writes `null` for a list that is not there.
-fn null_is_empty<'de, D: Deserializer<'de>>(deserializer: D) -> std::result::Result<Vec<String>, D::Error> {
-    Option::deserialize(deserializer).map(Option::unwrap_or_default)
-}
 
 /// The members of the cluster, its removed ones, and its version.
 #[derive(Debug, Default)]

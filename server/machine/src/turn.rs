@@ -8,8 +8,9 @@
 //! whole step never reaches the engine, and the log gives it again.
 
 use crate::{
-    ApplyError, Effects, Failure, Kind, Machine, MemberChange, Outcome, Permissions, Response, auth,
+    ApplyError, Effects, Failure, Machine, MemberChange, Outcome, Permissions, Response, auth,
     cluster_request,
+    kind::Request,
     meta::{self, Applied},
     v2_apply, v2_request,
 };
@@ -19,7 +20,7 @@ use oxetcd_api::{
     etcdserverpb::{
         AlarmRequest, AlarmResponse, AlarmType, CompactionRequest, CompactionResponse, DeleteRangeRequest,
         InternalRaftRequest, LeaseCheckpointRequest, LeaseGrantRequest, LeaseGrantResponse,
-        LeaseRevokeRequest, LeaseRevokeResponse, PutRequest, ResponseHeader, TxnRequest,
+        LeaseRevokeRequest, LeaseRevokeResponse, PutRequest, RequestHeader, ResponseHeader, TxnRequest,
         alarm_request::AlarmAction,
     },
 };
@@ -58,16 +59,20 @@ impl LeaseBinding for Bindings<'_> {
     }
 }
 
-impl<'a> Turn<'a> {
-    pub(crate) fn new(
-        machine: &'a Machine,
-        step: Step<'a>,
-        leases: MutexGuard<'a, LeaseBook>,
-        now_ms: u64,
-    ) -> Self {
-        Turn { machine, step, leases, now_ms, applied: None }
+impl Machine {
+    /// Begins a turn at `now_ms` of the member's clock. One at a time: a second one waits.
+    pub fn begin(&self, now_ms: u64) -> Turn<'_> {
+        Turn {
+            machine: self,
+            step: self.buffer().begin(),
+            leases: self.leases().lock(),
+            now_ms,
+            applied: None,
+        }
     }
+}
 
+impl Turn<'_> {
     /// Applies the entry at `at`, which holds an encoded request, or nothing (a new leader's first entry).
     /// Answers with the request's id and what came of it. `awaited` says whether somebody here waits for the
     /// answer to an id: what only the answer would show is else not worked out.
@@ -95,8 +100,9 @@ impl<'a> Turn<'a> {
         }
         let request = InternalRaftRequest::decode(data).map_err(damaged)?;
         let id = request.header.as_ref().map_or(request.id, |header| header.id);
-        effects.kind = Kind::of(&request);
-        match self.dispatch(at.index, request, &|| awaited(id), &mut effects) {
+        let (request, header) = (Request::of(&request), request.header.as_ref());
+        effects.kind = request.kind();
+        match self.execute(at.index, (request, header), &|| awaited(id), &mut effects) {
             Err(ApplyError::Store(error)) if !error.is_deterministic() => {
                 self.step.fail(&error);
                 Err(Failure::Store(error))
@@ -120,79 +126,57 @@ impl<'a> Turn<'a> {
         self.applied = Some(at);
     }
 
-    fn dispatch(
+    fn execute(
         &mut self,
         index: u64,
-        request: InternalRaftRequest,
+        (request, header): (Request<'_>, Option<&RequestHeader>),
         awaited: &dyn Fn() -> bool,
         effects: &mut Effects,
     ) -> Outcome {
         let machine = self.machine;
+        let permissions = || Permissions::of_entry(machine.auth(), header);
         if machine.auth().is_enabled() {
-            self.permit(&request).map_err(ApplyError::Auth)?;
+            self.permit(request, &permissions()).map_err(ApplyError::Auth)?;
         }
-        if let Some(put) = &request.put {
-            return self.put(put, effects);
-        }
-        if let Some(txn) = &request.txn {
-            let ranges = if awaited() { Ranges::Execute } else { Ranges::Skip };
-            return self.txn(txn, ranges, effects);
-        }
-        if let Some(delete) = &request.delete_range {
-            return self.delete_range(delete, effects);
-        }
-        if let Some(range) = &request.range {
-            let result = machine.store().range(range).map_err(ApplyError::Store)?;
-            return Ok(Response::Range(result.to_message().map_err(ApplyError::Store)?));
-        }
-        if let Some(compaction) = &request.compaction {
-            return self.compact(compaction, effects);
-        }
-        if let Some(grant) = &request.lease_grant {
-            return self.grant(grant);
-        }
-        if let Some(revoke) = &request.lease_revoke {
-            return self.revoke(revoke, effects);
-        }
-        if let Some(checkpoint) = &request.lease_checkpoint {
-            return self.checkpoint(checkpoint);
-        }
-        if let Some(alarm) = &request.alarm {
-            return Ok(self.alarm(alarm));
-        }
-        self.administer(index, request, effects)
-    }
-
-    /// Whether the user of a request may do what it asks.
-    fn permit(&self, request: &InternalRaftRequest) -> Result<(), AuthError> {
-        let permissions = Permissions::of_entry(self.machine.auth(), request.header.as_ref());
-        if let Some(put) = &request.put {
-            permissions.put(put, &self.leases)
-        } else if let Some(txn) = &request.txn {
-            permissions.txn(txn, &self.leases)
-        } else if let Some(delete) = &request.delete_range {
-            permissions.delete_range(delete)
-        } else if let Some(range) = &request.range {
-            permissions.range(range)
-        } else if let Some(revoke) = &request.lease_revoke {
-            permissions.end_lease(revoke.id, &self.leases)
-        } else {
-            // What remains is asked for by the members themselves, or was judged where it came in.
-            Ok(())
+        match request {
+            Request::Put(put) => self.put(put, effects),
+            Request::Txn(txn) => {
+                self.txn(txn, if awaited() { Ranges::Execute } else { Ranges::Skip }, effects)
+            }
+            Request::DeleteRange(delete) => self.delete_range(delete, effects),
+            Request::Range(range) => {
+                let found = machine.store().range(range).and_then(|result| result.to_message());
+                found.map(Response::Range).map_err(ApplyError::Store)
+            }
+            Request::Compaction(compaction) => self.compact(compaction, effects),
+            Request::LeaseGrant(grant) => self.grant(grant),
+            Request::LeaseRevoke(revoke) => self.revoke(revoke, effects),
+            Request::LeaseCheckpoint(checkpoint) => self.checkpoint(checkpoint),
+            Request::Alarm(alarm) => Ok(self.alarm(alarm)),
+            Request::ClusterVersionSet(_)
+            | Request::ClusterMemberAttrSet(_)
+            | Request::DowngradeInfoSet(_) => {
+                let counted = cluster_request::apply(machine.members(), &self.step, request);
+                v2_apply::members_changed(machine, &self.step, counted);
+                Ok(Response::Done)
+            }
+            Request::DowngradeVersionTest(_) | Request::Other => Err(ApplyError::Unsupported("this request")),
+            _ => auth::apply(machine.auth(), &self.step, request, &permissions(), index, &mut effects.auth)
+                .map_err(ApplyError::Auth),
         }
     }
 
-    /// Requests that clients do not send, or seldom.
-    fn administer(&mut self, index: u64, request: InternalRaftRequest, effects: &mut Effects) -> Outcome {
-        let machine = self.machine;
-        if auth::is_auth(&request) {
-            return auth::apply(machine.auth(), &self.step, &request, index, &mut effects.auth);
+    /// Whether the user of a request may touch its keys.
+    fn permit(&self, request: Request<'_>, permissions: &Permissions<'_>) -> Result<(), AuthError> {
+        match request {
+            Request::Put(put) => permissions.put(put, &self.leases),
+            Request::Txn(txn) => permissions.txn(txn, &self.leases),
+            Request::DeleteRange(delete) => permissions.delete_range(delete),
+            Request::Range(range) => permissions.range(range),
+            Request::LeaseRevoke(revoke) => permissions.end_lease(revoke.id, &self.leases),
+            // The rest is proposed by members themselves, or is checked by `auth` or where it came in.
+            _ => Ok(()),
         }
-        if let Some(counted) = cluster_request::apply(machine.members(), &self.step, request) {
-            v2_apply::members_changed(self.machine, &self.step, counted);
-            return Ok(Response::Done);
-        }
-        Err(ApplyError::Unsupported("this request"))
     }
 
     fn put(&mut self, put: &PutRequest, effects: &mut Effects) -> Outcome {

@@ -1,11 +1,9 @@
 //! `/debug/vars`: where the member stands in the log, for the curious. etcd adds numbers of the Go run time.
 
 use super::Text;
-use crate::{
-    config::shown_arguments,
-    service::{Others, Read},
-};
+use oxetcd_config::shown_arguments;
 use oxetcd_consensus::node::PeerProgress;
+use oxetcd_node::state::Shared;
 use serde_json::json;
 use std::time::Duration;
 
@@ -13,7 +11,7 @@ use std::time::Duration;
 const RAFT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Answers `/debug/vars`.
-pub(crate) async fn vars<M: Read + Others>(member: &M) -> Text {
+pub(crate) async fn vars(member: &Shared) -> Text {
     let raft =
         tokio::time::timeout(RAFT_TIMEOUT, member.raft_status()).await.ok().flatten().unwrap_or_default();
     let (progress, id) = (member.progress(), member.header().member_id);

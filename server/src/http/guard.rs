@@ -5,8 +5,8 @@
 //! at a loopback address while it is open (DNS rebinding, CVE-2018-5702). Over TLS the certificate sees to that.
 
 use super::Text;
-use crate::net::Identity;
 use http::{HeaderMap, HeaderValue, Request, StatusCode, header};
+use oxetcd_node::net::Identity;
 use std::{collections::BTreeSet, sync::Arc};
 
 /// Said to those whose certificate names a user; etcd's words.

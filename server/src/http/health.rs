@@ -5,9 +5,9 @@
 //! so `/livez` looks at local reads only.
 
 use super::Text;
-use crate::service::Read;
 use http::StatusCode;
 use oxetcd_api::etcdserverpb::{AlarmType, RangeRequest};
+use oxetcd_node::state::Shared;
 use std::{fmt::Write, time::Duration};
 use tokio::{
     sync::Semaphore,
@@ -30,7 +30,7 @@ fn parameters<'a>(query: &'a str, name: &'a str) -> impl Iterator<Item = &'a str
 }
 
 /// Answers `/health`.
-pub(crate) async fn health<M: Read>(member: &M, query: &str) -> Text {
+pub(crate) async fn health(member: &Shared, query: &str) -> Text {
     let serializable = parameters(query, "serializable").next() == Some("true");
     let excluded: Vec<&str> = parameters(query, "exclude").collect();
     let reason = unhealthy(member, serializable, &excluded).await;
@@ -46,7 +46,7 @@ pub(crate) async fn health<M: Read>(member: &M, query: &str) -> Text {
 }
 
 /// Why the member is not healthy; empty when it is.
-async fn unhealthy<M: Read>(member: &M, serializable: bool, excluded: &[&str]) -> String {
+async fn unhealthy(member: &Shared, serializable: bool, excluded: &[&str]) -> String {
     for alarm in member.machine().alarms().list(None) {
         let name = AlarmType::try_from(alarm.alarm).map_or("UNKNOWN", |kind| kind.as_str_name());
         if !excluded.contains(&name) {
@@ -62,7 +62,7 @@ async fn unhealthy<M: Read>(member: &M, serializable: bool, excluded: &[&str]) -
     }
 }
 
-async fn read<M: Read>(member: &M, serializable: bool) -> Result<(), String> {
+async fn read(member: &Shared, serializable: bool) -> Result<(), String> {
     if !serializable {
         member.barrier().await.map_err(|status| status.message().to_owned())?;
     }
@@ -76,7 +76,7 @@ async fn read<M: Read>(member: &M, serializable: bool) -> Result<(), String> {
     read.await.unwrap_or_else(|error| Err(error.to_string()))
 }
 
-async fn check<M: Read>(member: &M, name: &str) -> Result<(), String> {
+async fn check(member: &Shared, name: &str) -> Result<(), String> {
     match name {
         "data_corruption" if member.machine().alarms().corrupt() => Err("alarm activated: CORRUPT".into()),
         "serializable_read" => read(member, true).await,
@@ -96,7 +96,7 @@ struct Probe {
 const PROBES: &[Probe] = &[Probe { kind: "livez", checks: LIVEZ }, Probe { kind: "readyz", checks: READYZ }];
 
 /// Makes every check once: `/metrics` shows them before anybody has asked for a probe, and with what is true.
-pub(crate) async fn check_all<M: Read>(member: &M) {
+pub(crate) async fn check_all(member: &Shared) {
     let deadline = Instant::now() + PATIENCE;
     for Probe { kind, checks } in PROBES {
         for name in *checks {
@@ -108,7 +108,7 @@ pub(crate) async fn check_all<M: Read>(member: &M) {
 
 /// Answers `/livez` and `/readyz`, all their checks but the excluded ones, and the paths of single checks, such
 /// as `/readyz/linearizable_read`. `None` for any other path.
-pub(crate) async fn probe<M: Read>(member: &M, path: &str, query: &str, get: bool) -> Option<Text> {
+pub(crate) async fn probe(member: &Shared, path: &str, query: &str, get: bool) -> Option<Text> {
     let (kind, single) = match path.strip_prefix('/')?.split_once('/') {
         Some((kind, single)) => (kind, Some(single)),
         None => (&path[1..], None),
@@ -129,7 +129,7 @@ pub(crate) async fn probe<M: Read>(member: &M, path: &str, query: &str, get: boo
     Some(report(member, probe.kind, &wanted, verbose).await)
 }
 
-async fn report<M: Read>(member: &M, kind: &str, names: &[&str], verbose: bool) -> Text {
+async fn report(member: &Shared, kind: &str, names: &[&str], verbose: bool) -> Text {
     let mut lines = String::new();
     let mut failed = false;
     let deadline = Instant::now() + PATIENCE;

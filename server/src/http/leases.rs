@@ -2,13 +2,6 @@
 //! Questions and answers are protobuf messages, as etcd's are.
 
 use super::Text;
-use crate::{
-    service::{
-        Propose, Read,
-        lease_leader::{PROTOBUF, RENEWALS, Refusal, renew_here, time_to_live_here},
-    },
-    status,
-};
 use bytes::Bytes;
 use http::{Method, StatusCode};
 use http_body_util::{BodyExt, LengthLimitError, Limited};
@@ -16,6 +9,11 @@ use hyper::{Request, body::Incoming};
 use oxetcd_api::{
     etcdserverpb::{LeaseKeepAliveRequest, LeaseKeepAliveResponse},
     leasepb::{LeaseInternalRequest, LeaseInternalResponse},
+};
+use oxetcd_node::{
+    lease_leader::{PROTOBUF, RENEWALS, Refusal, renew_here, time_to_live_here},
+    state::Shared,
+    status,
 };
 use prost::Message;
 use std::time::Duration;
@@ -26,7 +24,7 @@ const BODY_LIMIT_BYTES: usize = 64 << 10;
 const TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Answers one question.
-pub(crate) async fn answer<M: Propose + Read>(member: &M, request: Request<Incoming>) -> Text {
+pub(crate) async fn answer(member: &Shared, request: Request<Incoming>) -> Text {
     if request.method() != Method::POST {
         return Text::error(StatusCode::METHOD_NOT_ALLOWED, "Method Not Allowed");
     }
@@ -50,13 +48,13 @@ pub(crate) async fn answer<M: Propose + Read>(member: &M, request: Request<Incom
     }
 }
 
-async fn renewed<M: Propose + Read>(member: &M, body: Bytes) -> Result<Vec<u8>, Text> {
+async fn renewed(member: &Shared, body: Bytes) -> Result<Vec<u8>, Text> {
     let LeaseKeepAliveRequest { id } = decode(body)?;
     let ttl = renew_here(member, id).await.map_err(|why| refused(why, StatusCode::BAD_REQUEST))?;
     Ok(LeaseKeepAliveResponse { header: None, id, ttl }.encode_to_vec())
 }
 
-async fn time_to_live<M: Propose + Read>(member: &M, body: Bytes) -> Result<Vec<u8>, Text> {
+async fn time_to_live(member: &Shared, body: Bytes) -> Result<Vec<u8>, Text> {
     let request: LeaseInternalRequest = decode(body)?;
     let request = request.lease_time_to_live_request.ok_or_else(unreadable)?;
     let answer = time_to_live_here(member, request).await;

@@ -4,13 +4,11 @@
 //! may use it; that is everybody while auth is off, as with all that a cluster offers then.
 
 use super::{Text, for_administrators};
-use crate::{
-    logging::{self, Level},
-    service::Read,
-};
 use http::{Method, Request, StatusCode};
 use http_body_util::{BodyExt, Limited};
 use hyper::body::Incoming;
+use oxetcd_logging::Level;
+use oxetcd_node::state::Shared;
 use serde::Deserialize;
 
 /// Where it is.
@@ -25,7 +23,7 @@ struct Wanted {
 }
 
 /// Answers such a request.
-pub(super) async fn answer<M: Read>(member: &M, request: Request<Incoming>) -> Text {
+pub(super) async fn answer(member: &Shared, request: Request<Incoming>) -> Text {
     if request.method() != Method::PUT {
         return Text::method_not_allowed("PUT");
     }
@@ -43,7 +41,7 @@ pub(super) async fn answer<M: Read>(member: &M, request: Request<Incoming>) -> T
     let Some(level) = Level::parse(&level.to_ascii_lowercase()) else {
         return bad(format!("Invalid log level {level}"));
     };
-    if !logging::set_level(level) {
+    if !oxetcd_logging::set_level(level) {
         return Text::error(StatusCode::SERVICE_UNAVAILABLE, "this process has no log of its own");
     }
     tracing::warn!("new-level" = level.name(), "the level of the log was changed over HTTP");

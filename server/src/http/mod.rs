@@ -13,17 +13,16 @@ mod promote;
 mod raft;
 mod text;
 
-use crate::{
-    access::{self, Credentials},
-    cluster::version_monitor,
-    metrics::Metrics,
-    net::{Answer, Handler, Remote},
-    service::{Others, Propose, Read},
-    v2http::{self, V2Api},
-};
 use http::{Method, StatusCode};
 use hyper::{Request, body::Incoming};
 use oxetcd_machine::meta;
+use oxetcd_metrics::Metrics;
+use oxetcd_node::{
+    access::{self, Credentials},
+    cluster::version_monitor,
+    net::{Answer, Handler, Remote, boxed},
+    state::Shared,
+};
 use std::sync::Arc;
 
 pub(crate) use guard::Access;
@@ -43,32 +42,27 @@ pub(crate) enum Role {
 }
 
 /// Answers plain HTTP requests of a member.
-pub(crate) struct Http<M> {
+pub(crate) struct Http {
     /// The member.
-    pub(crate) member: Arc<M>,
+    pub(crate) member: Arc<Shared>,
     /// What `/metrics` shows.
     pub(crate) metrics: Arc<Metrics>,
     /// Whom the listener is for.
     pub(crate) role: Role,
-    /// The v2 API, if clients find one here.
-    pub(crate) v2: Option<V2Api>,
 }
 
-impl<M: Propose + Read + Others> Http<M> {
+impl Http {
     /// Answers one request.
     pub(crate) async fn answer(&self, request: Request<Incoming>) -> http::Response<tonic::body::Body> {
         match self.role {
             Role::Peer => peer::answer(&self.member, request).await.into_response(),
             Role::Metrics => self.observed(&request).await.unwrap_or_else(Text::not_found).into_response(),
             Role::Client => {
-                if let Some(v2) = self.v2.as_ref().filter(|_| v2http::is_ours(request.uri().path())) {
-                    return v2.answer(&self.member, request).await;
-                }
                 let answer = match self.observed(&request).await {
                     Some(answer) => answer,
                     None if request.uri().path() == RAISE => self.raise_version(&request).await,
                     None if request.uri().path() == log_level::PATH => {
-                        log_level::answer(&*self.member, request).await
+                        log_level::answer(&self.member, request).await
                     }
                     None => self.told(&request).await,
                 };
@@ -82,13 +76,13 @@ impl<M: Propose + Read + Others> Http<M> {
         let (path, query) = (request.uri().path(), request.uri().query().unwrap_or(""));
         let get = request.method() == Method::GET;
         match path {
-            "/health" if get => Some(health::health(&*self.member, query).await),
+            "/health" if get => Some(health::health(&self.member, query).await),
             "/health" => Some(Text::method_not_allowed("GET")),
             "/metrics" => {
                 let text = Text::ok(self.metrics.render()).with_type(EXPOSITION);
                 Some(text.compressed_for(request.headers()))
             }
-            _ => health::probe(&*self.member, path, query, get).await,
+            _ => health::probe(&self.member, path, query, get).await,
         }
     }
 
@@ -97,11 +91,11 @@ impl<M: Propose + Read + Others> Http<M> {
         if request.method() != Method::POST {
             return Text::method_not_allowed("POST");
         }
-        if let Err(refusal) = for_administrators(&*self.member, request).await {
+        if let Err(refusal) = for_administrators(&self.member, request).await {
             return refusal;
         }
-        match version_monitor::raise(&*self.member).await {
-            Ok(_) => version(&*self.member),
+        match version_monitor::raise(&self.member).await {
+            Ok(_) => version(&self.member),
             Err(status) => Text::error(StatusCode::SERVICE_UNAVAILABLE, status.message()),
         }
     }
@@ -111,15 +105,15 @@ impl<M: Propose + Read + Others> Http<M> {
         let get = request.method() == Method::GET;
         match request.uri().path() {
             "/version" | "/debug/vars" if !get => Text::method_not_allowed("GET"),
-            "/version" => version(&*self.member),
-            "/debug/vars" => debug::vars(&*self.member).await,
+            "/version" => version(&self.member),
+            "/debug/vars" => debug::vars(&self.member).await,
             _ => Text::not_found(),
         }
     }
 }
 
 /// Refuses whoever may not administer the cluster. That is nobody while auth is off, as with all that a cluster offers then.
-async fn for_administrators<M: Read, B>(member: &M, request: &Request<B>) -> Result<(), Text> {
+async fn for_administrators<B>(member: &Shared, request: &Request<B>) -> Result<(), Text> {
     /// A call for administrators, whose callers may do the same here.
     const AS_FOR: &str = "/etcdserverpb.Maintenance/Downgrade";
     let shown = Credentials::of(member, request);
@@ -133,12 +127,12 @@ const RAISE: &str = "/cluster/version/raise";
 const EXPOSITION: &str = "text/plain; version=0.0.4; charset=utf-8; escaping=underscores";
 
 /// Answers `/version`.
-fn version<M: Read>(member: &M) -> Text {
+fn version(member: &Shared) -> Text {
     let cluster = member.machine().members().cluster_version();
     let storage = meta::storage_version(member.machine().buffer()).ok().flatten();
     let body = format!(
         r#"{{"etcdserver":"{}","etcdcluster":"{}","storage":"{}"}}"#,
-        crate::VERSION,
+        oxetcd_config::VERSION,
         cluster.as_deref().unwrap_or("not_decided"),
         storage.as_deref().unwrap_or("unknown"),
     );
@@ -150,16 +144,9 @@ fn internal(error: impl std::fmt::Display) -> Text {
     Text::error(StatusCode::INTERNAL_SERVER_ERROR, error.to_string())
 }
 
-impl<M: Propose + Read + Others> Handler for Http<M> {
+impl Handler for Http {
     fn handle(self: &Arc<Self>, request: Request<Incoming>, _: Remote) -> Answer {
         let this = self.clone();
         boxed(async move { this.answer(request).await })
     }
-}
-
-/// Boxes an answer for the accept loop.
-pub(crate) fn boxed(
-    answer: impl Future<Output = http::Response<tonic::body::Body>> + Send + 'static,
-) -> Answer {
-    Box::pin(async move { Ok(answer.await) })
 }

@@ -2,14 +2,10 @@
 //! one has, what its data hashes to. Raft's own messages come with the cluster issue.
 
 use super::{Text, internal, leases, promote, version};
-use crate::{
-    background,
-    service::{Others, Propose, Read},
-    v2http,
-};
 use http::{Method, StatusCode};
 use http_body_util::{BodyExt, Limited};
 use hyper::{Request, body::Incoming};
+use oxetcd_node::{background, cluster::V2_SPOKEN, state::Shared};
 use serde::Serialize;
 use serde_json::{Map, Value};
 use std::sync::Arc;
@@ -19,36 +15,36 @@ const BODY_LIMIT_BYTES: usize = 64 << 10;
 const JSON: &str = "application/json";
 
 /// Answers one request to the listener for peers.
-pub(crate) async fn answer<M: Propose + Read + Others>(member: &Arc<M>, request: Request<Incoming>) -> Text {
+pub(crate) async fn answer(member: &Arc<Shared>, request: Request<Incoming>) -> Text {
     let get = request.method() == Method::GET;
     match request.uri().path() {
         "/version" | "/members" | "/members/hashkv" | "/downgrade/enabled" if !get => {
             Text::method_not_allowed("GET")
         }
-        "/version" => version(&**member),
-        v2http::SPOKEN if get => Text::ok("true"),
-        "/leases" | "/leases/internal" => leases::answer(&**member, request).await,
-        "/members" => members(&**member),
-        "/downgrade/enabled" => downgrade_enabled(&**member).await,
+        "/version" => version(member),
+        V2_SPOKEN if get => Text::ok("true"),
+        "/leases" | "/leases/internal" => leases::answer(member, request).await,
+        "/members" => members(member),
+        "/downgrade/enabled" => downgrade_enabled(member).await,
         "/members/hashkv" => match hash_kv(member, request).await {
             Ok(answer) | Err(answer) => answer,
         },
         path => match path.strip_prefix(promote::PREFIX) {
             Some(_) if request.method() != Method::POST => Text::method_not_allowed("POST"),
-            Some(id) => promote::answer(&**member, id).await,
+            Some(id) => promote::answer(member, id).await,
             None => Text::not_found(),
         },
     }
 }
 
-fn members<M: Read>(member: &M) -> Text {
+fn members(member: &Shared) -> Text {
     match serde_json::to_string(&member.machine().members().list()) {
         Ok(list) => Text::ok(list + "\n").with_type(JSON).of_cluster(member.header().cluster_id),
         Err(error) => internal(error),
     }
 }
 
-async fn downgrade_enabled<M: Read>(member: &M) -> Text {
+async fn downgrade_enabled(member: &Shared) -> Text {
     let id = member.header().cluster_id;
     match member.barrier().await {
         Ok(()) => Text::ok(member.machine().members().downgrade().is_some().to_string())
@@ -78,7 +74,7 @@ fn is_zero<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }
 
-async fn hash_kv<M: Read>(member: &Arc<M>, request: Request<Incoming>) -> Result<Text, Text> {
+async fn hash_kv(member: &Arc<Shared>, request: Request<Incoming>) -> Result<Text, Text> {
     let bad = |text: &str| Text::error(StatusCode::BAD_REQUEST, text);
     let id = member.header().cluster_id;
     if let Some(asked) = request.headers().get("x-etcd-cluster-id")

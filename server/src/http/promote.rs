@@ -1,18 +1,15 @@
 //! `POST /members/promote/<id>`: a member that does not lead has the leader give a learner its vote.
 
 use super::Text;
-use crate::{
-    cluster::membership,
-    service::{Others, Propose, Read},
-};
 use http::StatusCode;
+use oxetcd_node::{cluster::membership, state::Shared};
 use tonic::{Code, Status};
 
 /// Where the id stands behind, in decimal.
 pub(super) const PREFIX: &str = "/members/promote/";
 
 /// Answers such a request.
-pub(super) async fn answer<M: Propose + Read + Others>(member: &M, id: &str) -> Text {
+pub(super) async fn answer(member: &Shared, id: &str) -> Text {
     let cluster_id = member.header().cluster_id;
     let answer = match id.parse() {
         Err(_) => Text::error(StatusCode::NOT_FOUND, format!("member {id} not found in cluster")),

@@ -1,23 +1,20 @@
 //! The listener for peers: raft's own paths go to the transport, the rest to plain HTTP.
 
-use super::{Http, boxed};
-use crate::{
-    net::{Answer, Handler, Remote},
-    service::{Others, Propose, Read},
-};
+use super::Http;
 use hyper::{Request, body::Incoming};
+use oxetcd_node::net::{Answer, Handler, Remote, boxed};
 use oxetcd_peer::Peers;
 use std::sync::Arc;
 
 /// Answers other members.
-pub(crate) struct PeerHttp<M> {
+pub(crate) struct PeerHttp {
     /// The transport of raft's messages.
     pub(crate) peers: Peers,
     /// Everything else.
-    pub(crate) rest: Arc<Http<M>>,
+    pub(crate) rest: Arc<Http>,
 }
 
-impl<M: Propose + Read + Others> Handler for PeerHttp<M> {
+impl Handler for PeerHttp {
     fn handle(self: &Arc<Self>, request: Request<Incoming>, remote: Remote) -> Answer {
         let path = request.uri().path();
         if path != "/raft" && !path.starts_with("/raft/") {

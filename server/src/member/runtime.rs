@@ -3,7 +3,7 @@
 //! Many tasks hold the member's state, and through it the engine. They all run on a runtime of the member's own, so that
 //! shutting it down releases files and sockets, even while the caller's runtime is blocked in `drop`.
 
-use crate::node::{Input, Shared};
+use oxetcd_node::state::Shared;
 use std::{
     future::poll_fn,
     pin::pin,
@@ -59,7 +59,7 @@ impl Drop for MemberRuntime {
         let Some(runtime) = self.runtime.take() else { return };
         let (shared, threads) = (self.shared.take(), std::mem::take(&mut self.threads));
         if let Some(shared) = &shared {
-            shared.inbox.send(Input::Stop);
+            shared.stop_loops();
         }
         // Tokio does not allow waiting for a runtime inside a task.
         let ((give, take), (done, closed)) = (mpsc::channel(), mpsc::channel());
@@ -81,7 +81,7 @@ fn close(runtime: Runtime, shared: Option<Arc<Shared>>, threads: Vec<JoinHandle<
         let _ = thread.join();
     }
     let buffer = shared.map(|shared| {
-        shared.fate.stop();
+        shared.shutdown.stop();
         shared.peers.stop();
         shared.machine.load().buffer().clone()
     });

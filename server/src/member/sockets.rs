@@ -1,10 +1,8 @@
 //! Where a member listens.
 
 use super::text;
-use crate::{
-    config::{Config, Url},
-    net::{self, Listener, Secure},
-};
+use oxetcd_config::{Config, Url};
+use oxetcd_node::net::{self, Listener, Secure};
 use std::net::SocketAddr;
 
 /// The TCP addresses that a member has bound. Where its configuration says port 0, these name the real port; the URLs

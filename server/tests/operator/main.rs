@@ -15,6 +15,7 @@ mod limits;
 mod log;
 mod members;
 mod metrics;
+mod mistakes;
 mod mutations;
 mod peers;
 mod probes;

@@ -1,0 +1,145 @@
+//! One member. What the server does in threads happens here in turns: [`raft`] hosts the replica, [`apply`] feeds the machine.
+
+mod apply;
+mod raft;
+mod start;
+
+use crate::machine::Machine;
+use crate::oracle::Oracle;
+use crate::plan::{Plan, TICK};
+use crate::random::Random;
+use oxetcd_consensus::disk::MemDisk;
+use oxetcd_consensus::raftpb::{ConfChange, ConfState, Entry, Message, Snapshot};
+use oxetcd_consensus::replica::{Host, Input};
+use oxetcd_consensus::{Replica, SnapStore, Wal};
+use std::collections::{BTreeMap, VecDeque};
+
+pub(crate) use start::Build;
+
+/// Time after which a client gives up.
+const TIMEOUT: u64 = 70 * TICK;
+
+/// What a member works with, besides itself.
+pub(crate) struct Around<'a> {
+    pub(crate) plan: &'a Plan,
+    pub(crate) random: &'a mut Random,
+    pub(crate) oracle: &'a mut Oracle,
+    pub(crate) outbox: &'a mut Vec<Message>,
+    pub(crate) last_id: &'a mut u64,
+    pub(crate) now: u64,
+    /// The member's own clock.
+    pub(crate) clock: u64,
+    /// Syncs take no time.
+    pub(crate) fast_disk: bool,
+}
+
+/// A member, up or down.
+pub(crate) struct Member {
+    pub(crate) id: u64,
+    pub(crate) disk: MemDisk,
+    /// While it is down: the machine that has survived, and its applied index.
+    survivor: Option<(Box<dyn Machine>, u64)>,
+    pub(crate) process: Option<Process>,
+    /// Counts its starts.
+    pub(crate) life: u64,
+    pub(crate) clock: Clock,
+    /// It does nothing until then.
+    pub(crate) busy_until: u64,
+    pub(crate) disk_hangs_until: u64,
+    /// A fault of the disk was injected, so an error of it is no violation.
+    pub(crate) disk_may_fail: bool,
+}
+
+/// A clock for which a tick lasts `tick_time`.
+pub(crate) struct Clock {
+    pub(crate) tick_time: u64,
+    /// The true time of the last change of pace, and what it showed then.
+    since: (u64, u64),
+}
+
+impl Clock {
+    pub(crate) fn at(&self, now: u64) -> u64 {
+        self.since.1 + (now - self.since.0) * TICK / self.tick_time
+    }
+
+    pub(crate) fn set_pace(&mut self, now: u64, tick_time: u64) {
+        *self = Clock { since: (now, self.at(now)), tick_time };
+    }
+}
+
+/// What a member has while it is up.
+pub(crate) struct Process {
+    pub(crate) replica: Replica<u64>,
+    pub(crate) machine: Box<dyn Machine>,
+    pub(crate) inbox: VecDeque<Input<u64>>,
+    pub(crate) view: View,
+    pub(crate) raft: RaftThread,
+    pub(crate) queue: VecDeque<Committed>,
+    wal: Wal,
+    snaps: SnapStore,
+    /// Reads with the index that they wait for.
+    reads: Vec<(u64, u64)>,
+    local_reads: bool,
+    leads_in: Option<u64>,
+    snapshot_wanted: bool,
+    /// Index of the last snapshot made here or received.
+    snapshot_index: u64,
+    /// The last commit index written, and the last that a power cut cannot take back.
+    logged_commit: u64,
+    pub(crate) durable_commit: u64,
+    /// An event is under way that stands for the disk, and for the state machine.
+    pub(crate) sync_coming: bool,
+    pub(crate) apply_coming: bool,
+}
+
+/// Where the thread that hosts the replica stands.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum RaftThread {
+    Idle,
+    Working,
+    Syncing,
+    AwaitingApplied(u64),
+}
+
+/// On its way to the machine.
+pub(crate) enum Committed {
+    Entry(Entry),
+    Change(Entry, Option<ConfChange>, ConfState),
+    Snapshot(Box<Snapshot>),
+}
+
+/// What the replica may look up.
+pub(crate) struct View {
+    pub(crate) applied: u64,
+    /// Open requests by id.
+    pub(crate) waiting: BTreeMap<u64, Waiting>,
+}
+
+pub(crate) struct Waiting {
+    /// The newest write that was known when the request began.
+    floor: u64,
+    began: u64,
+}
+
+impl Host<u64> for View {
+    fn applied(&self) -> u64 {
+        self.applied
+    }
+
+    fn is_awaited(&self, id: u64) -> bool {
+        self.waiting.contains_key(&id)
+    }
+
+    fn is_abandoned(&self, read: &u64) -> bool {
+        !self.is_awaited(*read)
+    }
+
+    fn is_connected(&self, _: u64) -> bool {
+        true
+    }
+
+    /// The operator stops a removed member. Until then it must not serve stale reads, even unaware.
+    fn is_removed(&self) -> bool {
+        false
+    }
+}

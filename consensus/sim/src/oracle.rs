@@ -1,0 +1,194 @@
+//! What must never happen.
+//!
+//! The oracle sees what every member does, and remembers it for the whole run. It knows the one history of the
+//! cluster: the first member that applies an index writes it, and all others have to agree, in that life and in
+//! all later ones. So an acknowledged write that is lost, or replaced, is noticed by the first member that
+//! applies something else in its place.
+//!
+//! As the state is a function of the index, the log's order is a linearization if no request takes effect before one that had
+//! ended when it began. That is checked for each of them.
+
+use std::collections::{BTreeMap, HashMap};
+
+use oxetcd_consensus::Node;
+use oxetcd_consensus::raftpb::{ConfState, Entry};
+
+use crate::counts::{Counts, Seen};
+use crate::random::mix_bytes;
+
+/// An error says what was violated.
+type Check = Result<(), String>;
+
+/// What was applied at an index.
+struct Applied {
+    term: u64,
+    digest: u64,
+    /// The entry was committed in this term at the latest.
+    committed_in: u64,
+    /// The last index up to this one that holds a proposal.
+    last_write: u64,
+}
+
+/// Knows everything.
+#[derive(Default)]
+pub(crate) struct Oracle {
+    leaders: BTreeMap<u64, u64>,
+    /// By index and term: the entry's digest, and the term of the one before it.
+    logged: HashMap<(u64, u64), (u64, u64)>,
+    history: Vec<Applied>,
+    /// Members after a change of them, by index.
+    members: BTreeMap<u64, ConfState>,
+    /// The index of each proposal that was applied, by its id.
+    proposals: HashMap<u64, u64>,
+    /// The index of the newest write that any client has been told of, or has read.
+    pub(crate) known: u64,
+    pub(crate) counts: Counts,
+}
+
+impl Oracle {
+    /// A member leads: no other does in that term, and it has everything that was committed before.
+    pub(crate) fn leads(&mut self, id: u64, node: &Node) -> Check {
+        let status = node.status();
+        let term = status.term;
+        let known = self.leaders.get(&term).copied();
+        if known == Some(id) {
+            return Ok(());
+        }
+        if let Some(other) = known {
+            return Err(format!("two leaders in term {term}: {other} and {id}"));
+        }
+        self.leaders.insert(term, id);
+        self.counts.see(Seen::Leader);
+        let must_have =
+            self.history.iter().enumerate().rev().find(|(_, applied)| applied.committed_in < term);
+        let Some((at, applied)) = must_have else { return Ok(()) };
+        let index = at as u64 + 1;
+        let has = node.term_at(index);
+        if status.last_index < index || has.is_some_and(|has| has != applied.term) {
+            return Err(format!(
+                "{id} leads in term {term} without entry {index} of term {}, which was committed in term {}",
+                applied.term, applied.committed_in
+            ));
+        }
+        Ok(())
+    }
+
+    /// A member appends entries after one of term `previous` (if that is known). Entries of the same index and
+    /// term are the same, and so is everything before them.
+    pub(crate) fn appends(&mut self, id: u64, previous: Option<u64>, entries: &[Entry]) -> Check {
+        let mut previous = previous;
+        for entry in entries {
+            let (index, term) = (entry.index(), entry.term());
+            if let Some(before) = previous {
+                if before > term {
+                    return Err(format!("{id} logs {index} of term {term} after an entry of term {before}"));
+                }
+                let digest = mix_bytes(entry.r#type() as u64, entry.data());
+                let known = *self.logged.entry((index, term)).or_insert((digest, before));
+                if known != (digest, before) {
+                    return Err(format!("logs do not match: {id} has another entry {index} of term {term}"));
+                }
+            }
+            previous = Some(term);
+        }
+        Ok(())
+    }
+
+    /// A member has come to a state, by the entry of a `proposal`, by another entry, by a snapshot or by a restart.
+    pub(crate) fn applies(
+        &mut self,
+        node: &Node,
+        (index, term): (u64, u64),
+        digest: u64,
+        proposal: Option<u64>,
+    ) -> Check {
+        let (id, term_now) = (node.id(), node.term());
+        let Some(at) = index.checked_sub(1) else { return Ok(()) };
+        if let Some(proposal) = proposal
+            && *self.proposals.entry(proposal).or_insert(index) != index
+        {
+            return Err(format!("proposal {proposal} is applied a second time, at {index}"));
+        }
+        if at == self.history.len() as u64 {
+            self.counts.see(Seen::Entry);
+            let last_write = if proposal.is_some() { index } else { self.last_write(at) };
+            self.history.push(Applied { term, digest, committed_in: term_now, last_write });
+            return Ok(());
+        }
+        let Some(applied) = self.history.get_mut(at as usize) else {
+            return Err(format!("{id} is at {index}, and no member has applied what comes before"));
+        };
+        if (applied.term, applied.digest) != (term, digest) {
+            return Err(format!(
+                "states differ at {index}: {id} applied an entry of term {}, others one of term {}",
+                term, applied.term
+            ));
+        }
+        applied.committed_in = applied.committed_in.min(term_now);
+        Ok(())
+    }
+
+    /// The members after the change at an index.
+    pub(crate) fn changes_members(&mut self, id: u64, index: u64, members: &ConfState) -> Check {
+        match self.members.get(&index) {
+            None => {
+                if !self.members.is_empty() {
+                    self.counts.see(Seen::MemberChange);
+                }
+                self.members.insert(index, members.clone());
+                Ok(())
+            }
+            Some(known) if known == members => Ok(()),
+            Some(known) => Err(format!("{id} has other members at {index}: {members:?}, not {known:?}")),
+        }
+    }
+
+    /// The members at an index and the highest id until then; `None` before the last founding entry.
+    pub(crate) fn members_at(&self, index: u64) -> Option<(ConfState, u64)> {
+        let changes = || self.members.range(..=index).map(|(_, members)| members);
+        let highest = changes().flat_map(|members| members.voters.iter().chain(&members.learners)).max()?;
+        Some((changes().next_back()?.clone(), *highest))
+    }
+
+    pub(crate) fn term_at(&self, index: u64) -> u64 {
+        self.at(index).map_or(0, |applied| applied.term)
+    }
+
+    fn last_write(&self, index: u64) -> u64 {
+        self.at(index).map_or(0, |applied| applied.last_write)
+    }
+
+    fn at(&self, index: u64) -> Option<&Applied> {
+        self.history.get(index.checked_sub(1)? as usize)
+    }
+
+    /// A write is acknowledged that began when `floor` was known.
+    pub(crate) fn write_ends(&mut self, index: u64, floor: u64) -> Check {
+        if index <= floor {
+            return Err(format!("a write at {index} was begun when {floor} was known"));
+        }
+        self.known = self.known.max(index);
+        self.counts.see(Seen::Write);
+        Ok(())
+    }
+
+    /// A read that began when `floor` was known is served from the state at `index`.
+    pub(crate) fn read_ends(&mut self, id: u64, index: u64, floor: u64) -> Check {
+        if index < floor {
+            return Err(format!("a stale read: {id} serves index {index}, when {floor} was known"));
+        }
+        self.known = self.known.max(self.last_write(index));
+        self.counts.see(Seen::Read);
+        Ok(())
+    }
+
+    /// The last index that any member has applied.
+    pub(crate) fn last_applied(&self) -> u64 {
+        self.history.len() as u64
+    }
+
+    /// What became of the seed: grows with everything that was applied.
+    pub(crate) fn digest(&self) -> u64 {
+        self.history.last().map_or(0, |applied| applied.digest)
+    }
+}

@@ -1,0 +1,85 @@
+//! One run, and its result.
+
+use crate::counts::Counts;
+use crate::machine::{Check, Machine};
+use crate::member::Build;
+use crate::world::World;
+use oxetcd_consensus::Replica;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+/// A cluster that is ready to run.
+pub struct Simulation {
+    build: Build,
+    steps: u64,
+    verbose: bool,
+}
+
+/// A run without a violation.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Outcome {
+    /// A digest of all that happened, in order.
+    pub trace: u64,
+    /// How much happened.
+    pub counts: Counts,
+}
+
+/// What went wrong in a run. A panic counts as one.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("seed {seed}: {what}")]
+pub struct Violation {
+    /// Runs it again.
+    pub seed: u64,
+    /// The step, and what was violated.
+    pub what: String,
+}
+
+impl Simulation {
+    /// A cluster whose members each begin with the empty state that `machine` makes.
+    pub fn new<M: Machine + 'static>(machine: impl Fn() -> M + 'static) -> Self {
+        let build = Build { machine: Box::new(move || Box::new(machine())), prepare: Box::new(|_| {}) };
+        Simulation { build, steps: 1000, verbose: false }
+    }
+
+    /// Events before the faults end; 1,000 by default.
+    #[must_use]
+    pub fn steps(self, steps: u64) -> Self {
+        Simulation { steps, ..self }
+    }
+
+    /// Prints every event to standard error.
+    #[must_use]
+    pub fn verbose(self, verbose: bool) -> Self {
+        Simulation { verbose, ..self }
+    }
+
+    /// Calls `prepare` with every replica that starts, for example to sabotage it.
+    #[must_use]
+    pub fn with_replicas(mut self, prepare: impl Fn(&mut Replica<u64>) + 'static) -> Self {
+        self.build.prepare = Box::new(prepare);
+        self
+    }
+
+    /// Runs the cluster through the faults of this seed.
+    ///
+    /// # Errors
+    /// The first violation.
+    pub fn run(self, seed: u64) -> Result<Outcome, Violation> {
+        let what = match catch_unwind(AssertUnwindSafe(|| self.play(seed))) {
+            Ok(Ok(outcome)) => return Ok(outcome),
+            Ok(Err(what)) => what.to_string(),
+            Err(panic) => {
+                let text = panic.downcast_ref::<String>().map(String::as_str);
+                format!("panic: {}", text.or(panic.downcast_ref::<&str>().copied()).unwrap_or("no message"))
+            }
+        };
+        Err(Violation { seed, what })
+    }
+
+    fn play(self, seed: u64) -> Check<Outcome> {
+        let mut world = World::new(seed, self.build)?;
+        world.verbose = self.verbose;
+        let done = (0..self.steps).try_for_each(|_| world.step()).and_then(|()| world.finish());
+        done.map_err(|what| format!("step {}: {what}", world.steps))?;
+        Ok(Outcome { trace: world.trace, counts: world.oracle.counts })
+    }
+}

@@ -1,0 +1,98 @@
+//! The end of a run: everything works from now on, so the cluster has to recover.
+
+use super::{Event, World};
+use crate::counts::Seen;
+use crate::machine::{Check, Context};
+use crate::member::Member;
+use crate::plan::TICK;
+
+/// Events after which a request is made again, and how often.
+const RETRY_AFTER: u64 = 400;
+const TRIES: u64 = 40;
+
+impl World {
+    /// Mends everything, and waits until a new write is acknowledged, reads are served and all members have everything.
+    pub(crate) fn finish(&mut self) -> Check {
+        self.healed = true;
+        self.cut.clear();
+        for member in self.members.values_mut() {
+            member.clock.set_pace(self.now, TICK);
+            (member.busy_until, member.disk_hangs_until) = (0, 0);
+            member.disk.heal();
+        }
+        self.members
+            .keys()
+            .copied()
+            .collect::<Vec<_>>()
+            .into_iter()
+            .for_each(|id| self.after(1, Event::Start { id }));
+        let before = self.oracle.last_applied();
+        self.until(|context| context.propose(""), |world| world.oracle.known > before)?;
+        let (reads, first_id) = (self.oracle.counts.of(Seen::Read), self.last_id + 1);
+        let ids = first_id..first_id + self.current().len() as u64;
+        self.until(
+            |context| context.read(),
+            |world| {
+                let settled = |id: &u64| {
+                    world.process(*id).is_some_and(|process| {
+                        let has_served = process.view.waiting.range(ids.clone()).next().is_none();
+                        has_served && process.view.applied == world.oracle.last_applied()
+                    })
+                };
+                world.oracle.counts.of(Seen::Read) > reads && world.current().iter().all(settled)
+            },
+        )?;
+        self.current().into_iter().try_for_each(|id| {
+            self.with_member(id, |member, _, _| {
+                member.process.as_mut().map_or(Ok(()), |process| process.machine.finish())
+            })
+        })
+    }
+
+    /// Makes a request at every member, again and again until `done`.
+    fn until(&mut self, request: fn(&mut Context<'_>) -> u64, done: impl Fn(&World) -> bool) -> Check {
+        for _ in 0..TRIES {
+            for id in self.current() {
+                self.run(id, |process, around| {
+                    process.call(around, |_, context| {
+                        request(context);
+                        Ok(())
+                    })
+                })?;
+            }
+            for _ in 0..RETRY_AFTER {
+                self.step()?;
+                if done(self) {
+                    return Ok(());
+                }
+            }
+        }
+        let members: Vec<_> = self.members.values().map(describe).collect();
+        Err(format!("no progress after everything was mended: {}", members.join("; ")).into())
+    }
+
+    /// The members by the newest applied entry.
+    fn current(&self) -> Vec<u64> {
+        match self.oracle.members_at(self.oracle.last_applied()) {
+            Some((members, _)) => [members.voters, members.learners].concat(),
+            None => self.up(),
+        }
+    }
+}
+
+fn describe(member: &Member) -> String {
+    let Some(process) = &member.process else { return format!("{} is down", member.id) };
+    let (status, members) = (process.replica.node().status(), process.replica.node().conf_state());
+    format!(
+        "{} is {:?} in term {} of leader {}, log to {}, committed {}, applied {}, of {:?} and {:?}",
+        member.id,
+        status.role,
+        status.term,
+        status.leader,
+        status.last_index,
+        status.commit,
+        process.view.applied,
+        members.voters,
+        members.learners,
+    )
+}

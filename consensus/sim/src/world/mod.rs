@@ -1,0 +1,314 @@
+//! The events and the clocks.
+//!
+//! Time is a number. Whatever is going to happen waits in a queue with its time; a step takes the next event,
+//! lets the member that it concerns work, and puts what comes of it into the queue.
+
+mod faults;
+mod finish;
+mod network;
+
+use crate::counts::Seen;
+use crate::machine::Check;
+use crate::member::{Around, Build, Member, Process, RaftThread};
+use crate::oracle::Oracle;
+use crate::plan::{Plan, TICK};
+use crate::random::{Random, mix};
+use oxetcd_consensus::{SnapError, WalError, raftpb::Message, replica::Input};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Something that is going to happen. What concerns a process names the life of its member, and is void if
+/// that is over.
+#[derive(Debug)]
+pub(crate) enum Event {
+    Tick {
+        id: u64,
+        life: u64,
+    },
+    Deliver(Box<Message>),
+    /// A sender hears what became of its message.
+    Notice {
+        id: u64,
+        life: u64,
+        input: Input<u64>,
+    },
+    Synced {
+        id: u64,
+        life: u64,
+    },
+    Apply {
+        id: u64,
+        life: u64,
+    },
+    Start {
+        id: u64,
+    },
+    Client,
+    Fault,
+    Heal,
+    /// Members come and go as the log says.
+    Operate,
+}
+
+/// A cluster with everything around it.
+pub(crate) struct World {
+    pub(crate) plan: Plan,
+    pub(crate) random: Random,
+    pub(crate) oracle: Oracle,
+    pub(crate) members: BTreeMap<u64, Member>,
+    /// Removed, and gone for good.
+    pub(crate) gone: BTreeSet<u64>,
+    /// Links that are cut, by sender and receiver.
+    pub(crate) cut: BTreeSet<(u64, u64)>,
+    /// When the last message over a link arrives.
+    pub(crate) arrivals: BTreeMap<(u64, u64), u64>,
+    pub(crate) now: u64,
+    pub(crate) steps: u64,
+    /// The run is over, and everything works.
+    pub(crate) healed: bool,
+    pub(crate) trace: u64,
+    pub(crate) verbose: bool,
+    pub(crate) next_id: u64,
+    last_id: u64,
+    build: Build,
+    /// By time, then in order of scheduling.
+    events: BTreeMap<(u64, u64), Event>,
+    sequence: u64,
+    pub(crate) outbox: Vec<Message>,
+}
+
+impl World {
+    pub(crate) fn new(seed: u64, build: Build) -> Check<World> {
+        let mut random = Random::new(seed);
+        let plan = Plan::draw(&mut random);
+        let founders = plan.founders;
+        let mut world = World {
+            plan,
+            random,
+            oracle: Oracle::default(),
+            members: BTreeMap::new(),
+            gone: BTreeSet::new(),
+            cut: BTreeSet::new(),
+            arrivals: BTreeMap::new(),
+            now: 0,
+            steps: 0,
+            healed: false,
+            trace: 0,
+            verbose: false,
+            next_id: founders + 1,
+            last_id: 0,
+            build,
+            events: BTreeMap::new(),
+            sequence: 0,
+            outbox: Vec::new(),
+        };
+        for id in 1..=founders {
+            world.members.insert(id, Member::new(id, &world.plan)?);
+            let delay = world.random.below(TICK);
+            world.after(delay, Event::Start { id });
+        }
+        world.after(1, Event::Client);
+        world.after(world.plan.fault_every, Event::Fault);
+        world.after(TICK, Event::Operate);
+        Ok(world)
+    }
+
+    /// Lets something happen after `delay`.
+    pub(crate) fn after(&mut self, delay: u64, event: Event) {
+        self.sequence += 1;
+        self.events.insert((self.now + delay, self.sequence), event);
+    }
+
+    /// The next event.
+    pub(crate) fn step(&mut self) -> Check {
+        let ((time, _), event) = self.events.pop_first().ok_or("nothing will ever happen again")?;
+        self.now = time;
+        self.steps += 1;
+        self.trace = mix(mix(self.trace, time), self.oracle.digest());
+        if self.verbose {
+            eprintln!("{} at {time}: {}", self.steps, describe(&event));
+        }
+        if let Some(id) = self.busy(&event) {
+            let wait = self.members.get(&id).map_or(0, |member| member.busy_until - time);
+            self.after(wait, event);
+            return Ok(());
+        }
+        self.happen(event)
+    }
+
+    /// The member that an event has to wait for.
+    fn busy(&self, event: &Event) -> Option<u64> {
+        let id = match event {
+            Event::Tick { id, .. }
+            | Event::Notice { id, .. }
+            | Event::Synced { id, .. }
+            | Event::Apply { id, .. } => *id,
+            Event::Deliver(message) => message.to(),
+            Event::Start { .. } | Event::Client | Event::Fault | Event::Heal | Event::Operate => return None,
+        };
+        self.members.get(&id).filter(|member| member.busy_until > self.now).map(|_| id)
+    }
+
+    fn happen(&mut self, event: Event) -> Check {
+        match event {
+            Event::Tick { id, life } if self.lives(id, life) => self.tick(id, life),
+            Event::Synced { id, life } if self.lives(id, life) => self.run(id, |process, _| process.sync()),
+            Event::Apply { id, life } if self.lives(id, life) => self.run(id, |process, around| {
+                process.apply_coming = false;
+                process.apply(around.random.between(1, 20) as usize, around)
+            }),
+            Event::Notice { id, life, input } if self.lives(id, life) => self.tell(id, input),
+            Event::Tick { .. } | Event::Synced { .. } | Event::Apply { .. } | Event::Notice { .. } => Ok(()),
+            Event::Deliver(message) => self.deliver(*message),
+            Event::Start { id } => self.start(id),
+            Event::Client => {
+                if !self.healed {
+                    self.after(self.plan.client_every, Event::Client);
+                }
+                self.client()
+            }
+            Event::Fault => self.fault(),
+            Event::Heal => {
+                self.cut.clear();
+                Ok(())
+            }
+            Event::Operate => {
+                self.after(TICK, Event::Operate);
+                self.operate()
+            }
+        }
+    }
+
+    pub(crate) fn lives(&self, id: u64, life: u64) -> bool {
+        self.members.get(&id).is_some_and(|member| member.life == life && member.process.is_some())
+    }
+
+    fn process(&self, id: u64) -> Option<&Process> {
+        self.members.get(&id)?.process.as_ref()
+    }
+
+    fn with_member(
+        &mut self,
+        id: u64,
+        what: impl FnOnce(&mut Member, &Build, &mut Around<'_>) -> Check,
+    ) -> Check {
+        let Some(member) = self.members.get_mut(&id) else { return Ok(()) };
+        let mut around = Around {
+            plan: &self.plan,
+            random: &mut self.random,
+            oracle: &mut self.oracle,
+            outbox: &mut self.outbox,
+            last_id: &mut self.last_id,
+            now: self.now,
+            clock: member.clock.at(self.now),
+            fast_disk: self.plan.sync_time == 0 && member.disk_hangs_until <= self.now,
+        };
+        what(member, &self.build, &mut around)
+    }
+
+    /// Lets a member that is up do something, and all that follows from it.
+    fn run(&mut self, id: u64, what: impl FnOnce(&mut Process, &mut Around<'_>) -> Check) -> Check {
+        let done = self.with_member(id, |member, _, around| match &mut member.process {
+            Some(process) => what(process, around).and_then(|()| process.work(around)),
+            None => Ok(()),
+        });
+        self.route(id);
+        let Err(error) = done else {
+            self.schedule(id);
+            return Ok(());
+        };
+        if self.members[&id].disk_may_fail && (error.is::<WalError>() || error.is::<SnapError>()) {
+            self.oracle.counts.see(Seen::DiskFailure);
+            return self.crash(id);
+        }
+        Err(format!("member {id}: {error}").into())
+    }
+
+    /// While disk and state machine have something to do, one event for each is under way.
+    fn schedule(&mut self, id: u64) {
+        let Some(member) = self.members.get_mut(&id) else { return };
+        let (life, hang) = (member.life, member.disk_hangs_until.saturating_sub(self.now));
+        let Some(process) = &mut member.process else { return };
+        let sync = process.raft == RaftThread::Syncing && !std::mem::replace(&mut process.sync_coming, true);
+        let apply = !process.queue.is_empty() && !std::mem::replace(&mut process.apply_coming, true);
+        if sync {
+            let delay = self.random.between(1, self.slowest(self.plan.sync_time));
+            self.after(hang + delay, Event::Synced { id, life });
+        }
+        if apply {
+            let delay = self.random.between(1, self.slowest(self.plan.apply_time));
+            self.after(delay, Event::Apply { id, life });
+        }
+    }
+
+    /// Once everything is mended nothing takes long.
+    fn slowest(&self, time: u64) -> u64 {
+        if self.healed { time.clamp(1, 10) } else { time.max(1) }
+    }
+
+    /// Gives a replica an input. Its member works on it at once, or with the next one.
+    fn tell(&mut self, id: u64, input: Input<u64>) -> Check {
+        let Some(process) = self.members.get_mut(&id).and_then(|member| member.process.as_mut()) else {
+            return Ok(());
+        };
+        process.inbox.push_back(input);
+        if self.random.chance(self.plan.batching) { Ok(()) } else { self.run(id, |_, _| Ok(())) }
+    }
+
+    fn tick(&mut self, id: u64, life: u64) -> Check {
+        self.run(id, Process::tick)?;
+        let Some(process) = self.process(id) else { return Ok(()) };
+        let clock = &self.members[&id].clock;
+        // A replica that is overdue waits for its disk or its machine, and ticks when it goes on.
+        let left = (process.replica.deadline().as_millis() as u64).saturating_sub(clock.at(self.now));
+        let delay = if left == 0 { clock.tick_time } else { (left * clock.tick_time).div_ceil(TICK) };
+        self.after(delay, Event::Tick { id, life });
+        Ok(())
+    }
+
+    fn start(&mut self, id: u64) -> Check {
+        if self.members.get(&id).is_none_or(|member| member.process.is_some()) {
+            return Ok(());
+        }
+        self.with_member(id, Member::start).map_err(|error| format!("member {id} cannot start: {error}"))?;
+        self.tick(id, self.members[&id].life)
+    }
+
+    /// A member goes down. It comes back after a while.
+    fn crash(&mut self, id: u64) -> Check {
+        self.with_member(id, |member, _, around| member.crash(around.random))?;
+        self.oracle.counts.see(Seen::Crash);
+        let delay = self.random.between(1, self.plan.down_time);
+        self.after(delay, Event::Start { id });
+        Ok(())
+    }
+
+    fn up(&self) -> Vec<u64> {
+        self.members.values().filter(|member| member.process.is_some()).map(|member| member.id).collect()
+    }
+
+    fn client(&mut self) -> Check {
+        let mut up = self.up();
+        up.retain(|id| self.members[id].busy_until <= self.now);
+        let Some(id) = self.random.pick(&up).filter(|_| !self.healed) else { return Ok(()) };
+        self.run(id, |process, around| process.call(around, |machine, context| machine.request(context)))
+    }
+}
+
+/// An event in a few words.
+fn describe(event: &Event) -> String {
+    let Event::Deliver(message) = event else { return format!("{event:?}") };
+    let entries: Vec<_> = message.entries.iter().map(|entry| (entry.term(), entry.index())).collect();
+    let snapshot = message.snapshot.as_ref().and_then(|snapshot| snapshot.metadata.as_ref());
+    format!(
+        "{:?} {}->{} term {} at {} of {} commit {}{} {entries:?} {:?}",
+        message.r#type(),
+        message.from(),
+        message.to(),
+        message.term(),
+        message.index(),
+        message.log_term(),
+        message.commit(),
+        if message.reject() { " rejected" } else { "" },
+        snapshot.map(|metadata| (metadata.term(), metadata.index()))
+    )
+}

@@ -1,0 +1,82 @@
+//! The network: every message takes its own time, so a later one may be earlier. Some never come, some come twice, and
+//! links can be cut in one direction.
+
+use super::{Event, World};
+use crate::machine::Check;
+use crate::random::mix;
+use oxetcd_consensus::raftpb::{Message, MessageType};
+use oxetcd_consensus::replica::Input;
+
+impl World {
+    /// Sends what member `id` wants sent. A proposal that it passes on names another sender.
+    pub(super) fn route(&mut self, id: u64) {
+        for message in std::mem::take(&mut self.outbox) {
+            let (kind, to) = (message.r#type(), message.to());
+            let parts = [id, to, message.term(), message.index(), message.commit()];
+            self.trace = parts.into_iter().fold(mix(self.trace, kind as u64), mix);
+            if self.cut.contains(&(id, to)) || self.random.chance(self.loss()) {
+                match kind {
+                    MessageType::MsgProp if self.random.chance(700) => {
+                        self.notify(id, Input::Undelivered(Box::new(message)))
+                    }
+                    _ => self.lose(&message),
+                }
+                continue;
+            }
+            // A transport never repeats a proposal, and a snapshot has a connection of its own.
+            if !matches!(kind, MessageType::MsgProp | MessageType::MsgSnap)
+                && self.random.chance(self.plan.duplication)
+            {
+                let delay = self.latency();
+                self.after(delay, Event::Deliver(Box::new(message.clone())));
+            }
+            let mut delay = self.latency();
+            if (self.plan.ordered || self.healed) && kind != MessageType::MsgSnap {
+                let last = self.arrivals.entry((id, to)).or_default();
+                delay = delay.max(last.saturating_sub(self.now));
+                *last = self.now + delay;
+            }
+            self.after(delay, Event::Deliver(Box::new(message)));
+        }
+    }
+
+    pub(super) fn deliver(&mut self, message: Message) -> Check {
+        let (from, to) = (message.from(), message.to());
+        if self.process(to).is_none() || self.cut.contains(&(from, to)) {
+            self.lose(&message);
+            return Ok(());
+        }
+        if self.random.chance(self.loss()) {
+            // The connection breaks after the delivery.
+            self.lose(&message);
+        } else if message.r#type() == MessageType::MsgSnap {
+            self.notify(from, Input::SnapshotSent { id: to, arrived: true });
+        }
+        self.tell(to, Input::Step(Box::new(message)))
+    }
+
+    /// The sender may hear that its message has failed.
+    fn lose(&mut self, message: &Message) {
+        if message.r#type() == MessageType::MsgSnap {
+            self.notify(message.from(), Input::SnapshotSent { id: message.to(), arrived: false });
+        } else if self.random.chance(300) {
+            self.notify(message.from(), Input::Unreachable(message.to()));
+        }
+    }
+
+    fn notify(&mut self, id: u64, input: Input<u64>) {
+        if let Some(life) = self.members.get(&id).map(|member| member.life) {
+            let delay = self.latency();
+            self.after(delay, Event::Notice { id, life, input });
+        }
+    }
+
+    fn loss(&self) -> u64 {
+        if self.healed { 0 } else { self.plan.loss }
+    }
+
+    fn latency(&mut self) -> u64 {
+        let (low, high) = if self.healed { (1, 5) } else { self.plan.latency };
+        self.random.between(low, high)
+    }
+}

@@ -1,0 +1,90 @@
+//! The replica under a small machine: sound as it is, and caught with each sabotage.
+//!
+//! `SIM_FIRST=<seed> SIM_SEEDS=1 SIM_TRACE=1` repeats a failed seed and prints every event.
+
+use bytes::Bytes;
+use oxetcd_consensus::replica::Sabotage;
+use oxetcd_sim::{Check, Command, Context, Counts, Machine, Seen, Simulation, mix_bytes};
+use std::env;
+
+/// A digest of everything that was applied.
+struct Chain(u64);
+
+impl Machine for Chain {
+    fn request(&mut self, context: &mut Context<'_>) -> Check {
+        let length = context.random.pick(&[1, 1, 30, 700, 2500]).unwrap_or(1);
+        // No zeros: a sector of them looks as if it was never written.
+        let data = vec![context.random.number() as u8 | 1; length];
+        match context.random.chance(600) {
+            true => context.propose(data),
+            false => context.read(),
+        };
+        Ok(())
+    }
+
+    fn apply(&mut self, command: Command, _: &mut Context<'_>) -> Check {
+        self.0 = mix_bytes(self.0, &command.data);
+        Ok(())
+    }
+
+    fn snapshot(&self) -> Check<Bytes> {
+        Ok(self.0.to_be_bytes().to_vec().into())
+    }
+
+    fn restore(&mut self, snapshot: Bytes) -> Check {
+        self.0 = u64::from_be_bytes(snapshot[..].try_into()?);
+        Ok(())
+    }
+}
+
+fn cluster() -> Simulation {
+    Simulation::new(|| Chain(0)).verbose(env::var_os("SIM_TRACE").is_some())
+}
+
+#[test]
+fn seeds() {
+    let number = |name, default| env::var(name).map_or(default, |text| text.parse().unwrap());
+    let (first, count) = (number("SIM_FIRST", 0), number("SIM_SEEDS", 1000));
+    let (mut counts, mut failures) = (Counts::default(), Vec::new());
+    for seed in first..first + count {
+        match cluster().run(seed) {
+            Ok(outcome) => counts.add(&outcome.counts),
+            Err(violation) => failures.push(violation.to_string()),
+        }
+    }
+    println!("{count} seeds: {counts}");
+    assert!(
+        failures.is_empty(),
+        "{} fail:\n{}",
+        failures.len(),
+        failures[..failures.len().min(20)].join("\n")
+    );
+    assert!(counts.least() >= count / 50, "too little has happened");
+    assert!(counts.of(Seen::Write) > 10 * count && counts.of(Seen::Read) > 10 * count);
+}
+
+#[test]
+fn the_same_seed_gives_the_same_run() {
+    for seed in 0..50 {
+        assert_eq!(cluster().run(seed), cluster().run(seed));
+    }
+}
+
+#[test]
+fn every_sabotage_is_caught() {
+    for (sabotage, within) in [
+        (Sabotage::SkipFsync, 100),
+        (Sabotage::ReadWithoutLeader, 100),
+        (Sabotage::ReadWithoutQuorum, 500),
+        (Sabotage::ReadBeforeApply, 100),
+        (Sabotage::PromiseBeforeFsync, 500),
+        (Sabotage::ApplyUncommitted, 100),
+        (Sabotage::ReuseReadIds, 2000),
+        (Sabotage::ForgetVote, 2000),
+    ] {
+        let run = |seed| cluster().with_replicas(move |replica| replica.sabotage(sabotage)).run(seed).err();
+        let caught = (0..within).find_map(run).unwrap_or_else(|| panic!("{sabotage:?} goes unnoticed"));
+        println!("{sabotage:?}: {caught}");
+        cluster().run(caught.seed).expect("the seed is at fault, not the sabotage");
+    }
+}

@@ -1,0 +1,89 @@
+//! What a replica is told, and what it may ask.
+
+use crate::pb::{raftpb, walpb};
+use bytes::Bytes;
+use std::time::Duration;
+
+/// How a member comes to run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Start {
+    /// The very first start of a member of a new cluster.
+    Founding,
+    /// Any other: the member listens for a leader before it votes.
+    Joining,
+}
+
+/// Settings of a [`Replica`](super::Replica).
+#[derive(Clone, Copy, Debug)]
+pub struct ReplicaConfig {
+    /// The length of a tick.
+    pub tick: Duration,
+    /// What kind of start this is.
+    pub start: Start,
+    /// The ticks of an election timeout, if the first election is not to wait for all of them.
+    pub early_election: Option<usize>,
+    /// Reads fail after this time without a quorum.
+    pub read_timeout: Duration,
+    /// Ids of ReadIndex rounds count up from here. They must not meet those of another member or of an earlier run, whose
+    /// responses would be stale.
+    pub first_read_id: u64,
+    /// Applied entries that stay in memory for members that lag.
+    pub catchup_entries: u64,
+}
+
+/// Something that has happened.
+#[derive(Debug)]
+pub enum Input<R> {
+    /// A request for the log. It waits while there is no leader, and enters the log at most once.
+    Propose {
+        /// Names it to [`Host::is_awaited`] and in [`Work::FailProposal`](super::Work::FailProposal).
+        id: u64,
+        /// The entry's payload.
+        data: Bytes,
+        /// For a leader's own decisions: it fails unless this member still leads in this term.
+        term: Option<u64>,
+    },
+    /// A membership change for the log, named by its `id`.
+    ConfChange(raftpb::ConfChange),
+    /// A linearizable read.
+    Read(R),
+    /// A message from a peer. Any but a proposal may arrive twice.
+    Step(Box<raftpb::Message>),
+    /// The last message to this peer may not have arrived.
+    Unreachable(u64),
+    /// These proposals for the leader certainly never left this member.
+    Undelivered(Box<raftpb::Message>),
+    /// The transfer of a snapshot has ended.
+    SnapshotSent {
+        /// The receiver.
+        id: u64,
+        /// Whether it has the snapshot.
+        arrived: bool,
+    },
+    /// The response to [`Work::OfferSnapshot`](super::Work::OfferSnapshot).
+    OfferSnapshot(Box<raftpb::Snapshot>),
+    /// Leadership is to go to this member.
+    TransferLeader(u64),
+    /// The state up to this record is durable without the log.
+    SnapshotSaved(walpb::Snapshot),
+    /// Entries up to this index are applied, and may leave memory.
+    Applied(u64),
+}
+
+/// What a replica looks up in the member around it. No method blocks or changes anything.
+pub trait Host<R> {
+    /// The index of the last entry that the state machine has applied.
+    fn applied(&self) -> u64;
+
+    /// Whether a client still waits for this proposal.
+    fn is_awaited(&self, id: u64) -> bool;
+
+    /// Whether the client of this read has gone.
+    fn is_abandoned(&self, read: &R) -> bool;
+
+    /// Whether there is a connection to this peer.
+    fn is_connected(&self, id: u64) -> bool;
+
+    /// Whether this member was removed from the cluster.
+    fn is_removed(&self) -> bool;
+}

@@ -1,0 +1,265 @@
+//! One member's part in consensus: proposals, linearizable reads, the order of saving, sending and applying, log
+//! keeping, snapshots and membership changes. It has no thread, clock, socket or file.
+//!
+//! Its host works in rounds. It passes a batch of [`Input`]s to [`Replica::input`], then calls [`Replica::work`] until that
+//! returns `None`, and **finishes each [`Work`] before it calls the replica again**. It runs a round without input first, and
+//! whenever [`Replica::deadline`] has come. `now` is the time since the replica was made, by a monotonic clock.
+//!
+//! The server's raft thread is one host, the simulator of `oxetcd-sim` another.
+
+mod election;
+mod forwarded;
+mod input;
+mod log_keeping;
+pub(crate) mod order;
+mod proposals;
+mod read_round;
+mod reads;
+#[cfg(feature = "sabotage")]
+mod sabotage;
+#[cfg(test)]
+mod tests;
+mod work;
+
+pub use input::{Host, Input, ReplicaConfig, Start};
+#[cfg(feature = "sabotage")]
+pub use sabotage::Sabotage;
+pub use work::{Event, Work};
+
+use crate::node::{LostEntries, Node, NodeError, Ready};
+use crate::pb::raftpb::{ConfChange, ConfState, Message, MessageType};
+use election::Timer;
+use order::{Step, Steps};
+use proposals::Proposals;
+use read_round::ReadRound;
+use std::time::Duration;
+
+/// Why a replica must not be used again.
+#[derive(Debug, thiserror::Error)]
+pub enum ReplicaError {
+    /// The log does not fit together.
+    #[error(transparent)]
+    Node(#[from] NodeError),
+    /// The disk was wiped or rolled back; see [`Node::lost_entries`].
+    #[error("the log ends at entry {}, but this member has confirmed entry {}", .0.last, .0.confirmed)]
+    LostEntries(LostEntries),
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Phase {
+    /// Hands out what was committed before the start, which may change the voters.
+    Replaying,
+    TakingInput,
+    Working,
+    Finishing,
+}
+
+/// See [the module](self). `R` stands for a read that waits, such as the sending end of a channel.
+pub struct Replica<R> {
+    node: Node,
+    config: ReplicaConfig,
+    phase: Phase,
+    steps: Steps<R>,
+    timer: Timer,
+    proposals: Proposals,
+    reads: ReadRound<R>,
+    leader: u64,
+    /// As last reported by [`Event::LocalReads`].
+    local_reads: bool,
+    /// Index of the newest snapshot record in the log.
+    snapshot_index: u64,
+    #[cfg(feature = "sabotage")]
+    sabotage: Option<Sabotage>,
+}
+
+impl<R> Replica<R> {
+    /// Takes over a node that was just made from its log.
+    pub fn new(mut node: Node, config: ReplicaConfig) -> Self {
+        Replica {
+            timer: Timer::new(&mut node, &config),
+            reads: ReadRound::new(config.first_read_id),
+            snapshot_index: node.first_index() - 1,
+            phase: Phase::Replaying,
+            steps: Steps::default(),
+            proposals: Proposals::default(),
+            leader: 0,
+            local_reads: false,
+            node,
+            config,
+            #[cfg(feature = "sabotage")]
+            sabotage: None,
+        }
+    }
+
+    /// The raft state.
+    pub fn node(&self) -> &Node {
+        &self.node
+    }
+
+    /// When the next round is due, even without input.
+    pub fn deadline(&self) -> Duration {
+        self.timer.next_tick
+    }
+
+    /// Whether further input should wait for the next round.
+    pub fn is_full(&self) -> bool {
+        self.proposals.full()
+    }
+
+    /// Takes one input of a round.
+    ///
+    /// # Errors
+    /// When the member has to stop.
+    pub fn input(&mut self, input: Input<R>, now: Duration, host: &dyn Host<R>) -> Result<(), ReplicaError> {
+        match input {
+            Input::Propose { id, data, term } => self.proposals.add(id, data, term),
+            Input::ConfChange(change) => self.proposals.add_change(change),
+            Input::Read(read) => self.add_read(read),
+            Input::Step(message) => return self.step(*message, now, host),
+            Input::Unreachable(id) => self.node.report_unreachable(id),
+            Input::Undelivered(message) => self.proposals.bring_back(*message, &self.node, now),
+            Input::SnapshotSent { id, arrived } => self.node.report_snapshot(id, arrived),
+            Input::OfferSnapshot(snapshot) => self.node.offer_snapshot(*snapshot),
+            Input::TransferLeader(id) => self.node.transfer_leader(id),
+            // The leader has sent a newer one meanwhile, and a start goes by the last record.
+            Input::SnapshotSaved(record) if record.index() <= self.snapshot_index => {}
+            Input::SnapshotSaved(record) => {
+                self.snapshot_index = record.index();
+                self.steps.push(Work::RecordSnapshot(record));
+                self.steps.push(Work::ReleaseLog(self.snapshot_index));
+            }
+            Input::Applied(index) => {
+                let kept = self.config.catchup_entries;
+                self.node.compact(log_keeping::needless_up_to(index, &self.node.status(), kept));
+            }
+        }
+        Ok(())
+    }
+
+    /// The next thing to do; `None` ends the round. Calling it says that the work before is finished.
+    ///
+    /// # Errors
+    /// When the member has to stop.
+    pub fn work(&mut self, now: Duration, host: &dyn Host<R>) -> Result<Option<Work<R>>, ReplicaError> {
+        loop {
+            match self.steps.pop() {
+                Some(Step::Work(work)) => return Ok(Some(work)),
+                Some(Step::Persisted(number)) => self.node.persisted(number),
+                Some(Step::HandedOver(index)) => self.node.applied_to(index),
+                None if self.phase == Phase::TakingInput => self.begin_round(now, host)?,
+                None if self.phase == Phase::Finishing => {
+                    self.phase = Phase::TakingInput;
+                    return Ok(None);
+                }
+                None => match self.node.ready() {
+                    Some(ready) => self.plan(ready, now, host)?,
+                    None => self.end_round(now, host)?,
+                },
+            }
+        }
+    }
+
+    /// Carries out the change of a [`Work::ChangeMembers`], and returns the members after it.
+    ///
+    /// # Errors
+    /// [`NodeError::ConfChangeRefused`], on every member alike: nothing has changed.
+    pub fn change_members(&mut self, change: &ConfChange) -> Result<ConfState, NodeError> {
+        self.node.apply_conf_change(change)
+    }
+
+    fn step(&mut self, message: Message, now: Duration, host: &dyn Host<R>) -> Result<(), ReplicaError> {
+        if message.r#type() == MessageType::MsgProp {
+            if !self.node.takes_proposals() {
+                self.proposals.hold(message, now);
+                return Ok(());
+            }
+            // In order of arrival: the end of a lease must not overtake a later grant of the same id.
+            self.proposals.hand_in(&mut self.node, now, &|id| host.is_awaited(id))?;
+        }
+        let kind = message.r#type();
+        match self.node.step(message) {
+            Ok(()) | Err(NodeError::ProposalDropped) => {}
+            Err(error) => self.steps.report(Event::Ignored(kind, error)),
+        }
+        self.node.lost_entries().map_or(Ok(()), |lost| Err(ReplicaError::LostEntries(lost)))
+    }
+
+    fn begin_round(&mut self, now: Duration, host: &dyn Host<R>) -> Result<(), NodeError> {
+        self.phase = Phase::Working;
+        if self.timer.is_late(now) && self.leader == self.node.id() {
+            self.steps.report(Event::LateHeartbeat);
+        }
+        self.timer.run(&mut self.node, now, &|id| host.is_connected(id));
+        if let Some(reads) = self.reads.expire(now, self.config.read_timeout) {
+            self.steps.push(Work::FailReads(reads));
+        }
+        let awaited = |id| host.is_awaited(id);
+        self.proposals.hand_in(&mut self.node, now, &awaited)?;
+        let node = &self.node;
+        let settled = || reads::settled_commit(node).is_some_and(|commit| host.applied() >= commit);
+        for id in self.proposals.take_lost(node.term(), now, &awaited, settled) {
+            self.steps.push(Work::FailProposal(id));
+        }
+        self.ask_for_reads(false, now, host)
+    }
+
+    fn plan(&mut self, mut ready: Ready, now: Duration, host: &dyn Host<R>) -> Result<(), NodeError> {
+        #[cfg(feature = "sabotage")]
+        self.tamper(&mut ready);
+        if let Some(state) = &ready.hard_state {
+            self.steps.report(Event::Term(state.term()));
+        }
+        if self.local_reads
+            && (ready.soft_state.is_some() || ready.committed.iter().any(order::changes_members))
+        {
+            self.local_reads = false;
+            self.steps.report(Event::LocalReads(false));
+        }
+        if let Some(state) = ready.soft_state {
+            self.steps.report(Event::Leader(state));
+            if std::mem::replace(&mut self.leader, state.leader) != state.leader {
+                // The old leader will not respond.
+                self.ask_for_reads(true, now, host)?;
+            }
+        }
+        // A quorum has responded, so reads need not wait for this member's disk.
+        for state in std::mem::take(&mut ready.read_states) {
+            if let Some(reads) = self.reads.answered(state.id) {
+                self.steps.push(Work::ServeReads { index: state.index, reads });
+            }
+        }
+        if let Some(snapshot) = &ready.snapshot {
+            self.snapshot_index = order::snapshot_record(snapshot).index();
+        }
+        self.steps.add(ready);
+        Ok(())
+    }
+
+    /// Raft has no more work. What follows may give it some.
+    fn end_round(&mut self, now: Duration, host: &dyn Host<R>) -> Result<(), NodeError> {
+        if self.phase == Phase::Replaying {
+            self.phase = Phase::Working;
+            if self.is_sole_voter() {
+                self.node.campaign()?;
+            }
+            return Ok(());
+        }
+        if self.reads.unasked() {
+            // They came during the ReadIndex round that has just ended.
+            self.ask_for_reads(false, now, host)?;
+            if self.node.has_ready() {
+                return Ok(());
+            }
+        }
+        self.phase = Phase::Finishing;
+        if self.node.snapshot_wanted() {
+            self.steps.push(Work::OfferSnapshot);
+        }
+        self.serve_without_quorum(host);
+        Ok(())
+    }
+
+    fn is_sole_voter(&self) -> bool {
+        self.node.conf_state().voters == [self.node.id()]
+    }
+}

@@ -1,0 +1,102 @@
+//! The order of saving, sending and applying, for [`Replica`](super::Replica) and [`Driver`](crate::Driver).
+//!
+//! A leader's entries go out before its own disk is asked, so that all disks work at the same time. Votes and confirmations
+//! wait for the disk. A snapshot is durable before the log names it, and named before anything older is given up.
+
+use super::{Event, Work};
+use crate::node::Ready;
+use crate::pb::raftpb::{self, Entry, EntryType, Message};
+use crate::pb::walpb;
+use std::collections::VecDeque;
+
+/// Work, or what the node is told when the work before it is finished.
+pub(crate) enum Step<R> {
+    Work(Work<R>),
+    /// The `Ready` of this number is on disk.
+    Persisted(u64),
+    /// Entries up to this index are with the state machine, and their membership changes are made.
+    HandedOver(u64),
+}
+
+/// Steps that are still to be taken.
+pub(crate) struct Steps<R>(VecDeque<Step<R>>);
+
+impl<R> Default for Steps<R> {
+    fn default() -> Self {
+        Steps(VecDeque::new())
+    }
+}
+
+impl<R> Steps<R> {
+    /// Adds what `ready` asks of network, disk and state machine.
+    pub(crate) fn add(&mut self, ready: Ready) {
+        let Ready { entries, hard_state, snapshot, .. } = ready;
+        self.send(ready.messages);
+        if let Some(snapshot) = &snapshot {
+            self.push(Work::SaveSnapshot(Box::new(snapshot.clone())));
+            self.push(Work::RecordSnapshot(snapshot_record(snapshot)));
+        }
+        // A start from the snapshot needs the commit index beside it.
+        let sync = ready.must_sync || snapshot.is_some();
+        if sync || hard_state.is_some() || !entries.is_empty() {
+            self.push(Work::Append { entries, hard_state, sync });
+        }
+        self.send(ready.persisted_messages);
+        self.0.push_back(Step::Persisted(ready.number));
+        if let Some(snapshot) = snapshot {
+            let index = snapshot_record(&snapshot).index();
+            self.push(Work::Restore(Box::new(snapshot)));
+            self.push(Work::ReleaseLog(index));
+            self.0.push_back(Step::HandedOver(index));
+        }
+        self.hand_over(ready.committed);
+    }
+
+    fn hand_over(&mut self, mut entries: Vec<Entry>) {
+        let Some(last) = entries.last().map(Entry::index) else { return };
+        while let Some(at) = entries.iter().position(changes_members) {
+            let later = entries.split_off(at + 1);
+            let change = entries.remove(at);
+            self.apply(std::mem::replace(&mut entries, later));
+            // Whether a change is valid depends on everything before it.
+            self.push(Work::AwaitApplied(change.index().saturating_sub(1)));
+            self.push(Work::ChangeMembers(change));
+        }
+        self.apply(entries);
+        self.0.push_back(Step::HandedOver(last));
+    }
+
+    fn apply(&mut self, entries: Vec<Entry>) {
+        if !entries.is_empty() {
+            self.push(Work::Apply(entries));
+        }
+    }
+
+    fn send(&mut self, messages: Vec<Message>) {
+        if !messages.is_empty() {
+            self.push(Work::Send(messages));
+        }
+    }
+
+    pub(super) fn push(&mut self, work: Work<R>) {
+        self.0.push_back(Step::Work(work));
+    }
+
+    pub(super) fn report(&mut self, event: Event) {
+        self.push(Work::Report(event));
+    }
+
+    pub(crate) fn pop(&mut self) -> Option<Step<R>> {
+        self.0.pop_front()
+    }
+}
+
+pub(super) fn changes_members(entry: &Entry) -> bool {
+    entry.r#type() == EntryType::EntryConfChange
+}
+
+/// The log's record of a snapshot.
+pub fn snapshot_record(snapshot: &raftpb::Snapshot) -> walpb::Snapshot {
+    let metadata = snapshot.metadata.clone().unwrap_or_default();
+    walpb::Snapshot { index: metadata.index, term: metadata.term, conf_state: metadata.conf_state }
+}

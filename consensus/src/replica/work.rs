@@ -1,0 +1,69 @@
+//! What a replica wants done.
+
+use crate::node::{NodeError, SoftState};
+use crate::pb::raftpb::{Entry, HardState, Message, MessageType, Snapshot};
+use crate::pb::walpb;
+
+/// One piece of work. If a write fails, the member stops.
+#[derive(Debug)]
+pub enum Work<R> {
+    /// Pass these to the network, without waiting for it.
+    Send(Vec<Message>),
+    /// Make a leader's snapshot durable.
+    SaveSnapshot(Box<Snapshot>),
+    /// Append this record to the log, durably.
+    RecordSnapshot(walpb::Snapshot),
+    /// Append to the log; see [`LogStore::append`](crate::LogStore::append).
+    Append {
+        /// They may replace the end of the log.
+        entries: Vec<Entry>,
+        /// Present if it has changed.
+        hard_state: Option<HardState>,
+        /// Whether to wait for the disk.
+        sync: bool,
+    },
+    /// Log files that end before this index may be removed.
+    ReleaseLog(u64),
+    /// Queue the saved snapshot for the state machine, whose state it replaces.
+    Restore(Box<Snapshot>),
+    /// Queue committed entries for the state machine. None of them changes the members.
+    Apply(Vec<Entry>),
+    /// Wait until the state machine has applied this index.
+    AwaitApplied(u64),
+    /// Validate this committed change against the state machine. If it is valid, pass it to
+    /// [`Replica::change_members`](super::Replica::change_members). Then queue the entry for the state machine.
+    ChangeMembers(Entry),
+    /// A peer needs a snapshot: bring an [`Input::OfferSnapshot`](super::Input::OfferSnapshot) soon.
+    OfferSnapshot,
+    /// Serve reads as soon as the state machine has applied `index`.
+    ServeReads {
+        /// The read index.
+        index: u64,
+        /// The reads.
+        reads: Vec<R>,
+    },
+    /// Fail reads that found no quorum.
+    FailReads(Vec<R>),
+    /// Fail a proposal that went down with its leader. As after a timeout, its client cannot be sure that it had no effect.
+    FailProposal(u64),
+    /// Take note.
+    Report(Event),
+}
+
+/// News for the rest of the member.
+#[derive(Debug, PartialEq, Eq)]
+pub enum Event {
+    /// The current term, which may be the same as before.
+    Term(u64),
+    /// The leader or this member's role has changed.
+    Leader(SoftState),
+    /// Whether reads are linearizable without asking the replica: this is the only member, and has applied every write that
+    /// was acknowledged.
+    LocalReads(bool),
+    /// This leader has missed a tick.
+    LateHeartbeat,
+    /// A ReadIndex round got no response in time, and was repeated.
+    SlowRead,
+    /// A peer's message was ignored.
+    Ignored(MessageType, NodeError),
+}

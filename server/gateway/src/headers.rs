@@ -1,0 +1,71 @@
+//! What of a request's headers travels on with the call, and how long the client waits.
+
+use http::{HeaderMap, HeaderName, HeaderValue, header};
+use oxetcd_node::net;
+use std::time::Duration;
+
+/// Headers of this prefix are metadata, without it.
+const METADATA: &str = "grpc-metadata-";
+/// By this etcd's servers know calls of the gateway.
+const THROUGH_GATEWAY: HeaderName = HeaderName::from_static("grpcgateway-accept");
+/// How metadata carries the token of a user.
+const TOKEN: HeaderName = HeaderName::from_static("token");
+
+/// The headers of the call behind a request.
+pub(super) fn of_call(request: &HeaderMap) -> HeaderMap {
+    let mut call = HeaderMap::new();
+    for (name, value) in request {
+        let metadata = name.as_str().strip_prefix(METADATA);
+        // Of what is said about the transport, only this program may speak.
+        let metadata = metadata.filter(|name| !name.starts_with("grpc-") && *name != "content-type");
+        if let Some(Ok(name)) = metadata.map(HeaderName::try_from) {
+            call.append(name, value.clone());
+        }
+    }
+    if let Some(value) = request.get(header::AUTHORIZATION) {
+        call.insert(header::AUTHORIZATION, value.clone());
+        call.entry(TOKEN).or_insert_with(|| value.clone());
+    }
+    if let Some(value) = request.get(header::USER_AGENT) {
+        call.insert(header::USER_AGENT, value.clone());
+    }
+    // Whoever asks this way shows a token or nothing: a certificate may be that of a web server in between.
+    call.insert(THROUGH_GATEWAY, HeaderValue::from_static("*/*"));
+    call.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/grpc"));
+    call.insert(header::TE, HeaderValue::from_static("trailers"));
+    call
+}
+
+/// How long the client waits, if it says so. Nothing is for ever, as with the reference.
+///
+/// # Errors
+/// With the words that it said, when they are not understood.
+pub(super) fn timeout(request: &HeaderMap) -> Result<Option<Duration>, String> {
+    Ok(net::timeout::timeout(request)?.filter(|timeout| !timeout.is_zero()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::of_call;
+    use http::{HeaderMap, HeaderValue};
+
+    fn headers(pairs: &[(&'static str, &'static str)]) -> HeaderMap {
+        pairs
+            .iter()
+            .map(|(name, value)| (http::HeaderName::from_static(name), HeaderValue::from_static(value)))
+            .collect()
+    }
+
+    #[test]
+    fn tokens_and_metadata_travel_on() {
+        let request = [("authorization", "t.1"), ("grpc-metadata-hasleader", "true"), ("cookie", "x")];
+        let call = of_call(&headers(&request));
+        assert_eq!(call["token"], "t.1");
+        assert_eq!(call["hasleader"], "true");
+        assert!(!call.contains_key("cookie"));
+        let forged = [("grpc-metadata-content-type", "text/html"), ("grpc-metadata-grpc-timeout", "1n")];
+        let call = of_call(&headers(&forged));
+        assert_eq!(call["content-type"], "application/grpc");
+        assert!(!call.contains_key("grpc-timeout"));
+    }
+}

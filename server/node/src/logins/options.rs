@@ -1,0 +1,54 @@
+//! `--auth-token`: the kind of tokens, and for JWT the method and the files of the keys.
+
+use crate::MemberError;
+use oxetcd_auth::JwtMethod;
+use oxetcd_config::parse_duration;
+use std::{collections::BTreeMap, path::PathBuf, str::FromStr, time::Duration};
+
+/// What a token is.
+#[derive(Clone, Debug)]
+pub(crate) enum TokenOptions {
+    /// A random name, known to all members.
+    Simple,
+    /// A signed statement.
+    Jwt { method: JwtMethod, public_key: Option<PathBuf>, private_key: Option<PathBuf>, ttl: Duration },
+    /// There are none: certificates alone say who calls.
+    None,
+}
+
+/// How long a JWT is valid when nothing else is said.
+const JWT_TTL: Duration = Duration::from_secs(300);
+
+impl FromStr for TokenOptions {
+    type Err = MemberError;
+
+    fn from_str(text: &str) -> Result<Self, MemberError> {
+        let mut parts = text.split(',');
+        let kind = parts.next().unwrap_or_default();
+        let mut options = BTreeMap::new();
+        for part in parts {
+            let (name, value) = part.split_once('=').ok_or(MemberError::TokenOptions)?;
+            if value.contains('=') || options.insert(name, value).is_some() {
+                return Err(MemberError::TokenOptions);
+            }
+        }
+        match kind {
+            "simple" => Ok(TokenOptions::Simple),
+            "" => Ok(TokenOptions::None),
+            "jwt" => jwt(&options),
+            _ => Err(MemberError::TokenOptions),
+        }
+    }
+}
+
+fn jwt(options: &BTreeMap<&str, &str>) -> Result<TokenOptions, MemberError> {
+    let given = |name: &str| options.get(name).copied().filter(|value| !value.is_empty());
+    let method = given("sign-method").unwrap_or_default();
+    let ttl = given("ttl").map(|ttl| parse_duration(ttl).ok_or(MemberError::TokenOptions)).transpose()?;
+    Ok(TokenOptions::Jwt {
+        method: method.parse().map_err(|_| MemberError::TokenOptions)?,
+        public_key: given("pub-key").map(PathBuf::from),
+        private_key: given("priv-key").map(PathBuf::from),
+        ttl: ttl.unwrap_or(JWT_TTL),
+    })
+}

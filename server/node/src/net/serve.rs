@@ -1,0 +1,209 @@
+//! The accept loop: one task a connection, until told to stop.
+//!
+//! Stopping is graceful: connections finish the requests they have begun, long-lived streams are ended by
+//! their owners, and whoever is not done after a grace period is cut.
+
+use super::{
+    Identity,
+    connection::{Connection, Remote},
+    half_close::HalfClose,
+    handshake::shake_hands,
+    listener::Listener,
+};
+use hyper::{Request, Response, body::Incoming};
+use hyper_util::{
+    rt::{TokioExecutor, TokioIo, TokioTimer},
+    server::{
+        conn::auto,
+        graceful::{GracefulShutdown, Watcher},
+    },
+};
+use oxetcd_tls::{ServerTls, TlsStream};
+use std::{convert::Infallible, future::Future, io, pin::Pin, sync::Arc, time::Duration};
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio_util::sync::CancellationToken;
+use tonic::body::Body;
+
+/// Answer to one request, some time later.
+pub type Answer = Pin<Box<dyn Future<Output = Result<Response<Body>, Infallible>> + Send>>;
+
+/// What answers requests.
+pub trait Handler: Send + Sync + 'static {
+    /// Answers one request, of either protocol, from `remote`.
+    fn handle(self: &Arc<Self>, request: Request<Incoming>, remote: Remote) -> Answer;
+
+    /// Whom it answers, as the log calls them: `client` or `peer`.
+    fn audience(&self) -> &'static str {
+        "client"
+    }
+}
+
+/// ConnectionLimits of the connections of one listener.
+#[derive(Clone, Copy, Debug)]
+pub struct ConnectionLimits {
+    /// Streams at once on one HTTP/2 connection.
+    pub max_concurrent_streams: u32,
+    /// A quiet connection is pinged after this time; zero is never.
+    pub keepalive_interval: Duration,
+    /// A ping unanswered for this time ends the connection.
+    pub keepalive_timeout: Duration,
+}
+
+/// How long a stopping listener waits for requests that have begun.
+const GRACE: Duration = Duration::from_secs(5);
+/// Credit that a client gets for one stream, and for a connection: large requests must not wait for round
+/// trips.
+const STREAM_WINDOW_BYTES: u32 = 2 << 20;
+const CONNECTION_WINDOW_BYTES: u32 = 8 << 20;
+/// Most bytes of a request's headers, as in Go: tokens can be long.
+const HEADER_BYTES: u32 = 1 << 20;
+
+/// Serves `listener` until `stop` is cancelled.
+pub async fn serve<H: Handler>(
+    listener: Listener,
+    handler: Arc<H>,
+    limits: ConnectionLimits,
+    stop: CancellationToken,
+) {
+    let (builder, audience) = (Arc::new(builder(limits)), handler.audience());
+    let graceful = GracefulShutdown::new();
+    loop {
+        let accepted = tokio::select! {
+            accepted = listener.accept() => accepted,
+            () = stop.cancelled() => break,
+        };
+        let connection = match accepted {
+            Ok(connection) => connection,
+            Err(error) => {
+                wait_out(&error).await;
+                continue;
+            }
+        };
+        let attendant =
+            Attendant { builder: builder.clone(), handler: handler.clone(), watcher: graceful.watcher() };
+        let (tls, may_be_plain, stop) = (listener.tls.clone(), listener.plain, stop.clone());
+        tokio::spawn(async move {
+            let remote = connection.remote();
+            let greeted = tokio::select! {
+                greeted = greet(connection, tls, may_be_plain, audience) => greeted,
+                () = stop.cancelled() => return,
+            };
+            match greeted {
+                Some(Greeted::Plain(connection)) => attendant.serve(connection, remote, None).await,
+                Some(Greeted::Secure(stream, identity)) => {
+                    attendant.serve(stream, remote, Some(identity)).await;
+                }
+                None => {}
+            }
+        });
+    }
+    drop(listener);
+    let _ = tokio::time::timeout(GRACE, graceful.shutdown()).await;
+}
+
+/// A connection whose first words were exchanged.
+enum Greeted {
+    Plain(Connection),
+    Secure(Box<TlsStream<Connection>>, Arc<Identity>),
+}
+
+/// Encrypts a connection if it is to be; `None` when there is nobody to be served.
+async fn greet(
+    connection: Connection,
+    tls: Option<Arc<ServerTls>>,
+    may_be_plain: bool,
+    audience: &str,
+) -> Option<Greeted> {
+    let Some(tls) = tls else { return Some(Greeted::Plain(connection)) };
+    if may_be_plain && !connection.begins_with_tls().await.ok()? {
+        return Some(Greeted::Plain(connection));
+    }
+    let remote = connection.remote();
+    let (stream, identity) = shake_hands(&tls, connection, remote, audience).await?;
+    Some(Greeted::Secure(Box::new(stream), identity))
+}
+
+/// Serves one connection.
+struct Attendant<H> {
+    builder: Arc<auto::Builder<TokioExecutor>>,
+    handler: Arc<H>,
+    watcher: Watcher,
+}
+
+impl<H: Handler> Attendant<H> {
+    /// Answers requests until the connection ends. They are `identity`'s, if there is one.
+    async fn serve<S>(self, stream: S, remote: Remote, identity: Option<Arc<Identity>>)
+    where
+        S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
+    {
+        let handler = self.handler;
+        let service = hyper::service::service_fn(move |mut request: Request<Incoming>| {
+            if let Some(identity) = &identity {
+                request.extensions_mut().insert(identity.clone());
+            }
+            handler.handle(request, remote)
+        });
+        let connection =
+            self.builder.serve_connection_with_upgrades(TokioIo::new(HalfClose::new(stream)), service);
+        if let Err(error) = self.watcher.watch(connection).await {
+            tracing::debug!(error = %error, "connection ended");
+        }
+    }
+}
+
+fn builder(limits: ConnectionLimits) -> auto::Builder<TokioExecutor> {
+    let mut builder = auto::Builder::new(TokioExecutor::new());
+    builder
+        .http2()
+        .timer(TokioTimer::new())
+        .max_concurrent_streams(limits.max_concurrent_streams)
+        .max_header_list_size(HEADER_BYTES)
+        .initial_stream_window_size(STREAM_WINDOW_BYTES)
+        .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
+        .keep_alive_interval(Some(limits.keepalive_interval).filter(|interval| !interval.is_zero()))
+        .keep_alive_timeout(limits.keepalive_timeout)
+        // Clients that give up reset their streams; thousands may do so at once, and rightly.
+        .max_pending_accept_reset_streams(1024)
+        .max_local_error_reset_streams(None);
+    // Scripts that look for `Content-Type:` in so many letters find it. Between two requests a client may be silent for as long
+    // as it likes.
+    builder.http1().timer(TokioTimer::new()).title_case_headers(true).header_read_timeout(None);
+    builder
+}
+
+/// Accepting fails when the process is out of file descriptors: let some be closed before trying again.
+async fn wait_out(error: &io::Error) {
+    tracing::warn!(error = %error, "accept failed");
+    tokio::time::sleep(Duration::from_millis(50)).await;
+}
+
+/// Boxes an answer for the accept loop.
+pub fn boxed(answer: impl Future<Output = Response<Body>> + Send + 'static) -> Answer {
+    Box::pin(async move { Ok(answer.await) })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+    #[tokio::test(start_paused = true)]
+    async fn an_idle_http1_connection_stays_open() -> io::Result<()> {
+        let (mut client, server) = tokio::io::duplex(4096);
+        let limits = ConnectionLimits {
+            max_concurrent_streams: 1,
+            keepalive_interval: GRACE,
+            keepalive_timeout: GRACE,
+        };
+        let service = hyper::service::service_fn(|_| async { io::Result::Ok(Response::new(String::new())) });
+        tokio::spawn(builder(limits).serve_connection(TokioIo::new(server), service).into_owned());
+        for _ in 0..2 {
+            client.write_all(b"GET / HTTP/1.1\r\nHost: localhost\r\n\r\n").await?;
+            let mut answer = Vec::with_capacity(4096);
+            client.read_buf(&mut answer).await?;
+            assert!(answer.starts_with(b"HTTP/1.1 200"));
+            tokio::time::sleep(Duration::from_secs(3600)).await;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,47 @@
+//! The raft loop's one channel.
+
+use crossbeam_channel::{Receiver, Sender, unbounded};
+use oxetcd_consensus::{node::Status, replica};
+use tokio::sync::oneshot;
+
+/// A linearizable read that waits.
+pub(crate) type ReadWaiter = oneshot::Sender<()>;
+/// An event for the replica.
+pub(crate) type Input = replica::Input<ReadWaiter>;
+
+/// An event for the raft loop.
+pub(crate) enum Mail {
+    Input(Input),
+    /// A request for raft's state.
+    Status(oneshot::Sender<Status>),
+    /// Stop when everything before this has been handled.
+    Stop,
+}
+
+impl From<Input> for Mail {
+    fn from(input: Input) -> Self {
+        Mail::Input(input)
+    }
+}
+
+/// Sends events to the raft loop.
+#[derive(Clone)]
+pub(crate) struct Inbox(Sender<Mail>);
+
+impl Inbox {
+    /// A channel.
+    pub(crate) fn new() -> (Inbox, Receiver<Mail>) {
+        let (sender, receiver) = unbounded();
+        (Inbox(sender), receiver)
+    }
+
+    /// Events that wait.
+    pub(crate) fn len(&self) -> usize {
+        self.0.len()
+    }
+
+    /// Sends an event; `false` when the loop has ended.
+    pub(crate) fn send(&self, mail: impl Into<Mail>) -> bool {
+        self.0.send(mail.into()).is_ok()
+    }
+}

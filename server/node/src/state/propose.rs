@@ -1,0 +1,132 @@
+//! Proposing: changes of the state go through the replicated log.
+
+use super::{Input, Shared, waiters::Settled};
+use crate::{admission::is_vital, conf_change, status};
+use bytes::Bytes;
+use oxetcd_api::etcdserverpb::{InternalRaftRequest, Request, RequestHeader};
+use oxetcd_machine::{MemberChange, Response};
+use oxetcd_metrics::Refused;
+use prost::Message;
+use std::{
+    pin::Pin,
+    sync::atomic::Ordering,
+    task::{Context, Poll, ready},
+};
+use tokio::sync::oneshot;
+use tonic::Status;
+
+/// Entries that may be committed and not yet applied before new requests are turned away.
+const APPLY_BACKLOG_LIMIT: u64 = 5000;
+
+impl Shared {
+    /// Puts `request` into the log. The proposal resolves when this member has applied it.
+    ///
+    /// # Errors
+    /// When it cannot go into the log: too large, too many before it, no leader, stopping.
+    pub fn propose(&self, request: InternalRaftRequest) -> Result<Proposal, Status> {
+        self.submit(is_vital(&request), || self.encode(request), None)
+    }
+
+    /// The same, for what only a leader may decide: the request is lost unless this member still leads, in
+    /// `term`, when it goes into the log. A member that was stopped for a while, and has another leader by now,
+    /// must not pass on to it what it decided as a leader.
+    ///
+    /// # Errors
+    /// Those of [`Shared::propose`].
+    pub(crate) fn propose_in_term(
+        &self,
+        request: InternalRaftRequest,
+        term: u64,
+    ) -> Result<Proposal, Status> {
+        self.submit(is_vital(&request), || self.encode(request), Some(term))
+    }
+
+    /// Puts a request for the v2 tree into the log, with `term` as [`Shared::propose_in_term`].
+    ///
+    /// # Errors
+    /// Those of [`Shared::propose`].
+    pub fn propose_v2(&self, mut request: Request, term: Option<u64>) -> Result<Proposal, Status> {
+        let encode = || {
+            let id = self.ids.next();
+            request.id = Some(id);
+            (id, request.encode_to_vec())
+        };
+        self.submit(false, encode, term)
+    }
+
+    /// Puts a change of the members into the log. The proposal resolves when this member has applied it.
+    ///
+    /// # Errors
+    /// When the member stops.
+    pub(crate) fn propose_change(&self, change: MemberChange) -> Result<Proposal, Status> {
+        if self.shutdown.is_over() {
+            return Err(status::stopped());
+        }
+        let id = self.ids.next();
+        let answer = self.waiters.register(id);
+        if !self.inbox.send(Input::ConfChange(conf_change::encode(id, change))) {
+            self.waiters.forget(id);
+            return Err(status::stopped());
+        }
+        Ok(Proposal(answer))
+    }
+
+    /// An id that no other request, lease or member has.
+    pub fn next_id(&self) -> u64 {
+        self.ids.next()
+    }
+
+    /// Encodes a request under a new id. Answers with the id.
+    fn encode(&self, mut request: InternalRaftRequest) -> (u64, Vec<u8>) {
+        let id = self.ids.next();
+        // Whoever asks in somebody's name has put that in.
+        request.header = Some(RequestHeader { id, ..request.header.take().unwrap_or_default() });
+        (id, request.encode_to_vec())
+    }
+
+    fn submit(
+        &self,
+        is_vital: bool,
+        encode: impl FnOnce() -> (u64, Vec<u8>),
+        term: Option<u64>,
+    ) -> Result<Proposal, Status> {
+        if self.shutdown.is_over() || self.shutdown.is_removed() {
+            return Err(status::stopped());
+        }
+        let committed = self.position.committed.load(Ordering::Relaxed);
+        let is_behind = committed > self.position.applied.load(Ordering::Relaxed) + APPLY_BACKLOG_LIMIT;
+        if is_behind && !is_vital {
+            self.metrics.queues.refuse(Refused::Backlog);
+            return Err(status::too_many_requests());
+        }
+        let (id, data) = encode();
+        if data.len() > self.limits.max_request_bytes {
+            self.metrics.queues.refuse(Refused::Size);
+            return Err(status::request_too_large());
+        }
+        let answer = self.waiters.register(id);
+        if !self.inbox.send(Input::Propose { id, data: Bytes::from(data), term }) {
+            self.waiters.forget(id);
+            self.metrics.server.proposals_failed.inc();
+            return Err(status::stopped());
+        }
+        Ok(Proposal(answer))
+    }
+}
+
+/// A request on its way through the log.
+pub struct Proposal(pub oneshot::Receiver<Settled>);
+
+impl Future for Proposal {
+    type Output = Result<Response, Status>;
+
+    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
+        Poll::Ready(match ready!(Pin::new(&mut self.0).poll(context)) {
+            Ok(Ok(Ok(response))) => Ok(response),
+            Ok(Ok(Err(error))) => Err(status::of_apply(&error)),
+            Ok(Err(lost)) => Err(status::of_lost(lost)),
+            // Nothing is applied any more.
+            Err(_) => Err(status::stopped()),
+        })
+    }
+}

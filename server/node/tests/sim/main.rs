@@ -1,0 +1,98 @@
+//! Whole members in the simulator: the replica, the state machine, the write buffer and the watch hub that the server runs,
+//! over an engine that loses what was not synced. Clients write, read, watch, and hold leases and a lock.
+//!
+//! `SIM_FIRST=<seed> SIM_SEEDS=1 SIM_TRACE=1` repeats a failed seed and prints every event.
+
+mod clients;
+mod engine;
+mod leases;
+mod member;
+mod model;
+mod watchers;
+
+use clients::{Clients, Flaw};
+use member::Member;
+use oxetcd_consensus::replica::Sabotage;
+use oxetcd_sim::{Counts, Simulation};
+use parking_lot::Mutex;
+use std::{cell::RefCell, collections::BTreeMap, env, rc::Rc, thread};
+
+fn cluster(flaw: Option<Flaw>) -> (Simulation, Rc<RefCell<Clients>>) {
+    let clients = Rc::new(RefCell::new(Clients { flaw, ..Clients::default() }));
+    let shared = clients.clone();
+    let simulation = Simulation::new(move || Member::new(shared.clone()).unwrap());
+    (simulation.verbose(env::var_os("SIM_TRACE").is_some()), clients)
+}
+
+#[test]
+fn seeds() {
+    let number = |name, default| env::var(name).map_or(default, |text| text.parse().unwrap());
+    let (first, count) = (number("SIM_FIRST", 0), number("SIM_SEEDS", 300));
+    let sums = Mutex::new((Counts::default(), BTreeMap::<_, u64>::new(), Vec::new()));
+    let half = |offset| {
+        for seed in (first + offset..first + count).step_by(2) {
+            let (simulation, clients) = cluster(None);
+            let outcome = simulation.run(seed);
+            let (counts, seen, failures) = &mut *sums.lock();
+            clients.take().seen.into_iter().for_each(|(what, count)| *seen.entry(what).or_default() += count);
+            match outcome {
+                Ok(outcome) => counts.add(&outcome.counts),
+                Err(violation) => failures.push(violation.to_string()),
+            }
+        }
+    };
+    thread::scope(|scope| {
+        scope.spawn(|| half(1));
+        half(0);
+    });
+    let (counts, seen, failures) = sums.into_inner();
+    println!("{count} seeds: {counts}; {seen:?}");
+    assert!(
+        failures.is_empty(),
+        "{} fail:\n{}",
+        failures.len(),
+        failures[..failures.len().min(20)].join("\n")
+    );
+    assert!(counts.least() >= count / 50, "too few faults");
+    for what in ["ranges", "events", "renewals", "expiries", "locks", "denials", "v2 writes", "hashes"] {
+        assert!(seen.get(what).copied().unwrap_or(0) >= count / 50, "too few {what}");
+    }
+}
+
+#[test]
+fn the_same_seed_gives_the_same_run() {
+    for seed in 0..30 {
+        assert_eq!(cluster(None).0.run(seed), cluster(None).0.run(seed));
+    }
+}
+
+fn is_caught(broken: impl Fn() -> Simulation, by: &str) {
+    let caught = (0..2000).find_map(|seed| broken().run(seed).err()).expect("it goes unnoticed");
+    println!("{caught}");
+    assert!(caught.what.contains(by), "{caught}");
+    cluster(None).0.run(caught.seed).expect("the seed is at fault, not the flaw");
+}
+
+/// `server/tests/cluster/sabotage.rs` catches the same one with real processes.
+#[test]
+fn a_replica_that_reads_without_its_leader_is_caught() {
+    is_caught(
+        || cluster(None).0.with_replicas(|replica| replica.sabotage(Sabotage::ReadWithoutLeader)),
+        "stale read",
+    );
+}
+
+#[test]
+fn an_engine_that_does_not_sync_is_caught() {
+    is_caught(|| cluster(Some(Flaw::EngineSkipsSync)).0, "the engine has lost");
+}
+
+#[test]
+fn a_renewal_without_a_quorum_is_caught() {
+    is_caught(|| cluster(Some(Flaw::RenewWithoutQuorum)).0, "ended early");
+}
+
+#[test]
+fn a_watcher_that_misses_events_is_caught() {
+    is_caught(|| cluster(Some(Flaw::ResumeAtCurrentRevision)).0, "a watcher");
+}

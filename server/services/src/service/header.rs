@@ -1,0 +1,11 @@
+//! Response headers. The state machine says the revision at which it answered; the member adds who it is.
+
+use oxetcd_api::etcdserverpb::ResponseHeader;
+use oxetcd_node::state::Shared;
+
+/// The header of an answer that was given at `header.revision`, or at the current revision if it says none.
+pub(crate) fn complete(member: &Shared, header: Option<ResponseHeader>) -> Option<ResponseHeader> {
+    let revision = header.map_or(0, |header| header.revision);
+    let revision = if revision == 0 { member.machine().store().revision() } else { revision };
+    Some(ResponseHeader { revision, ..member.header() })
+}

@@ -1,0 +1,94 @@
+//! The APIs on the client port, and which of them gets a request.
+//!
+//! `--cfg without_grpc`, `without_gateway` and `without_v2` leave one out of a build; the gateway needs gRPC. They are not
+//! cargo features, because `default-features = false` is how programs choose an engine.
+
+use crate::http::{Access, Http, Role, Text};
+use bytes::Bytes;
+use hyper::{Method, Request, Response, body::Incoming};
+use oxetcd_config::Config;
+use oxetcd_node::{
+    net::{Answer, Remote},
+    state::Shared,
+};
+use std::sync::Arc;
+use tokio_util::sync::CancellationToken;
+use tonic::body::Body;
+
+#[cfg_attr(any(without_gateway, without_grpc), path = "apis/no_gateway.rs")]
+mod gateway;
+#[cfg_attr(without_grpc, path = "apis/no_grpc.rs")]
+pub(crate) mod grpc;
+#[cfg_attr(without_v2, path = "apis/no_v2.rs")]
+mod v2;
+
+/// What a member offers its clients.
+pub(crate) struct Apis {
+    pub(crate) grpc: Arc<grpc::Services>,
+    gateway: Option<gateway::Route>,
+    v2: Option<v2::Route>,
+    console: bool,
+    http: Http,
+    access: Access,
+}
+
+impl Apis {
+    /// Requests that wait end when `closing` is cancelled.
+    pub(crate) fn new(
+        config: &Config,
+        member: &Arc<Shared>,
+        grpc: grpc::Services,
+        closing: &CancellationToken,
+    ) -> Self {
+        let (listen, grpc) = (&config.listen, Arc::new(grpc));
+        let gateway = gateway::Route::new(member, &grpc).filter(|_| listen.grpc_gateway);
+        Apis {
+            console: gateway.is_some() && config.features.console(),
+            v2: v2::Route::new(member, closing).filter(|_| listen.v2),
+            http: Http { member: member.clone(), metrics: member.metrics.clone(), role: Role::Client },
+            access: Access { origins: listen.cors.clone(), hosts: listen.host_whitelist.clone() },
+            gateway,
+            grpc,
+        }
+    }
+
+    /// Serves a request that is not gRPC.
+    pub(crate) async fn plain(self: Arc<Self>, request: Request<Incoming>, remote: Remote) -> Response<Body> {
+        let path = request.uri().path();
+        if let Some(refusal) = self.access.refusal(&request).or_else(|| self.access.foreign_write(&request)) {
+            return refusal.into_response();
+        }
+        if self.console
+            && let Some(file) = oxetcd_console::respond(request.method(), path)
+        {
+            return file.map(|text| Body::new(http_body_util::Full::<Bytes>::from(text)));
+        }
+        let gateway = self.gateway.as_ref().filter(|gateway| gateway.serves(path));
+        if gateway.is_some()
+            && self.http.member.machine().auth().is_enabled()
+            && let Some(refusal) = Access::ambiguity(&request)
+        {
+            return refusal.into_response();
+        }
+        let origin = self.access.origin(request.headers());
+        let mut response = if request.method() == Method::OPTIONS {
+            // A browser's preflight.
+            Text::ok("").with_type("").into_response()
+        } else if let Some(gateway) = gateway {
+            response_of(gateway.serve(request, remote, origin.is_some())).await
+        } else if let Some(v2) = self.v2.as_ref().filter(|v2| v2.serves(path)) {
+            response_of(v2.serve(request)).await
+        } else {
+            self.http.answer(request).await
+        };
+        if let Some(origin) = origin {
+            Access::allow(origin, response.headers_mut());
+        }
+        response
+    }
+}
+
+async fn response_of(answer: Answer) -> Response<Body> {
+    let Ok(response) = answer.await;
+    response
+}
