@@ -28,7 +28,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     config.bytes(["."]);
     config.enable_type_names();
     for message in ["RequestOp", "ResponseOp"] {
-        config.extern_path(format!(".etcdserverpb.{message}"), format!("crate::operation::{message}"));
+        config.extern_path(format!(".etcdserverpb.{message}"), format!("crate::pb::operation::{message}"));
     }
     config.compile_fds(descriptors)?;
     Ok(())

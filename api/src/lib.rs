@@ -6,7 +6,6 @@
 
 mod event;
 pub mod limits;
-mod operation;
 mod pb;
 mod range;
 mod requests;

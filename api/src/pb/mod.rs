@@ -1,6 +1,10 @@
 //! Generated protobuf messages, one module a package.
 #![allow(missing_docs, clippy::all, unreachable_pub)]
 
+// Written by hand, so the lints apply.
+#[warn(missing_docs, clippy::all, unreachable_pub)]
+mod operation;
+
 /// Records and events of the key-value store.
 pub mod mvccpb {
     include!(concat!(env!("OUT_DIR"), "/mvccpb.rs"));
@@ -12,7 +16,7 @@ pub mod authpb {
 /// The client API and the replicated request.
 pub mod etcdserverpb {
     include!(concat!(env!("OUT_DIR"), "/etcdserverpb.rs"));
-    pub use crate::operation::{RequestOp, ResponseOp, request_op, response_op};
+    pub use super::operation::{RequestOp, ResponseOp, request_op, response_op};
 }
 /// Leases as stored.
 pub mod leasepb {
