@@ -4,29 +4,13 @@
 //! Nothing is kept. So a token cannot be taken back: instead, the revision inside makes it useless for keys as soon
 //! as users or roles change.
 
-use crate::{Caller, JwtOptions, es512::Es512, jwt_keys, jwt_keys::Method};
+use crate::{
+    Caller, JwtError, JwtOptions,
+    es512::Es512,
+    jwt_keys::{self, Method},
+};
 use jsonwebtoken::{Algorithm, DecodingKey, EncodingKey, Header, Validation};
 use serde_json::{Value, json};
-
-/// Why keys or options cannot be used, or a token cannot be made.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum JwtError {
-    /// The method of signing is unknown.
-    #[error("auth: invalid auth signature method")]
-    Method,
-    /// Neither key is given.
-    #[error("auth: missing key data")]
-    Missing,
-    /// The two keys are not of one pair.
-    #[error("auth: public and private keys don't match")]
-    Mismatch,
-    /// There is only a public key.
-    #[error("auth: token signing attempted with verify-only key")]
-    VerifyOnly,
-    /// A key is not what the method needs.
-    #[error("auth: {0}")]
-    Key(String),
-}
 
 /// Makes tokens and reads them.
 pub struct Jwt {
