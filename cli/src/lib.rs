@@ -11,7 +11,9 @@ pub mod ctl;
 #[cfg(test)]
 mod documented;
 pub mod exit;
+mod failure;
 pub mod go;
+mod health;
 pub mod hide;
 mod interrupt;
 pub mod log;

@@ -20,6 +20,7 @@ mod run;
 #[cfg(test)]
 mod tests;
 
+pub use crate::failure::Failure;
 pub use command::{Command, Group, Handler};
 pub use complete::complete;
 pub use find::{Found, find};
@@ -28,4 +29,4 @@ pub use help::{flag_lines, help_text, usage_text};
 pub use matches::Matches;
 pub use parse::{ParseError, parse};
 pub(crate) use run::show_help;
-pub use run::{Failure, Invocation, run};
+pub use run::{Invocation, run};

@@ -6,7 +6,7 @@ use super::{
     help::{help_text, usage_text},
     parse::{HELP, parse},
 };
-use crate::{go::quote::quote, print::Output, reach};
+use crate::{failure::Failure, go::quote::quote, print::Output, reach};
 use std::io::Write as _;
 
 /// The first argument of a shell that asks what could be typed next.
@@ -16,27 +16,6 @@ const ASK_FOR_BARE_WORDS: &[u8] = b"__completeNoDesc";
 /// The last line of the answer: the shell may offer files, or not.
 const FILES: &str = ":0";
 const NO_FILES: &str = ":4";
-
-/// Why a command failed, and the exit code that tells.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Failure {
-    /// Exit code.
-    pub code: u8,
-    /// Printed on stderr after `Error: `; `None` when all has been said.
-    pub message: Option<String>,
-}
-
-impl Failure {
-    /// A failure with a message.
-    pub fn new(code: u8, message: impl ToString) -> Self {
-        Failure { code, message: Some(message.to_string()) }
-    }
-
-    /// A failure that has been reported already.
-    pub fn silent(code: u8) -> Self {
-        Failure { code, message: None }
-    }
-}
 
 /// One run of a command.
 pub struct Invocation {

@@ -27,7 +27,7 @@ pub use output::{Output, Page};
 pub use table::Table;
 pub(crate) use window::Window;
 
-use crate::{args::Failure, exit};
+use crate::{exit, failure::Failure};
 
 /// An output format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -17,7 +17,6 @@ mod urls;
 mod users;
 
 pub(crate) use cluster::Cluster;
-pub(crate) use commands::{MemberHealth, judge};
 pub(crate) use keys::{Get, Keys, Node};
 
 use crate::{

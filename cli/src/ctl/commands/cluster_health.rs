@@ -7,7 +7,7 @@ use super::failed;
 use crate::{
     args::{Command, Failure, Flag, Invocation},
     ctl::{MAINTENANCE, Session},
-    v2ctl::{MemberHealth, judge},
+    health::{MemberHealth, judge},
 };
 use oxetcd_api::etcdserverpb::MemberListRequest;
 

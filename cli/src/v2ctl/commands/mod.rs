@@ -12,8 +12,6 @@ mod user;
 mod watch;
 mod write;
 
-pub(crate) use health::{MemberHealth, judge};
-
 use super::cluster::{Cluster, Problem};
 use crate::{
     args::{Command, Failure, Invocation},
