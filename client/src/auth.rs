@@ -1,6 +1,6 @@
 //! Users, roles, and whether they count.
 
-use crate::client::unary_calls;
+use crate::call::unary_calls;
 use oxetcd_api::etcdserverpb::{
     AuthDisableRequest, AuthDisableResponse, AuthEnableRequest, AuthEnableResponse, AuthRoleAddRequest,
     AuthRoleAddResponse, AuthRoleDeleteRequest, AuthRoleDeleteResponse, AuthRoleGetRequest,

@@ -9,16 +9,13 @@
 
 use crate::{
     Client, Error, error,
+    options::{CallOptions, Limit, StreamKind},
     transport::{Avoided, Picked},
 };
 use prost::Message;
 use std::{error::Error as _, future::Future, time::Duration};
 use tokio::time::Instant;
-use tonic::{
-    Code, Request, Response, Status,
-    metadata::{AsciiMetadataValue, MetadataValue},
-    transport::Channel,
-};
+use tonic::{Code, Request, Response, Status, metadata::MetadataValue, transport::Channel};
 
 /// Rounds over the members that one call makes, about four seconds with the pauses.
 const MAX_ROUNDS: usize = 9;
@@ -41,42 +38,6 @@ pub(crate) enum Repeat {
     Safe,
     /// It may have had its effect.
     Never,
-}
-
-/// When a call gives up.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) enum Limit {
-    #[default]
-    None,
-    Timeout(Duration),
-    Deadline(Instant),
-}
-
-/// Settings of a call, carried by the client that makes it.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct CallOptions {
-    pub(crate) limit: Limit,
-    /// How long to wait for any member to be reachable, when `limit` does not end it before.
-    pub(crate) connect_timeout: Option<Duration>,
-    pub(crate) require_leader: bool,
-}
-
-impl CallOptions {
-    pub(crate) fn deadline(&self) -> Option<Instant> {
-        match self.limit {
-            Limit::None => None,
-            Limit::Timeout(timeout) => Instant::now().checked_add(timeout),
-            Limit::Deadline(deadline) => Some(deadline),
-        }
-    }
-}
-
-/// What streams must have in common to be one: what is sent when they are opened.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct StreamKind {
-    connect_timeout: Option<Duration>,
-    require_leader: bool,
-    bearer: Option<AsciiMetadataValue>,
 }
 
 impl Client {
@@ -332,3 +293,33 @@ fn left_alone(error: &h2::Error) -> bool {
     let refused = error.is_reset() && error.reason() == Some(h2::Reason::REFUSED_STREAM);
     error.is_remote() && (farewell || refused)
 }
+
+/// Defines methods of [`Client`] for calls with one answer.
+///
+/// `[pub] name(Request) -> Answer = stub_method, "/path", Safe|Never;`
+macro_rules! unary_calls {
+    ($stub:ident; $($(#[$doc:meta])* $vis:vis $name:ident($request:ty) -> $answer:ty = $method:ident, $path:literal, $repeat:ident;)*) => {
+        impl crate::Client {
+            $(
+                $(#[$doc])*
+                ///
+                /// Dropped before it has an answer, the call may have been made or not.
+                ///
+                /// # Errors
+                /// Any error of the call: see [`Error`](crate::Error).
+                $vis async fn $name(&self, request: $request) -> Result<$answer, crate::Error> {
+                    let limit = self.inner.config.max_receive_bytes;
+                    self.unary($path, crate::call::Repeat::$repeat, request, |channel, request| async move {
+                        $stub::new(channel)
+                            .max_decoding_message_size(limit)
+                            .max_encoding_message_size(usize::MAX)
+                            .$method(request)
+                            .await
+                    })
+                    .await
+                }
+            )*
+        }
+    };
+}
+pub(crate) use unary_calls;

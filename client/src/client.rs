@@ -1,14 +1,14 @@
 //! The client itself: shared connections, and the settings of the calls made through it.
 
+#[cfg(doc)]
+use crate::Error;
 use crate::{
-    Config, Error,
-    call::{CallOptions, Limit},
-    keep_alive::Renewals,
-    ordering::Order,
-    sync,
-    token::TokenStore,
+    Config,
+    options::{CallOptions, Limit},
+    order::Order,
+    shared::{Begun, renewal::Renewals, watch::SharedStreams},
+    token_store::TokenStore,
     transport::Balancer,
-    watch::{Begun, SharedStreams},
 };
 use std::{fmt, sync::Arc, time::Duration};
 use tokio::time::Instant;
@@ -49,42 +49,6 @@ impl Inner {
 }
 
 impl Client {
-    /// Makes a client, and logs in if the configuration says as whom. Without credentials nothing is connected to
-    /// before the first call, or [`ready`](Client::ready).
-    ///
-    /// # Errors
-    /// [`Error::NoEndpoints`] for an empty list; whatever the server answers to the credentials;
-    /// [`Error::DeadlineExceeded`] when that takes longer than [`Config::dial_timeout`].
-    ///
-    /// # Panics
-    /// Outside a tokio runtime.
-    pub async fn connect(config: Config) -> Result<Self, Error> {
-        if config.endpoints.is_empty() {
-            return Err(Error::NoEndpoints);
-        }
-        let balancer = Balancer::new(&config);
-        let dial_timeout = config.dial_timeout;
-        let inner = Arc::new(Inner {
-            config,
-            balancer,
-            token: TokenStore::default(),
-            watch_streams: SharedStreams::default(),
-            renewals: Renewals::default(),
-            begun: Arc::default(),
-        });
-        let client = Client::of(inner, CallOptions::default());
-        match dial_timeout {
-            Some(limit) => {
-                tokio::time::timeout(limit, client.with_connect_timeout(limit).log_in())
-                    .await
-                    .unwrap_or(Err(Error::DeadlineExceeded))?;
-            }
-            None => client.log_in().await?,
-        }
-        sync::start(&client.inner);
-        Ok(client)
-    }
-
     pub(crate) fn of(inner: Arc<Inner>, options: CallOptions) -> Self {
         Client { inner, options, order: None, bearer: None }
     }
@@ -154,33 +118,3 @@ impl fmt::Debug for Client {
         f.debug_struct("Client").field("config", &self.inner.config).field("options", &self.options).finish()
     }
 }
-
-/// Defines methods of [`Client`] for calls with one answer.
-///
-/// `[pub] name(Request) -> Answer = stub_method, "/path", Safe|Never;`
-macro_rules! unary_calls {
-    ($stub:ident; $($(#[$doc:meta])* $vis:vis $name:ident($request:ty) -> $answer:ty = $method:ident, $path:literal, $repeat:ident;)*) => {
-        impl crate::Client {
-            $(
-                $(#[$doc])*
-                ///
-                /// Dropped before it has an answer, the call may have been made or not.
-                ///
-                /// # Errors
-                /// Any error of the call: see [`Error`](crate::Error).
-                $vis async fn $name(&self, request: $request) -> Result<$answer, crate::Error> {
-                    let limit = self.inner.config.max_receive_bytes;
-                    self.unary($path, crate::call::Repeat::$repeat, request, |channel, request| async move {
-                        $stub::new(channel)
-                            .max_decoding_message_size(limit)
-                            .max_encoding_message_size(usize::MAX)
-                            .$method(request)
-                            .await
-                    })
-                    .await
-                }
-            )*
-        }
-    };
-}
-pub(crate) use unary_calls;

@@ -1,6 +1,6 @@
 //! Members of the cluster.
 
-use crate::client::unary_calls;
+use crate::call::unary_calls;
 use oxetcd_api::etcdserverpb::{
     MemberAddRequest, MemberAddResponse, MemberListRequest, MemberListResponse, MemberPromoteRequest,
     MemberPromoteResponse, MemberRemoveRequest, MemberRemoveResponse, MemberUpdateRequest,

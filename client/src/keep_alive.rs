@@ -5,10 +5,11 @@
 
 mod keeper;
 
-use crate::Client;
+use crate::{
+    Client,
+    shared::renewal::{Command, Confirmed},
+};
 use futures::Stream;
-use keeper::Command;
-pub(crate) use keeper::Renewals;
 use oxetcd_api::{LeaseId, etcdserverpb::LeaseKeepAliveResponse};
 use std::{
     pin::Pin,
@@ -55,15 +56,6 @@ impl Stream for KeepAlive {
     fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         self.answers.poll_recv(context).map(|confirmed| confirmed.map(|confirmed| confirmed.answer))
     }
-}
-
-/// A confirmed renewal.
-#[derive(Clone, Debug)]
-pub(crate) struct Confirmed {
-    answer: LeaseKeepAliveResponse,
-    /// Until when the lease lives at least. Counted from when the renewal was asked for: the server counts from
-    /// some moment after that, so ours never ends later than its.
-    pub(crate) valid_until: Instant,
 }
 
 impl Drop for KeepAlive {

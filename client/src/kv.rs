@@ -1,7 +1,11 @@
 //! Keys and values.
 
 use crate::{
-    Client, Error, answers::Answers, call::Repeat, client::unary_calls, namespace::Prefix, ordering,
+    Client, Error,
+    answers::Answers,
+    call::{Repeat, unary_calls},
+    ordering,
+    prefix::Prefix,
 };
 use futures::Stream;
 use oxetcd_api::etcdserverpb::{

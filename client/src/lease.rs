@@ -1,6 +1,10 @@
 //! Leases: the lifetimes that keys can be tied to.
 
-use crate::{Client, Error, call::Repeat, client::unary_calls, error};
+use crate::{
+    Client, Error,
+    call::{Repeat, unary_calls},
+    error,
+};
 use futures::{StreamExt as _, stream};
 use oxetcd_api::{
     LeaseId,

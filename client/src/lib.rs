@@ -88,6 +88,7 @@ mod call;
 mod client;
 mod cluster;
 mod config;
+mod connect;
 mod coordination;
 mod error;
 mod forward;
@@ -101,10 +102,15 @@ pub mod mirror;
 mod namespace;
 #[cfg(feature = "naming")]
 pub mod naming;
+mod options;
+mod order;
 mod ordering;
+mod prefix;
 mod shared;
 mod sync;
+mod tls_connector;
 mod token;
+mod token_store;
 mod transport;
 mod watch;
 
@@ -123,7 +129,9 @@ pub use oxetcd_concurrency as concurrency;
 /// Endpoints by DNS, for [`Config::new`]: see [`dns::clients`].
 #[cfg(feature = "dns")]
 pub use oxetcd_dns as dns;
-pub use transport::{Connecting, Endpoint, Stream, TlsConnector};
+pub use shared::WatchUpdate;
+pub use tls_connector::{Connecting, Stream, TlsConnector};
+pub use transport::Endpoint;
 #[cfg(feature = "tls")]
 pub use transport::{FileTls, TlsError, TlsOptions};
-pub use watch::{Watch, WatchUpdate, Watcher};
+pub use watch::{Watch, Watcher};

@@ -2,7 +2,11 @@
 //!
 //! These calls are about the member that answers them: use a client with one endpoint.
 
-use crate::{Client, Error, answers::Answers, call::Repeat, client::unary_calls};
+use crate::{
+    Client, Error,
+    answers::Answers,
+    call::{Repeat, unary_calls},
+};
 use futures::Stream;
 use oxetcd_api::etcdserverpb::{
     AlarmRequest, AlarmResponse, DefragmentRequest, DefragmentResponse, DowngradeRequest, DowngradeResponse,

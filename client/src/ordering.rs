@@ -4,42 +4,14 @@
 //! that lags, and show an older state than the one before. A client made by [`Client::ordered`] remembers the highest
 //! revision that any of its answers carried, and asks another member when an answer is older.
 
-use crate::{Client, Error};
+use crate::{Client, Error, order::Order};
 use oxetcd_api::etcdserverpb::{RequestOp, ResponseHeader, TxnRequest, request_op::Request};
-use std::{
-    fmt,
-    future::Future,
-    sync::atomic::{AtomicI64, Ordering},
-    time::Duration,
-};
+use std::{future::Future, time::Duration};
 
 /// How often every member may be asked for one answer.
 const ROUNDS: usize = 5;
 /// Wait after all members were asked in vain.
 const PAUSE: Duration = Duration::from_millis(25);
-
-/// What the handles of one ordered client have seen.
-#[derive(Default)]
-pub(crate) struct Order {
-    highest: AtomicI64,
-}
-
-impl Order {
-    /// The highest revision so far.
-    fn highest(&self) -> i64 {
-        self.highest.load(Ordering::Acquire)
-    }
-
-    fn saw(&self, revision: i64) {
-        self.highest.fetch_max(revision, Ordering::AcqRel);
-    }
-}
-
-impl fmt::Debug for Order {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}", self.highest())
-    }
-}
 
 impl Client {
     /// The same client, whose reads show no older state than its earlier answers did. Clones share what they have seen;

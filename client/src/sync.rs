@@ -3,7 +3,7 @@
 //! A client knows the addresses it was given. Members come and go; [`Client::sync`] asks the cluster who is in it now, and
 //! [`Config::auto_sync_interval`](crate::Config::auto_sync_interval) does so again and again.
 
-use crate::{Client, Error, call::CallOptions, client::Inner};
+use crate::{Client, Error, client::Inner, options::CallOptions};
 use oxetcd_api::etcdserverpb::MemberListRequest;
 use std::{
     sync::{Arc, Weak},

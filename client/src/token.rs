@@ -3,41 +3,12 @@
 use crate::{Client, Credentials, Error, call::Repeat, error};
 use oxetcd_api::etcdserverpb::{AuthenticateRequest, AuthenticateResponse};
 use oxetcd_grpc::etcdserverpb::auth_client::AuthClient;
-use std::{
-    sync::{PoisonError, RwLock},
-    time::Duration,
-};
-use tokio::{
-    sync::Mutex,
-    time::{Instant, timeout},
-};
-use tonic::{
-    Request, Response, Status,
-    metadata::{Ascii, MetadataValue},
-    transport::Channel,
-};
+use std::time::Duration;
+use tokio::time::{Instant, timeout};
+use tonic::{Request, Response, Status, transport::Channel};
 
 /// How long a member may take to answer a login, before another one is asked.
 const LOGIN_LIMIT: Duration = Duration::from_secs(5);
-
-/// The token in use, if any.
-#[derive(Default)]
-pub(crate) struct TokenStore {
-    current: RwLock<Option<MetadataValue<Ascii>>>,
-    /// When it was fetched. Held while another is: calls that are refused together log in once.
-    fetched: Mutex<Option<Instant>>,
-}
-
-impl TokenStore {
-    pub(crate) fn current(&self) -> Option<MetadataValue<Ascii>> {
-        self.current.read().unwrap_or_else(PoisonError::into_inner).clone()
-    }
-
-    fn set(&self, token: Option<&str>) {
-        let value = token.and_then(|token| token.parse().ok());
-        *self.current.write().unwrap_or_else(PoisonError::into_inner) = value;
-    }
-}
 
 impl Client {
     /// Gets a token for our credentials, when we have any.

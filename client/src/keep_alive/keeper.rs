@@ -4,8 +4,10 @@
 //! unanswered for as long. A lease has a deadline of its own, and its end is told on time, whatever the task is waiting for: every
 //! wait is made by [`Keeper::meanwhile`].
 
-use super::Confirmed;
-use crate::{Client, Error, error, shared::Shared};
+use crate::{
+    Client, Error, error,
+    shared::renewal::{Command, Confirmed},
+};
 use oxetcd_api::{
     LeaseId,
     etcdserverpb::{LeaseKeepAliveRequest, LeaseKeepAliveResponse},
@@ -19,16 +21,6 @@ use tokio::{sync::mpsc, time::Instant};
 
 /// Wait before a broken stream is opened again, and shortest wait between two renewals.
 const PAUSE: Duration = Duration::from_millis(500);
-
-/// The shared tasks of a client.
-pub(crate) type Renewals = Shared<Command>;
-
-/// What holders ask of the task.
-#[derive(Debug)]
-pub(crate) enum Command {
-    Keep { id: LeaseId, holder: u64, sender: mpsc::Sender<Confirmed>, deadline: Instant },
-    Leave { id: LeaseId, holder: u64 },
-}
 
 /// Starts a task, which ends with the last who can tell it anything.
 pub(super) fn start(client: Client) -> mpsc::UnboundedSender<Command> {

@@ -23,7 +23,7 @@ mod cache;
 mod owner;
 mod write;
 
-use crate::{Client, Error, Namespace, namespace::Prefix};
+use crate::{Client, Error, Namespace, prefix::Prefix};
 use bytes::Bytes;
 use cache::{Lookup, Ticket};
 use owner::Owner;

@@ -7,15 +7,14 @@
 //! A namespace is also a store for [`concurrency`](crate::concurrency): locks of two namespaces never meet.
 
 mod coordination;
-mod prefix;
 
-use crate::{Client, Error, RangeStream, Watch, Watcher};
+use crate::{Client, Error, RangeStream, Watch, Watcher, prefix};
 use bytes::Bytes;
 use oxetcd_api::etcdserverpb::{
     DeleteRangeRequest, DeleteRangeResponse, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse, PutRequest,
     PutResponse, RangeRequest, RangeResponse, TxnRequest, TxnResponse, WatchCreateRequest,
 };
-pub(crate) use prefix::Prefix;
+use prefix::Prefix;
 
 /// A client for the keys below a prefix. Cheap to clone. Made by [`Client::namespace`].
 ///

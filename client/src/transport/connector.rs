@@ -3,29 +3,9 @@
 //! TLS itself is behind [`TlsConnector`], so this crate works with any library and needs none.
 
 use super::endpoint::{Address, Endpoint, TlsNeed};
-use std::{future::Future, io, pin::Pin, sync::Arc};
-use tokio::{
-    io::{AsyncRead, AsyncWrite},
-    net::UnixStream,
-};
-
-/// A connected byte stream.
-pub trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
-impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
-
-/// A future of a connected stream.
-pub type Connecting<'a> = Pin<Box<dyn Future<Output = io::Result<Box<dyn Stream>>> + Send + 'a>>;
-
-/// Turns a plain stream into an encrypted one.
-///
-/// The implementation must offer the protocol `h2` to the server (ALPN).
-pub trait TlsConnector: Send + Sync {
-    /// Shakes hands over `stream` with the server of this name (`host:port`, or the file name of a socket file).
-    ///
-    /// # Errors
-    /// When the server cannot be trusted, does not trust us, or the stream breaks.
-    fn connect<'a>(&'a self, stream: Box<dyn Stream>, server_name: &'a str) -> Connecting<'a>;
-}
+use crate::{Stream, TlsConnector};
+use std::{io, sync::Arc};
+use tokio::net::UnixStream;
 
 /// Connects to an endpoint.
 pub(crate) async fn connect(

@@ -13,7 +13,6 @@ mod tls;
 
 pub(crate) use balancer::{Avoided, Balancer, Picked};
 pub(crate) use connector::connect;
-pub use connector::{Connecting, Stream, TlsConnector};
 pub use endpoint::Endpoint;
 pub(crate) use endpoint::TlsNeed;
 #[cfg(feature = "tls")]

@@ -5,7 +5,7 @@
 //! proves a server is its first frame, which in HTTP/2 must be SETTINGS. [`watched`] looks at what is read until that is
 //! there, and tells what came.
 
-use super::Stream;
+use crate::Stream;
 use std::{
     io,
     pin::Pin,

@@ -6,10 +6,10 @@
 //! dials a new channel while the call goes to another member.
 
 use super::{
-    Endpoint, TlsConnector, connector,
+    Endpoint, connector,
     preface::{Beginning, watched},
 };
-use crate::Config;
+use crate::{Config, TlsConnector};
 use hyper_util::rt::TokioIo;
 use std::{
     error::Error,

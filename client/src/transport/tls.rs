@@ -1,6 +1,6 @@
 //! [`TlsConnector`] over certificates in files, which are read again when they change.
 
-use super::{Connecting, Stream, TlsConnector};
+use crate::{Connecting, Stream, TlsConnector};
 use oxetcd_tls::{ClientTls, Protocol};
 pub use oxetcd_tls::{TlsError, TlsOptions};
 use std::io;

@@ -1,11 +1,14 @@
 //! Runs a [`Session`] over real connections.
 
-use super::{
-    Confirmation, queue,
-    session::{Action, Session},
+use super::session::{Action, Session};
+use crate::{
+    Client, Error, error,
+    shared::{
+        queue,
+        watch::{Command, Confirmation},
+    },
 };
-use crate::{Client, Error, error};
-use oxetcd_api::etcdserverpb::{ResponseHeader, WatchCreateRequest, WatchRequest, WatchResponse};
+use oxetcd_api::etcdserverpb::{ResponseHeader, WatchRequest, WatchResponse};
 use oxetcd_grpc::etcdserverpb::watch_client::WatchClient;
 use std::{collections::HashMap, time::Duration};
 use tokio::{
@@ -19,25 +22,6 @@ use tonic::{Code, Streaming};
 const FIRST_BACKOFF: Duration = Duration::from_millis(1);
 /// Longest such wait.
 const MAX_BACKOFF: Duration = Duration::from_millis(100);
-
-/// What handles ask of the task.
-#[derive(Debug)]
-pub(crate) enum Command {
-    Create {
-        key: u64,
-        request: Box<WatchCreateRequest>,
-        sender: queue::Sender,
-        teller: watch::Sender<Confirmation>,
-    },
-    Cancel {
-        key: u64,
-    },
-    /// The reader of a watch that was paused has caught up.
-    Resume {
-        key: u64,
-    },
-    Progress,
-}
 
 /// Starts a task that serves a stream, and ends with the last who can tell it anything.
 pub(super) fn start(client: Client) -> mpsc::UnboundedSender<Command> {

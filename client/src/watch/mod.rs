@@ -4,15 +4,19 @@
 //! asks for every watch again from the revision after the last one that was received. What the task sends and delivers is
 //! decided by a state machine without I/O, [`session::Session`].
 
-mod begun;
 mod driver;
-mod queue;
 mod session;
 
-use crate::{Client, Error, namespace::Prefix, shared::Shared};
-pub(crate) use begun::Begun;
+use crate::{
+    Client, Error, WatchUpdate,
+    prefix::Prefix,
+    shared::{
+        Begun, queue,
+        watch::{Command, Confirmation},
+    },
+};
 use futures::Stream;
-use oxetcd_api::etcdserverpb::{ResponseHeader, WatchCreateRequest, WatchResponse};
+use oxetcd_api::etcdserverpb::{ResponseHeader, WatchCreateRequest};
 use std::{
     pin::Pin,
     sync::{
@@ -26,35 +30,10 @@ use tokio::sync::{mpsc, watch};
 /// Numbers the watches of this process.
 static NEXT_KEY: AtomicU64 = AtomicU64::new(0);
 
-/// What a member has said to a request for a watch; `None` before that.
-type Confirmation = Option<Result<ResponseHeader, Error>>;
-
-/// What a watch received.
-#[derive(Clone, Debug, PartialEq)]
-pub struct WatchUpdate {
-    /// The answer of the server. Fragments are put together.
-    pub response: WatchResponse,
-    /// Why the watch has ended, if it has; nothing comes after this update then.
-    pub error: Option<Error>,
-}
-
-impl WatchUpdate {
-    /// Whether this only says that everything up to its header's revision has been received.
-    pub fn is_progress(&self) -> bool {
-        let response = &self.response;
-        let revision = response.header.map_or(0, |header| header.revision);
-        response.events.is_empty()
-            && !response.canceled
-            && !response.created
-            && response.compact_revision == 0
-            && revision != 0
-    }
-}
-
 /// One stream of watches.
 #[derive(Debug)]
 pub struct Watcher {
-    commands: mpsc::UnboundedSender<driver::Command>,
+    commands: mpsc::UnboundedSender<Command>,
     /// Put before every key that is asked for.
     prefix: Prefix,
     begun: Arc<Begun>,
@@ -71,11 +50,8 @@ pub struct Watch {
     confirmation: watch::Receiver<Confirmation>,
     /// Taken off every key that comes.
     prefix: Prefix,
-    commands: mpsc::UnboundedSender<driver::Command>,
+    commands: mpsc::UnboundedSender<Command>,
 }
-
-/// The streams that watches of a client share.
-pub(crate) type SharedStreams = Shared<driver::Command>;
 
 impl Client {
     /// Makes a stream of watches of its own: a [request for progress](Watcher::request_progress) is about its watches only.
@@ -138,13 +114,13 @@ impl Watcher {
         }
         let request = Box::new(self.prefix.watch_request(request));
         // If the task has ended, the sender goes with the command, and the watch is over at once.
-        let _ = self.commands.send(driver::Command::Create { key, request, sender, teller });
+        let _ = self.commands.send(Command::Create { key, request, sender, teller });
         Watch { key, updates, confirmation, prefix: self.prefix.clone(), commands: self.commands.clone() }
     }
 
     /// Asks the server how far it is. It answers all watches at once, when none of them is behind.
     pub fn request_progress(&self) {
-        let _ = self.commands.send(driver::Command::Progress);
+        let _ = self.commands.send(Command::Progress);
     }
 }
 
@@ -178,7 +154,7 @@ impl Watch {
 
     fn took(&self, (mut update, resumes): (WatchUpdate, bool)) -> WatchUpdate {
         if resumes {
-            let _ = self.commands.send(driver::Command::Resume { key: self.key });
+            let _ = self.commands.send(Command::Resume { key: self.key });
         }
         self.prefix.watch_response(&mut update.response);
         update
@@ -195,6 +171,6 @@ impl Stream for Watch {
 
 impl Drop for Watch {
     fn drop(&mut self) {
-        let _ = self.commands.send(driver::Command::Cancel { key: self.key });
+        let _ = self.commands.send(Command::Cancel { key: self.key });
     }
 }

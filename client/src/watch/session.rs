@@ -4,8 +4,7 @@
 //! Every delivered answer moves the watch's start revision behind it; after a broken connection the same requests, with
 //! those revisions, continue exactly where the stream ended: no event is lost, none comes twice.
 
-use super::WatchUpdate;
-use crate::{Error, error};
+use crate::{Error, WatchUpdate, error};
 use oxetcd_api::etcdserverpb::{
     ResponseHeader, WatchCancelRequest, WatchCreateRequest, WatchProgressRequest, WatchRequest,
     WatchResponse, watch_request::RequestUnion,

@@ -3,7 +3,16 @@
 //! A member lets a connection have so many streams only, and each costs it something. So what can go over one stream does: a task
 //! serves it, and ends when the last of those who use it is gone.
 
-use crate::call::StreamKind;
+mod begun;
+pub(crate) mod queue;
+pub(crate) mod renewal;
+mod update;
+pub(crate) mod watch;
+
+pub(crate) use begun::Begun;
+pub use update::WatchUpdate;
+
+use crate::options::StreamKind;
 use std::{
     collections::HashMap,
     sync::{Mutex, PoisonError},

@@ -4,7 +4,7 @@
 //! right behind it would come first, and be missed. So calls that read or change keys wait until the watches that were asked
 //! for before them stand.
 
-use super::Confirmation;
+use super::watch::Confirmation;
 use std::{
     sync::{
         Mutex, PoisonError,
@@ -25,7 +25,7 @@ pub(crate) struct Begun {
 }
 
 impl Begun {
-    pub(super) fn add(&self, watch: watch::Receiver<Confirmation>) {
+    pub(crate) fn add(&self, watch: watch::Receiver<Confirmation>) {
         let mut watches = self.watches.lock().unwrap_or_else(PoisonError::into_inner);
         watches.retain(is_open);
         watches.push(watch);

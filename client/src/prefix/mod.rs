@@ -173,5 +173,4 @@ impl Prefix {
 }
 
 #[cfg(test)]
-#[path = "prefix_tests.rs"]
 mod tests;

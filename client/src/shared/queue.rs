@@ -4,7 +4,7 @@
 //! queue is full the server is told to stop, and asked to go on once the reader has caught up. Nothing is lost by that:
 //! servers have the history.
 
-use super::WatchUpdate;
+use super::update::WatchUpdate;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::mpsc;
 
@@ -17,7 +17,7 @@ const ENVELOPE_BYTES: usize = 64;
 type Queued = Box<(usize, WatchUpdate)>;
 
 /// A queue, by its two ends.
-pub(super) fn queue() -> (Sender, Receiver) {
+pub(crate) fn queue() -> (Sender, Receiver) {
     let (sender, receiver) = mpsc::unbounded_channel();
     let level = Arc::new(Mutex::new(Level::default()));
     (Sender { updates: sender, level: level.clone() }, Receiver { updates: receiver, level })
@@ -39,7 +39,7 @@ pub(crate) struct Sender {
 
 impl Sender {
     /// Adds an update. `true`: this is enough, and the watch is to be paused.
-    pub(super) fn put(&self, update: WatchUpdate) -> bool {
+    pub(crate) fn put(&self, update: WatchUpdate) -> bool {
         let bytes = size(&update);
         let full = {
             let mut level = lock(&self.level);
@@ -56,14 +56,14 @@ impl Sender {
 
 /// Where they come out.
 #[derive(Debug)]
-pub(super) struct Receiver {
+pub(crate) struct Receiver {
     updates: mpsc::UnboundedReceiver<Queued>,
     level: Arc<Mutex<Level>>,
 }
 
 impl Receiver {
     /// The next update, and whether the watch is to go on now. Cancel-safe.
-    pub(super) fn poll_next(
+    pub(crate) fn poll_next(
         &mut self,
         context: &mut std::task::Context<'_>,
     ) -> std::task::Poll<Option<(WatchUpdate, bool)>> {
@@ -71,7 +71,7 @@ impl Receiver {
     }
 
     /// An update that is there already.
-    pub(super) fn try_next(&mut self) -> Option<(WatchUpdate, bool)> {
+    pub(crate) fn try_next(&mut self) -> Option<(WatchUpdate, bool)> {
         self.updates.try_recv().ok().map(|taken| self.took(*taken))
     }
 

@@ -1,0 +1,50 @@
+//! Creates a client: builds its shared state, logs in, and starts the endpoint sync.
+
+use crate::{
+    Client, Config, Error,
+    client::Inner,
+    options::CallOptions,
+    shared::{renewal::Renewals, watch::SharedStreams},
+    sync,
+    token_store::TokenStore,
+    transport::Balancer,
+};
+use std::sync::Arc;
+
+impl Client {
+    /// Makes a client, and logs in if the configuration says as whom. Without credentials nothing is connected to
+    /// before the first call, or [`ready`](Client::ready).
+    ///
+    /// # Errors
+    /// [`Error::NoEndpoints`] for an empty list; whatever the server answers to the credentials;
+    /// [`Error::DeadlineExceeded`] when that takes longer than [`Config::dial_timeout`].
+    ///
+    /// # Panics
+    /// Outside a tokio runtime.
+    pub async fn connect(config: Config) -> Result<Self, Error> {
+        if config.endpoints.is_empty() {
+            return Err(Error::NoEndpoints);
+        }
+        let balancer = Balancer::new(&config);
+        let dial_timeout = config.dial_timeout;
+        let inner = Arc::new(Inner {
+            config,
+            balancer,
+            token: TokenStore::default(),
+            watch_streams: SharedStreams::default(),
+            renewals: Renewals::default(),
+            begun: Arc::default(),
+        });
+        let client = Client::of(inner, CallOptions::default());
+        match dial_timeout {
+            Some(limit) => {
+                tokio::time::timeout(limit, client.with_connect_timeout(limit).log_in())
+                    .await
+                    .unwrap_or(Err(Error::DeadlineExceeded))?;
+            }
+            None => client.log_in().await?,
+        }
+        sync::start(&client.inner);
+        Ok(client)
+    }
+}

@@ -1,0 +1,41 @@
+//! Per-call settings: time limits, and which streams can be shared.
+
+use std::time::Duration;
+use tokio::time::Instant;
+use tonic::metadata::AsciiMetadataValue;
+
+/// When a call gives up.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) enum Limit {
+    #[default]
+    None,
+    Timeout(Duration),
+    Deadline(Instant),
+}
+
+/// Settings of a call, carried by the client that makes it.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct CallOptions {
+    pub(crate) limit: Limit,
+    /// How long to wait for any member to be reachable, when `limit` does not end it before.
+    pub(crate) connect_timeout: Option<Duration>,
+    pub(crate) require_leader: bool,
+}
+
+impl CallOptions {
+    pub(crate) fn deadline(&self) -> Option<Instant> {
+        match self.limit {
+            Limit::None => None,
+            Limit::Timeout(timeout) => Instant::now().checked_add(timeout),
+            Limit::Deadline(deadline) => Some(deadline),
+        }
+    }
+}
+
+/// What streams must have in common to be one: what is sent when they are opened.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct StreamKind {
+    pub(crate) connect_timeout: Option<Duration>,
+    pub(crate) require_leader: bool,
+    pub(crate) bearer: Option<AsciiMetadataValue>,
+}

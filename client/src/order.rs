@@ -1,0 +1,29 @@
+//! The highest revision that an ordered client has seen.
+
+use std::{
+    fmt,
+    sync::atomic::{AtomicI64, Ordering},
+};
+
+/// What the handles of one ordered client have seen.
+#[derive(Default)]
+pub(crate) struct Order {
+    highest: AtomicI64,
+}
+
+impl Order {
+    /// The highest revision so far.
+    pub(crate) fn highest(&self) -> i64 {
+        self.highest.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn saw(&self, revision: i64) {
+        self.highest.fetch_max(revision, Ordering::AcqRel);
+    }
+}
+
+impl fmt::Debug for Order {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}", self.highest())
+    }
+}
