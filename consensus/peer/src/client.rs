@@ -1,6 +1,13 @@
 //! The client's half of HTTP/1.1: a connection, requests on it, and why a request came to nothing.
 
-use crate::{common::Common, handler::REMOVED_SENDER, headers, peer::Peer, redial::Redial, url::PeerUrl};
+use crate::{
+    common::Common,
+    error::PeerError,
+    headers::{self, REMOVED_SENDER},
+    peer::Peer,
+    redial::Redial,
+    url::PeerUrl,
+};
 use bytes::Bytes;
 use http::{HeaderValue, Method, Request, Response, StatusCode, header};
 use http_body_util::{BodyExt, Empty, Full, Limited, combinators::UnsyncBoxBody};
@@ -9,7 +16,7 @@ use hyper::{
     client::conn::http1::{self, SendRequest},
 };
 use hyper_util::rt::TokioIo;
-use std::{error::Error, io, sync::Arc, time::Duration};
+use std::{io, sync::Arc, time::Duration};
 
 /// A body to be sent.
 pub(crate) type Outgoing = UnsyncBoxBody<Bytes, io::Error>;
@@ -18,70 +25,6 @@ pub(crate) type Outgoing = UnsyncBoxBody<Bytes, io::Error>;
 const REASON_LIMIT_BYTES: usize = 4 << 10;
 /// How long the end of an answer may take after its beginning.
 const REASON_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// Why a peer was not reached, or would not have it.
-#[derive(Debug, thiserror::Error)]
-pub(crate) enum PeerError {
-    #[error("it has no URL")]
-    NoUrl,
-    #[error("{0}")]
-    Io(#[from] io::Error),
-    #[error("{}", cause(.0))]
-    Http(#[from] hyper::Error),
-    #[error("it took too long")]
-    Timeout,
-    #[error("it did not answer a moment ago")]
-    Silent,
-    #[error("it says that this member was removed")]
-    Removed,
-    #[error("it does not know this member yet")]
-    NotKnown,
-    #[error("it belongs to the cluster {0}")]
-    OtherCluster(String),
-    #[error("its version does not go with ours")]
-    Incompatible,
-    #[error("it runs etcd 3.6 or later, which cannot read this cluster's v2 entries, and takes no part")]
-    CannotReadV2,
-    #[error("it answers {0}: {1}")]
-    Refused(StatusCode, String),
-}
-
-impl PeerError {
-    /// Whether somebody has to do something about it.
-    pub(crate) fn is_lasting(&self) -> bool {
-        matches!(self, PeerError::Refused(..)) || self.is_refusal()
-    }
-
-    /// Whether one of the two does not want to talk with the other, so that there is no hurry to try again.
-    pub(crate) fn is_refusal(&self) -> bool {
-        // What cannot be encrypted, and what TLS refuses on either side.
-        let refused = |error: &io::Error| {
-            matches!(error.kind(), io::ErrorKind::Unsupported | io::ErrorKind::InvalidData)
-        };
-        match self {
-            PeerError::Incompatible
-            | PeerError::OtherCluster(_)
-            | PeerError::Removed
-            | PeerError::CannotReadV2 => true,
-            PeerError::Io(error) => refused(error),
-            PeerError::Http(error) => cause(error).downcast_ref::<io::Error>().is_some_and(refused),
-            PeerError::NoUrl
-            | PeerError::Timeout
-            | PeerError::Silent
-            | PeerError::NotKnown
-            | PeerError::Refused(..) => false,
-        }
-    }
-}
-
-/// The innermost error: the outer ones only say that there was one.
-fn cause<'a>(error: &'a (dyn Error + 'static)) -> &'a (dyn Error + 'static) {
-    let mut cause = error;
-    while let Some(inner) = cause.source() {
-        cause = inner;
-    }
-    cause
-}
 
 pub(crate) fn empty() -> Outgoing {
     Empty::new().map_err(|never| match never {}).boxed_unsync()

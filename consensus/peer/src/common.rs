@@ -4,10 +4,12 @@ use crate::{
     connect::{Connect, PlainConnector},
     headers,
     host::PeerHost,
-    stream,
 };
 use http::{HeaderMap, HeaderValue};
 use std::{sync::Arc, time::Duration};
+
+/// A stream on which nothing comes for this long is dead.
+pub(crate) const LEAST_READ_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Who this member is, and how it reaches others.
 pub struct PeerConfig {
@@ -39,7 +41,7 @@ impl PeerConfig {
             peer_urls,
             server_version: server_version.to_owned(),
             dial_timeout: Duration::from_secs(2),
-            read_timeout: stream::LEAST_READ_TIMEOUT,
+            read_timeout: LEAST_READ_TIMEOUT,
             write_timeout: Duration::from_secs(5),
             connector: Arc::new(PlainConnector),
         }
@@ -79,7 +81,7 @@ impl Common {
             cluster_id: config.cluster_id,
             server_version: headers::parse_version(&config.server_version).unwrap_or((3, 0)),
             dial_timeout: config.dial_timeout,
-            read_timeout: config.read_timeout.max(stream::LEAST_READ_TIMEOUT),
+            read_timeout: config.read_timeout.max(LEAST_READ_TIMEOUT),
             write_timeout: config.write_timeout,
             connector: config.connector,
             host,

@@ -18,6 +18,9 @@ pub(crate) const OLDEST_CLUSTER: &str = "3.0.0";
 pub(crate) const INCOMPATIBLE: &str = "incompatible version";
 /// The same, for another cluster.
 pub(crate) const OTHER_CLUSTER: &str = "cluster ID mismatch";
+/// What a removed member is told about its message. Members for which it was not meant are refused in the same
+/// way but for the words.
+pub(crate) const REMOVED_SENDER: &str = "cannot process message from removed member";
 
 /// Major and minor version: what compatibility depends on.
 pub(crate) type Version = (u64, u64);

@@ -3,9 +3,10 @@
 use crate::{
     common::{Common, PeerConfig},
     handler::{self, PeerBody},
-    host::{PeerHost, PeerObserver},
-    peer::{Extent, Peer},
+    host::PeerHost,
     status::Id,
+    table::{Inner, Table},
+    tasks::Extent,
 };
 use bytes::Bytes;
 use http::{Request, Response};
@@ -14,13 +15,9 @@ use oxetcd_consensus::{
     Transport,
     raftpb::{Message, MessageType},
 };
-use parking_lot::RwLock;
 use smallvec::SmallVec;
-use std::{collections::HashMap, fmt, sync::Arc, task::Waker, time::Instant};
+use std::{fmt, sync::Arc, task::Waker, time::Instant};
 use tokio::runtime::Handle;
-
-/// Most senders that are not members but are kept in mind: whoever knows the cluster's id can make one.
-const STRANGERS: usize = 64;
 
 /// The ways to all other members. Clones are the same.
 ///
@@ -31,24 +28,11 @@ pub struct Peers {
     inner: Arc<Inner>,
 }
 
-pub(crate) struct Inner {
-    pub(crate) common: Arc<Common>,
-    runtime: Handle,
-    table: RwLock<Table>,
-}
-
-#[derive(Default)]
-struct Table {
-    stopped: bool,
-    members: HashMap<u64, Arc<Peer>>,
-    strangers: HashMap<u64, Arc<Peer>>,
-}
-
 impl Peers {
     /// Without any peers yet. Their tasks run on `runtime`.
     pub fn new(config: PeerConfig, host: Arc<dyn PeerHost>, runtime: Handle) -> Peers {
         let common = Arc::new(Common::new(config, host));
-        Peers { inner: Arc::new(Inner { common, runtime, table: RwLock::default() }) }
+        Peers { inner: Arc::new(Inner::new(common, runtime)) }
     }
 
     /// Begins to talk with a member. Nothing happens if it is known, or is this member itself.
@@ -183,47 +167,6 @@ fn superseded(messages: &[Message]) -> SmallVec<[bool; 16]> {
         }
     }
     superseded
-}
-
-impl Inner {
-    pub(crate) fn peer(&self, id: u64) -> Option<Arc<Peer>> {
-        self.table.read().members.get(&id).cloned()
-    }
-
-    /// Who wants to know about traffic with `id`: nobody, if that is anybody.
-    pub(crate) fn observer(&self, id: Option<u64>) -> Arc<dyn PeerObserver> {
-        let peer = id.and_then(|id| self.known(id));
-        peer.map_or_else(|| Arc::new(()) as Arc<dyn PeerObserver>, |peer| peer.observer.clone())
-    }
-
-    /// A member, or somebody else who is kept in mind.
-    pub(crate) fn known(&self, id: u64) -> Option<Arc<Peer>> {
-        let table = self.table.read();
-        table.members.get(&id).or_else(|| table.strangers.get(&id)).cloned()
-    }
-
-    /// Keeps somebody in mind who is not known as a member but says where it can be reached.
-    pub(crate) fn add_stranger(&self, id: u64, urls: &[String]) {
-        let known = |table: &Table| table.members.contains_key(&id) || table.strangers.contains_key(&id);
-        if id == self.common.id || known(&self.table.read()) || self.common.host.is_removed(id) {
-            return;
-        }
-        let mut table = self.table.write();
-        if table.stopped || known(&table) || table.strangers.len() >= STRANGERS {
-            return;
-        }
-        table.strangers.insert(id, self.start(id, urls, Extent::PostsOnly));
-        drop(table);
-        tracing::info!(peer = %Id(id), urls = urls.join(","), "somebody who is not known yet can be answered");
-    }
-
-    pub(crate) fn runtime(&self) -> &Handle {
-        &self.runtime
-    }
-
-    fn start(&self, id: u64, urls: &[String], extent: Extent) -> Arc<Peer> {
-        Peer::start(&self.common, &self.runtime, id, urls, extent)
-    }
 }
 
 #[cfg(test)]

@@ -7,7 +7,8 @@
 //! arrives twice is a write that happens twice.
 
 use crate::{
-    client::{self, Connection, PeerError},
+    client::{self, Connection},
+    error::PeerError,
     peer::Peer,
 };
 use bytes::Bytes;

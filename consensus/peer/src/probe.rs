@@ -1,7 +1,8 @@
 //! Probing: how long the way to a peer and back takes, asked every few seconds. Who keeps silent is named in the log.
 
 use crate::{
-    client::{self, Connection, PeerError},
+    client::{self, Connection},
+    error::PeerError,
     peer::Peer,
     status::Id,
 };

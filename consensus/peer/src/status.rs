@@ -1,6 +1,6 @@
 //! Whether a peer answers, and since when.
 
-use crate::{client::PeerError, host::PeerObserver};
+use crate::{error::PeerError, host::PeerObserver};
 use parking_lot::Mutex;
 use std::{collections::BTreeMap, fmt, sync::Arc, time::Instant};
 

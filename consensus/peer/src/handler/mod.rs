@@ -11,14 +11,15 @@ pub use body::PeerBody;
 
 use crate::{
     ability,
-    client::PeerError,
     codec::MESSAGE_LIMIT_BYTES,
-    headers::{self, PEER_URLS, RAFT_TO, READS_V2, SERVER_FROM, SERVER_VERSION},
+    error::PeerError,
+    headers::{self, PEER_URLS, RAFT_TO, READS_V2, REMOVED_SENDER, SERVER_FROM, SERVER_VERSION},
     host::PeerObserver,
-    peers::Inner,
     snapshot::{self, Received, Refusal},
     status::Id,
-    stream::{Kind, Writer},
+    stream::Writer,
+    stream_kind::Kind,
+    table::Inner,
 };
 use answer::{forbidden, no_content, not_allowed, probing, text};
 use bytes::Bytes;
@@ -28,10 +29,6 @@ use http_body_util::{BodyExt, Limited};
 use oxetcd_consensus::raftpb::Message;
 use prost::Message as _;
 use std::{fmt, path::PathBuf, sync::Arc, time::Instant};
-
-/// What a removed member is told about its message. Members for which it was not meant are refused in the same
-/// way but for the words.
-pub(crate) const REMOVED_SENDER: &str = "cannot process message from removed member";
 
 type Answer = Response<PeerBody>;
 

@@ -2,8 +2,9 @@
 
 use super::STALL;
 use crate::{
-    client::{self, Connection, PeerError},
+    client::{self, Connection},
     codec::{SNAPSHOT_MESSAGE_LIMIT_BYTES, encode_message},
+    error::PeerError,
     host::OutgoingSnapshot,
     peer::Peer,
     status::Id,

@@ -1,13 +1,14 @@
 //! The end that dials: gets a stream, reads it to its end, gets the next one.
 
-use super::Kind;
 use crate::{
-    client::{self, Connection, PeerError},
+    client::{self, Connection},
     codec::{CodecError, FrameDecoder, MessageDecoder, MsgAppDecoder, is_link_heartbeat},
+    error::PeerError,
     headers,
     peer::Peer,
     redial,
     status::Id,
+    stream_kind::Kind,
 };
 use http::{Method, StatusCode};
 use http_body_util::BodyExt;

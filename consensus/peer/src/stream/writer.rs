@@ -3,12 +3,13 @@
 //! No task of its own: the task of the connection asks for the next piece when the last one is written.
 //! What gathered meanwhile is one piece, and so one write.
 
-use super::{Kind, LEAST_READ_TIMEOUT};
 use crate::{
-    client::PeerError,
     codec::{MsgAppEncoder, encode_message, link_heartbeat},
+    common::LEAST_READ_TIMEOUT,
+    error::PeerError,
     outbox::Link,
     peer::Peer,
+    stream_kind::Kind,
 };
 use bytes::{Bytes, BytesMut};
 use http_body::Frame;

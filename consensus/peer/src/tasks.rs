@@ -1,0 +1,38 @@
+//! Starts the tasks of a peer: posts, stream readers and the prober.
+
+use crate::{common::Common, peer::Peer, pipeline, probe, stream, stream_kind::Kind};
+use std::sync::Arc;
+use tokio::runtime::Handle;
+
+/// How much is kept of a peer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Extent {
+    /// A member of the cluster.
+    Full,
+    /// One that is not known as a member, but says that it is: it may be answered, by posts.
+    PostsOnly,
+}
+
+impl Peer {
+    /// Starts the tasks of a peer. They run until [`Peer::stop`].
+    pub(crate) fn start(
+        common: &Arc<Common>,
+        runtime: &Handle,
+        id: u64,
+        urls: &[String],
+        extent: Extent,
+    ) -> Arc<Peer> {
+        let (posts, waiting) = pipeline::queue();
+        let peer = Arc::new(Peer::new(common, runtime, id, urls, posts));
+        pipeline::start(&peer, waiting);
+        if extent == Extent::Full {
+            for kind in [Kind::MsgApp, Kind::Message] {
+                let reader = peer.clone();
+                peer.spawn(async move { stream::read(&reader, kind).await });
+            }
+            let prober = peer.clone();
+            peer.spawn(async move { probe::run(&prober).await });
+        }
+        peer
+    }
+}
