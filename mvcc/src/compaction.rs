@@ -6,7 +6,7 @@
 //! more is deleted, and its key's history shortened. All the way the records are hashed, for members compare
 //! these hashes. A crash loses nothing: the mark is there, and the work begins anew.
 
-use crate::{Error, Result, Store, hash::Hasher, marks, record, scan::Scan, store::Shared};
+use crate::{Error, Result, Store, hash::Hasher, marks, record, scan::Scan, shared::Shared};
 use bytes::Bytes;
 use oxetcd_api::Revision;
 use oxetcd_storage::{Step, Table};

@@ -6,57 +6,20 @@
 //! itself, which old versions of etcd remove and newer ones keep.
 
 use crate::{
-    Error, Result, Store,
+    Error, KeyValueHash, Result, Store,
     history::History,
     record,
     scan::{Scan, Seen},
-    store::Shared,
+    shared::Shared,
 };
 use oxetcd_api::Revision;
 use oxetcd_storage::{Buffer, Table};
-use parking_lot::Mutex;
 use std::ops::ControlFlow;
 
-/// Hashes of compactions that are remembered.
-const REMEMBERED: usize = 10;
 /// Records hashed between two looks at the engine.
 const HASH_RECORDS: usize = 1000;
 /// Keys of the `meta` table that members may differ in.
 const META_IGNORED: [&[u8]; 3] = [b"term", b"consistent_index", b"storageVersion"];
-
-/// A hash with what it was taken over.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct KeyValueHash {
-    /// The hash.
-    pub hash: u32,
-    /// The compacted revision that it was taken at; -1 before the first compaction.
-    pub compact_revision: i64,
-    /// The last revision that it covers.
-    pub revision: i64,
-}
-
-/// Hashes of the last compactions, in order of revision.
-#[derive(Default)]
-pub(crate) struct Hashes(Mutex<Vec<KeyValueHash>>);
-
-impl Hashes {
-    pub(crate) fn all(&self) -> Vec<KeyValueHash> {
-        self.0.lock().clone()
-    }
-
-    pub(crate) fn add(&self, hash: KeyValueHash) {
-        let mut hashes = self.0.lock();
-        let at = hashes.partition_point(|known| known.revision <= hash.revision);
-        hashes.insert(at, hash);
-        if hashes.len() > REMEMBERED {
-            hashes.remove(0);
-        }
-    }
-
-    fn find(&self, revision: i64) -> Option<KeyValueHash> {
-        self.0.lock().iter().find(|known| known.revision == revision).copied()
-    }
-}
 
 /// Sums records up.
 pub(crate) struct Hasher {

@@ -10,8 +10,8 @@ use crate::{
     index::{WALK_KEYS, Walk},
     leaf::KeyRef,
     read, record,
+    shared::Shared,
     span::Span,
-    store::Shared,
 };
 use bytes::Bytes;
 use oxetcd_api::{

@@ -1,46 +1,11 @@
 //! The store: what is shared between its one writer and its many readers.
 
 use crate::{
-    Compaction, Error, Pin, RangeResult, Result, WriteTxn,
-    hash::{Hashes, KeyValueHash},
-    index::{Index, Walk},
-    lease::LeaseBinding,
-    load, marks,
-    pins::Pins,
-    read, record,
-    span::Span,
-    view::View,
+    Error, KeyValueHash, Pin, RangeResult, Result, WriteTxn, lease::LeaseBinding, shared::Shared, view::View,
 };
-use oxetcd_api::{LeaseId, Revision, etcdserverpb::RangeRequest};
+use oxetcd_api::etcdserverpb::RangeRequest;
 use oxetcd_storage::{Buffer, Step};
-use std::{
-    ops::ControlFlow,
-    sync::{
-        Arc,
-        atomic::{AtomicI64, Ordering},
-    },
-};
-
-/// State behind every handle.
-pub(crate) struct Shared {
-    pub(crate) buffer: Arc<Buffer>,
-    pub(crate) index: Index,
-    pub(crate) pins: Arc<Pins>,
-    pub(crate) hashes: Hashes,
-    /// Revision of the last finished transaction.
-    current: AtomicI64,
-}
-
-impl Shared {
-    pub(crate) fn current(&self) -> i64 {
-        self.current.load(Ordering::Acquire)
-    }
-
-    /// Makes the changes of `revision` visible.
-    pub(crate) fn publish(&self, revision: i64) {
-        self.current.store(revision, Ordering::Release);
-    }
-}
+use std::sync::Arc;
 
 /// A multi-version key-value store over a write buffer. Clones are handles to the same store.
 ///
@@ -52,38 +17,6 @@ pub struct Store {
 }
 
 impl Store {
-    /// Opens the store that `buffer` holds: reads every record once to rebuild the index. `leased` is called
-    /// for every live key that has a lease, in order of the keys. The compaction returned is one that was
-    /// interrupted; it must be run on, as if it had just been asked for.
-    ///
-    /// # Errors
-    /// [`Error::Storage`] when the engine fails, [`Error::Corrupt`] when it holds what is no record.
-    pub fn open(
-        buffer: Arc<Buffer>,
-        leased: &mut dyn FnMut(&[u8], LeaseId),
-    ) -> Result<(Store, Option<Compaction>)> {
-        let finished = marks::read(&buffer, marks::FINISHED)?;
-        let scheduled = marks::read(&buffer, marks::SCHEDULED)?;
-        let (index, newest) = load::index(&buffer)?;
-        // All records at the top may have been tombstones that a compaction removed: revisions never go back.
-        let current = newest.max(finished.unwrap_or(-1)).max(scheduled.unwrap_or(-1));
-        let shared = Arc::new(Shared {
-            buffer,
-            index,
-            pins: Pins::new(finished.unwrap_or(-1)),
-            hashes: Hashes::default(),
-            current: AtomicI64::new(current),
-        });
-        attachments(&shared, leased)?;
-        let compacted = shared.pins.compacted();
-        let interrupted = scheduled.filter(|scheduled| *scheduled > compacted);
-        let compaction = interrupted.map(|revision| {
-            shared.pins.compact(revision);
-            Compaction::new(shared.clone(), revision, compacted, false)
-        });
-        Ok((Store { shared }, compaction))
-    }
-
     /// The buffer below.
     pub fn buffer(&self) -> &Arc<Buffer> {
         &self.shared.buffer
@@ -148,29 +81,5 @@ impl Store {
     /// Hashes of the last compactions, oldest first; see [`Store::hash_kv`].
     pub fn compaction_hashes(&self) -> Vec<KeyValueHash> {
         self.shared.hashes.all()
-    }
-}
-
-/// Tells `leased` of the live keys that have a lease.
-fn attachments(shared: &Shared, leased: &mut dyn FnMut(&[u8], LeaseId)) -> Result<()> {
-    let everything = Span { start: b"", end: None };
-    let mut walk = Walk::new(&shared.index, everything, i64::MAX, false);
-    let mut found: Vec<Revision> = Vec::new();
-    loop {
-        found.clear();
-        let more = walk.next(crate::index::WALK_KEYS, |_, place| {
-            if place.leased {
-                found.push(place.revision);
-            }
-            ControlFlow::Continue(())
-        });
-        read::fetch(&shared.buffer, &found, &mut |_, record| {
-            let fields = record::fields(record)?;
-            leased(fields.key, fields.lease);
-            Ok(())
-        })?;
-        if !more {
-            return Ok(());
-        }
     }
 }

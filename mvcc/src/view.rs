@@ -5,8 +5,8 @@ use crate::{
     encoded::Encoder,
     range::{self, Filters, Shape},
     read, record,
+    shared::Shared,
     span::Target,
-    store::Shared,
 };
 use oxetcd_api::{etcdserverpb::RangeRequest, mvccpb::KeyValue};
 

@@ -6,8 +6,8 @@ use crate::{
     lease::LeaseBinding,
     read,
     record::{self, Record},
+    shared::Shared,
     span::{Span, Target},
-    store::Shared,
     view::View,
 };
 use oxetcd_api::{

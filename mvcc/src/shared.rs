@@ -1,0 +1,39 @@
+//! The state shared by store handles, transactions, views and compactions.
+
+use crate::{hashes::Hashes, index::Index, pins::Pins};
+use oxetcd_storage::Buffer;
+use std::sync::{
+    Arc,
+    atomic::{AtomicI64, Ordering},
+};
+
+/// State behind every handle.
+pub(crate) struct Shared {
+    pub(crate) buffer: Arc<Buffer>,
+    pub(crate) index: Index,
+    pub(crate) pins: Arc<Pins>,
+    pub(crate) hashes: Hashes,
+    /// Revision of the last finished transaction.
+    current: AtomicI64,
+}
+
+impl Shared {
+    pub(crate) fn new(buffer: Arc<Buffer>, index: Index, compacted: i64, current: i64) -> Self {
+        Shared {
+            buffer,
+            index,
+            pins: Pins::new(compacted),
+            hashes: Hashes::default(),
+            current: AtomicI64::new(current),
+        }
+    }
+
+    pub(crate) fn current(&self) -> i64 {
+        self.current.load(Ordering::Acquire)
+    }
+
+    /// Makes the changes of `revision` visible.
+    pub(crate) fn publish(&self, revision: i64) {
+        self.current.store(revision, Ordering::Release);
+    }
+}
