@@ -13,7 +13,7 @@
 
 use crate::Survivor;
 use oxetcd_api::etcdserverpb::{InternalRaftRequest, RequestOp, request_op::Request};
-use oxetcd_consensus::raftpb::{ConfChange, ConfChangeType, Entry, EntryType};
+use oxetcd_consensus::raftpb::{Entry, EntryType};
 use prost::Message;
 
 /// Keys named for a window.
@@ -167,21 +167,6 @@ fn keys_of_op(op: &RequestOp, keys: &mut Vec<Vec<u8>>) {
         }
         _ => {}
     }
-}
-
-/// The voters after the changes among `entries`.
-pub(crate) fn voters_after(voters: &[u64], entries: &[Entry]) -> Vec<u64> {
-    let mut voters = voters.to_vec();
-    for entry in entries.iter().filter(|entry| entry.r#type() == EntryType::EntryConfChange) {
-        let Ok(change) = ConfChange::decode(entry.data.clone().unwrap_or_default()) else { continue };
-        let id = change.node_id();
-        match change.r#type() {
-            ConfChangeType::ConfChangeAddNode if !voters.contains(&id) => voters.push(id),
-            ConfChangeType::ConfChangeRemoveNode => voters.retain(|voter| *voter != id),
-            _ => {}
-        }
-    }
-    voters
 }
 
 #[cfg(test)]

@@ -5,7 +5,8 @@
 //! work; with one it goes there directly.
 
 use crate::{
-    Altered, EngineHome, EngineOptions, altered::Progress, check_finished, new_dir::NewDir, new_log::Founding,
+    Altered, EngineHome, EngineOptions, altered::Progress, check_finished, new_dir::NewDir,
+    new_log::Founding, reason,
 };
 use oxetcd_api::Revision;
 use oxetcd_consensus::{Disk, OsDisk};
@@ -191,12 +192,4 @@ fn alter(altered: &mut Altered<'_>, founding: &Founding) -> Result<(), oxetcd_st
 fn mismatch(stated: &[u8], found: &[u8]) -> String {
     let numbers = |bytes: &[u8]| bytes.iter().map(u8::to_string).collect::<Vec<_>>().join(" ");
     format!("expected sha256 [{}], got [{}]", numbers(stated), numbers(found))
-}
-
-/// An error of the operating system in lower case and without its number, as Go shows it.
-pub(crate) fn reason(error: &io::Error) -> String {
-    let text = error.to_string();
-    let text = text.split(" (os error").next().unwrap_or_default();
-    let mut chars = text.chars();
-    chars.next().map(|first| first.to_lowercase().chain(chars).collect()).unwrap_or_default()
 }

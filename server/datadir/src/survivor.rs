@@ -1,8 +1,10 @@
 //! What the log of a member that does not run says: who it is, how far it came, what it knew to be committed.
 
-use crate::recovery;
 use oxetcd_api::etcdserverpb::Metadata;
-use oxetcd_consensus::{Disk, OsDisk, Wal, raftpb::Entry};
+use oxetcd_consensus::{
+    Disk, OsDisk, Wal,
+    raftpb::{ConfChange, ConfChangeType, Entry, EntryType},
+};
 use prost::Message;
 use std::{
     io,
@@ -47,7 +49,7 @@ impl Survivor {
         let replay = Wal::read_newest(&OsDisk, &wal_dir).map_err(|error| named(&error))?;
         let about = Metadata::decode(replay.metadata.clone()).map_err(|error| named(&error))?;
         let conf_state = replay.start.conf_state.clone().unwrap_or_default();
-        let voters = recovery::voters_after(&conf_state.voters, &replay.entries);
+        let voters = voters_after(&conf_state.voters, &replay.entries);
         Ok(Survivor {
             data_dir: data_dir.to_owned(),
             member_id: about.node_id(),
@@ -76,4 +78,19 @@ fn written(dir: &Path) -> io::Result<Option<SystemTime>> {
         newest = newest.max(std::fs::metadata(dir.join(&name))?.modified().ok());
     }
     Ok(newest)
+}
+
+/// The voters after the changes among `entries`.
+fn voters_after(voters: &[u64], entries: &[Entry]) -> Vec<u64> {
+    let mut voters = voters.to_vec();
+    for entry in entries.iter().filter(|entry| entry.r#type() == EntryType::EntryConfChange) {
+        let Ok(change) = ConfChange::decode(entry.data.clone().unwrap_or_default()) else { continue };
+        let id = change.node_id();
+        match change.r#type() {
+            ConfChangeType::ConfChangeAddNode if !voters.contains(&id) => voters.push(id),
+            ConfChangeType::ConfChangeRemoveNode => voters.retain(|voter| *voter != id),
+            _ => {}
+        }
+    }
+    voters
 }
