@@ -43,7 +43,18 @@ struct Check<'a, S> {
     report: Report,
 }
 
-pub(crate) fn run<S: ReadAt>(reader: &Reader<S>) -> Result<Report> {
+impl<S: ReadAt> Reader<S> {
+    /// Reads the whole file and checks what the other calls take on trust: that no page is used twice, and that
+    /// a stored list of free pages names just those that are not used.
+    ///
+    /// # Errors
+    /// The first damage found, or a failure to read.
+    pub fn check(&self) -> Result<Report> {
+        run(self)
+    }
+}
+
+fn run<S: ReadAt>(reader: &Reader<S>) -> Result<Report> {
     let mut check = Check { reader, met: PageSet::default(), report: Report::default() };
     for meta in 0..2 {
         check.met.insert(meta);

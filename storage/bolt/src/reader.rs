@@ -2,7 +2,6 @@
 
 use crate::{
     Error, LockedFile, ReadAt, Result,
-    check::{self, Report},
     format::{BUCKET_BYTES, u64_at},
     meta::Meta,
     page::{Bounds, Page},
@@ -132,15 +131,6 @@ impl<S: ReadAt> Reader<S> {
             }
         }
         Ok(())
-    }
-
-    /// Reads the whole file and checks what the other calls take on trust: that no page is used twice, and that
-    /// a stored list of free pages names just those that are not used.
-    ///
-    /// # Errors
-    /// The first damage found, or a failure to read.
-    pub fn check(&self) -> Result<Report> {
-        check::run(self)
     }
 
     pub(crate) fn source(&self) -> &S {

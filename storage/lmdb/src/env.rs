@@ -17,7 +17,6 @@ use crate::{
     pages::{Pages, Tree},
     part::Part,
     raw::{self, Dbis, ReadTxn, View, WriteTxn},
-    reader::{Idle, Reader},
     resident::Resident,
     rest,
     scan::Scan,
@@ -55,6 +54,14 @@ pub(crate) struct Env {
     doomed: OnceLock<Doomed>,
     /// The directory stays locked until the last reader of this file is gone.
     _dir: Arc<Dir>,
+}
+
+/// What a reader leaves to the next one.
+pub(crate) struct Idle {
+    pub(crate) txn: ReadTxn,
+    pub(crate) scratch: Scratch,
+    /// For further pieces of long values.
+    pub(crate) rest: Scratch,
 }
 
 /// How much of the file is used.
@@ -132,11 +139,6 @@ impl Env {
         from_code(code, &self.path)
     }
 
-    /// Begins to read as of now.
-    pub(crate) fn read(&self) -> Result<Reader<'_>> {
-        Reader::begin(self)
-    }
-
     /// A read transaction for an owner that keeps this environment alive.
     pub(crate) fn begin_read(&self) -> Result<ReadTxn> {
         Ok(self.begin()?.txn)
@@ -169,6 +171,11 @@ impl Env {
         &self.pages
     }
 
+    /// Locks the map for reading through `txn`.
+    pub(crate) fn view<'v>(&'v self, txn: &'v ReadTxn) -> View<'v> {
+        View::new(txn, &self.map)
+    }
+
     /// Where a part's tree begins for `txn`.
     pub(crate) fn tree(&self, txn: &ReadTxn, part: Part) -> Result<Tree> {
         let snapshot = txn.snapshot();
@@ -176,7 +183,7 @@ impl Env {
             Some(tree) if tree.snapshot == snapshot => return Ok(tree),
             _ => {}
         }
-        let view = View::new(txn, &self.map);
+        let view = self.view(txn);
         let found = || Tree::parse(snapshot, view.describe(part.name())?.ok_or(Code::Corrupted)?);
         let tree = found().map_err(|code| self.error(code))?;
         let mut trees = self.trees.write();
@@ -280,22 +287,6 @@ impl Env {
     /// The oldest commit that somebody looks at.
     pub(crate) fn oldest_view(&self) -> Option<usize> {
         self.views.lock().iter().min().copied()
-    }
-
-    /// Bytes of pages that hold no data. Those that a view of commit `oldest_view` still shows do not count.
-    pub(crate) fn free_bytes(&self, oldest_view: Option<usize>) -> Result<u64> {
-        let reader = self.read()?;
-        let pages = View::new(reader.txn(), &self.map).free_pages(oldest_view);
-        let pages = pages.map_err(|code| self.error(code))?;
-        Ok(pages * self.page_bytes)
-    }
-
-    /// Bytes of pages that hold no data and can be used again, and of those that list them.
-    pub(crate) fn idle_bytes(&self) -> Result<u64> {
-        let reader = self.read()?;
-        let view = View::new(reader.txn(), &self.map);
-        let pages = view.free_pages(self.oldest_view()).and_then(|free| Ok(free + view.free_list_pages()?));
-        pages.map(|pages| pages * self.page_bytes).map_err(|code| self.error(code))
     }
 
     /// Doubles the map, up to `limit_bytes`. `false` when that is reached already. The caller is the only

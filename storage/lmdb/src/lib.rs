@@ -26,6 +26,7 @@ mod engine;
 mod env;
 mod error;
 mod files;
+mod format;
 mod long_keys;
 mod lookup;
 mod open;

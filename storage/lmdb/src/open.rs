@@ -3,6 +3,7 @@
 use crate::{
     Options,
     error::{from_code, from_io},
+    format::{FORMAT, FORMAT_KEY, FORMAT_TABLE, FORMAT_WITH_PIECES},
     os,
     pages::{Pages, Tree},
     part::Part,
@@ -12,12 +13,6 @@ use lmdb::{DatabaseFlags, Environment, EnvironmentFlags, Error as Code};
 use oxetcd_storage::{Error, Result};
 use std::{fs::File, os::unix::fs::FileExt, path::Path};
 
-/// Versions of what we put into the file: without long values in pieces, and with. A newer one is refused.
-const FORMAT: &[u8] = b"1";
-pub(crate) const FORMAT_WITH_PIECES: &[u8] = b"2";
-/// Database that holds the version.
-const FORMAT_TABLE: &str = "oxetcd";
-pub(crate) const FORMAT_KEY: &[u8] = b"format";
 /// Map sizes are multiples of this; any page size divides it.
 const MAP_STEP: u64 = 1 << 20;
 

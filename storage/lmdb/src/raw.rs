@@ -10,7 +10,7 @@
 
 #![allow(unsafe_code)]
 
-use crate::{open, part::Part};
+use crate::{format, part::Part};
 use lmdb::{Environment, Error as Code};
 use lmdb_sys as ffi;
 use parking_lot::{RwLock, RwLockReadGuard};
@@ -44,7 +44,7 @@ impl Dbis {
 
     /// Notes that values are in pieces from now on.
     pub(crate) fn note_pieces(&self, txn: &mut WriteTxn<'_>) -> Result<()> {
-        txn.put(self.format, open::FORMAT_KEY, open::FORMAT_WITH_PIECES)
+        txn.put(self.format, format::FORMAT_KEY, format::FORMAT_WITH_PIECES)
     }
 }
 

@@ -1,7 +1,7 @@
 //! Reading as of one commit. A reader's transaction and buffers go back to the pool when it is done.
 
 use crate::{
-    env::Env,
+    env::{Env, Idle},
     long_keys,
     lookup::{self, Scratch},
     pages::Tree,
@@ -11,19 +11,34 @@ use crate::{
 };
 use oxetcd_storage::{Result, Table};
 
-/// What a reader leaves to the next one.
-pub(crate) struct Idle {
-    pub(crate) txn: ReadTxn,
-    pub(crate) scratch: Scratch,
-    /// For further pieces of long values.
-    pub(crate) rest: Scratch,
-}
-
 /// A read transaction out of the pool.
 pub(crate) struct Reader<'e> {
     env: &'e Env,
     /// Taken on drop only.
     idle: Option<Idle>,
+}
+
+impl Env {
+    /// Begins to read as of now.
+    pub(crate) fn read(&self) -> Result<Reader<'_>> {
+        Reader::begin(self)
+    }
+
+    /// Bytes of pages that hold no data. Those that a view of commit `oldest_view` still shows do not count.
+    pub(crate) fn free_bytes(&self, oldest_view: Option<usize>) -> Result<u64> {
+        let reader = self.read()?;
+        let pages = self.view(reader.txn()).free_pages(oldest_view);
+        let pages = pages.map_err(|code| self.error(code))?;
+        Ok(pages * self.page_bytes())
+    }
+
+    /// Bytes of pages that hold no data and can be used again, and of those that list them.
+    pub(crate) fn idle_bytes(&self) -> Result<u64> {
+        let reader = self.read()?;
+        let view = self.view(reader.txn());
+        let pages = view.free_pages(self.oldest_view()).and_then(|free| Ok(free + view.free_list_pages()?));
+        pages.map(|pages| pages * self.page_bytes()).map_err(|code| self.error(code))
+    }
 }
 
 impl<'e> Reader<'e> {

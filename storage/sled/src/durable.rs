@@ -2,7 +2,7 @@
 
 use crate::{
     error::from_io,
-    files::{FORMAT_FILE, has_journal, wait_for_sled},
+    files::{FORMAT_FILE, has_journal, sync_tree, wait_for_sled},
     journal::JOURNAL,
 };
 use oxetcd_storage::{Error, Result};
@@ -70,19 +70,6 @@ impl Drop for Closing {
             let _ = sync_tree(path, &|_| {}).and_then(|()| File::create(path.join(CLOSED)));
         }
     }
-}
-
-/// Flushes all files of a directory, and the directory; `then` gets each of them.
-pub(crate) fn sync_tree(path: &Path, then: &dyn Fn(&File)) -> io::Result<()> {
-    if path.is_dir() {
-        for entry in fs::read_dir(path)? {
-            sync_tree(&entry?.path(), then)?;
-        }
-    }
-    let file = File::open(path)?;
-    file.sync_all()?;
-    then(&file);
-    Ok(())
 }
 
 /// Drops a file's pages from the kernel's memory, as far as nobody else has them.

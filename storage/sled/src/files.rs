@@ -10,7 +10,7 @@
 //! `making` any more; of two, the higher number counts. sled knows its files by their path, so that an open database cannot
 //! be renamed: hence that file.
 
-use crate::{durable::sync_tree, error::from_io, journal::JOURNAL};
+use crate::{error::from_io, journal::JOURNAL};
 use oxetcd_storage::{Doomed, Error, Result};
 use rustix::fs::{FlockOperation, flock};
 use std::{
@@ -162,6 +162,19 @@ pub(crate) fn wait_for_sled(log: &File) -> bool {
         std::thread::sleep(END_POLL);
     }
     true
+}
+
+/// Flushes all files of a directory, and the directory; `then` gets each of them.
+pub(crate) fn sync_tree(path: &Path, then: &dyn Fn(&File)) -> io::Result<()> {
+    if path.is_dir() {
+        for entry in fs::read_dir(path)? {
+            sync_tree(&entry?.path(), then)?;
+        }
+    }
+    let file = File::open(path)?;
+    file.sync_all()?;
+    then(&file);
+    Ok(())
 }
 
 /// The number in `db.<number>`.

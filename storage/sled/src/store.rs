@@ -1,7 +1,7 @@
 //! One open sled database: the tables of one generation.
 
 use crate::{
-    Options, copy,
+    Options,
     durable::{self, Closing, Found},
     error::{catch, from_io, from_sled},
     files::{Dir, Remains, raise_format},
@@ -9,12 +9,12 @@ use crate::{
     undo::{Undo, View},
 };
 use bytes::Bytes;
-use oxetcd_storage::{Error, Op, Result, Table, Visit};
+use oxetcd_storage::{Batch, Error, Op, Result, Table, Visit};
 use parking_lot::{Mutex, RwLock};
 use sled::{Db, IVec};
 use std::{
     collections::BTreeMap,
-    ops::Bound,
+    ops::{Bound, ControlFlow},
     path::{Path, PathBuf},
     sync::{
         Arc,
@@ -34,6 +34,10 @@ const LOCK_POLL: Duration = Duration::from_millis(5);
 
 /// The journal is written anew when it is this much longer than twice the data.
 const JOURNAL_SLACK_BYTES: u64 = 64 << 20;
+
+/// Records of a batch, and bytes of their keys and values.
+const CHUNK_RECORDS: usize = 1000;
+const CHUNK_BYTES: usize = 1 << 20;
 
 /// An open database.
 pub(crate) struct Store {
@@ -133,9 +137,7 @@ impl Store {
     }
 
     fn rewrite_journal(&self) -> Result<()> {
-        self.journal
-            .lock()
-            .rewrite(|new| copy::each_chunk(self, &self.view(), |chunk| new.append(chunk.ops())))
+        self.journal.lock().rewrite(|new| self.each_chunk(&self.view(), |chunk| new.append(chunk.ops())))
     }
 
     /// Where the files are.
@@ -261,6 +263,24 @@ impl Store {
             }
             last = Bound::Excluded(key);
         }
+    }
+
+    /// Hands all records that `view` sees to `take`, in batches of bounded size.
+    pub(crate) fn each_chunk(&self, view: &View, mut take: impl FnMut(&Batch) -> Result<()>) -> Result<()> {
+        let (mut chunk, mut bytes) = (Batch::new(), 0);
+        for table in Table::ALL {
+            let mut taken = Ok(());
+            self.scan(view, table, b"", None, &mut |key, value| {
+                chunk.put(table, Bytes::copy_from_slice(key), Bytes::copy_from_slice(value));
+                bytes += key.len() + value.len();
+                if chunk.ops().len() >= CHUNK_RECORDS || bytes >= CHUNK_BYTES {
+                    (taken, bytes) = (take(&std::mem::take(&mut chunk)), 0);
+                }
+                if taken.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+            })?;
+            taken?;
+        }
+        take(&chunk)
     }
 
     /// Bytes of the files.
