@@ -1,6 +1,6 @@
 //! The hub: the one object that the server holds.
 
-use crate::{History, Sink, Stream, state::State};
+use crate::{History, state::State};
 use oxetcd_api::EventBatch;
 use parking_lot::Mutex;
 use std::sync::Arc;
@@ -42,11 +42,6 @@ impl Hub {
     pub fn new(history: Arc<dyn History>, waker: impl Fn() + Send + Sync + 'static) -> Arc<Hub> {
         let state = Mutex::new(State::new(history.current_revision()));
         Arc::new(Hub { state, history, waker: Box::new(waker) })
-    }
-
-    /// Opens a stream that is answered through `sink`. The stream ends when it is dropped.
-    pub fn open(self: &Arc<Self>, sink: Arc<dyn Sink>) -> Stream {
-        Stream::open(self.clone(), sink)
     }
 
     /// Pushes the events of newly applied transactions to the watchers that match.

@@ -43,8 +43,15 @@ pub struct Stream {
     blocked: Arc<AtomicBool>,
 }
 
+impl Hub {
+    /// Opens a stream that is answered through `sink`. The stream ends when it is dropped.
+    pub fn open(self: &Arc<Self>, sink: Arc<dyn Sink>) -> Stream {
+        Stream::open(self.clone(), sink)
+    }
+}
+
 impl Stream {
-    pub(crate) fn open(hub: Arc<Hub>, sink: Arc<dyn Sink>) -> Stream {
+    fn open(hub: Arc<Hub>, sink: Arc<dyn Sink>) -> Stream {
         let blocked = Arc::new(AtomicBool::new(false));
         let key = hub.locked(|state| state.open_stream(sink.clone(), blocked.clone()));
         Stream { hub, sink, key, blocked }
