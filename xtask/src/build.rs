@@ -2,7 +2,7 @@
 
 use crate::{command, paths};
 use anyhow::Result;
-use std::path::PathBuf;
+use std::{env, path::PathBuf};
 
 /// Builds the server and the command-line tools for release, and returns the folder that holds them.
 pub(crate) fn release() -> Result<PathBuf> {
@@ -26,4 +26,10 @@ pub(crate) fn debug() -> Result<PathBuf> {
     let tests = ["test", "--workspace", "--quiet", "--no-run", "--test", "kill", "--test", "pty"];
     command::run(&mut command::cargo(&tests))?;
     Ok(paths::target().join("debug"))
+}
+
+/// Runs this very task again, built for release: a load generator that is slower than the server would measure itself.
+pub(crate) fn run_optimised() -> Result<()> {
+    let mut optimised = command::cargo(&["run", "--quiet", "--release", "--package", "xtask", "--"]);
+    command::run(optimised.args(env::args_os().skip(1)))
 }

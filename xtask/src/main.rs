@@ -34,6 +34,7 @@ mod life;
 mod manual;
 mod mixed;
 mod official;
+mod paced;
 mod packages;
 mod paths;
 mod pauses;
@@ -41,6 +42,7 @@ mod process;
 mod scrape;
 mod secured;
 mod soak;
+mod target;
 mod tidy;
 
 use clap::{Parser, Subcommand};

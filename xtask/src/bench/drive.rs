@@ -4,7 +4,8 @@
 //! nothing is handed between threads but the number of the next request. All clients are ready before the
 //! first request is sent, and only what happens from then on is measured.
 
-use super::{sample::Sample, target::Target};
+use super::sample::Sample;
+use crate::target::Target;
 use anyhow::{Context, Result, anyhow};
 use futures::future::try_join_all;
 use std::{

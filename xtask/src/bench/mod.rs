@@ -5,20 +5,20 @@
 //! compared with. CPU time and memory come from `/proc` and cover the measured part only, not its preparation.
 
 mod drive;
-pub(crate) mod paced;
 mod page;
 mod report;
 mod sample;
 mod scenario;
-pub(crate) mod target;
 
-use crate::{build, command, compat, official, paths};
+use crate::{
+    build, compat, official, paths,
+    target::{Source, Target},
+};
 use anyhow::{Context, Result, bail};
 use clap::Args;
 use report::Report;
 use scenario::Scenario;
-use std::{env, path::PathBuf};
-use target::{Source, Target};
+use std::path::PathBuf;
 
 #[derive(Args)]
 pub(crate) struct Options {
@@ -66,7 +66,7 @@ pub(crate) struct Options {
 
 pub(crate) fn run(options: &Options) -> Result<()> {
     if cfg!(debug_assertions) && !options.unoptimised {
-        return run_optimised();
+        return build::run_optimised();
     }
     let sources = sources(options)?;
     let all = Scenario::all();
@@ -95,12 +95,6 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         std::fs::write(path, report.to_tsv()).with_context(|| format!("cannot write {}", path.display()))?;
     }
     Ok(())
-}
-
-/// Runs this very task again, built for release: a load generator that is slower than the server would measure itself.
-pub(crate) fn run_optimised() -> Result<()> {
-    let mut optimised = command::cargo(&["run", "--quiet", "--release", "--package", "xtask", "--"]);
-    command::run(optimised.args(env::args_os().skip(1)))
 }
 
 /// The servers that were named, or the official one and ours.

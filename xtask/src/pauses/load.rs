@@ -2,11 +2,9 @@
 
 use super::report::Part;
 use crate::{
-    bench::{
-        paced::{Waits, pace, pace_while},
-        target::{MAX_ANSWER_BYTES, Target},
-    },
+    paced::{Waits, pace, pace_while},
     scrape::Scrape,
+    target::{MAX_ANSWER_BYTES, Target},
 };
 use anyhow::{Context, Result};
 use bytes::Bytes;

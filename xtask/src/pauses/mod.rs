@@ -11,11 +11,10 @@ pub(crate) mod survey;
 
 pub(crate) use report::machine_load;
 
-use crate::bench::{
-    self,
+use crate::{
+    build,
     target::{Source, Target},
 };
-use crate::build;
 use anyhow::{Context, Result};
 use clap::Args;
 use load::Load;
@@ -67,7 +66,7 @@ impl Options {
 pub(crate) fn run(options: &Options) -> Result<()> {
     if cfg!(debug_assertions) && options.server.is_none() {
         // With a program that is there already nothing needs to be built: this pace is no hardship for a generator.
-        return bench::run_optimised();
+        return build::run_optimised();
     }
     let program = match &options.server {
         Some(program) => program.clone(),

@@ -1,7 +1,7 @@
 //! What goes on beside the requests.
 
 use super::load::Load;
-use crate::bench::target::MAX_ANSWER_BYTES;
+use crate::target::MAX_ANSWER_BYTES;
 use anyhow::Result;
 use bytes::Bytes;
 use clap::ValueEnum;

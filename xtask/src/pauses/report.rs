@@ -1,6 +1,6 @@
 //! The figures, a line each, and what they come to.
 
-use crate::bench::paced::Waits;
+use crate::paced::Waits;
 use std::time::Instant;
 
 /// What was seen in a part.

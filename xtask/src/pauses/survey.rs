@@ -5,7 +5,7 @@ use super::{
     neighbour::Neighbour,
     report::figures,
 };
-use crate::bench::target::{MAX_ANSWER_BYTES, Target};
+use crate::target::{MAX_ANSWER_BYTES, Target};
 use anyhow::{Result, bail};
 use oxetcd_api::etcdserverpb::SnapshotRequest;
 use oxetcd_grpc::etcdserverpb::maintenance_client::MaintenanceClient;

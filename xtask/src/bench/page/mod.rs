@@ -3,14 +3,11 @@
 mod plot;
 mod table;
 
-use super::{
-    Options,
-    scenario::Scenario,
-    target::{Source, Target},
-};
+use super::{Options, scenario::Scenario};
 use crate::{
     command,
     pauses::{self, survey},
+    target::{Source, Target},
 };
 use anyhow::{Context, Result, bail};
 use std::{env, fs, path::Path, process::Command, thread, time::Duration};

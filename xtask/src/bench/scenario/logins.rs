@@ -1,10 +1,10 @@
 //! Logins, and puts beside them.
 //!
-//! Here the load comes at a fixed pace, whatever the server does; see [`paced`](crate::bench::paced).
+//! Here the load comes at a fixed pace, whatever the server does; see [`paced`](crate::paced).
 
 use super::{Sample, Target, data};
-use crate::bench::{
-    drive::Meter,
+use crate::{
+    bench::drive::Meter,
     paced::{Waits, pace},
 };
 use anyhow::{Result, anyhow};

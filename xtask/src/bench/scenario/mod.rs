@@ -11,8 +11,8 @@ mod watch;
 use super::{
     drive::{self, Client, Load},
     sample::Sample,
-    target::{self, Target},
 };
+use crate::target::Target;
 use anyhow::Result;
 use clap::ValueEnum;
 use logins::Mix;

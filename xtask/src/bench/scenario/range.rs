@@ -1,6 +1,7 @@
 //! Reads: one key, or a thousand.
 
-use super::{Client, Load, Sample, Target, data, drive::drive, target::MAX_ANSWER_BYTES};
+use super::{Client, Load, Sample, Target, data, drive::drive};
+use crate::target::MAX_ANSWER_BYTES;
 use anyhow::Result;
 use bytes::Bytes;
 use oxetcd_api::etcdserverpb::RangeRequest;

@@ -1,7 +1,8 @@
 //! Fan-out: many watchers, few puts. Counted are the events that watchers receive; the time of each runs from
 //! the moment at which its put was sent.
 
-use super::{Sample, Target, data, drive::Meter, target::MAX_ANSWER_BYTES};
+use super::{Sample, Target, data, drive::Meter};
+use crate::target::MAX_ANSWER_BYTES;
 use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
 use futures::future::{try_join, try_join_all};
