@@ -5,8 +5,10 @@
 //! like is checked in [`sources`]. `cargo test -p xtask` runs all of it on this very checkout.
 
 mod arrows;
+mod imports;
 mod manifests;
 mod ratchet;
+mod rooms;
 mod sources;
 mod tables;
 
@@ -41,7 +43,10 @@ fn check(root: &Path) -> Result<Vec<String>> {
     let crates = manifests::read(root)?;
     let mut complaints = arrows::check(&crates, &tables::arrows(&document)?, &tables::fences(&document)?);
     complaints.extend(manifests::check(root, &crates)?);
-    complaints.extend(sources::check(root, &tables::cores(&document)?)?);
+    let sources = sources::read(root)?;
+    complaints.extend(sources::check(root, &sources, &tables::cores(&document)?)?);
+    let folders: Vec<_> = crates.iter().map(|one| one.folder.as_str()).collect();
+    complaints.extend(rooms::check(&folders, &sources));
     Ok(complaints)
 }
 

@@ -26,19 +26,26 @@ pub(crate) fn files(root: &Path) -> Result<Vec<String>> {
     Ok(text.lines().filter(|file| root.join(file).exists()).map(str::to_owned).collect())
 }
 
+/// The text of each of the [`files`], by its path.
+pub(crate) fn read(root: &Path) -> Result<BTreeMap<String, String>> {
+    let read = |file: String| {
+        let text = fs::read_to_string(root.join(&file)).with_context(|| format!("cannot read {file}"))?;
+        Ok((file, text))
+    };
+    files(root)?.into_iter().map(read).collect()
+}
+
 /// Checks every file.
-pub(crate) fn check(root: &Path, cores: &Cores) -> Result<Vec<String>> {
+pub(crate) fn check(root: &Path, files: &BTreeMap<String, String>, cores: &Cores) -> Result<Vec<String>> {
     let limits = ratchet::read(root)?;
     let mut complaints = Vec::new();
-    let files = files(root)?;
-    for file in &files {
-        let text = fs::read_to_string(root.join(file)).with_context(|| format!("cannot read {file}"))?;
-        complaints.extend(check_file(file, &text, &limits));
+    for (file, text) in files {
+        complaints.extend(check_file(file, text, &limits));
         if is_core(file, cores) {
-            complaints.extend(check_core(file, &text));
+            complaints.extend(check_core(file, text));
         }
     }
-    let gone = limits.keys().filter(|path| !files.contains(path));
+    let gone = limits.keys().filter(|path| !files.contains_key(*path));
     complaints.extend(gone.map(|path| format!("xtask/ratchet.txt names {path}, which is gone")));
     Ok(complaints)
 }
