@@ -34,7 +34,7 @@ impl Event {
     /// Decodes [`Event::kv`].
     ///
     /// # Errors
-    /// When the bytes are no `KeyValue`, which means that whoever made the event broke its contract.
+    /// When the bytes are not a `KeyValue`, which means that the event's producer broke its contract.
     pub fn key_value(&self) -> Result<KeyValue, prost::DecodeError> {
         prost::Message::decode(self.kv.clone())
     }

@@ -1,8 +1,8 @@
 //! How large things may be, in one place for all that pass them on.
 //!
-//! What a door lets in must be read, applied, stored, sent to other members and restored by all that come behind it. So
-//! a limit stands here once, at or above what etcd takes, and whoever works with such a thing keeps to it.
-//! `docs/limits.md` is the same table for operators.
+//! An accepted request must be read, applied, stored, replicated and restored by every later stage. So each limit is
+//! defined once, here, at or above etcd's, and every component uses it. `docs/limits.md` is the same table for
+//! operators.
 
 /// Most levels of transactions in one another, the outermost counted. etcd takes as many as `--max-txn-ops`, 128 unless set.
 pub const TXN_LEVELS: usize = 512;

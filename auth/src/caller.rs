@@ -3,9 +3,9 @@
 /// A user as a token or certificate names one, and the revision of the auth store at which that was looked at.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Caller {
-    /// Name of the user; empty for nobody.
+    /// Name of the user; empty for an anonymous caller.
     pub name: String,
-    /// Revision of the auth store; 0 for nobody.
+    /// Revision of the auth store; 0 for an anonymous caller.
     pub revision: u64,
 }
 

@@ -12,7 +12,7 @@ pub enum AuthError {
     /// The name is taken.
     #[error("auth: user already exists")]
     UserExists,
-    /// No name, or nobody said who asks.
+    /// The user name is empty, or the request has no credentials.
     #[error("auth: user name is empty")]
     UserEmpty,
     /// No such user.
@@ -54,7 +54,7 @@ pub enum AuthError {
     /// The token is none of ours, or expired.
     #[error("auth: invalid auth token")]
     InvalidToken,
-    /// The change would lock everybody out, or makes no sense.
+    /// The change would lock all users out, or is invalid.
     #[error("auth: invalid auth management")]
     InvalidManagement,
 }

@@ -89,7 +89,7 @@ impl Jwt {
 /// What a token says, if it is signed so and with this key.
 fn claims(algorithm: Algorithm, token: &str, key: &DecodingKey) -> Option<Value> {
     let mut validation = Validation::new(algorithm);
-    // Times are looked at by whoever knows what time it is.
+    // Expiry is checked separately, against the time that the caller passes in.
     validation.validate_exp = false;
     validation.validate_aud = false;
     validation.required_spec_claims.clear();

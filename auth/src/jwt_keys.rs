@@ -1,7 +1,7 @@
 //! Keys of JWTs: read from PEM, and the public half of a private one.
 //!
-//! Whoever has a private key needs no public one, but if both are given they must belong together. That is found
-//! out by what it means: a token signed with the one must be accepted by the other.
+//! With a private key the public key is optional, but if both are given they must match. That is checked by signing a
+//! token with the one and verifying it with the other.
 
 use crate::JwtError;
 use jsonwebtoken::{Algorithm, DecodingKey, EncodingKey};

@@ -1,9 +1,9 @@
 //! Users, roles, permissions and tokens.
 //!
-//! * [`AuthStore`] is replicated state: users and roles in the tables and encodings of etcd, changed by log
-//!   entries inside the step of whoever applies them. It answers whether a [`Caller`] may do something. Every
-//!   change raises the store's revision; a request that was admitted at an older one is refused when it is
-//!   applied, so that nobody acts on rights that were taken away meanwhile.
+//! * [`AuthStore`] is replicated state: users and roles in the tables and encodings of etcd, changed by log entries
+//!   inside the step that applies them. It answers whether a [`Caller`] may do something. Every change raises the
+//!   store's revision; a request that was admitted at an older one is refused when it is applied, so that no request
+//!   uses permissions that were revoked meanwhile.
 //! * [`Intervals`] is what the permissions of one user come to: the union of ranges.
 //! * [`SimpleTokens`] and [`Jwt`] turn a login into a token and back. Time is an argument.
 //! * [`password`] hashes and compares; it is slow on purpose and belongs on a thread of its own.

@@ -13,7 +13,7 @@ use std::{
 };
 
 pub(crate) const ROOT: &str = "root";
-/// Revision of a store that nobody has changed yet.
+/// Revision of a store that has never been changed.
 const FIRST_REVISION: u64 = 1;
 
 pub(crate) type Result<T = (), E = AuthError> = std::result::Result<T, E>;

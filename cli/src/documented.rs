@@ -1,4 +1,4 @@
-//! docs/commands.md, held to the commands and flags that there are.
+//! Checks docs/commands.md against the existing commands and flags.
 //!
 //! In that file a heading names a command and the rows below it that begin with a flag name its flags. `cargo xtask compat
 //! --coverage` takes its list of commands and flags from there, so that it need not know this crate.

@@ -27,7 +27,7 @@ pub(crate) async fn judge(
     out: &Output,
     check: impl AsyncFn(&str) -> Checked,
 ) -> Result<(), Failure> {
-    // Before the first line: whoever has seen that may press ^C.
+    // Listen before printing the first line: a user who has seen it may press ^C.
     let mut interrupt = if forever { Some(Interrupt::listen()?) } else { None };
     loop {
         let mut healthy = 0;

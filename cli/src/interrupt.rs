@@ -1,4 +1,4 @@
-//! ^C, for commands that have something to put in order before they end.
+//! ^C handling for commands that must clean up before they exit.
 
 use crate::{args::Failure, exit};
 use tokio::signal::unix::{Signal, SignalKind, signal};

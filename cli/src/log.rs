@@ -1,4 +1,4 @@
-//! What happens behind a command, on stderr, a line an event, as etcd's tools log it.
+//! Logging to stderr, one line per event, in the format of etcd's tools.
 
 use std::{fmt, io, path::Path};
 use tracing::{Event, Level, Subscriber, field::Field, field::Visit};

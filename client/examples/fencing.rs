@@ -22,7 +22,7 @@ pub struct Printer {
 }
 
 impl Printer {
-    /// Prints, unless somebody with a higher fence was here before.
+    /// Prints, unless a holder with a higher fence has already printed.
     pub fn print(&mut self, fence: i64, text: &str) -> bool {
         let accepted = fence >= self.highest_fence;
         self.highest_fence = fence.max(self.highest_fence);

@@ -265,7 +265,7 @@ impl Client {
     }
 }
 
-/// Whether a call that had a limit has met it: nobody else ends calls.
+/// Whether a call with a timeout has timed out; nothing else cancels calls.
 fn ran_out(status: &Status) -> bool {
     matches!(status.code(), Code::DeadlineExceeded | Code::Cancelled) && !error::is_dropped(status)
 }

@@ -104,8 +104,8 @@ impl Error {
     }
 }
 
-/// A connection that broke under a call. Only an error of this side has a cause; tonic gives those that it cannot
-/// explain the codes of a server that failed, and nobody would try again.
+/// A connection that broke during a call. Only client-side errors have a source; tonic gives those it cannot classify
+/// the codes of a server failure, which callers would not retry.
 fn broken(status: &Status) -> Option<String> {
     let mut cause = status.source()?;
     while let Some(inner) = cause.source() {
@@ -115,8 +115,8 @@ fn broken(status: &Status) -> Option<String> {
     unclear.then(|| format!("error reading from server: {cause}"))
 }
 
-/// A call that went down with its connection, before or after it was written. Nobody has cancelled it, though hyper calls it
-/// that.
+/// A call that went down with its connection, before or after it was written. It was not cancelled, although hyper
+/// reports it so.
 pub(crate) fn is_dropped(status: &Status) -> bool {
     let mut cause = status.source();
     while let Some(error) = cause {
@@ -177,7 +177,7 @@ pub(crate) const USER_EMPTY: &str = ErrorKind::UserEmpty.message();
 pub(crate) const INVALID_TOKEN: &str = ErrorKind::InvalidAuthToken.message();
 /// Users or roles changed since the token was made.
 pub(crate) const OLD_REVISION: &str = ErrorKind::AuthOldRevision.message();
-/// There is nobody to log in with.
+/// Auth is disabled, so logging in is not possible.
 pub(crate) const AUTH_NOT_ENABLED: &str = ErrorKind::AuthNotEnabled.message();
 /// A learner does not serve this call.
 pub(crate) const NOT_FOR_LEARNER: &str = ErrorKind::NotSupportedForLearner.message();

@@ -29,7 +29,7 @@ static NEXT_HOLDER: AtomicU64 = AtomicU64::new(0);
 
 /// A lease that is being kept alive. Dropping it stops the renewals; the lease then ends after its TTL.
 ///
-/// It is a [`Stream`] of confirmed renewals, too. Nobody has to read them.
+/// It is a [`Stream`] of confirmed renewals, too. Reading them is optional.
 #[derive(Debug)]
 pub struct KeepAlive {
     id: LeaseId,

@@ -46,7 +46,7 @@ impl Client {
         let given =
             self.bearer.is_some() || matches!(self.inner.config.credentials, Some(Credentials::Token(_)));
         let refused = error.is(error::INVALID_TOKEN) || error.is(error::USER_EMPTY);
-        // Whoever is known by a certificate has no token, and yet users may change under a call.
+        // A client authenticated by certificate has no token, but the auth revision may still change during a call.
         !given && (error.is(error::OLD_REVISION) || refused && self.has_password())
     }
 

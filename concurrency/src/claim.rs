@@ -1,9 +1,9 @@
 //! Joining a line, and leaving it again.
 //!
-//! Whoever wants a lock puts a key of its own into the line; the oldest key holds. The care is in giving up: a future can
-//! be dropped at any await, and its key must not stay behind, or everybody after it waits for a lease to end.
-//! So the key is put by a task of its own, which is never dropped half way, and what comes out is a [`Claim`], which
-//! gives the key back unless it is kept, or somebody else in this session wants it.
+//! Each contender puts its own key into the queue; the oldest key holds the lock. Cancellation needs care: a future can
+//! be dropped at any await, and a key left behind would block all later waiters until its lease expires. So a separate
+//! task, which is never dropped half way, puts the key and returns a [`Claim`]. The claim deletes the key unless it is
+//! kept, or another call in this session wants it.
 
 use crate::{
     Error, Kv, ops,
@@ -26,7 +26,7 @@ pub(crate) struct Claim<K: Kv> {
 pub(crate) struct Joined<K: Kv> {
     pub(crate) claim: Claim<K>,
     pub(crate) header: ResponseHeader,
-    /// Whether nobody stands before us.
+    /// Whether our key is first in the queue.
     pub(crate) first: bool,
 }
 
@@ -40,7 +40,7 @@ impl<K: Kv> Claim<K> {
         let (sender, receiver) = oneshot::channel();
         let (kv, line) = (place.kv.clone(), line.clone());
         let work = async move {
-            // If nobody waits for it any more, what was joined is dropped here, and its key given back.
+            // If the caller is gone, the claim is dropped here, which deletes its key.
             let joined = enter(place, line, words, || !sender.is_canceled()).await;
             let _ = sender.send(joined);
         };
@@ -56,7 +56,7 @@ impl<K: Kv> Claim<K> {
         self.revision.unwrap_or_default()
     }
 
-    /// Whether the key is still there, now that nobody stands before it; answers with the header that says so.
+    /// Checks that the key still exists, now that it is first in the queue; if so, returns the response header.
     pub(crate) async fn survived(&self) -> Result<Option<ResponseHeader>, K::Error> {
         self.place.survived(self.revision()).await
     }

@@ -17,7 +17,7 @@ pub struct Election<K> {
 }
 
 impl<K: Kv> Election<K> {
-    /// The election `name`, in which nobody stands for this session yet.
+    /// The election `name`; this session is not a candidate yet.
     pub fn new(session: &Session<K>, name: impl AsRef<[u8]>) -> Self {
         let name = Bytes::copy_from_slice(name.as_ref());
         Election { session: session.clone(), line: ops::line(&name), name, leading: None, header: None }
@@ -87,7 +87,7 @@ impl<K: Kv> Election<K> {
     /// Who leads now, and what it says. Cancel-safe.
     ///
     /// # Errors
-    /// [`Error::NoLeader`] when nobody does; any error of the store.
+    /// [`Error::NoLeader`] when there is no leader; any error of the store.
     pub async fn leader(&self) -> Result<Proclamation, Error<K::Error>> {
         let found = self.session.kv().range(ops::first(&self.line)).await?;
         let kv = found.kvs.into_iter().next().ok_or(Error::NoLeader)?;

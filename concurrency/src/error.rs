@@ -4,10 +4,10 @@
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error<E> {
-    /// The store answers with an error.
+    /// The store returns an error.
     #[error(transparent)]
     Store(#[from] E),
-    /// [`try_lock`](crate::Mutex::try_lock): somebody else holds the lock.
+    /// [`try_lock`](crate::Mutex::try_lock): another session holds the lock.
     #[error("mutex: Locked by another session")]
     Locked,
     /// The lease of the session has ended, and with it every place in a line that it had.
@@ -19,7 +19,7 @@ pub enum Error<E> {
     /// This election's leadership is over, or never began.
     #[error("election: not leader")]
     NotLeader,
-    /// Nobody leads.
+    /// The election has no leader.
     #[error("election: no leader")]
     NoLeader,
     /// The store ended a watch without a reason.

@@ -22,7 +22,7 @@ pub trait Kv: Clone + Send + Sync + 'static {
     /// compacted revision, or an error, is the last item. Dropping the stream ends the watch.
     fn watch(&self, request: WatchCreateRequest) -> BoxStream<'static, Result<WatchResponse, Self::Error>>;
 
-    /// Runs something to its end that nobody waits for: taking back the key of a waiter that was dropped.
+    /// Runs a detached task to completion, such as deleting the key of a dropped waiter.
     fn spawn(&self, work: BoxFuture<'static, ()>);
 }
 

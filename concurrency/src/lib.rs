@@ -18,8 +18,8 @@
 //! clones aside.
 //!
 //! # A lock alone protects nothing
-//! A holder can be stopped for a minute (a virtual machine that is moved, a long pause of a collector) and go on without
-//! knowing that its lease has ended and somebody else holds the lock. No lock service can prevent that. What
+//! A holder can be stopped for a minute (a virtual machine that is moved, a long pause of a collector) and go on
+//! without knowing that its lease has ended and another client holds the lock. No lock service can prevent that. What
 //! helps is a *fence*: whatever the lock protects must refuse a holder that is no longer the newest.
 //!
 //! * For data in the store itself, put [`Mutex::is_owner`] among the comparisons of every transaction: it

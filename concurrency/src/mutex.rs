@@ -18,7 +18,7 @@ struct Held {
     key: Bytes,
     revision: i64,
     header: ResponseHeader,
-    /// It is being released, and perhaps nobody heard whether it was.
+    /// A release has started, and its outcome may be unknown.
     released: bool,
 }
 
@@ -45,10 +45,10 @@ impl<K: Kv> Mutex<K> {
         self.take(joined.claim, header)
     }
 
-    /// Takes the lock if nobody holds it. May be dropped as [`lock`](Mutex::lock) may.
+    /// Takes the lock if it is free. May be dropped as [`lock`](Mutex::lock) may.
     ///
     /// # Errors
-    /// [`Error::Locked`] when somebody does; otherwise those of [`lock`](Mutex::lock).
+    /// [`Error::Locked`] when another session holds it; otherwise those of [`lock`](Mutex::lock).
     pub async fn try_lock(&mut self) -> Result<(), Error<K::Error>> {
         let joined = self.join().await?;
         if !joined.first {

@@ -1,8 +1,8 @@
 //! Following an election.
 //!
-//! Two states in turn. Nobody leads, or it is not known who: look, and if there is nobody, watch the whole line for the
-//! first who comes. Somebody leads: watch that one key, for new words and for its end. Leaders that were short-lived
-//! may be missed; the last one never is.
+//! Two states alternate. With no known leader: look it up, and if there is none, watch the prefix for the first
+//! candidate. With a leader: watch its key for new values and for deletion. Leaders that were short-lived may be
+//! missed; the last one never is.
 
 use crate::{Error, Kv, ops};
 use bytes::Bytes;
@@ -43,8 +43,7 @@ impl<K: Kv> Observer<K> {
         Observer { line, words: words.boxed() }
     }
 
-    /// The next words; the first are those of the leader of now, if there is one. Waits while nobody leads.
-    /// Cancel-safe.
+    /// The next proclamation, starting with the current leader's, if any. Waits while there is no leader. Cancel-safe.
     ///
     /// # Errors
     /// Any error of the store. The next call begins anew.
@@ -92,7 +91,7 @@ impl<K: Kv> State<K> {
         }
     }
 
-    /// Looks who leads, or waits until somebody does.
+    /// Looks up the leader, or waits until there is one.
     async fn find(&mut self) -> Result<(), Error<K::Error>> {
         let found = self.kv.range(ops::first(&self.line)).await?;
         let header = found.header.unwrap_or_default();

@@ -15,7 +15,7 @@ use oxetcd_api::{
     mvccpb::KeyValue,
 };
 
-/// The line that everybody stands in who wants `name`: keys of this prefix, the oldest first.
+/// The key prefix of the wait queue for `name`; the oldest key is first.
 pub(crate) fn line(name: &[u8]) -> Bytes {
     let mut prefix = BytesMut::with_capacity(name.len() + 1);
     prefix.put_slice(name);

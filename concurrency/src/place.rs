@@ -1,10 +1,10 @@
 //! The key of one session in one line, and how it is given back.
 //!
-//! Requests travel, and may arrive long after whoever sent them has gone on. So every claim writes the key, if only to give
-//! it another revision, and a key is deleted only as it was last seen: a deletion that comes late hits nobody who
-//! has claimed the key since, in this process or in another one.
+//! A request may arrive long after its sender has moved on. So every claim writes the key, if only to bump its
+//! revision, and a delete is conditional on the revision last seen: a late delete cannot affect a newer claim, from
+//! this process or another.
 //!
-//! What must happen whether or not somebody waits for it (deletions above all) runs as a task of its own.
+//! Work that must finish even if its caller is dropped (deletes above all) runs as a separate task.
 
 use crate::{
     Error, Kv, ops,
@@ -41,7 +41,7 @@ pub(crate) struct Place<K> {
 }
 
 impl<K: Kv> Place<K> {
-    /// Deletes the key in the background, unless somebody claims it meanwhile. The answer is that to the first try.
+    /// Deletes the key in the background, unless it is claimed meanwhile. Yields the first attempt's result.
     pub(crate) fn clear(&self, at: Stamp) -> oneshot::Receiver<Result<Option<ResponseHeader>, K::Error>> {
         let (sender, receiver) = oneshot::channel();
         let place = self.clone();
@@ -50,7 +50,7 @@ impl<K: Kv> Place<K> {
             for _ in 0..ATTEMPTS {
                 let cleared = place.delete(at, sender.as_ref()).await;
                 let failed = cleared.is_err();
-                // Whoever wanted to know may be gone.
+                // The caller may be gone.
                 let _ = sender.take().map(|sender| sender.send(cleared));
                 if !failed || !place.standing.is_idle(&place.key) {
                     break;
@@ -61,8 +61,8 @@ impl<K: Kv> Place<K> {
         receiver
     }
 
-    /// Deletes the key made at `at.created`. One that has changed since is deleted too, if certainly nobody has claimed it:
-    /// in a session of our own nobody here wants it; elsewhere somebody still waits for its end.
+    /// Deletes the key created at `at.created`. A key modified since is deleted too if it is certainly unclaimed: in
+    /// our own session, if no local call wants it; in a detached one, if the caller still awaits the delete.
     async fn delete<T>(
         &self,
         mut at: Stamp,
@@ -86,7 +86,7 @@ impl<K: Kv> Place<K> {
     /// Whether the key made at `created` is still there.
     pub(crate) async fn survived(&self, created: i64) -> Result<Option<ResponseHeader>, K::Error> {
         if self.done.is_some() {
-            // Whoever else wants the key is known here, and lets it be.
+            // All other claimants of the key are local, and leave it alone.
             let found = self.kv.range(ops::get(self.key.clone())).await?;
             let survived = found.kvs.first().is_some_and(|kv| kv.create_revision == created);
             return Ok(found.header.filter(|_| survived));
@@ -106,8 +106,8 @@ impl<K: Kv> Place<K> {
         Ok(response.succeeded.then_some(header))
     }
 
-    /// Writes other words into the key made at `created`. Never over what was written after somebody stopped waiting for
-    /// this, as `wanted` tells.
+    /// Writes a new value to the key created at `created`. Never overwrites a value written after the caller stopped
+    /// waiting, which `wanted` reports.
     ///
     /// # Errors
     /// [`Error::NotLeader`] when the key is gone; [`Error::Canceled`] when it is wanted no more; any error of the store.
@@ -132,8 +132,8 @@ impl<K: Kv> Place<K> {
         Err(Error::Canceled)
     }
 
-    /// The answer to a claim was lost. Its key may be there, or come at any time, and nobody would hold it: until the session
-    /// is over, what appears is deleted unless somebody here wants it.
+    /// The response to a claim was lost. Its key may exist, or appear later, without an owner: until the session ends,
+    /// the key is deleted whenever it appears, unless a local call wants it.
     pub(crate) fn doubt(&self) {
         let Some(done) = self.done.clone() else { return };
         if self.standing.doubt(&self.key, true) {
@@ -147,7 +147,7 @@ impl<K: Kv> Place<K> {
         self.kv.spawn(work.boxed());
     }
 
-    /// Deletes what is there, if nobody here wants it.
+    /// Deletes the key if it exists and no local call wants it.
     fn look(&self) {
         let place = self.clone();
         let work = async move {
@@ -160,7 +160,7 @@ impl<K: Kv> Place<K> {
         self.kv.spawn(work.boxed());
     }
 
-    /// Answers with the revision up to which nothing is left to delete.
+    /// Returns the revision up to which nothing is left to delete.
     async fn delete_unwanted(&self) -> Result<i64, K::Error> {
         let found = self.kv.range(ops::get(self.key.clone())).await?;
         if let Some(kv) = found.kvs.first()

@@ -25,7 +25,7 @@ use std::{
 pub struct Session<K> {
     kv: K,
     lease: LeaseId,
-    /// `None`: somebody else keeps the lease alive.
+    /// `None`: the lease is kept alive elsewhere.
     keeping: Option<Arc<Keeping>>,
     standing: Arc<Standing>,
 }
@@ -52,8 +52,8 @@ impl Alive {
 }
 
 impl<K: Kv> Session<K> {
-    /// A session over a lease that somebody else keeps alive. It is never [`done`](Session::done): only the
-    /// store can say that the lease has ended.
+    /// A session over a lease that is kept alive elsewhere. It is never [`done`](Session::done): only the store can say
+    /// that the lease has ended.
     pub fn detached(kv: K, lease: LeaseId) -> Self {
         Session { kv, lease, keeping: None, standing: Arc::default() }
     }
@@ -87,7 +87,7 @@ impl<K: Kv> Session<K> {
         }
     }
 
-    /// Stops the renewals and leaves the lease to its TTL, or to somebody else.
+    /// Stops the renewals and leaves the lease to its TTL, or to another owner.
     pub fn orphan(&self) -> LeaseId {
         if let Some(keeping) = &self.keeping {
             keeping.alive.set(None);
@@ -176,7 +176,7 @@ impl<K: Leases> Session<K> {
     }
 }
 
-/// Notes renewals until there are no more, or nobody wants them.
+/// Records renewals until their stream ends or the session no longer needs them.
 async fn keep(
     mut renewals: BoxStream<'static, crate::Renewal>,
     alive: Arc<Alive>,

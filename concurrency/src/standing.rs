@@ -1,7 +1,7 @@
 //! What one session wants in its lines, as far as this process knows.
 //!
-//! A session has one key in a line, however many calls and handles want it. Whoever stops wanting it must know whether
-//! somebody else still does, and whether the key was this session's to begin with.
+//! A session has one key in a queue, however many calls and handles want it. A call that gives it up must know whether
+//! another still wants it, and whether the key was this session's to begin with.
 
 use bytes::Bytes;
 use std::{
@@ -23,11 +23,11 @@ pub(crate) struct Stamp {
 pub(crate) enum Found {
     /// No key: it has made one.
     Nothing,
-    /// A key that waits, and that nobody holds therefore.
+    /// A key that is not first in its queue, and therefore not held.
     Waiting,
-    /// A key that is the first of its line. Unless we know it, somebody with the same lease may hold it of whom we know
-    /// nothing. Where others claim keys with that lease, `before` is the revision of its last change before the claim: if
-    /// that is not the one we know, one of them has claimed it since.
+    /// A key that is the first of its queue. If it is new to us, an unknown client with the same lease may hold it.
+    /// Where others claim keys with that lease, `before` is the revision of its last change before the claim: if that
+    /// is not the one we know, one of them has claimed it since.
     First { before: Option<i64> },
 }
 
@@ -43,7 +43,7 @@ struct Entry {
     held: bool,
     /// The key as last seen.
     key: Option<Stamp>,
-    /// Perhaps it is held by somebody with the same lease of whom we know nothing.
+    /// An unknown client with the same lease may hold it.
     foreign: bool,
     /// An answer was lost: what it was about may come to be at any time.
     doubtful: bool,
@@ -105,7 +105,7 @@ impl Standing {
         known.filter(|known| known.created == created).unwrap_or(Stamp { created, changed: 0 })
     }
 
-    /// A call gives up. Answers with the key to delete, if nobody here wants it any more.
+    /// A call gives up. Returns the key to delete, if no local call wants it any more.
     pub(crate) fn give_up(&self, key: &Bytes) -> Option<Stamp> {
         self.at(key, |entry| {
             entry.claims = entry.claims.saturating_sub(1);
@@ -113,7 +113,7 @@ impl Standing {
         })
     }
 
-    /// A holder lets go. Answers with whether nobody here wants the key any more.
+    /// A holder releases the key. Returns whether no local call wants it any more.
     pub(crate) fn let_go(&self, key: &Bytes) -> bool {
         self.at(key, |entry| {
             entry.held = false;
@@ -121,7 +121,7 @@ impl Standing {
         })
     }
 
-    /// Whether nobody here wants the key.
+    /// Whether no local call wants the key.
     pub(crate) fn is_idle(&self, key: &Bytes) -> bool {
         self.at(key, |entry| entry.is_idle())
     }
@@ -131,7 +131,7 @@ impl Standing {
         self.at(key, |entry| entry.key = entry.key.filter(|known| known.created != created));
     }
 
-    /// Notes whether an answer about the key is missing; answers with what was known before.
+    /// Notes whether an answer about the key is missing; returns what was known before.
     pub(crate) fn doubt(&self, key: &Bytes, doubtful: bool) -> bool {
         self.at(key, |entry| {
             // What was found there may have been ours.

@@ -14,8 +14,8 @@ use oxetcd_api::{
 };
 use std::pin::pin;
 
-/// Waits until nobody is before `claim`, and makes sure that its key has survived the wait. Answers with the
-/// header of the answer that says so.
+/// Waits until `claim` is first in the queue, and checks that its key still exists. Returns the header of that check's
+/// response.
 pub(crate) async fn wait<K: Kv>(
     session: &Session<K>,
     line: &Bytes,

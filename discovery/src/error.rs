@@ -11,7 +11,7 @@ pub enum DiscoveryError {
     /// The service does not take us.
     #[error("discovery: {0}")]
     Client(#[from] Error),
-    /// Nobody has said how many members there are to be.
+    /// The cluster size has not been registered.
     #[error("discovery: size key not found")]
     SizeNotFound,
     /// The size is no number from 1.

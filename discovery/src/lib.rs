@@ -1,9 +1,9 @@
 //! Discovery: the members of a new cluster find each other through another etcd cluster, the service.
 //!
-//! Whoever sets up a cluster puts its size at `/_etcd/registry/TOKEN/_config/size` of the service, with a token that was
-//! never used. Each member then writes its name and peer URLs to `/_etcd/registry/TOKEN/members/ID` and waits until as many
-//! have done so. The first of them, by the revision at which they came, are the cluster; one that comes too late is told
-//! that it is full.
+//! The operator puts the cluster's size at `/_etcd/registry/TOKEN/_config/size` of the service, with a token that was
+//! never used. Each member then writes its name and peer URLs to `/_etcd/registry/TOKEN/members/ID` and waits until as
+//! many have done so. The first of them, by the revision at which they came, are the cluster; one that comes too late
+//! is told that it is full.
 //!
 //! ```no_run
 //! # async fn example() -> Result<(), oxetcd_discovery::DiscoveryError> {

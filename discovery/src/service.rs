@@ -19,7 +19,7 @@ pub struct Service {
     pub keep_alive_time: Duration,
     /// Longest wait for that.
     pub keep_alive_timeout: Duration,
-    /// User to log in as; empty for nobody. A password may stand behind a colon.
+    /// User to log in as, as `name` or `name:password`; empty for no login.
     pub user: String,
     /// Its password.
     pub password: String,

@@ -19,7 +19,7 @@ use std::{
 /// Names the one name server to ask, `ADDRESS:PORT`, instead of those of this machine.
 pub const NAME_SERVER_VARIABLE: &str = "OXETCD_NAME_SERVER";
 
-/// Who is asked when this machine's settings name nobody.
+/// The name server used when this machine's configuration lists none.
 const LOCAL: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 53);
 
 /// Where this machine says whom to ask.
@@ -27,7 +27,7 @@ const SETTINGS: &str = "/etc/resolv.conf";
 /// Names that may stand for another one after another.
 const ALIASES_MAX: usize = 8;
 
-/// Somebody to ask.
+/// A DNS resolver.
 #[derive(Clone, Debug)]
 pub struct Resolver {
     inner: TokioResolver,
@@ -58,7 +58,7 @@ impl Resolver {
                 || io::Error::other(format!("{NAME_SERVER_VARIABLE} is no ADDRESS:PORT: {}", text.display()));
             return address.map(Resolver::asking).ok_or_else(wrong);
         }
-        // Without settings whoever answers on this machine is asked.
+        // Without a configuration, use the name server on localhost.
         Ok(std::fs::read_to_string(SETTINGS)
             .ok()
             .and_then(|text| of_settings(&text))
@@ -79,7 +79,7 @@ impl Resolver {
     /// Where a service is offered, the places to prefer first.
     ///
     /// # Errors
-    /// When nobody answers, or there is no such record.
+    /// When no name server responds, or there is no such record.
     pub async fn places(&self, service: &str, domain: &str) -> Result<Vec<Place>, LookupError> {
         let name = format!("_{service}._tcp.{domain}");
         let failed = |reason| LookupError { name: name.clone(), server: self.server, reason };
@@ -106,7 +106,7 @@ impl Resolver {
 }
 
 impl Resolver {
-    /// The names of an address, without their final dots; none when nobody knows any.
+    /// The names of an address, without their final dots; none when the lookup finds none.
     pub async fn names(&self, address: IpAddr) -> Vec<String> {
         let found = self.inner.reverse_lookup(address).await;
         let name = |name: String| name.trim_end_matches('.').to_owned();
@@ -114,7 +114,7 @@ impl Resolver {
     }
 }
 
-/// Reads the machine's settings. Options that are not known here change how somebody is asked, not who.
+/// Parses `resolv.conf`. Unknown options are skipped: they affect how servers are queried, not which.
 fn of_settings(text: &str) -> Option<Resolver> {
     let known = |line: &&str| {
         ["nameserver", "search", "domain"].contains(&line.split_whitespace().next().unwrap_or(""))

@@ -35,8 +35,8 @@ pub struct TimeToLive {
 }
 
 impl LeaseBook {
-    /// Reads the leases that are stored. No key hangs on them yet: whoever reads the keys attaches them.
-    /// The book is not primary.
+    /// Reads the leases that are stored. No keys are attached yet: the caller attaches them as it loads the keys. The
+    /// book is not primary.
     ///
     /// # Errors
     /// When the table cannot be read, or holds something that is no lease.

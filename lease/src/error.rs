@@ -16,9 +16,8 @@ pub enum LeaseError {
     /// Only the primary knows when leases expire.
     #[error("not a primary lessor")]
     NotPrimary,
-    /// The lease is over and waits for its revocation. Whoever wanted to renew it asks again after the next
-    /// revocation or change of leader: the answer is then [`LeaseError::NotFound`] or
-    /// [`LeaseError::NotPrimary`].
+    /// The lease is over and waits for its revocation. The renewing caller retries after the next revocation or change
+    /// of leader: the result is then [`LeaseError::NotFound`] or [`LeaseError::NotPrimary`].
     #[error("lease has expired and is being revoked")]
     Expired,
 }

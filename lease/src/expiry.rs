@@ -15,8 +15,8 @@ pub struct Renewal {
 }
 
 impl LeaseBook {
-    /// Starts the clock: every lease gets what was last stored of its TTL plus `extend_ms`, which makes up for
-    /// the time in which nobody counted. Deadlines that come too thick are moved back, never forward.
+    /// Starts the clock: every lease gets what was last stored of its TTL plus `extend_ms`, which makes up for the time
+    /// without a primary. Deadlines that are too dense are postponed, never advanced.
     pub fn promote(&mut self, now_ms: u64, extend_ms: u64) {
         self.stop_clock();
         self.primary = true;

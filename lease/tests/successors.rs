@@ -111,7 +111,7 @@ impl Cluster {
         *until = (*until).max(renewed_ms + TTL_S as u64 * 1000);
     }
 
-    /// Nobody is given less than was promised.
+    /// No lease has less time left than was promised.
     fn judge(&self) {
         for (id, until) in &self.promised {
             let left_s = self.primary.time_to_live(self.now, *id, false).unwrap().remaining_s as u64;

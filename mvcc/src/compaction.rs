@@ -1,10 +1,10 @@
 //! Compaction: forgetting superseded versions.
 //!
-//! It is declared by one log entry, in the step of that entry: from then on nobody reads below its revision,
-//! and a mark says that it is owed. The removal itself is run by the caller in small pieces, each of which
-//! takes up to `limit` records, in order of revision: a record that the compacted revision does not see any
-//! more is deleted, and its key's history shortened. All the way the records are hashed, for members compare
-//! these hashes. A crash loses nothing: the mark is there, and the work begins anew.
+//! It is declared by one log entry, in the step of that entry: from then on reads below its revision fail, and a mark
+//! says that it is owed. The removal itself is run by the caller in small pieces, each of which takes up to `limit`
+//! records, in order of revision: a record that the compacted revision does not see any more is deleted, and its key's
+//! history shortened. All the way the records are hashed, for members compare these hashes. A crash loses nothing: the
+//! mark is there, and the work begins anew.
 
 use crate::{Error, Result, Store, hash::Hasher, marks, record, scan::Scan, shared::Shared};
 use bytes::Bytes;

@@ -67,7 +67,7 @@ impl Store {
     /// The hash of all records up to `revision` (0: up to now), and the revision of now. That of a recent
     /// compaction is answered from memory, also when its revision is compacted away since.
     ///
-    /// Reads every record; runs for as long as that takes, without holding anybody up.
+    /// Reads every record, however long that takes, without blocking readers or writers.
     ///
     /// # Errors
     /// [`Error::Compacted`] and [`Error::FutureRevision`] for a revision out of reach.

@@ -1,9 +1,9 @@
 //! The index: from a key to the revisions of its records.
 //!
-//! One tree behind one lock. Nobody holds the lock for long: a writer takes it for one key, a reader that goes
-//! through a range ([`Walk`]) takes it for a handful of keys at a time and finds its place again by a key.
-//! What changes between two handfuls does not matter to it: versions that are newer than its revision are not
-//! looked at, and versions that it needs are not compacted away while its revision is pinned.
+//! One tree behind one lock. No thread holds the lock for long: a writer takes it for one key, a reader that goes
+//! through a range ([`Walk`]) takes it for a handful of keys at a time and finds its place again by a key. What changes
+//! between two handfuls does not matter to it: versions that are newer than its revision are not looked at, and
+//! versions that it needs are not compacted away while its revision is pinned.
 
 use crate::{
     history::{History, Place},

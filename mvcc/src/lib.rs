@@ -46,12 +46,12 @@
 //!
 //! # Who may do what, when
 //!
-//! There is one writer at a time: whoever holds the write buffer's step. Its changes are put into the index
-//! and the buffer at once and become visible all together when the transaction ends and the current revision
-//! moves on, because readers look at versions up to their revision only. Any number of readers work meanwhile.
-//! A reader of a range holds the index's lock for a leaf of the tree at a time, and pins its revision, which
-//! holds back the removal of records (not the compaction's announcement). A compaction works through the
-//! records in small pieces between all of them. Nobody waits for anybody longer than a handful of keys takes.
+//! There is one writer at a time: the holder of the write buffer's step. Its changes are put into the index and the
+//! buffer at once and become visible all together when the transaction ends and the current revision moves on, because
+//! readers look at versions up to their revision only. Any number of readers work meanwhile. A reader of a range holds
+//! the index's lock for a leaf of the tree at a time, and pins its revision, which holds back the removal of records
+//! (not the compaction's announcement). A compaction works through the records in small pieces between all of them. No
+//! thread waits for another longer than a handful of keys takes.
 //!
 //! # Where to read on
 //!

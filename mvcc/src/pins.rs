@@ -1,7 +1,7 @@
 //! Pinned revisions: what readers at work still need.
 //!
-//! A compaction declares its revision at once, and from then on nobody can begin to read below it. Records are
-//! removed later, and only when no reader that began before is still at work below.
+//! A compaction declares its revision at once, and from then on no read can begin below it. Records are removed later,
+//! and only when no reader that began before is still at work below.
 
 use parking_lot::Mutex;
 use std::{

@@ -9,8 +9,8 @@ use std::sync::Arc;
 
 /// A multi-version key-value store over a write buffer. Clones are handles to the same store.
 ///
-/// Any thread may read. Writes come from one thread at a time: whoever holds the buffer's [`Step`].
-/// They are lost with the store unless the caller runs [`Buffer::commit`].
+/// Any thread may read. Writes come from one thread at a time: the holder of the buffer's [`Step`]. They are lost with
+/// the store unless the caller runs [`Buffer::commit`].
 #[derive(Clone)]
 pub struct Store {
     pub(crate) shared: Arc<Shared>,
@@ -38,7 +38,7 @@ impl Store {
     }
 
     /// Serves a range request from what is committed now. It stays consistent whatever is written or compacted
-    /// meanwhile, and holds nobody up.
+    /// meanwhile, and blocks no other request.
     ///
     /// # Errors
     /// [`Error::Compacted`] and [`Error::FutureRevision`] for a revision out of reach.

@@ -22,7 +22,7 @@ use std::slice::Iter;
 /// Whether ranges inside a transaction are worked out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Ranges {
-    /// Yes: somebody waits for the answer.
+    /// Yes: a client is waiting for the response.
     Execute,
     /// No: only the changes matter. The answer's ranges hold nothing but a header.
     Skip,

@@ -212,7 +212,7 @@ fn a_pin_keeps_its_revision_until_it_is_dropped() {
     assert_eq!(compaction.removed(), 1);
 }
 
-/// Whoever has a turn in the pause of a long answer may write, commit and compact. The answer is of one revision all the same.
+/// Writes, commits and compactions may run while a long read pauses. Its response is still of a single revision.
 #[test]
 fn a_long_answer_pauses_where_others_may_do_anything() {
     use oxetcd_api::etcdserverpb::{RequestOp, TxnRequest, request_op::Request};

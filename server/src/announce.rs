@@ -1,4 +1,4 @@
-//! What operators look for first in a log: which settings are in force, whoever has set them.
+//! Logs what operators look for first: the effective settings, whatever their source.
 //!
 //! Names, order and forms are those of etcd's line, for scripts read them. What only Go has (its version, its processors) is left
 //! out.

@@ -48,7 +48,7 @@ pub fn run(args: &[String], env: &[(String, String)]) -> Exit {
     for notice in notices.iter().filter(|notice| notice.level >= Level::Warn) {
         let problem = notice.fields.iter().find(|(name, _)| *name == "problem").map(|(_, problem)| problem);
         match problem.and_then(|problem| problem.as_str()).filter(|_| notice.message == UNKNOWN_KEY) {
-            // A start would go on without it; whoever checks wants to know.
+            // Startup ignores an unknown key, but a check reports it as an error.
             Some(problem) => findings.errors.push(problem.to_owned()),
             None => findings.warnings.push(words(notice)),
         }

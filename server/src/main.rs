@@ -63,7 +63,7 @@ fn log_and_run(
     let outcome = match runtime {
         Ok(runtime) => {
             let outcome = runtime.block_on(program);
-            // Somebody's name may still be looked up.
+            // A DNS lookup may still be running.
             runtime.shutdown_timeout(LEFTOVERS);
             outcome
         }
@@ -80,7 +80,7 @@ async fn member(config: Config) -> Result<(), String> {
     let mut signals = Signals::new()?;
     let member = tokio::select! {
         member = Member::start(config) => member?,
-        // A start waits for other members, for ever perhaps. Nobody is served yet, and what was written is durable.
+        // Startup may wait for peers indefinitely. No client is served yet, and all writes are durable.
         () = signals.any() => return Ok(()),
     };
     notify::ready();

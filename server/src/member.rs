@@ -123,7 +123,7 @@ impl Member {
         announce(&config);
         check_finished(&config.member.data_dir)?;
         let config = discover::first_members(config).await?;
-        // Before anybody can reach this member: founders that start together do not wait for each other.
+        // Before any peer can reach this member: founders that start together do not wait for each other.
         let secure = Secure::of(&config)?;
         let client = PeerClient::new(secure.dialer.clone());
         let returns = join::has_log(&config);
@@ -258,7 +258,7 @@ impl Member {
 
     /// Sends clients elsewhere: a member that was removed can answer nothing any more.
     async fn dismiss_clients(&self) {
-        // Whoever asked for the removal here is told first.
+        // The client that requested the removal here gets its response first.
         let applied = self.shared.when_applied(self.shared.progress().committed);
         let _ = tokio::time::timeout(LEAVE_AFTER, applied).await;
         self.closing.cancel();

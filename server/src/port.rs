@@ -1,4 +1,4 @@
-//! What is spoken on a port for clients: gRPC and HTTP together, or, with `--listen-client-http-urls`, each on ports of its own.
+//! The protocols of a client port: gRPC and HTTP together, or on separate ports with `--listen-client-http-urls`.
 
 use crate::{apis::Apis, http::Text};
 use http::{StatusCode, header::CONTENT_TYPE};

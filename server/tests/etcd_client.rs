@@ -1,4 +1,4 @@
-//! The crate `etcd-client`, which nobody here wrote, against our server.
+//! The third-party crate `etcd-client` against our server.
 
 mod support;
 
@@ -102,7 +102,7 @@ async fn leases() -> Outcome {
     keeper.keep_alive().await?;
     let answer = answers.message().await?.ok_or("the stream ended")?;
     assert_eq!(answer.ttl(), left.granted_ttl());
-    // Nobody keeps it alive from here on: the key goes with it, and a watcher is told.
+    // The lease is no longer renewed: the key expires with it, and a watcher is notified.
     let mut events = client.watch("leased", None).await?;
     loop {
         let answer = events.message().await?.ok_or("the watch ended")?;

@@ -8,9 +8,9 @@
 //!   reads  ->   looked at      then this        then this
 //! ```
 //!
-//! A [`Step`] is the unit of atomicity: everything written in one step reaches the engine in one commit, so
-//! the applied index always fits the data beside it. Readers look at the layers *before* the engine: a layer
-//! is dropped only after its commit, hence whoever misses a record in the layers finds it in the engine.
+//! A [`Step`] is the unit of atomicity: everything written in one step reaches the engine in one commit, so the applied
+//! index always fits the data beside it. Readers look at the layers *before* the engine: a layer is dropped only after
+//! its commit, hence a reader that misses a record in the layers finds it in the engine.
 //!
 //! A step that was cut off ([`Step::fail`], or a panic) leaves half of a change behind. The engine must never get that:
 //! nothing is committed any more, and the member starts again from its log.

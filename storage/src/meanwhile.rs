@@ -3,15 +3,15 @@
 //! That is how a defragmentation goes on beside commits: copy one view, then repeat on the copy what came meanwhile, in
 //! rounds that get shorter, until so little is left that commits can wait for it.
 //!
-//! The batches share their keys and values with whoever committed them, so that keeping them costs what the caller's
-//! memory of them costs. That has a limit: when it is reached, commits wait until the copy has taken what there is.
+//! The batches share their keys and values with the committer, so that keeping them costs what the caller's memory of
+//! them costs. That has a limit: when it is reached, commits wait until the copy has taken what there is.
 
 use crate::{Batch, Op, Result};
 use parking_lot::{Condvar, Mutex, MutexGuard};
 
 /// Bytes of batches from which on commits wait.
 const LIMIT_BYTES: usize = 128 << 20;
-/// Bytes and changes that may be left for the moment in which nobody can commit.
+/// Bytes and changes that may be left for the final phase, in which commits are blocked.
 const LITTLE_BYTES: usize = 256 << 10;
 const LITTLE_OPS: usize = 500;
 /// Rounds of catching up. More than a few means that commits come as fast as that goes, and then they have to wait for

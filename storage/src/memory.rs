@@ -2,8 +2,8 @@
 //! engine of simulations and tests, and a real choice for caches (`--backend memory`): the write-ahead log
 //! still makes the member durable, a restart replays it.
 //!
-//! A commit works on copies of the maps, which are free until written, and then puts them in place: readers
-//! and checkpoints keep what they had, and nobody waits for a batch.
+//! A commit works on copies of the maps, which are free until written, and then puts them in place: readers and
+//! checkpoints keep what they had, and no reader waits for a batch.
 
 use crate::{
     Batch, Checkpoint, Durability, Engine, Error, Result, Size, Table, Visit, sorted_map::SortedMap,

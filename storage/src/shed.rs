@@ -1,8 +1,8 @@
 //! Giving the room of large files back, a little at a time.
 //!
-//! Removing a file of a gigabyte at once keeps the file system's journal busy, and whoever flushes another file behind
-//! the same journal - the write-ahead log, above all - waits for it: 70 to 160 ms were seen. So a file that is no longer
-//! needed loses its name first, and then its end, piece by piece, with rests in between, on a thread of its own. What a
+//! Removing a file of a gigabyte at once keeps the file system's journal busy, and a sync of another file on the same
+//! journal - the write-ahead log, above all - waits for it: 70 to 160 ms were seen. So a file that is no longer needed
+//! loses its name first, and then its end, piece by piece, with rests in between, on a thread of its own. What a
 //! process does not come to before it ends, the system does then.
 
 use std::{

@@ -1,4 +1,4 @@
-//! A port of loopback that nobody takes before the process that it is meant for.
+//! A loopback port that stays free until the process that it is meant for binds it.
 //!
 //! The usual way, to listen on port 0, to read the number and to close, leaves a port of the system's *ephemeral* range:
 //! any connection that any program opens a moment later may get that number for its own end, and a member that is to
@@ -27,8 +27,8 @@ const EPHEMERAL_RANGE: &str = "/proc/sys/net/ipv4/ip_local_port_range";
 /// Claims of this process; they end with it.
 static CLAIMS: Mutex<Vec<UnixListener>> = Mutex::new(Vec::new());
 
-/// A port of 127.0.0.1 on which nobody listens, and which no other caller of this function gets as long as this process
-/// lives. The number is another one in each call.
+/// A port of 127.0.0.1 on which nothing listens, and which no other caller of this function gets as long as this
+/// process lives. The number is another one in each call.
 ///
 /// # Panics
 ///

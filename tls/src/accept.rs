@@ -16,12 +16,12 @@ use std::{fmt, io, net::IpAddr, pin::Pin, sync::Arc, time::Duration};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio_rustls::{LazyConfigAcceptor, server::TlsStream};
 
-/// How long, and for how many bytes, one who is refused is still listened to: a socket closed on bytes that nobody read
-/// is reset, and the reason that was sent would be lost.
+/// How long, and for how many bytes, a rejected connection is drained: closing a socket with unread data resets it, and
+/// the alert that was sent would be lost.
 const FAREWELL: Duration = Duration::from_secs(1);
 const FAREWELL_BYTES: u64 = 64 << 10;
 
-/// How long somebody may be asked for the names of an address.
+/// Timeout of a reverse DNS lookup.
 const NAMES_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Finds the names of an address.

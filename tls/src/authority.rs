@@ -1,6 +1,6 @@
 //! An authority that issues certificates: for tests, and to try a cluster with TLS on one machine.
 //!
-//! It is as small as that allows: one level, ECDSA keys, nothing remembered. Whoever needs an authority for longer has one.
+//! It is minimal: one level, ECDSA keys, no stored state. It is not meant as a long-lived CA.
 
 use crate::TlsError;
 use rcgen::{

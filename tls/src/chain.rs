@@ -95,7 +95,7 @@ impl Search<'_> {
         false
     }
 
-    /// Whether `parent` may vouch for somebody with `between` others below it.
+    /// Whether `parent` may sign a chain with `between` intermediates below it.
     fn may_vouch(&self, parent: &Certificate, is_end: bool, between: usize) -> bool {
         let (from, to) = parent.valid_s;
         let is_authority = match parent.is_authority {

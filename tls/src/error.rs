@@ -55,7 +55,7 @@ pub enum TlsError {
         /// What is wrong with it.
         problem: String,
     },
-    /// A cipher suite that nobody knows.
+    /// An unknown cipher suite.
     #[error("unexpected TLS cipher suite {0:?}")]
     Suite(String),
     /// Settings that leave nothing to agree on.

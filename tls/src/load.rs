@@ -147,7 +147,7 @@ pub(crate) fn system_authorities() -> Vec<Certificate> {
     rustls_native_certs::load_native_certs().certs.iter().filter_map(certificate::read).collect()
 }
 
-/// Serial numbers that were revoked, of all lists in a file. As with etcd the file itself is trusted, whoever signed it.
+/// Revoked serial numbers from all CRLs in a file. As in etcd, the file is trusted: signatures are not checked.
 ///
 /// # Errors
 /// When there is no list, or one that cannot be read.

@@ -1,8 +1,8 @@
 //! PEM files as people save them.
 //!
-//! A byte-order mark, line ends of another system, notes between the blocks and blocks without a line break between them make no
-//! difference. What begins like a block and is none is an error that names it: an authority or a revocation that is passed over
-//! in silence lets somebody in, or keeps somebody out.
+//! A byte-order mark, line ends of another system, notes between the blocks and blocks without a line break between
+//! them make no difference. A malformed block is an error that names it: silently skipping a CA or a CRL would reject a
+//! valid client or admit a revoked one.
 
 use base64::{
     Engine,

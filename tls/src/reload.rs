@@ -1,7 +1,7 @@
 //! Something made from files, and made anew when they change.
 //!
-//! Whoever needs it asks, and asking looks at the files' sizes and times: a few system calls beside a handshake's
-//! arithmetic. The look comes before the reading, so that a change in between is seen at the next handshake.
+//! Each access checks the files' sizes and times: a few system calls, cheap next to a handshake. The check precedes the
+//! read, so that a change in between is seen at the next handshake.
 
 use crate::TlsError;
 use arc_swap::ArcSwap;

@@ -1,4 +1,4 @@
-//! Certificates that a member makes for itself: encrypted, but nobody knows who it is.
+//! Self-signed certificates that a member generates: they give encryption, but no authentication.
 
 use crate::TlsError;
 use rcgen::{

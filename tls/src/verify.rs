@@ -94,7 +94,7 @@ fn read(der: &CertificateDer<'_>) -> Result<Certificate, Error> {
     certificate::read(der).ok_or(CertificateError::BadEncoding.into())
 }
 
-/// Signatures are judged alike, whoever made them.
+/// Signatures of clients and of servers are verified the same way.
 macro_rules! signatures {
     () => {
         fn verify_tls12_signature(
@@ -159,7 +159,7 @@ impl ClientCertVerifier for Callers {
 #[derive(Debug)]
 pub(crate) struct Servers {
     pub(crate) judge: Judge,
-    /// Whether whoever answers is trusted.
+    /// Whether any server certificate is accepted.
     pub(crate) trusts_anybody: bool,
 }
 

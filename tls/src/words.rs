@@ -5,7 +5,7 @@ use rustls::{
 };
 use std::{io, net::Ipv4Addr};
 
-/// Marks a refusal by a rule of our own: nobody can be called under it.
+/// Marks a rejection by a rule of our own: no server can have this address.
 const OWN_RULE: Ipv4Addr = Ipv4Addr::BROADCAST;
 
 /// A refusal that the log words as `text`, and that the other side hears of as "bad certificate", which is what Go makes

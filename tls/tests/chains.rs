@@ -48,7 +48,7 @@ impl Folder {
         }
     }
 
-    /// Whether a server lets somebody in who shows `cert`. Answers with what its log says if not, and else with the name.
+    /// Connects with the client certificate `cert`. Returns its name if accepted, else the server's log message.
     async fn call(&self, server: TlsOptions, cert: &str, key: &str) -> Result<Option<String>, String> {
         let client = TlsOptions {
             cert_file: Some(self.write("caller.crt", cert)),
@@ -176,7 +176,7 @@ async fn a_certificate_is_good_for_what_it_says() {
     let called = folder.call(folder.server(&authority.pem()), &cert, &key).await;
     let told = called.expect_err("for servers only");
     assert!(told.ends_with("certificate specifies an incompatible key usage"), "{told}");
-    // Signed by somebody else of the same name.
+    // Signed by a different CA with the same name.
     let (cert, key) = issue(&root(of_authority("a")), named("alice"));
     assert_eq!(folder.call(folder.server(&authority.pem()), &cert, &key).await, Err(UNKNOWN.to_owned()));
 }

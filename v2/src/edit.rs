@@ -174,7 +174,7 @@ impl Tree {
         Ok(event)
     }
 
-    /// Removes what is at a clean path with all that is below, and tells whoever watches there.
+    /// Removes the node at a clean path with its subtree, and notifies their watchers.
     pub(crate) fn remove(&mut self, path: &str, event: Event) -> Arc<Event> {
         self.index += 1;
         let event = Arc::new(event);

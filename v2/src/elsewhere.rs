@@ -1,8 +1,8 @@
 //! Changes that count here and are kept elsewhere.
 //!
-//! etcd kept its own members in this tree, below `/0`, beside the keys of clients below `/1`; here they have a store
-//! of their own. But all share one index, by which in-order keys are named and watchers wait. So each change of the
-//! members takes an index here, too, and an event in the history that nobody waits for.
+//! etcd kept its own members in this tree, below `/0`, beside the keys of clients below `/1`; here they have a store of
+//! their own. But all share one index, by which in-order keys are named and watchers wait. So each change of the
+//! members takes an index here, too, and an event in the history that no watcher waits for.
 //!
 //! As long as no client has written anything, that index is all there is to know of a tree.
 

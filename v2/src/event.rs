@@ -100,7 +100,7 @@ impl Event {
 
     /// A copy for clients, who do not see the prefix under which their keys are.
     pub fn without_prefix(&self, prefix: &str) -> Event {
-        // A refresh is nobody's business outside, and etcd forgets the mark here.
+        // The refresh flag is internal, and etcd drops it here.
         let mut event = Event { refresh: false, ..self.clone() };
         for node in [&mut event.node, &mut event.prev_node].into_iter().flatten() {
             node.strip(prefix);

@@ -1,4 +1,4 @@
-//! Everything in a tree at once, hidden or not, for whoever takes it elsewhere.
+//! Lists the whole contents of a tree, hidden or not, for export.
 
 use crate::{Tree, path};
 use std::collections::HashMap;

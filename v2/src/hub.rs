@@ -21,7 +21,7 @@ pub type WatchId = u64;
 /// A watch that has begun.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Watch {
-    /// Its name, for [`crate::Tree::unwatch`]; `None` if history had what was asked for, so that nobody waits.
+    /// Its id, for [`crate::Tree::unwatch`]; `None` if history had the event, so that no watcher was registered.
     pub id: Option<WatchId>,
     /// Index of the tree at its beginning.
     pub start_index: u64,
@@ -73,7 +73,7 @@ impl Hub {
         }
     }
 
-    /// Tells a change to whoever watches its path, or a directory above it.
+    /// Notifies the watchers of the changed path and of the directories above it.
     pub(crate) fn notify(&mut self, event: &Arc<Event>) {
         if self.paths.is_empty() {
             return;
@@ -84,7 +84,7 @@ impl Hub {
         }
     }
 
-    /// Tells it to whoever watches `at`; `deleted` if that went away with it.
+    /// Notifies the watchers of `at`; `deleted` if the change removed that path.
     pub(crate) fn notify_at(&mut self, event: &Arc<Event>, at: &str, deleted: bool) {
         let Some(watchers) = self.by_path.get_mut(at) else { return };
         let own = event.key() == at;

@@ -1,8 +1,8 @@
 //! The v2 key tree as a pure state machine.
 //!
-//! Before etcd had revisions and ranges it had a tree of files and directories, in which every change has an index,
-//! and whoever waits is told of the first change at or after one. This crate is that tree: [`Tree`] applies the
-//! requests that the log carries, answers reads, and keeps the last changes for watchers.
+//! Before etcd had revisions and ranges it had a tree of files and directories, in which every change has an index, and
+//! a watcher is notified of the first change at or after one. This crate is that tree: [`Tree`] applies the requests
+//! that the log carries, answers reads, and keeps the last changes for watchers.
 //!
 //! It reads no clock and does no I/O. Requests bring their time along, what expires is told by a request too, and
 //! what has to be stored comes out as [`Change`]s. So all members that apply the same log hold the same tree.

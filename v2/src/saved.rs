@@ -121,7 +121,7 @@ impl Tree {
         Ok(tree)
     }
 
-    /// All records of this tree, for whoever has none of it yet.
+    /// All records of this tree, for a store that has none of it yet.
     pub fn records(&self) -> Vec<Change> {
         let mut changes = Vec::new();
         self.root.walk("/", &mut |path, node| {

@@ -1,6 +1,6 @@
 //! The tree and what can be done to it.
 //!
-//! Each operation answers with an [`Event`], which is also what the history keeps and watchers get. A failure
+//! Each operation returns an [`Event`], which is also what the history keeps and watchers get. A failure
 //! changes nothing but a counter. Some of the counting is odd (a write to the root counts as a success): so it is
 //! in etcd, and the counters are shown to clients.
 

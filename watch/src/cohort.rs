@@ -55,7 +55,7 @@ pub(crate) struct Portion {
 }
 
 impl State {
-    /// Chooses who is read for next; `None` when nobody can be.
+    /// Chooses the watchers to read history for next; `None` when none is eligible.
     pub(crate) fn gather(&mut self) -> Option<Cohort> {
         let leader = self.next_reader(LOOK_LIMIT)?;
         let mut cohort = Cohort {
@@ -107,7 +107,7 @@ impl State {
     pub(crate) fn deliver(&mut self, portions: &[Portion], next: i64, header_rev: i64) {
         for portion in portions {
             let Some(watcher) = self.watchers.get_mut(portion.key) else { continue };
-            // Canceled, or ended and its place taken by another: the events are nobody's.
+            // Canceled, or ended and its place taken by another: drop the events.
             if watcher.place != Place::Reading(portion.ticket) {
                 continue;
             }
@@ -148,7 +148,7 @@ impl State {
     }
 }
 
-/// Sorts the events of a read by the members that they are for; what is for nobody is dropped.
+/// Distributes the events of a read among the cohort's watchers; events that match none are dropped.
 pub(crate) struct Sorter<'a> {
     cohort: &'a Cohort,
     index: Index,

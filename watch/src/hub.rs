@@ -55,9 +55,8 @@ impl Hub {
         }
     }
 
-    /// Says that the history now stands at its current revision without all events having been published, as
-    /// after a snapshot from the leader. Synced watchers read up what they have missed; nobody is given
-    /// anything twice.
+    /// Says that the history now stands at its current revision without all events having been published, as after a
+    /// snapshot from the leader. Synced watchers catch up on what they have missed; none gets an event twice.
     pub fn reset(&self) {
         let current = self.history.current_revision();
         self.locked(|state| state.jump(current));

@@ -195,7 +195,7 @@ impl Stream {
         self.sink.send_control(WatchReply::new(id, self.store_revision(state), body));
     }
 
-    /// A full sink drops the reply: whoever waits for progress there has events to read.
+    /// A full sink drops the reply: its client still has events to read.
     fn tell_progress(&self, state: &State, id: i64) {
         let _ = self.sink.try_send(WatchReply::new(id, state.current, ReplyBody::Progress));
     }

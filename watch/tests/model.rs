@@ -271,7 +271,7 @@ fn run(steps: Vec<Step>) {
     finish(&world, &mut readers);
 }
 
-/// Reads everything up and checks that nobody misses anything.
+/// Catches up completely and checks that no watcher misses an event.
 fn finish(world: &World, readers: &mut [Reader]) {
     world.store.broken.store(false, std::sync::atomic::Ordering::Relaxed);
     world.hub.reset();

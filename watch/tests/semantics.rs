@@ -188,7 +188,7 @@ fn previous_values_are_read_once_for_all_watchers() {
     client.read();
     world.put("a", "2");
     assert_eq!(client.take(1).len(), 1);
-    // Too late for whoever had to read it again.
+    // After this, a watcher could not read the previous value from history again.
     world.store.compact(3);
     assert_eq!(client.brief(), ["1@3 +a=2:3<1", "2@3 +a=2:3<1"]);
 }

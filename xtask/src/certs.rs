@@ -74,7 +74,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     Ok(())
 }
 
-/// Keys are among them, so nobody else may read what is written.
+/// Some files are private keys, so only the owner may read them.
 fn write(path: &Path, text: &str) -> Result<()> {
     let mut file = fs::OpenOptions::new();
     let file = file.write(true).create(true).truncate(true).mode(0o600).open(path);

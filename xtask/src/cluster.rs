@@ -1,7 +1,7 @@
 //! `cargo xtask cluster`: members on this machine until Ctrl-C, a line per event.
 //!
-//! Every member is asked a few times a second whether it serves, and whom it takes for the leader; what changed since is
-//! an event. A member that ends, whoever ended it, is told and not started again: the rest of the cluster goes on.
+//! Every member is asked a few times a second whether it serves, and whom it takes for the leader; what changed since
+//! is an event. A member that exits, for any reason, is reported and not restarted: the rest of the cluster goes on.
 
 mod watch;
 
@@ -117,7 +117,7 @@ fn start(options: &Options, program: &Path, dir: &Path, teller: &Teller) -> Resu
     Ok(members)
 }
 
-/// The same ports each time, if nobody has them: data that is taken up again knows them. Otherwise, any.
+/// The same ports each time if they are free, because reused data dirs refer to them. Otherwise any free ports.
 fn addresses(members: u16) -> Vec<Addresses> {
     let local = |port: u16| SocketAddr::from(([127, 0, 0, 1], port));
     let usual = (0..members.min(u16::MAX / STEP))

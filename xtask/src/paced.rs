@@ -1,8 +1,8 @@
 //! Load at a fixed pace, whatever the server does.
 //!
 //! Clients that wait for one answer before they ask again go easy on a server that stands still: it keeps one request
-//! of each waiting, and everybody who would have come meanwhile is not counted. Here requests come when they are due,
-//! and a wait counts from then on.
+//! of each waiting, and requests that would have arrived meanwhile are not counted. Here requests come when they are
+//! due, and a wait counts from then on.
 
 use std::{
     sync::Arc,

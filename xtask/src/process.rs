@@ -41,7 +41,7 @@ pub(crate) struct Addresses {
 }
 
 impl Addresses {
-    /// Two that nobody uses.
+    /// Two unused addresses.
     pub(crate) fn free() -> Addresses {
         let address = || (Ipv4Addr::LOCALHOST, oxetcd_testkit::free_port()).into();
         Addresses { client: address(), peer: address() }

@@ -106,7 +106,7 @@ fn a_password_fits_its_hash_and_no_other() {
     assert!(password::hash(&"x".repeat(73), 4).is_err());
 }
 
-/// Nobody's rate of logins fills the memory, however long tokens live; whoever uses a token keeps it.
+/// Memory is bounded at any login rate and token TTL; a token that is in use is not evicted.
 #[test]
 fn tokens_that_live_for_ever_are_limited_too() {
     let tokens = SimpleTokens::new(u64::MAX / 2);

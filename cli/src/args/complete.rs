@@ -1,4 +1,4 @@
-//! What a shell can offer for the word that is being typed.
+//! Shell completion candidates for the word being typed.
 
 use super::{
     Command, Flag,

@@ -1,4 +1,4 @@
-//! Which command an argument list means.
+//! Resolves an argument list to a command.
 
 use super::{Command, Flag};
 use crate::go::quote::quote;

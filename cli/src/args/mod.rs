@@ -1,10 +1,10 @@
 //! The command line, as Go programs built with cobra and pflag read it.
 //!
-//! Why not an argument parser from the shelf: people's scripts see the difference. Flags may stand anywhere, before the
+//! Why not an argument parser off the shelf: users' scripts see the difference. Flags may stand anywhere, before the
 //! command too; `--flag=value`, `--flag value`, `-fvalue` and `-f=value` are all the same, but a boolean takes its
 //! value only behind `=`; commands may be shortened to any unique prefix; numbers and durations have Go's syntax; and
-//! the words of an error, what is printed after it, where, and the exit code are all known to somebody's script. A table
-//! of commands and flags and some 500 lines that walk it do that with nothing to work around.
+//! scripts depend on an error's text, what is printed after it, where, and the exit code. A table of commands and flags
+//! and some 500 lines that walk it do that with nothing to work around.
 //!
 //! A [`Flag`] is defined once, as a `static`: parsing, help, environment and the command's own code all use that
 //! definition. A [`Command`] is a `static` too; the tree of them is the program.

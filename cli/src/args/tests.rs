@@ -1,4 +1,4 @@
-//! The program's own tree, walked.
+//! Tests of the parser against the program's own command tree.
 
 use super::*;
 use crate::{ctl::ETCDCTL, print::Output};

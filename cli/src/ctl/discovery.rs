@@ -39,7 +39,7 @@ pub(crate) fn discover(
     Ok(without_insecure(found, insecure_welcome))
 }
 
-/// What members must prove to be. Hosts that DNS gave are nobody's word: with `--insecure-discovery=false` it is the domain.
+/// The TLS server name to verify: the domain with `--insecure-discovery=false`, as hosts from DNS are not trusted.
 pub(super) fn server_name(matches: &Matches) -> Option<String> {
     let domain = matches.text(&global::DISCOVERY_SRV);
     (!domain.is_empty() && !matches.bool(&global::INSECURE_DISCOVERY)).then_some(domain)

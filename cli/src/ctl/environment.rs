@@ -1,8 +1,8 @@
 //! Flags given in the environment.
 //!
-//! `ETCDCTL_SOME_FLAG` is read for every flag that a command shares with those above it. A variable beside the same flag
-//! on the command line is an error: nobody could tell which was meant. Variables that mean nothing are warned about,
-//! wrong values are passed over.
+//! `ETCDCTL_SOME_FLAG` is read for every flag that a command shares with those above it. A variable beside the same
+//! flag on the command line is an error, because it is ambiguous. Unknown variables cause a warning; invalid values are
+//! ignored.
 
 use crate::args::{Command, Failure, Flag, Matches};
 use crate::exit;

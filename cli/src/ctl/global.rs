@@ -42,7 +42,7 @@ pub(super) static INSECURE_DISCOVERY: Flag =
     Flag::new("insecure-discovery", Kind::Bool, "true", "use addresses without TLS that SRV records name");
 pub(super) static INSECURE_SKIP_TLS_VERIFY: Flag = Flag::switch(
     "insecure-skip-tls-verify",
-    "trust any server certificate (for tests only: anybody can listen in)",
+    "trust any server certificate (for tests only: traffic can be intercepted)",
 );
 pub(super) static CERT: Flag = Flag::text("cert", "", "file with our TLS certificate");
 pub(super) static KEY: Flag = Flag::text("key", "", "file with the key of our TLS certificate");

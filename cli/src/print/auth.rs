@@ -1,4 +1,4 @@
-//! Users, roles, and whether they count.
+//! Users, roles and auth status.
 
 use super::{Answer, Json, Page, ToJson, Unsupported, line};
 use crate::go::quote::quote;

@@ -1,4 +1,4 @@
-//! What single members say of themselves.
+//! Health, status and hash of endpoints.
 
 use super::{Answer, Json, Page, Table, ToJson, Unsupported, line};
 use crate::go::{quote::quote, size::human_bytes};

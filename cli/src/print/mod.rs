@@ -1,4 +1,4 @@
-//! Answers on paper: every kind of answer, in every format.
+//! Printing of every kind of response, in every output format.
 //!
 //! An answer implements [`Answer`], in the file of its family; a format that it does not have is refused with etcd's
 //! message. What all share is here: the formats, and the [`Page`] that is written on.

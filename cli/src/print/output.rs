@@ -97,7 +97,7 @@ impl Sink {
     }
 }
 
-/// Ends the program when nobody can read its answers any more: there is nothing left to do for it.
+/// Exits when the output can no longer be written.
 fn settle(result: io::Result<()>) {
     if let Err(error) = result {
         if error.kind() != ErrorKind::BrokenPipe {

@@ -1,4 +1,4 @@
-//! Boxes.
+//! Tables with borders.
 
 use super::Page;
 use unicode_width::UnicodeWidthStr as _;

@@ -1,4 +1,4 @@
-//! `defrag`: gives the room that a stopped member's data does not use back to the file system.
+//! `defrag`: returns the unused disk space of a stopped member's database to the file system.
 
 use super::{failed, require, wait};
 use crate::{

@@ -28,7 +28,7 @@ pub(super) static RECOVER: Command = Command {
            no command of etcd's.",
     flags: &[&DATA_DIR, &DRY_RUN],
     run: Some(|invocation| Box::pin(run(invocation))),
-    ..Command::new("recover", "Says what would be lost by going on without a quorum")
+    ..Command::new("recover", "Shows what recovery from quorum loss would discard")
 };
 
 /// A member: its log, and how far its data goes.

@@ -21,7 +21,7 @@ static WAL_DIR: Flag =
 static INITIAL_CLUSTER: Flag =
     Flag::text("initial-cluster", "default=http://localhost:2380", "the members of the new cluster");
 static INITIAL_CLUSTER_TOKEN: Flag =
-    Flag::text("initial-cluster-token", "etcd-cluster", "what keeps apart clusters that look alike");
+    Flag::text("initial-cluster-token", "etcd-cluster", "token that identifies the new cluster");
 static PEER_URLS: Flag = Flag::text(
     "initial-advertise-peer-urls",
     "http://localhost:2380",

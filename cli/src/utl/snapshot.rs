@@ -6,5 +6,5 @@ use crate::args::Command;
 pub(super) static SNAPSHOT: Command = Command {
     usage: "<subcommand>",
     commands: &[&RESTORE, &STATUS],
-    ..Command::new("snapshot", "Looks into snapshots, and makes data dirs of them")
+    ..Command::new("snapshot", "Inspects snapshots, and restores them to data dirs")
 };

@@ -1,4 +1,4 @@
-//! Members that are asked over HTTP, one after the other.
+//! HTTP requests to a cluster, with failover between members.
 //!
 //! A request goes to one member; when that cannot answer, to the next. Requests that must not be done twice are tried once
 //! only. Before the first of them the members' own addresses take the place of the ones that were given (`--no-sync` leaves
@@ -29,7 +29,7 @@ pub(crate) struct Call {
     pub(super) path: String,
     pub(super) content_type: Option<&'static str>,
     pub(super) body: Option<String>,
-    /// It may have been done although nobody answered, and must not be done again.
+    /// The request may have been applied even without a response, so it must not be retried.
     pub(super) once: bool,
     /// It is answered when something happens, be it tomorrow.
     pub(super) waits: bool,
@@ -58,7 +58,7 @@ impl Call {
 pub(crate) enum Problem {
     /// No member could answer; what each of them said.
     Cluster(Vec<MemberProblem>),
-    /// There is nobody to ask.
+    /// There are no endpoints.
     NoEndpoints,
     /// The time of the command is up.
     TimeIsUp,
@@ -119,7 +119,7 @@ pub(crate) struct Cluster {
 }
 
 impl Cluster {
-    /// What flags and environment say; asks nobody.
+    /// Built from flags and environment; sends no request.
     pub(super) fn new(matches: &Matches, out: &Output) -> Result<Self, Failure> {
         let plain = |message: String| Failure::new(exit::ERROR, message);
         let domain = Some(global::text(matches, &global::DISCOVERY_SRV, "ETCDCTL_DISCOVERY_SRV"))
@@ -229,7 +229,7 @@ impl Cluster {
         self.endpoints.borrow().join(", ")
     }
 
-    /// Asks a member for a page, whoever it is that listens there.
+    /// Fetches `path` from the server at `url`, whichever member that is.
     pub(super) async fn page(&self, url: &str, path: &str) -> Result<Bytes, String> {
         let answer = self.ask_quietly(url, &Call::get(path)).await.map_err(|problem| problem.text)?;
         Ok(answer.into_body())
@@ -271,7 +271,7 @@ impl Cluster {
                 Ok(answer) => return Ok(answer),
                 Err(problem) => problem,
             };
-            // Whoever comes next begins with the next member.
+            // The next request starts with the next member.
             self.endpoints.borrow_mut().rotate_left(1);
             if call.once {
                 return Err(Problem::Answer(problem.text));

@@ -50,7 +50,7 @@ pub(super) static ALL: &[&Flag] = &[
     &TOTAL_TIMEOUT,
 ];
 
-/// Where members are when nobody says it: today's port, and the one of old.
+/// Default endpoints: the current port and the legacy one.
 const USUAL_ENDPOINTS: &str = "http://127.0.0.1:2379,http://127.0.0.1:4001";
 
 /// The addresses of members: of several ways to give them the first that was used.

@@ -45,7 +45,7 @@ fn a_mirror_can_be_encrypted() {
 #[test]
 fn the_health_of_a_cluster_is_asked_from_each_member() {
     let server = Server::start();
-    // It tells others an address at which nobody is, or somebody else.
+    // It advertises an address where nothing listens, or a different server does.
     let (_, members, _) = server.ctl(&["member", "list"]);
     let id = members.split(',').next().expect("there is one").to_owned();
     let (_, said, problem) = server.ctl(&["cluster-health"]);

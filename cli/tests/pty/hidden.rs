@@ -13,7 +13,7 @@ const POLL: Duration = Duration::from_millis(5);
 
 #[test]
 fn a_password_among_the_arguments_is_overwritten() {
-    // Nobody answers there, so the command lasts.
+    // This listener never responds, so the command keeps running.
     let silent = TcpListener::bind("127.0.0.1:0").expect("a port");
     let address = silent.local_addr().expect("it is bound").to_string();
     let calls: [&[&str]; 3] = [

@@ -50,7 +50,7 @@ impl Terminal {
         let screen = pty.clone();
         std::thread::spawn(move || {
             let mut buffer = [0; 4096];
-            // An error says that nobody has the terminal open any more.
+            // An error means that no process has the terminal open any more.
             while let Ok(count @ 1..) = (&*screen).read(&mut buffer) {
                 if sender.send(buffer[..count].to_vec()).is_err() {
                     return;

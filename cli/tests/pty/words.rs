@@ -24,7 +24,7 @@ fn addresses_are_written_in_many_ways() {
     }
 }
 
-/// Names are text in etcd's messages. Bytes that are none must not become the name of somebody else.
+/// Names are UTF-8 in etcd's messages. Invalid bytes must not be converted into a different, valid name.
 #[test]
 fn a_name_that_is_no_text_is_refused() {
     let server = Server::start();

@@ -1,10 +1,10 @@
 //! Certificates of a running cluster are replaced, the authority included, while clients read and write; not one of their
 //! requests fails.
 //!
-//! The authority changes as operators do it: first everybody trusts the old one and the new one, then everybody gets
-//! certificates of the new one, then nobody trusts the old one any more. Clients with connections that stand and clients
-//! that come anew work on through all of it. After each step, while they pause, all connections between members are cut,
-//! so that members have to convince each other with what they have now.
+//! The CA is rotated as operators do it: first all members and clients trust both CAs, then all get certificates from
+//! the new one, then all drop the old one. Clients on existing and on new connections keep working throughout. After
+//! each step, while they pause, all peer connections are cut, so that members must repeat their handshakes with the
+//! current files.
 
 mod cluster;
 mod load;
@@ -45,7 +45,7 @@ fn issue(dir: &Path, authority: &Authority, serial: u64) {
     }
 }
 
-/// Whom everybody trusts.
+/// Sets the CAs that all members and clients trust.
 fn trust(dir: &Path, authorities: &[&Authority]) {
     let text: String = authorities.iter().map(|authority| authority.cert()).collect();
     for owner in (0..MEMBERS).map(cluster::name).chain(["client".to_owned()]) {

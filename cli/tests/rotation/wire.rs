@@ -50,7 +50,7 @@ impl Wire {
 
     fn pass_on(&self, dialled: TcpStream) {
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
-        // Before the member listens nobody answers: the connection breaks.
+        // Until the member listens, the connection is dropped.
         let Some(reached) = state.target.as_ref().and_then(|target| TcpStream::connect(target).ok()) else {
             return;
         };

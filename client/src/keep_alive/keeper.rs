@@ -63,7 +63,7 @@ impl Keeper {
         }
     }
 
-    /// Renews over one stream, until it breaks or nobody needs it. `None` says that a wait was not worth it any more.
+    /// Renews over one stream until it breaks or no lease needs it. Returns `None` if a wait was abandoned.
     async fn connection(&mut self) -> Option<()> {
         let (requests, receiver) = mpsc::unbounded_channel();
         (self.requests, self.stuck) = (Some(requests), false);
@@ -176,7 +176,7 @@ impl Keeper {
         let id = answer.id;
         let Some(lease) = self.leases.get_mut(&id) else { return };
         let Ok(seconds @ 1..) = u64::try_from(answer.ttl) else { return self.forget(id) };
-        // An answer that nobody waits for says nothing about now.
+        // A response without a pending request is stale.
         let Some(asked) = lease.asked.take() else { return };
         let ttl = Duration::from_secs(seconds);
         lease.deadline = asked.checked_add(ttl).unwrap_or(lease.deadline);
@@ -196,7 +196,7 @@ impl Keeper {
         self.timers.insert((lease.timer, id));
     }
 
-    /// The lease has ended, or nobody holds it: its holders are told by the end of their queues.
+    /// The lease has ended or has no holder left. Closing their queues notifies any holders.
     fn forget(&mut self, id: LeaseId) {
         if let Some(lease) = self.leases.remove(&id) {
             self.timers.remove(&(lease.timer, id));

@@ -1,7 +1,7 @@
 //! What a watch has received, and its reader has not taken yet.
 //!
-//! Whoever fills the queue never waits: a reader that has stopped must not hold up the stream, which others share. When a
-//! queue is full the server is told to stop, and asked to go on once the reader has caught up. Nothing is lost by that:
+//! The producer never blocks: a reader that has stopped must not hold up the stream, which others share. When a queue
+//! is full the server is told to stop, and asked to go on once the reader has caught up. Nothing is lost by that:
 //! servers have the history.
 
 use super::update::WatchUpdate;
@@ -26,7 +26,7 @@ pub(crate) fn queue() -> (Sender, Receiver) {
 #[derive(Debug, Default)]
 struct Level {
     bytes: usize,
-    /// The watch was paused, and nobody has asked for its continuation yet.
+    /// The watch is paused, and its resumption has not been requested yet.
     paused: bool,
 }
 

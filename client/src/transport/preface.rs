@@ -1,9 +1,9 @@
 //! Waits for a server's first frame.
 //!
-//! A connection that is open need not be one that works. With TLS 1.3 this side is through with the handshake before the
-//! server has looked at our certificate; and behind a proxy that accepts everything there may be nobody at all. What
-//! proves a server is its first frame, which in HTTP/2 must be SETTINGS. [`watched`] looks at what is read until that is
-//! there, and tells what came.
+//! A connection that is open need not be one that works. With TLS 1.3 this side is through with the handshake before
+//! the server has looked at our certificate; and behind a proxy that accepts everything there may be no server at all.
+//! What proves a server is its first frame, which in HTTP/2 must be SETTINGS. [`watched`] looks at what is read until
+//! that is there, and tells what came.
 
 use crate::Stream;
 use std::{
@@ -39,7 +39,7 @@ pub(crate) fn watched(inner: Box<dyn Stream>) -> (Watched, Beginning) {
 impl Watched {
     fn tell(&mut self, what: Result<(), String>) {
         if let Some(teller) = self.teller.take() {
-            // Whoever dialled may have given up.
+            // The dialling task may have given up.
             let _ = teller.send(what);
         }
     }

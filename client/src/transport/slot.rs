@@ -67,7 +67,7 @@ pub(crate) enum Offer {
     Ready(Channel, u64),
     /// A dial is under way.
     Dialing,
-    /// Nobody has dialled, or it is time to dial again.
+    /// Not dialled yet, or it is time to redial.
     Dial,
     /// Dialling failed and is not to be repeated before this moment.
     Wait(Instant),

@@ -32,7 +32,7 @@ pub(super) fn start(client: Client) -> mpsc::UnboundedSender<Command> {
 
 async fn run(client: Client, commands: mpsc::UnboundedReceiver<Command>) {
     let mut driver = Driver { client, commands, session: Session::default(), handles: HashMap::new() };
-    // Nothing is opened before somebody wants something.
+    // No stream is opened before the first command.
     while let Some(first) = driver.commands.recv().await {
         let waiting = driver.apply(first);
         match driver.run(waiting).await {
@@ -44,7 +44,7 @@ async fn run(client: Client, commands: mpsc::UnboundedReceiver<Command>) {
 
 /// Why a stream is over.
 enum Ended {
-    /// Nobody listens any more.
+    /// All handles have been dropped.
     NoHandles,
     /// It failed, or the server closed it.
     Broken(Error),
@@ -77,7 +77,7 @@ impl Handle {
 }
 
 impl Driver {
-    /// Opens streams, one after the other, until one is refused for good, or nobody listens any more (`None`).
+    /// Reopens the stream until it fails permanently, or all handles have been dropped (`None`).
     async fn run(&mut self, mut waiting: Vec<Action>) -> Option<Error> {
         let mut backoff = FIRST_BACKOFF;
         loop {
@@ -188,7 +188,7 @@ impl Driver {
         }
     }
 
-    /// Waits for nobody: all watches of the stream depend on it.
+    /// Never blocks: all watches of the stream depend on it.
     fn perform(&mut self, actions: Vec<Action>, requests: &mpsc::UnboundedSender<WatchRequest>) {
         for action in actions {
             match action {

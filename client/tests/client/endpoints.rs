@@ -37,7 +37,7 @@ async fn calls_go_where_the_members_are() {
     }
     assert_eq!((old.script().calls, new.script().calls), (0, 4));
 
-    // The new one knows nobody: better to stay than to be nowhere.
+    // The new member lists no members: the client keeps its current endpoints.
     client.sync().await.expect("it answers");
     assert_eq!(client.endpoints(), std::slice::from_ref(&next.endpoint));
 }

@@ -1,4 +1,4 @@
-//! A holder that is paused: its lease ends, somebody else takes the lock, and then it goes on as if nothing had happened.
+//! A paused holder: its lease expires, another client takes the lock, and then it resumes unaware.
 //!
 //! The example of `examples/fencing.rs` says that a fence helps and nothing else does. Here its own functions are put to
 //! the proof, against a member and a pause that are real.
@@ -64,7 +64,7 @@ async fn a_fence_stops_a_paused_holder_and_nothing_else_does() {
     assert_eq!(stored(&quick).await, "quick");
     assert!(!printer.print(slow_fence, "slow's second page"), "the fence is to refuse it");
 
-    // Without a fence nobody stops it: what the holder has written is lost.
+    // Without a fence the stale write succeeds and overwrites the current holder's.
     slow.put(balance("slow, without a fence")).await.expect("the member is up");
     assert_eq!(stored(&quick).await, "slow, without a fence");
     assert!(quick_lock.is_held(), "and that although quick holds the lock");

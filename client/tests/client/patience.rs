@@ -32,7 +32,7 @@ async fn a_token_that_is_refused_again_and_again_is_an_error() {
         assert_eq!(fake.script().calls, calls);
     }
     assert_eq!(fake.script().logins, 4);
-    // One that was given by somebody else cannot be replaced.
+    // A token supplied by the caller cannot be renewed.
     fake.script().calls = 0;
     let client = client(&[&server.endpoint], None).await.expect("no credentials");
     let bearer = client.with_token("stale".parse().expect("ASCII"));

@@ -98,7 +98,7 @@ impl Proxy {
         self.state.plan.lock().unwrap_or_else(PoisonError::into_inner).take().is_some()
     }
 
-    /// Nothing passes, and nobody is told, until it is thawed.
+    /// While frozen, no bytes pass and neither side gets an error.
     pub(crate) fn freeze(&self, frozen: bool) {
         self.state.frozen.send_replace(frozen);
     }

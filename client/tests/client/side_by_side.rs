@@ -6,7 +6,7 @@ use oxetcd_client::{Client, Config, Watch};
 use tokio::time::timeout;
 
 const VALUE_BYTES: usize = 1 << 20;
-/// Values that are written while nobody reads: more than all buffers on the way hold.
+/// Values that are written while the client is not reading: more than all buffers on the way hold.
 const VALUES: i64 = 24;
 
 async fn client(members: &Members) -> Client {
@@ -56,7 +56,7 @@ async fn readers_that_pause_hold_up_nothing() {
         put.expect("watches that nobody reads hold up nothing").expect("the member is up");
         client.put(put_of(&format!("range{number}"), vec![0; VALUE_BYTES])).await.expect("the member is up");
     }
-    // Answers that nobody takes, of several calls.
+    // Several calls whose responses are never read.
     let all = || RangeRequest { key: "range".into(), range_end: "rangf".into(), ..Default::default() };
     let mut streams = Vec::new();
     for _ in 0..4 {
@@ -73,7 +73,7 @@ async fn readers_that_pause_hold_up_nothing() {
         .expect("not held up")
         .expect("the member is up");
     assert_eq!(next_event_key(&mut other).await, "small");
-    // Whoever reads again has missed nothing.
+    // A watcher that resumes reading has missed nothing.
     for watch in &mut paused {
         let mut versions = Vec::new();
         while versions.len() < VALUES as usize {

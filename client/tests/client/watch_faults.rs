@@ -108,7 +108,7 @@ fn judge(history: &History, number: usize, wish: &Wish, got: &Got) -> Result<(),
         error.as_ref().is_some_and(|e| e.is("etcdserver: mvcc: required revision has been compacted"))
     );
     prop_assert!(expected.starts_with(&got.events), "{:?} is not how {:?} begins", got.events, expected);
-    // It stood before what is left of the history: whoever asks for such a revision is refused as a whole.
+    // The watch was behind the compacted revision: a request for such a revision is rejected entirely.
     let next = got.events.last().map_or(start, |(revision, _)| revision + 1);
     prop_assert!(next < *compacted, "it was at {}, and {} is left", next, compacted);
     Ok(())

@@ -1,8 +1,8 @@
 //! Calls that are dropped at any await, by sessions that go on: what they leave behind is never trusted, and they take
 //! nothing away from the calls after them.
 //!
-//! A checker knows who holds what. While somebody holds, the key must be there, as the first in line; when nobody wants
-//! anything any more, no key may be left, though all leases live.
+//! A checker tracks the holders. A holder's key must exist and be first in the queue; once no session wants a lock, no
+//! key may be left, although all leases are alive.
 
 use crate::{
     memory::{Failure, Fate, Memory, pause},
@@ -19,7 +19,7 @@ use std::{
 };
 
 const LINE: &str = "line";
-/// Polls after which everybody is through who can be.
+/// Enough polls for every task that can finish to do so.
 const TURNS: usize = 5_000;
 
 /// Who holds, by lease, with the key and its fence.
@@ -37,7 +37,7 @@ enum Call {
 }
 
 fn calls() -> impl Strategy<Value = Vec<Call>> {
-    // Most waits end by themselves: otherwise nobody would ever hold.
+    // Most waits run to completion: otherwise the lock would never be acquired.
     let polls = || prop_oneof![3 => 0usize..14, 2 => 14usize..60, 3 => Just(usize::MAX)];
     let call = prop_oneof![
         4 => polls().prop_map(Call::Lock),
@@ -139,7 +139,7 @@ impl Client {
         self.lets_go();
         while mutex.unlock().await == Err(Error::Store(Failure::AnswerLost)) {}
         while election.resign().await.is_err() {}
-        // The session lives on, and must not be in anybody's way.
+        // The session lives on, and must not block other sessions.
         let session = mutex.session().clone();
         session.done().await;
     }
@@ -195,7 +195,7 @@ fn try_out(
         scheduler.step(*choice);
         check()?;
     }
-    // In turns from here on, so that everybody gets through.
+    // Round-robin from here on, so that every task finishes.
     for turn in 0..TURNS {
         scheduler.step(turn);
         check()?;

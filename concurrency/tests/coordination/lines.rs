@@ -1,4 +1,4 @@
-//! Never two holders, nobody forgotten, nothing left behind.
+//! Never two holders, no starved waiter, no key left behind.
 
 use crate::{
     memory::{Memory, pause},
@@ -34,8 +34,8 @@ async fn contend(memory: Memory, lease: i64, elects: bool, rounds: usize, holder
         {
             let mut holders = holders.lock().unwrap();
             holders.now.insert(lease, fence);
-            // A lease may be revoked while the answer that it holds is under way. Nobody at a distance can know;
-            // that is what fences are for.
+            // A lease may be revoked while the response that grants the lock is in flight. A remote client cannot
+            // detect that; that is what fences are for.
             if memory.lives(lease) {
                 holders.fences.push(fence);
             }
@@ -96,7 +96,7 @@ proptest! {
             prop_assert!(alive.len() <= 1, "two holders: {:?}", alive);
             prop_assert!(holders.fences.is_sorted(), "fences went back: {:?}", holders.fences);
         }
-        // The leases of the dead end some time; everybody else then gets through.
+        // The leases of dead contenders expire eventually; all others then finish.
         for (lease, task) in &contenders {
             if !scheduler.is_running(*task) {
                 memory.expire(*lease);

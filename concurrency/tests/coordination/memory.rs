@@ -1,6 +1,6 @@
 //! The store in memory, behind a network that delays and loses.
 //!
-//! A transaction travels: it may arrive long after whoever sent it was dropped, or was told that its answer is lost.
+//! A transaction may arrive long after its sender was dropped, or was told that the response is lost.
 
 use crate::scheduler::Left;
 use bytes::Bytes;
@@ -92,7 +92,7 @@ impl Memory {
         })
     }
 
-    /// A lease that nobody asked for over the trait.
+    /// A lease granted outside any session.
     pub(crate) fn lease(&self) -> LeaseId {
         now(self.store.grant(60)).unwrap()
     }
@@ -128,7 +128,7 @@ impl Memory {
         pause().await;
         let fate = self.state.lock().unwrap().fates.pop();
         let lost = Err(Failure::AnswerLost);
-        // Whoever waited for an answer may be gone.
+        // The caller may be gone.
         let _ = match fate {
             None => {
                 let answer = self.apply(request);

@@ -7,7 +7,7 @@ use std::{
     task::Context,
 };
 
-/// Work that tasks have left to nobody in particular.
+/// Detached work that tasks have spawned.
 pub(crate) type Left = Arc<Mutex<Vec<BoxFuture<'static, ()>>>>;
 
 /// Tasks by number. A task is polled whether it was woken or not.

@@ -159,8 +159,8 @@ proptest! {
     }
 }
 
-/// Runs one transaction that somebody else disturbs after its first read. Answers with how often it ran, and
-/// whether the pair it read first was of one moment.
+/// Runs one transaction with a concurrent write after its first read. Returns the number of attempts, and whether the
+/// first pair it read was consistent.
 fn disturbed(
     level: Isolation,
     first: &'static str,

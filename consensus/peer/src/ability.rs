@@ -1,8 +1,8 @@
-//! What a peer can read.
+//! Peer capabilities: which log entry formats a peer can read.
 //!
-//! Etcd had a v2 API, whose writes stand in the log in a form of their own. Its release 3.6 gave that up, and a member
-//! that comes upon such an entry stops. So whoever reads them says so in every request and answer, whoever is older
-//! than 3.6 does without saying, and nobody else is sent any. [`PeerHost`](crate::PeerHost) knows what that concerns.
+//! Writes of the v2 API have their own log entry format. etcd 3.6 dropped it, and stops on such an entry. So a peer
+//! that reads them declares it in every request and response, peers older than 3.6 read them implicitly, and no other
+//! peer is sent any. [`PeerHost`](crate::PeerHost) knows what is affected.
 
 use crate::headers::{READS_V2, SERVER_VERSION, Version, parse_version, text};
 use http::HeaderMap;

@@ -1,4 +1,4 @@
-//! The client's half of HTTP/1.1: a connection, requests on it, and why a request came to nothing.
+//! The HTTP/1.1 client: connections, requests and their errors.
 
 use crate::{
     common::Common,

@@ -48,7 +48,7 @@ impl Connect for PlainConnector {
 /// Of a name with several addresses the first that answers is taken.
 ///
 /// # Errors
-/// When nobody listens there.
+/// When nothing listens there.
 pub async fn open(url: &PeerUrl) -> io::Result<Box<dyn Socket>> {
     open_from(url, None).await
 }
@@ -57,7 +57,7 @@ pub async fn open(url: &PeerUrl) -> io::Result<Box<dyn Socket>> {
 /// family are passed over.
 ///
 /// # Errors
-/// When nobody listens there, or `local` is not an address of this machine.
+/// When nothing listens there, or `local` is not an address of this machine.
 pub async fn open_from(url: &PeerUrl, local: Option<IpAddr>) -> io::Result<Box<dyn Socket>> {
     if let Some(file) = url.socket_file() {
         return Ok(Box::new(UnixStream::connect(file).await?));
@@ -119,7 +119,7 @@ mod tests {
     use super::*;
     use tokio::{net::TcpListener, time::timeout};
 
-    /// A listener whose queue is full: whoever calls gets no answer, as behind a broken route.
+    /// A listener whose backlog is full: a connect gets no response, as with a broken route.
     async fn dead_address() -> (SocketAddr, impl Sized) {
         let socket = TcpSocket::new_v4().unwrap();
         socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();

@@ -31,7 +31,7 @@ pub(crate) enum PeerError {
 }
 
 impl PeerError {
-    /// Whether somebody has to do something about it.
+    /// Whether the error persists until an operator acts.
     pub(crate) fn is_lasting(&self) -> bool {
         matches!(self, PeerError::Refused(..)) || self.is_refusal()
     }

@@ -8,7 +8,7 @@ pub(crate) const MIN_CLUSTER_VERSION: HeaderName = HeaderName::from_static("x-mi
 pub(crate) const CLUSTER_ID: HeaderName = HeaderName::from_static("x-etcd-cluster-id");
 pub(crate) const PEER_URLS: HeaderName = HeaderName::from_static("x-peerurls");
 pub(crate) const RAFT_TO: HeaderName = HeaderName::from_static("x-raft-to");
-/// Whoever sends this reads entries of the v2 API, whatever its version is. None of etcd's own.
+/// The sender reads v2 API entries, whatever its version. Not an etcd header.
 pub(crate) const READS_V2: HeaderName = HeaderName::from_static("x-etcd-reads-v2");
 
 /// The oldest version of a cluster that a member of these days understands.

@@ -1,4 +1,4 @@
-//! What the peers' transport asks of the member that it belongs to.
+//! The interface that the peer transport needs from its member.
 
 use bytes::Bytes;
 use futures::{future::BoxFuture, stream::BoxStream};
@@ -27,7 +27,7 @@ pub trait PeerHost: Send + Sync + 'static {
     /// Whether this member was removed from the cluster. It will not be one again.
     fn is_removed(&self, id: u64) -> bool;
 
-    /// Whether this member holds anything of the v2 API. As long as it does, whoever cannot read its entries takes
+    /// Whether this member holds anything of the v2 API. As long as it does, a peer that cannot read its entries takes
     /// no part in the cluster.
     fn has_v2(&self) -> bool {
         false

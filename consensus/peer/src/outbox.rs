@@ -1,8 +1,8 @@
-//! The queue before one stream.
+//! The send queue of one stream.
 //!
-//! The raft thread puts messages in; whoever writes the stream takes out many at once, so that what gathered while
-//! the last write ran goes out in the next one. A queue belongs to a *link*, one connection of the other side. A
-//! newer link takes the queue over, and the older one sees that it is over.
+//! The raft thread puts messages in; the stream writer takes out many at once, so that what gathered while the last
+//! write ran goes out in the next one. A queue belongs to a *link*, one connection of the other side. A newer link
+//! takes the queue over, and the older one sees that it is over.
 //!
 //! A link on which nothing moves is dead, whatever its connection says. One with a long backlog is not: the writer
 //! takes no more than [`BATCH_BYTES`] at a time, and says whenever the connection has taken a piece of it. The system

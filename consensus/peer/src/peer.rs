@@ -112,7 +112,7 @@ impl Peer {
         self.common.host.unreachable(self.id);
     }
 
-    /// The peer sent a request, so whoever waits before dialing it need not.
+    /// The peer sent a request, so tasks that are backing off can dial it at once.
     pub(crate) fn shows_up(&self) {
         self.redial.showed_up();
         self.showed_up.notify_waiters();

@@ -1,4 +1,4 @@
-//! Posts: one message a request, while there is no stream yet.
+//! The pipeline: one POST request per message, while there is no stream yet.
 //!
 //! A few workers, each with a connection of its own, share one short queue. What does not fit is dropped: a
 //! peer that cannot be reached must not gather messages of yesterday.

@@ -1,4 +1,4 @@
-//! Probing: how long the way to a peer and back takes, asked every few seconds. Who keeps silent is named in the log.
+//! Probing: measures the round-trip time to a peer every few seconds, and logs peers that do not respond.
 
 use crate::{
     client::{self, Connection},

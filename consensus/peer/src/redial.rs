@@ -1,4 +1,4 @@
-//! When a peer that gives no answer may be dialed again.
+//! Backoff for redialing an unresponsive peer.
 //!
 //! Streams, posts, probes and snapshots all want connections. While the peer answers, each dials when it likes. Once
 //! a connection came to nothing, they share one turn every [`PAUSE`], until some request is answered: proxies and

@@ -66,7 +66,7 @@ impl Status {
     /// `way` failed.
     pub(crate) fn failed(&self, way: &str, error: &PeerError) {
         if matches!(error, PeerError::Silent) {
-            // Whoever dialed has said why.
+            // The task that dialed has already reported the cause.
             return;
         }
         let text = format!("{way}: {error}");

@@ -10,7 +10,7 @@ pub(crate) enum Kind {
 }
 
 impl Kind {
-    /// The beginning of the path, before the id of whoever dials.
+    /// The path prefix, which the dialing member's id follows.
     pub(crate) fn prefix(self) -> &'static str {
         match self {
             Kind::MsgApp => "/raft/stream/msgapp/",

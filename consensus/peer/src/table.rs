@@ -5,7 +5,7 @@ use parking_lot::RwLock;
 use std::{collections::HashMap, sync::Arc};
 use tokio::runtime::Handle;
 
-/// Most senders that are not members but are kept in mind: whoever knows the cluster's id can make one.
+/// Maximum number of non-member senders tracked: any client that knows the cluster id can add one.
 const STRANGERS: usize = 64;
 
 pub(crate) struct Inner {
@@ -30,19 +30,19 @@ impl Inner {
         self.table.read().members.get(&id).cloned()
     }
 
-    /// Who wants to know about traffic with `id`: nobody, if that is anybody.
+    /// The observer of traffic with `id`; a no-op if `id` is unknown.
     pub(crate) fn observer(&self, id: Option<u64>) -> Arc<dyn PeerObserver> {
         let peer = id.and_then(|id| self.known(id));
         peer.map_or_else(|| Arc::new(()) as Arc<dyn PeerObserver>, |peer| peer.observer.clone())
     }
 
-    /// A member, or somebody else who is kept in mind.
+    /// A member, or a tracked non-member.
     pub(crate) fn known(&self, id: u64) -> Option<Arc<Peer>> {
         let table = self.table.read();
         table.members.get(&id).or_else(|| table.strangers.get(&id)).cloned()
     }
 
-    /// Keeps somebody in mind who is not known as a member but says where it can be reached.
+    /// Tracks a sender that is not a known member but advertises its URLs.
     pub(crate) fn add_stranger(&self, id: u64, urls: &[String]) {
         let known = |table: &Table| table.members.contains_key(&id) || table.strangers.contains_key(&id);
         if id == self.common.id || known(&self.table.read()) || self.common.host.is_removed(id) {

@@ -1,8 +1,8 @@
-//! Who may write a file: one process, of whatever program.
+//! File locks: one writing process per file, be it this program or etcd.
 //!
 //! Linux has two kinds of locks that do not see each other. etcd takes one on the file's bytes for the open file
-//! (`F_OFD_SETLK`), older versions of this program took one on the whole file (`flock`). So here both are taken, and whoever has
-//! either is found out. Elsewhere etcd, too, takes the second kind.
+//! (`F_OFD_SETLK`), older versions of this program took one on the whole file (`flock`). So here both are taken, and a
+//! process that holds either is detected. Elsewhere etcd, too, takes the second kind.
 
 use std::fs::File;
 use std::io;
@@ -31,7 +31,7 @@ pub(super) fn take(mut file: File) -> io::Result<Flock<File>> {
     Flock::lock(file, FlockArg::LockExclusiveNonblock).map_err(|(_, errno)| errno.into())
 }
 
-/// Whether somebody has taken the file, which may be open for reading only.
+/// Whether the file is locked. `file` may be open read-only.
 ///
 /// # Errors
 /// What the system says.

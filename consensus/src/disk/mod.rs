@@ -1,4 +1,4 @@
-//! The seam between the files of this crate and the machine they lie on.
+//! The file system abstraction that this crate's files go through.
 //!
 //! A log is only as good as its assumptions about media, so they are written down as a trait: what may be
 //! called, and what is durable after which call. [`OsDisk`] is the real thing. [`MemDisk`] forgets what was
@@ -42,8 +42,8 @@ pub trait Disk: Send + Sync {
     /// `WouldBlock` when another process holds the lock; otherwise what the system says.
     fn open(&self, path: &Path, how: Open) -> io::Result<Box<dyn DiskFile>>;
 
-    /// Whether another process has the file open for writing. Asking neither changes the file nor keeps anybody out.
-    /// A disk that cannot tell says no.
+    /// Whether another process has the file open for writing. The check neither changes the file nor locks others out.
+    /// Returns false if the disk cannot tell.
     ///
     /// # Errors
     /// What the system says.

@@ -1,4 +1,4 @@
-//! Where a log is kept.
+//! The interface to log storage.
 
 use std::io;
 

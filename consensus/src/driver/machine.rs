@@ -1,4 +1,4 @@
-//! What the log is for.
+//! The state machine that log entries are applied to.
 
 use std::io;
 

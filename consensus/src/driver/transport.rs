@@ -1,4 +1,4 @@
-//! The way to the other members.
+//! The interface for sending messages to peers.
 
 use crate::pb::raftpb;
 
@@ -14,7 +14,7 @@ pub trait Transport {
     fn send(&mut self, messages: Vec<raftpb::Message>);
 }
 
-/// For a cluster of one: there is nobody to send to.
+/// For a single-member cluster, which has no peers.
 impl Transport for () {
     fn send(&mut self, _: Vec<raftpb::Message>) {}
 }

@@ -1,4 +1,4 @@
-//! What a node is started with.
+//! A node's configuration.
 
 use bytes::Bytes;
 use prost::Message;

@@ -1,14 +1,13 @@
 //! A leader that has removed itself.
 //!
-//! Its removal takes effect when it is applied, and it is the first to know: the others learn from it that the
-//! entry is committed. If it fell silent now, a cluster of two would be stuck, as the one who stays needs the
-//! other's vote until then. So it leads on without a say: it sends heartbeats and what the others lack, counts
-//! nothing as committed, takes no proposals, answers no reads, and asks a member that has everything to take
-//! over, again and again until somebody does.
+//! Its removal takes effect when it is applied, and it is the first to know: the others learn from it that the entry is
+//! committed. If it fell silent now, a cluster of two would be stuck, as the one who stays needs the other's vote until
+//! then. So it leads on without a say: it sends heartbeats and what the others lack, counts nothing as committed, takes
+//! no proposals, answers no reads, and asks a member that has everything to take over, repeatedly until one does.
 //!
-//! An entry that the leader logs behind its own removal could make that impossible: nobody gets the vote of a
-//! member that has more than itself, and if this one crashes before it has passed the entry on, a cluster of two
-//! is stuck for good. So from the proposal of its removal on it takes no others.
+//! An entry that the leader logs behind its own removal could make that impossible: no candidate gets the vote of a
+//! member with a longer log, and if this one crashes before it has passed the entry on, a cluster of two is stuck for
+//! good. So from the proposal of its removal on it takes no others.
 //!
 //! The algorithm itself has no such state. It stops the process when a leader that is no member learns that an
 //! entry is on disk, here or elsewhere, so these two events do not get that far.

@@ -1,4 +1,4 @@
-//! Why a node does not do what it was asked.
+//! Errors of a node.
 
 use thiserror::Error;
 
@@ -23,7 +23,7 @@ pub enum NodeError {
     /// This member cannot be elected now: it is no voter, or has membership changes still to apply.
     #[error("raft: cannot campaign")]
     CannotCampaign,
-    /// Nobody is known to lead.
+    /// No leader is known.
     #[error("raft: no leader")]
     NoLeader,
     /// The leader (this member) has not committed an entry of its term, so it does not know yet what is

@@ -1,4 +1,4 @@
-//! Whether a message from another member may be given to the algorithm.
+//! Validates messages from peers before raft sees them.
 //!
 //! The algorithm trusts its peers: it stops the process when a message contradicts what it knows, and reads
 //! parts that it expects without a look. What comes from a socket deserves less trust. Everything that it

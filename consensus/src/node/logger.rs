@@ -1,4 +1,4 @@
-//! What the `raft` crate has to say goes to our log.
+//! Forwards the `raft` crate's log output to ours.
 
 use std::fmt::{Arguments, Write};
 

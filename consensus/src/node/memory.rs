@@ -1,8 +1,8 @@
-//! A member that has forgotten what it promised.
+//! Safeguards against a member that has lost acknowledged entries or its vote.
 //!
 //! Raft counts on members' disks: what a member has confirmed is in its log for good, and it votes once a term. One
-//! whose disk was wiped, or that was given an older copy of its data, breaks both without knowing it, and its vote
-//! can make a leader of somebody who lacks committed entries. Two things keep it from that:
+//! whose disk was wiped, or that was given an older copy of its data, breaks both without knowing it, and its vote can
+//! elect a leader that lacks committed entries. Two things keep it from that:
 //!
 //! * **A leader's heartbeat gives it away.** It never names a commit index above what this member has confirmed to
 //!   that very leader in that very term. So one beyond the end of the log means lost entries, whatever was
@@ -48,7 +48,7 @@ impl Memory {
         None
     }
 
-    /// A tick has passed. Answers with the requests that need an answer now.
+    /// A tick has passed. Returns the requests that need an answer now.
     pub(super) fn tick(&mut self) -> Vec<Message> {
         self.listening_ticks = self.listening_ticks.saturating_sub(1);
         if self.listening_ticks == 0 { std::mem::take(&mut self.requests) } else { Vec::new() }

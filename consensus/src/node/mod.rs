@@ -1,8 +1,8 @@
 //! One member of a raft group, without I/O and without a clock.
 //!
-//! A [`Node`] is told what happens ([`Node::tick`], [`Node::step`], [`Node::propose`] ...) and says what is
-//! to be done ([`Node::ready`]). In between it computes. Whoever drives it owns disk, network and time: the
-//! server's raft thread, or a simulation of a whole cluster in one thread.
+//! A [`Node`] is told what happens ([`Node::tick`], [`Node::step`], [`Node::propose`] ...) and says what is to be done
+//! ([`Node::ready`]). In between it computes. Its driver owns disk, network and time: the server's raft thread, or a
+//! simulation of a whole cluster in one thread.
 //!
 //! ```text
 //!   proposals ──> propose ┐                 ┌─> messages ────────────────> network
@@ -157,8 +157,8 @@ impl Node {
         }
     }
 
-    /// Proposes entries, all or none, in this order and next to each other. A follower passes them on to its
-    /// leader, and nobody will say if they get lost on the way.
+    /// Proposes entries, all or none, in this order and next to each other. A follower forwards them to its leader; if
+    /// they are lost on the way, no error is reported.
     ///
     /// # Errors
     /// [`NodeError::ProposalDropped`].
@@ -371,9 +371,9 @@ impl Node {
         self.raw.store().first()
     }
 
-    /// A single voter wins the election it starts, and the algorithm insists that a new leader's log be
-    /// durable by then. With other voters their answers come after that anyway. And nobody stands for election
-    /// before a leader's snapshot is applied: the algorithm would look for entries that it replaced.
+    /// A single voter wins the election it starts, and the algorithm insists that a new leader's log be durable by
+    /// then. With other voters their answers come after that anyway. And no node campaigns before a leader's snapshot
+    /// is applied: the algorithm would look for entries that it replaced.
     fn may_be_elected(&self) -> bool {
         let raft = &self.raw.raft;
         if self.memory.lost.is_some() || raft.raft_log.applied < self.snapshot_index {

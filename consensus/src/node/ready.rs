@@ -1,4 +1,4 @@
-//! What a node wants done.
+//! The work that a node hands to its driver: what to persist, send and apply.
 
 use crate::pb::raftpb;
 
@@ -57,10 +57,10 @@ pub struct ReadState {
 ///    [`Node::applied_to`](super::Node::applied_to) later. Membership changes among them go through
 ///    [`Node::apply_conf_change`](super::Node::apply_conf_change).
 ///
-/// Further ones may be taken before the earlier are persisted, but steps 2 to 5 are done in order of `number`.
-/// Whoever does that hands `committed` over at once, as these entries are durable already, and carries out the
-/// membership changes among them before it tells the node anything else: a leader's snapshot comes with the
-/// members of its index, and an older change must not be made to those.
+/// Further ones may be taken before the earlier are persisted, but steps 2 to 5 are done in order of `number`. A driver
+/// that does so hands `committed` over at once, as these entries are durable already, and carries out the membership
+/// changes among them before it tells the node anything else: a leader's snapshot comes with the members of its index,
+/// and an older change must not be made to those.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Ready {
     /// Counts up; names this one to [`Node::persisted`](super::Node::persisted).

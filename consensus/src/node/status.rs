@@ -1,4 +1,4 @@
-//! A look at a node from outside.
+//! A node's status.
 
 use raft::StateRole;
 
@@ -29,7 +29,7 @@ pub struct Status {
     pub id: u64,
     /// The current term.
     pub term: u64,
-    /// Whom it votes for in this term; 0 for nobody.
+    /// The member it voted for in this term; 0 for none.
     pub vote: u64,
     /// The leader; 0 if none is known.
     pub leader: u64,

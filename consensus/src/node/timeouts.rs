@@ -1,7 +1,7 @@
-//! Election timeouts that repeat.
+//! Reproducible election timeouts.
 //!
-//! The algorithm draws a timeout whenever its role or term changes, from a generator that nobody can seed. With
-//! a seed of ours the timeout is put in its place after each such change, before any tick can look at it.
+//! The algorithm draws a timeout whenever its role or term changes, from a generator that cannot be seeded. With a seed
+//! of ours the timeout is put in its place after each such change, before any tick can look at it.
 
 use raft::{Raft, StateRole, Storage};
 

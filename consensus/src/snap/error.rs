@@ -1,4 +1,4 @@
-//! What can be wrong with a snapshot file.
+//! Errors of snapshot files.
 
 use std::io;
 use std::path::{Path, PathBuf};

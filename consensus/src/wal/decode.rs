@@ -1,9 +1,9 @@
-//! Bytes back into records, and the judgement of what a bad record means.
+//! Decodes WAL records, and tells a torn write from corruption.
 //!
-//! Segments are preallocated with zeros, so a log ends at a length of zero. When the machine stops in the
-//! middle of a write, the disk keeps any of the sectors: a **torn** record shows at least one 512-byte sector
-//! of zeros. Only bytes that nobody was told are durable can be torn, so cutting them off is safe. Anything
-//! else that is wrong is **corruption**, and guessing there would lose acknowledged writes.
+//! Segments are preallocated with zeros, so a log ends at a length of zero. When the machine stops in the middle of a
+//! write, the disk keeps any of the sectors: a **torn** record shows at least one 512-byte sector of zeros. Only bytes
+//! never reported as durable can be torn, so cutting them off is safe. Anything else that is wrong is **corruption**,
+//! and guessing there would lose acknowledged writes.
 //!
 //! The reference takes any length that points beyond the file, and any bad record with a sector of zeros in
 //! it, for torn. A rotten length field often meets that, and everything after it would be cut off silently.

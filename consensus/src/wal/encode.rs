@@ -1,4 +1,4 @@
-//! Records into bytes.
+//! Encodes WAL records.
 //!
 //! A record is a frame: eight bytes of length, a `walpb.Record`, zeros up to the next multiple of eight. The
 //! length's lower 56 bits count the record; its top byte is zero, or 0x80 plus the number of padding bytes.

@@ -1,4 +1,4 @@
-//! What can be wrong with a log.
+//! Errors of the WAL.
 
 use std::io;
 use std::path::PathBuf;

@@ -15,9 +15,9 @@
 //! file is preallocated in advance (`0.tmp` and `1.tmp` in turn), so that a full disk is met at a cut, not in
 //! the middle of a batch, and a sync has no new file length to write.
 //!
-//! **Failure.** After a failed write or sync nobody knows what the disk holds: the page cache may have
-//! dropped the bytes and report success the next time. So the first error poisons the log, every later call
-//! fails, and the member has to stop and read its log again, from the disk: see `settle`.
+//! **Failure.** After a failed write or sync the disk's contents are unknown: the page cache may have dropped the bytes
+//! and report success the next time. So the first error poisons the log, every later call fails, and the member has to
+//! stop and read its log again, from the disk: see `settle`.
 //!
 //! **Owners and readers.** Who opens a log holds its lock, repairs it and writes. [`Wal::read_newest`] does none of that.
 

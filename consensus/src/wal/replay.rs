@@ -1,4 +1,4 @@
-//! Reading a whole log: what a member finds of itself when it starts.
+//! Replays a whole WAL, as a member does at startup.
 
 use std::path::Path;
 
@@ -143,8 +143,8 @@ fn decode<M: Message + Default>(record: &Record<'_>, path: &Path) -> Result<M, W
     }
 }
 
-/// Reads the log from `start` on, and changes nothing. Whoever is going to write it opens with [`Open::Write`], which locks
-/// every segment that is read; all others with [`Open::Read`].
+/// Reads the log from `start` on, and changes nothing. A caller that will write it opens with [`Open::Write`], which
+/// locks every segment that is read; all others with [`Open::Read`].
 pub(crate) fn read(
     disk: &dyn Disk,
     dir: &Path,

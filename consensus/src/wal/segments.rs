@@ -89,7 +89,7 @@ impl Segments {
         Ok(())
     }
 
-    /// Removes the prepared file, which nobody will need.
+    /// Removes the preallocated file, which is no longer needed.
     pub(super) fn drop_next(&mut self) {
         if let Some((path, file)) = self.next.take() {
             drop(file);
@@ -126,7 +126,7 @@ impl Segments {
         for name in names.into_iter().take(surplus).take_while(|name| name.sequence < oldest_held) {
             let path = self.dir.join(name.file_name());
             match self.disk.open(&path, Open::Write) {
-                // Somebody reads it; the ones after it must stay too, or there would be a gap.
+                // A reader has it locked; the ones after it must stay too, or there would be a gap.
                 Err(error) if error.kind() == std::io::ErrorKind::WouldBlock => break,
                 other => drop(other.map_err(io_error("lock", &path))?),
             }

@@ -1,10 +1,10 @@
-//! What the owner of a log does before it reads it, so that it builds on what is there.
+//! Syncs a WAL before its owner reads it, so that appends follow only data that is on disk.
 //!
-//! A file shows what the kernel remembers, and that may be more than the disk holds. After a failed sync the pages count as
-//! clean: they can be read until the power is cut, no later sync writes them, and on ext4 not even writing them again does, where
-//! room had been reserved. Whoever went on behind them would leave a hole. What was synced in vain lies in the last segment, for
-//! a segment is only closed behind a sync that succeeded. So that one is synced and then read anew from the disk. The others, and
-//! the names, are merely synced: somebody may just have copied them here.
+//! A file shows what the kernel remembers, and that may be more than the disk holds. After a failed sync the pages
+//! count as clean: they can be read until the power is cut, no later sync writes them, and on ext4 not even writing
+//! them again does, where room had been reserved. Appending after them would leave a hole. Data of a failed sync is in
+//! the last segment, for a segment is only closed behind a sync that succeeded. So that one is synced and then read
+//! anew from the disk. The others, and the names, are merely synced: they may just have been copied here.
 
 use std::path::Path;
 
@@ -28,7 +28,7 @@ pub(super) fn settle(disk: &dyn Disk, dir: &Path) -> Result<(), WalError> {
     let path = dir.join(last.file_name());
     let mut file = disk.open(&path, Open::Write).map_err(io_error("lock", &path))?;
     if let Err(error) = file.settle() {
-        // Nobody was told that this is durable. If the disk still fails, the next sync says so.
+        // This data was never reported as durable. If the disk still fails, the next sync says so.
         tracing::warn!(path = %path.display(), %error, "the disk does not hold all that was written to the log");
     }
     for names in [dir, &parent(dir)] {
@@ -37,8 +37,8 @@ pub(super) fn settle(disk: &dyn Disk, dir: &Path) -> Result<(), WalError> {
     Ok(())
 }
 
-/// Copies a segment that is about to be cut, for whoever wants to know what was lost. Without it the log is as good: on a
-/// full disk, where torn records come from, there may be no room.
+/// Copies a segment before it is truncated, so that an operator can see what was lost. Best effort: a full disk, which
+/// causes torn records, may have no space for the copy.
 pub(super) fn keep_broken(disk: &dyn Disk, path: &Path, file: &dyn DiskFile) {
     let mut copy_path = path.to_owned().into_os_string();
     copy_path.push(".broken");

@@ -1,8 +1,8 @@
 //! Three members on a network that loses, doubles and reorders messages, and disks that lose what was not
 //! synced; everything drawn from a seed.
 //!
-//! Checked all the time: members apply the same payloads at the same indexes, and none that was never
-//! proposed. In the end, with a network that works, everybody has everything that anybody had.
+//! Checked all the time: members apply the same payloads at the same indexes, and none that was never proposed. In the
+//! end, with a network that works, every member has all that any member had.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -157,7 +157,7 @@ impl Cluster {
         let payload = |number: u64| Bytes::copy_from_slice(&number.to_be_bytes());
         let batch = (self.proposed..self.proposed + count).map(payload).collect();
         self.proposed += count;
-        // Dropped when nobody leads.
+        // Dropped when there is no leader.
         let _ = member.driver.node.propose(batch);
         self.settle(id);
     }

@@ -72,7 +72,7 @@ fn a_member_that_comes_back_hears_a_leader_before_it_votes() {
         node.step(request(kind, 2, 5)).unwrap();
         node.tick();
         assert_eq!(says(&mut node), []);
-        // Nobody leads: it votes after all, once.
+        // No leader was heard from: it votes after all, once.
         node.tick();
         assert_eq!(says(&mut node), granted(answer));
         node.tick();

@@ -7,7 +7,7 @@ use oxetcd_consensus::{Node, NodeConfig, RestoredLog, Transport};
 
 use crate::machine::Machine;
 
-/// Keeps messages until somebody takes them.
+/// Keeps messages until the test takes them.
 #[derive(Default)]
 pub(crate) struct Outbox(pub(crate) Vec<Message>);
 

@@ -12,7 +12,7 @@ use oxetcd_consensus::{Disk, OsDisk, Wal, WalError};
 
 use crate::support::*;
 
-/// A log whose last record is just being written: whoever looks now sees only its beginning.
+/// A log whose last record is just being written: a reader sees only its beginning.
 fn half_written() -> MemDisk {
     let disk = MemDisk::new();
     let mut wal = create(&disk, 64 << 10);

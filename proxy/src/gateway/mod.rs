@@ -1,4 +1,4 @@
-//! A TCP proxy before a cluster: whoever connects is passed on to a member that can be reached.
+//! A TCP proxy in front of a cluster: forwards each client connection to a reachable member.
 //!
 //! What goes over a connection is not looked at, so TLS and authentication are between client and member. A member that
 //! cannot be reached is left out until it can: that is tried again every so often.

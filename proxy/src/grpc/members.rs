@@ -1,4 +1,4 @@
-//! The list of members that clients get: proxies rather than members, so that whoever asks for it stays behind them.
+//! The member list returned to clients: proxies rather than members, so that clients keep using the proxies.
 
 use super::upstream::Upstream;
 use oxetcd_api::etcdserverpb::{Member, MemberListRequest, MemberListResponse};

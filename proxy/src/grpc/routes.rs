@@ -1,4 +1,4 @@
-//! From a request to whoever answers it.
+//! Routes each request to its handler.
 
 use super::{
     Options,

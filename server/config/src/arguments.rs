@@ -14,7 +14,7 @@ pub(super) enum Stop {
     Mistake(String),
 }
 
-/// Reads flags into `settings`. Answers with the arguments behind the last flag.
+/// Reads flags into `settings`. Returns the arguments behind the last flag.
 pub(super) fn parse<'a>(arguments: &'a [String], settings: &mut Settings) -> Result<&'a [String], Stop> {
     let mut rest = arguments;
     while let [argument, behind @ ..] = rest {
@@ -31,7 +31,7 @@ pub(super) fn parse<'a>(arguments: &'a [String], settings: &mut Settings) -> Res
     Ok(rest)
 }
 
-/// Reads one flag, given without its hyphens. Answers with what is left of `behind`.
+/// Reads one flag, given without its hyphens. Returns what is left of `behind`.
 fn parse_one<'a>(body: &str, behind: &'a [String], settings: &mut Settings) -> Result<&'a [String], Stop> {
     let (name, value) = match body.split_once('=') {
         Some((name, value)) => (name, Some(value)),

@@ -1,4 +1,4 @@
-//! What must hold between settings: etcd's checks, in its order and words.
+//! Cross-checks between settings: etcd's checks, in its order and with its messages.
 
 use crate::{
     flag::Effect,

@@ -1,4 +1,4 @@
-//! The members of the cluster, as this one is told of them.
+//! Cluster membership settings.
 
 use crate::{
     settings::Settings,
@@ -95,7 +95,7 @@ type Members = Vec<(String, Vec<Url>)>;
 
 const LOCAL_PEER: &str = "http://localhost:2380";
 const LOCAL_CLIENT: &str = "http://localhost:2379";
-/// `--initial-cluster` as it is when nobody has set it.
+/// The default of `--initial-cluster`.
 const LOCAL_CLUSTER: &str = "default=http://localhost:2380";
 
 impl ClusterConfig {
@@ -184,8 +184,8 @@ impl ClusterConfig {
         ))
     }
 
-    /// Replaces default addresses that are of no use elsewhere by the one under which this machine is reached,
-    /// and names this member in a cluster that nobody has described. Answers with the address, when used.
+    /// Replaces default addresses that are of no use elsewhere by the one under which this machine is reached, and
+    /// names this member in the default initial cluster. Returns the address, when used.
     pub(super) fn settle(
         &mut self,
         name: &str,

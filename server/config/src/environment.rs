@@ -42,7 +42,7 @@ pub(super) fn apply(
     mistake.map_or(Ok(()), |mistake| Err(Refused::Mistake(mistake)))
 }
 
-/// Refuses variables that a flag on the command line repeats, and tells of those that are nobody's.
+/// Rejects variables that a command-line flag repeats, and reports those that match no flag.
 fn look_for_strays(
     variables: &[(String, String)],
     used: &[String],

@@ -1,4 +1,4 @@
-//! Ends of the program before it has begun: help, a version, or a refusal.
+//! Exits before startup: help, version, or a configuration error.
 
 use crate::help;
 use oxetcd_logging::{Level, Notice, for_stderr};
@@ -21,7 +21,7 @@ pub struct Exit {
 impl Exit {
     /// Prints it all.
     pub fn report(self) -> ExitCode {
-        // When nobody listens any more there is nothing left to do about it.
+        // Write errors are ignored: there is nowhere left to report them.
         let _ = io::stderr().lock().write_all(for_stderr(self.stderr).as_bytes());
         let _ = io::stdout().lock().write_all(self.stdout.as_bytes());
         ExitCode::from(self.code)

@@ -1,8 +1,8 @@
 //! The configuration file: YAML with etcd's keys.
 //!
-//! The file is read against the table of flags, while the parser still knows on which line it is: every mistake is told with
-//! file, line and key. Keys that nobody knows have no effect, as in etcd, for files outlive versions; but they are told of
-//! ([`UNKNOWN_KEY`]), and a check takes them for mistakes, since a misspelt setting that is not in force is found out too late.
+//! The file is checked against the flag table during parsing, so that every error names file, line and key. Unknown
+//! keys have no effect, as in etcd, because files outlive versions; but they are logged ([`UNKNOWN_KEY`]), and a
+//! configuration check treats them as errors, since a misspelt setting is otherwise noticed too late.
 
 use crate::{
     duration::GoDuration,
@@ -31,7 +31,7 @@ pub(super) fn load(path: &Path, notices: &mut Vec<Notice>) -> Result<Settings, S
     parse(&text, &path.display().to_string(), notices)
 }
 
-/// The notice about a key that nobody knows; its field `problem` says where.
+/// The notice about an unknown key; its field `problem` says where.
 pub const UNKNOWN_KEY: &str = "a key in the configuration file is unknown and has no effect";
 
 /// Reads all settings from the text of a file called `name`.
@@ -70,7 +70,7 @@ struct Reader<'a> {
     name: &'a str,
     /// Keys read so far.
     seen: HashSet<String>,
-    /// Keys that nobody knows and that were told of,
+    /// Unknown keys that were already reported,
     unknown: &'a HashSet<String>,
     /// and one that was not yet.
     found: Option<String>,
@@ -327,7 +327,7 @@ impl<'de> Visitor<'de> for ValueOf<'_, '_> {
             if let Some(number) = old_number(text).filter(|_| self.is_number()) {
                 return self.number(number);
             }
-            // etcd wants nanoseconds, which nobody writes.
+            // etcd accepts only nanoseconds; a duration with a unit is accepted here too.
             if let Some(duration) = GoDuration::parse(text).filter(|_| self.flag.kind == Kind::Duration) {
                 return self.put(Value::Duration(duration));
             }

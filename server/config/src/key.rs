@@ -1,4 +1,4 @@
-//! What a key of the configuration file stands for, and what was probably meant by one that stands for nothing.
+//! Maps keys of the configuration file to flags, and suggests a correction for an unknown key.
 
 use crate::{flag::Flag, table};
 
@@ -8,7 +8,7 @@ pub(super) enum Meaning {
     Section,
     /// Something that was a setting once.
     Gone(&'static str),
-    /// Nothing; whoever starts the server was told.
+    /// No effect; the operator gets a notice.
     Nothing,
 }
 

@@ -1,4 +1,4 @@
-//! What the server is told: by flags, by the environment, or by a file.
+//! The server's configuration, from flags, the environment or a file.
 //!
 //! Every flag is one row of a table ([`GROUPS`]): its name, the kind of its value, its default, its help, its
 //! key in a file and what comes of it. The command line, the environment, the file and `--help` all go by that
@@ -7,8 +7,8 @@
 //! The values go into a bag by name first. Once they all are known they are checked against each other, and
 //! become a [`Config`]: plain typed structs by subject, which the rest of the server reads.
 //!
-//! Who may say what is etcd's rule: a file excludes flags and environment; a flag and a variable for the same
-//! thing are a mistake. Messages are etcd's where a script might look for them.
+//! Precedence follows etcd: a file excludes flags and environment; a flag and a variable for the same setting are an
+//! error. Messages are etcd's where a script might look for them.
 
 mod arguments;
 mod checks;

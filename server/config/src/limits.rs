@@ -1,4 +1,4 @@
-//! Limits on requests, and when slow ones are told of.
+//! Request limits, and thresholds for logging slow requests.
 
 use crate::settings::Settings;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Where a member listens, and what it grants those who connect.
+//! Listener addresses and connection settings.
 
 use crate::{settings::Settings, url::Url};
 use std::{collections::BTreeSet, time::Duration};

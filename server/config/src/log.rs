@@ -1,4 +1,4 @@
-//! The log, as flags describe it.
+//! Logging settings.
 
 use crate::settings::Settings;
 use oxetcd_logging::{Format, Level, LogOptions, LogStyle, Output, Rotation};

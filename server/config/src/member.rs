@@ -1,4 +1,4 @@
-//! What a member is and where its data is.
+//! A member's identity and data location.
 
 use crate::settings::Settings;
 use std::path::PathBuf;

@@ -1,4 +1,4 @@
-//! Time and log of consensus.
+//! Raft timing and log settings.
 
 use crate::settings::Settings;
 use std::time::Duration;

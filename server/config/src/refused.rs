@@ -1,4 +1,4 @@
-//! Why there is no configuration.
+//! Configuration errors.
 
 use crate::exit::Exit;
 use oxetcd_logging::Notice;

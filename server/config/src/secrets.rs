@@ -1,4 +1,4 @@
-//! What of the settings is nothing for a log, nor for whoever asks how this program was called.
+//! Secret settings, which must appear neither in the log nor where the command line is reported.
 
 use std::borrow::Cow;
 

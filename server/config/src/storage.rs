@@ -1,4 +1,4 @@
-//! The store: its room, its batches, its upkeep.
+//! Storage settings: quota, batching and maintenance.
 
 use crate::settings::Settings;
 use oxetcd_gotext::duration::GoDuration;

@@ -1,4 +1,4 @@
-//! URLs of listeners and members, held to what etcd takes, and refused in its words.
+//! URLs of listeners and members, validated by etcd's rules and with its error messages.
 
 use std::{collections::BTreeSet, fmt, net::Ipv6Addr};
 

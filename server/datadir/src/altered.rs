@@ -56,8 +56,8 @@ impl<'a> Altered<'a> {
         self.last_key = Some((place, record));
     }
 
-    /// Writes it as a new file, durably: whoever opens `path` finds all of the old one or all of the new one. To
-    /// replace the very file that is read here, open it with [`Reader::open_alone`].
+    /// Writes it as a new file, durably: a reader of `path` sees all of the old one or all of the new one. To replace
+    /// the very file that is read here, open it with [`Reader::open_alone`].
     ///
     /// # Errors
     /// When the file is damaged, or the new one cannot be written; the text names it.

@@ -36,7 +36,7 @@ use std::{
     time::Duration,
 };
 
-/// Where nobody listens, and what to do about it.
+/// An unreachable placeholder URL, whose host name tells the operator what to do.
 const PEER_URL: &str = "http://use-flag--force-new-cluster:2080";
 const NAME: &str = "etcdctl-v2-backup";
 /// Tables of which the copy has its own.
@@ -62,7 +62,7 @@ pub struct Backup {
 }
 
 impl Backup {
-    /// Makes the copy. Waits for whoever has a database file open, but not for a member that runs.
+    /// Makes the copy. Waits for a process that has a database file open, but not for a running member.
     ///
     /// # Errors
     /// When the member runs, its files are damaged or missing, there is something at the target, or it cannot be
@@ -109,7 +109,7 @@ struct Source {
     committed: u64,
     /// The v2 tree, if the data does not have it.
     tree: Option<Tree>,
-    // Nobody else may open the engine meanwhile.
+    // Keeps other processes from opening the engine meanwhile.
     _data: Offline,
 }
 
@@ -119,7 +119,7 @@ impl Source {
         if let Err(error) = wal_dir.metadata() {
             return Err(format!("stat {}: {}", wal_dir.display(), reason(&error)));
         }
-        // The data first: whoever holds it keeps its member from starting, so that the log stays as it is.
+        // Lock the data first: that keeps the member from starting, so the WAL cannot change.
         let data = Offline::find(&of.data_dir, wait)?;
         let engine = data.engine(wait)?;
         let replay = Wal::read_newest(&OsDisk, &wal_dir).map_err(text)?;

@@ -26,7 +26,7 @@ use std::{
 
 const OPTIONS: EngineOptions = EngineOptions { max_bytes: None };
 
-/// Moves the data below `data_dir` to the engine `target`, and answers with the name of the engine that had it.
+/// Moves the data below `data_dir` to the engine `target`, and returns the name of the engine that had it.
 /// `progress` gets the bytes done and the total of each copy.
 ///
 /// # Errors

@@ -1,4 +1,4 @@
-//! The files of a member, whoever works on them: the server while it runs, etcdutl while it does not.
+//! A member's files, used by the server while it runs and by etcdutl while it is stopped.
 //!
 //! ```text
 //!   member/wal/                     the write-ahead log

@@ -1,7 +1,7 @@
 //! A data dir in the making: who makes it, and how others tell that it is not whole.
 //!
 //! ```text
-//!   <data dir>/member/             made by one process only: whoever finds it there is too late
+//!   <data dir>/member/             made by one process only: any other that finds it fails
 //!   <data dir>/member/unfinished   locked by that process; goes when all the rest is on the device
 //! ```
 //!
@@ -41,7 +41,7 @@ impl NewDir {
         let mut new = NewDir { data_dir: data_dir.to_owned(), made: Vec::new(), _mark: None };
         if !data_dir.exists() {
             make_parents(data_dir)?;
-            // Somebody else may have made it just now, as they may for another member's log beside it.
+            // Another process may have just created it, for example for another member's WAL next to it.
             new.make(data_dir).or_else(|error| if data_dir.is_dir() { Ok(()) } else { Err(error) })?;
         }
         let member_dir = data_dir.join("member");

@@ -19,7 +19,7 @@ const RETRY_EVERY: Duration = Duration::from_millis(50);
 
 /// Where the data of a stopped member is: of an engine and a database, the one that stands at the higher index.
 pub enum Offline {
-    /// In an engine, which nobody else can open while this is held.
+    /// In an engine, which no other process can open while this is held.
     Engine(Opened),
     /// In a database file in etcd's own format.
     File(PathBuf),
@@ -100,7 +100,7 @@ impl Offline {
     }
 }
 
-/// Writes a database file anew. Nobody else has it open meanwhile.
+/// Rewrites a database file under an exclusive lock.
 ///
 /// # Errors
 /// When it is in use or damaged, or cannot be written; the text names it.

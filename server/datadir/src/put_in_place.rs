@@ -7,8 +7,8 @@ use std::{
     path::Path,
 };
 
-/// Makes the file at `path` what `write` writes, durably: whoever opens it finds all of the old one or all of the new
-/// one. The caller sees to it that nobody else does the same meanwhile.
+/// Atomically and durably replaces the file at `path` with what `write` writes: a reader sees the whole old file or the
+/// whole new one. The caller must prevent concurrent replacements.
 ///
 /// # Errors
 /// What `write` says, or that of the file system. The old file is left alone then.

@@ -1,7 +1,7 @@
 //! The v2 tree that a member of etcd 3.4 or 3.5 has left in its files.
 //!
 //! Such a member keeps it in memory. On disk are a copy in the newest `.snap` file, and the requests since then in the
-//! write-ahead log. Nothing is changed here: the member can be started again as if nobody had looked.
+//! write-ahead log. Nothing is changed here: the member can be started again afterwards.
 
 use crate::reason;
 use oxetcd_consensus::{Disk, OsDisk, SnapStore, Wal, raftpb::EntryType, wal::Replay};

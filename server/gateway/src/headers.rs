@@ -1,4 +1,4 @@
-//! What of a request's headers travels on with the call, and how long the client waits.
+//! Which HTTP headers are forwarded to the gRPC call, and the client's timeout.
 
 use http::{HeaderMap, HeaderName, HeaderValue, header};
 use oxetcd_node::net;
@@ -29,7 +29,7 @@ pub(super) fn of_call(request: &HeaderMap) -> HeaderMap {
     if let Some(value) = request.get(header::USER_AGENT) {
         call.insert(header::USER_AGENT, value.clone());
     }
-    // Whoever asks this way shows a token or nothing: a certificate may be that of a web server in between.
+    // Gateway clients authenticate by token only: a certificate may be that of a reverse proxy.
     call.insert(THROUGH_GATEWAY, HeaderValue::from_static("*/*"));
     call.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/grpc"));
     call.insert(header::TE, HeaderValue::from_static("trailers"));

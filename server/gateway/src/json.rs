@@ -1,8 +1,8 @@
 //! Messages as JSON and back, by their descriptors.
 //!
-//! The form is that of the reference: names as in the .proto files, 64-bit numbers as strings, bytes in base64,
-//! enums by name, whatever is zero left out. Read is more: camel case names too, numbers that are no strings,
-//! fields that nobody knows. What Go reads otherwise than the library is for [`review`] to see.
+//! The format is etcd's: names as in the .proto files, 64-bit numbers as strings, bytes in base64, enums by name, zero
+//! values omitted. Input may also have camel case names, unquoted numbers and unknown fields. [`review`] handles input
+//! that Go parses differently from the library.
 
 use crate::review::review;
 use bytes::Bytes;

@@ -1,12 +1,11 @@
-//! The JSON gateway: every call as `POST /v3/...`, for those who speak no gRPC.
+//! The JSON gateway: every call as `POST /v3/...`, for clients without gRPC.
 //!
-//! It is a client of this very member. A request becomes a gRPC request in memory and takes the way of all others,
-//! so that limits, permissions and metrics hold for it without a word about them here. Nothing here knows a
-//! single message: types come from the descriptors, and [`routes`] says which path is which method.
+//! It is a client of this member. A request becomes an in-memory gRPC request and takes the normal path, so limits,
+//! permissions and metrics apply to it. Nothing here knows a single message: types come from the descriptors, and
+//! [`routes`] says which path is which method.
 //!
-//! A method that answers once gives its message; one that streams gives a line for each, `{"result": ...}`, and
-//! `{"error": ...}` for a bad end. The request of a stream in both directions is a sequence of JSON values; its end
-//! does not end the answers.
+//! A unary method returns its message; a streaming one returns a line for each, `{"result": ...}`, and `{"error": ...}`
+//! on failure. The request of a bidirectional stream is a sequence of JSON values; its end does not end the responses.
 
 mod headers;
 mod json;
@@ -119,7 +118,7 @@ async fn call(
         Body::new(Full::new(json::framed(&json::decode(kind, &text)?)))
     };
     if deadline.is_some_and(is_over) {
-        // Nobody waits any more; nothing has been asked yet.
+        // The deadline has passed before the request was dispatched.
         return Err(late());
     }
     let mut inner = Request::new(body);
@@ -138,7 +137,7 @@ async fn call(
 /// The answer of a method that answers once.
 async fn one(mut messages: Messages, route: &Route) -> Result<Response<Body>, Status> {
     let message = messages.next().await?.unwrap_or_default();
-    // The status comes behind it. A call whose status nobody waits for counts as cancelled.
+    // The status follows the message. A call whose status is not read counts as cancelled.
     messages.next().await?;
     let mut text = Vec::with_capacity(message.len() * 2);
     json::encode(route.method.output(), message, &mut text)?;

@@ -1,4 +1,4 @@
-//! The body of a gRPC answer, message by message.
+//! The body of a gRPC response, message by message.
 
 use bytes::{Buf, Bytes, BytesMut};
 use http_body_util::BodyExt;

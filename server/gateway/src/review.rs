@@ -1,9 +1,9 @@
-//! A look at JSON before the library reads it: what Go's protojson, and with it the reference, refuses or takes otherwise.
+//! Checks JSON before the library parses it, for input that Go's protojson (and so etcd) rejects or reads differently.
 //!
-//! The library makes the message; it lets a field stand twice, though, takes `"+1"` and `"01"` for numbers and does not take `"1e1"`. So
-//! every object is gone through once with its message's descriptor at hand: mistakes are told in protojson's words, with line and
-//! column, and numbers come out in the one form that everybody reads. Nothing is decoded twice: values stay slices of the
-//! text.
+//! The library makes the message; it lets a field stand twice, though, takes `"+1"` and `"01"` for numbers and does not
+//! take `"1e1"`. So every object is gone through once with its message's descriptor at hand: mistakes are told in
+//! protojson's words, with line and column, and numbers come out in the one form that all parsers accept. Nothing is
+//! decoded twice: values stay slices of the text.
 
 use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
 use serde::{

@@ -1,5 +1,4 @@
-//! Which method stands behind which path. Bodies and answers are whole messages everywhere, so that a path and a
-//! method is all there is to say.
+//! Maps paths to gRPC methods. Request and response bodies are always whole messages, so a route needs nothing more.
 
 use oxetcd_api::DESCRIPTORS;
 use prost_reflect::{DescriptorPool, MethodDescriptor};

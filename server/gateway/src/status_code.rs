@@ -1,4 +1,4 @@
-//! HTTP's words for gRPC's codes, as grpc-gateway chooses them.
+//! Maps gRPC codes to HTTP status codes, as grpc-gateway does.
 
 use http::StatusCode;
 use tonic::Code;

@@ -142,7 +142,7 @@ async fn serve<S>(
         }
         out.send(Message::Close(None)).await
     };
-    // Either end ends the other: a call that nobody listens to is dropped.
+    // When either direction ends, so does the other: a call whose client is gone is dropped.
     tokio::select! {
         () = reading => {}
         _ = writing => {}

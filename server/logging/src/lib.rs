@@ -1,9 +1,9 @@
 //! Logs in the form that etcd's have: one JSON object a line on stderr, as the zap library writes it.
 //!
-//! `tracing` events go in; [`init`] makes a layer that turns each into a line and hands it to one queue for
-//! each output. A thread of its own drains each queue, so that an output that blocks - a full disk, a pipe that
-//! nobody reads - never blocks a request. What does not fit a queue is dropped and counted, and once the output
-//! works again, a line there says how many were lost.
+//! [`init`] installs a layer that formats each `tracing` event as a line and puts it into one queue per output. A
+//! dedicated thread drains each queue, so that a blocked output (a full disk, an unread pipe) never blocks a request.
+//! Lines that do not fit a queue are dropped and counted, and once the output works again, a line there reports how
+//! many were lost.
 //!
 //! Names of fields come out as written, so quote those with hyphens: `"local-member-id" = id`. Lists and
 //! objects go in through [`json`].

@@ -1,4 +1,4 @@
-//! Things to say before there is a log: what was read from where, what was ignored.
+//! Messages collected before logging is set up: which settings were read from where, and which were ignored.
 
 use crate::{
     Format, Level,

@@ -1,4 +1,4 @@
-//! What a log can be told.
+//! Logging options.
 
 use crate::Level;
 use std::path::PathBuf;

@@ -1,4 +1,4 @@
-//! The places that lines are written to.
+//! Log outputs.
 
 use crate::{
     LogStyle, Output, Rotation,

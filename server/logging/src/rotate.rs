@@ -1,4 +1,4 @@
-//! A log file that is closed and put aside when it has grown to its limit.
+//! Log file rotation by size.
 //!
 //! `etcd.log` becomes `etcd-2026-11-22T17-00-00.000.log`; old ones of that form are removed by number and age.
 

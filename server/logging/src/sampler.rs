@@ -1,5 +1,5 @@
-//! Keeps one talkative place in the code from filling the log: of its lines of one second, the first hundred
-//! are written and then every hundredth, which is what zap is set to in etcd.
+//! Sampling keeps one call site from filling the log: of its lines of one second, the first hundred are written and
+//! then every hundredth, which is what zap is set to in etcd.
 
 use std::{
     hash::{BuildHasher, BuildHasherDefault, DefaultHasher},

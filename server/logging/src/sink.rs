@@ -103,7 +103,7 @@ impl Writer {
             }
             self.write(&mut batch, lines);
             for done in flushed {
-                // Whoever asked may have gone.
+                // The caller may be gone.
                 let _: Result<(), TrySendError<()>> = done.try_send(());
             }
         }

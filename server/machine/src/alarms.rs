@@ -42,7 +42,7 @@ impl Alarms {
         Ok(alarms)
     }
 
-    /// Raises an alarm. Answers with it, also if it had been raised before.
+    /// Raises an alarm. Returns it, also if it had been raised before.
     pub fn raise(&self, step: &Step<'_>, member: AlarmMember) -> AlarmMember {
         if self.raised.write().insert((member.alarm, member.member_id)) {
             step.put(Table::Alarm, record(&member), Bytes::new());

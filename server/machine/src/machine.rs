@@ -56,7 +56,7 @@ impl Machine {
         &self.store
     }
 
-    /// Leases. The lock is held for the length of a turn by whoever applies.
+    /// Leases. The applying thread holds the lock for a whole turn.
     pub fn leases(&self) -> &Mutex<LeaseBook> {
         &self.leases
     }

@@ -34,7 +34,7 @@ fn decode_number(value: &[u8]) -> u64 {
     value.try_into().map_or(0, u64::from_be_bytes)
 }
 
-/// The notes as somebody finds them who reads the whole table: in a database file, or in a checkpoint.
+/// The metadata as collected by a scan of the whole table, in a database file or a checkpoint.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Notes {
     /// How far the log has been applied.

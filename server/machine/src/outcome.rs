@@ -71,7 +71,7 @@ pub struct Effects {
 /// What a change of users and roles means to those who are logged in.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum AuthChange {
-    /// Somebody logged in.
+    /// A user logged in.
     Login {
         /// The user.
         user: String,
@@ -82,6 +82,6 @@ pub enum AuthChange {
     User(String),
     /// Auth is off: all logins are void.
     Disabled,
-    /// Somebody may do more or less than before.
+    /// Permissions have changed.
     Rights,
 }

@@ -23,7 +23,7 @@ pub struct Permissions<'a> {
 }
 
 impl<'a> Permissions<'a> {
-    /// The rights of `caller`; nobody for `None`.
+    /// The permissions of `caller`; `None` is an anonymous caller.
     pub fn new(store: &'a AuthStore, caller: Option<Caller>) -> Self {
         Permissions { store, caller: caller.unwrap_or_default() }
     }
@@ -101,7 +101,7 @@ impl<'a> Permissions<'a> {
         txn.success.iter().chain(&txn.failure).try_for_each(|operation| match &operation.request {
             Some(Request::RequestRange(range)) => self.range(range),
             None => Ok(()),
-            // Whoever calls this has made sure that there is nothing else.
+            // The caller has checked that the transaction has only range requests.
             Some(_) => Err(AuthError::PermissionDenied),
         })
     }

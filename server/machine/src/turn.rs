@@ -73,9 +73,9 @@ impl Machine {
 }
 
 impl Turn<'_> {
-    /// Applies the entry at `at`, which holds an encoded request, or nothing (a new leader's first entry).
-    /// Answers with the request's id and what came of it. `awaited` says whether somebody here waits for the
-    /// answer to an id: what only the answer would show is else not worked out.
+    /// Applies the entry at `at`, which holds an encoded request, or nothing (a new leader's first entry). Returns the
+    /// request's id and outcome. `awaited` says whether a local client waits for the response to an id; if not, data
+    /// needed only for the response is not computed.
     ///
     /// # Errors
     /// When this member cannot go on.

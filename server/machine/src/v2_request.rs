@@ -3,7 +3,7 @@
 //! Such an entry is a bare `Request`, without an envelope that says so. It is told from all others by its second
 //! field: a method's name, where an `InternalRaftRequest` has nothing (or, in theory, such a `Request`).
 //!
-//! Two of them matter to everybody: a member tells its name and client URLs by a put to its own place below
+//! Two of them matter to every member: a member publishes its name and client URLs by a put to its own place below
 //! `/0/members`, and the leader the cluster's version by a put to `/0/version`. The rest is the v2 store's.
 
 use bytes::Bytes;
@@ -62,13 +62,13 @@ pub fn v2_request(data: &Bytes) -> Option<Request> {
     decode(data)?.ok()
 }
 
-/// Whether an entry's data is a request for the v2 tree, which etcd 3.6 and later cannot read; what it means to
-/// everybody they do read.
+/// Whether an entry's data is a request for the v2 tree, which etcd 3.6 and later cannot read. They do read v2 requests
+/// for member attributes and the cluster version.
 pub fn v2_is_for_tree(data: &Bytes) -> bool {
     decode(data).is_some_and(|request| request.is_ok_and(|request| change(&request) == V2Change::None))
 }
 
-/// What an entry's data means to everybody if it was written for a v2 store; nothing, if it is of the usual kind.
+/// The cluster-level change in an entry's data if it is a v2 request; none for a v3 request.
 pub fn v2_change(data: &Bytes) -> V2Change {
     match decode(data) {
         Some(Ok(request)) => change(&request),

@@ -136,7 +136,7 @@ fn cut_off(reads: Reads) {
     }));
     assert!(!matches!(cut, Ok(Ok(()))), "the engine has failed");
     engine.set(Reads::Work);
-    // Whoever still wants to store something, a stop or a snapshot, must not store half of an entry.
+    // A later commit, for a shutdown or a snapshot, must not store half of an entry.
     let refused = machine.buffer().commit(Durability::Synced).expect_err("half of an entry is not stored");
     assert!(refused.to_string().contains("half-way"), "{refused}");
     assert!(machine.buffer().checkpoint().is_err());

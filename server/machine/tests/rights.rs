@@ -71,7 +71,7 @@ impl World {
         self.apply(request).expect("allowed")
     }
 
-    /// The same request in somebody's name, as it would go into the log now.
+    /// The same request on behalf of `user`, as it would go into the log now.
     fn by(&self, user: &str, request: InternalRaftRequest) -> InternalRaftRequest {
         let auth_revision = self.machine.auth().revision();
         let header = RequestHeader { id: 1, username: user.to_owned(), auth_revision };
@@ -106,7 +106,7 @@ fn changes() -> Vec<InternalRaftRequest> {
         request(|all| all.auth_role_delete = Some(AuthRoleDeleteRequest { role: alice() })),
         request(|all| all.auth_role_revoke_permission = Some(withdraw)),
         request(|all| all.auth_user_change_password = Some(change)),
-        // Nobody's rights here; but a request cannot know.
+        // Changes no user's permissions, but still raises the auth revision.
         request(|all| all.auth_user_add = Some(new)),
     ]
 }

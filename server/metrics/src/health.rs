@@ -32,7 +32,7 @@ impl HealthMetrics {
         }
     }
 
-    /// What a check `name` of the probe `kind` has found, without that anybody had asked.
+    /// Records the result of check `name` of probe `kind`, when it ran without a probe request.
     pub fn found(&self, kind: &str, name: &str, good: bool) {
         self.last.with_label_values(&[kind, name]).set(i64::from(good));
     }

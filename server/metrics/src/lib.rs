@@ -161,7 +161,7 @@ impl Metrics {
         &self.registry
     }
 
-    /// The member that leads has changed; 0 is nobody.
+    /// The leader has changed; 0 means none.
     pub fn leader_changed(&self, previous: u64, leader: u64, leads: bool) {
         self.server.has_leader.set(i64::from(leader != 0));
         self.server.is_leader.set(i64::from(leads));

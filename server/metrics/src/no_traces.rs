@@ -1,4 +1,4 @@
-//! What stands for traces in a program that was built without them (feature `otlp`).
+//! A stub for tracing in builds without the `otlp` feature.
 
 use http::HeaderMap;
 use oxetcd_config::TracingConfig;

@@ -1,8 +1,8 @@
 //! `--metrics-prefixes`: what happens to the keys below each of some prefixes.
 //!
-//! Changes are counted where they are applied, so that every member counts all of them, whoever asked for them: puts,
-//! transactions, the ends of leases. Reads are counted by the member that answers them. Prefixes may lie within each
-//! other; a key counts for each of those that it has.
+//! Changes are counted where they are applied, so that every member counts all of them, wherever they were proposed:
+//! puts, transactions, the ends of leases. Reads are counted by the member that answers them. Prefixes may lie within
+//! each other; a key counts for each of those that it has.
 
 use crate::registrar::Registrar;
 use oxetcd_api::{Event, EventKind};

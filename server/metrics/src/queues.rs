@@ -1,4 +1,4 @@
-//! Where work waits, and what was turned away: this program's own metrics, which etcd does not have.
+//! Queue lengths and rejected requests: metrics that etcd does not have.
 //!
 //! A member under load is a chain of queues: requests wait for the log, entries for their application, changes
 //! for the engine, events for the connections of watchers. Which of them is long says which part is slow.

@@ -1,9 +1,9 @@
 //! Traces: a span for each call of the gRPC services, sent to a collector by the OpenTelemetry protocol.
 //!
-//! Which calls are traced is decided where a call comes in: one whose caller traces it (a `traceparent` header) as the caller
-//! has decided, of the others so many in a million. Spans are sent by a thread of the library, in batches; what does not
-//! fit its queue is dropped, so that a collector that is slow, or gone, holds nobody up. Off, it costs a look at an empty
-//! cell a call.
+//! Which calls are traced is decided where a call comes in: one whose caller traces it (a `traceparent` header) as the
+//! caller has decided, of the others so many in a million. Spans are sent by a thread of the library, in batches; what
+//! does not fit its queue is dropped, so that a collector that is slow, or gone, delays no request. Off, it costs a
+//! look at an empty cell a call.
 
 use http::HeaderMap;
 use opentelemetry::{

@@ -33,7 +33,7 @@ use std::{
     time::Duration,
 };
 
-/// A member whose loops run, and which serves nobody yet.
+/// A member whose loops run, and which serves no clients yet.
 pub struct Running {
     /// What the APIs work with.
     pub shared: Arc<Shared>,
@@ -72,7 +72,7 @@ fn lease_config(config: &Config) -> LeaseConfig {
     LeaseConfig { min_ttl_s, ..LeaseConfig::default() }
 }
 
-/// The transport to the other members, of whom it knows nobody yet.
+/// The peer transport, with no peers added yet.
 fn peers(
     config: &Config,
     ids: &(u64, u64),

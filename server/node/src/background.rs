@@ -1,4 +1,4 @@
-//! Long work, out of everybody's way.
+//! Long-running work, on background threads that do not delay requests.
 //!
 //! A scan of the whole store takes a core for a second. On one of the runtime's workers it would hold up
 //! whatever else that worker has to do. So it gets a thread of its own, and few of them run at a time.
@@ -11,8 +11,8 @@ const JOBS: usize = 2;
 
 /// How far a thread steps back, of 19, that only has to come to its end some day.
 const SOME_DAY: i32 = 10;
-/// How far one steps back for whose work somebody waits: whoever wakes up goes first, but beside threads that never
-/// sleep it still gets a third of what they get.
+/// Nice value for work that a client waits for: threads that wake up run first, but next to CPU-bound threads it still
+/// gets a third of their share.
 const WAITED_FOR: i32 = 5;
 
 static PLACES: LazyLock<Semaphore> = LazyLock::new(|| Semaphore::new(JOBS));
@@ -52,7 +52,7 @@ pub async fn on_thread<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'sta
     let thread = std::thread::Builder::new().name("background".into());
     let spawned = thread.spawn(move || {
         step_back(WAITED_FOR);
-        // Whoever asked may have gone.
+        // The caller may be gone.
         let _ = sender.send(work());
     });
     spawned.ok()?;

@@ -1,7 +1,7 @@
 //! Configuration changes: from the log's bytes to what they mean for raft and for the list of members.
 //!
-//! A committed change is judged before raft carries it out. One that is refused goes to raft without a node, so
-//! that nothing changes, and its proposer hears why.
+//! A committed change is validated before raft applies it. A rejected one goes to raft without a node id, so that
+//! nothing changes, and its proposer gets the error.
 
 use crate::MemberError;
 use oxetcd_consensus::{

@@ -1,7 +1,6 @@
-//! Who leads, as this member has seen it: for those who wait for a leader, and for those who have to tell a
-//! client why its request came to nothing.
+//! The leader as this member knows it: used to wait for a leader, and to tell a client why its request failed.
 //!
-//! The raft loop writes it whenever raft says so; everybody else reads, or waits for the next change.
+//! The raft loop writes it whenever raft says so; other tasks read it, or wait for the next change.
 
 use parking_lot::Mutex;
 use std::time::{Duration, Instant};
@@ -45,7 +44,7 @@ pub struct Leadership {
 }
 
 impl Leadership {
-    /// Nobody leads yet. `election` is the election timeout.
+    /// Starts without a leader. `election` is the election timeout.
     pub(crate) fn new(election: Duration) -> Self {
         Leadership {
             seen: watch::Sender::default(),
@@ -69,7 +68,7 @@ impl Leadership {
             .is_some_and(|(confirmed, asked)| confirmed == term && asked.elapsed() < self.election / 2)
     }
 
-    /// `leader` leads from now on, or nobody (0).
+    /// Records the new leader; 0 for none.
     pub(crate) fn changed(&self, leader: u64, term: u64) {
         self.seen.send_if_modified(|seen| {
             if leader != 0 && leader != seen.leader {

@@ -1,10 +1,10 @@
-//! What only the leader's lease book can answer: whether a lease is renewed, and what is left of it. Answered
-//! here if this member leads, else by asking the member that does.
+//! Lease renewals and TTL queries, which need the leader's lease book. Served here if this member is the leader,
+//! otherwise forwarded to it.
 //!
-//! The leader may have lost its place without knowing it yet: it was cut off, or has slept. So it answers only after a majority
-//! has confirmed it, and asks for that again after half an election timeout. All who come meanwhile share the question, and
-//! between two of them an answer costs nothing. A successor that came to lead right after the confirmation gives every lease
-//! an election timeout more than it had, so it keeps what was promised here.
+//! A partitioned or paused leader may have been deposed without knowing it. So it responds only after a quorum has
+//! confirmed its leadership, and reconfirms after half an election timeout. Concurrent requests share one confirmation,
+//! and requests between two need none. A successor elected right after a confirmation extends every lease by an
+//! election timeout, so the TTLs promised here still hold.
 
 use crate::{
     peer_client::{AskError, PeerRequest, PeerResponse},
@@ -48,7 +48,7 @@ pub enum Refusal {
     Failed(Status),
 }
 
-/// Renews a lease, wherever the leader is. Answers with its TTL in seconds.
+/// Renews a lease, wherever the leader is. Returns its TTL in seconds.
 ///
 /// # Errors
 /// [`Refusal::NotFound`] and [`Refusal::Failed`].
@@ -133,7 +133,7 @@ async fn ask<A: Message + Default>(
     }
 }
 
-/// Renews a lease in this member's book. Answers with its TTL in seconds.
+/// Renews a lease in this member's book. Returns its TTL in seconds.
 ///
 /// # Errors
 /// When this member does not lead, or there is no such lease.

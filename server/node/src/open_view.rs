@@ -1,7 +1,7 @@
 //! A consistent view of the engine, counted while it is open.
 //!
-//! Engines keep what an open view shows, so one that stays open for long costs room. How many there are, and for
-//! how long, is therefore shown.
+//! Engines retain the data of an open view, so a long-lived one costs disk space. Metrics therefore report how many are
+//! open, and for how long.
 
 use oxetcd_datadir::Export;
 use oxetcd_metrics::Metrics;

@@ -1,8 +1,7 @@
 //! A small HTTP client for what members ask each other: leases, hashes, promotion, versions.
 //!
-//! Every question has a time limit and a limit on the length of the answer: a member that is broken, or
-//! somebody else behind its address, must not hold this one up or fill its memory. Redirects are not followed.
-//! Connections are kept and used again.
+//! Every request has a timeout and a response size limit: a broken member, or another server at its address, must not
+//! block this one or exhaust its memory. Redirects are not followed. Connections are pooled.
 
 use crate::net::Dialer;
 use bytes::Bytes;
@@ -14,7 +13,7 @@ use hyper_util::{
 };
 use std::{fmt, time::Duration};
 
-/// A connection that nobody has used for this long is closed.
+/// A connection that is idle for this long is closed.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 /// Longest answer, unless the question says otherwise.
 const REPLY_LIMIT_BYTES: usize = 1 << 20;
@@ -130,7 +129,7 @@ impl PeerClient {
         PeerClient(builder.build(dialer))
     }
 
-    /// Asks whoever listens at `base` (`http://host:port`).
+    /// Sends a request to the server at `base` (`http://host:port`).
     ///
     /// # Errors
     /// When there is no answer; a refusal is one.

@@ -76,7 +76,7 @@ statuses! {
     not_enough_started_members = Unknown, "etcdserver: re-configuration failed due to not enough started members";
     /// Too few members are connected for a change of them.
     unhealthy = Unavailable, "etcdserver: unhealthy cluster";
-    /// Nobody said who asks, or a user without a name.
+    /// The request has no credentials, or the user name is empty.
     user_empty = InvalidArgument, "etcdserver: user name is empty";
     /// A token that is forged, expired, or of another cluster.
     invalid_auth_token = Unauthenticated, "etcdserver: invalid auth token";

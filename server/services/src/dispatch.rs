@@ -38,7 +38,7 @@ use tokio_util::sync::CancellationToken;
 use tonic::{Code, Status, body::Body};
 use tower::Service;
 
-/// Streams that last until somebody ends them.
+/// Streams that stay open until the client or the server ends them.
 const LASTING: [&str; 3] =
     ["/etcdserverpb.Watch/Watch", "/etcdserverpb.Lease/LeaseKeepAlive", "/v3electionpb.Election/Observe"];
 
@@ -96,7 +96,7 @@ impl Dispatch {
         }
     }
 
-    /// What the caller shows, with a place for who that is if somebody wants to know.
+    /// The caller's credentials, with a slot for its user name if that is to be recorded.
     fn shown<B>(&self, request: &Request<B>) -> Option<Credentials> {
         let mut shown = match LASTING.contains(&request.uri().path()) {
             true => Credentials::of_stream(request),

@@ -1,4 +1,4 @@
-//! `/debug/vars`: where the member stands in the log, for the curious. etcd adds numbers of the Go run time.
+//! `/debug/vars`: the member's position in the raft log. etcd adds Go runtime statistics.
 
 use super::Text;
 use oxetcd_config::shown_arguments;

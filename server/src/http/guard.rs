@@ -1,4 +1,4 @@
-//! Which browsers may call, over plain HTTP.
+//! CORS and host checks for browser requests.
 //!
 //! A page from anywhere can make a browser send requests to this machine. `--cors` says whose pages may read the
 //! answers; `--host-whitelist` under which names this server is called, since a page's own domain can be pointed
@@ -61,9 +61,9 @@ impl Access {
         (!allowed).then(|| Text::error(StatusCode::FORBIDDEN, "this origin is not on the list of --cors"))
     }
 
-    /// The answer to a request for the JSON gateway whose certificate names a user. There a token says who asks; to take
-    /// the request for nobody's, or for the certificate's, would both surprise somebody. To be asked only while there
-    /// are users.
+    /// The response to a JSON gateway request whose certificate names a user. The gateway authenticates by token;
+    /// treating the request as anonymous, or as that user's, would each surprise some clients. Call this only while
+    /// auth is enabled.
     pub(crate) fn ambiguity<B>(request: &Request<B>) -> Option<Text> {
         let identity = request.extensions().get::<Arc<Identity>>()?;
         identity.common_name.as_ref()?;

@@ -17,8 +17,8 @@ use tokio::{
 const LIVEZ: &[&str] = &["serializable_read"];
 /// All checks of a probe together may take so long: who asks waits for a few seconds only, and is to see red by then.
 const PATIENCE: Duration = Duration::from_secs(4);
-/// Reads of the store at once. They have threads of their own, for a disk that does not answer keeps whoever reads, and must
-/// not keep the one who tells of it; those who find no turn are told of in time, too.
+/// Limits concurrent store reads. They run on their own threads, because a hung disk blocks the reader and must not
+/// block the probe's response; a check that gets no permit is also reported on time.
 static READS: Semaphore = Semaphore::const_new(4);
 const READYZ: &[&str] = &["data_corruption", "serializable_read", "linearizable_read", "non_learner"];
 
@@ -95,7 +95,7 @@ struct Probe {
 
 const PROBES: &[Probe] = &[Probe { kind: "livez", checks: LIVEZ }, Probe { kind: "readyz", checks: READYZ }];
 
-/// Makes every check once: `/metrics` shows them before anybody has asked for a probe, and with what is true.
+/// Runs every check once, so that `/metrics` shows real results before the first probe request.
 pub(crate) async fn check_all(member: &Shared) {
     let deadline = Instant::now() + PATIENCE;
     for Probe { kind, checks } in PROBES {

@@ -1,5 +1,5 @@
-//! What followers ask the leader about leases on behalf of their clients: renewals, and what is left of a lease.
-//! Questions and answers are protobuf messages, as etcd's are.
+//! Lease requests that followers forward to the leader: renewals and remaining TTL. Requests and responses are protobuf
+//! messages, as in etcd.
 
 use super::Text;
 use bytes::Bytes;
@@ -20,7 +20,7 @@ use std::time::Duration;
 
 /// Most bytes of a question.
 const BODY_LIMIT_BYTES: usize = 64 << 10;
-/// Longest time that the asking member is kept waiting: it asks again, maybe somebody else.
+/// Longest time that the requesting member is kept waiting; it then retries, possibly at another member.
 const TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Answers one question.

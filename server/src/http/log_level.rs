@@ -1,7 +1,7 @@
 //! `PUT /config/local/log`: the level of the log, changed while the member runs.
 //!
-//! The path and its body are those of etcd 3.4, which later versions have dropped. Whoever may administer the cluster
-//! may use it; that is everybody while auth is off, as with all that a cluster offers then.
+//! The path and its body are those of etcd 3.4, which later versions have dropped. It requires administrator rights,
+//! which every client has while auth is off.
 
 use super::{Text, for_administrators};
 use http::{Method, Request, StatusCode};

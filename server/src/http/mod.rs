@@ -112,7 +112,7 @@ impl Http {
     }
 }
 
-/// Refuses whoever may not administer the cluster. That is nobody while auth is off, as with all that a cluster offers then.
+/// Rejects callers that are not administrators. While auth is off, every caller is accepted.
 async fn for_administrators<B>(member: &Shared, request: &Request<B>) -> Result<(), Text> {
     /// A call for administrators, whose callers may do the same here.
     const AS_FOR: &str = "/etcdserverpb.Maintenance/Downgrade";

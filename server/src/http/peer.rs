@@ -1,5 +1,5 @@
-//! What other members, and tools that act as one, ask over plain HTTP: who the members are, which version this
-//! one has, what its data hashes to. Raft's own messages come with the cluster issue.
+//! Plain HTTP endpoints for peers, and tools that act as one: the member list, this member's version, and the hash of
+//! its data. Raft messages are handled by the transport.
 
 use super::{Text, internal, leases, promote, version};
 use http::{Method, StatusCode};

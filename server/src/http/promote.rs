@@ -1,4 +1,4 @@
-//! `POST /members/promote/<id>`: a member that does not lead has the leader give a learner its vote.
+//! `POST /members/promote/<id>`: a follower forwards a learner's promotion to the leader.
 
 use super::Text;
 use http::StatusCode;

@@ -1,4 +1,4 @@
-//! A short answer with a type and a status, in the form in which Go's `net/http` writes errors.
+//! A short response with a type and a status, in the form in which Go's `net/http` writes errors.
 
 use bytes::Bytes;
 use flate2::{Compression, write::GzEncoder};
@@ -32,7 +32,7 @@ impl Text {
         }
     }
 
-    /// 200 with a body that is no text.
+    /// 200 with a binary body.
     pub(crate) fn ok_bytes(body: Vec<u8>) -> Self {
         Text { body: body.into(), ..Text::ok("") }
     }
@@ -67,7 +67,7 @@ impl Text {
         Text { nosniff: true, ..self }
     }
 
-    /// The same, compressed if whoever asked with these headers takes that.
+    /// The same, compressed if the request's headers accept that.
     pub(crate) fn compressed_for(self, headers: &HeaderMap) -> Self {
         let accepted =
             headers.get_all(header::ACCEPT_ENCODING).iter().filter_map(|value| value.to_str().ok());

@@ -1,4 +1,4 @@
-//! The threads and tasks of one member, and their end.
+//! The threads and tasks of one member, and their shutdown.
 //!
 //! Many tasks hold the member's state, and through it the engine. They all run on a runtime of the member's own, so that
 //! shutting it down releases files and sockets, even while the caller's runtime is blocked in `drop`.

@@ -19,7 +19,7 @@ pub struct World {
     _dir: tempfile::TempDir,
 }
 
-/// A request in the name of whoever `token` stands for.
+/// A request authenticated with `token`.
 pub fn by<T>(token: Option<&str>, message: T) -> Request<T> {
     let mut request = Request::new(message);
     if let Some(token) = token {
@@ -38,7 +38,7 @@ impl World {
         World { server, channel, _dir: dir }
     }
 
-    /// Stops the server. Answers with what it logged since it served.
+    /// Stops the server. Returns what it logged since it served.
     pub fn stop(self) -> String {
         self.server.terminate_and_read()
     }

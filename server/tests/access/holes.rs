@@ -39,7 +39,7 @@ async fn cve_2021_28235_no_password_in_log_or_files() {
         let login = pb::AuthenticateRequest { name: "part".into(), password: password.into() };
         let _ = auth.authenticate(login).await;
     }
-    // Nobody may.
+    // Refused: the call has no token.
     auth.user_change_password(change("part", "never set")).await.expect_err("refused");
     let (_, metrics) = crate::support::http_get(server.endpoint(), "/metrics");
     let log = server.terminate_and_read();

@@ -151,7 +151,7 @@ async fn keys_are_read_again_when_their_files_change() {
     assert!(log.contains("JWT keys were read again"), "{log}");
 }
 
-/// Whoever has the public key alone believes tokens, and makes none.
+/// A server with only the public key verifies tokens, but issues none.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_server_with_the_public_key_alone() {
     let public = format!("{}/tests/access/keys/eddsa.pub.pem", env!("CARGO_MANIFEST_DIR"));
@@ -203,8 +203,8 @@ fn options_of_tokens_that_cannot_work() {
     }
 }
 
-/// Writes in somebody's name race with the end of that user. Each is done or refused in etcd's words, and none is done that began
-/// after the end was acknowledged.
+/// A user's writes race with that user's deletion. Each succeeds or fails with etcd's error, and none succeeds that
+/// began after the deletion was acknowledged.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nothing_is_written_in_the_name_of_a_user_that_was_deleted() {
     let dir = tempfile::tempdir().expect("a directory");

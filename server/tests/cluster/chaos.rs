@@ -1,5 +1,4 @@
-//! Faults in an order that nobody thought of. At most two of five members are in trouble at a time, so clients must
-//! always get on.
+//! Faults in random order. At most two of five members are faulty at a time, so clients must always make progress.
 //!
 //! The seed is printed: `OXETCD_SEED` runs the same faults in the same order again, though not with the same timing.
 //! `OXETCD_STEPS` says how many.

@@ -1,4 +1,4 @@
-//! A leader that is told to stop. Its clients are sent elsewhere; nobody is given an error.
+//! Graceful shutdown of a leader. Its clients are sent elsewhere; none gets an error.
 
 use crate::harness::{
     ask::{ANSWER_LIMIT, connect, within},
@@ -13,7 +13,7 @@ use tonic::{Code, Status, transport::Channel};
 const CLIENTS_PER_MEMBER: usize = 2;
 const CALLS: u64 = 100;
 
-/// Writes and reads back, until told to stop or until a call fails. Answers with the failure.
+/// Writes and reads back, until told to stop or until a call fails. Returns the failure.
 async fn work(
     mut kv: KvClient<Channel>,
     key: String,
@@ -64,7 +64,7 @@ async fn no_request_fails_when_the_leader_is_told_to_stop() {
             ended.expect("no panic").expect("a request through another member failed");
         }
         while let Some(ended) = through_leader.join_next().await {
-            // It finds that there is nobody any more: an error of its connection, not one of the member's.
+            // The client finds the member gone: a connection error, not one returned by the member.
             let refused = ended.expect("no panic").expect_err("the member is gone");
             let of_connection = matches!(refused.code(), Code::Unavailable | Code::Unknown | Code::Cancelled);
             assert!(of_connection && !refused.message().contains("etcdserver"), "{refused:?}");

@@ -29,7 +29,7 @@ async fn one_grows_to_five_and_shrinks_to_three() {
     cluster.verify(load).await;
 }
 
-/// A leader that was alone has nobody to ask before a read; one that has got others must ask them.
+/// A sole leader needs no quorum check before a read; once it has peers, it does.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_that_was_alone_asks_the_others_before_it_answers_a_read() {
     let mut cluster = Cluster::start(1).await;

@@ -1,4 +1,4 @@
-//! Leases in a cluster: renewed through any member, ended by nobody but a leader that still is one.
+//! Leases in a cluster: renewed through any member, expired only by the current leader.
 
 use crate::harness::{
     ask::{ANSWER_LIMIT, connect, get, status, within},

@@ -18,7 +18,7 @@ use tonic::{Request, Status, transport::Channel};
 
 const SIZE: usize = 3;
 
-/// One member, asked in somebody's name.
+/// A client of one member, acting as one user.
 struct Caller<'a> {
     url: &'a str,
     token: Option<&'a str>,
@@ -115,7 +115,7 @@ fn assert_same<T: PartialEq + Debug>(what: &str, of_members: &[T]) {
     assert!(of_members.windows(2).all(|two| two[0] == two[1]), "{what}: {of_members:#?}");
 }
 
-/// Auth is on while `leader` leads: everybody logs in everywhere, and each member is shown each one's tokens.
+/// Auth is on while `leader` leads: each user logs in everywhere, and each member is shown each one's tokens.
 async fn with_auth_on(urls: &[String], asked_first: usize, passwords: &[(&str, String)]) {
     let enable = Caller { url: &urls[asked_first], token: None };
     let mut auth = enable.auth().await;

@@ -36,7 +36,7 @@ async fn answer(answers: &mut Streaming<WatchResponse>) -> WatchResponse {
     next.expect("the stream holds").expect("the stream goes on")
 }
 
-/// Writes one key again and again. Answers with the last revision.
+/// Writes one key again and again. Returns the last revision.
 async fn write(url: &str) -> i64 {
     let mut kv = KvClient::new(ask::connect(url).await.expect("the leader serves"));
     let mut revision = 0;
@@ -48,7 +48,7 @@ async fn write(url: &str) -> i64 {
     revision
 }
 
-/// Cuts `follower` off, does `meanwhile` at the leader, and lets it come back. Answers with the last revision.
+/// Cuts `follower` off, does `meanwhile` at the leader, and lets it come back. Returns the last revision.
 async fn miss(cluster: &mut Cluster, follower: Index, leader: &str, compact: bool) -> i64 {
     let before = cluster.member(follower).metric(RECEIVED, "");
     // Broken connections: what is on its way on one that is only silent would arrive after all.

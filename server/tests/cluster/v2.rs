@@ -1,4 +1,4 @@
-//! The v2 tree in a cluster: the same on every member, whoever was killed, cut off, or given a snapshot.
+//! The v2 tree in a cluster: the same on every member, whichever was killed, cut off, or given a snapshot.
 
 use crate::harness::{
     cluster::{Cluster, program},
@@ -90,7 +90,7 @@ pub(crate) async fn assert_same(cluster: &mut Cluster) {
 /// What each member remembers of the last changes.
 async fn histories(cluster: &mut Cluster) -> Vec<Vec<String>> {
     let urls = cluster.running_urls();
-    // A change that every watcher sees, so that nobody waits for one that may not come.
+    // A change that every watcher sees, so that none waits for one that may not come.
     let last = answered(&urls[0], "PUT", "/v2/keys/last?value=").await.index;
     let mut all = Vec::new();
     for url in &urls {

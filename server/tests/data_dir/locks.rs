@@ -1,4 +1,4 @@
-//! One data dir, one program: whoever comes second finds the first one out, and touches nothing.
+//! One process per data dir: a second one detects the first, and changes nothing.
 //!
 //! Locks belong to open files, so that the test itself can play etcd's own server, or an older version of ours.
 

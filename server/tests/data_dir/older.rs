@@ -24,7 +24,7 @@ fn old_member() -> String {
             reader.lines().map_while(Result::ok).take_while(|line| !line.is_empty()).for_each(drop);
             let body = r#"{"etcdserver":"3.4.45","etcdcluster":"3.4.0"}"#;
             let head = format!("HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: {}", body.len());
-            // Whoever asked may have gone.
+            // The client may be gone.
             let _ = write!(stream, "{head}\r\n\r\n{body}");
         }
     });

@@ -6,7 +6,7 @@ use crate::{
 };
 use std::{fs, path::Path};
 
-/// Leaves the dir as a kill does between the receipt of a snapshot and its installation. Answers with the
+/// Leaves the dir as a kill does between the receipt of a snapshot and its installation. Returns the
 /// database's name.
 fn kill_before_install(dir: &Path, index: u64) -> String {
     forget_engine(dir);

@@ -92,7 +92,7 @@ pub(crate) async fn go_data_dir(dir: &Path, flags: &[&str]) -> (State, u64) {
     (state, note_snapshot(dir))
 }
 
-/// Notes in the log that there is a snapshot, which the database is; answers with its index.
+/// Notes in the log that there is a snapshot, which the database is; returns its index.
 fn note_snapshot(dir: &Path) -> u64 {
     let database = open_database(&snap(dir).join("db"), Duration::from_secs(60)).expect("a database");
     let view = FileEngine::new(database).checkpoint().expect("readable");

@@ -37,7 +37,7 @@ fn slow() -> Txn {
     Txn::new().and_then(ops)
 }
 
-/// Has more wait than may. Answers with whether a put was refused by the time that `vital` is done.
+/// Has more wait than may. Returns whether a put was refused by the time that `vital` is done.
 async fn overload<T>(client: &Client, vital: impl AsyncFnOnce() -> T) -> (bool, T) {
     let (mut first, mut puts) = (client.clone(), JoinSet::new());
     let slow = tokio::spawn(async move { first.txn(slow()).await.map(drop) });
@@ -54,7 +54,7 @@ async fn overload<T>(client: &Client, vital: impl AsyncFnOnce() -> T) -> (bool, 
     }
     let done = vital().await;
     while puts.join_next().await.is_some() {}
-    // It may have taken longer than anybody waits for.
+    // It may have timed out.
     let _ = slow.await;
     (refused, done)
 }

@@ -13,7 +13,7 @@ fn lines(text: &str, method: &str) -> Vec<Value> {
     all.filter(|line| line["method"] == method).collect()
 }
 
-/// Runs a cluster with users for a while. Answers with the audit log.
+/// Runs a cluster with users for a while. Returns the audit log.
 async fn run(dir: &Path) -> Result<String, Box<dyn std::error::Error>> {
     let log = dir.join("audit.log");
     let log_flag = format!("--audit-log={}", log.display());

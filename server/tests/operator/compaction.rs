@@ -1,4 +1,4 @@
-//! Compaction that nobody asks for.
+//! Automatic compaction.
 
 use crate::support::{Server, http_get};
 use etcd_client::{Client, GetOptions};

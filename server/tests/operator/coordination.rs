@@ -77,7 +77,7 @@ async fn a_lock_has_one_holder_after_the_other() -> Outcome {
     wait_for_line(&channel, "gate", 2).await?;
     let waits = lock(third);
     wait_for_line(&channel, "gate", 3).await?;
-    // A waiter that goes takes its key along, and leaves nobody behind it waiting.
+    // A cancelled waiter's key is deleted, so it does not block later waiters.
     gives_up.abort();
     wait_for_line(&channel, "gate", 2).await?;
     assert!(!waits.is_finished(), "the lock has a holder");

@@ -8,7 +8,7 @@ type Outcome = Result<(), Box<dyn std::error::Error>>;
 
 const DEADLINE: Duration = Duration::from_secs(90);
 
-/// Asks, and answers with the version told, or with code and text of the refusal.
+/// Asks, and returns the version told, or with code and text of the refusal.
 async fn ask(client: &Client, what: DowngradeOptions) -> Result<String, (i32, String)> {
     match client.maintenance_client().downgrade(what).await {
         Ok(answer) => Ok(answer.version().to_owned()),
@@ -67,7 +67,7 @@ async fn a_downgrade_is_begun_survives_and_is_called_off() -> Outcome {
     assert_eq!(ask(&client, enable("3.5")).await, refused(9, progress));
     assert_eq!(ask(&client, enable("3.6")).await, refused(3, target));
     client.put("key", "value", None).await?;
-    // Nobody but an operator calls it off while a member runs the newer version.
+    // Only an operator cancels it while a member runs the newer version.
     server.kill();
     let server = Server::start(dir.path(), &["--downgrade-check-time", "10ms"]);
     let mut client = Client::connect([server.url()], None).await?;

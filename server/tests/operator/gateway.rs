@@ -46,7 +46,7 @@ const CALLS: &[(&str, &str, u16, &str)] = &[
         r#"{"count":"1","kvs":[{"create_revision":"2","key":"Zm9v","mod_revision":"2","value":"YmFy","version":"1"}]}"#,
     ),
     ("/v3beta/kv/range", r#"{"key":"Zm9v","count_only":true}"#, 200, r#"{"count":"1"}"#),
-    // Camel case, numbers that are no strings, names and numbers of enums, fields that nobody knows.
+    // Camel case, unquoted numbers, enums by name and by number, unknown fields.
     (
         "/v3/kv/range",
         r#"{"key":"Zm9v","rangeEnd":"Zm9vMA==","limit":5,"sort_order":"DESCEND","sortTarget":1,"unknown":{"a":[1]},"countOnly":true}"#,
@@ -128,7 +128,7 @@ fn calls_are_answered_in_json() {
     let mut answer = String::new();
     std::io::Read::read_to_string(&mut hasty, &mut answer).expect("an answer");
     assert!(answer.starts_with("HTTP/1.1 504") && answer.contains("context deadline exceeded"), "{answer}");
-    // Whoever does not wait has asked for nothing.
+    // A request whose deadline had already passed was not applied.
     assert_eq!(post(&server, "/v3/kv/range", r#"{"key":"bGF0ZQ=="}"#).1, "{}");
     // These are counted like all others, whichever way they take.
     assert_eq!(http(server.endpoint(), "POST", "/v3/cluster/member/list", "{}").status, 200);

@@ -1,4 +1,4 @@
-//! The log while the member runs: its level, and an output that nobody reads.
+//! The log while the member runs: its level, and an output that is never read.
 
 use crate::support::{Server, files, http, http_get};
 use etcd_client::Client;
@@ -37,7 +37,7 @@ async fn its_level_is_changed_over_http() -> Outcome {
     Ok(())
 }
 
-/// A pipe holds 64 KiB. Whoever writes into it then waits until somebody reads, which is never.
+/// A pipe holds 64 KiB. After that a writer blocks until the pipe is read, which never happens here.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_output_that_nobody_reads_holds_nobody_up() -> Outcome {
     let dir = tempfile::tempdir()?;

@@ -120,7 +120,7 @@ async fn snapshots_refusals_and_what_there_is_are_counted() -> Outcome {
         &seen,
         &[
             ("etcd_disk_backend_snapshot_duration_seconds_count", 1.0),
-            // Nobody has asked for a probe yet.
+            // No probe has been requested yet.
             ("etcd_server_healthcheck{name=\"linearizable_read\",type=\"readyz\"}", 1.0),
             ("etcd_server_healthcheck{name=\"serializable_read\",type=\"livez\"}", 1.0),
             ("oxetcd_engine_info{engine=\"bolt\"}", 1.0),

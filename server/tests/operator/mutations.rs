@@ -1,4 +1,4 @@
-//! Ten thousand requests that are nearly right: whoever sends one gets a clear answer, and the server stays as it was.
+//! Ten thousand slightly malformed requests: each gets a clear response, and the server is unaffected.
 //!
 //! Half of them are JSON bodies in a proper request, so that there must be an answer; half are whole requests with bytes
 //! changed anywhere, which may also be hung up on. All follow from [`SEED`].

@@ -1,5 +1,5 @@
-//! Probes while the cluster cannot answer: whoever restarts processes must not restart this one, and whoever sends
-//! traffic must send it elsewhere.
+//! Probes while the cluster is unavailable: liveness must pass, so that the process is not restarted, and readiness
+//! must fail, so that traffic goes elsewhere.
 
 use crate::support::{Server, http_get};
 use etcd_client::Client;
@@ -17,7 +17,7 @@ async fn reads_that_hang_turn_readiness_red_and_liveness_stays_green() -> Outcom
     let mut client = Client::connect([server.url()], None).await?;
     client.put("key", "value", None).await?;
     assert_eq!(http_get(server.endpoint(), "/readyz"), (200, "ok\n".to_owned()));
-    // The second voter never comes: from now on nobody has a majority.
+    // The second voter never starts: from now on there is no quorum.
     client.member_add(["http://127.0.0.1:1"], None).await?;
     // This one goes on as leader until it notices, or reads wait in vain: either is red.
     let asked = Instant::now();

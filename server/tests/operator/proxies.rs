@@ -75,7 +75,7 @@ fn proxy(server: &Server, extra: &[&str]) -> Between {
 async fn a_gateway_passes_connections_on_to_members_that_can_be_reached() -> Outcome {
     let dir = tempfile::tempdir()?;
     let server = Server::start(dir.path(), &[]);
-    // Port 1 is nobody's: whoever is sent there first goes on to the other.
+    // Nothing listens on port 1: a connection routed there first fails over to the other endpoint.
     let endpoints = format!("--endpoints=127.0.0.1:1,{}", server.endpoint());
     let gateway =
         Between::start("gateway", "ready to proxy client requests", &[&endpoints, "--retry-delay=50ms"]);
@@ -216,7 +216,7 @@ async fn a_proxy_confirms_a_watch_of_the_past_and_tells_its_progress() -> Outcom
         }
         let end = std::time::Instant::now() + PATIENCE;
         let answer = loop {
-            // While a watcher is behind there is no answer: whoever needs one asks again.
+            // While a watcher is behind there is no response, so the client retries.
             stream.request_progress().await?;
             match tokio::time::timeout(Duration::from_millis(200), stream.message()).await {
                 Ok(answer) => break answer?.ok_or("an answer")?,

@@ -10,7 +10,7 @@ type Outcome = Result<(), Box<dyn std::error::Error>>;
 const QUOTA_BYTES: &str = "2000000";
 const FULL: &str = "etcdserver: mvcc: database space exceeded";
 
-/// Puts values of 64 KiB until one is refused. Answers with how many were taken.
+/// Puts values of 64 KiB until one is refused. Returns how many were taken.
 async fn fill(client: &mut Client) -> Result<usize, Box<dyn std::error::Error>> {
     for number in 0..1000 {
         if let Err(error) = client.put(format!("fill/{number}"), vec![7; 64 << 10], None).await {
@@ -21,7 +21,7 @@ async fn fill(client: &mut Client) -> Result<usize, Box<dyn std::error::Error>> 
     Err("the quota was never reached".into())
 }
 
-/// Whoever was refused finds the alarm raised.
+/// After a write was rejected, the alarm must be raised.
 async fn alarm_is_raised(client: &mut Client) -> Outcome {
     let alarms = client.alarm(AlarmAction::Get, AlarmType::Nospace, None).await?;
     let [alarm] = alarms.alarms() else { return Err("no alarm".into()) };

@@ -136,7 +136,7 @@ fn range(is_compressed: bool) -> Vec<u8> {
     [&[u8::from(is_compressed)][..], &(message.len() as u32).to_be_bytes(), &message].concat()
 }
 
-/// One gRPC call with more headers than a library would send. Answers with the headers and trailers, and the body.
+/// One gRPC call with more headers than a library would send. Returns the headers and trailers, and the body.
 async fn call(to: &str, path: &str, headers: &[(&str, &str)], body: Vec<u8>) -> (http::HeaderMap, Vec<u8>) {
     use http_body_util::{BodyExt, Full};
     use hyper_util::rt::{TokioExecutor, TokioIo};
@@ -183,7 +183,7 @@ async fn a_call_ends_when_its_client_has_said() -> Outcome {
     let server = Server::start(dir.path(), &[]);
     let mut client = Client::connect([server.url()], None).await?;
     let held = client.lock("l", None).await?;
-    // The name `l`, by somebody who waits a tenth of a second. Its connection stays.
+    // Locks `l` with a timeout of 100 ms. The connection stays open.
     let request = vec![0, 0, 0, 0, 3, 0x0a, 1, b'l'];
     let (headers, _) =
         call(server.endpoint(), "/v3lockpb.Lock/Lock", &[("grpc-timeout", "100m")], request).await;

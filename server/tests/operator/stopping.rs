@@ -13,7 +13,7 @@ const LIMIT: Duration = Duration::from_secs(60);
 fn a_member_that_still_waits_for_others_can_be_stopped() {
     for signal in ["-TERM", "-INT"] {
         let dir = tempfile::tempdir().expect("a directory");
-        // A port that stays taken, where nobody answers.
+        // A port that stays bound but never responds.
         let absent = TcpListener::bind("127.0.0.1:0").expect("a free port");
         let absent = absent.local_addr().expect("bound");
         let mut child = Command::new(env!("CARGO_BIN_EXE_etcd"))

@@ -90,7 +90,7 @@ async fn a_snapshot_taken_beside_writers_is_one_revision() -> Outcome {
     let mut bytes = Vec::new();
     while let Some(piece) = pieces.message().await? {
         bytes.extend_from_slice(piece.blob());
-        // Whoever writes meanwhile is not held up.
+        // Concurrent writes are not blocked.
         if bytes.len() % (1 << 20) < piece.blob().len() {
             writer.goes_on(5).await;
         }

@@ -12,7 +12,7 @@ use tempfile::TempDir;
 
 /// Length of the device; it takes room only where something was written.
 pub(crate) const BYTES: u64 = 3 << 30;
-/// Kept in memory if there is some to spare: nobody needs these files after the test.
+/// Kept in memory if there is some to spare: the files are not needed after the test.
 const MEMORY: &str = "/dev/shm";
 const MEMORY_NEEDED_KB: u64 = 6 << 20;
 
@@ -49,7 +49,7 @@ impl Disk {
     /// As [`Disk::new`].
     pub(crate) fn failing(taken_bytes: u64) -> Result<Disk, String> {
         let dir = folder()?;
-        // The device's file runs out of room, which nobody on the device can foresee.
+        // The device's backing file runs out of space, which the file system on the device cannot foresee.
         let size = format!("size={taken_bytes}");
         run(Command::new("mount").args(["-t", "tmpfs", "-o", &size, "tmpfs"]).arg(dir.path()))?;
         let disk = Disk::made_in(dir, "ext4", BYTES)?;
@@ -130,7 +130,7 @@ impl Disk {
         (in_flight == 0).then(|| vec![writes, sectors, numbers.get(11).copied().unwrap_or_default()])
     }
 
-    /// The disk hangs: whoever writes waits, until this is dropped.
+    /// Freezes the disk: writes block until the result is dropped.
     pub(crate) fn hang(&self) -> Hanging {
         run(Command::new("fsfreeze").arg("--freeze").arg(self.path())).expect("it can be frozen");
         Hanging(self.path())
@@ -141,7 +141,7 @@ impl Drop for Disk {
     fn drop(&mut self) {
         // A loop device keeps this limit for its next user; 0 is the default.
         let _ = fs::write(format!("/sys/block/{}/queue/max_sectors_kb", self.device), "0");
-        // Even if somebody still has a file of it open.
+        // Even if a process still has a file of it open.
         let _ = run(Command::new("umount").arg("--lazy").arg(self.path()));
         // Only those that fail have a place of their own.
         let _ = run(Command::new("umount").args(["--lazy", "--quiet"]).arg(self.dir.path()));

@@ -28,7 +28,7 @@ async fn put(channel: Channel, number: usize, bytes: usize) -> bool {
     KvClient::new(channel).put(PutRequest { key, value, ..Default::default() }).await.is_ok()
 }
 
-/// Writes keys one after the other until the member gives up. Answers with how many it has acknowledged.
+/// Writes keys one after the other until the member gives up. Returns how many it has acknowledged.
 async fn fill(server: &Server, first: usize, bytes: usize) -> usize {
     let channel = Channel::from_shared(server.url()).expect("a URL").connect_lazy();
     let mut number = first;
@@ -149,7 +149,7 @@ async fn a_failed_sync_is_not_built_on(engine: &str) {
 
     let server = Server::start(&data_dir, &flags);
     let channel = connect(&server).await;
-    // The one of which nobody knows is left out.
+    // Skips the write whose outcome is unknown.
     for number in failed_at + 1..failed_at + 50 {
         assert!(put(channel.clone(), number, 10_000).await, "the device writes again");
     }

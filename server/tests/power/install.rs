@@ -18,7 +18,7 @@ use std::{
 };
 
 const CUTS: u64 = 6;
-/// More than the others keep for whoever lags.
+/// More entries than the others keep for a lagging follower.
 const WRITES: u64 = 100;
 const BYTES_A_WRITE: usize = 100_000;
 /// Longest time between a start and the power cut: by then a member has what it needs.

@@ -83,7 +83,7 @@ async fn write(
     }
 }
 
-/// Writes so many bytes, none of them zero. Answers with the revision, if it was done.
+/// Writes so many bytes, none of them zero. Returns the revision, if it was done.
 pub(crate) async fn put(
     client: &mut KvClient<Channel>,
     key: String,

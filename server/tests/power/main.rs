@@ -35,7 +35,7 @@ fn number(name: &str, otherwise: u64) -> u64 {
     std::env::var(name).ok().and_then(|value| value.parse().ok()).unwrap_or(otherwise)
 }
 
-/// Not through `eprintln`: nobody would see it unless the test failed.
+/// Not through `eprintln`, whose output is shown only if the test fails.
 fn say(text: &str) {
     let _ = writeln!(std::io::stderr(), "{text}");
 }

@@ -158,7 +158,7 @@ impl Server {
         self.child.wait().expect("the server can be waited for")
     }
 
-    /// SIGTERM. Answers with what it logged since it served.
+    /// SIGTERM. Returns what it logged since it served.
     pub fn terminate_and_read(self) -> String {
         let pid = self.child.id().to_string();
         let sent = Command::new("kill").args(["-TERM", &pid]).status().expect("kill can be run");
@@ -166,7 +166,7 @@ impl Server {
         self.wait().1
     }
 
-    /// Waits until it ends by itself. Answers with the rest of its log.
+    /// Waits until it ends by itself. Returns the rest of its log.
     pub fn wait(mut self) -> (ExitStatus, String) {
         let status = self.child.wait().expect("the server can be waited for");
         (status, self.log.iter().collect::<Vec<_>>().join("\n"))

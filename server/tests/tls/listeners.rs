@@ -7,7 +7,7 @@ use crate::{
 };
 use oxetcd_tls::{Protocol, TlsOptions, TlsVersion};
 
-/// Whoever trusts anybody, and has nothing to show.
+/// A client that trusts any server and has no certificate.
 fn anybody() -> TlsOptions {
     TlsOptions { insecure_skip_verify: true, ..TlsOptions::default() }
 }
@@ -23,7 +23,7 @@ async fn one_port_speaks_grpc_and_http() {
         let (status, body) = get(to, &caller, "/version").await.expect("answered");
         assert!(status == 200 && body.contains("etcdserver"), "{body}");
     }
-    // Half a handshake holds nobody up.
+    // An unfinished handshake does not block other clients.
     let silent = tokio::net::TcpStream::connect(to).await.expect("it listens");
     put(&grpc, "c").await.expect("put");
     put(&channel(to, &caller).await.expect("connected"), "d").await.expect("put");
@@ -37,7 +37,7 @@ async fn one_port_is_plain_and_encrypted() {
     flags.extend(["--listen-client-urls", "http://127.0.0.1:0,https://127.0.0.1:0"].map(str::to_owned));
     let server = Server::start(&data_dir(&pki), &strs(&flags));
     let to = server.endpoint();
-    // Whoever connects and waits with his first word is not taken for either.
+    // A client that connects but sends nothing yet is classified as neither TLS nor plain text.
     let mut slow = std::net::TcpStream::connect(to).expect("it listens");
     assert_eq!(get(to, &pki.caller("client"), "/version").await.expect("answered").0, 200);
     assert_eq!(http_get(to, "/version").0, 200);
@@ -64,7 +64,7 @@ async fn certificates_are_made_where_none_are_given() {
         let server = Server::start(dir.path(), &flags);
         put(&channel(server.endpoint(), &anybody()).await.expect("connected"), "a").await.expect("put");
         assert_eq!(get(server.peer(), &anybody(), "/version").await.expect("answered").0, 200);
-        // Nobody vouches for such a certificate.
+        // No trusted CA has signed such a certificate.
         let pki = Pki::new();
         let told = refusal(server.endpoint(), &pki.stranger()).await;
         assert!(told.ends_with("x509: certificate signed by unknown authority"), "start {start}: {told}");

@@ -23,7 +23,7 @@ const CERTIFICATES: &[(&str, &str, &[&str], bool, u64)] = &[
     ("good-host", "alice", &["good.example"], false, 5),
     ("bad-host", "alice", &["bad.example"], false, 6),
     ("elsewhere", "alice", &["192.0.2.1"], false, 7),
-    // A name that nobody need look up.
+    // A name that needs no DNS lookup.
     ("wildcard", "alice", &["*.bad.example"], false, 8),
 ];
 

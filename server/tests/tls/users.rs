@@ -78,7 +78,7 @@ async fn a_common_name_is_a_user() {
         (refused.code(), refused.message()),
         (Code::PermissionDenied, "etcdserver: permission denied")
     );
-    // Somebody who is no user, and a certificate that names nobody.
+    // A certificate whose name is not a user's, and one without a name.
     let mallory = put(&channel(to, &pki.caller("mallory")).await.expect("connected"), "a").await;
     assert_eq!(mallory.expect_err("no user").message(), "etcdserver: permission denied");
     let nobody = put(&channel(to, &pki.caller("nameless")).await.expect("connected"), "a").await;

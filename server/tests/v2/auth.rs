@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 const ROOT: &str = "Authorization: Basic cm9vdDpzZWNyZXQ=";
 const ANN: &str = "Authorization: Basic YW5uOnB3";
 
-/// Asks with JSON in the body, as somebody.
+/// Sends a request with a JSON body, as `who`.
 fn ask(server: &Server, who: &str, method: &str, path: &str, body: &Value) -> Answer {
     let body = if body.is_null() { String::new() } else { body.to_string() };
     let kind =

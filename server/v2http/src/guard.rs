@@ -1,10 +1,10 @@
 //! Whether every member can read entries of the v2 API.
 //!
-//! etcd 3.6 and later take such an entry for something else, and stop. So before the first write the other members
-//! are asked; one that is down counts by what it said last.
-//! While the tree holds anything nobody need be asked: whoever cannot read it then gets nothing from the
-//! other members, and has no part in the cluster (see `oxetcd_peer::PeerHost::has_v2`). When it is empty again such a member
-//! may be in the cluster, which is known of it by what it says in every request; whoever is away now does no harm.
+//! etcd 3.6 and later take such an entry for something else, and stop. So before the first write the other members are
+//! asked; one that is down counts by what it said last. While the tree holds anything none need be asked: a member that
+//! cannot read it then gets nothing from the other members, and has no part in the cluster (see
+//! `oxetcd_peer::PeerHost::has_v2`). When it is empty again such a member may be in the cluster, which is known of it
+//! by what it says in every request; a member that is down now does no harm.
 
 use futures::future::join_all;
 use http::StatusCode;

@@ -1,4 +1,4 @@
-//! What a request for a key asks for, and what is wrong with it before the tree is asked.
+//! Parses and validates a key request before it reaches the tree.
 
 use crate::{PREFIX, form::Form};
 use http::Method;

@@ -57,8 +57,8 @@ impl V2Api {
             Ok(route) => route,
             Err(redirect) => return redirect.answer(request.method()).into_response(),
         };
-        // It must be no way round the permissions of the other API: as long as it asks nobody who he is, it is closed
-        // while that one does. Statistics name no keys, and /metrics shows as much.
+        // The v2 API must not bypass v3 permissions: it is closed while v3 auth is on and v2 auth is off. Statistics
+        // name no keys, and /metrics shows as much.
         let is_open = matches!(route.area, Area::StoreStats | Area::OwnStats | Area::LeaderStats);
         if !is_open && member.machine().auth().is_enabled() && !auth::is_enabled(member) {
             let refused = V2Error::request(Code::Unauthorized, DENIED);

@@ -1,4 +1,4 @@
-//! The way of a request through the log.
+//! Proposes v2 requests through the raft log.
 
 use crate::guard;
 use oxetcd_api::{etcdserverpb::Request, limits};

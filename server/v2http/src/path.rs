@@ -52,7 +52,7 @@ impl Route {
     /// # Errors
     /// Where to look instead.
     pub(super) fn of(path: &str, query: Option<&str>) -> Result<Route, Redirect> {
-        // What cannot be decoded is nobody's path.
+        // A path that cannot be decoded is treated as empty.
         let path = unescape(path, false).unwrap_or_default();
         let clean = cleaned(&path);
         if clean != path {

@@ -1,4 +1,4 @@
-//! A short answer of the v2 API.
+//! A short response of the v2 API.
 
 use crate::JSON;
 use bytes::Bytes;

@@ -1,4 +1,4 @@
-//! The answer to a `wait`: headers at once, and then what happens.
+//! The response to a `wait`: headers at once, then events.
 
 use crate::{JSON, PREFIX, reply::put_headers};
 use bytes::Bytes;

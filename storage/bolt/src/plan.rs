@@ -79,7 +79,7 @@ impl Plan {
     }
 }
 
-/// Pages that nobody needs.
+/// Discards pages, for a pass that only counts them.
 struct Counting;
 
 impl Pages for Counting {

@@ -1,4 +1,4 @@
-//! The reader: buckets, lookups and scans over a file that nobody vouches for.
+//! The reader: buckets, lookups and scans over an untrusted file.
 
 use crate::{
     Error, LockedFile, ReadAt, Result,
@@ -32,7 +32,7 @@ impl Reader {
     /// Opens a file that is to be replaced, under the exclusive lock that bbolt's writers take.
     ///
     /// # Errors
-    /// [`Error::InUse`] when anybody else has it open; else as [`Reader::new`].
+    /// [`Error::InUse`] when another reader or writer has it open; else as [`Reader::new`].
     pub fn open_alone(path: impl AsRef<Path>) -> Result<Reader> {
         Reader::new(LockedFile::open_alone(path.as_ref())?)
     }

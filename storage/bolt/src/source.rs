@@ -83,10 +83,10 @@ impl LockedFile {
         Self::lock(path, OpenOptions::new().read(true), FlockArg::LockSharedNonblock)
     }
 
-    /// Opens a file to put another one in its place: nobody else has it open meanwhile.
+    /// Opens a file with an exclusive lock, in order to replace it.
     ///
     /// # Errors
-    /// [`Error::InUse`] when somebody reads or writes it.
+    /// [`Error::InUse`] when another reader or writer has it open.
     pub fn open_alone(path: &Path) -> Result<LockedFile> {
         Self::lock(path, OpenOptions::new().read(true).write(true), FlockArg::LockExclusiveNonblock)
     }
@@ -125,8 +125,8 @@ impl LockedFile {
 
     /// Makes the file invalid once another one has taken its name; one that still has a name is left alone.
     ///
-    /// etcd's own server waits for the lock of a file that it has opened already. Without this it would get the
-    /// lock now, and write into a file that nobody will find.
+    /// etcd's own server waits for the lock of a file that it has opened already. Without this it would get the lock
+    /// now, and write into an unlinked file.
     ///
     /// # Errors
     /// When the device fails.

@@ -11,8 +11,8 @@ use std::time::{Duration, Instant};
 
 /// Longest rest between two flushes: on a device that is slow anyhow, rests would only add to it.
 const REST_MAX: Duration = Duration::from_millis(50);
-/// Bytes after which the copy is flushed. All at once at the end would be a second of writing, and whoever else waits
-/// for the device, the write-ahead log above all, would wait behind it.
+/// Bytes after which the copy is flushed. All at once at the end would be a second of writing, and other users of the
+/// device, above all the WAL, would wait for it.
 const FLUSH_BYTES: usize = 4 << 20;
 
 /// Bytes of records a write transaction takes. LMDB keeps the memory for their pages until it is closed.
@@ -30,7 +30,7 @@ struct Chunk {
 /// flushed: that is up to the caller. Buckets of long keys
 /// are records like any other here.
 pub(crate) fn copy(old: &Env, txn: &ReadTxn, new: &Env, map_limit_bytes: u64) -> Result<()> {
-    // Its commits need no order: nobody reads the file before it has its name.
+    // Its commits need no sync: the file is not read before it is renamed into place.
     new.set_sync(false)?;
     let (mut chunk, mut unflushed_bytes) = (Chunk::default(), 0);
     for part in Part::all() {

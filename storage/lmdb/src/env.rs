@@ -71,7 +71,7 @@ pub(crate) struct Usage {
     pub(crate) commit: usize,
     /// Bytes up to the last page ever used.
     pub(crate) total_bytes: u64,
-    /// The oldest commit that somebody looks at for long.
+    /// The oldest commit that has a long-lived reader.
     oldest_view: Option<usize>,
 }
 
@@ -188,7 +188,7 @@ impl Env {
         let tree = found().map_err(|code| self.error(code))?;
         let mut trees = self.trees.write();
         let known = &mut trees[part.index()];
-        // A checkpoint's tree is of use to nobody else.
+        // Cache only the newest tree: a checkpoint's older one is of no use to other readers.
         if known.is_none_or(|known| known.snapshot < snapshot) {
             *known = Some(tree);
         }
@@ -271,7 +271,7 @@ impl Env {
         Ok(Usage { commit: info.last_txnid(), total_bytes, oldest_view: self.oldest_view() })
     }
 
-    /// Notes that somebody looks at a commit for long: its pages are not free until then.
+    /// Registers a long-lived reader of a commit: its pages are not free until the reader ends.
     pub(crate) fn view_begins(&self, commit: usize) {
         self.views.lock().push(commit);
     }
@@ -284,7 +284,7 @@ impl Env {
         }
     }
 
-    /// The oldest commit that somebody looks at.
+    /// The oldest commit that has a long-lived reader.
     pub(crate) fn oldest_view(&self) -> Option<usize> {
         self.views.lock().iter().min().copied()
     }

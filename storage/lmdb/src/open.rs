@@ -73,7 +73,7 @@ pub(crate) fn check_file(path: &Path) -> Result<()> {
 /// and commits behind it would free pages that the root before it needs. `has_failed`: a commit is known to have failed.
 pub(crate) fn settle(path: &Path, has_failed: bool) -> Result<()> {
     let file = File::open(path).map_err(|error| from_io(&error, path))?;
-    // An error that nobody has heard of yet is told to the next who syncs. What is read then is as after a power cut.
+    // An unreported write error is returned by the next sync. Reads then see the same as after a power cut.
     if file.sync_all().is_err() || has_failed {
         os::forget(&file).map_err(|error| from_io(&error, path))?;
     }

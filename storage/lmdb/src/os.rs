@@ -6,7 +6,7 @@
 
 use std::{fs::File, io, os::fd::AsRawFd};
 
-/// Locks a file for this open handle alone, until it is closed. `false`: somebody else has it.
+/// Locks a file for this open handle alone, until it is closed. `false`: another handle holds the lock.
 pub(crate) fn try_lock(file: &File) -> io::Result<bool> {
     // SAFETY: an open descriptor.
     if unsafe { libc::flock(file.as_raw_fd(), libc::LOCK_EX | libc::LOCK_NB) } == 0 {
@@ -22,7 +22,7 @@ pub(crate) fn unlock(file: &File) {
     unsafe { libc::flock(file.as_raw_fd(), libc::LOCK_UN) };
 }
 
-/// Has the next reader of the file ask the device, whatever the kernel remembers. Nobody has it mapped.
+/// Evicts the file from the page cache, so that the next read goes to the device. It must not be mapped.
 #[cfg(target_os = "linux")]
 pub(crate) fn forget(file: &File) -> io::Result<()> {
     // SAFETY: an open descriptor.

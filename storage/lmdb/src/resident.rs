@@ -45,7 +45,7 @@ impl Resident {
         if self.touched.fetch_add(bytes, Ordering::Relaxed) + bytes < CHECK_BYTES {
             return;
         }
-        // Whoever is late finds somebody at it already.
+        // If the lock is taken, another thread is already checking.
         if let Some(mut state) = self.state.try_lock() {
             self.touched.store(0, Ordering::Relaxed);
             state.check();

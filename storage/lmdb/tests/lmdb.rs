@@ -252,7 +252,7 @@ fn damaged_pages_are_errors_when_they_are_read() {
             Err(error) => panic!("{error}"),
         }
     }
-    // Most hit the bytes of a value, which nobody checks here.
+    // Most hit the bytes of a value, which are not checked here.
     assert!(refused > 5, "{refused}");
 }
 
@@ -267,7 +267,7 @@ fn while_writes_fail<T>(dir: &Path, work: impl FnOnce() -> T) -> T {
         };
         let Some(fd) = entry.file_name().to_str().and_then(|name| name.parse::<i32>().ok()) else { continue };
         let read_only = std::os::fd::IntoRawFd::into_raw_fd(fs::File::open(path).unwrap());
-        // SAFETY: all three are open, and nobody else closes them: the directory is this test's.
+        // SAFETY: all three are open, and no other thread closes them: the directory is this test's.
         let kept = unsafe { libc::dup(fd) };
         assert!(kept >= 0 && unsafe { libc::dup2(read_only, fd) } == fd);
         exchanged.push((fd, kept, read_only));

@@ -29,9 +29,9 @@ pub struct RocksDb {
     writer: Mutex<()>,
 }
 
-/// The database, and the lock on its directory: for as long as anybody reads.
+/// The database and the lock on its directory, kept as long as any reader exists.
 struct Shared {
-    // Before `_dir`: fields drop in order, and the database closes before somebody else may have it.
+    // Before `_dir`: fields drop in order, and the database closes before the directory is unlocked.
     db: DB,
     path: PathBuf,
     _dir: Dir,

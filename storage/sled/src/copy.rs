@@ -4,7 +4,7 @@ use crate::{room, store::Store, undo::View};
 use oxetcd_storage::Result;
 use std::time::{Duration, Instant};
 
-/// Bytes after which the copy is flushed: whoever flushes another file must not wait behind much of it.
+/// Bytes after which the copy is flushed: a sync of another file must not wait behind much of it.
 const FLUSH_BYTES: u64 = 4 << 20;
 /// Longest rest between two flushes: on a device that is slow anyhow, rests would only add to it.
 const REST_MAX: Duration = Duration::from_millis(50);

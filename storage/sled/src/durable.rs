@@ -72,7 +72,7 @@ impl Drop for Closing {
     }
 }
 
-/// Drops a file's pages from the kernel's memory, as far as nobody else has them.
+/// Evicts a file's pages from the page cache, except those still in use.
 fn forget(file: &File) {
     #[cfg(target_os = "linux")]
     // A file system may not know how: it is only advice.

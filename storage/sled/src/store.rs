@@ -294,8 +294,8 @@ impl Store {
     }
 }
 
-/// Opens the database, though its last user may still be at it: sled's threads let go of the files a little
-/// after the last handle is gone. Nobody else can have them, since the directory is ours.
+/// Opens the database, though its last user may still be at it: sled's threads let go of the files a little after the
+/// last handle is gone. No other process can have them, since the directory is ours.
 fn open_patiently(path: &Path, options: &Options) -> Result<Db> {
     let config = sled::Config::new().path(path).cache_capacity(options.cache_bytes);
     let config = config.mode(sled::Mode::HighThroughput);

@@ -59,8 +59,8 @@ impl Undo {
         View { undo: self.clone(), commit }
     }
 
-    /// Begins the next commit: notes what its keys are if anybody will ask. No view may begin until the commit
-    /// is done.
+    /// Begins the next commit: saves the old values of its keys if a view needs them. No view may begin until the
+    /// commit is done.
     pub(crate) fn begin(&self, changed: impl Iterator<Item = (IVec, Old)>) {
         let mut state = self.state.lock();
         state.commit += 1;

@@ -59,7 +59,7 @@ pub(super) fn reports(child: &mut std::process::Child) -> impl Iterator<Item = S
 /// Reports to the parent.
 pub(super) fn report(what: impl std::fmt::Display) {
     let mut out = std::io::stdout().lock();
-    // Nobody listens any more when the parent is gone; then this process is about to be killed.
+    // The write fails when the parent is gone; this process is then about to be killed.
     let _ = writeln!(out, "{MARK}{what}").and_then(|()| out.flush());
 }
 

@@ -11,7 +11,7 @@ fn commit_something(engine: &dyn Engine) -> Model {
     Model::read(engine)
 }
 
-/// While an engine has a directory, nobody else gets it: neither this process nor another.
+/// While an engine has a directory open, a second open fails, from this process or another.
 pub fn a_directory_has_one_user<S: Subject>(subject: &S, child: &Child) {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let ask_child = || {
@@ -24,7 +24,7 @@ pub fn a_directory_has_one_user<S: Subject>(subject: &S, child: &Child) {
     let model = commit_something(&engine);
     assert!(matches!(subject.open(dir.path()), Err(Error::Locked(_))), "a second engine in this process");
     assert_eq!(ask_child(), ["locked"]);
-    // Whoever was refused has changed nothing.
+    // The refused opens have changed nothing.
     Model::read(&engine).assert_is(&model, "after a refused open");
     drop(engine);
     assert_eq!(ask_child(), ["open"]);

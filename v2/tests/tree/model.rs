@@ -8,7 +8,7 @@ use crate::waiting::Waiting;
 use oxetcd_api::etcdserverpb::Request;
 use std::{collections::BTreeMap, path::Component, path::Path};
 
-/// What nobody may write or remove.
+/// Paths that cannot be written or removed.
 const READ_ONLY: [&str; 3] = ["/", "/0", "/1"];
 /// 2000-01-01: what would have gone before that stays for good, when it is made.
 const YEAR_2000: i64 = 946_684_800_000_000_000;

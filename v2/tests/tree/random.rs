@@ -10,7 +10,7 @@ pub(crate) enum Step {
     Request(Draft),
     /// A read beside the log.
     Get { path: String, recursive: bool },
-    /// Somebody begins to wait for what happened since `back` changes before the next but one, or from now on.
+    /// Starts a watch for what happened since `back` changes before the next but one, or from now on.
     Watch { path: String, recursive: bool, stream: bool, back: Option<u64> },
     /// One of those who wait gives up.
     Unwatch(prop::sample::Index),

@@ -8,7 +8,7 @@ use crate::{
 /// How many changes back a watcher may ask for.
 const KEPT: u64 = 1000;
 
-/// Somebody who waits, or has waited.
+/// A watcher, pending or finished.
 pub(crate) struct Waiter {
     pub(crate) path: String,
     pub(crate) recursive: bool,
@@ -36,7 +36,7 @@ impl Waiting {
         Waiting { history: (0..index).map(|_| None).collect(), waiters: Vec::new() }
     }
 
-    /// Somebody waits for the first change of `path` since then (0: from now on).
+    /// Watches for the first change of `path` since then (0: from now on).
     pub(crate) fn watch(
         &mut self,
         path: &str,

@@ -56,7 +56,7 @@ pub(crate) fn drive<C: Client>(
     let work = |thread: usize| -> Result<()> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let clients = runtime.block_on(connect(target, load, thread, threads, &client));
-        // Whoever failed still comes to the barriers, or the others would wait for ever.
+        // A thread that failed still comes to the barriers, or the others would wait for ever.
         ready.wait();
         go.wait();
         let runs = clients?.into_iter().map(|client| send(client, &next, load.total));

@@ -42,7 +42,7 @@ const HISTORY: [&[&str]; 7] = [
     &["put", "a", "5"],
 ];
 
-/// Nobody listens there; a member that is alone never connects to itself.
+/// Nothing listens there; a member that is alone never connects to itself.
 const PEER_URL: &str = "http://127.0.0.1:1";
 
 /// What each server has left, made when first asked for.

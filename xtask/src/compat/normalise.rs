@@ -61,8 +61,8 @@ impl Normaliser {
         self.ids.first(text)
     }
 
-    /// What a command printed; of a page of help only that it is one, and nothing of one that nobody asked for:
-    /// some releases answer a wrong call with it, some do not.
+    /// What a command printed; of a page of help only that it is one, and nothing of one that was not requested: some
+    /// releases answer a wrong call with it, some do not.
     pub(crate) fn stdout(&mut self, bytes: &[u8], succeeded: bool, hex: bool) -> String {
         match std::str::from_utf8(bytes) {
             Ok(text) if text.lines().any(is_help) => (if succeeded { "<help>\n" } else { "" }).to_owned(),

@@ -174,7 +174,7 @@ impl Runner<'_> {
         let mut child = command.spawn().with_context(|| format!("cannot start {}", program.display()))?;
         let mut stdin = child.stdin.take();
         if let Some(stdin) = &mut stdin {
-            // Whoever does not read its input is free to do so.
+            // The command may exit without reading its input.
             let _ = stdin.write_all(self.fill(&call.stdin).as_bytes());
         }
         let hex = call.args.iter().any(|arg| arg == "--hex")

@@ -1,8 +1,8 @@
 //! Snapshots between the official programs and ours: every mixture of who saves, who restores and who serves.
 //!
 //! What a server holds is written down as etcdctl prints it: all keys with their revisions, versions and values, the
-//! newest revision, and the hash over the history. Whoever serves the restored data must hold the same. Ours restores into
-//! its own engines, too, for itself.
+//! newest revision, and the hash over the history. Any server started on the restored data must hold the same. Ours
+//! restores into its own engines, too, for itself.
 //!
 //! covers: etcdutl snapshot restore --backend
 

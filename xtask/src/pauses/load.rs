@@ -29,7 +29,7 @@ pub(super) const SETTLE: Duration = Duration::from_secs(3);
 /// Connections, and what is asked over them.
 pub(super) struct Load {
     channels: Vec<Channel>,
-    /// No request of the load's goes over this one: an answer that fills a connection is nobody else's business.
+    /// A connection apart from the load's, so that a response that fills it does not delay the load's requests.
     apart: Channel,
     metrics: std::net::SocketAddr,
     keys: usize,
@@ -129,7 +129,7 @@ impl Load {
     }
 
     /// Lets requests come for `length`, and `work` go on beside them. Work that does not end by itself ends when the
-    /// token is cancelled; what it answers with is printed.
+    /// token is cancelled; what it returns is printed.
     pub(super) async fn run(
         &self,
         length: Duration,

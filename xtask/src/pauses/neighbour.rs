@@ -19,7 +19,7 @@ pub(super) enum Neighbour {
     /// One client that reads everything, again and again.
     Scan,
     /// The same client and the same answers, but another server's: what the client alone does to a machine that it
-    /// shares with the server. Its share of `scan` is nobody's fault.
+    /// shares with the server. Its share of `scan` is not caused by the server.
     ScanElsewhere,
 }
 
@@ -40,7 +40,7 @@ impl Neighbour {
         }
     }
 
-    /// Does it, at the server of `load`. Answers with what there is to say about it.
+    /// Does it, at the server of `load`. Returns what there is to say about it.
     pub(super) async fn work(self, load: &Load, over: CancellationToken) -> Result<String> {
         match self {
             Neighbour::Defrag => defragment(load).await,
@@ -64,7 +64,7 @@ async fn scan(channel: Channel, over: CancellationToken) -> Result<String> {
         // Without it the figures are worse, not better.
         let _ = rustix::process::setpriority_process(Some(rustix::thread::gettid()), 19);
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-        // Whoever waits for the answer has gone if this fails.
+        // The send fails only if the receiver is gone.
         let _ = done
             .send(runtime.map_err(anyhow::Error::from).and_then(|it| it.block_on(read_all(channel, over))));
     })?;
@@ -72,7 +72,7 @@ async fn scan(channel: Channel, over: CancellationToken) -> Result<String> {
     Ok(format!("{scans} scans of {mib} MiB"))
 }
 
-/// Answers with the number of scans, and the size of the last in MiB.
+/// Returns the number of scans, and the size of the last in MiB.
 async fn read_all(channel: Channel, over: CancellationToken) -> Result<(usize, usize)> {
     let mut kv = KvClient::new(channel).max_decoding_message_size(MAX_ANSWER_BYTES);
     let all = Bytes::from_static(&[0]);

@@ -84,7 +84,7 @@ fn full_load(options: &Options) -> Result<()> {
     bail!("{}", failures.join("\n"))
 }
 
-/// Sends for as long as is asked; answers with what was not as it should be.
+/// Sends for as long as is asked; returns what was not as it should be.
 async fn soak(options: &Options, server: &Secured) -> Result<Vec<String>> {
     let length = Duration::from_secs_f64(options.minutes * 60.0);
     let settled = Duration::from_secs_f64(options.settle_minutes * 60.0).min(length / 2);

@@ -8,7 +8,7 @@ use std::{collections::BTreeMap, fs, path::Path, process::Command};
 pub(crate) const MAX_LINES: usize = 400;
 /// A function of more lines than this does not fit on a screen.
 const MAX_FUNCTION_LINES: usize = 70;
-/// What a core must not name: threads, clocks, files and sockets belong to whoever drives it.
+/// What a core must not name: threads, clocks, files and sockets belong to its driver.
 const OUTSIDE: [&str; 6] =
     ["std::thread", "std::net", "std::fs", "Instant::now", "SystemTime::now", "tokio::"];
 

@@ -1,4 +1,4 @@
-//! `alarm`: what members raise when they cannot go on as usual.
+//! `alarm`: lists and disarms the members' alarms.
 
 use super::{expect_args, failed};
 use crate::{

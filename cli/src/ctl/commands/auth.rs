@@ -1,4 +1,4 @@
-//! `auth`: whether users and roles count.
+//! `auth`: enables, disables and reports authentication.
 
 use super::{expect_args, failed};
 use crate::{

@@ -1,4 +1,4 @@
-//! `compaction`: forgets old revisions.
+//! `compaction`: discards old revisions.
 
 use super::{expect_args, failed};
 use crate::{
@@ -16,7 +16,7 @@ pub(super) static COMPACTION: Command = Command {
     group: Some(KEY_VALUE),
     flags: &[&PHYSICAL],
     run: Some(|invocation| Box::pin(run(invocation))),
-    ..Command::new("compaction", "Forgets the history of keys before a revision")
+    ..Command::new("compaction", "Discards the history of keys before a revision")
 };
 
 async fn run(invocation: &mut Invocation) -> Result<(), Failure> {

@@ -14,7 +14,7 @@ pub(super) static DEFRAG: Command = Command {
     group: Some(MAINTENANCE),
     shared_flags: &[&CLUSTER],
     run: Some(|invocation| Box::pin(run(invocation))),
-    ..Command::new("defrag", "Gives the unused space in the stores of members back")
+    ..Command::new("defrag", "Frees the unused disk space in the members' databases")
 };
 
 async fn run(invocation: &mut Invocation) -> Result<(), Failure> {

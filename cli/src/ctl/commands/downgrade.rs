@@ -28,12 +28,12 @@ static VALIDATE: Command = Command {
 static ENABLE: Command = Command {
     usage: "<TARGET_VERSION>",
     run: Some(|invocation| Box::pin(enable(invocation))),
-    ..Command::new("enable", "Begins going back to a version")
+    ..Command::new("enable", "Starts a downgrade to a version")
 };
 
 static CANCEL: Command = Command {
     run: Some(|invocation| Box::pin(cancel(invocation))),
-    ..Command::new("cancel", "Stops going back to a version")
+    ..Command::new("cancel", "Cancels the current downgrade")
 };
 
 async fn validate(invocation: &mut Invocation) -> Result<(), Failure> {

@@ -1,4 +1,4 @@
-//! `elect`: stands for election until ^C, or follows what leaders say.
+//! `elect`: campaigns until ^C, or observes the leaders' proclamations.
 
 use super::{bad_args, failed, leave};
 use crate::{
@@ -10,7 +10,7 @@ use oxetcd_api::etcdserverpb::{RangeRequest, RangeResponse};
 use oxetcd_client::Client;
 use oxetcd_concurrency::{self as concurrency, Election};
 
-static LISTEN: Flag = Flag::switch("listen", "follow the election without standing in it").short('l');
+static LISTEN: Flag = Flag::switch("listen", "observe the election without campaigning").short('l');
 
 /// How long a leader that is gone without a word stays leader.
 const TTL_S: i64 = 60;
@@ -23,7 +23,7 @@ pub(super) static ELECT: Command = Command {
 With --listen, shows the proposal of each leader.",
     flags: &[&LISTEN],
     run: Some(|invocation| Box::pin(run(invocation))),
-    ..Command::new("elect", "Stands in an election, or follows it")
+    ..Command::new("elect", "Campaigns in an election, or observes it")
 };
 
 async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
@@ -47,7 +47,7 @@ async fn observe(invocation: &mut Invocation, name: &[u8]) -> Result<(), Failure
     let session = Session::begin(invocation)?;
     let client = session.connect().await?;
     let mut interrupt = Interrupt::listen()?;
-    // Whoever only looks on needs no lease; the id does not matter.
+    // An observer needs no lease; the id does not matter.
     let spectator = concurrency::Session::detached(client, 0);
     let mut leaders = Election::new(&spectator, name).observe();
     loop {

@@ -1,4 +1,4 @@
-//! `endpoint`: single members, looked at from outside.
+//! `endpoint`: health, status and hash of individual members.
 
 use crate::{
     args::{Command, Failure, Flag, Invocation},

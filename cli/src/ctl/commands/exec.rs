@@ -1,4 +1,4 @@
-//! How a command that we ran for the user ended, in Go's words.
+//! The exit status of a child process, worded as Go does.
 
 use crate::go::{os_error, quote::quote};
 use std::{io, os::unix::process::ExitStatusExt as _, process::ExitStatus};

@@ -1,7 +1,7 @@
 //! `lock`: holds a named lock until ^C, or while a command runs.
 //!
-//! Whichever way it ends, the lease of the session is ended with it, so that whoever waits comes next at once; only a
-//! process that is killed leaves its lock to the lease's TTL.
+//! However the command ends, the session's lease is revoked, so that the next waiter gets the lock at once; only a
+//! killed process leaves its lock to expire with the lease's TTL.
 
 use super::{bad_args, exec, failed, leave};
 use crate::{
@@ -20,7 +20,7 @@ use std::{
 };
 
 static TTL: Flag =
-    Flag::new("ttl", Kind::Int, "10", "seconds that the lock stays when its holder is gone without a word");
+    Flag::new("ttl", Kind::Int, "10", "seconds until the lock expires if its holder stops responding");
 
 pub(super) static LOCK: Command = Command {
     usage: "<lockname> [exec-command arg1 arg2 ...]",

@@ -25,8 +25,7 @@ const REPORT_EVERY: Duration = Duration::from_secs(30);
 
 static PREFIX: Flag = Flag::text("prefix", "", "mirror the keys that start with this");
 static REV: Flag = Flag::int("rev", "mirror the changes from this revision on, and no state before it");
-static MAX_TXN_OPS: Flag =
-    Flag::new("max-txn-ops", Kind::Uint, "128", "most changes that are written as one");
+static MAX_TXN_OPS: Flag = Flag::new("max-txn-ops", Kind::Uint, "128", "maximum changes in one transaction");
 static DEST_PREFIX: Flag =
     Flag::text("dest-prefix", "", "what --prefix becomes in the destination (default: the same)");
 static NO_DEST_PREFIX: Flag =

@@ -1,4 +1,4 @@
-//! `member`: who belongs to the cluster.
+//! `member`: lists and changes the cluster's members.
 
 use super::{bad_args, expect_args, failed, is_serializable, parse_member_id, text};
 use crate::{

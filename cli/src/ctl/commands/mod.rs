@@ -1,4 +1,4 @@
-//! The commands, one file each; a group of commands is a folder's worth in one file.
+//! The commands: one file per command or command group.
 
 mod alarm;
 mod auth;

@@ -1,4 +1,4 @@
-//! `role`: who may touch which keys.
+//! `role`: manages roles and their key permissions.
 
 use super::{bad_args, expect_args, failed, text};
 use crate::{
@@ -54,7 +54,7 @@ static GRANT_PERMISSION: Command = Command {
     usage: "[options] <role name> <permission type> <key> [endkey]",
     flags: &[&GRANT_FROM_KEY, &GRANT_PREFIX],
     run: Some(|invocation| Box::pin(grant_permission(invocation))),
-    ..Command::new("grant-permission", "Permits a role to touch keys")
+    ..Command::new("grant-permission", "Gives a role access to keys")
 };
 
 static REVOKE_PERMISSION: Command = Command {

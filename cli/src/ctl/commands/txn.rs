@@ -21,7 +21,7 @@ use oxetcd_api::etcdserverpb::{
 };
 use std::io::{self, BufRead};
 
-static INTERACTIVE: Flag = Flag::switch("interactive", "say what is expected next").short('i');
+static INTERACTIVE: Flag = Flag::switch("interactive", "prompt for each part").short('i');
 
 pub(super) static TXN: Command = Command {
     usage: "[options]",
@@ -51,7 +51,7 @@ What can be compared is mod, create, version, value and lease, by =, !=, < and >
     group: Some(KEY_VALUE),
     flags: &[&INTERACTIVE],
     run: Some(|invocation| Box::pin(run(invocation))),
-    ..Command::new("txn", "Does several operations as one change")
+    ..Command::new("txn", "Runs several operations atomically")
 };
 
 /// The commands that operations are written as.

@@ -1,4 +1,4 @@
-//! Scripts of transactions, read and judged.
+//! Tests of parsing and validating transaction scripts.
 
 use super::*;
 use oxetcd_api::etcdserverpb::{DeleteRangeRequest, PutRequest, RangeRequest};

@@ -1,4 +1,4 @@
-//! `user`: who may log in.
+//! `user`: manages users.
 
 use super::{bad_args, expect_args, failed, text};
 use crate::{

@@ -1,4 +1,4 @@
-//! `version`: which etcd this is.
+//! `version`: prints the version.
 
 use crate::{
     args::{Command, Failure, Invocation},

@@ -73,7 +73,7 @@ A running server does not list hidden keys, those with a name that begins with _
         &WAL_DIR,
     ],
     run: Some(|invocation| Box::pin(run(invocation))),
-    ..Command::new("migrate-v2", "Takes the keys of version 2 of the API over into version 3")
+    ..Command::new("migrate-v2", "Copies the keys of the v2 API into a cluster's v3 key space")
 };
 
 async fn run(invocation: &mut Invocation) -> Result<(), Failure> {

@@ -1,4 +1,4 @@
-//! What becomes of the keys of version 2.
+//! Plans how v2 keys map to v3 keys.
 
 use super::source::Found;
 use std::collections::BTreeMap;

@@ -55,7 +55,7 @@ impl Target {
         let writes = writes.buffer_unordered(CONCURRENT_WRITES);
         let written = writes.try_fold(0, async |count, written| Ok(count + usize::from(written))).await?;
         if lease != 0 && written == 0 {
-            // Nobody needs it.
+            // No key uses the lease.
             self.client.lease_revoke(LeaseRevokeRequest { id: lease }).await?;
         }
         Ok(written)

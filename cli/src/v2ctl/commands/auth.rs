@@ -1,4 +1,4 @@
-//! `auth`: whether users and roles count.
+//! `auth`: enables and disables authentication.
 
 use super::{cluster, expect_none, plain};
 use crate::{
@@ -10,11 +10,11 @@ pub(super) static AUTH: Command =
     Command { commands: &[&ENABLE, &DISABLE], ..Command::new("auth", "switches authentication on and off") };
 static ENABLE: Command = Command {
     run: Some(|invocation| Box::pin(switch(invocation, true))),
-    ..Command::new("enable", "makes users and roles count")
+    ..Command::new("enable", "turns authentication on")
 };
 static DISABLE: Command = Command {
     run: Some(|invocation| Box::pin(switch(invocation, false))),
-    ..Command::new("disable", "lets everybody do everything")
+    ..Command::new("disable", "turns authentication off")
 };
 
 async fn switch(invocation: &mut Invocation, on: bool) -> Result<(), Failure> {

@@ -1,4 +1,4 @@
-//! `backup`: a copy of a data dir from which a cluster of its own can be started. It talks to nobody.
+//! `backup`: a copy of a data dir from which a cluster of its own can be started. It works offline.
 
 use super::{expect_none, plain};
 use crate::args::{Command, Failure, Flag, Invocation};
@@ -8,7 +8,7 @@ use std::{
     time::{Duration, SystemTime},
 };
 
-/// How long a database file may be in use by somebody else.
+/// How long to wait for another process to release a database file.
 const WAIT: Duration = Duration::from_secs(1);
 
 static DATA_DIR: Flag = Flag::text("data-dir", "", "data dir of a member that does not run (required)");

@@ -14,7 +14,7 @@ use crate::{
     },
 };
 
-static RECURSIVE: Flag = Flag::switch("recursive", "with all that is below").short('r');
+static RECURSIVE: Flag = Flag::switch("recursive", "include the whole subtree").short('r');
 /// Its only name has one letter.
 static SLASHES: Flag = Flag::switch("p", "append a slash to directories");
 

@@ -1,4 +1,4 @@
-//! `member`: who is in the cluster, and changes of that.
+//! `member`: lists and changes the cluster's members.
 
 use super::{cluster, expect_none, expect_one, plain};
 use crate::{

@@ -11,8 +11,7 @@ use crate::{
 };
 
 pub(super) static SORT: Flag = Flag::switch("sort", "sort what is in a directory");
-pub(super) static QUORUM: Flag =
-    Flag::switch("quorum", "read what the majority of the members knows").short('q');
+pub(super) static QUORUM: Flag = Flag::switch("quorum", "do a linearizable read through a quorum").short('q');
 
 pub(super) static GET: Command = Command {
     usage: "<key>",

@@ -10,7 +10,7 @@ use crate::{
 };
 
 static DIR: Flag = Flag::switch("dir", "also if it is an empty directory");
-static RECURSIVE: Flag = Flag::switch("recursive", "with all that is below").short('r');
+static RECURSIVE: Flag = Flag::switch("recursive", "include the whole subtree").short('r');
 static WITH_VALUE: Flag = Flag::text("with-value", "", "only if the value is this one");
 static WITH_INDEX: Flag = Flag::int("with-index", "only if the key was modified at this index");
 

@@ -1,4 +1,4 @@
-//! `role`: roles, and the paths that they open.
+//! `role`: roles, and the paths that they grant access to.
 
 use super::{cluster, expect_none, expect_one, plain};
 use crate::{
@@ -41,13 +41,13 @@ static GRANT: Command = Command {
     usage: "<role>",
     flags: &[&PATH, &READ, &WRITE, &READ_WRITE, &RW],
     run: Some(|invocation| Box::pin(change(invocation, true))),
-    ..Command::new("grant", "opens paths to a role")
+    ..Command::new("grant", "lets a role access paths")
 };
 static REVOKE: Command = Command {
     usage: "<role>",
     flags: &[&PATH, &READ, &WRITE, &READ_WRITE, &RW],
     run: Some(|invocation| Box::pin(change(invocation, false))),
-    ..Command::new("revoke", "closes paths to a role")
+    ..Command::new("revoke", "revokes access to paths")
 };
 
 const NO_NAME: &str = "Please provide a role name";

@@ -7,7 +7,7 @@ use crate::{
     v2ctl::users::{UserChange, Users},
 };
 
-static ROLES: Flag = Flag::new("roles", Kind::List, "", "a role; given again, one more");
+static ROLES: Flag = Flag::new("roles", Kind::List, "", "a role; may be repeated");
 
 pub(super) static USER: Command = Command {
     commands: &[&ADD, &GET, &LIST, &REMOVE, &GRANT, &REVOKE, &PASSWD],

@@ -15,8 +15,8 @@ use crate::{
 use std::{ffi::OsString, os::unix::ffi::OsStringExt as _, process::Command as Program};
 
 static FOREVER: Flag = Flag::switch("forever", "go on until ^C").short('f');
-static AFTER_INDEX: Flag = Flag::int("after-index", "begin with the change behind this index");
-static RECURSIVE: Flag = Flag::switch("recursive", "with all that is below").short('r');
+static AFTER_INDEX: Flag = Flag::int("after-index", "begin with the change after this index");
+static RECURSIVE: Flag = Flag::switch("recursive", "include the whole subtree").short('r');
 
 pub(super) static WATCH: Command = Command {
     usage: "<key>",

@@ -12,7 +12,7 @@ use crate::{
 };
 use std::io::Read as _;
 
-static TTL: Flag = Flag::int("ttl", "seconds until it goes away by itself");
+static TTL: Flag = Flag::int("ttl", "seconds until it expires");
 static IN_ORDER: Flag = Flag::switch("in-order", "make a key in the directory <key> whose name counts up");
 static SWAP_WITH_VALUE: Flag = Flag::text("swap-with-value", "", "only if the value is this one");
 static SWAP_WITH_INDEX: Flag = Flag::int("swap-with-index", "only if the key was modified at this index");
@@ -52,7 +52,7 @@ pub(super) static UPDATEDIR: Command = Command {
     usage: "<key>",
     flags: &[&TTL],
     run: Some(|invocation| Box::pin(write_directory(invocation, Exists::Yes))),
-    ..Command::new("updatedir", "changes how long a directory stays")
+    ..Command::new("updatedir", "changes the TTL of a directory")
 };
 
 async fn write(invocation: &mut Invocation, exists: Exists) -> Result<(), Failure> {

@@ -173,12 +173,12 @@ impl Board {
         self.state().watches_ended = true;
     }
 
-    /// How often somebody held.
+    /// How many times a contender became the holder.
     pub(super) fn turns(&self, line: Line) -> usize {
         self.state().counts.get(&format!("turns of {}", line.name())).copied().unwrap_or(0)
     }
 
-    /// Waits until nobody stands in any line, and the leases of all dead holders are gone.
+    /// Waits until all wait queues are empty, and the leases of all dead holders are gone.
     pub(super) async fn wait_until_empty(&self, end: Instant) {
         loop {
             let mut standing = BTreeMap::new();

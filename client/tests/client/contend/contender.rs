@@ -115,7 +115,7 @@ async fn lock(number: usize, session: &Session<Client>, board: &Board) -> Result
     let (key, fence) = mutex.key().cloned().zip(mutex.revision()).expect("the lock was taken");
     let owner = mutex.is_owner().expect("the lock was taken");
     hold(number, session, board, Line::Lock, owner, key, fence).await?;
-    // A release goes on without whoever asked for it, and the session takes the next turn.
+    // The release continues after its caller is dropped, and the session takes the next turn.
     in_time(timeout(patience(), mutex.unlock()).await, board).map(drop)
 }
 
@@ -170,7 +170,7 @@ async fn hold(
     let txn = TxnRequest { compare: vec![owner], success, failure: Vec::new() };
     let written = session.kv().txn(txn).await?.succeeded;
     let until = Instant::now();
-    // Alive a moment later: then it was at `until`, too, and nobody else can have held.
+    // Alive a moment later: then it was at `until`, too, and there was no other holder.
     if session.is_alive() {
         board.held(line, since, until);
         if !written {

@@ -1,4 +1,4 @@
-//! What becomes of the lease of a holder that died: nobody renews it, so it must end.
+//! The lease of a holder that died is no longer renewed, so it must expire.
 //!
 //! The cluster is asked again and again how much of it is left. Its answers count, not the test's clock, which says little on a
 //! busy machine. Within one leader's reign less and less is left, and soon after nothing is left the lease is gone. Only a

@@ -40,7 +40,7 @@ pub struct Script {
     pub tokens: Vec<Option<String>>,
     /// KV calls that arrived.
     pub calls: usize,
-    /// How often somebody logged in, or tried to.
+    /// Number of login attempts.
     pub logins: usize,
     /// Errors for the next logins, one each.
     pub login_errors: VecDeque<Status>,
@@ -133,7 +133,7 @@ fn token_number<T>(request: &Request<T>) -> usize {
     token.and_then(|token| token.strip_prefix("token")?.parse().ok()).unwrap_or(0)
 }
 
-/// An address nobody listens at.
+/// An address with no listener.
 pub async fn closed_port() -> String {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
     listener.local_addr().expect("bound").to_string()
@@ -382,7 +382,7 @@ auth_without! {
     role_revoke_permission(AuthRoleRevokePermissionRequest) -> AuthRoleRevokePermissionResponse;
 }
 
-/// Somebody who takes connections, hears the caller out and says this.
+/// A server that accepts connections, reads the request and replies with `answer`.
 pub async fn impostor(answer: &'static str) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
     let endpoint = listener.local_addr().expect("bound").to_string();

@@ -1,10 +1,10 @@
-//! Short answers, worded as members of the reference expect them.
+//! Short responses, worded as etcd peers expect them.
 
 use super::{Answer, PeerBody};
 use http::{HeaderValue, Method, Response, StatusCode, header};
 use std::time::{SystemTime, UNIX_EPOCH};
 
-/// Text for whoever reads logs; a line.
+/// A one-line plain-text response, meant for the peer's log.
 pub(super) fn text(status: StatusCode, text: &str) -> Answer {
     let mut answer = with_type(status, "text/plain; charset=utf-8", format!("{text}\n"));
     answer.headers_mut().insert(header::X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));

@@ -1,4 +1,4 @@
-//! The server's half: what other members ask of this one under `/raft`.
+//! The server side: handles peers' requests under `/raft`.
 //!
 //! Every request says which version and which cluster it comes from, and is refused if these do not fit. A
 //! sender that is not known yet says where it can be reached; it is kept in mind as one that may be answered,
@@ -50,7 +50,7 @@ where
     if request.method() != method {
         return not_allowed(&method);
     }
-    // Whoever asked for a stream reads no refusal of a server without a version.
+    // A peer that requests a stream only reads a rejection if the response has the server version.
     let version = (method == Method::GET).then(|| inner.common.server_version_value.clone());
     let mut answer = match checked(inner, &request) {
         Err(why) => text(StatusCode::PRECONDITION_FAILED, why),

@@ -1,4 +1,4 @@
-//! Streams: endless answers full of messages.
+//! Streams: long-lived HTTP responses that carry raft messages.
 //!
 //! [`read`] is the end that dials and listens, [`Writer`] the body of the answer on the other end.
 

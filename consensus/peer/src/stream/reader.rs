@@ -16,7 +16,7 @@ use hyper::body::Incoming;
 use std::{io, time::Duration};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
-/// Time before the next try when somebody has to do something about it first.
+/// Retry delay after an error that an operator must fix.
 const REFUSED_PAUSE: Duration = Duration::from_secs(1);
 
 /// Reads a peer's streams of one kind, one after the other, until cancelled.
@@ -42,7 +42,7 @@ pub(crate) async fn read(peer: &Peer, kind: Kind) {
         if error.is_some_and(|error| error.is_refusal()) {
             tokio::select! {
                 () = sleep(REFUSED_PAUSE) => {}
-                // Whoever dials this member listens too.
+                // A peer that dials this member is listening too.
                 () = peer.showed_up.notified() => {}
             }
         }

@@ -1,5 +1,4 @@
-//! The frames of the streams: what is written is read again, whatever the pieces in which it comes; and what
-//! nobody wrote is an error, never worse.
+//! Stream frames round-trip however the bytes are split; malformed input gives an error, never a panic.
 
 use crate::support::{append, message};
 use bytes::{Bytes, BytesMut};

@@ -26,7 +26,7 @@ pub(crate) enum Fate {
     BreaksAfterAsked(u64),
     /// It breaks after so many bytes to the side that called: what was asked has arrived by then.
     BreaksAfterAnswered(u64),
-    /// Everything passes to the side that is called until so many bytes went; then nothing does, and nobody is told.
+    /// Forwards this many bytes to the dialed side, then silently drops the rest.
     Swallows(u64),
 }
 

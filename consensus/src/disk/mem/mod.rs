@@ -1,8 +1,8 @@
 //! A disk in memory that fails the way disks do, and the same way again for the same seed.
 //!
-//! Two states are kept: what the process sees, and what would be found after a power cut. A file's bytes move
-//! from the first to the second with `sync_data`, names with `sync_dir`. [`MemDisk::crash`] draws, from a
-//! seed, which 512-byte sectors and which name changes made it to the medium although nobody asked.
+//! Two states are kept: what the process sees, and what would be found after a power cut. A file's bytes move from the
+//! first to the second with `sync_data`, names with `sync_dir`. [`MemDisk::crash`] draws, from a seed, which 512-byte
+//! sectors and which name changes made it to the medium without a sync.
 
 mod content;
 mod file;
@@ -162,7 +162,7 @@ impl MemDisk {
         state.files.get(id).map(|file| file.seen.clone())
     }
 
-    /// Changes a file's bytes behind everybody's back, as rot does. `change` may alter the length.
+    /// Silently changes a file's bytes, like bit rot. `change` may alter the length.
     pub fn corrupt(&self, path: &Path, change: impl FnOnce(&mut Vec<u8>)) {
         let mut state = self.state();
         if let Some(file) = state.names.files.get(path).copied().and_then(|id| state.files.get_mut(&id)) {

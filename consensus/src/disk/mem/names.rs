@@ -1,4 +1,4 @@
-//! The names of a disk, and how they change.
+//! The directory entries of the in-memory disk, and changes to them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};

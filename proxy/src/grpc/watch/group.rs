@@ -44,7 +44,7 @@ struct Members {
     by_id: HashMap<u64, mpsc::Sender<Arc<WatchUpdate>>>,
     /// The first revision whose events were not handed out yet.
     next: i64,
-    /// The watch is over: nobody may join any more.
+    /// The watch is over: no watcher may join any more.
     over: bool,
 }
 

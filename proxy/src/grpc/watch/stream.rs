@@ -60,7 +60,7 @@ impl ClientStream {
                 Err(_) => return,
             }
         }
-        // Whoever has said all it wants still listens.
+        // A client that has closed its sending side still receives responses.
         answers.closed().await;
     }
 

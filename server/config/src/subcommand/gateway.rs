@@ -8,12 +8,12 @@ use oxetcd_proxy::{Srv, gateway::Options};
 
 pub(super) const GATEWAY: &[Flag] = &[
     flag("discovery-srv", Text, "", "DNS domain whose SRV records name the members."),
-    flag("discovery-srv-name", Text, "", "Ending of the SRV records' name."),
+    flag("discovery-srv-name", Text, "", "Suffix of the service name in SRV lookups."),
     flag("endpoints", List, "127.0.0.1:2379", "Addresses of the members."),
-    flag("insecure-discovery", Bool, "false", "Take SRV records of members without TLS."),
+    flag("insecure-discovery", Bool, "false", "Accept SRV records of members without TLS."),
     flag("listen-addr", Text, "127.0.0.1:23790", "Address to listen on."),
     flag("retry-delay", Duration, "1m0s", "Wait before a member that failed is tried again."),
-    flag("trusted-ca-file", Text, "", "Authorities that vouch for members found by DNS."),
+    flag("trusted-ca-file", Text, "", "CA certificates used to verify members found by DNS."),
 ];
 
 /// What the gateway is told.

@@ -1,4 +1,4 @@
-//! `etcd gateway` and `etcd grpc-proxy`: programs within the program, with flags of their own.
+//! The subcommands `etcd gateway` and `etcd grpc-proxy`, which have their own flags.
 
 mod gateway;
 mod given;

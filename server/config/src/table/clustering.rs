@@ -19,13 +19,13 @@ pub(super) const CLUSTERING: &[Flag] = &[
         "initial-cluster-state",
         Choice(&["new", "existing"]),
         "new",
-        "Whether the cluster is new or this member joins an existing one; of no account once there is data.",
+        "Whether the cluster is new or this member joins an existing one; ignored once the member has data.",
     ),
     flag(
         "initial-cluster-token",
         Text,
         "etcd-cluster",
-        "A word that keeps apart clusters which might else take each other for one.",
+        "Token that keeps members of different clusters from joining each other by mistake.",
     ),
     flag(
         "advertise-client-urls",
@@ -38,37 +38,37 @@ pub(super) const CLUSTERING: &[Flag] = &[
     flag("discovery-endpoints", Set, "", "Addresses of a discovery service.")
         .at("discovery-config.client.endpoints")
         .listed(),
-    flag("discovery-dial-timeout", Duration, "2s", "Longest wait for a connection to it.")
+    flag("discovery-dial-timeout", Duration, "2s", "Timeout for connecting to the discovery service.")
         .at("discovery-config.client.dial-timeout"),
-    flag("discovery-request-timeout", Duration, "5s", "Longest wait for its answer.")
+    flag("discovery-request-timeout", Duration, "5s", "Timeout of a request to the discovery service.")
         .at("discovery-config.client.request-timeout"),
-    flag("discovery-keepalive-time", Duration, "2s", "Silence after which it is pinged.")
+    flag("discovery-keepalive-time", Duration, "2s", "Idle time before the discovery service is pinged.")
         .at("discovery-config.client.keepalive-time"),
-    flag("discovery-keepalive-timeout", Duration, "6s", "Longest wait for the answer to a ping.")
+    flag("discovery-keepalive-timeout", Duration, "6s", "Timeout of a ping to the discovery service.")
         .at("discovery-config.client.keepalive-timeout"),
-    flag("discovery-insecure-transport", Bool, "true", "Talk to it without TLS.")
+    flag("discovery-insecure-transport", Bool, "true", "Reach the discovery service without TLS.")
         .at("discovery-config.client.secure.insecure-transport"),
-    flag("discovery-insecure-skip-tls-verify", Bool, "false", "Take any certificate of it; for tests only.")
+    flag("discovery-insecure-skip-tls-verify", Bool, "false", "Trust any discovery server; for tests only.")
         .at("discovery-config.client.secure.insecure-skip-tls-verify"),
-    flag("discovery-cert", Text, "", "Certificate to show it.")
+    flag("discovery-cert", Text, "", "Client certificate for the discovery service.")
         .at("discovery-config.client.secure.cert"),
-    flag("discovery-key", Text, "", "Key of that certificate.")
+    flag("discovery-key", Text, "", "Key of --discovery-cert.")
         .at("discovery-config.client.secure.key"),
-    flag("discovery-cacert", Text, "", "Authorities that vouch for it.")
+    flag("discovery-cacert", Text, "", "CA certificates used to verify the discovery service.")
         .at("discovery-config.client.secure.cacert"),
-    flag("discovery-user", Text, "", "User to log in with, as name or name:password.")
+    flag("discovery-user", Text, "", "User at the discovery service, as name or name:password.")
         .at("discovery-config.client.auth.username"),
-    flag("discovery-password", Text, "", "Password of that user.")
+    flag("discovery-password", Text, "", "Password of --discovery-user.")
         .at("discovery-config.client.auth.password"),
     flag(
         "discovery-fallback",
         Choice(&["exit", "proxy"]),
         "exit",
-        "What to do when discovery fails; only exit is left.",
+        "What to do when discovery fails; only exit is supported.",
     )
     .no_key(),
     flag("discovery-srv", Text, "", "DNS domain whose SRV records name the first members."),
-    flag("discovery-srv-name", Text, "", "Ending of the SRV records' name."),
+    flag("discovery-srv-name", Text, "", "Suffix of the service name in SRV lookups."),
     flag(
         "strict-reconfig-check",
         Bool,
@@ -79,7 +79,7 @@ pub(super) const CLUSTERING: &[Flag] = &[
         "pre-vote",
         Bool,
         "true",
-        "Ask before an election whether it could be won, so that a member that was cut off disturbs nobody.",
+        "Check that an election can be won before starting it, so that a partitioned member cannot depose the leader.",
     ),
     flag(
         "auto-compaction-retention",
@@ -91,7 +91,7 @@ pub(super) const CLUSTERING: &[Flag] = &[
         "auto-compaction-mode",
         Text,
         "periodic",
-        "How --auto-compaction-retention is meant: periodic or revision.",
+        "How --auto-compaction-retention is interpreted: periodic or revision.",
     ),
     flag(
         "v2-deprecation",

@@ -16,52 +16,52 @@ pub(super) const FEATURES: &[Flag] = &[
         "peer-skip-client-san-verification",
         Bool,
         "false",
-        "Take a member's certificate without a look at the names in it.",
+        "Accept a peer's client certificate without checking the names in it.",
     )
     .at("peer-transport-security.skip-client-san-verification"),
     flag(
         "watch-progress-notify-interval",
         Duration,
         "0s",
-        "Silence after which a watcher that asked for it is told the revision; 0s means 10m.",
+        "Idle time before a watcher that asked for progress notifications gets one; 0s means 10m.",
     ),
     flag("warning-apply-duration", Duration, "100ms", "Entries that take longer to apply are logged."),
     flag(
         "bootstrap-defrag-threshold-megabytes",
         Uint,
         "0",
-        "Defragment at the start when that frees at least so much; 0 for never.",
+        "Defragment at startup if that frees at least this many megabytes; 0 for never.",
     ),
     flag(
         "auto-disarm-nospace",
         Bool,
         "false",
-        "Take a member's NOSPACE alarm back by itself once deletions and compaction have made room. Not a flag of etcd.",
+        "Disarm a member's NOSPACE alarm once deletions and compaction have freed enough space. Not a flag of etcd.",
     ),
     flag(
         "stop-export-timeout",
         Duration,
         "1m0s",
-        "How long a stop may take to copy the data of an engine other than bolt into member/snap/db, on which etcd's own server starts; 0s for no copy. \
-         Not a flag of etcd.",
+        "Timeout for copying the data of an engine other than bolt into member/snap/db at shutdown, so that \
+         etcd's own server can start on it; 0s for no copy. Not a flag of etcd.",
     ),
     flag("max-learners", Int, "1", "Most learners in the cluster."),
     flag(
         "raise-cluster-version",
         Bool,
         "false",
-        "Raise the version that the cluster speaks as soon as all members can, as etcd does; without it, an operator does.",
+        "Raise the cluster version as soon as all members support it, as etcd does; otherwise an operator raises it.",
     ),
-    flag("downgrade-check-time", Duration, "5s", "Time between looks at a downgrade; 0s for none."),
+    flag("downgrade-check-time", Duration, "5s", "Time between downgrade checks; 0s for none."),
     flag(
         "snapshot-catchup-entries",
         Uint,
         "5000",
-        "Entries kept behind a snapshot for members that are a little late.",
+        "Log entries kept after taking a snapshot, so that slow followers can catch up.",
     ),
 ];
 
 pub(super) const UNSAFE: &[Flag] = &[
-    flag("force-new-cluster", Bool, "false", "Make a cluster of this member alone out of its data."),
-    flag("unsafe-no-fsync", Bool, "false", "Do not wait for the disk: a crash then loses data."),
+    flag("force-new-cluster", Bool, "false", "Start a single-member cluster from this member's data."),
+    flag("unsafe-no-fsync", Bool, "false", "Skip fsync: a crash then loses data."),
 ];

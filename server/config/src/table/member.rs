@@ -1,11 +1,11 @@
-//! Flags of one member: where its data is, where it listens, what it takes.
+//! Flags of one member: data location, listeners and limits.
 
 use crate::flag::{Effect::*, Flag, Kind::*, flag};
 
 pub(super) const MEMBER: &[Flag] = &[
     flag("name", Text, "default", "Name of this member."),
-    flag("data-dir", Text, "", "Folder of the data; ${name}.etcd when not given."),
-    flag("wal-dir", Text, "", "Folder of the write-ahead log, when it is not to be in the data dir."),
+    flag("data-dir", Text, "", "Data directory; ${name}.etcd when not given."),
+    flag("wal-dir", Text, "", "Directory of the write-ahead log, if outside the data directory."),
     flag(
         "backend",
         Text,
@@ -31,13 +31,13 @@ pub(super) const MEMBER: &[Flag] = &[
     flag("listen-client-http-urls", Urls, "", "Where to listen for HTTP alone."),
     flag("max-snapshots", Uint, "5", "Snapshot files to keep; 0 keeps all.")
         .but(Deprecated("--max-snapshots is deprecated in 3.6 and will be decommissioned in 3.8")),
-    flag("max-wals", Uint, "5", "Log files to keep; 0 keeps all."),
+    flag("max-wals", Uint, "5", "WAL files to keep; 0 keeps all."),
     flag("memory-mlock", Bool, "false", "Keep the process in memory, out of swap."),
     flag(
         "quota-backend-bytes",
         Int,
         "0",
-        "Room for the data, in bytes, beyond which only reads and deletions are taken; 0 means 2 GiB, less \
+        "Space quota in bytes, beyond which only reads and deletions are accepted; 0 means 2 GiB, less \
          than 0 no limit.",
     ),
     flag("backend-bbolt-freelist-type", Text, "", "Free list of bbolt: map or array.")
@@ -58,28 +58,28 @@ pub(super) const MEMBER: &[Flag] = &[
     flag("max-request-bytes", Uint, "1572864", "Largest request of a client, in bytes."),
     flag("max-concurrent-streams", Uint32, "4294967295", "Most streams at once on a connection of a client."),
     flag("grpc-keepalive-min-time", Duration, "5s", "Clients that ping more often than this are cut off.")
-        .but(Never("the HTTP/2 library answers pings without telling, so that nobody can count them")),
+        .but(Never("the HTTP/2 library answers pings internally, so the server cannot count them")),
     flag(
         "grpc-keepalive-interval",
         Duration,
         "2h0m0s",
-        "Silence after which a client is asked whether it is still there; 0s for never.",
+        "Idle time after which a client connection is pinged; 0s for never.",
     ),
-    flag("grpc-keepalive-timeout", Duration, "20s", "How long the answer may take."),
+    flag("grpc-keepalive-timeout", Duration, "20s", "Timeout of a keepalive ping to a client."),
     flag("socket-reuse-port", Bool, "false", "Let several processes listen on one port (SO_REUSEPORT).")
         .at("socket-options.reuse-port"),
     flag(
         "socket-reuse-address",
         Bool,
         "false",
-        "Listen on an address whose old connections are not quite gone (SO_REUSEADDR).",
+        "Listen on an address that still has connections in TIME_WAIT (SO_REUSEADDR).",
     )
     .at("socket-options.reuse-address"),
-    flag("enable-grpc-gateway", Bool, "true", "Answer JSON over HTTP beside gRPC."),
+    flag("enable-grpc-gateway", Bool, "true", "Serve the v3 API as JSON over HTTP, as well as gRPC."),
     flag("enable-console", Bool, "true", "Serve the browser console at /console/, if the gateway is on."),
-    flag("raft-read-timeout", Duration, "5s", "Longest wait for bytes of a peer; at least 5s.").no_key(),
-    flag("enable-v2", Bool, "true", "Answer the v2 API, which weighs nothing until somebody writes to it."),
-    flag("raft-write-timeout", Duration, "5s", "Longest wait for a peer to take bytes; at least 5s.")
+    flag("raft-read-timeout", Duration, "5s", "Read timeout on peer connections; at least 5s.").no_key(),
+    flag("enable-v2", Bool, "true", "Serve the v2 API, which stores nothing until a client writes to it."),
+    flag("raft-write-timeout", Duration, "5s", "Timeout of a write on peer connections; at least 5s.")
         .no_key(),
     flag("feature-gates", Gates, "", "Features to turn on or off, as Name=true,Other=false."),
 ];

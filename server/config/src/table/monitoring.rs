@@ -10,14 +10,14 @@ pub(super) const MONITORING: &[Flag] = &[
         "metrics-prefixes",
         Set,
         "",
-        "Prefixes of keys, with commas between them, that are measured each by itself. Not a flag of etcd.",
+        "Comma-separated key prefixes that each get their own metrics. Not a flag of etcd.",
     )
     .listed(),
     flag("listen-metrics-urls", Urls, "", "Where to listen for /metrics and /health alone."),
 ];
 
 pub(super) const LOGGING: &[Flag] = &[
-    flag("logger", Text, "zap", "Form of the log; only zap is left."),
+    flag("logger", Text, "zap", "Logger to use; only zap is supported."),
     flag(
         "log-outputs",
         Set,

@@ -1,4 +1,4 @@
-//! Flags in Go's syntax, and the words for what is wrong with them.
+//! Flags in Go's syntax, and their error messages.
 
 use super::{load, reason};
 use crate::{Config, Exit, Program, Run};

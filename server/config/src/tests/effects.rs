@@ -1,4 +1,4 @@
-//! Who sets a flag that nothing comes of is told so.
+//! Setting a flag that has no effect produces a notice.
 
 use super::{load, notices};
 use crate::{Config, Effect, Exit, GROUPS, Kind};

@@ -12,7 +12,7 @@ use std::collections::BTreeSet;
 /// Name, type, default, variable and key of all flags of etcd, and of those it once had.
 const ETCD: &str = include_str!("etcd.tsv");
 
-/// Where the defaults differ: here damaged data are looked for unless somebody forbids it.
+/// Defaults that differ from etcd's: corruption checks are on unless the operator disables them.
 const FOUND_BY_DEFAULT: [&str; 3] = ["corrupt-check-time", "CompactHashCheck", "InitialCorruptCheck"];
 
 struct Row {

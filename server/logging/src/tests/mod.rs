@@ -30,7 +30,7 @@ impl Kept {
     }
 }
 
-/// Runs `act` with a log of its own; answers with what was written.
+/// Runs `act` with a log of its own; returns what was written.
 fn logged(level: Level, format: Format, act: impl FnOnce(&Logging)) -> String {
     let kept = Kept::default();
     let options = LogOptions { level, format, ..LogOptions::default() };

@@ -1,4 +1,4 @@
-//! What is counted is shown.
+//! Counted events appear in a scrape.
 
 use crate::{Metrics, MetricsLevel, Op};
 use std::time::Duration;

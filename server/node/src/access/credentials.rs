@@ -1,4 +1,4 @@
-//! What a caller shows.
+//! The credentials that a caller presents.
 
 use super::UserSlot;
 use crate::{net::Identity, state::Shared};
@@ -17,24 +17,24 @@ pub struct Credentials {
     pub(crate) common_name: Option<String>,
     /// Whether a good certificate was shown, with a name or without.
     pub(crate) has_cert: bool,
-    /// Where to write down who that is, if somebody wants to know.
+    /// Where to record the caller's user name, if it is needed.
     pub seen: Option<UserSlot>,
 }
 
 impl Credentials {
-    /// What `request` and the connection that it came on show; `None` while auth is off, for nobody asks then.
+    /// The credentials of `request` and its connection; `None` while auth is off, as they are not checked then.
     pub fn of<B>(member: &Shared, request: &Request<B>) -> Option<Credentials> {
         member.machine().auth().is_enabled().then(|| Credentials::of_stream(request))
     }
 
-    /// The same of a stream that may last longer than auth is off: then somebody asks.
+    /// The same for a stream, even while auth is off: it may be enabled before the stream ends.
     pub fn of_stream<B>(request: &Request<B>) -> Credentials {
         Credentials::read(request.headers(), request.extensions().get::<Arc<Identity>>())
     }
 
     fn read(headers: &HeaderMap, identity: Option<&Arc<Identity>>) -> Credentials {
         let token = TOKEN_HEADERS.iter().find_map(|name| headers.get(*name));
-        // What is no text is no token either, but must not pass for none.
+        // A header that is not text counts as an invalid token, not as a missing one.
         let token = token.map(|value| value.to_str().unwrap_or_default());
         let token = token.map(|token| token.strip_prefix("Bearer ").unwrap_or(token).to_owned());
         let through_gateway = headers.contains_key(GATEWAY_HEADER);

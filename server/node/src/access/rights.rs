@@ -1,4 +1,4 @@
-//! From credentials to a user, and from a user to rights.
+//! Resolves credentials to a user, and a user to permissions.
 
 use super::Credentials;
 use crate::{state::Shared, status};
@@ -8,7 +8,7 @@ use oxetcd_auth::{AuthError, Caller, SimpleTokens};
 use oxetcd_machine::{Machine, Permissions};
 use tonic::Status;
 
-/// Whom `shown` names; `None` for nobody, and while auth is off.
+/// The user that `shown` identifies; `None` for an anonymous caller, and while auth is off.
 ///
 /// # Errors
 /// When a token is shown that is not valid.
@@ -24,7 +24,7 @@ async fn look_up(member: &Shared, shown: Option<&Credentials>) -> Result<Option<
     let Some(shown) = shown.filter(|_| member.machine().auth().is_enabled()) else { return Ok(None) };
     let logins = member.logins();
     let Some(token) = &shown.token else {
-        // A good certificate without a name is somebody who has no rights to keys, but may ask how the cluster is: monitors have such.
+        // A valid certificate without a name (monitors use these) may query cluster status, but no keys.
         let name = shown.common_name.clone().or_else(|| shown.has_cert.then(String::new));
         let name = name.filter(|_| logins.trusts_certificates());
         return Ok(name.map(|name| Caller::new(name, member.machine().auth().revision())));
@@ -70,7 +70,7 @@ pub fn is_unchanged(machine: &Machine, caller: Option<&Caller>) -> Result<(), St
     }
 }
 
-/// Requests that go into the log in somebody's name.
+/// Requests that are proposed on behalf of a user.
 pub trait AsUser: Sized {
     /// The same request in the name of `caller`.
     fn by(self, caller: Option<Caller>) -> Self;

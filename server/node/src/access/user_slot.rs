@@ -1,8 +1,8 @@
-//! Who the caller turned out to be: filled in by whoever looks at a token, read when the call has ended.
+//! The caller's identity: recorded when its token is checked, read when the call has ended.
 
 use std::sync::{Arc, OnceLock};
 
-/// A place for a user's name, shared by the call and whoever finds it out.
+/// A slot for the user name, shared by the call and the code that authenticates it.
 #[derive(Clone, Debug, Default)]
 pub struct UserSlot(Arc<OnceLock<String>>);
 
@@ -12,7 +12,7 @@ impl UserSlot {
         self.0.get_or_init(|| user.to_owned());
     }
 
-    /// The user, if anybody has looked.
+    /// The user, if the caller has been identified.
     pub fn user(&self) -> Option<&str> {
         self.0.get().map(String::as_str)
     }

@@ -1,13 +1,13 @@
-//! Who may take how much of this member, so that one client does not slow all others down.
+//! Admission control: keeps one client from slowing down all others.
 //!
 //! Three rules, each in a form that needs no clock and no network to be tested:
 //!
 //! * **Permits** ([`Permits`]): an answer of more than a handful of records is put together on a thread of its own, a few at
-//!   a time. Of these places one client never has all: whoever asks once waits for nobody who asks all the time.
+//!   a time. Of these places one client never has all: an occasional request does not wait for a busy client.
 //! * **Pauses** ([`Pacer`]): such an answer is made in slices of a quarter of a millisecond. While others call, the
 //!   thread rests for as long as the slice took; on an idle member it never rests.
-//! * **What is vital** ([`is_vital`]) is never turned away: whatever makes room or ends what should have ended. Were it
-//!   refused while the member is overloaded, the overload would last.
+//! * **Vital requests** ([`is_vital`]) are never rejected: those that free space or end what has expired. Rejecting
+//!   them under overload would prolong the overload.
 
 mod pace;
 mod permits;
@@ -40,7 +40,7 @@ impl Default for Admission {
 }
 
 impl Admission {
-    /// Somebody calls.
+    /// Counts an incoming call.
     pub fn called(&self) {
         self.calls.fetch_add(1, Ordering::Relaxed);
     }

@@ -1,14 +1,14 @@
-//! The pace of work that takes long: slices, and rests between them while others have something to do.
+//! Paces long-running work: time slices, with pauses between them while other clients are active.
 //!
-//! A thread that never sleeps is run by the kernel for milliseconds at a time, and whoever wakes up meanwhile waits
-//! for that long. A request crosses several threads. With slices of a fraction of a millisecond and rests as long as
-//! they, the work takes twice as long beside others, and nobody waits for more than a slice.
+//! A thread that never sleeps is run by the kernel for milliseconds at a time, and a thread that wakes up meanwhile
+//! waits for that long. A request crosses several threads. With slices of a fraction of a millisecond and rests as long
+//! as they, the work takes twice as long beside others, and no thread waits for more than a slice.
 //!
-//! What counts is the processor's time. A thread from which others took the processor has rested meanwhile: on a busy machine it
-//! need not step back twice.
+//! Slices are measured in CPU time. Time for which the thread was preempted counts as a pause, so on a busy machine it
+//! does not yield twice.
 //!
-//! Others count as being there for a while after they called: between two calls of a thousand a second most slices see
-//! none, and the next one waits all the same if the work goes on.
+//! Other clients count as active for a while after their last call: at a thousand calls per second most slices see
+//! none, yet the next call would be delayed if the work did not pause.
 
 use super::Admission;
 use std::{
@@ -46,7 +46,7 @@ pub(super) struct Pace {
 }
 
 impl Pace {
-    /// Work that begins at `now`, after so many `calls` of anybody.
+    /// Work that begins at `now`, when the count of all clients' calls is `calls`.
     pub(super) fn begin(now: Moment, calls: u64) -> Self {
         Pace { slice_began: now, credit: Duration::ZERO, calls, called: None }
     }
@@ -133,7 +133,7 @@ mod tests {
     };
     const BESIDE: Around = Around { calls_until: Duration::MAX, ..ALONE };
 
-    /// Works for `total` in steps of 50 us. Answers with the rests.
+    /// Works for `total` in steps of 50 us. Returns the rests.
     fn work(total: Duration, around: &Around) -> Vec<Duration> {
         let step = us(50);
         let (mut now, mut rests) = (Moment::default(), Vec::new());

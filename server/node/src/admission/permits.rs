@@ -1,8 +1,8 @@
 //! Permits: a few places, shared fairly.
 //!
-//! Whoever finds no place waits. Clients that wait are served in a circle, one turn each, whatever the number of
-//! requests that each of them has waiting; and a client has no more than its share of the places even if nobody waits,
-//! because the next one may come in a moment, and a turn can take a second.
+//! A request that finds no free slot waits. Waiting clients are served round-robin, one turn each, however many
+//! requests each has queued. A client never exceeds its share of the slots even if no other is waiting, because one may
+//! arrive at any moment, and a turn can take a second.
 
 use parking_lot::Mutex;
 use std::{
@@ -43,14 +43,14 @@ impl<C: Copy + Eq + Hash> Permits<C> {
         Permits { per_client, state: Mutex::new(state) }
     }
 
-    /// Waits for a place. Cancel-safe: whoever goes away is passed over.
+    /// Waits for a slot. Cancel-safe: a dropped waiter is skipped.
     pub(crate) async fn take(self: &Arc<Self>, client: C) -> Permit<C> {
         let mut waiting = self.ask(client);
         loop {
             if let Ok(turn) = waiting.await {
                 return turn;
             }
-            // It is sent to whoever waits, and to nobody else; but if it were not, asking again does no harm.
+            // A waiter is always sent its turn; if it ever were not, asking again is harmless.
             waiting = self.ask(client);
         }
     }
@@ -172,8 +172,8 @@ mod tests {
     }
 
     proptest! {
-        /// Clients come and go at random: no place is lost, nobody has more than allowed, and nobody waits while there
-        /// is a place that he may have.
+        /// Clients come and go at random: no slot is lost, no client exceeds its share, and no client waits while a
+        /// slot that it may take is free.
         #[test]
         fn places_are_neither_lost_nor_hoarded(steps in prop::collection::vec((0u8..4, 0u8..5), 1..200)) {
             let (places, per_client) = (3, 2);

@@ -1,7 +1,7 @@
-//! Names and client URLs that members of etcd 3.5 told the v2 store only.
+//! Names and client URLs that members of etcd 3.5 published to the v2 store only.
 //!
-//! Such a member's database knows who the members are, and the v2 store - saved in `.snap` files, and behind that
-//! in the log - where clients reach them. Whoever takes over the database takes that over with it.
+//! Such a member's database knows who the members are, and the v2 store - saved in `.snap` files, and behind that in
+//! the log - where clients reach them. A member that adopts the database imports those URLs too.
 
 use crate::MemberError;
 use oxetcd_consensus::{RestoredLog, SnapStore, raftpb::SnapshotMetadata};

@@ -1,7 +1,7 @@
-//! From a data dir, or from nothing, to a member that can run.
+//! Bootstraps a member from an existing data dir, or creates a new one.
 //!
-//! A member is its write-ahead log and its engine. A new one writes who it is and who the first members are
-//! into a new log. One that comes back takes its state from the engine and the entries behind that from the log.
+//! A member's state is its WAL and its engine. A new member writes its identity and the initial members into a new WAL.
+//! A restarting one loads its state from the engine and replays later entries from the WAL.
 
 use super::{
     DiskTimes, MeteredDisk, StopExport, attributes::PublishedAttributes, force_new_cluster, install, v2_tree,
@@ -124,7 +124,7 @@ pub fn boot(options: &BootOptions) -> Result<Booted, MemberError> {
     let wal_options = WalOptions { fsync: options.fsync, ..WalOptions::default() };
     let known = Wal::exists(&*disk, &wal_dir);
     let home = engine_home(options, &snap_dir)?;
-    // First of all: whoever has the log owns the other files, too.
+    // Open the WAL first: the process that holds its lock owns the other files too.
     let log = if known { Some(reopen(&disk, &wal_dir, wal_options, options)?) } else { None };
     let state = install::open(&home)?;
     remove_interrupted(&snap_dir)?;
@@ -314,7 +314,7 @@ fn remove_interrupted(snap_dir: &Path) -> Result<(), MemberError> {
     Ok(())
 }
 
-/// Gives unused room back while nobody waits for anything, when it is `threshold_mb` at least.
+/// Defragments before any request is served, if that frees at least `threshold_mb`.
 fn defragment_if_worth_it(buffer: &Buffer, threshold_mb: u64) -> Result<(), MemberError> {
     if threshold_mb == 0 {
         return Ok(());

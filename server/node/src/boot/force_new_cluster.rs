@@ -1,7 +1,7 @@
-//! `--force-new-cluster`: one member's log is rewritten so that it is a cluster alone.
+//! `--force-new-cluster`: one member's log is rewritten so that it forms a single-member cluster.
 //!
-//! For the day on which a quorum is lost for good. What was not committed is dropped; then come entries that
-//! remove all other members, committed by decree. Nobody is asked, so it is safe only when the others are gone.
+//! For recovery from permanent quorum loss. Uncommitted entries are dropped; then entries that remove all other members
+//! are appended and marked committed. No peer is consulted, so it is safe only when the others are gone.
 
 use crate::{MemberError, conf_change};
 use oxetcd_consensus::{

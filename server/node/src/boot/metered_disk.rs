@@ -1,7 +1,7 @@
-//! A disk with a stopwatch: how long its writes and syncs take.
+//! A disk wrapper that measures write and sync latency.
 //!
-//! The log and the snapshot files are kept by a core that reads no clock, and through a trait that says what a
-//! disk is. So whoever wants to know how long the disk took puts this between the two.
+//! The core that keeps the WAL and the snapshot files reads no clock, and reaches the disk through a trait. This
+//! wrapper sits between the two to measure disk latency.
 
 use oxetcd_consensus::disk::{Disk, DiskFile, Open};
 use prometheus::Histogram;
@@ -10,7 +10,7 @@ use std::{io, path::Path, sync::Arc, time::Instant};
 /// The times of one kind of files, in seconds.
 #[derive(Clone)]
 pub(crate) struct DiskTimes {
-    /// Writing, without the sync; `None` when nobody asks.
+    /// Write latency, without the sync; `None` when not measured.
     pub(crate) write: Option<Histogram>,
     /// Waiting for the device.
     pub(crate) sync: Histogram,

@@ -1,13 +1,13 @@
-//! The way back from an engine other than bolt: its data dir stays one that etcd's own server can start on.
+//! Export at shutdown for engines other than bolt, so that etcd's own server can still start on the data dir.
 //!
 //! That server works on `member/snap/db`, and goes through the log from the newest snapshot record on, leaving out what
 //! the file has already. So at every clean stop the file is written anew with this member's state; the log needs no
 //! record for it, and keeps the entries that members may still ask for. The engine stays beside the file: whichever of the
 //! two stands at the higher index counts at the next start.
 //!
-//! It is a copy of all data, so it takes time and room. Whoever stops a server kills it when that takes too long, and
-//! others need the disk: past its time, or where there is no room, the copy is given up. Nothing is lost then, but once
-//! there is a snapshot record behind the file, etcd's own server refuses the data dir until a later stop succeeds.
+//! It copies all data, so it takes time and disk space. A supervisor kills a server whose shutdown is slow, and others
+//! need the disk: on timeout, or without space, the copy is abandoned. No data is lost then, but once a snapshot record
+//! is newer than the file, etcd's own server refuses the data dir until a later shutdown completes the copy.
 
 use super::install;
 use crate::MemberError;

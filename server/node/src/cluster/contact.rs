@@ -1,4 +1,4 @@
-//! Members that were never reached are named: a wrong URL or a closed port looks like a member that is down.
+//! Logs peers that were never reached: a wrong URL or a closed port looks like a member that is down.
 
 use crate::state::Shared;
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
@@ -8,7 +8,7 @@ const INTERVAL: Duration = Duration::from_secs(5);
 /// Looks between two lines about the same member.
 const SAY_AGAIN_AFTER: usize = 12;
 
-/// Looks for as long as the member runs. Whoever was connected once is watched by the transport.
+/// Runs until shutdown. Once a peer has connected, the transport monitors it.
 pub async fn watch(here: Arc<Shared>) {
     let stopping = here.shutdown.token();
     let mut reached = BTreeSet::from([here.member_id]);

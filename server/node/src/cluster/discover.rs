@@ -1,4 +1,4 @@
-//! The first members of a new cluster, when they are not named but found.
+//! Discovery of a new cluster's initial members.
 //!
 //! A member without data that is told of a discovery service registers there and waits for the others; one that is told of
 //! a domain asks DNS for its SRV records. What comes of it takes the place of `--initial-cluster`, and the rest of the start

@@ -1,4 +1,4 @@
-//! Going back to the version before: asked for by an operator, carried out by the leader.
+//! Downgrade to the previous version: requested by an operator, carried out by the leader.
 //!
 //! 1. An operator begins it. It goes through the log, so that all members know of it. From then on no version is
 //!    raised, and the leader's watch over the version ([`super::version_monitor`]) lowers the cluster's by one
@@ -16,7 +16,7 @@ use oxetcd_machine::meta;
 use std::{sync::Arc, time::Duration};
 use tonic::Status;
 
-/// Whether the cluster can go back to `target`. Answers with the cluster's version, as it is told.
+/// Whether the cluster can go back to `target`. Returns the cluster's version, as reported.
 ///
 /// # Errors
 /// Why it cannot.
@@ -24,7 +24,7 @@ pub async fn validate(here: &Shared, target: &str) -> Result<String, Status> {
     check(here, target).await.map(|(_, current)| current)
 }
 
-/// Begins to go back to `target`. Answers with the cluster's version, as it is told.
+/// Begins to go back to `target`. Returns the cluster's version, as reported.
 ///
 /// # Errors
 /// Why it cannot.
@@ -39,12 +39,12 @@ pub async fn enable(here: &Shared, target: &str) -> Result<String, Status> {
     Ok(told(here.machine().members().cluster_version()).unwrap_or_default())
 }
 
-/// Calls it off. Answers with the cluster's version, as it is told, also when that could not be done: so does
+/// Calls it off. Returns the cluster's version, as reported, also when that could not be done: so does
 /// the reference.
 pub async fn cancel(here: &Arc<Shared>) -> String {
     match end(here).await {
         Ok(Ended::Lowered) => {
-            // All members are asked for their versions; whoever called it off does not wait for that.
+            // This queries every member's version; the client that cancelled does not wait for it.
             let here = here.clone();
             tokio::spawn(async move {
                 if let Err(status) = version_monitor::raise(&here).await {

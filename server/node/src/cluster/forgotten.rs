@@ -1,11 +1,11 @@
-//! Members that have forgotten: found out before they vote.
+//! Detects members that have lost data, before they vote.
 //!
 //! The others count on what a member has confirmed and on whom it voted for. One that has lost that must not take part
 //! under its old id: its vote could make a leader of a member without acknowledged writes. How each case shows:
 //!
 //! * **No data at all**: the others say that a member of its id has served clients (see [`super::join`]).
 //! * **The data of a restored snapshot**, in a cluster that runs: the same, while the log has never seen a leader.
-//! * **A copy that runs beside the original**: somebody answers to its id at the address that the cluster knows.
+//! * **A copy that runs beside the original**: another process responds with its id at its registered peer URL.
 //! * **An older copy of its own data**: the leader's first heartbeat counts on entries that it does not have
 //!   ([`oxetcd_consensus::node::LostEntries`]). Until then its vote waits.
 
@@ -91,8 +91,8 @@ impl Returning {
     /// When it is not; the text says what to do.
     pub async fn check(self, config: &Config, client: &PeerClient) -> Result<(), MemberError> {
         let id = self.id;
-        // Whoever has served has heard of a leader, whose term is in the log; founders and restored dirs begin in the
-        // first.
+        // A member that has served has heard of a leader, whose term is in the log; founders and restored dirs begin in
+        // the first.
         if self.term <= 1 {
             let lists = ask_for_lists(client, &self.others(config), config.raft.election_timeout() / 2).await;
             if has_served(id, &lists) {
@@ -100,7 +100,7 @@ impl Returning {
             }
         }
         if self.members.len() < 2 {
-            // Nobody counts on it.
+            // No other member depends on it.
             return Ok(());
         }
         let urls = self.members.into_iter().find(|member| member.id == id).map(|member| member.peer_urls);

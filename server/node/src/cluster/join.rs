@@ -4,8 +4,8 @@
 //! It finds itself in their lists by these URLs, takes the cluster's id from the answer, and begins with an empty
 //! log: who the members are comes with the log, from the leader.
 //!
-//! A founder of a new cluster asks too. Whoever joins or founds has no data: if the others say that a member of its id
-//! has served clients, it had some, and has lost them (see [`forgotten`]).
+//! A founder of a new cluster asks too. A member that joins or founds has no data: if the others say that a member of
+//! its id has served clients, it had some, and has lost them (see [`forgotten`]).
 
 use super::{
     forgotten,
@@ -23,7 +23,7 @@ const LIST_TIMEOUT: Duration = Duration::from_secs(10);
 /// pause.
 const LIST_TRIES: usize = 20;
 const LIST_PAUSE: Duration = Duration::from_millis(100);
-/// What is said when nobody has one.
+/// The error when no peer returns a member list.
 const NO_LIST: &str =
     "cannot fetch cluster info from peer urls: could not retrieve cluster information from the given URLs";
 
@@ -97,7 +97,7 @@ async fn found(config: &Config, client: &PeerClient) -> Result<(), MemberError> 
     let mine = initial.iter().find(|(member, _)| member == name).map(|(_, urls)| urls).into_iter().flatten();
     let mine: Vec<String> = mine.map(ToString::to_string).collect();
     let id = oxetcd_datadir::member_id(&mine, &config.cluster.token);
-    // They may just be starting too, and then have no list yet, or do not listen: nobody waits for them for long.
+    // Peers may be starting too, with no list or no listener yet, so the timeout is short.
     let lists = ask_for_lists(client, &other_urls(&initial, name), config.raft.election_timeout() / 2).await;
     if has_served(id, &lists) {
         let why = forgotten::explain(id, forgotten::NO_DATA);

@@ -1,7 +1,7 @@
-//! The lists of members that the others hold, and what they say about one of them.
+//! The peers' member lists, and what they say about a given member.
 //!
-//! All are asked at once. A list may be behind: whoever lags still names a member that was removed, or not yet the one
-//! that was added. So a member takes an id only when no list says that somebody has served under it.
+//! All peers are queried at once. A list may be stale: a lagging peer still names a removed member, or lacks a new one.
+//! So a member takes an id only when no list says that a member has already served under it.
 
 use super::forgotten;
 use crate::{
@@ -112,7 +112,7 @@ fn parse_list(reply: &PeerResponse) -> Result<PeerList, MemberError> {
     }
 }
 
-/// Matches what the operator says with what the cluster says, member by member, by peer URLs. Answers with the id
+/// Matches what the operator says with what the cluster says, member by member, by peer URLs. Returns the id
 /// of the one called `name`.
 fn find(name: &str, expected: &[(String, Vec<String>)], members: &[Member]) -> Result<u64, MemberError> {
     if expected.len() != members.len() {
@@ -204,10 +204,10 @@ mod tests {
         let (new, old, wiped) =
             ([(8, a, true), (7, b, false)], [(8, a, true), (6, b, true)], "has forgotten");
         assert_eq!(judged(&[&new]), Ok(7));
-        // Removed and added again: whoever lags names the old one.
+        // Removed and added again: a lagging peer names the old one.
         assert_eq!(judged(&[&old, &new]), Ok(7));
         assert!(judged(&[&old]).is_err_and(|why| why.contains(wiped) && why.contains("member remove 6")));
-        // Whoever lags does not know yet that it has served.
+        // A lagging peer does not know yet that it has served.
         assert!(judged(&[&new, &[(8, a, true), (7, b, true)]]).is_err_and(|why| why.contains(wiped)));
         // Added twice, and never started.
         let other = [(8, a, true), (5, b, false)];

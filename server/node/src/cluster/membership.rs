@@ -1,4 +1,4 @@
-//! Changing the members, as an operator asks for it: what is checked before a change goes into the log.
+//! Membership changes: the checks made before an operator's change is proposed.
 //!
 //! Nothing here is about correctness: whether a change may be made is decided when it is committed (see
 //! [`oxetcd_machine::Roster`]). This is about operators. A change that is correct can still leave a cluster that
@@ -22,7 +22,7 @@ const READY_PERCENT: u64 = 90;
 /// Pause before the leader is asked again.
 const ASK_AGAIN_AFTER: Duration = Duration::from_millis(100);
 
-/// Adds a member. Answers with it, and with all members after that.
+/// Adds a member. Returns it, and with all members after that.
 ///
 /// # Errors
 /// When it may not be added.
@@ -50,7 +50,7 @@ pub async fn add(
     Ok((member, members))
 }
 
-/// Removes a member. Answers with those that are left.
+/// Removes a member. Returns those that are left.
 ///
 /// # Errors
 /// When it may not be removed.
@@ -61,7 +61,7 @@ pub async fn remove(here: &Shared, id: u64) -> Result<Vec<Member>, Status> {
     change(here, MemberChange::Remove(id)).await
 }
 
-/// Changes where a member is reached by the others. Answers with all members.
+/// Changes where a member is reached by the others. Returns all members.
 ///
 /// # Errors
 /// When that may not be.
@@ -70,7 +70,7 @@ pub async fn update(here: &Shared, id: u64, peer_urls: Vec<String>) -> Result<Ve
     change(here, MemberChange::Update { id, peer_urls }).await
 }
 
-/// A member's URLs are told to whoever joins, again and again.
+/// Limits the size of a member's URLs, which are sent to every joining member.
 fn check_length(peer_urls: &[String]) -> Result<(), Status> {
     let (bytes, limit) = (peer_urls.iter().map(String::len).sum::<usize>(), limits::MEMBER_URLS_BYTES);
     if bytes <= limit {
@@ -81,7 +81,7 @@ fn check_length(peer_urls: &[String]) -> Result<(), Status> {
     )))
 }
 
-/// Gives a learner its vote. Answers with all members. Only the leader knows how far the learner is: another
+/// Gives a learner its vote. Returns all members. Only the leader knows how far the learner is: another
 /// member asks it.
 ///
 /// # Errors

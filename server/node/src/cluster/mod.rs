@@ -1,5 +1,4 @@
-//! What members are to each other beside replication: one of them leads, and they ask one another over plain
-//! HTTP.
+//! Cluster coordination other than replication: leadership, and requests between peers over plain HTTP.
 
 pub mod contact;
 pub mod corruption;

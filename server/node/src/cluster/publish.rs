@@ -1,7 +1,7 @@
-//! A member that starts tells the cluster its name and where clients reach it, through the log.
+//! A starting member publishes its name and client URLs through the log.
 //!
-//! Others count it as started from then on, and it serves clients only after that: whoever finds its address in
-//! the list of members finds it there.
+//! Others count it as started from then on, and it serves clients only after that: a client that finds its address in
+//! the member list can reach it there.
 
 use super::versions::{OLDEST_MEMBER, refuse_older_than_log};
 use crate::{MemberError, state::Shared, status};
@@ -28,7 +28,7 @@ pub async fn publish(here: &Shared, name: &str, client_urls: &[String]) -> Resul
             () = stopped.cancelled() => {
                 return Err(MemberError::Cluster(here.shutdown.cause().unwrap_or_else(|| "the member stops".to_owned())));
             }
-            // Nobody is to be told anything any more.
+            // A removed member has nothing to publish.
             () = removed.cancelled() => return Ok(()),
             tried = once(here, name, client_urls) => tried,
         };

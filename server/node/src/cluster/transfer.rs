@@ -1,5 +1,4 @@
-//! Handing leadership over: because an operator wants it, or because this member is about to stop. A leader that
-//! just vanishes costs its clients an election.
+//! Leadership transfer, on an operator's request or before shutdown. Without it, clients would wait for an election.
 
 use crate::{state::Shared, status};
 use oxetcd_consensus::node::{PeerProgress, Status as RaftStatus};
@@ -40,7 +39,7 @@ pub async fn transfer(member: &Shared, to: u64, timeout: Duration) -> Result<(),
     Ok(())
 }
 
-/// Makes another voter lead, if this member does, because it is about to stop. Answers with when that came about.
+/// Makes another voter lead, if this member does, because it is about to stop. Returns the time of the transfer.
 pub async fn hand_over_before_stopping(member: &Shared, timeout: Duration) -> Option<Instant> {
     let local = format!("{:x}", member.header().member_id);
     let raft = tokio::time::timeout(timeout, member.raft_status()).await.ok().flatten()?;
@@ -108,7 +107,7 @@ mod tests {
             (vec![peer(ME, 9), peer(2, 5), peer(3, 4)], Some(2)),
             (vec![peer(ME, 9), peer(2, 5), peer(3, 5)], Some(3)),
             (vec![peer(ME, 9), PeerProgress { recently_active: false, ..peer(2, 9) }, peer(3, 4)], Some(3)),
-            // Just after a look at who is active nobody is; that alone must not keep it here.
+            // Right after a quorum check no peer is marked active; that alone must not prevent a transfer.
             (vec![peer(ME, 9), PeerProgress { recently_active: false, ..peer(2, 9) }], Some(2)),
             (vec![peer(ME, 9), PeerProgress { learner: true, ..peer(2, 9) }], None),
             (vec![peer(ME, 9), PeerProgress { snapshot_pending: true, ..peer(2, 9) }, peer(3, 1)], Some(3)),

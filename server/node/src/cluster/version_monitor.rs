@@ -1,4 +1,4 @@
-//! The version that the cluster speaks: the lowest of its members' programs, as their leader sees it.
+//! The cluster version: the lowest server version among the members, as the leader sees it.
 //!
 //! A cluster that has none yet gets one as soon as it has a leader: the lowest of all members' versions, or 3.0
 //! while one of them does not answer. That 3.0 is raised by itself later.
@@ -57,7 +57,7 @@ pub async fn update(here: &Shared, raise: bool) -> Result<(), Status> {
         return lower(here).await;
     }
     let current = here.machine().members().cluster_version();
-    // There is nothing to raise: then nobody need be asked.
+    // There is nothing to raise, so no peer need be queried.
     if current.is_some()
         && current.as_deref().and_then(meta::version_parts) >= meta::version_parts(oxetcd_config::VERSION)
     {
@@ -73,7 +73,7 @@ pub async fn update(here: &Shared, raise: bool) -> Result<(), Status> {
     }
 }
 
-/// Raises the version to the lowest of all members'. Answers with the version after that.
+/// Raises the version to the lowest of all members'. Returns the version after that.
 ///
 /// # Errors
 /// When a member does not answer, or the change cannot go through the log.

@@ -1,8 +1,8 @@
-//! Versions of programs: which of them can be members of one cluster.
+//! Which server versions are compatible within one cluster.
 //!
-//! A log is read by every member, so nothing goes into it that one of them cannot read: etcd 3.4 and older end, again
-//! at each start, on the requests by which members of today tell their names. Whoever meets such a member stays
-//! out, before it has changed anything.
+//! Every member reads the log, so it must hold nothing that one of them cannot read: etcd 3.4 and older crash, again at
+//! each start, on the requests with which newer members publish their names. A member that finds such a peer refuses to
+//! take part, before it has changed anything.
 
 use crate::{
     MemberError,
@@ -22,7 +22,7 @@ const INCOMPATIBLE: &str = "incompatible with current running cluster";
 const CLUSTER_VERSIONS: std::ops::RangeInclusive<(u64, u64)> = (3, 0)..=(3, 7);
 /// The oldest programs that understand what this one writes into the log of its name and the cluster's version.
 pub(super) const OLDEST_MEMBER: (u64, u64) = (3, 5);
-/// Longest wait for a member's answer. Whoever is part of a quorum answers at once.
+/// Timeout for a member's response. A member that is part of a quorum responds at once.
 const ASK_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// What `/version` answers.

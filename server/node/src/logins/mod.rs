@@ -83,7 +83,7 @@ impl Logins {
         self.tokens.issue(user, simple, revision)
     }
 
-    /// Takes note of what was applied, before anybody can see that it was.
+    /// Records an applied change, before any client can observe it.
     pub(crate) fn applied(&self, change: AuthChange, revision: u64, now_ms: u64) {
         let simple = match &self.tokens {
             Tokens::Simple(tokens) => Some(tokens),

@@ -1,9 +1,9 @@
-//! Checking passwords, which takes a long time by design, without anybody else noticing.
+//! Password verification, which is slow by design, without delaying other requests.
 //!
-//! bcrypt runs on threads of its own and of low priority, a few at a time: whoever waits for one waits alone, and when too
-//! many do, the next is turned away. A password that was found right is remembered as a digest under a key of this process,
-//! beside the hash that it fitted; so the next login costs microseconds, and another password of the user makes the memory
-//! worthless. Those who come with the same password while it is being looked at find the answer when it is their turn.
+//! bcrypt runs on dedicated low-priority threads, a few at a time: a waiting login blocks no other request, and when
+//! too many wait, the next is rejected. A verified password is cached as a digest under a per-process key, with the
+//! hash it matched; so the next login costs microseconds, and a password change invalidates the entry. Logins queued
+//! with the same password find the cached result when their turn comes.
 
 use crate::{background::with_low_priority, status};
 use oxetcd_auth::{PasswordError, password};
@@ -107,14 +107,14 @@ impl Passwords {
     }
 }
 
-/// Runs `work` on a thread of its own. The turn ends with it, also when nobody waits for it any more.
+/// Runs `work` on its own thread. The permit is held until it finishes, even if the caller is gone.
 async fn slowly<T: Send + 'static>(
     turn: OwnedSemaphorePermit,
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, Status> {
     let (sender, done) = oneshot::channel();
     let spawned = with_low_priority("password", move || {
-        // Whoever asked may have gone.
+        // The caller may be gone.
         let _ = sender.send(work());
         drop(turn);
     });

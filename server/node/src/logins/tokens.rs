@@ -1,8 +1,7 @@
 //! The tokens of this member: simple ones or signed ones.
 //!
-//! The keys of signed ones are read anew when their files change: tokens of the old keys are worth nothing from then on. Files that
-//! cannot be used, half written perhaps, leave the old keys in force, and are logged and counted once for each state that
-//! they are found in.
+//! Signing keys are reloaded when their files change, which invalidates tokens signed with the old keys. Unusable files
+//! (half written, for example) leave the old keys in force, and are logged and counted once per file state.
 
 use super::TokenOptions;
 use crate::MemberError;

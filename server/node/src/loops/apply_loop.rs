@@ -1,8 +1,8 @@
 //! The apply loop: the one thread that changes the state machine.
 //!
-//! It takes committed entries in turns (see [`oxetcd_machine::Turn`]), then lets everybody know: readers by the
-//! applied index, watchers by events, proposers by answers - in this order, so that whoever has an answer also
-//! finds its effect.
+//! It takes committed entries in turns (see [`oxetcd_machine::Turn`]), then notifies readers by the applied index,
+//! watchers by events, proposers by responses - in this order, so that a client that has a response also sees its
+//! effect.
 
 use super::{CommitLoop, CompactLoop, SnapshotInstall, apply_meter::ApplyMeter};
 use crate::{

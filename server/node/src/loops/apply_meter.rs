@@ -1,4 +1,4 @@
-//! Counts and times what a turn applies, and speaks up about entries that took too long or failed.
+//! Counts and times what a turn applies, and logs entries that took too long or failed.
 
 use crate::describe;
 use bytes::Bytes;
@@ -36,7 +36,7 @@ impl<'a> ApplyMeter<'a> {
         ApplyMeter { metrics, warn_after, last: Instant::now(), counted: Counted::default() }
     }
 
-    /// Takes note of the entry that was just applied: its encoded request, and what came of it. Answers with
+    /// Takes note of the entry that was just applied: its encoded request, and what came of it. Returns
     /// the name under which it is measured.
     pub(crate) fn note(&mut self, data: &Bytes, outcome: &Outcome, effects: &Effects) -> Op {
         let op = op(effects.kind);
@@ -106,7 +106,7 @@ fn put_bytes(event: &Event) -> i64 {
     event.key_value().map_or(0, |record| (record.key.len() + record.value.len()) as i64)
 }
 
-/// The counters are shared with whoever is scraping: one addition a turn is enough.
+/// The counters are shared with the scraping thread, so they are updated only once per turn.
 impl Drop for ApplyMeter<'_> {
     fn drop(&mut self) {
         let (mvcc, counted) = (&self.metrics.mvcc, &self.counted);

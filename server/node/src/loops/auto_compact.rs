@@ -1,4 +1,4 @@
-//! The task that compacts by itself: asks the schedule, proposes what is due.
+//! The auto-compaction task: proposes a compaction when the schedule says that one is due.
 
 use super::CompactionSchedule;
 use crate::{state::Shared, status};
@@ -62,7 +62,7 @@ impl AutoCompact {
         let compaction = Some(CompactionRequest { revision, ..Default::default() });
         let request = InternalRaftRequest { compaction, ..Default::default() };
         match self.shared.propose(request)?.await {
-            // Somebody else was quicker.
+            // Another compaction got there first.
             Err(error) if error.message() == status::compacted().message() => Ok(()),
             done => done.map(drop),
         }

@@ -1,9 +1,9 @@
-//! `--auto-disarm-nospace`: the NOSPACE alarm goes by itself once there is room again.
+//! `--auto-disarm-nospace`: the NOSPACE alarm is disarmed automatically once there is space again.
 //!
 //! etcd leaves that to an operator, who has to delete, compact, defragment and disarm. Here the quota counts the bytes
-//! in use, so that deleting and compacting make room without a defragmentation; what is left is to take the alarm
-//! back. Each member knows its own room only, and so judges its own alarm only. The leader also takes back alarms of
-//! members that are gone, for nobody else will.
+//! in use, so that deleting and compacting make room without a defragmentation; what is left is to take the alarm back.
+//! Each member knows its own room only, and so judges its own alarm only. The leader also takes back alarms of members
+//! that are gone, as no other member will.
 
 use crate::{state::Shared, status};
 use oxetcd_api::etcdserverpb::{

@@ -1,5 +1,5 @@
-//! The compaction loop: removes superseded records in small batches with pauses between, so that nobody else
-//! notices.
+//! The compaction loop: removes superseded records in small batches with pauses between, so that requests are not
+//! delayed.
 
 use crate::{MemberError, state::Shared};
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, unbounded};
@@ -104,7 +104,7 @@ impl Worker {
                 return Ok(());
             }
         }
-        // Whoever waits for a physical compaction wants to find it done after a crash, too.
+        // A client that waits for a physical compaction expects it to survive a crash.
         machine.buffer().commit(Durability::Synced)?;
         // A full member may be opened again right now.
         shared.measure();

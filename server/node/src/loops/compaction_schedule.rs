@@ -99,7 +99,7 @@ fn sampling(period: Duration) -> Duration {
 mod tests {
     use super::*;
 
-    /// Runs a schedule for `looks` intervals while the revision grows by `growth` in each. Answers with the
+    /// Runs a schedule for `looks` intervals while the revision grows by `growth` in each. Returns the
     /// compactions: the number of the look and the revision.
     fn run(policy: AutoCompaction, looks: u32, growth: i64, leads: impl Fn(u32) -> bool) -> Vec<(u32, i64)> {
         let mut revision = 1;

@@ -1,5 +1,5 @@
-//! The task that keeps an eye on the leader: ends streams when there has been none for too long, and tells
-//! requests that nobody will answer any more why that is.
+//! The task that monitors the leader: ends streams when there has been none for too long, and fails requests that can
+//! no longer get a response, with the reason.
 
 use crate::state::Shared;
 use std::{

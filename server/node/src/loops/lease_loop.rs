@@ -111,7 +111,7 @@ impl LeaseLoop {
         for id in expired {
             let lease_revoke = Some(LeaseRevokeRequest { id });
             let revoke = InternalRaftRequest { lease_revoke, ..Default::default() };
-            // Nobody's rights end a lease that has run out: the cluster does.
+            // An expired lease is revoked with the cluster's authority, not with a user's permissions.
             self.propose(revoke.by_cluster(&machine), term);
         }
     }
@@ -140,7 +140,7 @@ impl LeaseLoop {
         }
     }
 
-    /// Nobody waits for the answer: what is lost comes up again in a later round.
+    /// Does not wait for the result: a lost proposal is retried in a later round.
     fn propose(&self, request: InternalRaftRequest, term: u64) {
         if let Err(error) = self.shared.propose_in_term(request, term) {
             tracing::warn!(error = %error.message(), "lease bookkeeping was not taken into the log");

@@ -1,4 +1,4 @@
-//! What the peers' transport asks of the member: newtypes joined, nothing decided.
+//! Implements the peer transport's host interface for the member; glue only, no logic.
 
 use super::{Outgoing, open_snapshot};
 use crate::state::{Input, Shared};

@@ -1,5 +1,4 @@
-//! Metrics that something else already knows: looked up at every scrape, rather than kept up to date at every
-//! request.
+//! Metrics that are sampled from other components at each scrape, rather than updated on each request.
 
 use crate::state::{Progress, Shared};
 use bytes::Bytes;
@@ -87,7 +86,7 @@ fn look_at_members(metrics: &Metrics, member: &Shared, seen: &mut HashSet<u64>) 
     for id in seen.iter() {
         metrics.network.set_known(member.member_id, *id, now.contains(id));
     }
-    // Of those that are gone nothing more is to come. Whoever lives with members that come and go would have their series for ever.
+    // Drop the series of removed members, or they would accumulate as the membership changes.
     seen.retain(|id| {
         now.contains(id) || {
             metrics.network.forget(member.member_id, *id);

@@ -1,10 +1,10 @@
 //! A snapshot for a member that lags too far behind: the state as of now, streamed as a database file.
 //!
-//! Raft asks for one by index and term; those are offered at once and cost nothing. The database itself is made
-//! when the message goes out, as of that moment, which may be newer: the message's metadata is then replaced by
-//! what the database says. So nothing need be kept in between, and a member that comes for it late gets the
-//! newest. Whoever writes meanwhile does not notice: it is read from a checkpoint, by a thread of low priority,
-//! no faster than the network takes it.
+//! Raft asks for one by index and term; those are offered at once and cost nothing. The database itself is made when
+//! the message goes out, as of that moment, which may be newer: the message's metadata is then replaced by what the
+//! database says. So nothing need be kept in between, and a member that comes for it late gets the newest. Concurrent
+//! writes are not delayed: it is read from a checkpoint, by a thread of low priority, no faster than the network takes
+//! it.
 
 use crate::{
     MemberError, background,

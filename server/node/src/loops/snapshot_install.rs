@@ -1,7 +1,7 @@
-//! Exchanging the whole state of a running member for the one that its leader sent.
+//! Replaces the whole state of a running member with a snapshot from the leader.
 //!
-//! The new machine is made beside the old one, which is read from meanwhile, and takes its place in one moment.
-//! Whoever reads then from the old one, reads on; its files go when the last of them is through.
+//! The new state machine is built while the old one still serves reads, and replaces it atomically. Reads in progress
+//! finish on the old one; its files are removed after the last of them.
 
 use crate::{
     MemberError,
@@ -29,7 +29,7 @@ pub(crate) struct SnapshotInstall {
 }
 
 impl SnapshotInstall {
-    /// Puts the state of the received snapshot in the place of the present one. Answers with a compaction that
+    /// Puts the state of the received snapshot in the place of the present one. Returns a compaction that
     /// its member had begun.
     ///
     /// # Errors
@@ -62,8 +62,7 @@ impl SnapshotInstall {
     }
 }
 
-/// Removes the files of a machine once nobody reads from it any more. If the process ends before, the next start
-/// does it.
+/// Removes the files of a machine once its last reader is done. If the process ends before, the next start does it.
 fn retire(machine: &Arc<Machine>, dir: Option<PathBuf>) {
     let Some(dir) = dir else { return };
     let mut buffer = machine.buffer().clone();

@@ -46,7 +46,7 @@ impl From<UnixStream> for Socket {
 pub enum Remote {
     /// An address.
     Tcp(SocketAddr),
-    /// Somebody on this machine: clients' ends of unix sockets have no names.
+    /// A local client: the client end of a unix socket has no name.
     Unix,
 }
 

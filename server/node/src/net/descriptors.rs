@@ -1,7 +1,7 @@
-//! Open files: how many this process may have, and how many of them clients may take.
+//! File descriptors: the process's limit, and the share that client connections may use.
 //!
-//! Each connection is one. A member that has none left for its log or its database must stop, so clients who find every place
-//! taken wait until one is free.
+//! Each connection uses one. A member with none left for its WAL or database must stop, so connections beyond the share
+//! wait until one is free.
 
 use crate::MemberError;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};

@@ -1,4 +1,4 @@
-//! Answers for HTTP/1 clients that close their sending side behind the request, as `nc` and health checkers do.
+//! Responses for HTTP/1 clients that close their sending side after the request, as `nc` and health checkers do.
 //!
 //! hyper either drops the request at the end of the input, or ignores that end; then a lock or a watch would outlive its
 //! client. So the end is held back for a moment if a request is unanswered.

@@ -1,4 +1,4 @@
-//! The handshake of one connection: beside the accept loop, for a limited time, and told of in etcd's words when it fails.
+//! The TLS handshake of one connection: off the accept loop, with a timeout; failures are logged as etcd logs them.
 
 use super::{Identity, connection::Remote};
 use oxetcd_tls::{Rejected, ServerTls, TlsStream};
@@ -27,7 +27,7 @@ pub(super) async fn shake_hands<S: AsyncRead + AsyncWrite + Unpin>(
             tracing::$level!("remote-addr" = %remote, "server-name" = server_name, error, $message)
         };
     }
-    // Whoever only looks whether somebody listens is not worth a line.
+    // A client that only probes the port is logged at debug level.
     match (audience, is_eof) {
         ("peer", false) => tell!(warn, "rejected connection on peer endpoint"),
         ("peer", true) => tell!(debug, "rejected connection on peer endpoint"),

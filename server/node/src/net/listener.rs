@@ -91,7 +91,7 @@ async fn bind(place: &str, is_unix: bool, options: SocketOptions) -> io::Result<
 fn bind_unix(rest: &str) -> io::Result<Socket> {
     // etcd takes `unix://host:port` as a file of that very name in the working directory.
     let path = PathBuf::from(rest);
-    // A socket file that nobody answers on was left behind by a killed process.
+    // A socket file without a listener was left behind by a killed process.
     if std::os::unix::net::UnixStream::connect(&path).is_err() {
         match std::fs::remove_file(&path) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),

@@ -1,4 +1,4 @@
-//! From the configuration to TLS: towards clients, towards members, and in this member's own calls.
+//! TLS setup from the configuration: for client listeners, peer listeners and outgoing connections.
 //!
 //! As with etcd it is the scheme of a URL that asks for TLS; files alone do not.
 
@@ -103,7 +103,7 @@ fn options(config: &Config, tls: &TlsConfig, kind: &str, urls: &[Url]) -> Result
         let hosts: Vec<String> = urls.iter().map(|url| url.host().to_owned()).collect();
         let made = self_signed(&dir, &hosts, security.self_signed_years);
         let (cert, key) = made?;
-        // As with etcd everybody may call then, and nobody is checked who is called.
+        // As in etcd, any client may then connect, and the certificates of dialed servers are not verified.
         options = TlsOptions {
             cert_file: Some(cert),
             key_file: Some(key),

@@ -1,7 +1,7 @@
 //! The accept loop: one task a connection, until told to stop.
 //!
-//! Stopping is graceful: connections finish the requests they have begun, long-lived streams are ended by
-//! their owners, and whoever is not done after a grace period is cut.
+//! Shutdown is graceful: connections finish the requests they have begun, long-lived streams are ended by their owners,
+//! and connections still open after a grace period are closed.
 
 use super::{
     Identity,
@@ -107,7 +107,7 @@ enum Greeted {
     Secure(Box<TlsStream<Connection>>, Arc<Identity>),
 }
 
-/// Encrypts a connection if it is to be; `None` when there is nobody to be served.
+/// Does the TLS handshake where one is needed; `None` when there is no client to serve.
 async fn greet(
     connection: Connection,
     tls: Option<Arc<ServerTls>>,

@@ -32,7 +32,7 @@ fn parse(value: &HeaderValue) -> Result<Duration, String> {
     parsed.ok_or(text)
 }
 
-/// When nobody waits for a call with these headers any more; `None` is never.
+/// The deadline of a call with these headers; `None` if it has none.
 ///
 /// # Errors
 /// When the client says it in words that are none.
@@ -47,7 +47,7 @@ pub fn late() -> Status {
     Status::deadline_exceeded("context deadline exceeded")
 }
 
-/// What is answered by `deadline`. Work that nobody waits for any more is dropped, and with it its place in any line.
+/// Awaits `answer` until `deadline`. On timeout the work is dropped, which removes it from any queue.
 ///
 /// # Errors
 /// When it fails, or there is no answer by then.

@@ -1,4 +1,4 @@
-//! One request, one answer, without a detour: the hot calls skip tonic's general streaming machinery.
+//! The fast path for unary calls: the hot calls skip tonic's general streaming machinery.
 //!
 //! On the wire a unary call is a body of one message (a zero byte, the length, the message) and an answer of the
 //! same form with the status in trailers. That is read and written here directly; an answer may be several

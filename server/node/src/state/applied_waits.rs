@@ -1,7 +1,7 @@
-//! Who waits until the state machine has come to an index of the log.
+//! Readers waiting for the state machine to reach a log index.
 //!
-//! The raft loop learns at which index a read is linearizable; the apply loop gets there. Mostly nobody waits,
-//! so the apply loop looks at one number before it takes the lock.
+//! The raft loop learns at which index a read is linearizable; the apply loop gets there. Usually no reader waits, so
+//! the apply loop looks at one number before it takes the lock.
 
 use parking_lot::Mutex;
 use std::{
@@ -14,7 +14,7 @@ use tokio::sync::oneshot;
 #[derive(Debug)]
 pub(crate) struct AppliedWaits {
     applied: AtomicU64,
-    /// The lowest index waited for; `u64::MAX` when nobody waits.
+    /// The lowest index waited for; `u64::MAX` when no reader waits.
     next: AtomicU64,
     closed: AtomicBool,
     waiters: Mutex<BTreeMap<u64, Vec<oneshot::Sender<()>>>>,
@@ -91,7 +91,7 @@ fn lowest(waiting: &BTreeMap<u64, Vec<oneshot::Sender<()>>>) -> u64 {
 
 fn answer(waiters: Vec<oneshot::Sender<()>>) {
     for waiter in waiters {
-        // Whoever waited may have gone.
+        // The waiter may be gone.
         let _ = waiter.send(());
     }
 }

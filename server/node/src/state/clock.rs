@@ -1,5 +1,4 @@
-//! The member's monotonic clock: milliseconds since the process began, which never go back when somebody sets
-//! the wall clock.
+//! The member's monotonic clock: milliseconds since the process began, which never go back when the wall clock is set.
 
 use std::time::{Instant, SystemTime};
 

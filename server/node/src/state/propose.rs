@@ -76,10 +76,10 @@ impl Shared {
         self.ids.next()
     }
 
-    /// Encodes a request under a new id. Answers with the id.
+    /// Encodes a request under a new id. Returns the id.
     fn encode(&self, mut request: InternalRaftRequest) -> (u64, Vec<u8>) {
         let id = self.ids.next();
-        // Whoever asks in somebody's name has put that in.
+        // A caller that proposes on behalf of a user has already put the user in the header.
         request.header = Some(RequestHeader { id, ..request.header.take().unwrap_or_default() });
         (id, request.encode_to_vec())
     }

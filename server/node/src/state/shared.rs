@@ -16,7 +16,7 @@ use std::sync::{
 };
 use tokio::sync::watch;
 
-/// Where the member stands, written by its loops and read by everybody.
+/// The member's raft position, written by its loops and read by any thread.
 #[derive(Debug, Default)]
 pub(crate) struct Position {
     pub(crate) term: AtomicU64,

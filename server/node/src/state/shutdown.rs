@@ -1,4 +1,4 @@
-//! How a member ends: asked to, or because it cannot go on.
+//! Shutdown of a member: on request, or after a fatal error.
 
 use crate::MemberError;
 use parking_lot::Mutex;
@@ -46,7 +46,7 @@ impl Shutdown {
         self.removed.clone()
     }
 
-    /// Ends the member because somebody asked for it.
+    /// Starts a requested shutdown of the member.
     pub fn stop(&self) {
         self.over.cancel();
     }

@@ -1,7 +1,7 @@
-//! Who waits for which proposal.
+//! Requests waiting for their proposals to be applied.
 //!
-//! A proposal travels to the log under its request id; whoever applies it answers the id. Proposals that are
-//! never applied (a log entry lost to another leader) are answered by [`Waiters::expire`].
+//! A proposal travels to the log under its request id; the apply loop answers the id. Proposals that are never applied
+//! (a log entry lost to another leader) are answered by [`Waiters::expire`].
 
 use crate::leadership::Lost;
 use oxetcd_machine::Outcome;
@@ -52,7 +52,7 @@ impl Waiters {
         receiver
     }
 
-    /// Answers request `id`, if somebody here waits for it, and says since when.
+    /// Completes request `id` if it has a local waiter, and returns when the wait began.
     pub(crate) fn answer(&self, id: u64, outcome: Outcome) -> Option<Instant> {
         let waiter = self.0.lock().remove(&id)?;
         // The client may have gone meanwhile: nothing is lost by that.
@@ -60,7 +60,7 @@ impl Waiters {
         Some(waiter.since)
     }
 
-    /// Lets go of requests that began before `deadline`; `why` gets to know when they began. Answers with how
+    /// Lets go of requests that began before `deadline`; `why` gets to know when they began. Returns how
     /// many they were.
     pub(crate) fn expire(&self, deadline: Instant, why: impl Fn(Instant) -> Lost) -> usize {
         let late: Vec<Waiter> =
@@ -94,7 +94,7 @@ impl Waiters {
         self.0.lock().remove(&id);
     }
 
-    /// Whether somebody waits for request `id`.
+    /// Whether request `id` has a waiter.
     pub(crate) fn has(&self, id: u64) -> bool {
         self.0.lock().contains_key(&id)
     }

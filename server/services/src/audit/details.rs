@@ -1,4 +1,4 @@
-//! What a call was about: the names in its request. Values, and whatever else may be a secret, are not looked at.
+//! Extracts the names in a request for the audit log. Values and other possible secrets are not read.
 
 use super::{
     fields,

@@ -1,11 +1,11 @@
-//! `--audit-log FILE`: who called what, about which keys, what came of it and how long it took. A line of JSON a call.
+//! `--audit-log FILE`: one line of JSON per call, with caller, method, keys, result and duration.
 //!
 //! A call never waits for it. It leaves a [`Record`] in a queue of limited size and goes on; a thread of low priority
 //! takes all that there is a few times a second, turns it into lines and writes them. What does not fit into the queue,
 //! or cannot be written, is lost and counted (`oxetcd_audit_dropped_total`).
 //!
 //! Lines hold names only: of keys, users, roles, leases. Values and passwords are in none. A stream (a watch, a
-//! keep-alive) is one line, written when it ends. A new file is for its owner's eyes only.
+//! keep-alive) is one line, written when it ends. A new file is readable only by its owner.
 
 mod details;
 mod fields;

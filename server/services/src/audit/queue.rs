@@ -1,8 +1,8 @@
-//! The queue between calls and the writer: bounded in records and in bytes, and nobody waits for it but the writer.
+//! The queue between calls and the writer: bounded in records and in bytes, and only the writer waits on it.
 //!
-//! A call does not wake the writer, which would cost more than all the rest: the writer comes by itself. And a call leaves
-//! no request behind, only a copy of what its line needs: a request is a part of its connection's buffer, which could
-//! not be used again while somebody holds on to that part.
+//! A call does not wake the writer, which would cost more than all the rest: the writer comes by itself. And a call
+//! leaves no request behind, only a copy of what its line needs: a request is a part of its connection's buffer, which
+//! could not be used again while the queue references that part.
 
 use super::fields;
 use oxetcd_node::{access::UserSlot, net::Remote};

@@ -1,7 +1,7 @@
 //! Requests that were compressed with gzip, as clients with a compressor send them.
 //!
-//! Every message says for itself whether it is compressed. Those that are leave this body as if they never had been, so that
-//! nobody behind it need know. Answers are not compressed: a client that takes them so takes plain ones, too.
+//! Each message has its own compression flag. This body decompresses such messages, so that handlers see only plain
+//! ones. Responses are not compressed: a client that accepts compression accepts plain messages too.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use flate2::read::MultiGzDecoder;
@@ -94,7 +94,7 @@ impl<B: Body<Data = Bytes, Error: Display> + Unpin> Body for Inflated<B> {
                 },
                 Some(Err(error)) => return Poll::Ready(Some(Err(Status::internal(error.to_string())))),
                 None if self.pending.is_empty() => return Poll::Ready(None),
-                // Whoever reads messages says what is wrong with half of one.
+                // The message decoder reports the error for a truncated message.
                 None => return Poll::Ready(Some(Ok(Frame::data(self.pending.split().freeze())))),
             }
         }

@@ -45,7 +45,7 @@ struct Messages {
 }
 
 impl Messages {
-    /// Takes the next bytes. Answers with how many messages begin in them, and how many bytes of messages there
+    /// Takes the next bytes. Returns how many messages begin in them, and how many bytes of messages there
     /// are.
     fn take(&mut self, mut data: &[u8]) -> (u64, usize) {
         let (mut begun, mut bytes) = (0, 0);
@@ -122,7 +122,7 @@ impl<B: Body<Data = Bytes> + Unpin> Body for Metered<B> {
     }
 }
 
-/// Answers that nobody waits for any more were cancelled, unless all had gone.
+/// A response body that is dropped before it was sent completely counts as cancelled.
 impl<B> Drop for Metered<B> {
     fn drop(&mut self) {
         if self.sees == Sees::Answers {

@@ -108,7 +108,7 @@ impl Call {
         }
     }
 
-    /// The call ends with `code`. Answers with how long it took.
+    /// The call ends with `code`. Returns how long it took.
     pub(crate) fn end(&mut self, code: Code) -> Duration {
         let took = self.began.elapsed();
         if let Some(audited) = self.audited.take() {

@@ -1,4 +1,4 @@
-//! A body that ends before its time when it is told to, with a status.
+//! A response body that can be ended early with a status.
 //!
 //! Streams may last for weeks. When the member stops, or has lost its leader, their clients must hear of it, so
 //! that they go to another member.

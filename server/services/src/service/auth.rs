@@ -1,5 +1,5 @@
-//! The auth service. Everything goes through the log, questions too; what is slow about passwords happens here,
-//! before that, and only hashes go on.
+//! The auth service. Every request goes through the log, reads too. Passwords are hashed or verified here first, so
+//! that only hashes are proposed.
 
 use super::header;
 use base64::{Engine, engine::general_purpose::STANDARD};
@@ -128,7 +128,7 @@ impl AuthService {
         self.0.propose(request.by(caller))?.await
     }
 
-    /// Hashes a password, for whoever may set one: it is too dear to be had for nothing.
+    /// Hashes a password, but only for a caller that may set one, because hashing is expensive.
     async fn hash(&self, password: String, extensions: &Extensions) -> Result<String, Status> {
         let caller = access::caller(&self.0, extensions).await?;
         let may = access::permissions(&self.0.machine(), caller).admin();
@@ -136,7 +136,7 @@ impl AuthService {
         Ok(STANDARD.encode(self.0.logins().passwords().hash(password).await?))
     }
 
-    /// Checks a password and logs its user in. Answers with the token.
+    /// Checks a password and logs its user in. Returns the token.
     async fn log_in(&self, name: &str, password: &str) -> Result<String, Status> {
         loop {
             let stored = self.0.machine().auth().password_of(name);

@@ -1,4 +1,4 @@
-//! The election service: [`oxetcd_concurrency::Election`] for those who speak only gRPC.
+//! The election service: [`oxetcd_concurrency::Election`] for plain gRPC clients.
 //!
 //! No state is kept here between calls. What a candidate has won is the leader key in the answer; it brings it along when it
 //! proclaims or resigns, to whichever member.

@@ -1,8 +1,7 @@
-//! What every call passes on its way in, whatever service it is for.
+//! Checks on every incoming call, whatever its service.
 //!
-//! A learner offers next to nothing: it may be far behind, and clients are to go elsewhere. And a client may say
-//! that it would rather have an error than an answer from a member that has lost the others
-//! (`hasleader: true`).
+//! A learner rejects most calls: it may be far behind, and clients should use another member. A client may also ask for
+//! an error instead of a response from a member that has no leader (`hasleader: true`).
 
 use http::HeaderMap;
 use oxetcd_node::{state::Shared, status};

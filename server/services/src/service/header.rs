@@ -1,4 +1,4 @@
-//! Response headers. The state machine says the revision at which it answered; the member adds who it is.
+//! Response headers. The state machine supplies the revision; the member adds its identity.
 
 use oxetcd_api::etcdserverpb::ResponseHeader;
 use oxetcd_node::state::Shared;

@@ -27,7 +27,7 @@ use tonic::{Request, Response, Status, Streaming};
 /// The lease service over a member.
 pub(crate) struct LeaseService(pub(crate) Arc<Shared>);
 
-/// The id of a lease nobody named: positive, as clients expect.
+/// An id for a lease whose request gives none: positive, as clients expect.
 fn free_id(member: &Shared) -> LeaseId {
     loop {
         let id = (member.next_id() & i64::MAX as u64) as LeaseId;
@@ -37,7 +37,7 @@ fn free_id(member: &Shared) -> LeaseId {
     }
 }
 
-/// Whether the caller may renew a lease: whoever may not write its keys has no say in how long they live.
+/// Checks that the caller may renew a lease, which requires write permission on its keys.
 async fn may_renew(member: &Shared, id: LeaseId, extensions: &Extensions) -> Result<(), Status> {
     if !member.machine().auth().is_enabled() {
         return Ok(());
@@ -49,7 +49,7 @@ async fn may_renew(member: &Shared, id: LeaseId, extensions: &Extensions) -> Res
     may.map_err(|error| status::of_auth(&error))
 }
 
-/// Whether the caller may see the keys of these leases. Answers with the revision at which that is so.
+/// Whether the caller may see the keys of these leases. Returns the revision at which that is so.
 async fn may_see(
     member: &Shared,
     ids: Option<LeaseId>,

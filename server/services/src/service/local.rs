@@ -48,12 +48,12 @@ impl Clone for LocalKv {
 }
 
 impl LocalKv {
-    /// The member, on behalf of nobody yet: see [`LocalKv::for_caller`].
+    /// The member, without a caller yet: see [`LocalKv::for_caller`].
     pub(crate) fn new(member: Arc<Shared>, watch: WatchService) -> Self {
         LocalKv { member, watch, caller: Arc::default() }
     }
 
-    /// The same on behalf of whoever sent `request`, and what it says.
+    /// Returns the same on behalf of the sender of `request`, and the request's message.
     pub(super) fn for_caller<T>(&self, request: Request<T>) -> (Self, T) {
         let (mut metadata, extensions, message) = request.into_parts();
         for name in OF_THE_WIRE {
@@ -67,8 +67,8 @@ impl LocalKv {
         Request::from_parts(metadata.clone(), extensions.clone(), message)
     }
 
-    /// A session over the caller's lease, or over a new one if it brings none. Nobody here keeps it alive: that is up to the
-    /// caller, who learns the lease's id from the key.
+    /// A session over the caller's lease, or over a new one if it brings none. The server does not keep it alive: that
+    /// is up to the caller, who learns the lease's id from the key.
     pub(super) async fn session(self, lease: LeaseId) -> Result<Session<Self>, Status> {
         let lease = if lease == 0 { self.grant().await? } else { lease };
         Ok(Session::detached(self, lease))

@@ -1,7 +1,7 @@
-//! The lock service: [`oxetcd_concurrency::Mutex`] for those who speak only gRPC.
+//! The lock service: [`oxetcd_concurrency::Mutex`] for plain gRPC clients.
 //!
-//! What is held is the key in the answer, for as long as its lease lives. Unlocking is deleting that key, and
-//! anybody may do it who may delete keys.
+//! The lock is the key in the response, held for as long as its lease lives. Unlocking deletes that key, which any
+//! client with permission to delete it may do.
 
 use super::local::{LocalKv, failure};
 use oxetcd_api::v3lockpb::{LockRequest, LockResponse, UnlockRequest, UnlockResponse};

@@ -61,7 +61,7 @@ impl Maintenance for MaintenanceService {
     async fn alarm(&self, request: Request<AlarmRequest>) -> Result<Response<AlarmResponse>, Status> {
         let (_, extensions, alarm) = request.into_parts();
         let caller = access::caller(&self.0, &extensions).await?;
-        // Everybody may look; users only, which was checked at the door.
+        // Any user may list alarms; authentication was checked before dispatch.
         if alarm.action() != AlarmAction::Get {
             let may = access::permissions(&self.0.machine(), caller.clone()).admin();
             may.map_err(|error| status::of_auth(&error))?;

@@ -1,4 +1,4 @@
-//! Counts and times reads that do not go through the log, and speaks up about those that took too long.
+//! Counts and times reads that do not go through the log, and logs those that took too long.
 
 use bytes::Bytes;
 use oxetcd_metrics::Op;

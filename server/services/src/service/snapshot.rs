@@ -38,7 +38,7 @@ type Piece = Result<SnapshotResponse, Status>;
 /// The messages of one call.
 pub(crate) struct Pieces {
     pieces: mpsc::Receiver<Piece>,
-    /// Why they end early. Not among them: a client that takes nothing must not hold up whoever has to tell it.
+    /// The error that ends the stream. Kept out of the channel, so that a stalled client cannot block its sender.
     failure: Arc<Mutex<Option<Status>>>,
 }
 

@@ -3,8 +3,8 @@
 //! The first page is small, for a quick first answer; the next ones grow or shrink towards half to twice the
 //! request limit. Header, `more` and `count` come with the last one.
 //!
-//! A stream lasts as long as its reader takes. So rights are looked at before each page: once they have been changed, whoever's
-//! they were, the stream ends and has to be asked for anew.
+//! A stream lasts as long as its reader takes. So permissions are checked before each page: after a change to those of
+//! any user, the stream ends and must be requested again.
 
 use futures::Stream;
 use oxetcd_api::etcdserverpb::{RangeRequest, RangeResponse, RangeStreamResponse, ResponseHeader};

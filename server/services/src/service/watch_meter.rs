@@ -1,4 +1,4 @@
-//! How long it takes until a connection takes what a watch stream has for it.
+//! Measures how long a watch stream's messages wait for the connection.
 //!
 //! A message counts as sent when the connection asks for the next one: HTTP/2 does so when there is room for more,
 //! which a client that reads slowly does not give.
@@ -63,7 +63,7 @@ impl WatchMeter {
         }
     }
 
-    /// Nobody takes these any more, nor what the connection had last.
+    /// Accounts for events that will never be delivered, including those last handed to the connection.
     pub(super) fn lost(&mut self, events: usize) {
         let sending = match self.sending.take() {
             Some((Kind::Events(count), _)) => count,

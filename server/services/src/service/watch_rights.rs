@@ -1,9 +1,9 @@
-//! The rights behind the watchers of one stream.
+//! Permission checks for the watchers of one stream.
 //!
-//! A watcher outlives the look at its rights, so these are looked at again whenever users or roles have changed: by the half of the
-//! stream that listens, which is told of changes, and by the half that answers, before it hands anything out. The second is
-//! what counts: a change of rights is in the log before the events that follow it, so whoever holds such an event in its hands
-//! sees the change too, and what was queued for a watcher that had to end is dropped.
+//! A watcher outlives its permission check, so the check is repeated whenever users or roles change: by the stream's
+//! receiving half, which is notified of changes, and by its sending half, before it sends anything. The second is what
+//! counts: a permission change precedes later events in the log, so a task that holds such an event sees the change
+//! too, and events queued for a cancelled watcher are dropped.
 
 use http::Extensions;
 use oxetcd_api::KeyRange;
@@ -32,7 +32,7 @@ pub(super) struct Rights {
 
 #[derive(Default)]
 struct Watchers {
-    /// Those that somebody's rights allowed, by id: whose, and what they see.
+    /// Watchers admitted by a user's permissions, by id: the user and the watched range.
     allowed: HashMap<i64, (String, KeyRange)>,
     /// Those that had to end, and the client does not know yet.
     ended: HashSet<i64>,
@@ -63,7 +63,7 @@ impl Rights {
         Rights { member, stream, watchers: Mutex::default(), judged: AtomicU64::new(0) }
     }
 
-    /// Makes a watcher with `create`, which asks whether its range may be watched, and answers with its id. `shown` is what the
+    /// Makes a watcher with `create`, which checks access to its range, and returns its id. `shown` is what the
     /// caller has shown.
     pub(super) async fn create(
         &self,

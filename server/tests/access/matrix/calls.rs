@@ -5,7 +5,7 @@ use super::model::{Need, Range, between, from, one, own};
 use super::{Case, Leases, case};
 use oxetcd_api::{authpb::Permission, etcdserverpb as pb, v3electionpb as election, v3lockpb as lock};
 
-/// Whoever this is, it is no user and no role.
+/// A name that is neither a user nor a role.
 const GHOST: &str = "ghost";
 
 fn auth(user: &str) -> Vec<Case> {
@@ -50,7 +50,7 @@ fn auth(user: &str) -> Vec<Case> {
             &pb::AuthRoleRevokePermissionRequest { role, key: "g".into(), ..Default::default() },
             admin(),
         ),
-        // Nobody has this password. What else is shown does not matter.
+        // No user has this password. Other credentials do not matter.
         case(path("Authenticate"), &pb::AuthenticateRequest { name, password: "pw".into() }, Vec::new()),
     ]
 }
@@ -96,7 +96,7 @@ fn leases(user: &str, leases: &Leases) -> Vec<Case> {
     let (mine, other) = (vec![own(user)], vec![one("x")]);
     let reads = |keys: &Vec<Range>| vec![Need::User, Need::ReadOfLease(keys.clone())];
     let writes = |keys: &Vec<Range>| vec![Need::User, Need::WriteOfLease(keys.clone())];
-    // There are leases with keys of everybody.
+    // There are leases with keys of every user.
     let all = vec![from("own/"), one("x")];
     let mut cases = vec![
         case(path("LeaseGrant"), &pb::LeaseGrantRequest { ttl: 3600, id: 0 }, vec![Need::User]),
@@ -125,7 +125,7 @@ fn coordination(user: &str, leases: &Leases) -> Vec<Case> {
     let others = || between("x/", "x0");
     let name = |end: &str| bytes::Bytes::from([&mine.0[..], end.as_bytes()].concat());
     let lease = leases.own;
-    // Of this caller alone: nobody waits for another one.
+    // Names unique to this caller, so that no caller waits for another.
     let [lock_name, campaign] = ["lock", "campaign"].map(|what| format!("{what}-{lease}"));
     let [foreign_lock, foreign_campaign] =
         [&lock_name, &campaign].map(|name| bytes::Bytes::from(format!("x/{name}")));

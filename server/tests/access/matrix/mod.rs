@@ -1,5 +1,5 @@
-//! Everything by everybody: every method, in every nesting, with every kind of right and everything that a caller may show
-//! for itself. Let through exactly when the model says so, and refused in the words that the model says.
+//! The access matrix: every method, in every nesting, with every kind of permission and of credentials. A call is
+//! allowed exactly when the model says so, and otherwise rejected with the model's error message.
 
 mod calls;
 mod keys;
@@ -41,7 +41,7 @@ pub fn case(path: impl Into<String>, message: &(impl Message + std::fmt::Debug),
 pub struct Leases {
     /// With a key of the user's own.
     own: i64,
-    /// With the key `x`, which is nobody's.
+    /// With the key `x`, which belongs to no user.
     other: i64,
     empty: i64,
     to_revoke_own: i64,
@@ -72,7 +72,7 @@ fn told(path: &str, outcome: &Result<Bytes, Status>, wanted: Result<(), &str>) -
     }
 }
 
-/// Makes all calls in the name of one caller. Answers with what was not as the model says.
+/// Makes all calls in the name of one caller. Returns what was not as the model says.
 async fn differences(world: &World, shown: &Shown, cases: Vec<Case>) -> Vec<String> {
     let outcomes = futures::stream::iter(cases.into_iter().map(|case| async move {
         let wanted = verdict(&shown.standing, &case.needs);
@@ -89,7 +89,7 @@ async fn differences(world: &World, shown: &Shown, cases: Vec<Case>) -> Vec<Stri
     outcomes.buffer_unordered(AT_ONCE).filter_map(std::future::ready).collect().await
 }
 
-/// Everybody asks one in `of` of everything.
+/// Each caller runs one in `of` of all cases.
 async fn everything(world: World, everybody: Vec<Shown>, of: usize) {
     let mut wrong = Vec::new();
     let mut asked = 0;

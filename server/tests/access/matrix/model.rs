@@ -44,7 +44,7 @@ pub fn own(user: &str) -> Range {
     between(&format!("own/{user}/"), &format!("own/{user}0"))
 }
 
-/// Everybody: each kind of rights that a role can give.
+/// All users: each kind of rights that a role can give.
 pub fn users() -> Vec<User> {
     let user = |name, kind, roles: Vec<Vec<(i32, Range)>>| {
         let mut roles = roles;

@@ -9,7 +9,7 @@ use tonic::{Request, Status, client::Grpc, transport::Channel};
 /// Longest time that a call may take on a busy machine.
 const LIMIT: Duration = Duration::from_secs(120);
 
-/// Calls `path` in the name of whoever `token` stands for.
+/// Calls `path`, authenticated with `token`.
 pub async fn call(
     channel: &Channel,
     token: Option<&str>,

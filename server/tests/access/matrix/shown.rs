@@ -42,7 +42,7 @@ async fn logins(world: &World) -> Vec<Shown> {
     all
 }
 
-/// Simple tokens: of everybody, and ones that are worth nothing.
+/// Simple tokens: one for each user, and invalid ones.
 pub async fn simple(world: &World) -> Vec<Shown> {
     let mut all = logins(world).await;
     let (letters, index) = world.root().split_once('.').expect("letters and an index");
@@ -60,7 +60,7 @@ pub async fn simple(world: &World) -> Vec<Shown> {
     all
 }
 
-/// Certificates: of everybody, of nobody; and beside them tokens, which count more, also when they are worth nothing.
+/// Certificates of each user and of no user; also with tokens, which take precedence even when invalid.
 pub async fn certificates(world: &World) -> Vec<Shown> {
     let token = world.log_in("both").await;
     let shown = |what: &str, token: Option<&str>, certificate: &str, standing| Shown {
@@ -71,7 +71,7 @@ pub async fn certificates(world: &World) -> Vec<Shown> {
     };
     let names = users().into_iter().map(|user| user.name).chain([STRANGER]);
     let mut all: Vec<_> = names.map(|name| shown("a certificate", None, name, named(name, true))).collect();
-    // It is somebody, and no user of that name is.
+    // It is authenticated, but no user has that name.
     all.push(shown("a certificate without a name", None, NAMELESS, named("", true)));
     all.push(shown("a login over another's certificate", Some(&token), "none", named("both", true)));
     all.push(shown("a login over a certificate without a name", Some(&token), NAMELESS, named("both", true)));
@@ -84,7 +84,7 @@ pub struct Signer {
     method: &'static str,
     jwt: Jwt,
     key: &'static [u8],
-    /// Known to everybody.
+    /// The public key, which any client may know.
     public: Option<&'static [u8]>,
     dir: tempfile::TempDir,
 }
@@ -191,7 +191,7 @@ impl Signer {
     }
 }
 
-/// Signed tokens: of everybody; of an older revision; of users that do not exist, or have no password; forgeries.
+/// Signed tokens: of each user; of an older revision; of users that do not exist, or have no password; forgeries.
 pub async fn signed(world: &World, signer: &Signer) -> Vec<Shown> {
     let mut all = logins(world).await;
     for user in users() {

@@ -31,7 +31,7 @@ pub struct World {
     _dir: tempfile::TempDir,
 }
 
-/// Certificates that name a user or nobody: of all users, of a stranger, and one without a name.
+/// Certificates are made for all users, for a name that is not a user's, and without a name.
 pub const STRANGER: &str = "stranger";
 pub const NAMELESS: &str = "";
 
@@ -60,7 +60,7 @@ impl World {
         World::settle(dir, server, channel, BTreeMap::new()).await
     }
 
-    /// A server that takes nobody without a certificate.
+    /// A server that requires a client certificate.
     pub async fn with_certificates() -> World {
         let dir = tempfile::tempdir().expect("a directory");
         let authority = Authority::new("the authority").expect("an authority");
@@ -93,7 +93,7 @@ impl World {
             };
             channels.insert(name.to_owned(), encrypted(server.endpoint(), options).await);
         }
-        // What it shows names nobody, so that its token says who calls.
+        // This certificate has no name, so the token identifies the caller.
         World::settle(dir, server, channels[NAMELESS].clone(), channels).await
     }
 
@@ -148,7 +148,7 @@ impl World {
         }
     }
 
-    /// Somebody speaks in each election that is listened to.
+    /// Gives each observed election a leader.
     async fn fill(&self) {
         let speakers = users().into_iter().map(|user| format!("own/{}/observe/1", user.name));
         for key in speakers.chain(["x/observe/1".to_owned(), "k1".to_owned(), "x".to_owned()]) {
@@ -207,7 +207,7 @@ impl World {
         id
     }
 
-    /// Keys with a value that tells of somebody who may not have written it.
+    /// Keys whose value names a writer that had no permission to write them.
     pub async fn who_wrote_what_is_not_theirs(&self) -> Vec<String> {
         let all = pb::RangeRequest { key: vec![0].into(), range_end: vec![0].into(), ..Default::default() };
         let range = KvClient::new(self.channel.clone()).range(by(Some(&self.root), all)).await.expect("read");

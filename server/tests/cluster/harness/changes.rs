@@ -130,7 +130,7 @@ impl Cluster {
             let request = MoveLeaderRequest { target_id };
             let moved =
                 async { within(ANSWER_LIMIT, ask::maintenance(&url).await?.move_leader(request)).await };
-            // Somebody else may lead by now, or the transfer may have taken too long: look again.
+            // Another member may lead by now, or the transfer may have taken too long: look again.
             let moved = moved.await;
             assert!(Instant::now() < end, "the leader has not moved after {LIMIT:?}: {moved:?}");
         }

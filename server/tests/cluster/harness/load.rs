@@ -65,7 +65,7 @@ pub(crate) struct Seen {
     pauses: Mutex<Pauses>,
 }
 
-/// How long nobody got an answer.
+/// Intervals in which no client got a response.
 #[derive(Default)]
 struct Pauses {
     last: Option<Instant>,

@@ -1,8 +1,8 @@
 //! The network between members, with links that can be cut one way.
 //!
-//! Every member is known to the others by the address of a [`Proxy`](super::proxy::Proxy) that stands before it,
-//! which passes bytes on as long as the link in their direction is open. A link leads from one member to another,
-//! whoever of the two opened the connection.
+//! Every member is known to the others by the address of a [`Proxy`](super::proxy::Proxy) that stands before it, which
+//! passes bytes on as long as the link in their direction is open. A link leads from one member to another, whichever
+//! of the two opened the connection.
 
 use super::owner;
 use std::{
@@ -18,8 +18,8 @@ pub(crate) type Index = usize;
 /// What is wrong with a link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Fault {
-    /// Bytes are neither lost nor delivered, as when packets vanish. Once it is mended, those of connections
-    /// that nobody gave up arrive late.
+    /// Bytes are neither lost nor delivered, as when packets vanish. Once it is mended, those of connections that are
+    /// still open arrive late.
     Silent,
     /// Connections between the two break, and new ones break at once.
     Refused,
@@ -89,7 +89,7 @@ impl Link {
     /// Returns when bytes may pass.
     pub(crate) async fn open(&mut self) {
         let ends = self.ends;
-        // The network outlives its proxies; were it gone, nobody would be left to read.
+        // The network outlives its proxies; were it gone, no reader would be left.
         let _ = self.faults.wait_for(|faults| !faults.contains_key(&ends)).await;
     }
 

@@ -63,7 +63,7 @@ fn question(here: SocketAddrV4, there: SocketAddrV4) -> Vec<u8> {
     let mut message = (16 + body.len() as u32).to_ne_bytes().to_vec();
     message.extend(BY_FAMILY.to_ne_bytes());
     message.extend(REQUEST.to_ne_bytes());
-    message.extend([0; 8]); // no sequence, from whoever asks
+    message.extend([0; 8]); // sequence number and sender id: unset
     message.extend(body);
     message
 }

@@ -59,14 +59,14 @@ async fn accept(
     loop {
         let Ok((dialled, from)) = listener.accept().await else { continue };
         let target = *target.lock().unwrap_or_else(PoisonError::into_inner);
-        // Behind a dead member nobody answers: the connection breaks.
+        // If the member is down, the connection is dropped.
         let Some(target) = target else { continue };
         tokio::spawn(connect(dialled, from, target, member, network.clone()));
     }
 }
 
 async fn connect(dialled: TcpStream, from: SocketAddr, target: SocketAddr, member: Index, network: Network) {
-    // A connection of nobody would be one that cannot be cut. Whoever it was tries again.
+    // A connection from an unknown dialler could not be cut, so it is dropped. The dialler retries.
     let (SocketAddr::V4(from), Ok(SocketAddr::V4(here))) = (from, dialled.local_addr()) else { return };
     let Some(dialler) = network.dialler(from, here) else { return };
     let Ok(member_side) = TcpStream::connect(target).await else { return };

@@ -1,5 +1,5 @@
-//! What must be true once the harm is over: nothing acknowledged is missing, nobody saw the impossible, and all
-//! members hold the same.
+//! Invariants after the faults end: no acknowledged write is missing, no client saw an impossible result, and all
+//! members have the same data.
 
 use super::{
     ask::{self, Event},
@@ -17,7 +17,7 @@ impl Cluster {
         for url in &urls {
             ask_until(|| ask::get(url, "any")).await;
         }
-        // A linearizable read has the member catch up; nobody writes any more.
+        // A linearizable read has the member catch up; all writers have stopped.
         let mut revisions = BTreeMap::new();
         for url in &urls {
             let answer = ask_until(|| ask::get(url, "any")).await;

@@ -6,10 +6,10 @@
 //! situation. When a situation is reached in which all answered calls have taken place, the order is found; calls
 //! without an answer may have happened or not. When none is left to look at, there is no such order.
 //!
-//! Three things keep it small. Two orders of the same calls that leave the same number are one situation, looked
-//! at once. A call that changes nothing and whose answer fits is taken at once, with no alternative: later
-//! it could at best fit as well. And a write without an answer whose number nobody ever saw is left out: if it
-//! happened, then the next write hid it without a trace.
+//! Three things keep it small. Two orders of the same calls that leave the same number are one situation, looked at
+//! once. A call that changes nothing and whose answer fits is taken at once, with no alternative: later it could at
+//! best fit as well. And a write without an answer whose number no client ever saw is left out: if it happened, then
+//! the next write hid it without a trace.
 
 use super::{
     Call,

@@ -29,7 +29,7 @@ pub(crate) struct Call {
     pub(crate) op: Op,
     /// The tick before it was sent.
     pub(crate) begin: u64,
-    /// The tick after the answer, and the answer; `None` when nobody knows what became of it.
+    /// The tick after the response, and the response; `None` when the outcome is unknown.
     pub(crate) end: Option<(u64, Answer)>,
 }
 

@@ -1,4 +1,4 @@
-//! Who asks, and whether he may.
+//! Authentication and authorization of v2 requests.
 
 use super::{
     model::{GUEST, ROOT, User},
@@ -69,7 +69,7 @@ impl Caller {
         user.is_some_and(|user| user.roles.iter().flatten().any(|role| role == ROOT))
     }
 
-    /// The same, for what everybody may look at.
+    /// The same, for resources that any client may read.
     pub(crate) async fn may_change(&self, member: &Shared) -> bool {
         !self.writes() || self.is_root(member).await
     }
@@ -88,7 +88,7 @@ impl Caller {
 
 fn authorization(headers: &HeaderMap) -> Option<String> {
     let given = headers.get(header::AUTHORIZATION)?;
-    // What is no text is no password either, but must not pass for none.
+    // A header that is not text counts as an invalid password, not as a missing one.
     Some(given.to_str().unwrap_or("?").to_owned()).filter(|given| !given.is_empty())
 }
 

@@ -1,8 +1,7 @@
-//! `/v2/auth`: users, roles, and whether anybody asks for them. It is separate from the users of the v3 API, as the
-//! keys are.
+//! `/v2/auth`: users, roles, and whether auth is enabled. It is separate from the users of the v3 API, as the keys are.
 //!
-//! Rights are judged where a request comes in, as in etcd, and not where it is applied: who loses a right may have a
-//! request under way that he still had it for.
+//! Permissions are checked when a request arrives, as in etcd, not when it is applied: a request in flight may still
+//! succeed after its permission was revoked.
 
 mod access;
 mod model;

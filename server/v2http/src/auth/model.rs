@@ -1,12 +1,12 @@
-//! Users and roles, in the JSON in which etcd 3.5 keeps and shows them, oddities included: a list that nobody has
-//! given is `null`, one that became empty is `[]`, and the two count as different.
+//! Users and roles, in the JSON in which etcd 3.5 keeps and shows them, oddities included: a list that was never set is
+//! `null`, one that became empty is `[]`, and the two count as different.
 
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
 /// The role that may do everything, and cannot be changed.
 pub(super) const ROOT: &str = "root";
-/// The role of whoever does not say who he is.
+/// The role of unauthenticated clients.
 pub(super) const GUEST: &str = "guest";
 
 /// A list that may never have been given.

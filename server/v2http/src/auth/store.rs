@@ -1,4 +1,4 @@
-//! Where users and roles are: in the v2 tree itself, at `/2`, where no key of a client leads.
+//! Users and roles are stored in the v2 tree itself, under `/2`, which client keys cannot reach.
 
 use super::model::{List, ROOT, Refusal, Role, User};
 use crate::log;
@@ -142,7 +142,7 @@ impl Store<'_> {
         self.write(path, Request { method, prev_exist: Some(true), ..Request::default() }).await
     }
 
-    /// Waits until what is read here is as new as what anybody was told.
+    /// Waits until local reads reflect every acknowledged write.
     async fn current(&self) -> Result<(), V2Error> {
         log::in_time(self.0, self.0.barrier()).await
     }
@@ -249,7 +249,7 @@ impl Store<'_> {
         Ok(self.put("/enabled", &true, true).await?)
     }
 
-    /// Lets everybody do everything again.
+    /// Disables v2 auth: every client may do everything again.
     pub(super) async fn disable(&self) -> Result<(), Failed> {
         if !self.is_enabled() {
             return refused(409, "already disabled");

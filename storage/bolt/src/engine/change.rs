@@ -1,7 +1,7 @@
-//! Changing trees without changing a page that anybody can see.
+//! Copy-on-write tree updates: no page that a reader can see is modified.
 //!
-//! Every page on the way to a change is written anew elsewhere, up to the root; the old ones are free once nobody can
-//! look at them any more. So a commit is a set of new pages and one meta page that points to them.
+//! Every page on the way to a change is written anew elsewhere, up to the root; the old ones are free once no reader
+//! can see them. So a commit is a set of new pages and one meta page that points to them.
 //!
 //! Pages that deletions leave less than a quarter full are joined with a neighbour. bbolt relies on three rules that
 //! its own `check` does not look at, and panics or loses keys where they are broken:
@@ -76,7 +76,7 @@ impl<'a, S: ReadAt> Change<'a, S> {
         self.taken.into_iter().for_each(|(first, length)| self.free.add(first, length));
     }
 
-    /// Makes `edits`, in order of their keys, in a bucket. Answers with its new entry in the tree of buckets.
+    /// Makes `edits`, in order of their keys, in a bucket. Returns its new entry in the tree of buckets.
     pub(super) fn bucket(&mut self, root: Root, edits: &[Edit], fill: Fill) -> Result<Content> {
         let (is_leaf, elements) = self.top(root, edits, fill)?;
         // The root's id, then bbolt's sequence number, which etcd does not use.
@@ -89,13 +89,13 @@ impl<'a, S: ReadAt> Change<'a, S> {
         Ok(Content::Bucket(entry.into()))
     }
 
-    /// Makes `edits` in the tree of buckets. Answers with its new root.
+    /// Makes `edits` in the tree of buckets. Returns its new root.
     pub(super) fn buckets(&mut self, root: Root, edits: &[Edit]) -> Result<u64> {
         let (is_leaf, elements) = self.top(root, edits, Fill::Even)?;
         self.put(&elements, is_leaf)
     }
 
-    /// Edits a tree and writes all of it but its root, whose elements it answers with.
+    /// Edits a tree and writes all of it but its root, whose elements it returns.
     fn top(&mut self, root: Root, edits: &[Edit], fill: Fill) -> Result<(bool, Vec<Element>)> {
         self.fill = fill;
         let (mut is_leaf, mut elements) = match root {
@@ -196,7 +196,7 @@ impl<'a, S: ReadAt> Change<'a, S> {
         Ok(())
     }
 
-    /// Puts elements into new pages; answers with what the branch above them is to hold.
+    /// Puts elements into new pages; returns what the branch above them is to hold.
     fn put_all(&mut self, mut elements: Vec<Element>, is_leaf: bool) -> Result<Vec<Element>> {
         if elements.iter().any(|element| element.child().is_none() != is_leaf) {
             let page = self.freed.last().map_or(0, |(page, _)| *page);

@@ -6,7 +6,7 @@ use oxetcd_storage::Error as Failure;
 /// Name of the engine.
 pub(super) const NAME: &str = "bolt";
 
-/// What an error means to whoever uses the engine.
+/// Converts an error into the engine interface's error type.
 pub(super) fn failed(error: Error) -> Failure {
     match error {
         Error::InUse => Failure::Locked(error.to_string()),

@@ -31,7 +31,7 @@ pub(super) struct DbFile {
 }
 
 impl DbFile {
-    /// Answers with the newest commit that the device has.
+    /// Returns the newest commit that the device has.
     ///
     /// The last owner may have been killed before a sync, or its sync may have failed. After a failure the kernel
     /// still shows pages that the device never got: a meta page, or pages behind the last commit.

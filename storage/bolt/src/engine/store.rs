@@ -1,11 +1,11 @@
 //! One database file that is written in place.
 //!
-//! A commit writes its pages where nothing is that anybody still needs, flushes them, and then one of the two meta
-//! pages, in turn: whatever happens in between, the other one still tells of a whole tree. Pages that a commit has replaced are
-//! used again when two things hold:
+//! A commit writes its pages to free space only, flushes them, and then one of the two meta pages, in turn: whatever
+//! happens in between, the other one still points to a complete tree. Pages that a commit has replaced are used again
+//! when two things hold:
 //!
 //! * a later flush has made its meta page durable: until then a power cut brings the tree before it back;
-//! * nobody looks at an older tree any more.
+//! * no reader uses an older tree any more.
 //!
 //! The file keeps no list of its free pages, as etcd's do not: opening it finds out which ones are in no tree.
 
@@ -73,7 +73,7 @@ impl Store {
         self.meta
     }
 
-    /// Pages that hold nothing, or nothing that anybody sees who looks at commit `oldest_view` or a later one.
+    /// Pages that are free, or invisible to readers of commit `oldest_view` and later.
     pub(super) fn free_pages(&self, oldest_view: u64) -> u64 {
         let replaced = self.replaced.range(..=oldest_view).flat_map(|(_, runs)| runs);
         self.free.pages() + replaced.map(|(_, length)| length).sum::<u64>()
@@ -143,7 +143,7 @@ impl Store {
     }
 }
 
-/// Changes the buckets, and the tree that names them; answers with the root of that.
+/// Changes the buckets, and the tree that names them; returns the root of that.
 fn change_buckets(
     reader: &Reader<&LockedFile>,
     change: &mut Change<'_, LockedFile>,

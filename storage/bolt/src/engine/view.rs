@@ -32,7 +32,7 @@ impl Published {
         self.state.lock().meta = meta;
     }
 
-    /// The oldest commit that anybody looks at: the newest one if nobody does.
+    /// The oldest commit that has a reader; the newest commit if there are no readers.
     pub(super) fn oldest_view(&self) -> u64 {
         let state = self.state.lock();
         state.views.first_key_value().map_or(state.meta.transaction, |(commit, _)| *commit)

@@ -24,7 +24,7 @@ fn empty_file(size: usize) -> Vec<u8> {
     file
 }
 
-/// Checks the tree below page `id` and its buckets. Answers with its depth and its first key.
+/// Checks the tree below page `id` and its buckets. Returns its depth and its first key.
 fn check_tree(file: &[u8], size: usize, id: usize) -> (usize, &[u8]) {
     let page = &file[id * size..];
     let (is_leaf, count) = (page[8] == 2, number(page, 10, 2));

@@ -45,7 +45,7 @@ fn by<T>(token: &str, message: T) -> Result<Request<T>> {
     Ok(request)
 }
 
-/// Users, of whom the first administers, and auth on. Answers with the first one's token.
+/// Users, of whom the first administers, and auth on. Returns the first one's token.
 async fn prepare(channel: &Channel) -> Result<String> {
     let mut auth = AuthClient::new(channel.clone());
     // What an earlier scenario has made is there already.

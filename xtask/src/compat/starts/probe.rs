@@ -49,7 +49,7 @@ impl Probe {
         let Probe { method, path, body, .. } = self;
         let shown = match exchange(hosts.address(&self.place), method, path, body) {
             Ok(answer) => alike(&hosts.hide(&answer)),
-            // A reset and a refusal are one here: nobody answers.
+            // A reset and a refused connection both count as no response.
             Err(_) => "no answer".to_owned(),
         };
         format!("{method} {path}: {shown}")

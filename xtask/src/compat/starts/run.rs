@@ -19,8 +19,8 @@ const READY: &str = "ready to serve client requests";
 /// The file that a case may have.
 const FILE: &str = "etcd.conf.yml";
 
-/// Where one start may listen: a loopback address that no other process of this machine has a reason to use, so that nobody
-/// takes a port between its choice and its use.
+/// Where one start may listen: a loopback address that no other process of this machine has a reason to use, so that
+/// none takes a port between its choice and its use.
 #[derive(Debug)]
 pub(super) struct Hosts(Ipv4Addr);
 

@@ -34,7 +34,7 @@ fn scripts(only: &str) -> Result<Vec<Script>> {
     Ok(scripts)
 }
 
-/// Sends everything to both servers, and has somebody else's client use ours.
+/// Sends everything to both servers, and runs a third-party client against ours.
 ///
 /// # Errors
 /// When an answer differs, or the client is not served as it expects.

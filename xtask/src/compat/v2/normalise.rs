@@ -121,7 +121,7 @@ fn fields(line: &str) -> String {
 }
 
 impl Record {
-    /// The answer for somebody who looks at it.
+    /// The response, formatted for display.
     pub(super) fn shown(&self) -> String {
         let mut text = format!("    {}\n", self.status);
         for line in self.headers.iter().map(String::as_str).chain(self.body.split('\n')) {

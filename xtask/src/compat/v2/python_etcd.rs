@@ -1,4 +1,4 @@
-//! python-etcd, a client that nobody here wrote, against three of our members, one of which is killed.
+//! python-etcd, a third-party client, against three of our members, one of which is killed.
 //!
 //! What it does stands in `xtask/clients/python/v2_flows.py`. The library comes from PyPI, once, into the cache.
 
@@ -14,7 +14,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// The library, in the one release that everybody has used for years.
+/// The library, pinned to the release that has been in common use for years.
 const REQUIREMENT: &str = "python-etcd==0.4.5";
 const SIZE: usize = 3;
 const START_LIMIT: Duration = Duration::from_secs(60);

@@ -124,15 +124,15 @@ impl Check {
         Err(Failure::new(exit::INVALID_INPUT, message))
     }
 
-    /// Writes keys as `pace` lets them in, until it is done or somebody presses ^C; what became of them, and how long it
-    /// took. `written` is called after each.
+    /// Writes keys at the rate of `pace`, until done or the user presses ^C. Returns the results and the elapsed time.
+    /// `written` is called after each write.
     async fn write(
         &mut self,
         (key_bytes, value_bytes): (usize, usize),
         written: impl Fn() + 'static,
         pace: impl AsyncFnOnce(&Writers),
     ) -> Result<(Stats, Duration), Failure> {
-        // From before the first key: whoever stops us now is not left with keys.
+        // Listen before the first write, so that an interrupt never leaves keys behind.
         let mut interrupt = Interrupt::listen()?;
         let shape = Shape::new(&self.prefix, key_bytes, value_bytes);
         let writers = Writers::start(std::mem::take(&mut self.clients), shape, written);

@@ -1,4 +1,4 @@
-//! Durations of many calls, summed up.
+//! Latency statistics.
 
 use std::{collections::BTreeMap, time::Duration};
 

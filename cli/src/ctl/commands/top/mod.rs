@@ -31,8 +31,7 @@ static INTERVAL: Flag = Flag::new("interval", Kind::Duration, "2s", "time over w
 static LIMIT: Flag = Flag::new("limit", Kind::Uint, "20", "most prefixes shown; the rest are summed up");
 static SORT: Flag = Flag::text("sort", "bytes", "what is shown first (bytes, keys, writes)")
     .choices(&["bytes", "keys", "writes"]);
-static ONCE: Flag =
-    Flag::switch("once", "show one interval and end (so it is when the output is no terminal)");
+static ONCE: Flag = Flag::switch("once", "show one interval and exit (implied if stdout is not a terminal)");
 
 pub(super) static TOP: Command = Command {
     usage: "[options] [prefix]",

@@ -1,4 +1,4 @@
-//! The picture: one line a prefix, the largest first.
+//! The display: one line per prefix, the largest first.
 
 use super::sums::{Sum, Sums};
 use crate::{go::size::human_bytes, print::Output};

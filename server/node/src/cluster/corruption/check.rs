@@ -145,7 +145,7 @@ fn differs(me: &str, own: KeyValueHash, asked: &Asked) -> bool {
     false
 }
 
-/// Hashes all data of this member. Answers with the hash and the newest revision.
+/// Hashes all data of this member. Returns the hash and the newest revision.
 async fn hash_now(member: &Arc<Shared>) -> Result<(KeyValueHash, i64), MemberError> {
     let hashing = member.clone();
     let hashed = background::run(move || hashing.machine().store().hash_kv(0)).await;
@@ -219,7 +219,7 @@ fn by_member(hashes: impl Iterator<Item = (u64, u32)>) -> String {
     hashes.map(|(member, hash)| format!("{member:x}={hash}")).collect::<Vec<_>>().join(",")
 }
 
-/// Compares one compaction's hashes. Answers with whether that settles it: all agree, or some differ.
+/// Compares one compaction's hashes. Returns whether that settles it: all agree, or some differ.
 fn compare_compacted(member: &Shared, own: KeyValueHash, asked: &[Asked], agreed: &mut i64) -> bool {
     let me = member.header().member_id;
     let mut hashes = vec![(me, own.hash)];

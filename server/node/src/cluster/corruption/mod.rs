@@ -10,8 +10,8 @@
 //!   nothing. The leader does it once a minute;
 //! * **from time to time**, all data, by the leader: each member reads all it has.
 //!
-//! A majority of all members that agrees is right, and the CORRUPT alarm is raised for those that do not; without
-//! a majority nobody can tell, and it is raised for the cluster (member 0). While it stands, writes are refused.
+//! A majority of all members that agrees is right, and the CORRUPT alarm is raised for those that do not; without a
+//! majority that is undecidable, and it is raised for the cluster (member 0). While it stands, writes are refused.
 
 mod check;
 mod peers;

@@ -1,4 +1,4 @@
-//! Who is wrong, from hashes alone.
+//! Decides from the hashes which members are corrupt.
 
 use oxetcd_mvcc::KeyValueHash;
 
@@ -44,9 +44,9 @@ pub(crate) fn dissenters(hashes: &[(u64, u32)], members: usize) -> Vec<u64> {
 /// Whether a member may start, by what the others say.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum AtStart {
-    /// Nobody differs, or a majority of all members has the same data as this one.
+    /// No member differs, or a majority of all members has the same data as this one.
     Fine,
-    /// A majority of all members has other data, or there is nobody left who could make one.
+    /// A majority of all members has other data, or too few members are left to form one.
     Differs,
     /// Some differ, and those who have not answered yet will tip the scales.
     Unclear,
@@ -130,12 +130,12 @@ mod tests {
         let (good, bad) = (0xa, 0xb);
         assert_eq!(at_start(1, &[(1, good)], 3, 2), AtStart::Fine);
         assert_eq!(at_start(1, &[(1, good), (2, good)], 3, 1), AtStart::Fine);
-        // One spoilt member stops nobody but itself.
+        // One corrupt member stops only itself.
         assert_eq!(at_start(1, &[(1, good), (2, good), (3, bad)], 3, 0), AtStart::Fine);
         assert_eq!(at_start(3, &[(3, bad), (1, good), (2, good)], 3, 0), AtStart::Differs);
         // The other healthy member is restarting, too.
         assert_eq!(at_start(1, &[(1, good), (3, bad)], 3, 1), AtStart::Unclear);
-        // Nobody can tell.
+        // With two members there is no majority to decide.
         assert_eq!(at_start(1, &[(1, good), (2, bad)], 2, 0), AtStart::Differs);
     }
 
