@@ -56,7 +56,11 @@ impl Store {
         }
         let scheduled = marks::read(step.buffer(), marks::SCHEDULED)?;
         let idle = scheduled == marks::read(step.buffer(), marks::FINISHED)?;
+        #[cfg(feature = "failpoints")]
+        oxetcd_failpoints::hit("compactBeforeCommitScheduledCompact");
         marks::write(step, marks::SCHEDULED, revision);
+        #[cfg(feature = "failpoints")]
+        oxetcd_failpoints::hit("compactAfterCommitScheduledCompact");
         self.shared.pins.compact(revision);
         Ok(Compaction::new(self.shared.clone(), revision, previous, idle))
     }
@@ -105,6 +109,8 @@ impl Compaction {
             }
             Ok(ControlFlow::Continue(()))
         })?;
+        #[cfg(feature = "failpoints")]
+        oxetcd_failpoints::hit("compactBeforeCommitBatch");
         self.removed += removed.len() as u64;
         for handful in removed.chunks(HANDFUL) {
             shared.index.compact(handful.iter().map(|(_, key)| &**key), self.revision);
@@ -112,10 +118,16 @@ impl Compaction {
             handful.iter().for_each(|(place, _)| step.delete(Table::Key, place.clone()));
         }
         if more {
+            #[cfg(feature = "failpoints")]
+            oxetcd_failpoints::hit("compactAfterCommitBatch");
             return Ok(Progress::More);
         }
         let hash = hasher.finish();
+        #[cfg(feature = "failpoints")]
+        oxetcd_failpoints::hit("compactBeforeSetFinishedCompact");
         self.mark_finished()?;
+        #[cfg(feature = "failpoints")]
+        oxetcd_failpoints::hit("compactAfterSetFinishedCompact");
         if self.hash_counts {
             shared.hashes.add(hash);
         }

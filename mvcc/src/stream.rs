@@ -2,14 +2,14 @@
 //!
 //! All pages show the same revision. Between two of them nothing is held, so a slow client keeps neither
 //! memory nor compaction back; if a compaction overtakes the stream, its next page is [`Error::Compacted`].
-//! Who wants to exclude that keeps a [`Pin`](crate::Pin) meanwhile.
+//! [`RangeStream::next_pinned_page`] excludes that.
 //!
 //! A request may name what to sort by without naming an order, and then means ascending. Such an answer exists
 //! as a whole before its first page goes out. (etcd sorts each of its chunks by itself and goes on behind the
 //! key that came last, so that an answer of several chunks leaves out some keys and repeats others.)
 
 use crate::{
-    EncodedKvs, Error, Result, Store,
+    EncodedKvs, Error, Pin, Result, Store,
     encoded::Encoder,
     history::Place,
     index::{WALK_KEYS, Walk},
@@ -46,6 +46,7 @@ pub struct PageEnd {
 }
 
 /// A range request that is answered page by page.
+#[derive(Clone)]
 pub struct RangeStream {
     store: Store,
     request: RangeRequest,
@@ -60,6 +61,7 @@ pub struct RangeStream {
 }
 
 /// An answer that exists as a whole.
+#[derive(Clone)]
 struct Sorted {
     pieces: VecDeque<EncodedKvs>,
     end: PageEnd,
@@ -98,6 +100,19 @@ impl RangeStream {
     /// # Errors
     /// [`Error::Compacted`] when the revision was compacted meanwhile.
     pub fn next_page(&mut self, keys_max: usize) -> Result<Option<RangePage>> {
+        self.page(keys_max, false)
+    }
+
+    /// As [`next_page`](Self::next_page), but no compaction overtakes a stream in key order whose
+    /// [`read_revision`](Self::read_revision) is held by `pin`.
+    ///
+    /// # Errors
+    /// When the engine fails.
+    pub fn next_pinned_page(&mut self, keys_max: usize, pin: &Pin) -> Result<Option<RangePage>> {
+        self.page(keys_max, pin.revision() <= self.at)
+    }
+
+    fn page(&mut self, keys_max: usize, is_pinned: bool) -> Result<Option<RangePage>> {
         if self.done {
             return Ok(None);
         }
@@ -110,7 +125,8 @@ impl RangeStream {
             return Ok(Some(RangePage { kvs, end: self.done.then_some(sorted.end) }));
         }
         let store = self.store.clone();
-        let _pin = store.shared.pins.pin(self.at).ok_or(Error::Compacted)?;
+        let _pin =
+            (!is_pinned).then(|| store.shared.pins.pin(self.at).ok_or(Error::Compacted)).transpose()?;
         let request = self.request.clone();
         let one_end;
         let span = match Target::new(&request.key, &request.range_end) {

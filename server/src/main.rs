@@ -77,6 +77,8 @@ fn log_and_run(
 }
 
 async fn member(config: Config) -> Result<(), String> {
+    #[cfg(feature = "failpoints")]
+    oxetcd_failpoints::start_from_environment().map_err(|error| format!("failure points: {error}"))?;
     let mut signals = Signals::new()?;
     let member = tokio::select! {
         member = Member::start(config) => member?,

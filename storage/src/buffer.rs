@@ -261,14 +261,22 @@ impl Buffer {
     fn commit_locked(&self, durability: Durability) -> Result<bool> {
         // A layer whose commit failed goes first, alone: steps since then are in the open one.
         let is_left = self.commit_sealed(durability)?;
+        #[cfg(feature = "failpoints")]
+        oxetcd_failpoints::hit("beforeStartDBTxn");
         self.seal()?;
+        #[cfg(feature = "failpoints")]
+        oxetcd_failpoints::hit("afterStartDBTxn");
         Ok(self.commit_sealed(durability)? || is_left)
     }
 
     fn commit_sealed(&self, durability: Durability) -> Result<bool> {
         let Some(sealed) = self.layers.read().sealed.clone() else { return Ok(false) };
         let timer = self.observer.get().map(|observer| (observer, Instant::now()));
+        #[cfg(feature = "failpoints")]
+        oxetcd_failpoints::hit("beforeCommit");
         self.engine.commit(&sealed.to_batch(), durability)?;
+        #[cfg(feature = "failpoints")]
+        oxetcd_failpoints::hit("afterCommit");
         if let Some((observer, began)) = timer {
             observer(began.elapsed());
         }
@@ -311,6 +319,8 @@ impl Buffer {
     /// As [`Engine::defragment`].
     pub fn defragment(&self) -> Result<()> {
         self.commit(Durability::Synced)?;
+        #[cfg(feature = "failpoints")]
+        oxetcd_failpoints::hit("defragBeforeCopy");
         self.engine.defragment()
     }
 

@@ -110,10 +110,10 @@ fn judged_by(official: &Path) -> Result<()> {
     })
 }
 
-/// Runs the simulation of the consensus core at full length; `cargo test` runs a tenth of it.
+/// Runs the simulations of replicas and of whole members at full length.
 fn simulation() -> Result<()> {
     // The whole workspace, though one crate would do: so nothing is built anew after its tests.
-    let test = ["test", "--workspace", "--test", "sim", "seeds", "--", "--nocapture"];
+    let test = ["test", "--workspace", "--test", "sim", "--test", "replica", "seeds", "--", "--nocapture"];
     command::run(command::cargo(&test).env("SIM_SEEDS", "10000"))
 }
 

@@ -15,7 +15,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-const START_LIMIT: Duration = Duration::from_secs(60);
+const START_LIMIT: Duration = Duration::from_secs(180);
 const STOP_LIMIT: Duration = Duration::from_secs(20);
 const POLL: Duration = Duration::from_millis(10);
 /// Linux counts CPU time in these for all programs, whatever the kernel's own tick is.

@@ -2,8 +2,8 @@
 
 use crate::process::{self, Addresses, Plan, Server};
 use anyhow::{Context, Result, bail};
-use oxetcd_api::etcdserverpb::StatusRequest;
-use oxetcd_grpc::etcdserverpb::maintenance_client::MaintenanceClient;
+use oxetcd_api::etcdserverpb::{MemberAddRequest, MemberRemoveRequest, StatusRequest};
+use oxetcd_grpc::etcdserverpb::{cluster_client::ClusterClient, maintenance_client::MaintenanceClient};
 use std::{
     path::{Path, PathBuf},
     time::{Duration, Instant},
@@ -46,7 +46,7 @@ pub(crate) struct Target {
     /// The process of a server that was not started here.
     foreign_pid: Option<u32>,
     servers: Vec<Server>,
-    _dir: Option<TempDir>,
+    dir: Option<TempDir>,
 }
 
 impl Target {
@@ -61,7 +61,7 @@ impl Target {
             Kind::Program(program) => program,
             Kind::Endpoint { address, pid } => {
                 let uri = format!("http://{address}");
-                return Ok(Target { uri, foreign_pid: *pid, servers: Vec::new(), _dir: None });
+                return Ok(Target { uri, foreign_pid: *pid, servers: Vec::new(), dir: None });
             }
         };
         let dir = match dir {
@@ -88,7 +88,7 @@ impl Target {
             uri: format!("http://{}", servers[0].client()),
             foreign_pid: None,
             servers,
-            _dir: Some(dir),
+            dir: Some(dir),
         })
     }
 
@@ -100,6 +100,29 @@ impl Target {
     /// Where a server that was started here listens.
     pub(crate) fn address(&self) -> Option<std::net::SocketAddr> {
         self.servers.first().map(Server::client)
+    }
+
+    /// Adds a learner to a single member, waits until it serves, and removes it again.
+    pub(crate) async fn catch_up_learner(&self, source: &Source) -> Result<()> {
+        let (Kind::Program(program), [first], Some(dir)) = (&source.kind, &self.servers[..], &self.dir)
+        else {
+            bail!("not a single member that was started here")
+        };
+        let (at, mut cluster) = (Addresses::free(), ClusterClient::new(self.connect().await?));
+        let url = format!("http://{}", at.peer);
+        let initial = format!("m1=http://{},learner={url}", first.peer());
+        let added = cluster
+            .member_add(MemberAddRequest { peer_ur_ls: vec![url], is_learner: true })
+            .await?
+            .into_inner();
+        let extra = [&source.extra[..], &["--initial-cluster-state=existing".to_owned()]].concat();
+        let mut learner =
+            Server::spawn(&Plan { program, name: "learner", dir: dir.path(), extra: &extra }, at, &initial)?;
+        tokio::task::spawn_blocking(move || learner.wait_healthy().and_then(|()| learner.kill())).await??;
+        cluster
+            .member_remove(MemberRemoveRequest { id: added.member.context("no member was added")?.id })
+            .await?;
+        Ok(())
     }
 
     /// Kills the server and starts it again. Returns the time until it is healthy.

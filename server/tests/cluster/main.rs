@@ -7,6 +7,7 @@
 
 mod chaos;
 mod corruption;
+mod failpoints;
 mod farewell;
 mod forgotten;
 mod growth;
@@ -21,6 +22,7 @@ mod mixed_auth;
 mod mixed_newer;
 mod partitions;
 mod restarts;
+mod sabotage;
 mod snapshot_watchers;
 mod snapshots;
 mod v2;

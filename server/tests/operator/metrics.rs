@@ -221,9 +221,9 @@ async fn commits_are_counted_whatever_causes_them() -> Outcome {
         let before = commits();
         client.put("a", cause, None).await?;
         match cause {
-            "hash" => drop(client.hash().await?),
-            "defragmentation" => drop(client.defragment().await?),
-            _ => drop(client.compact(3, Some(CompactionOptions::new().with_physical())).await?),
+            "hash" => _ = client.hash().await?,
+            "defragmentation" => _ = client.defragment().await?,
+            _ => _ = client.compact(3, Some(CompactionOptions::new().with_physical())).await?,
         }
         assert!(commits() > before, "{cause}");
     }

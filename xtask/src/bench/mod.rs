@@ -39,9 +39,10 @@ pub(crate) struct Options {
     /// How often each server is started.
     #[arg(long, default_value_t = 1)]
     rounds: usize,
-    /// Multiplies the number of requests of each scenario.
-    #[arg(long, default_value_t = 1.0)]
-    scale: f64,
+    /// Multiplies the number of requests of each scenario. Without a number: a table of keys, leases, watchers and
+    /// connections at the usual size and at ten times that.
+    #[arg(long)]
+    scale: Option<Option<f64>>,
     /// Threads of the load generator.
     #[arg(long, default_value_t = 2)]
     threads: usize,
@@ -64,14 +65,23 @@ pub(crate) struct Options {
     unoptimised: bool,
 }
 
+impl Options {
+    fn scale(&self) -> f64 {
+        self.scale.flatten().unwrap_or(1.0)
+    }
+}
+
 pub(crate) fn run(options: &Options) -> Result<()> {
     if cfg!(debug_assertions) && !options.unoptimised {
         return build::run_optimised();
     }
     let sources = sources(options)?;
+    if options.scale == Some(None) {
+        return page::growth::print(&sources, options);
+    }
     let all = Scenario::all();
     let scenarios = if options.scenario.is_empty() { &all } else { &options.scenario };
-    if !(options.scale > 0.0 && options.scale.is_finite()) {
+    if !(options.scale() > 0.0 && options.scale().is_finite()) {
         bail!("--scale must be a positive number");
     }
     if let Some(path) = &options.page {
@@ -83,7 +93,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
             let target = Target::open(source, options.dir.as_deref())?;
             for scenario in scenarios {
                 let sample = scenario
-                    .run(&target, options.threads.max(1), options.scale)
+                    .run(&target, options.threads.max(1), options.scale())
                     .with_context(|| format!("{scenario} on {}{}", source.name, target.log_tail()))?;
                 eprintln!("round {round}  {:<10} {scenario:<16} {sample}", source.name);
                 report.add(&source.name, *scenario, sample);
@@ -129,8 +139,13 @@ fn usual_sources(options: &Options) -> Result<Vec<Source>> {
         None => build::dist()?.join("etcd"),
     };
     if options.page.is_none() {
+        let official = if options.scale == Some(None) {
+            official::release(official::CURRENT)
+        } else {
+            compat::official()
+        };
         return Ok(vec![
-            Source::program("official", compat::official()?.join("etcd")),
+            Source::program("official", official?.join("etcd")),
             Source::program("oxetcd", ours),
         ]);
     }

@@ -19,8 +19,8 @@ use tokio_util::sync::CancellationToken;
 use tonic::transport::Channel;
 
 const CONNECTIONS: usize = 20;
-/// Requests under way at once while data is prepared.
-const PREPARE_WIDTH: usize = 400;
+/// Values of one transaction while data is prepared.
+const PREPARE_BYTES: usize = 8 << 10;
 /// Keys that one transaction deletes.
 const DELETES: usize = 100;
 /// More of the commit loop's turns than one are over by then.
@@ -71,14 +71,16 @@ impl Load {
 
     /// Puts all keys.
     pub(super) async fn fill(&self) -> Result<()> {
+        let per_txn = (PREPARE_BYTES / self.value.len().max(1)).clamp(1, 100);
         let worker = async |first: usize| -> Result<()> {
             let mut kv = self.kv(first);
-            for number in (first..self.keys).step_by(PREPARE_WIDTH) {
-                kv.put(self.put(number)).await?;
+            for start in (first * per_txn..self.keys).step_by(CONNECTIONS * per_txn) {
+                let puts = (start..self.keys.min(start + per_txn)).map(|number| self.put(number));
+                kv.txn(puts.fold(TxnRequest::default(), TxnRequest::and_then)).await?;
             }
             Ok(())
         };
-        try_join_all((0..PREPARE_WIDTH).map(worker)).await.map(drop)
+        try_join_all((0..CONNECTIONS).map(worker)).await.map(drop)
     }
 
     /// Deletes so many of a hundred keys, all over the key space.

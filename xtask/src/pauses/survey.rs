@@ -5,7 +5,7 @@ use super::{
     neighbour::Neighbour,
     report::figures,
 };
-use crate::target::{MAX_ANSWER_BYTES, Target};
+use crate::target::{MAX_ANSWER_BYTES, Source, Target};
 use anyhow::{Result, bail};
 use oxetcd_api::etcdserverpb::SnapshotRequest;
 use oxetcd_grpc::etcdserverpb::maintenance_client::MaintenanceClient;
@@ -13,7 +13,7 @@ use std::time::Duration;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
-pub(crate) const PUTS_PER_S: u32 = 1_000;
+pub(crate) const PUTS_PER_S: u32 = 2_000;
 const VALUE_BYTES: usize = 256;
 /// Gives the compaction and the defragmentation something to remove.
 const DELETED_PERCENT: usize = 25;
@@ -26,7 +26,12 @@ pub(crate) struct Latency {
 }
 
 /// Fills the server with `keys` and measures it. Work without an end of its own lasts for `length`.
-pub(crate) async fn run(target: &Target, keys: usize, length: Duration) -> Result<Vec<Latency>> {
+pub(crate) async fn run(
+    source: &Source,
+    target: &Target,
+    keys: usize,
+    length: Duration,
+) -> Result<Vec<Latency>> {
     let load = Load::new(target, keys, VALUE_BYTES, PUTS_PER_S).await?;
     load.fill().await?;
     load.delete(DELETED_PERCENT).await?;
@@ -45,6 +50,7 @@ pub(crate) async fn run(target: &Target, keys: usize, length: Duration) -> Resul
         ("snapshot", load.puts_during(snapshot(&load)).await?),
         ("compaction", load.puts_during(load.compact()).await?),
         ("defragmentation", load.puts_during(Neighbour::Defrag.work(&load, CancellationToken::new())).await?),
+        ("a new member's snapshot", load.puts_during(target.catch_up_learner(source)).await?),
         // Last, because the server may go on with the scan that is cancelled.
         ("full scans", load.puts_during(scans).await?),
     ];

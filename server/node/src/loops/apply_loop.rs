@@ -104,7 +104,11 @@ impl ApplyLoop {
         if shared.position.applied.load(Ordering::Relaxed) >= metadata.index() {
             return Ok(());
         }
+        #[cfg(feature = "failpoints")]
+        oxetcd_failpoints::hit("applyBeforeOpenSnapshot");
         let compaction = self.install.restore(shared, metadata)?;
+        #[cfg(feature = "failpoints")]
+        oxetcd_failpoints::hit("applyAfterOpenSnapshot");
         let machine = shared.machine.load_full();
         let applied = machine.applied()?.index;
         shared.measure();
@@ -159,6 +163,8 @@ impl ApplyLoop {
                 changed.push((id, outcome));
                 continue;
             }
+            #[cfg(feature = "failpoints")]
+            oxetcd_failpoints::hit("beforeApplyOneEntryNormal");
             let awaited = |id| shared.waiters.has(id);
             let data = entry.data.unwrap_or_default();
             let applied = turn.apply(at, data.clone(), &awaited);
@@ -169,24 +175,36 @@ impl ApplyLoop {
                 answers.push((id, op, outcome));
             }
         }
+        #[cfg(feature = "failpoints")]
+        oxetcd_failpoints::hit("commitBeforePreCommitHook");
         drop(turn);
+        #[cfg(feature = "failpoints")]
+        oxetcd_failpoints::hit("commitAfterPreCommitHook");
         drop(meter);
+        #[cfg(feature = "failpoints")]
+        oxetcd_failpoints::hit("beforeWritebackBuf");
         shared.position.applied.store(last, Ordering::Release);
+        #[cfg(feature = "failpoints")]
+        oxetcd_failpoints::hit("afterWritebackBuf");
         shared.applied_waits.reached(last);
         if !events.is_empty() {
             self.hub.publish(events);
         }
-        let now = Instant::now();
-        for (id, op, outcome) in answers {
-            if let Some(since) = shared.waiters.answer(id, outcome) {
-                shared.metrics.server.requested(op, true, now.saturating_duration_since(since));
-            }
-        }
+        self.respond(answers);
         for (id, outcome) in changed {
             shared.waiters.answer(id, outcome);
         }
         self.tell(last);
         Ok(())
+    }
+
+    fn respond(&self, answers: Vec<(u64, Op, Outcome)>) {
+        let now = Instant::now();
+        for (id, op, outcome) in answers {
+            if let Some(since) = self.shared.waiters.answer(id, outcome) {
+                self.shared.metrics.server.requested(op, true, now.saturating_duration_since(since));
+            }
+        }
     }
 
     fn take_up(&self, machine: &Arc<Machine>, effects: Effects, events: &mut Vec<EventBatch>) {

@@ -17,6 +17,8 @@ mod auto_disarm;
 mod commit_loop;
 mod compact_loop;
 mod compaction_schedule;
+#[cfg(feature = "failpoints")]
+mod failpoints;
 mod history;
 mod leader_watch;
 mod lease_loop;

@@ -46,6 +46,8 @@ impl RaftLoop {
     }
 
     fn serve(&mut self, shared: &Shared) -> Result<(), MemberError> {
+        #[cfg(feature = "failpoints")]
+        super::failpoints::sabotage(&mut self.replica);
         let (started, mut stop) = (Instant::now(), false);
         loop {
             while let Some(work) = self.replica.work(started.elapsed(), shared)? {
@@ -68,6 +70,8 @@ impl RaftLoop {
     }
 
     fn carry_out(&mut self, work: Work<ReadWaiter>, shared: &Shared) -> Result<(), MemberError> {
+        #[cfg(feature = "failpoints")]
+        let _after = super::failpoints::around(&work, self.replica.node());
         match work {
             Work::Send(messages) => Transport::send(&mut self.peers, messages),
             Work::SaveSnapshot(snapshot) => self.snapshots.save(&snapshot)?,

@@ -11,8 +11,9 @@ use prost::Message;
 use std::{
     collections::VecDeque,
     pin::Pin,
-    task::{Context, Poll},
+    task::{Context, Poll, ready},
 };
+use tokio::sync::mpsc;
 use tonic::{Status, body::Body};
 
 /// A zero byte (not compressed) and the length.
@@ -84,6 +85,8 @@ pub struct Reply {
     pub first: Bytes,
     /// The buffers after it.
     pub rest: VecDeque<Bytes>,
+    /// The remainder, if it is produced while the response is sent.
+    pub later: Option<mpsc::Receiver<Result<Vec<Bytes>, Status>>>,
 }
 
 impl Reply {
@@ -93,17 +96,17 @@ impl Reply {
         let mut buffer = begin(length, length);
         // A growable buffer takes any message.
         let _ = message.encode(&mut buffer);
-        Reply { first: buffer.freeze(), rest: VecDeque::new() }
+        Reply { first: buffer.freeze(), rest: VecDeque::new(), later: None }
     }
 
     /// Size of the message, in bytes.
     pub fn message_bytes(&self) -> usize {
-        self.first.len() + self.rest.iter().map(Bytes::len).sum::<usize>() - PREFIX_BYTES
+        declared_length(&self.first).unwrap_or(0)
     }
 
     /// The answer of a call that went well.
     pub fn into_response(self) -> http::Response<Body> {
-        respond(Frames { only: Some(self.first), rest: self.rest, done: false })
+        respond(Frames { only: Some(self.first), rest: self.rest, later: self.later, done: false })
     }
 }
 
@@ -118,6 +121,7 @@ fn respond(frames: Frames) -> http::Response<Body> {
 struct Frames {
     only: Option<Bytes>,
     rest: VecDeque<Bytes>,
+    later: Option<mpsc::Receiver<Result<Vec<Bytes>, Status>>>,
     done: bool,
 }
 
@@ -127,8 +131,17 @@ impl http_body::Body for Frames {
 
     fn poll_frame(
         mut self: Pin<&mut Self>,
-        _: &mut Context<'_>,
+        context: &mut Context<'_>,
     ) -> Poll<Option<Result<http_body::Frame<Bytes>, Status>>> {
+        while self.only.is_none()
+            && self.rest.is_empty()
+            && let Some(later) = &mut self.later
+        {
+            match ready!(later.poll_recv(context)) {
+                Some(buffers) => self.rest = buffers?.into(),
+                None => self.later = None,
+            }
+        }
         if let Some(frame) = self.only.take().or_else(|| self.rest.pop_front()) {
             return Poll::Ready(Some(Ok(http_body::Frame::data(frame))));
         }

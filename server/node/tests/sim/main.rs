@@ -17,6 +17,9 @@ use oxetcd_sim::{Counts, Simulation};
 use parking_lot::Mutex;
 use std::{cell::RefCell, collections::BTreeMap, env, rc::Rc, thread};
 
+/// Steps of a run in which leases outlive several leaders.
+const LONG: u64 = 4000;
+
 fn cluster(flaw: Option<Flaw>) -> (Simulation, Rc<RefCell<Clients>>) {
     let clients = Rc::new(RefCell::new(Clients { flaw, ..Clients::default() }));
     let shared = clients.clone();
@@ -32,7 +35,7 @@ fn seeds() {
     let half = |offset| {
         for seed in (first + offset..first + count).step_by(2) {
             let (simulation, clients) = cluster(None);
-            let outcome = simulation.run(seed);
+            let outcome = if seed % 9 == 0 { simulation.steps(LONG) } else { simulation }.run(seed);
             let (counts, seen, failures) = &mut *sums.lock();
             clients.take().seen.into_iter().for_each(|(what, count)| *seen.entry(what).or_default() += count);
             match outcome {
@@ -70,7 +73,7 @@ fn is_caught(broken: impl Fn() -> Simulation, by: &str) {
     let caught = (0..2000).find_map(|seed| broken().run(seed).err()).expect("it goes unnoticed");
     println!("{caught}");
     assert!(caught.what.contains(by), "{caught}");
-    cluster(None).0.run(caught.seed).expect("the seed is at fault, not the flaw");
+    cluster(None).0.steps(LONG).run(caught.seed).expect("the seed is at fault, not the flaw");
 }
 
 /// `server/tests/cluster/sabotage.rs` catches the same one with real processes.
@@ -89,7 +92,7 @@ fn an_engine_that_does_not_sync_is_caught() {
 
 #[test]
 fn a_renewal_without_a_quorum_is_caught() {
-    is_caught(|| cluster(Some(Flaw::RenewWithoutQuorum)).0, "ended early");
+    is_caught(|| cluster(Some(Flaw::RenewWithoutQuorum)).0.steps(LONG), "ended early");
 }
 
 #[test]

@@ -164,6 +164,10 @@ impl oxetcd_sim::Machine for Member {
     fn tick(&mut self, context: &mut Context<'_>) -> Check {
         let machine = self.machine.load();
         self.lessor.tick(&mut machine.leases().lock(), context);
+        if context.random.chance(300) {
+            // A renewal that another member has forwarded.
+            self.lessor.keep_alive(&mut machine.leases().lock(), &mut self.clients.borrow_mut(), context);
+        }
         if self.compactions.front_mut().map(|compaction| compaction.run_batch(4)).transpose()?
             == Some(Progress::Done)
         {

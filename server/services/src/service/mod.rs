@@ -7,6 +7,7 @@ pub(crate) mod gate;
 mod header;
 mod health;
 mod kv;
+mod large_range;
 mod lease;
 mod local;
 mod lock;

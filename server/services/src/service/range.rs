@@ -4,11 +4,15 @@
 //! answer is: prefix, header, those buffers one after the other, `more` and `count`. Nothing is decoded, and a
 //! large answer never exists twice.
 
-use super::{gate, read_meter::ReadMeter};
+use super::{
+    gate,
+    large_range::{self, Records},
+    read_meter::ReadMeter,
+};
 use bytes::Bytes;
 use oxetcd_api::etcdserverpb::{RangeRequest, RangeResponse, ResponseHeader};
 use oxetcd_metrics::Op;
-use oxetcd_mvcc::{Error, RangeResult, Store, check};
+use oxetcd_mvcc::{Error, PageEnd, RangeResult, Store, check};
 use oxetcd_node::{
     access::{self, Credentials},
     admission::Pacer,
@@ -37,7 +41,7 @@ pub(crate) async fn range(
     let meter = ReadMeter::begin(Op::Range);
     let result = answer(&member, unary::decode(message.clone())?, shown, from).await;
     meter.end(&member, result.is_ok(), PATH, || message);
-    Ok(encode(&member, result?))
+    encode(member, result?, from)
 }
 
 /// The method that is answered here.
@@ -48,7 +52,7 @@ async fn answer(
     request: RangeRequest,
     shown: Option<Credentials>,
     from: Remote,
-) -> Result<RangeResult, Status> {
+) -> Result<Records, Status> {
     check::range(&request).map_err(|error| status::of_check(&error))?;
     if !request.serializable {
         gate::serves_linearizable(member)?;
@@ -68,20 +72,23 @@ async fn answer(
     result
 }
 
-async fn read(member: &Arc<Shared>, request: RangeRequest, from: Remote) -> Result<RangeResult, Status> {
+async fn read(member: &Arc<Shared>, request: RangeRequest, from: Remote) -> Result<Records, Status> {
     let refused = |error| status::of_store(&error);
     {
         let machine = member.machine();
         if !is_long(machine.store(), &request).map_err(refused)? {
-            return machine.store().range(&request).map_err(refused);
+            return machine.store().range(&request).map(whole).map_err(refused);
         }
     }
     let turn = member.admission().turn(from).await;
     let member = member.clone();
     let done = background::on_thread(move || {
         let _turn = turn;
+        if large_range::is_plain(&request) {
+            return large_range::begin(&member, &request);
+        }
         let pacer = Pacer::begin(member.admission());
-        member.machine().store().range_with_pauses(&request, &|| pacer.pause())
+        member.machine().store().range_with_pauses(&request, &|| pacer.pause()).map(whole)
     });
     done.await.ok_or_else(status::stopped)?.map_err(refused)
 }
@@ -107,27 +114,40 @@ fn counting(request: &RangeRequest) -> RangeRequest {
     RangeRequest { count_only: true, ..request.clone() }
 }
 
-fn encode(member: &Shared, result: RangeResult) -> Reply {
-    let header = ResponseHeader { revision: result.revision, ..member.header() };
+fn whole(RangeResult { revision, count, more, kvs }: RangeResult) -> Records {
+    Records { first: kvs.into_chunks(), rest: None, end: PageEnd { revision, count, more } }
+}
+
+fn encode(
+    member: Arc<Shared>,
+    Records { first: kvs, rest, end }: Records,
+    from: Remote,
+) -> Result<Reply, Status> {
+    let header = ResponseHeader { revision: end.revision, ..member.header() };
     let head = RangeResponse { header: Some(header), ..Default::default() };
-    let tail = RangeResponse { more: result.more, count: result.count, ..Default::default() };
+    let tail = large_range::tail(end);
     let (head_length, tail_length) = (head.encoded_len(), tail.encoded_len());
-    let kvs = result.kvs.into_chunks();
-    let kvs_length: usize = kvs.iter().map(Bytes::len).sum();
+    let kvs_length = kvs.iter().map(Bytes::len).sum::<usize>() + rest.as_ref().map_or(0, |rest| rest.bytes);
+    let length = head_length + kvs_length + tail_length;
+    if u32::try_from(length).is_err() {
+        return Err(Status::resource_exhausted(format!("grpc: message too large ({length} bytes)")));
+    }
     // A small answer is one buffer; a large one keeps those it has.
     let small = kvs.len() <= 1 && kvs_length <= SMALL_BYTES;
     let room = head_length + if small { kvs_length + tail_length } else { 0 };
-    let mut first = unary::begin(head_length + kvs_length + tail_length, room);
+    let mut first = unary::begin(length, room);
     // A growable buffer takes any message.
     let _ = head.encode(&mut first);
     if small {
         kvs.iter().for_each(|chunk| first.extend_from_slice(chunk));
         let _ = tail.encode(&mut first);
-        return Reply { first: first.freeze(), rest: VecDeque::new() };
+        return Ok(Reply { first: first.freeze(), rest: VecDeque::new(), later: None });
     }
-    let mut rest = VecDeque::from(kvs);
-    rest.push_back(tail.encode_to_vec().into());
-    Reply { first: first.freeze(), rest }
+    let (later, mut rest) = (rest.map(|rest| rest.send(member, from)), VecDeque::from(kvs));
+    if later.is_none() {
+        rest.push_back(tail.encode_to_vec().into());
+    }
+    Ok(Reply { first: first.freeze(), rest, later })
 }
 
 /// Up to this size one copy costs less than one more frame.

@@ -33,17 +33,11 @@ use tonic_prost::ProstDecoder;
 const TAKE: usize = 64;
 
 /// The watch service over a member and its hub.
+#[derive(Clone)]
 pub(crate) struct WatchService {
     member: Arc<Shared>,
     hub: Arc<Hub>,
     over: CancellationToken,
-}
-
-// Not derived: a member need not be cloneable for its service to be.
-impl Clone for WatchService {
-    fn clone(&self) -> Self {
-        WatchService { member: self.member.clone(), hub: self.hub.clone(), over: self.over.clone() }
-    }
 }
 
 /// Reads requests, writes frames.
@@ -258,6 +252,14 @@ impl Stream for Replies {
         this.meter.asked();
         loop {
             if let Some(frame) = this.frames.pop_front() {
+                #[cfg(feature = "failpoints")]
+                if frame.event_count() > 0 && oxetcd_failpoints::is_set("beforeSendWatchResponse") {
+                    #[expect(
+                        clippy::disallowed_methods,
+                        reason = "a member has a multi-threaded runtime of its own"
+                    )]
+                    tokio::task::block_in_place(|| oxetcd_failpoints::hit("beforeSendWatchResponse"));
+                }
                 this.meter.begin(Kind::of(&frame));
                 return Poll::Ready(Some(Ok(frame)));
             }

@@ -35,6 +35,7 @@ pub(crate) struct Member {
     /// `--initial-cluster` and `--initial-cluster-state`.
     pub(crate) initial: (String, &'static str),
     pub(crate) flags: Vec<String>,
+    pub(crate) env: Vec<(&'static str, String)>,
     dir: PathBuf,
     proxy: Proxy,
     /// Lead nowhere, and keep other programs from addresses that members may still dial.
@@ -60,6 +61,7 @@ impl Member {
             program: program.to_owned(),
             initial: (String::new(), "new"),
             flags: Vec::new(),
+            env: Vec::new(),
             proxy: Proxy::start(index, network.clone()).await,
             former_proxies: Vec::new(),
             network: network.clone(),
@@ -118,6 +120,7 @@ impl Member {
             .args(["--listen-peer-urls", &peer, "--initial-advertise-peer-urls", &self.peer_url()])
             .args(["--initial-cluster", &self.initial.0, "--initial-cluster-state", self.initial.1])
             .args(&self.flags)
+            .envs(self.env.clone())
             .stdin(Stdio::null())
             .stdout(log.try_clone().expect("a file can be shared"))
             .stderr(log);

@@ -141,6 +141,8 @@ impl Bolt {
         let mut writer = catch_up(&self.writer, &self.caught_up, repeat, &mut flush)?;
         flush()?;
         writer.store.check_usable().map_err(failed)?;
+        #[cfg(feature = "failpoints")]
+        oxetcd_failpoints::hit("defragBeforeRename");
         let renamed = file::rename(temporary, &self.path, Some(&writer.store.file.locked));
         // After an error either file may have the name.
         writer.store.is_failed = renamed.is_err();

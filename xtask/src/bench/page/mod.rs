@@ -1,5 +1,6 @@
 //! `cargo xtask bench --page`: the measured part of docs/performance.md, and its plots.
 
+pub(super) mod growth;
 mod plot;
 mod table;
 
@@ -68,7 +69,7 @@ fn requests(source: &Source, options: &Options, record: &mut impl FnMut(&str, Fi
         let target = Target::cluster(source, options.dir.as_deref(), members)?;
         for (scenario, load) in scenarios {
             let sample = scenario
-                .run(&target, options.threads.max(1), options.scale)
+                .run(&target, options.threads.max(1), options.scale())
                 .with_context(|| format!("{load} on {}{}", source.name, target.log_tail()))?;
             eprintln!("{:<12} {load:<32} {sample}", source.name);
             if let Some(error) = &sample.first_error {
@@ -88,9 +89,9 @@ fn requests(source: &Source, options: &Options, record: &mut impl FnMut(&str, Fi
 fn maintenance(source: &Source, options: &Options, record: &mut impl FnMut(&str, Figure, f64)) -> Result<()> {
     let mut target = Target::open(source, options.dir.as_deref())?;
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
-    let length = Duration::try_from_secs_f64(PART_S * options.scale)?;
+    let length = Duration::try_from_secs_f64(PART_S * options.scale())?;
     let latencies = runtime
-        .block_on(survey::run(&target, keys(options), length))
+        .block_on(survey::run(source, &target, keys(options), length))
         .with_context(|| format!("maintenance on {}{}", source.name, target.log_tail()))?;
     for latency in latencies {
         let load = format!("Puts beside {}", latency.during);
@@ -108,7 +109,7 @@ fn maintenance(source: &Source, options: &Options, record: &mut impl FnMut(&str,
 }
 
 fn keys(options: &Options) -> usize {
-    (KEYS * options.scale).ceil() as usize
+    (KEYS * options.scale()).ceil() as usize
 }
 
 /// When, where and how the figures are taken.

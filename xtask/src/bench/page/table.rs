@@ -10,6 +10,7 @@ pub(super) enum Figure {
     Cpu,
     Memory,
     UntilHealthy,
+    Seconds,
 }
 
 impl Figure {
@@ -20,6 +21,7 @@ impl Figure {
             Figure::Longest => "longest, ms",
             Figure::Cpu => "CPU, µs/request",
             Figure::Memory => "peak memory, MiB",
+            Figure::Seconds => "time, s",
             Figure::UntilHealthy => "until healthy, s",
         }
     }

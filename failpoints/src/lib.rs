@@ -1,0 +1,24 @@
+//! Named places at which a test can crash or delay a member, controlled as etcd's are (`GOFAIL_FAILPOINTS`, `GOFAIL_HTTP`).
+//!
+//! Other crates depend on this one only with their feature `failpoints`, so a release has none of it.
+
+mod http;
+mod registry;
+mod term;
+
+pub use registry::{NAMES, hit, is_set, set};
+
+use std::{env, io, net::TcpListener, thread};
+
+/// Sets the points of `GOFAIL_FAILPOINTS` (`name=term;name=term`), and serves the address in `GOFAIL_HTTP`.
+///
+/// # Errors
+/// For an unknown name or term, or an address that cannot be used.
+pub fn start_from_environment() -> io::Result<()> {
+    registry::set_all(&env::var("GOFAIL_FAILPOINTS").unwrap_or_default())?;
+    if let Some(address) = env::var("GOFAIL_HTTP").ok().filter(|address| !address.is_empty()) {
+        let listener = TcpListener::bind(address)?;
+        thread::Builder::new().name("failpoints".into()).spawn(move || http::serve(&listener))?;
+    }
+    Ok(())
+}

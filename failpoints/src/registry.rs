@@ -1,0 +1,92 @@
+//! The failure points of this process, and what each is set to.
+
+use crate::term::Term;
+use parking_lot::Mutex;
+use std::{collections::BTreeMap, io};
+
+/// All points. `docs/suites.md` says where they are.
+pub const NAMES: &[&str] = &[
+    "raftBeforeLeaderSend",
+    "raftBeforeFollowerSend",
+    "raftBeforeSave",
+    "raftAfterSave",
+    "raftBeforeSaveSnap",
+    "raftAfterSaveSnap",
+    "raftBeforeWALSaveSnaphot",
+    "raftBeforeApplySnap",
+    "raftAfterApplySnap",
+    "raftAfterWALRelease",
+    "applyBeforeOpenSnapshot",
+    "applyAfterOpenSnapshot",
+    "beforeApplyOneEntryNormal",
+    "beforeApplyOneConfChange",
+    "commitBeforePreCommitHook",
+    "commitAfterPreCommitHook",
+    "beforeWritebackBuf",
+    "afterWritebackBuf",
+    "beforeStartDBTxn",
+    "afterStartDBTxn",
+    "beforeCommit",
+    "afterCommit",
+    "compactBeforeCommitScheduledCompact",
+    "compactAfterCommitScheduledCompact",
+    "compactBeforeCommitBatch",
+    "compactAfterCommitBatch",
+    "compactBeforeSetFinishedCompact",
+    "compactAfterSetFinishedCompact",
+    "defragBeforeCopy",
+    "defragBeforeRename",
+    "beforeSendWatchResponse",
+];
+
+pub(crate) struct Setting {
+    pub(crate) text: String,
+    pub(crate) hits: u64,
+    term: Term,
+}
+
+pub(crate) static SETTINGS: Mutex<BTreeMap<String, Setting>> = Mutex::new(BTreeMap::new());
+/// Held during a control request, so that its response leaves before the crash that it causes.
+pub(crate) static CONTROL: Mutex<()> = Mutex::new(());
+
+/// Sets a point to `panic`, `sleep("1s")`, `sleep(100)` or `off`.
+///
+/// # Errors
+/// For an unknown name or term.
+pub fn set(name: &str, text: &str) -> io::Result<()> {
+    if !NAMES.contains(&name) {
+        return Err(io::Error::other(format!("there is no failure point {name:?}")));
+    }
+    let term = Term::parse(text)
+        .ok_or_else(|| io::Error::other(format!("{text:?} is not panic, sleep(...) or off")))?;
+    SETTINGS.lock().insert(name.to_owned(), Setting { text: text.to_owned(), hits: 0, term });
+    Ok(())
+}
+
+pub(crate) fn set_all(list: &str) -> io::Result<()> {
+    let pairs = list.split(';').filter(|pair| !pair.is_empty());
+    pairs.map(|pair| pair.split_once('=').unwrap_or((pair, ""))).try_for_each(|(name, text)| set(name, text))
+}
+
+/// Whether [`hit`] may block.
+pub fn is_set(name: &str) -> bool {
+    SETTINGS.lock().contains_key(name)
+}
+
+/// Passes a point. `panic` ends the process at once with exit code 2, as Go's does, without running destructors.
+pub fn hit(name: &str) {
+    debug_assert!(NAMES.contains(&name), "{name} is not listed");
+    let term = SETTINGS.lock().get_mut(name).map(|setting| {
+        setting.hits += 1;
+        setting.term
+    });
+    match term {
+        None => {}
+        Some(Term::Sleep(time)) => std::thread::sleep(time),
+        Some(Term::Panic) => {
+            let _responded = CONTROL.lock();
+            eprintln!("panic: failpoint panic: {name}");
+            std::process::exit(2);
+        }
+    }
+}

@@ -1,0 +1,25 @@
+//! What a failure point does.
+
+use std::time::Duration;
+
+#[derive(Clone, Copy)]
+pub(crate) enum Term {
+    Panic,
+    Sleep(Duration),
+}
+
+impl Term {
+    /// Reads `panic`, `off`, `sleep("1s")`, or `sleep(100)` in milliseconds.
+    pub(crate) fn parse(text: &str) -> Option<Term> {
+        match text {
+            "panic" | "panic()" => Some(Term::Panic),
+            "off" => Some(Term::Sleep(Duration::ZERO)),
+            _ => duration(text.strip_prefix("sleep(")?.strip_suffix(')')?).map(Term::Sleep),
+        }
+    }
+}
+
+fn duration(text: &str) -> Option<Duration> {
+    let Some(quoted) = text.strip_prefix('"') else { return text.parse().ok().map(Duration::from_millis) };
+    Some(oxetcd_gotext::duration::GoDuration::parse(quoted.strip_suffix('"')?.as_bytes()).ok()?.wait())
+}

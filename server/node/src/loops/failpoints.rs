@@ -1,0 +1,50 @@
+//! Failure points around the replica's work, and its sabotage by `OXETCD_SABOTAGE`.
+
+use oxetcd_consensus::{
+    Node, Replica,
+    replica::{Sabotage, Work},
+};
+use oxetcd_failpoints::hit;
+
+/// Passes the point behind a piece of work when it is dropped.
+pub(super) struct After(Option<&'static str>);
+
+impl Drop for After {
+    fn drop(&mut self) {
+        self.0.into_iter().for_each(hit);
+    }
+}
+
+/// Passes the point before `work`.
+pub(super) fn around<R>(work: &Work<R>, node: &Node) -> After {
+    let (before, after) = match work {
+        Work::Send(_) if node.leads_in(node.term()) => (Some("raftBeforeLeaderSend"), None),
+        Work::Send(_) => (Some("raftBeforeFollowerSend"), None),
+        Work::Append { .. } => {
+            // etcd's leader passes its point even with nothing to send.
+            if node.conf_state().voters == [node.id()] {
+                hit("raftBeforeLeaderSend");
+            }
+            (Some("raftBeforeSave"), Some("raftAfterSave"))
+        }
+        Work::SaveSnapshot(_) => (Some("raftBeforeSaveSnap"), None),
+        // A leader's snapshot is ahead of what is applied here; one of this member's own is not.
+        Work::RecordSnapshot(record) => (
+            Some("raftBeforeWALSaveSnaphot"),
+            (record.index() > node.status().applied).then_some("raftAfterSaveSnap"),
+        ),
+        Work::Restore(_) => (Some("raftBeforeApplySnap"), Some("raftAfterApplySnap")),
+        Work::ReleaseLog(index) if *index > node.status().applied => (None, Some("raftAfterWALRelease")),
+        Work::ChangeMembers(_) => (Some("beforeApplyOneConfChange"), None),
+        _ => (None, None),
+    };
+    before.into_iter().for_each(hit);
+    After(after)
+}
+
+pub(super) fn sabotage<R>(replica: &mut Replica<R>) {
+    if std::env::var_os("OXETCD_SABOTAGE").is_some_and(|name| name == "ReadWithoutLeader") {
+        tracing::warn!("sabotaged for a test: reads are not linearizable");
+        replica.sabotage(Sabotage::ReadWithoutLeader);
+    }
+}

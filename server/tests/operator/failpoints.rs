@@ -1,0 +1,68 @@
+//! Failure points are set over HTTP, as etcd's robustness suite does it.
+
+use crate::support::{Server, http};
+use etcd_client::{Client, CompactionOptions, Error, GetOptions};
+use std::path::Path;
+
+/// A member, and the address that controls its points.
+fn start(dir: &Path) -> (Server, String) {
+    let control = format!("127.0.0.1:{}", oxetcd_testkit::free_port());
+    let server =
+        Server::start_after(&format!("export GOFAIL_HTTP={control}"), dir, &["--compaction-batch-limit=1"]);
+    (server, control)
+}
+
+/// Passes every point of a single member.
+async fn work(client: &mut Client, acknowledged: &mut Vec<String>) -> Result<(), Error> {
+    let mut watch = client.watch("watched", None).await?;
+    for _ in 0..3 {
+        let key = format!("key{:03}", acknowledged.len());
+        client.put(key.as_str(), "", None).await?;
+        acknowledged.push(key);
+    }
+    let revision = client.put("watched", "", None).await?.header().unwrap().revision();
+    while watch.message().await?.is_some_and(|response| response.events().is_empty()) {}
+    client.compact(revision, Some(CompactionOptions::new().with_physical())).await?;
+    client.defragment().await.map(drop)
+}
+
+#[tokio::test]
+async fn a_crash_at_any_point_keeps_what_was_acknowledged() -> Result<(), Error> {
+    let (dir, mut acknowledged) = (tempfile::tempdir()?, Vec::new());
+    let (mut server, mut control) = start(dir.path());
+    let mut client = Client::connect([server.url()], None).await?;
+    let needs_peers =
+        |name: &str| ["Snap", "WALRelease", "Follower", "ConfChange"].iter().any(|part| name.contains(part));
+    let listed = http(&control, "GET", "/", "").body;
+    for point in listed.lines().map(|line| line.trim_end_matches('=')).filter(|name| !needs_peers(name)) {
+        assert_eq!(http(&control, "PUT", &format!("/{point}"), "panic").status, 204);
+        assert!(work(&mut client, &mut acknowledged).await.is_err(), "{point} is not passed");
+        let (status, log) = server.wait();
+        assert!(status.code() == Some(2) && log.contains(&format!("failpoint panic: {point}")), "{log}");
+        (server, control) = start(dir.path());
+        client = Client::connect([server.url()], None).await?;
+        let found = client.get("key", Some(GetOptions::new().with_prefix())).await?;
+        assert!(
+            acknowledged.iter().all(|key| found.kvs().iter().any(|kv| kv.key() == key.as_bytes())),
+            "{point}"
+        );
+    }
+    assert!(!acknowledged.is_empty());
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_sleep_is_counted_and_cleared_and_nonsense_is_refused() -> Result<(), Error> {
+    let dir = tempfile::tempdir()?;
+    let (server, control) = start(dir.path());
+    assert_eq!(http(&control, "PUT", "/defragBeforeCopy", r#"sleep("1ms")"#).status, 204);
+    Client::connect([server.url()], None).await?.defragment().await?;
+    assert_eq!(http(&control, "GET", "/defragBeforeCopy/count", "").body, "1");
+    assert_eq!(http(&control, "DELETE", "/defragBeforeCopy", "").status, 204);
+    for (method, path, term) in
+        [("GET", "/defragBeforeCopy", ""), ("PUT", "/nowhere", "panic"), ("PUT", "/afterCommit", "nap")]
+    {
+        assert_eq!(http(&control, method, path, term).status, 400, "{method} {path}");
+    }
+    Ok(())
+}
