@@ -156,18 +156,7 @@ impl Config {
         env: &[(String, String)],
         notices: &mut Vec<Notice>,
     ) -> Result<(Config, LogStyle), Refused> {
-        let flags = args.get(1..).unwrap_or_default();
-        let mut settings = Settings::defaults();
-        let rest = arguments::parse(flags, &mut settings).map_err(|stop| match stop {
-            Stop::Help => Refused::Ended(Exit::help()),
-            Stop::Mistake(mistake) => Refused::Ended(Exit::usage(&mistake)),
-        })?;
-        if let Some(first) = rest.first() {
-            return Err(Refused::Mistake(format!("{first:?} is not a valid flag")));
-        }
-        if settings.bool("version") {
-            return Err(Refused::Ended(Exit::version()));
-        }
+        let mut settings = flag_settings(args.get(1..).unwrap_or_default())?;
         let file = file_path(&settings, env);
         let settings = match &file {
             Some(path) => file::load(Path::new(path), notices).map_err(Refused::Mistake)?,
@@ -185,8 +174,49 @@ impl Config {
         Ok((config, style))
     }
 
-    /// Checks the settings and sorts them by subject.
+    /// Checks flags, without the program's name, and an environment. Opens no socket and no file, not even `--config-file`.
+    ///
+    /// # Errors
+    /// With what is wrong.
+    pub fn check_flags(flags: &[String], env: &[(String, String)]) -> Result<(), Refused> {
+        let mut settings = flag_settings(flags)?;
+        environment::apply(env, &mut settings, &mut Vec::new())?;
+        Config::check(&settings, false).map_err(Refused::Mistake)
+    }
+
+    /// Checks the content of a configuration file. Opens no socket and no file.
+    ///
+    /// # Errors
+    /// With what is wrong.
+    pub fn check_file(content: &[u8]) -> Result<(), String> {
+        Config::check(&file::parse(content, "configuration", &mut Vec::new())?, true)
+    }
+
+    fn check(settings: &Settings, from_file: bool) -> Result<(), String> {
+        Config::sorted(settings, from_file, &mut Vec::new())?.0.cluster.initial_members().map(drop)
+    }
+
+    /// [`Config::sorted`], with the defaults that depend on this host.
     fn of(
+        settings: &Settings,
+        from_file: bool,
+        notices: &mut Vec<Notice>,
+    ) -> Result<(Config, LogStyle), String> {
+        let (mut config, style) = Config::sorted(settings, from_file, notices)?;
+        let name = config.member.name.clone();
+        if let Some(host) = config.cluster.settle(&name, &config.listen.peer, &config.listen.client) {
+            let notice = Notice::new(Level::Info, "detected default host for advertise");
+            notices.push(notice.with("host", host));
+        }
+        if settings.path("data-dir").is_none() {
+            let notice = Notice::new(Level::Warn, "'data-dir' was empty; using default");
+            notices.push(notice.with("data-dir", config.member.data_dir.display().to_string()));
+        }
+        Ok((config, style))
+    }
+
+    /// Checks the settings and sorts them by subject.
+    fn sorted(
         settings: &Settings,
         from_file: bool,
         notices: &mut Vec<Notice>,
@@ -194,7 +224,7 @@ impl Config {
         let (log, style) = log::options(settings)?;
         checks::check(settings, from_file, notices)?;
         tell_of_effects(settings, notices);
-        let mut config = Config {
+        let config = Config {
             member: MemberConfig::of(settings),
             listen: ListenConfig::of(settings),
             cluster: ClusterConfig::of(settings),
@@ -216,15 +246,6 @@ impl Config {
                 .with_stop_export_timeout(settings.duration("stop-export-timeout").wait()),
             notices: Vec::new(),
         };
-        let name = config.member.name.clone();
-        if let Some(host) = config.cluster.settle(&name, &config.listen.peer, &config.listen.client) {
-            let notice = Notice::new(Level::Info, "detected default host for advertise");
-            notices.push(notice.with("host", host));
-        }
-        if settings.path("data-dir").is_none() {
-            let notice = Notice::new(Level::Warn, "'data-dir' was empty; using default");
-            notices.push(notice.with("data-dir", config.member.data_dir.display().to_string()));
-        }
         Ok((config, style))
     }
 }
@@ -234,6 +255,21 @@ impl Default for Config {
     fn default() -> Self {
         Config::of(&Settings::defaults(), false, &mut Vec::new()).expect("defaults pass the checks").0
     }
+}
+
+fn flag_settings(flags: &[String]) -> Result<Settings, Refused> {
+    let mut settings = Settings::defaults();
+    let rest = arguments::parse(flags, &mut settings).map_err(|stop| match stop {
+        Stop::Help => Refused::Ended(Exit::help()),
+        Stop::Mistake(mistake) => Refused::Ended(Exit::usage(&mistake)),
+    })?;
+    if let Some(first) = rest.first() {
+        return Err(Refused::Mistake(format!("{first:?} is not a valid flag")));
+    }
+    if settings.bool("version") {
+        return Err(Refused::Ended(Exit::version()));
+    }
+    Ok(settings)
 }
 
 fn file_path(settings: &Settings, env: &[(String, String)]) -> Option<String> {

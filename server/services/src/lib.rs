@@ -8,5 +8,5 @@ mod dispatch;
 mod service;
 
 pub use audit::Audit;
-pub use call::ProxyMeter;
+pub use call::{ProxyMeter, inflated};
 pub use dispatch::Dispatch;

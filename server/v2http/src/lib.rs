@@ -79,6 +79,19 @@ impl V2Api {
     }
 }
 
+/// The log entry for a request to `/v2/keys` with the form `body`, at `now_ns` since 1970. `None` if the request is
+/// malformed, redirected or for another path. Needs no member, so the parsers can be fuzzed.
+pub fn parse_key_request(
+    method: &Method,
+    uri: &http::Uri,
+    body: &str,
+    now_ns: i64,
+) -> Option<oxetcd_api::etcdserverpb::Request> {
+    let route = Route::of(uri.path(), uri.query()).ok().filter(|route| route.area == Area::Keys)?;
+    let form = form::Form::parse(&[body, uri.query().unwrap_or_default()]).ok()?;
+    Some(key_request::KeyRequest::parse(method, &route.rest, &form, now_ns).ok()?.request)
+}
+
 /// The answer to a request whose method is one of `methods`.
 fn read_only(
     request: &Request<body::Received>,

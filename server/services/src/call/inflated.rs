@@ -25,7 +25,7 @@ pub(crate) fn is_compressed(headers: &HeaderMap) -> bool {
 }
 
 /// The same request with plain messages of `limit_bytes` each at most.
-pub(crate) fn inflated<B>(mut request: Request<B>, limit_bytes: usize) -> Request<tonic::body::Body>
+pub fn inflated<B>(mut request: Request<B>, limit_bytes: usize) -> Request<tonic::body::Body>
 where
     B: Body<Data = Bytes, Error: Display> + Send + Unpin + 'static,
 {

@@ -11,7 +11,8 @@ mod proxy_meter;
 mod until;
 
 pub(crate) use audited::Audited;
-pub(crate) use inflated::{inflated, is_compressed};
+pub use inflated::inflated;
+pub(crate) use inflated::is_compressed;
 pub(crate) use metered::{Metered, Sees};
 pub use proxy_meter::ProxyMeter;
 pub(crate) use until::Until;
