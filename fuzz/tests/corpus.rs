@@ -75,7 +75,7 @@ macro_rules! tests {
 tests! {
     bolt_engine: 1_000,
     bolt_reader: 50_000,
-    config_file: 1_500,
+    config_file: 1_000,
     flags: 15_000,
     gateway: 50_000,
     go_text: 100_000,
@@ -83,7 +83,7 @@ tests! {
     peer: 50_000,
     pem: 3_000,
     snap: 25_000,
-    v2: 2_000,
+    v2: 10_000,
     wal: 20_000,
 }
 

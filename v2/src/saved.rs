@@ -98,6 +98,7 @@ impl Tree {
             match change::kind(key) {
                 Some(Kind::Head) => {
                     let head: Head = serde_json::from_slice(value).map_err(text)?;
+                    check_counters(head.index, head.stats)?;
                     (tree.index, tree.stats, tree.last_time) = (head.index, head.stats, head.last_time);
                 }
                 Some(Kind::Node(id)) => {
@@ -163,6 +164,7 @@ impl Tree {
     /// When it is damaged.
     pub fn recover(json: &[u8]) -> Result<Tree, String> {
         let store: GoStore = serde_json::from_slice(json).map_err(text)?;
+        check_counters(store.current_index, store.stats)?;
         let mut tree = Tree { index: store.current_index, ..Tree::default() };
         tree.stats = Stats { watchers: 0, ..store.stats };
         for node in saved_nodes::read(store.root.get())? {
@@ -205,6 +207,16 @@ impl Tree {
             parent.and_then(Node::children_mut).ok_or_else(|| format!("{at} is in no directory"))?;
         children.insert(name.to_owned(), node);
         Ok(())
+    }
+}
+
+/// Refuses counters that no tree can have reached, so that counting on cannot overflow. Watchers are counted anew.
+fn check_counters(index: u64, stats: Stats) -> Result<(), String> {
+    let counters = serde_json::to_value(Stats { watchers: 0, ..stats }).map_err(text)?;
+    let fit = counters.as_object().is_some_and(|all| all.values().all(serde_json::Value::is_i64));
+    match fit && i64::try_from(index).is_ok() {
+        true => Ok(()),
+        false => Err("the v2 tree has an impossibly large index or counter".to_owned()),
     }
 }
 

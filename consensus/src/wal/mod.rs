@@ -364,7 +364,7 @@ impl Wal {
             self.encoder.hard_state(state);
         }
         self.write_and_sync()?;
-        self.segments.name_last(self.last_index + 1)
+        self.segments.name_last(self.last_index.saturating_add(1))
     }
 }
 

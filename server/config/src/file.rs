@@ -6,13 +6,12 @@
 
 use crate::{
     duration::GoDuration,
-    file_text::{decoded, hint},
+    file_text::{decoded, hint, old_number},
     flag::{Flag, Kind},
     key::{Meaning, meaning},
     settings::Settings,
     value::Value,
 };
-use oxetcd_gotext::number::parse_uint;
 use oxetcd_logging::{Level, Notice, system_text};
 use serde::de::{
     Deserialize, DeserializeSeed, Deserializer, Error, IgnoredAny, MapAccess, SeqAccess, Visitor,
@@ -34,6 +33,12 @@ pub(super) fn load(path: &Path, notices: &mut Vec<Notice>) -> Result<Settings, S
 /// The notice about an unknown key; its field `problem` says where.
 pub const UNKNOWN_KEY: &str = "a key in the configuration file is unknown and has no effect";
 
+/// How many unknown keys are reported with their line, each of which costs a pass over the file.
+const LOCATED_KEYS: usize = 16;
+
+/// How many times the size of the file its keys and lists may have, with aliases expanded.
+const MAX_EXPANSION: usize = 8;
+
 /// Reads all settings from the text of a file called `name`.
 pub(super) fn parse(text: &[u8], name: &str, notices: &mut Vec<Notice>) -> Result<Settings, String> {
     let text = decoded(text).map_err(|problem| format!("{name}: {problem}"))?;
@@ -48,6 +53,7 @@ pub(super) fn parse(text: &[u8], name: &str, notices: &mut Vec<Notice>) -> Resul
             unknown: &unknown,
             found: None,
             mistake: None,
+            room_bytes: MAX_EXPANSION * text.len(),
         };
         let read = reader.read(&text);
         // Only a mistake has a line. So an unknown key is one at first, and passed over the next time.
@@ -76,6 +82,8 @@ struct Reader<'a> {
     found: Option<String>,
     /// What is wrong, when it is not the YAML itself. The parser adds where.
     mistake: Option<String>,
+    /// What is left of [`MAX_EXPANSION`].
+    room_bytes: usize,
 }
 
 impl Reader<'_> {
@@ -104,6 +112,13 @@ impl Reader<'_> {
         }
         let hint = source.lines().nth(place.line().saturating_sub(1)).map_or("", hint);
         format!("{}:{}: {}{hint}", self.name, place.line(), self.mistake.take().unwrap_or(text))
+    }
+
+    /// Accounts for a text that is kept.
+    fn charge<E: Error>(&mut self, text: &str) -> Result<(), E> {
+        let left = self.room_bytes.checked_sub(text.len() + 1);
+        self.room_bytes = left.ok_or_else(|| self.mistake("document contains excessive aliasing".into()))?;
+        Ok(())
     }
 
     fn mistake<E: Error>(&mut self, text: String) -> E {
@@ -199,10 +214,18 @@ impl<'de> Visitor<'de> for KeyOf<'_, '_> {
     }
 
     fn visit_str<E: Error>(self, key: &str) -> Result<Self::Value, E> {
+        self.reader.charge(key)?;
         let key = format!("{}{key}", self.path);
+        if self.reader.unknown.contains(&key) {
+            return Ok((key, Meaning::Nothing));
+        }
         match meaning(&key) {
             Ok(meaning) => Ok((key, meaning)),
-            Err(_) if self.reader.unknown.contains(&key) => Ok((key, Meaning::Nothing)),
+            Err(mistake) if self.reader.unknown.len() >= LOCATED_KEYS => {
+                let problem = format!("{}: {mistake}", self.reader.name);
+                self.reader.notices.push(Notice::new(Level::Warn, UNKNOWN_KEY).with("problem", problem));
+                Ok((key, Meaning::Nothing))
+            }
             Err(mistake) => {
                 self.reader.found = Some(key);
                 Err(self.reader.mistake(mistake))
@@ -354,6 +377,7 @@ impl<'de> Visitor<'de> for ValueOf<'_, '_> {
         }
         let mut list = Vec::new();
         while let Some(value) = values.next_element::<String>()? {
+            self.reader.charge(&value)?;
             list.push(value);
         }
         if list.is_empty() {
@@ -365,14 +389,4 @@ impl<'de> Visitor<'de> for ValueOf<'_, '_> {
         }
         self.put(Value::List(list))
     }
-}
-
-/// A number in a form that YAML 1.1, which etcd reads, has and this parser has not: `8_000_000_000`, `0644`.
-fn old_number(text: &str) -> Option<i128> {
-    let digits = text.strip_prefix(['-', '+']).unwrap_or(text);
-    let is_old = digits.contains('_') || (digits.len() > 1 && digits.starts_with('0'));
-    let digits = digits.replace('_', "");
-    let number =
-        parse_uint(digits.as_bytes(), 0).ok().filter(|_| is_old && text.starts_with(|c: char| c != '_'))?;
-    Some(if text.starts_with('-') { -i128::from(number) } else { i128::from(number) })
 }

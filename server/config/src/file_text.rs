@@ -1,5 +1,7 @@
 //! The configuration file as text: its encoding, and characters that editors and web pages bring in.
 
+use oxetcd_gotext::number::parse_uint;
+
 /// The text of a file, whichever encoding its first bytes name. PowerShell writes UTF-16.
 pub(super) fn decoded(bytes: &[u8]) -> Result<String, String> {
     let wide = |bytes: &[u8], unit: fn([u8; 2]) -> u16| {
@@ -27,4 +29,14 @@ pub(super) fn hint(line: &str) -> &'static str {
     } else {
         ""
     }
+}
+
+/// A number in a form that YAML 1.1, which etcd reads, has and this parser has not: `8_000_000_000`, `0644`.
+pub(super) fn old_number(text: &str) -> Option<i128> {
+    let digits = text.strip_prefix(['-', '+']).unwrap_or(text);
+    let is_old = digits.contains('_') || (digits.len() > 1 && digits.starts_with('0'));
+    let digits = digits.replace('_', "");
+    let number =
+        parse_uint(digits.as_bytes(), 0).ok().filter(|_| is_old && text.starts_with(|c: char| c != '_'))?;
+    Some(if text.starts_with('-') { -i128::from(number) } else { i128::from(number) })
 }

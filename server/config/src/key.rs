@@ -49,7 +49,9 @@ fn probably(key: &str) -> Option<String> {
     let last = |key: &str| key.rsplit('.').next().unwrap_or(key).replace('_', "-").to_ascii_lowercase();
     let given = key.replace('_', "-").to_ascii_lowercase();
     let keys = || table::flags().filter_map(Flag::file_key);
-    let near = keys().map(|known| (distance(&given, &known.to_ascii_lowercase()), known));
+    let length = given.chars().count();
+    let near = keys().filter(|known| known.len().abs_diff(length) <= 2);
+    let near = near.map(|known| (distance(&given, &known.to_ascii_lowercase()), known));
     let near = near.filter(|(distance, _)| *distance <= 2 && *distance < given.len() / 3).min();
     let elsewhere = || keys().find(|known| last(known) == last(key)).map(|known| (0, known));
     near.or_else(elsewhere).map(|(_, known)| known.to_owned())
