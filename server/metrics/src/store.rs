@@ -6,11 +6,11 @@ use prometheus::{IntCounter, IntCounterVec, IntGauge};
 /// Handles of `etcd_debugging_store_*`. The label of reads and writes is the action: `get`, `set`, `create` ...
 #[derive(Debug)]
 pub struct StoreMetrics {
-    /// Reads that succeeded.
+    /// All reads.
     pub reads: IntCounterVec,
     /// Reads that failed.
     pub reads_failed: IntCounterVec,
-    /// Writes that succeeded.
+    /// All writes.
     pub writes: IntCounterVec,
     /// Writes that failed.
     pub writes_failed: IntCounterVec,

@@ -2,7 +2,7 @@
 
 use crate::{
     ask::{ask, json},
-    support::Server,
+    support::{Server, http_get},
 };
 use serde_json::json;
 use std::path::Path;
@@ -105,4 +105,25 @@ fn a_refusal_over_http2_reaches_curl() {
     curl.args(["-sS", "--noproxy", "*", "--http2-prior-knowledge", "-XPATCH", "-d@body"]).current_dir(&dir);
     let run = curl.arg(server.url() + "/v2/keys/a").output().expect("curl runs");
     assert!(run.status.success() && run.stdout == b"Method Not Allowed\n", "{run:?}");
+}
+
+#[test]
+fn writes_and_waits_show_in_the_metrics() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let server = server(dir.path());
+    assert_eq!(json(&server, "PUT", "/v2/keys/a", "value=1").0, 201);
+    assert_eq!(json(&server, "PUT", "/v2/keys/a?prevValue=1", "value=2").0, 200);
+    assert_eq!(json(&server, "PUT", "/v2/keys/a?prevValue=1", "value=3").0, 412);
+    let _waiting = ask(&server, "GET", "/v2/keys/never?wait=true", "");
+    let (_, metrics) = http_get(server.endpoint(), "/metrics");
+    let shown: Vec<_> =
+        metrics.lines().filter_map(|line| line.strip_prefix("etcd_debugging_store_")).collect();
+    for series in [
+        r#"writes_total{action="compareAndSwap"} 2"#,
+        r#"writes_failed_total{action="compareAndSwap"} 1"#,
+        "watch_requests_total 1",
+        "watchers 1",
+    ] {
+        assert!(shown.contains(&series), "{series}: {shown:?}");
+    }
 }

@@ -75,6 +75,7 @@ pub(super) fn watch(
     request: &Request,
     closing: &CancellationToken,
 ) -> Result<Response<Body>, V2Error> {
+    member.metrics().store.watch_requests.inc();
     let (sender, events) = mpsc::channel(BACKLOG);
     let (recursive, stream) = (request.recursive(), request.stream());
     let sink = Box::new(Channel(sender.clone()));

@@ -25,6 +25,7 @@ pub(crate) fn sample(shared: &Arc<Shared>, hub: &Arc<Hub>) {
             look_at_alarms(metrics, &member, &mut alarms.lock());
             look_at_members(metrics, &member, &mut members.lock());
             look_at_queues(metrics, &member);
+            look_at_v2(metrics, &member);
         }
         if let Some(hub) = hub.upgrade() {
             look_at_hub(metrics, &hub);
@@ -104,6 +105,32 @@ fn look_at_queues(metrics: &Metrics, member: &Shared) {
     queues.engine_pending_ops.set(pending.ops as i64);
     queues.engine_pending_bytes.set(pending.bytes as i64);
     queues.leases.set(machine.leases().lock().len() as i64);
+}
+
+fn look_at_v2(metrics: &Metrics, member: &Shared) {
+    let (store, machine) = (&metrics.store, member.machine.load());
+    // Held to the end, so that two scrapes do not add the same difference.
+    let tree = machine.v2().lock();
+    let stats = tree.stats();
+    store.watchers.set(stats.watchers as i64);
+    store.expires.inc_by(stats.expire_count.saturating_sub(store.expires.get()));
+    let (reads, writes) = ([&store.reads, &store.reads_failed], [&store.writes, &store.writes_failed]);
+    for (families, action, succeeded, failed) in [
+        (reads, "get", stats.gets_success, stats.gets_fail),
+        (writes, "set", stats.sets_success, stats.sets_fail),
+        (writes, "create", stats.create_success, stats.create_fail),
+        (writes, "update", stats.update_success, stats.update_fail),
+        (writes, "delete", stats.delete_success, stats.delete_fail),
+        (writes, "compareAndSwap", stats.compare_and_swap_success, stats.compare_and_swap_fail),
+        (writes, "compareAndDelete", stats.compare_and_delete_success, stats.compare_and_delete_fail),
+    ] {
+        for (family, count) in families.into_iter().zip([succeeded + failed, failed]) {
+            if count > 0 {
+                let counter = family.with_label_values(&[action]);
+                counter.inc_by(count.saturating_sub(counter.get()));
+            }
+        }
+    }
 }
 
 fn look_at_hub(metrics: &Metrics, hub: &Hub) {
