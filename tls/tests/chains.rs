@@ -236,6 +236,9 @@ fn a_client_certificate_that_does_not_exist_is_named() {
     let folder = Folder::new();
     let mut options = folder.server(&root(of_authority("root")).pem());
     (options.client_cert_file, options.client_key_file) = (folder.path("none.crt"), folder.path("none.key"));
-    let error = ServerTls::new(options).expect_err("no such file");
+    let error = ServerTls::new(options.clone()).expect_err("no such file");
     assert!(error.to_string().contains("none.crt"), "{error}");
+    options.client_cert_file = options.cert_file.clone();
+    let error = ServerTls::new(options).expect_err("no such file");
+    assert!(error.to_string().contains("none.key"), "{error}");
 }

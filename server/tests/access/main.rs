@@ -9,3 +9,4 @@ mod matrix;
 #[path = "../support/mod.rs"]
 mod support;
 mod tokens;
+mod watchers;

@@ -1,9 +1,9 @@
 //! Who did what: the audit log, and metrics by prefix.
 
-use crate::support::{Server, http_get};
+use crate::support::{Server, http, http_get};
 use etcd_client::{Client, ConnectOptions, GetOptions, Permission, PutOptions, Txn, TxnOp};
 use serde_json::Value;
-use std::path::Path;
+use std::{os::unix::fs::PermissionsExt, path::Path};
 
 type Outcome = Result<(), Box<dyn std::error::Error>>;
 
@@ -110,5 +110,19 @@ async fn keys_are_counted_by_prefix() -> Outcome {
     ] {
         assert!(text.lines().any(|found| found == line), "{line} is not in\n{text}");
     }
+    Ok(())
+}
+
+#[test]
+fn the_log_is_private_and_shows_calls_of_the_gateway_as_successful() -> Outcome {
+    let dir = tempfile::tempdir()?;
+    let log = dir.path().join("audit.log");
+    let flag = format!("--audit-log={}", log.display());
+    let server = Server::start_after("umask 022", &dir.path().join("data"), &[&flag]);
+    assert_eq!(http(server.endpoint(), "POST", "/v3/lease/grant", r#"{"TTL":600}"#).status, 200);
+    assert!(server.terminate().success());
+    let grants = lines(&std::fs::read_to_string(&log)?, "etcdserverpb.Lease/LeaseGrant");
+    let mode = log.metadata()?.permissions().mode() & 0o777;
+    assert_eq!((mode, grants[0]["result"].as_str()), (0o600, Some("Ok")));
     Ok(())
 }

@@ -229,3 +229,44 @@ async fn commits_are_counted_whatever_causes_them() -> Outcome {
     }
     Ok(())
 }
+
+#[tokio::test]
+async fn keys_that_go_with_their_lease_are_counted_as_deleted() -> Outcome {
+    let dir = tempfile::tempdir()?;
+    let server = Server::start(dir.path(), &[]);
+    let mut client = Client::connect([server.url()], None).await?;
+    let lease = client.lease_grant(1000, None).await?.id();
+    for key in ["a", "b"] {
+        client.put(key, "v", Some(PutOptions::new().with_lease(lease))).await?;
+    }
+    client.lease_revoke(lease).await?;
+    // Entries are applied in order: behind this one, the revocation has been counted.
+    client.put("c", "v", None).await?;
+    assert_eq!(scrape(&server)["etcd_mvcc_delete_total"], 2.0);
+    Ok(())
+}
+
+#[test]
+fn a_scrape_is_compressed_on_request() -> Outcome {
+    use std::io::{Read, Write};
+    let dir = tempfile::tempdir()?;
+    let server = Server::start(dir.path(), &[]);
+    let mut socket = std::net::TcpStream::connect(server.endpoint())?;
+    socket.write_all(b"GET /metrics HTTP/1.0\r\nAccept-Encoding: gzip\r\n\r\n")?;
+    let mut answer = Vec::new();
+    socket.read_to_end(&mut answer)?;
+    let body = answer.windows(4).position(|bytes| bytes == b"\r\n\r\n").ok_or("no body")? + 4;
+    assert!(String::from_utf8_lossy(&answer[..body]).contains("Content-Encoding: gzip"));
+    let text = std::io::read_to_string(flate2::read::GzDecoder::new(&answer[body..]))?;
+    assert!(text.contains("etcd_server_has_leader"), "{text}");
+    Ok(())
+}
+
+#[test]
+fn the_command_line_is_shown_without_its_password() -> Outcome {
+    let dir = tempfile::tempdir()?;
+    let server = Server::start(dir.path(), &["--discovery-password=hunter2"]);
+    let (_, vars) = http_get(server.endpoint(), "/debug/vars");
+    assert!(vars.contains("--discovery-password") && !vars.contains("hunter2"), "{vars}");
+    Ok(())
+}

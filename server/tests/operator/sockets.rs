@@ -87,15 +87,16 @@ async fn no_limit_of_streams_and_no_pings_are_spelt_as_zero() -> Outcome {
     let server = Server::start(dir.path(), &zeros);
     let mut client = Client::connect([server.url()], None).await?;
     client.put("a", "b", None).await?;
-    assert_eq!(pings(server.endpoint())?, 0);
+    assert_eq!(pings(server.endpoint(), 0)?, 0);
     drop(server);
     let server = Server::start(dir.path(), &["--grpc-keepalive-interval=1ms"]);
-    assert!(pings(server.endpoint())? > 0);
+    assert!(pings(server.endpoint(), 1)? > 0);
     Ok(())
 }
 
 /// How often a server asks for a sign of life while it answers some hundred questions of that kind.
-fn pings(endpoint: &str) -> std::io::Result<usize> {
+/// Then waits until it has asked `at_least` times.
+fn pings(endpoint: &str, at_least: usize) -> std::io::Result<usize> {
     const QUESTIONS: usize = 300;
     const PING: [u8; 9] = [0, 0, 8, 6, 0, 0, 0, 0, 0];
     let mut socket = TcpStream::connect(endpoint)?;
@@ -104,7 +105,7 @@ fn pings(endpoint: &str) -> std::io::Result<usize> {
     socket.write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0")?;
     socket.write_all(&[&PING[..], b"question"].concat())?;
     let (mut asked, mut answers) = (0, 0);
-    while answers < QUESTIONS {
+    while answers < QUESTIONS || asked < at_least {
         let mut head = [0; 9];
         socket.read_exact(&mut head)?;
         let mut body = vec![0; usize::from(head[1]) << 8 | usize::from(head[2])];
@@ -112,7 +113,9 @@ fn pings(endpoint: &str) -> std::io::Result<usize> {
         match (head[3], head[4] & 1) {
             (6, 1) => {
                 answers += 1;
-                socket.write_all(&[&PING[..], b"question"].concat())?;
+                if answers < QUESTIONS {
+                    socket.write_all(&[&PING[..], b"question"].concat())?;
+                }
             }
             (6, _) => {
                 asked += 1;

@@ -5,7 +5,13 @@ use oxetcd_storage::{
     contract::{Model, Subject},
 };
 use oxetcd_storage_sled::{Options, Sled};
-use std::{fs, path::Path};
+use rustix::fs::{FlockOperation, flock};
+use std::{
+    fs::{self, File},
+    path::Path,
+    thread,
+    time::{Duration, Instant},
+};
 
 struct OnSled;
 
@@ -77,4 +83,32 @@ fn a_database_of_format_1_gets_a_journal() {
     fs::write(dir.path().join("db.1/format"), "oxetcd sled 1\n").expect("written");
     assert_eq!(commit(dir.path(), 0, 0), model);
     assert_eq!(open_after_crash(dir.path()).expect("it opens"), model);
+}
+
+/// sled writes until it is closed, and waits for ever if its folder is gone by then.
+#[test]
+fn a_replaced_database_keeps_its_folder_until_sled_has_closed_it() {
+    let try_lock = |file: &File| flock(file, FlockOperation::NonBlockingLockExclusive).is_ok();
+    let dir = tempfile::tempdir().expect("a folder");
+    let engine = OnSled.open(dir.path()).expect("it opens");
+    let last_reader = engine.checkpoint().expect("a view");
+    engine.defragment().expect("defragmented");
+
+    // sled locks its log while it runs. A locked file in the log's place plays a thread of sled that is slow to end.
+    let old = dir.path().join("db.1");
+    let log = File::open(old.join("db")).expect("sled's log");
+    fs::rename(old.join("db"), old.join("moved")).expect("renamed");
+    let slow_thread = File::create(old.join("db")).expect("created");
+    assert!(try_lock(&slow_thread) && !try_lock(&log));
+
+    let closing = thread::spawn(move || drop(last_reader));
+    let end = Instant::now() + Duration::from_secs(120);
+    while !try_lock(&log) {
+        assert!(Instant::now() < end, "sled does not close");
+        thread::sleep(Duration::from_millis(5));
+    }
+    assert!(old.join("blobs").is_dir(), "removed while sled could still write");
+    drop(slow_thread);
+    closing.join().expect("closed");
+    assert!(!old.exists());
 }

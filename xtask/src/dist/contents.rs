@@ -62,3 +62,16 @@ fn document(name: &str, tree: &Tree, prefix: &str) -> Result<()> {
     fs::read_dir(path)?
         .try_for_each(|entry| document(&format!("{name}/{}", entry?.file_name().display()), tree, prefix))
 }
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn the_unit_allows_logs_and_the_wal_outside_the_data_dir() {
+        let unit = std::fs::read_to_string(crate::paths::root().join("packaging/etcd.service")).unwrap();
+        // `strict` would make all other folders read-only.
+        let protection: Vec<_> =
+            unit.lines().filter_map(|line| line.strip_prefix("ProtectSystem=")).collect();
+        assert_eq!(protection, ["full"]);
+        assert!(unit.lines().any(|line| line == "LogsDirectory=etcd"));
+    }
+}

@@ -83,3 +83,17 @@ fn config(layer_digest: &str) -> Value {
         },
     })
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn both_images_advertise_an_address_that_can_be_called() {
+        let dockerfile = std::fs::read_to_string(crate::paths::root().join("packaging/Dockerfile")).unwrap();
+        let command = dockerfile.lines().find_map(|line| line.strip_prefix("CMD ")).unwrap();
+        for command in [command, &config("")["config"]["Cmd"].to_string()] {
+            assert!(command.contains("\"--advertise-client-urls=http://localhost:2379\""), "{command}");
+        }
+    }
+}

@@ -1,0 +1,88 @@
+//! Many watchers on one stream while authentication is on.
+
+use crate::client::{World, by};
+use oxetcd_api::etcdserverpb::{self as pb, watch_request::RequestUnion};
+use std::time::Duration;
+use tokio::sync::mpsc;
+use tokio_stream::wrappers::UnboundedReceiverStream;
+use tonic::Streaming;
+
+const DEADLINE: Duration = Duration::from_secs(120);
+
+/// A stream of the user `part`.
+struct Watches {
+    requests: mpsc::UnboundedSender<pb::WatchRequest>,
+    answers: Streaming<pb::WatchResponse>,
+}
+
+impl Watches {
+    async fn open(world: &World) -> Watches {
+        let (requests, queue) = mpsc::unbounded_channel();
+        let stream = by(Some(&world.log_in("part").await), UnboundedReceiverStream::new(queue));
+        Watches { requests, answers: world.watch().watch(stream).await.expect("a stream").into_inner() }
+    }
+
+    fn create(&self, key: &str, start_revision: i64) {
+        let create =
+            pb::WatchCreateRequest { key: key.to_owned().into(), start_revision, ..Default::default() };
+        let request_union = Some(RequestUnion::CreateRequest(create));
+        self.requests.send(pb::WatchRequest { request_union }).expect("the stream is open");
+    }
+
+    async fn next(&mut self) -> pb::WatchResponse {
+        let answer = tokio::time::timeout(DEADLINE, self.answers.message()).await;
+        answer.expect("in time").expect("no error").expect("not the end")
+    }
+}
+
+/// CPU time of the server, user and system, in hundredths of a second.
+#[cfg(target_os = "linux")]
+fn cpu_ticks(world: &World) -> u64 {
+    let stat = std::fs::read_to_string(format!("/proc/{}/stat", world.server.pid())).expect("it runs");
+    let (_, fields) = stat.rsplit_once(')').expect("the program's name");
+    fields.split_whitespace().skip(11).take(2).map(|ticks| ticks.parse::<u64>().expect("a number")).sum()
+}
+
+#[tokio::test]
+#[cfg(target_os = "linux")]
+async fn a_watch_costs_the_same_however_many_its_stream_has() {
+    let world = World::new(&[]).await;
+    let mut watches = Watches::open(&world).await;
+    let mut costs = Vec::new();
+    for round in 0..24 {
+        let before = cpu_ticks(&world);
+        for batch in 0..10 {
+            (0..100).for_each(|number| watches.create(&format!("b/{round}/{batch}/{number}"), 0));
+            for _ in 0..100 {
+                let answer = watches.next().await;
+                assert!(answer.created && !answer.canceled, "{answer:?}");
+            }
+        }
+        costs.push(cpu_ticks(&world) - before);
+    }
+    // A look at every earlier watcher would make each of the last rounds cost forty times the first.
+    assert!(costs[20..].iter().any(|cost| *cost <= 8 * costs[0] + 20), "ticks per thousand: {costs:?}");
+}
+
+#[tokio::test]
+async fn a_watcher_that_a_compaction_ended_is_not_judged_again() {
+    let world = World::new(&[]).await;
+    let root = world.log_in("root").await;
+    world.put(Some(&root), "b").await.expect("put");
+    let compaction = pb::CompactionRequest { revision: 2, physical: true };
+    world.kv().compact(by(Some(&root), compaction)).await.expect("compacted");
+    let mut watches = Watches::open(&world).await;
+    watches.create("b", 1);
+    assert!(watches.next().await.created);
+    assert_eq!(watches.next().await.compact_revision, 2);
+    watches.create("b", 0);
+    let live = watches.next().await.watch_id;
+
+    let revoke = pb::AuthUserRevokeRoleRequest { name: "part".into(), role: "part".into() };
+    world.auth().user_revoke_role(by(Some(&root), revoke)).await.expect("revoked");
+    let ended = watches.next().await;
+    assert!(ended.canceled && ended.watch_id == live, "{ended:?}");
+    // This refusal comes behind whatever else the revocation has ended.
+    watches.create("b", 0);
+    assert_eq!(watches.next().await.watch_id, -1);
+}
