@@ -7,7 +7,10 @@ use super::{
     normalise::Normaliser,
     script::{Action, Call, Script, Tool},
 };
-use crate::process::{Addresses, Plan, Server};
+use crate::{
+    process::{Addresses, Plan, Server},
+    scrape::Scrape,
+};
 use anyhow::{Context, Result};
 use nix::{
     sys::signal::{Signal, kill},
@@ -140,8 +143,18 @@ impl Runner<'_> {
                 let status = interrupt_after(&mut job, *lines)?;
                 Ok(Some(self.record(&job, status)?.0))
             }
-            Action::Pause { ms } => {
-                thread::sleep(Duration::from_millis(*ms));
+            Action::Printed { job, lines } => {
+                let job = self.jobs.get(job).with_context(|| format!("no job {job}"))?;
+                until(|| Ok(printed_lines(job)? >= *lines))?;
+                Ok(None)
+            }
+            Action::Watchers { count } => {
+                let gauge = if self.api == "2" {
+                    "etcd_debugging_store_watchers"
+                } else {
+                    "etcd_debugging_mvcc_watcher_total"
+                };
+                until(|| Ok(Scrape::of(self.client.parse()?)?.value(gauge) == f64::from(*count)))?;
                 Ok(None)
             }
         }
@@ -218,6 +231,19 @@ impl Drop for Runner<'_> {
     }
 }
 
+fn until(is_reached: impl Fn() -> Result<bool>) -> Result<()> {
+    let end = Instant::now() + LIMIT;
+    while !is_reached()? {
+        anyhow::ensure!(Instant::now() < end, "not reached within {LIMIT:?}");
+        thread::sleep(POLL);
+    }
+    Ok(())
+}
+
+fn printed_lines(job: &Job) -> Result<usize> {
+    Ok(fs::read(&job.stdout)?.iter().filter(|byte| **byte == b'\n').count())
+}
+
 /// Waits for a call to end; `None` when it had to be killed.
 fn wait(child: &mut Child) -> Result<Option<ExitStatus>> {
     let end = Instant::now() + LIMIT;
@@ -241,7 +267,7 @@ fn interrupt_after(job: &mut Job, lines: usize) -> Result<Option<ExitStatus>> {
         if let Some(status) = job.child.try_wait()? {
             return Ok(Some(status));
         }
-        if fs::read(&job.stdout)?.iter().filter(|byte| **byte == b'\n').count() >= lines {
+        if printed_lines(job)? >= lines {
             // The child was not waited for, so the id is still its own.
             kill(Pid::from_raw(job.child.id().cast_signed()), Signal::SIGINT)?;
             return wait(&mut job.child);

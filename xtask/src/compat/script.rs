@@ -11,9 +11,10 @@
 //! < a line for its stdin
 //! $ lease grant 60 => L           keeps the first id that it printed as {L}
 //! & W watch foo --rev=2           starts etcdctl beside what follows
-//! . W 3                           waits until W has printed three lines, then interrupts it
+//! . W 3                           waits until W has printed all of its three lines, then interrupts it
 //! @ POST /v3/kv/range {"key":"YQ=="}  asks over HTTP; status, type and body are what it prints
-//! pause 500                       waits that many milliseconds
+//! printed W 3                     waits until W has printed three lines
+//! watchers 1                      waits until the server has exactly one watcher
 //! ! server it says so             why the line before may differ when the server (ctl, any) is ours
 //! ! ctl by 3.7: it says so        the same, but only against an older official program
 //! ```
@@ -52,7 +53,8 @@ pub(crate) enum Action {
     Run { call: Call, capture: Option<String> },
     Start { job: String, call: Call },
     Stop { job: String, lines: usize },
-    Pause { ms: u64 },
+    Printed { job: String, lines: usize },
+    Watchers { count: u32 },
 }
 
 /// Which program is called.
@@ -163,11 +165,12 @@ impl Script {
                 let (job, command) = rest.split_once(' ').context("a job wants a name and a command")?;
                 Action::Start { job: job.to_owned(), call: Call::parse(command)? }
             }
-            "." => {
+            "." | "printed" => {
                 let (job, lines) = rest.split_once(' ').context("wants a job and a number of lines")?;
-                Action::Stop { job: job.to_owned(), lines: lines.trim().parse()? }
+                let (job, lines) = (job.to_owned(), lines.trim().parse()?);
+                if mark == "." { Action::Stop { job, lines } } else { Action::Printed { job, lines } }
             }
-            "pause" => Action::Pause { ms: rest.trim().parse()? },
+            "watchers" => Action::Watchers { count: rest.trim().parse()? },
             _ => bail!("unknown mark {mark:?}"),
         };
         ensure!(!case.is_empty(), "a step belongs to a case");
@@ -211,7 +214,7 @@ impl Step {
     fn call_mut(&mut self) -> Option<&mut Call> {
         match &mut self.action {
             Action::Run { call, .. } | Action::Start { call, .. } => Some(call),
-            Action::Stop { .. } | Action::Pause { .. } => None,
+            Action::Stop { .. } | Action::Printed { .. } | Action::Watchers { .. } => None,
         }
     }
 
@@ -271,7 +274,7 @@ mod tests {
     #[test]
     fn reads_every_kind_of_line() {
         let text = "# c\nserver --max-txn-ops=2\n\ncase one\n$ ETCDCTL_API=3 put 'a b' c => X\n< in\n<\n\
-                    ! server why\n& W watch a=b\n. W 3\npause 5\n";
+                    ! server why\n& W watch a=b\n. W 3\nwatchers 0\n";
         let script = Script::parse("t", text).unwrap();
         assert_eq!(script.server_args, ["--max-txn-ops=2"]);
         assert_eq!((script.steps.len(), script.commands()), (4, 2));

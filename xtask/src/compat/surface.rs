@@ -52,8 +52,10 @@ const UNSTEADY: &str = "^process_|^os_|_bucket|seconds_sum|slow|pending|inflight
 /// Compares the servers in two folders.
 pub(crate) fn compare_surface(official: &Path, ours: &Path) -> Result<()> {
     let (official, ours, dir) = (official.join("etcd"), ours.join("etcd"), tempfile::tempdir()?);
-    let start = |program, name| Server::start(&Plan { program, name, dir: dir.path(), extra: &[] });
-    let servers = [start(&official, "official")?, start(&ours, "ours")?];
+    // Our metrics must move by the work, not by a timer that fires during it on a slow machine.
+    let no_timer = ["--backend-batch-interval=1h".to_owned()];
+    let start = |program, name, extra| Server::start(&Plan { program, name, dir: dir.path(), extra });
+    let servers = [start(&official, "official", &[])?, start(&ours, "ours", &no_timer)?];
     let differences = [flags(&official, &ours)?, metrics(&servers)?, routes(&servers)?].concat();
     ensure!(differences.is_empty(), "the servers differ:\n{}", differences.join("\n"));
     Ok(())
@@ -112,11 +114,21 @@ fn routes([official, ours]: &[Server; 2]) -> Result<Vec<String>> {
     Ok(differences)
 }
 
+/// Opens a watch and waits for its confirmation: only then is it certain to see the next write.
+fn watch(server: &Server) -> Result<BufReader<TcpStream>> {
+    let (_, mut answer) = send(server.client(), "POST", "/v3/watch", r#"{"create_request":{"key":"YQ=="}}"#)?;
+    let mut text = String::new();
+    while !text.contains("\"created\"") {
+        ensure!(answer.read_line(&mut text)? > 0, "no watch was created: {text}");
+    }
+    Ok(answer)
+}
+
 fn metrics(servers: &[Server; 2]) -> Result<Vec<String>> {
     let scrape = || anyhow::Ok([Scrape::of(servers[0].client())?, Scrape::of(servers[1].client())?]);
     let (before, mut watches) = (scrape()?, Vec::new());
     for server in servers {
-        watches.push(send(server.client(), "POST", "/v3/watch", r#"{"create_request":{"key":"YQ=="}}"#)?);
+        watches.push(watch(server)?);
         for (path, body) in WORK {
             send(server.client(), "POST", &format!("/v3/{path}"), body)?;
         }

@@ -92,6 +92,12 @@ fn level(message: &mut DynamicMessage) {
             }
         }
         "AlarmMember" => message.clear_field_by_name("memberID"),
+        // In Go's order of a map.
+        "AlarmResponse" => {
+            if let Some(Value::List(alarms)) = message.get_field_by_name_mut("alarms") {
+                alarms.sort_by_key(|alarm| alarm.as_message().map(|alarm| alarm.encode_to_vec()));
+            }
+        }
         // By the time that is left, which is the same for several.
         "LeaseLeasesResponse" => {
             if let Some(Value::List(leases)) = message.get_field_by_name_mut("leases") {

@@ -8,7 +8,7 @@ use super::{
     watches::Told,
 };
 use anyhow::Result;
-use prost_reflect::DynamicMessage;
+use prost_reflect::{DynamicMessage, Value};
 use std::path::Path;
 
 /// Where the two servers parted.
@@ -74,9 +74,13 @@ impl<'a> Pair<'a> {
         match step {
             Step::Call(user, call) => {
                 resolve(&mut call.request, *revision);
-                // It spoils etcd's HashKV: see docs/differences.md.
-                if call.method.name() == "Compact" && !call.request.has_field_by_name("revision") {
-                    return Ok(None);
+                if call.method.name() == "Compact" {
+                    // It spoils etcd's HashKV: see docs/differences.md.
+                    if !call.request.has_field_by_name("revision") {
+                        return Ok(None);
+                    }
+                    // HashKV at this revision answers otherwise once the compaction has finished in the background.
+                    call.request.set_field_by_name("physical", Value::Bool(true));
                 }
                 let (official, ours) = tokio::try_join!(official.call(*user, call), ours.call(*user, call))?;
                 if let Answer::Message(message) = &official {
