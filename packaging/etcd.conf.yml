@@ -5,10 +5,10 @@
 # Name of this member.
 #name: 'default'
 
-# Folder of the data; ${name}.etcd when not given.
+# Data directory; ${name}.etcd when not given.
 #data-dir: ''
 
-# Folder of the write-ahead log, when it is not to be in the data dir.
+# Directory of the write-ahead log, if outside the data directory.
 #wal-dir: ''
 
 # Storage engine: bolt, lmdb, sled, rocksdb or memory; auto is the one that has the data, or bolt. Not a flag of etcd.
@@ -38,13 +38,13 @@
 # Snapshot files to keep; 0 keeps all.
 #max-snapshots: 5
 
-# Log files to keep; 0 keeps all.
+# WAL files to keep; 0 keeps all.
 #max-wals: 5
 
 # Keep the process in memory, out of swap.
 #memory-mlock: false
 
-# Room for the data, in bytes, beyond which only reads and deletions are taken; 0 means 2 GiB, less than 0 no limit.
+# Space quota in bytes, beyond which only reads and deletions are accepted; 0 means 2 GiB, less than 0 no limit.
 #quota-backend-bytes: 0
 
 # Free list of bbolt: map or array.
@@ -68,19 +68,19 @@
 # Clients that ping more often than this are cut off.
 #grpc-keepalive-min-time: 5000000000 # 5s
 
-# Silence after which a client is asked whether it is still there; 0s for never.
+# Idle time after which a client connection is pinged; 0s for never.
 #grpc-keepalive-interval: 7200000000000 # 2h0m0s
 
-# How long the answer may take.
+# Timeout of a keepalive ping to a client.
 #grpc-keepalive-timeout: 20000000000 # 20s
 
-# Answer JSON over HTTP beside gRPC.
+# Serve the v3 API as JSON over HTTP, as well as gRPC.
 #enable-grpc-gateway: true
 
 # Serve the browser console at /console/, if the gateway is on.
 #enable-console: true
 
-# Answer the v2 API, which weighs nothing until somebody writes to it.
+# Serve the v2 API, which stores nothing until a client writes to it.
 #enable-v2: true
 
 # Features to turn on or off, as Name=true,Other=false.
@@ -92,10 +92,10 @@
 # Names and peer URLs of the first members, as a=http://x:2380,b=http://y:2380; by default this member.
 #initial-cluster: 'default=http://localhost:2380'
 
-# Whether the cluster is new or this member joins an existing one; of no account once there is data.
+# Whether the cluster is new or this member joins an existing one; ignored once the member has data.
 #initial-cluster-state: 'new'
 
-# A word that keeps apart clusters which might else take each other for one.
+# Token that keeps members of different clusters from joining each other by mistake.
 #initial-cluster-token: 'etcd-cluster'
 
 # URLs under which clients reach this member; needed with --listen-client-urls.
@@ -104,25 +104,25 @@
 # DNS domain whose SRV records name the first members.
 #discovery-srv: ''
 
-# Ending of the SRV records' name.
+# Suffix of the service name in SRV lookups.
 #discovery-srv-name: ''
 
 # Refuse changes of membership that would leave the cluster without a quorum.
 #strict-reconfig-check: true
 
-# Ask before an election whether it could be won, so that a member that was cut off disturbs nobody.
+# Check that an election can be won before starting it, so that a partitioned member cannot depose the leader.
 #pre-vote: true
 
 # What automatic compaction keeps: a time (5m; a bare number is hours) or a number of revisions; 0 is off.
 #auto-compaction-retention: '0'
 
-# How --auto-compaction-retention is meant: periodic or revision.
+# How --auto-compaction-retention is interpreted: periodic or revision.
 #auto-compaction-mode: 'periodic'
 
 # Stage of the v2 store's retirement; etcd 3.7 takes the value and ignores it, and so does this.
 #v2-deprecation: ''
 
-# Years for which certificates made here are valid.
+# Validity of self-signed certificates, in years.
 #self-signed-cert-validity: 1
 
 # TLS cipher suites to offer; by default those of the library.
@@ -134,16 +134,16 @@
 # Host names under which plain HTTP is answered; * for any.
 #host-whitelist: '*'
 
-# Oldest version of TLS taken: TLS1.2 or TLS1.3.
+# Oldest TLS version accepted: TLS1.2 or TLS1.3.
 #tls-min-version: 'TLS1.2'
 
-# Newest version of TLS taken: TLS1.2 or TLS1.3.
+# Newest TLS version accepted: TLS1.2 or TLS1.3.
 #tls-max-version: ''
 
 # Kind of token given to users who log in: simple, or jwt with options.
 #auth-token: 'simple'
 
-# How hard passwords are hashed, from 4 to 31.
+# Cost factor of bcrypt password hashes, from 4 to 31.
 #bcrypt-cost: 10
 
 # Seconds for which a simple token lives.
@@ -155,13 +155,13 @@
 # How much is measured: basic, or extensive with gRPC handling times.
 #metrics: 'basic'
 
-# Prefixes of keys, with commas between them, that are measured each by itself. Not a flag of etcd.
+# Comma-separated key prefixes that each get their own metrics. Not a flag of etcd.
 #metrics-prefixes: []
 
 # Where to listen for /metrics and /health alone.
 #listen-metrics-urls: ''
 
-# Form of the log; only zap is left.
+# Logger to use; only zap is supported.
 #logger: 'zap'
 
 # Where the log goes: stderr, stdout, systemd/journal or paths of files; default is stderr.
@@ -212,37 +212,37 @@
 # Pause between batches; 0s means 10ms.
 #compaction-sleep-interval: 0
 
-# Silence after which a watcher that asked for it is told the revision; 0s means 10m.
+# Idle time before a watcher that asked for progress notifications gets one; 0s means 10m.
 #watch-progress-notify-interval: 0
 
 # Entries that take longer to apply are logged.
 #warning-apply-duration: 100000000 # 100ms
 
-# Defragment at the start when that frees at least so much; 0 for never.
+# Defragment at startup if that frees at least this many megabytes; 0 for never.
 #bootstrap-defrag-threshold-megabytes: 0
 
-# Take a member's NOSPACE alarm back by itself once deletions and compaction have made room. Not a flag of etcd.
+# Disarm a member's NOSPACE alarm once deletions and compaction have freed enough space. Not a flag of etcd.
 #auto-disarm-nospace: false
 
-# How long a stop may take to copy the data of an engine other than bolt into member/snap/db, on which etcd's own server starts; 0s for no copy. Not a flag of etcd.
+# Timeout for copying the data of an engine other than bolt into member/snap/db at shutdown, so that etcd's own server can start on it; 0s for no copy. Not a flag of etcd.
 #stop-export-timeout: 60000000000 # 1m0s
 
 # Most learners in the cluster.
 #max-learners: 1
 
-# Raise the version that the cluster speaks as soon as all members can, as etcd does; without it, an operator does.
+# Raise the cluster version as soon as all members support it, as etcd does; otherwise an operator raises it.
 #raise-cluster-version: false
 
-# Time between looks at a downgrade; 0s for none.
+# Time between downgrade checks; 0s for none.
 #downgrade-check-time: 5000000000 # 5s
 
-# Entries kept behind a snapshot for members that are a little late.
+# Log entries kept after taking a snapshot, so that slow followers can catch up.
 #snapshot-catchup-entries: 5000
 
-# Make a cluster of this member alone out of its data.
+# Start a single-member cluster from this member's data.
 #force-new-cluster: false
 
-# Do not wait for the disk: a crash then loses data.
+# Skip fsync: a crash then loses data.
 #unsafe-no-fsync: false
 
 #socket-options:
@@ -250,7 +250,7 @@
 # Let several processes listen on one port (SO_REUSEPORT).
 #  reuse-port: false
 
-# Listen on an address whose old connections are not quite gone (SO_REUSEADDR).
+# Listen on an address that still has connections in TIME_WAIT (SO_REUSEADDR).
 #  reuse-address: false
 
 #discovery-config:
@@ -263,41 +263,41 @@
 # Addresses of a discovery service.
 #    endpoints: []
 
-# Longest wait for a connection to it.
+# Timeout for connecting to the discovery service.
 #    dial-timeout: 2000000000 # 2s
 
-# Longest wait for its answer.
+# Timeout of a request to the discovery service.
 #    request-timeout: 5000000000 # 5s
 
-# Silence after which it is pinged.
+# Idle time before the discovery service is pinged.
 #    keepalive-time: 2000000000 # 2s
 
-# Longest wait for the answer to a ping.
+# Timeout of a ping to the discovery service.
 #    keepalive-timeout: 6000000000 # 6s
 
 #    secure:
 
-# Talk to it without TLS.
+# Reach the discovery service without TLS.
 #      insecure-transport: true
 
-# Take any certificate of it; for tests only.
+# Trust any discovery server; for tests only.
 #      insecure-skip-tls-verify: false
 
-# Certificate to show it.
+# Client certificate for the discovery service.
 #      cert: ''
 
-# Key of that certificate.
+# Key of --discovery-cert.
 #      key: ''
 
-# Authorities that vouch for it.
+# CA certificates used to verify the discovery service.
 #      cacert: ''
 
 #    auth:
 
-# User to log in with, as name or name:password.
+# User at the discovery service, as name or name:password.
 #      username: ''
 
-# Password of that user.
+# Password of --discovery-user.
 #      password: ''
 
 #client-transport-security:
@@ -305,25 +305,25 @@
 # Certificate shown to clients.
 #  cert-file: ''
 
-# Key of that certificate.
+# Key of --cert-file.
 #  key-file: ''
 
-# Ask clients for a certificate.
+# Require a certificate from clients.
 #  client-cert-auth: false
 
 # Certificate for this member's own calls to clients' addresses.
 #  client-cert-file: ''
 
-# Key of that certificate.
+# Key of --client-cert-file.
 #  client-key-file: ''
 
-# Names of which one must stand in a client's certificate.
+# Host names, one of which must appear in a client's certificate.
 #  allowed-hostname: []
 
-# Authorities that vouch for clients.
+# CA certificates used to verify clients.
 #  trusted-ca-file: ''
 
-# Make a certificate for clients at the start.
+# Generate a self-signed certificate for client connections.
 #  auto-tls: false
 
 #ClientTLSInfo:
@@ -336,31 +336,31 @@
 # Certificate shown to other members.
 #  cert-file: ''
 
-# Key of that certificate.
+# Key of --peer-cert-file.
 #  key-file: ''
 
-# Ask other members for a certificate.
+# Require a certificate from peers.
 #  client-cert-auth: false
 
 # Certificate for calls to other members.
 #  client-cert-file: ''
 
-# Key of that certificate.
+# Key of --peer-client-cert-file.
 #  client-key-file: ''
 
-# Authorities that vouch for other members.
+# CA certificates used to verify peers.
 #  trusted-ca-file: ''
 
-# Common names of which one must stand in a member's certificate.
+# Common names, one of which a peer certificate must have.
 #  allowed-cn: []
 
-# Names of which one must stand in a member's certificate.
+# Host names, one of which a peer certificate must have.
 #  allowed-hostname: []
 
-# Make a certificate for other members at the start.
+# Generate a self-signed certificate for peer connections.
 #  auto-tls: false
 
-# Take a member's certificate without a look at the names in it.
+# Accept a peer's client certificate without checking the names in it.
 #  skip-client-san-verification: false
 
 #PeerTLSInfo:

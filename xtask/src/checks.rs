@@ -71,6 +71,7 @@ pub(crate) fn fix() -> Result<()> {
 /// Everything that a change must pass, `cargo test --workspace` aside.
 pub(crate) fn ci(options: &CiOptions) -> Result<()> {
     verify()?;
+    reduced_builds()?;
     crate::packages::run(&Default::default())?;
     simulation()?;
     contend()?;
@@ -97,6 +98,14 @@ pub(crate) fn ci(options: &CiOptions) -> Result<()> {
     };
     compat::run_all()?;
     mixed::run_all(&official)
+}
+
+/// The server without its APIs, and the client without its features.
+fn reduced_builds() -> Result<()> {
+    // Naming a test keeps the dependencies as `verify` has checked them.
+    let mut server = command::cargo(&["clippy", "--workspace", "--lib", "--test", "kill", "--"]);
+    command::run(server.args(["--cfg=without_grpc", "--cfg=without_v2", "--deny=warnings"]))?;
+    command::run(&mut command::cargo(&["check", "--quiet", "-p", "oxetcd-client", "--no-default-features"]))
 }
 
 /// The random tests with the official programs in this folder. They run at once, as a cluster's life is mostly waiting.

@@ -30,7 +30,7 @@ pub trait Machine {
         Ok(())
     }
 
-    /// Background work. Called at every tick and when the leader changes.
+    /// Background work. Called at every tick until the faults end, and when the leader changes.
     fn tick(&mut self, _context: &mut Context<'_>) -> Check {
         Ok(())
     }

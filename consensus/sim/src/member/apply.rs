@@ -57,7 +57,9 @@ impl Process {
     /// What the server's background threads do.
     pub(crate) fn tick(&mut self, around: &mut Around<'_>) -> Check {
         self.view.waiting.retain(|_, waiting| around.now < waiting.began + TIMEOUT);
-        self.call(around, |machine, context| machine.tick(context))?;
+        if !around.healed {
+            self.call(around, |machine, context| machine.tick(context))?;
+        }
         if self.view.applied < around.plan.founders {
             return Ok(());
         }

@@ -31,6 +31,8 @@ pub(crate) struct Around<'a> {
     pub(crate) clock: u64,
     /// Syncs take no time.
     pub(crate) fast_disk: bool,
+    /// The faults are over, and no new work begins, so that members can catch up.
+    pub(crate) healed: bool,
 }
 
 /// A member, up or down.

@@ -44,7 +44,10 @@ impl World {
             4 => self.pause(any),
             5 => self.skew(any),
             6 => return self.tell(id, Input::TransferLeader(any)),
-            7 => self.hang_disk(id),
+            7 => {
+                let leader = self.leader().filter(|_| self.random.chance(500));
+                self.hang_disk(leader.unwrap_or(id));
+            }
             // Most operators find the leader.
             _ => {
                 let leader = self.leader().filter(|_| self.random.chance(700));
@@ -110,7 +113,7 @@ impl World {
 
     /// Syncs do not return for a while.
     fn hang_disk(&mut self, id: u64) {
-        let until = self.now + self.random.between(TICK, 30 * TICK);
+        let until = self.now + self.random.between(TICK, 60 * TICK);
         if let Some(member) = self.members.get_mut(&id) {
             member.disk_hangs_until = until;
         }

@@ -200,6 +200,7 @@ impl World {
             last_id: &mut self.last_id,
             now: self.now,
             clock: member.clock.at(self.now),
+            healed: self.healed,
             fast_disk: self.plan.sync_time == 0 && member.disk_hangs_until <= self.now,
         };
         what(member, &self.build, &mut around)

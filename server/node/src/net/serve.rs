@@ -10,6 +10,7 @@ use super::{
     handshake::shake_hands,
     listener::Listener,
 };
+use futures::future::BoxFuture;
 use hyper::{Request, Response, body::Incoming};
 use hyper_util::{
     rt::{TokioExecutor, TokioIo, TokioTimer},
@@ -38,7 +39,7 @@ pub trait Handler: Send + Sync + 'static {
     }
 }
 
-/// ConnectionLimits of the connections of one listener.
+/// Limits of the connections of one listener.
 #[derive(Clone, Copy, Debug)]
 pub struct ConnectionLimits {
     /// Streams at once on one HTTP/2 connection.
@@ -59,13 +60,44 @@ const CONNECTION_WINDOW_BYTES: u32 = 8 << 20;
 const HEADER_BYTES: u32 = 1 << 20;
 
 /// Serves `listener` until `stop` is cancelled.
-pub async fn serve<H: Handler>(
+pub fn serve<H: Handler>(
     listener: Listener,
     handler: Arc<H>,
     limits: ConnectionLimits,
     stop: CancellationToken,
+) -> BoxFuture<'static, ()> {
+    let audience = handler.audience();
+    serve_erased(
+        listener,
+        Arc::new(move |request, remote| handler.handle(request, remote)),
+        audience,
+        limits,
+        stop,
+    )
+}
+
+/// Any handler. Without generics, and behind a box, the HTTP server is compiled once and in this crate.
+type Erased = Arc<dyn Fn(Request<Incoming>, Remote) -> Answer + Send + Sync>;
+
+#[inline(never)]
+fn serve_erased(
+    listener: Listener,
+    handler: Erased,
+    audience: &'static str,
+    limits: ConnectionLimits,
+    stop: CancellationToken,
+) -> BoxFuture<'static, ()> {
+    Box::pin(accept(listener, handler, audience, limits, stop))
+}
+
+async fn accept(
+    listener: Listener,
+    handler: Erased,
+    audience: &'static str,
+    limits: ConnectionLimits,
+    stop: CancellationToken,
 ) {
-    let (builder, audience) = (Arc::new(builder(limits)), handler.audience());
+    let builder = Arc::new(builder(limits));
     let graceful = GracefulShutdown::new();
     loop {
         let accepted = tokio::select! {
@@ -124,13 +156,13 @@ async fn greet(
 }
 
 /// Serves one connection.
-struct Attendant<H> {
+struct Attendant {
     builder: Arc<auto::Builder<TokioExecutor>>,
-    handler: Arc<H>,
+    handler: Erased,
     watcher: Watcher,
 }
 
-impl<H: Handler> Attendant<H> {
+impl Attendant {
     /// Answers requests until the connection ends. They are `identity`'s, if there is one.
     async fn serve<S>(self, stream: S, remote: Remote, identity: Option<Arc<Identity>>)
     where
@@ -141,7 +173,7 @@ impl<H: Handler> Attendant<H> {
             if let Some(identity) = &identity {
                 request.extensions_mut().insert(identity.clone());
             }
-            handler.handle(request, remote)
+            handler(request, remote)
         });
         let connection =
             self.builder.serve_connection_with_upgrades(TokioIo::new(HalfClose::new(stream)), service);

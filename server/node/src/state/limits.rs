@@ -1,8 +1,8 @@
-//! RequestLimits on requests.
+//! Limits on requests.
 
 use std::time::Duration;
 
-/// RequestLimits on requests.
+/// Limits on requests.
 #[derive(Clone, Copy, Debug)]
 pub struct RequestLimits {
     /// Largest encoded request, in bytes.

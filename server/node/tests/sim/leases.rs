@@ -13,6 +13,8 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(crate) struct Promises {
     until_ms: BTreeMap<i64, u64>,
     ended_ms: BTreeMap<i64, u64>,
+    /// By term.
+    loyal: BTreeMap<u64, i64>,
     /// Leases whose holders have asked for their end.
     released: BTreeSet<i64>,
     pub(crate) lock_holders: BTreeSet<i64>,
@@ -110,9 +112,16 @@ impl Lessor {
         clients: &mut Clients,
         context: &mut Context<'_>,
     ) {
-        let (Some(term), Some(lease)) = (context.leads_in, clients.promises.pick(context.random)) else {
-            return;
-        };
+        let Some(term) = context.leads_in else { return };
+        let promises = &mut clients.promises;
+        // Each leader has one holder that renews often, and never finds its way to another leader.
+        let loyal = promises.loyal.get(&term).copied().filter(|lease| book.contains(*lease));
+        let other =
+            promises.pick(context.random).filter(|lease| promises.loyal.values().all(|loyal| loyal != lease));
+        let Some(lease) = loyal.filter(|_| context.random.chance(800)).or(other) else { return };
+        if loyal.is_none() {
+            promises.loyal.insert(term, lease);
+        }
         let is_fresh = |(of, asked_ms)| of == term && context.clock_ms < asked_ms + context.election_ms / 2;
         if self.confirmed.is_some_and(is_fresh) || clients.flaw == Some(Flaw::RenewWithoutQuorum) {
             return self.renew((lease, context.true_ms), book, clients, context);

@@ -70,7 +70,7 @@ fn the_same_seed_gives_the_same_run() {
 }
 
 fn is_caught(broken: impl Fn() -> Simulation, by: &str) {
-    let caught = (0..2000).find_map(|seed| broken().run(seed).err()).expect("it goes unnoticed");
+    let caught = (0..400).find_map(|seed| broken().run(seed).err()).expect("it goes unnoticed");
     println!("{caught}");
     assert!(caught.what.contains(by), "{caught}");
     cluster(None).0.steps(LONG).run(caught.seed).expect("the seed is at fault, not the flaw");

@@ -25,7 +25,7 @@ use std::{
 };
 
 const LEASES: LeaseConfig =
-    LeaseConfig { min_ttl_s: 1, revokes_per_s: 10_000, retry_ms: 500, checkpoint_ms: 1000 };
+    LeaseConfig { min_ttl_s: 1, revokes_per_s: 10_000, retry_ms: 500, checkpoint_ms: 1500 };
 /// Entries between two comparisons of the whole state.
 const HASH_EVERY: u64 = 32;
 
@@ -164,7 +164,7 @@ impl oxetcd_sim::Machine for Member {
     fn tick(&mut self, context: &mut Context<'_>) -> Check {
         let machine = self.machine.load();
         self.lessor.tick(&mut machine.leases().lock(), context);
-        if context.random.chance(300) {
+        if context.random.chance(600) {
             // A renewal that another member has forwarded.
             self.lessor.keep_alive(&mut machine.leases().lock(), &mut self.clients.borrow_mut(), context);
         }
