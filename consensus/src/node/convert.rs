@@ -141,6 +141,7 @@ pub(super) fn message_out(mut message: eraftpb::Message) -> raftpb::Message {
         reject: message.reject.then_some(true),
         reject_hint: nonzero(message.reject_hint),
         context: nonempty(message.context),
+        responses: Vec::new(),
     }
 }
 

@@ -151,7 +151,8 @@ impl SegmentReader {
         let window_end = self.window_start + self.window.len() as u64;
         let wanted = len.min(usize::try_from(self.len.saturating_sub(offset)).unwrap_or(usize::MAX));
         if offset < self.window_start || offset + wanted as u64 > window_end {
-            self.window.resize(wanted.max(WINDOW_BYTES), 0);
+            self.window
+                .resize(wanted.max(self.len.saturating_sub(offset).min(WINDOW_BYTES as u64) as usize), 0);
             self.window_start = offset;
             let mut filled = 0;
             while filled < self.window.len() {

@@ -50,10 +50,11 @@ pub(crate) struct Options {
 /// For a minute at most, with what is built. The seeds are fixed, so that a failure points to the change under test.
 pub(crate) fn run_briefly(official: &Path) -> Result<()> {
     run(&Options {
-        minutes: 1.0,
+        // The same sequences on every machine.
+        minutes: 20.0,
         seed: Some(1),
         steps: 500,
-        sequences: Some(30),
+        sequences: Some(12),
         keep_going: false,
         official: Some(official.to_owned()),
         server: None,

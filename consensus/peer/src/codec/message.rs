@@ -48,7 +48,7 @@ impl MessageDecoder {
             return Ok(None);
         }
         self.input.advance(8);
-        Ok(Some(Message::decode(self.input.split_to(length).freeze())?))
+        Ok(Some(super::decode_message(self.input.split_to(length).freeze())?))
     }
 
     /// What came after the messages that were read.

@@ -10,8 +10,9 @@ mod msgapp;
 pub use message::{MessageDecoder, encode_message};
 pub use msgapp::{MsgAppDecoder, MsgAppEncoder};
 
-use bytes::BytesMut;
+use bytes::{Bytes, BytesMut};
 use oxetcd_consensus::raftpb::{Message, MessageType};
+use prost::encoding::{DecodeContext, decode_key, skip_field};
 
 /// The most that a message may be long, in a frame as in a post: the reference's limit.
 pub(crate) const MESSAGE_LIMIT_BYTES: u64 = 512 << 20;
@@ -35,6 +36,22 @@ pub enum CodecError {
     /// What is in the frame cannot be understood.
     #[error("a frame that cannot be read: {0}")]
     Malformed(#[from] prost::DecodeError),
+}
+
+/// Decodes a peer's message without its `responses`. etcd uses those only within a process, and two bytes of them would
+/// become a whole message in memory.
+pub(crate) fn decode_message(mut bytes: Bytes) -> Result<Message, prost::DecodeError> {
+    const RESPONSES: u32 = 14;
+    let mut message = Message::default();
+    while !bytes.is_empty() {
+        match decode_key(&mut bytes)? {
+            (RESPONSES, kind) => skip_field(kind, RESPONSES, &mut bytes, DecodeContext::default())?,
+            (tag, kind) => {
+                prost::Message::merge_field(&mut message, tag, kind, &mut bytes, DecodeContext::default())?
+            }
+        }
+    }
+    Ok(message)
 }
 
 /// Decodes either kind of stream.

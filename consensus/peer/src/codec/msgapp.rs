@@ -155,7 +155,7 @@ impl MsgAppDecoder {
             return Ok(None);
         }
         self.input.advance(9);
-        let message = Message::decode(self.input.split_to(length).freeze())?;
+        let message = super::decode_message(self.input.split_to(length).freeze())?;
         self.memory = Memory::after(&message);
         Ok(Some(message))
     }

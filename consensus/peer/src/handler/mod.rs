@@ -11,7 +11,7 @@ pub use body::PeerBody;
 
 use crate::{
     ability,
-    codec::MESSAGE_LIMIT_BYTES,
+    codec::{MESSAGE_LIMIT_BYTES, decode_message},
     error::PeerError,
     headers::{self, PEER_URLS, RAFT_TO, READS_V2, REMOVED_SENDER, SERVER_FROM, SERVER_VERSION},
     host::PeerObserver,
@@ -27,7 +27,6 @@ use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode};
 use http_body::Body;
 use http_body_util::{BodyExt, Limited};
 use oxetcd_consensus::raftpb::Message;
-use prost::Message as _;
 use std::{fmt, path::PathBuf, sync::Arc, time::Instant};
 
 type Answer = Response<PeerBody>;
@@ -146,7 +145,7 @@ where
         }
     };
     let length = body.len() as u64;
-    let Ok(message) = Message::decode(body) else { return failed("error unmarshalling raft message") };
+    let Ok(message) = decode_message(body) else { return failed("error unmarshalling raft message") };
     if let Some(peer) = inner.peer(message.from()) {
         peer.observer.received(length);
         peer.shows_up();
