@@ -2,7 +2,7 @@
 //!
 //! It is a client of this member. A request becomes an in-memory gRPC request and takes the normal path, so limits,
 //! permissions and metrics apply to it. Nothing here knows a single message: types come from the descriptors, and
-//! [`routes`] says which path is which method.
+//! `routes` says which path is which method.
 //!
 //! A unary method returns its message; a streaming one returns a line for each, `{"result": ...}`, and `{"error": ...}`
 //! on failure. The request of a bidirectional stream is a sequence of JSON values; its end does not end the responses.

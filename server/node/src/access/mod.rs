@@ -2,7 +2,7 @@
 //!
 //! With auth off, a call pays one load of an atomic. With auth on, what the caller presents - a token, or the common
 //! name of a certificate - travels with the request as [`Credentials`] and becomes a user where that is needed. What
-//! only administrators or only users may call is listed in one table ([`gate`]); key permissions are checked where the
+//! only administrators or only users may call is listed in one table (`gate`); key permissions are checked where the
 //! keys are read, and for writes where they are applied ([`oxetcd_machine::Permissions`]).
 
 mod credentials;

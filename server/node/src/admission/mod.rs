@@ -2,11 +2,11 @@
 //!
 //! Three rules, each in a form that needs no clock and no network to be tested:
 //!
-//! * **Permits** ([`Permits`]): an answer of more than a handful of records is put together on a thread of its own, a few at
+//! * **Permits** (`Permits`): an answer of more than a handful of records is put together on a thread of its own, a few at
 //!   a time. Of these places one client never has all: an occasional request does not wait for a busy client.
 //! * **Pauses** ([`Pacer`]): such an answer is made in slices of a quarter of a millisecond. While others call, the
 //!   thread rests for as long as the slice took; on an idle member it never rests.
-//! * **Vital requests** ([`is_vital`]) are never rejected: those that free space or end what has expired. Rejecting
+//! * **Vital requests** (`is_vital`) are never rejected: those that free space or end what has expired. Rejecting
 //!   them under overload would prolong the overload.
 
 mod pace;

@@ -33,7 +33,7 @@ impl Shared {
     ///
     /// # Errors
     /// Those of [`Shared::propose`].
-    pub(crate) fn propose_in_term(
+    pub fn propose_in_term(
         &self,
         request: InternalRaftRequest,
         term: u64,
