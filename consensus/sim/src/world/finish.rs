@@ -6,9 +6,11 @@ use crate::machine::{Check, Context};
 use crate::member::Member;
 use crate::plan::TICK;
 
-/// Events after which a request is made again, and how often.
-const RETRY_AFTER: u64 = 400;
-const TRIES: u64 = 40;
+/// Simulated time after which a request is made again, and how often.
+const RETRY_AFTER: u64 = 10 * TICK;
+const TRIES: u64 = 30;
+/// Ends a storm of messages in which no time passes.
+const MOST_STEPS: u64 = 100_000;
 
 impl World {
     /// Mends everything, and waits until a new write is acknowledged, reads are served and all members have everything.
@@ -60,7 +62,8 @@ impl World {
                     })
                 })?;
             }
-            for _ in 0..RETRY_AFTER {
+            let (end, last_step) = (self.now + RETRY_AFTER, self.steps + MOST_STEPS);
+            while self.now < end && self.steps < last_step {
                 self.step()?;
                 if done(self) {
                     return Ok(());

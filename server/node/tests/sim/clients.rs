@@ -12,7 +12,7 @@ use oxetcd_api::{
 };
 use oxetcd_sim::{Context, Random};
 use prost::Message;
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, rc::Rc};
 
 const KEYS: [&str; 4] = ["a", "b", "c", "d"];
 /// A user who does not exist.
@@ -37,7 +37,7 @@ pub(crate) enum Purpose {
 pub(crate) struct Clients {
     pub(crate) flaw: Option<Flaw>,
     /// The model after each request, by its index, and whether the request succeeds.
-    pub(crate) states: BTreeMap<u64, (Model, Option<bool>)>,
+    pub(crate) states: BTreeMap<u64, (Rc<Model>, Option<bool>)>,
     pub(crate) events: Vec<KeyValue>,
     pub(crate) promises: Promises,
     /// The next revisions of watchers that have lost their member.
@@ -58,7 +58,7 @@ impl Clients {
         *self.seen.entry(what).or_default() += 1;
     }
 
-    pub(crate) fn model_at(&self, index: u64) -> Model {
+    pub(crate) fn model_at(&self, index: u64) -> Rc<Model> {
         self.states.range(..=index).next_back().map(|(_, (model, _))| model.clone()).unwrap_or_default()
     }
 
@@ -79,7 +79,7 @@ impl Clients {
                     self.see("denials");
                     Some(false)
                 }
-                Some(_) => model.apply(&request, &mut self.events),
+                Some(_) => Rc::make_mut(&mut model).apply(&request, &mut self.events),
             };
             if let (Some(revoke), Some(true)) = (request.lease_revoke, succeeds)
                 && self.promises.end(revoke.id, now_ms)
