@@ -37,8 +37,8 @@ impl Store {
         self.shared.index.live()
     }
 
-    /// Serves a range request from what is committed now. It stays consistent whatever is written or compacted
-    /// meanwhile, and blocks no other request.
+    /// Serves a range request from all finished writes, also those that have not reached the engine yet. It stays
+    /// consistent whatever is written or compacted meanwhile, and blocks no other request.
     ///
     /// # Errors
     /// [`Error::Compacted`] and [`Error::FutureRevision`] for a revision out of reach.

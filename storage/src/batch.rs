@@ -8,7 +8,7 @@ use bytes::Bytes;
 pub struct Op {
     /// Table that changes.
     pub table: Table,
-    /// Key that changes; never empty.
+    /// Key that changes. An engine refuses a batch with an empty one.
     pub key: Bytes,
     /// Its new value; `None` deletes it. Deleting what is not there is no error.
     pub value: Option<Bytes>,

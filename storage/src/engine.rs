@@ -61,13 +61,14 @@ pub trait Engine: Send + Sync + 'static {
     }
 
     /// Visits keys from `from` (included) up to `to` (excluded; `None`: to the end) in ascending order, in one
-    /// consistent view, until the visitor breaks.
+    /// consistent view, until the visitor breaks. Visits nothing if `to` is not above `from`. The visitor may itself
+    /// read from the engine.
     ///
     /// # Errors
     /// As [`Engine::get`].
     fn scan(&self, table: Table, from: &[u8], to: Option<&[u8]>, visit: &mut Visit<'_>) -> Result<()>;
 
-    /// Writes `batch`: all of it or nothing, also across a crash.
+    /// Writes `batch`: all of it or nothing, also across a crash. A batch with an empty key must be refused.
     ///
     /// # Errors
     /// [`Error::Full`](crate::Error::Full) when there is no room: nothing was written, and the engine stays

@@ -8,7 +8,8 @@
 //! * [`Buffer`]: the open write batch over an engine. Writes are readable at once and reach the engine when the
 //!   caller runs [`Buffer::commit`], so no engine has to be on the latency path of a request.
 //! * [`Meanwhile`] and [`Doomed`]: what engines share that put new files in the place of old ones while they are used.
-//! * `contract` (feature `contract`): the tests that every engine must pass.
+//! * `contract` (feature `contract`): the tests that every engine must pass. Implement `contract::Subject`, then call
+//!   `engine_contract!(Mine)` for a volatile engine, or `engine_contract!(Mine, durable)` for one with files.
 
 mod batch;
 mod buffer;

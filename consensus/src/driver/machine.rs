@@ -22,7 +22,7 @@ pub trait StateMachine {
     fn apply(&mut self, entries: Vec<raftpb::Entry>) -> io::Result<()>;
 
     /// Replaces the whole state by a leader's snapshot, and makes it durable before it returns: the log
-    /// forgets what was before it.
+    /// forgets what was before it. The applied index becomes the `index` of the snapshot's `metadata`.
     ///
     /// # Errors
     /// Local I/O errors, or a snapshot that is damaged or missing.

@@ -4,7 +4,8 @@
 //! in the same order as a [`Replica`](crate::Replica), which also queues proposals, batches reads and trims the log.
 //!
 //! Founders start from [`bootstrap`](crate::node::bootstrap), a member that is added later from an empty
-//! [`RestoredLog`](crate::RestoredLog). [`contract`] tests your own log and state machine.
+//! [`RestoredLog`](crate::RestoredLog). Give the node and its log store the same start. A founder can campaign only after
+//! its first turn, which applies the members. [`contract`] tests your own log and state machine.
 
 pub mod contract;
 mod log_store;

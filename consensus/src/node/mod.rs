@@ -171,7 +171,7 @@ impl Node {
     }
 
     /// Proposes a change of the members. Once it is committed, a [`Driver`](crate::Driver) carries it out; without
-    /// one, call [`Node::apply_conf_change`].
+    /// one, call [`Node::apply_conf_change`]. Set `type` and `node_id`; `id` and `context` may stay unset.
     ///
     /// # Errors
     /// [`NodeError::ProposalDropped`]; [`NodeError::ConfChangePending`] while an earlier one is not applied.

@@ -67,7 +67,8 @@ pub trait Subject: Sync {
     /// The engine.
     type Engine: Engine;
 
-    /// Opens it in the directory `dir`, which is there; what was committed there before is in it.
+    /// Opens it in the directory `dir`, which is there; what was committed there before is in it. A volatile
+    /// engine, tested without `durable`, may start empty.
     ///
     /// # Errors
     /// As the engine has them: the tests look at them.
