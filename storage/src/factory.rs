@@ -13,6 +13,9 @@ pub trait EngineFactory: Send + Sync {
 
     /// Opens the data in `dir`, which exists. An empty folder gives an empty engine.
     ///
+    /// A member trims its log, and expects to find here what it committed. A volatile engine of your own is only for
+    /// members that never restart.
+    ///
     /// # Errors
     /// When the files are in use, damaged or cannot be read: the member does not start.
     fn open(&self, dir: &Path) -> Result<Arc<dyn Engine>>;
