@@ -42,7 +42,8 @@ pub async fn check(member: &Shared, cost_bytes: u64) -> Result<(), Status> {
         return Ok(());
     }
     if !member.machine().alarms().no_space() {
-        raise(member).await;
+        // Boxed, or every write would carry room for it.
+        Box::pin(raise(member)).await;
     }
     member.metrics().queues.refuse(Refused::Quota);
     Err(status::no_space())

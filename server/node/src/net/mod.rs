@@ -3,6 +3,7 @@
 //! One port speaks both gRPC (HTTP/2) and plain HTTP/1.1: hyper looks at the first bytes of a connection.
 //! Over TLS every request carries an `Arc<Identity>` among its extensions; plain connections cost nothing more than before.
 
+mod coalesce;
 mod connection;
 mod descriptors;
 mod dial;

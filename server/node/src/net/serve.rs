@@ -5,12 +5,13 @@
 
 use super::{
     Identity,
+    coalesce::OpenRequests,
     connection::{Connection, Remote},
     half_close::HalfClose,
     handshake::shake_hands,
     listener::Listener,
 };
-use futures::future::BoxFuture;
+use futures::{FutureExt, future::BoxFuture};
 use hyper::{Request, Response, body::Incoming};
 use hyper_util::{
     rt::{TokioExecutor, TokioIo, TokioTimer},
@@ -168,16 +169,17 @@ impl Attendant {
     where
         S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
     {
-        let handler = self.handler;
+        let (handler, open) = (self.handler, OpenRequests::default());
+        let counter = open.clone();
         let service = hyper::service::service_fn(move |mut request: Request<Incoming>| {
             if let Some(identity) = &identity {
                 request.extensions_mut().insert(identity.clone());
             }
-            handler(request, remote)
+            counter.count(handler(request, remote))
         });
         let connection =
             self.builder.serve_connection_with_upgrades(TokioIo::new(HalfClose::new(stream)), service);
-        if let Err(error) = self.watcher.watch(connection).await {
+        if let Err(error) = open.drive(self.watcher.watch(connection).boxed()).await {
             tracing::debug!(error = %error, "connection ended");
         }
     }
@@ -211,7 +213,8 @@ async fn wait_out(error: &io::Error) {
 
 /// Boxes an answer for the accept loop.
 pub fn boxed(answer: impl Future<Output = Response<Body>> + Send + 'static) -> Answer {
-    Box::pin(async move { Ok(answer.await) })
+    // An async block would hold a second copy of the future.
+    Box::pin(answer.map(Ok))
 }
 
 #[cfg(test)]

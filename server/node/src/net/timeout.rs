@@ -1,5 +1,6 @@
 //! How long a client waits: the header `grpc-timeout`.
 
+use futures::FutureExt;
 use http::{HeaderMap, HeaderValue};
 use std::{future::Future, time::Duration};
 use tokio::time::Instant;
@@ -51,13 +52,15 @@ pub fn late() -> Status {
 ///
 /// # Errors
 /// When it fails, or there is no answer by then.
-pub async fn within<T>(
+pub fn within<T>(
     deadline: Option<Instant>,
     answer: impl Future<Output = Result<T, Status>>,
-) -> Result<T, Status> {
+) -> impl Future<Output = Result<T, Status>> {
     match deadline {
-        None => answer.await,
-        Some(deadline) => tokio::time::timeout_at(deadline, answer).await.unwrap_or_else(|_| Err(late())),
+        None => answer.left_future(),
+        Some(deadline) => tokio::time::timeout_at(deadline, answer)
+            .map(|done| done.unwrap_or_else(|_| Err(late())))
+            .right_future(),
     }
 }
 

@@ -23,8 +23,8 @@ impl Shared {
     ///
     /// # Errors
     /// When it cannot go into the log: too large, too many before it, no leader, stopping.
-    pub fn propose(&self, request: InternalRaftRequest) -> Result<Proposal, Status> {
-        self.submit(is_vital(&request), || self.encode(request), None)
+    pub fn propose(&self, mut request: InternalRaftRequest) -> Result<Proposal, Status> {
+        self.submit(is_vital(&request), || self.encode(&mut request), None)
     }
 
     /// The same, for what only a leader may decide: the request is lost unless this member still leads, in
@@ -33,12 +33,8 @@ impl Shared {
     ///
     /// # Errors
     /// Those of [`Shared::propose`].
-    pub fn propose_in_term(
-        &self,
-        request: InternalRaftRequest,
-        term: u64,
-    ) -> Result<Proposal, Status> {
-        self.submit(is_vital(&request), || self.encode(request), Some(term))
+    pub fn propose_in_term(&self, mut request: InternalRaftRequest, term: u64) -> Result<Proposal, Status> {
+        self.submit(is_vital(&request), || self.encode(&mut request), Some(term))
     }
 
     /// Puts a request for the v2 tree into the log, with `term` as [`Shared::propose_in_term`].
@@ -77,7 +73,7 @@ impl Shared {
     }
 
     /// Encodes a request under a new id. Returns the id.
-    fn encode(&self, mut request: InternalRaftRequest) -> (u64, Vec<u8>) {
+    fn encode(&self, request: &mut InternalRaftRequest) -> (u64, Vec<u8>) {
         let id = self.ids.next();
         // A caller that proposes on behalf of a user has already put the user in the header.
         request.header = Some(RequestHeader { id, ..request.header.take().unwrap_or_default() });
