@@ -12,6 +12,6 @@ for round in $(seq "${3:?number of rounds}"); do
         sh -c 'ip link set lo up && "$@"; exit' - "$suite" -test.v -test.timeout 30m \
         -test.run "${4:-TestRobustness}" --bin-dir="$programs" </dev/null >"$out/$round.log" 2>&1 || status=1
     rm -rf "$scratch"
-    grep -E '^ +--- (PASS|FAIL)|^panic: ' "$out/$round.log" | tee -a "$out/verdicts.txt"
+    grep -E '^ +--- (PASS|FAIL)|^panic: ' "$out/$round.log" | tee -a "$out/verdicts.txt" || status=1
 done
 exit $status

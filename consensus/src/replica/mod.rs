@@ -186,14 +186,18 @@ impl<R> Replica<R> {
 
     fn begin_round(&mut self, now: Duration, host: &dyn Host<R>) -> Result<(), NodeError> {
         self.phase = Phase::Working;
-        if self.timer.is_late(now) && self.leader == self.node.id() {
-            self.steps.report(Event::LateHeartbeat);
+        let awaited = |id| host.is_awaited(id);
+        if self.timer.is_late(now) {
+            // After a stall, the retries of clients should not queue behind their own first attempts.
+            self.proposals.drop_abandoned(now, &awaited);
+            if self.leader == self.node.id() {
+                self.steps.report(Event::LateHeartbeat);
+            }
         }
         self.timer.run(&mut self.node, now, &|id| host.is_connected(id));
         if let Some(reads) = self.reads.expire(now, self.config.read_timeout) {
             self.steps.push(Work::FailReads(reads));
         }
-        let awaited = |id| host.is_awaited(id);
         self.proposals.hand_in(&mut self.node, now, &awaited)?;
         let node = &self.node;
         let settled = || reads::settled_commit(node).is_some_and(|commit| host.applied() >= commit);

@@ -122,7 +122,7 @@ impl Proposals {
     ) -> Result<(), NodeError> {
         self.taken = (0, 0);
         if !node.takes_proposals() || self.is_paused(node, now) {
-            self.look(now, awaited);
+            self.drop_abandoned(now, awaited);
             return Ok(());
         }
         for (_, message) in self.held.drain(..) {
@@ -193,7 +193,7 @@ impl Proposals {
     }
 
     /// Drops proposals whose clients have given up.
-    fn look(&mut self, now: Duration, awaited: &dyn Fn(u64) -> bool) {
+    pub(super) fn drop_abandoned(&mut self, now: Duration, awaited: &dyn Fn(u64) -> bool) {
         if now.saturating_sub(self.looked) < LOOK {
             return;
         }

@@ -5,15 +5,15 @@ use crate::node::{NodeConfig, RestoredLog};
 use crate::pb::raftpb::Entry;
 use bytes::Bytes;
 
-/// Has applied everything, and its clients never give up.
+/// Has applied everything, and only the client of proposal 0 gives up.
 struct Patient;
 
 impl Host<()> for Patient {
     fn applied(&self) -> u64 {
         u64::MAX
     }
-    fn is_awaited(&self, _: u64) -> bool {
-        true
+    fn is_awaited(&self, id: u64) -> bool {
+        id != 0
     }
     fn is_abandoned(&self, _: &()) -> bool {
         false
@@ -143,4 +143,14 @@ fn only_a_member_without_learners_reads_locally() {
     let local = |work: Vec<_>| work.iter().any(|work| matches!(work, Work::Report(Event::LocalReads(true))));
     assert!(local(start(&[1], &[]).1));
     assert!(!local(start(&[1], &[2]).1));
+}
+
+#[test]
+fn a_proposal_that_was_given_up_during_a_stall_stays_out_of_the_log() {
+    let (mut replica, _) = start(&[1], &[]);
+    let work = round(&mut replica, 1000, [propose(0, "given up", None), propose(8, "retried", None)]);
+    assert!(
+        work.iter()
+            .any(|work| matches!(work, Work::Apply(all) if all.len() == 1 && all[0].data() == b"retried"))
+    );
 }

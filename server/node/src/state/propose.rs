@@ -18,13 +18,35 @@ use tonic::Status;
 /// Entries that may be committed and not yet applied before new requests are turned away.
 const APPLY_BACKLOG_LIMIT: u64 = 5000;
 
+/// How a proposal is treated when the member cannot keep up.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Class {
+    /// Never refused.
+    Vital,
+    /// A change of keys: dropped if its client gives up while it waits for a leader or a stalled disk.
+    Write,
+    Other,
+}
+
+impl Class {
+    fn of(request: &InternalRaftRequest) -> Class {
+        if request.put.is_some() || request.txn.is_some() || request.delete_range.is_some() {
+            Class::Write
+        } else if is_vital(request) {
+            Class::Vital
+        } else {
+            Class::Other
+        }
+    }
+}
+
 impl Shared {
     /// Puts `request` into the log. The proposal resolves when this member has applied it.
     ///
     /// # Errors
     /// When it cannot go into the log: too large, too many before it, no leader, stopping.
     pub fn propose(&self, mut request: InternalRaftRequest) -> Result<Proposal, Status> {
-        self.submit(is_vital(&request), || self.encode(&mut request), None)
+        self.submit(Class::of(&request), || self.encode(&mut request), None)
     }
 
     /// The same, for what only a leader may decide: the request is lost unless this member still leads, in
@@ -34,7 +56,7 @@ impl Shared {
     /// # Errors
     /// Those of [`Shared::propose`].
     pub fn propose_in_term(&self, mut request: InternalRaftRequest, term: u64) -> Result<Proposal, Status> {
-        self.submit(is_vital(&request), || self.encode(&mut request), Some(term))
+        self.submit(Class::of(&request), || self.encode(&mut request), Some(term))
     }
 
     /// Puts a request for the v2 tree into the log, with `term` as [`Shared::propose_in_term`].
@@ -47,7 +69,7 @@ impl Shared {
             request.id = Some(id);
             (id, request.encode_to_vec())
         };
-        self.submit(false, encode, term)
+        self.submit(Class::Other, encode, term)
     }
 
     /// Puts a change of the members into the log. The proposal resolves when this member has applied it.
@@ -59,7 +81,7 @@ impl Shared {
             return Err(status::stopped());
         }
         let id = self.ids.next();
-        let answer = self.waiters.register(id);
+        let answer = self.waiters.register(id, false);
         if !self.inbox.send(Input::ConfChange(conf_change::encode(id, change))) {
             self.waiters.forget(id);
             return Err(status::stopped());
@@ -82,7 +104,7 @@ impl Shared {
 
     fn submit(
         &self,
-        is_vital: bool,
+        class: Class,
         encode: impl FnOnce() -> (u64, Vec<u8>),
         term: Option<u64>,
     ) -> Result<Proposal, Status> {
@@ -91,7 +113,7 @@ impl Shared {
         }
         let committed = self.position.committed.load(Ordering::Relaxed);
         let is_behind = committed > self.position.applied.load(Ordering::Relaxed) + APPLY_BACKLOG_LIMIT;
-        if is_behind && !is_vital {
+        if is_behind && class != Class::Vital {
             self.metrics.queues.refuse(Refused::Backlog);
             return Err(status::too_many_requests());
         }
@@ -100,7 +122,7 @@ impl Shared {
             self.metrics.queues.refuse(Refused::Size);
             return Err(status::request_too_large());
         }
-        let answer = self.waiters.register(id);
+        let answer = self.waiters.register(id, class == Class::Write);
         if !self.inbox.send(Input::Propose { id, data: Bytes::from(data), term }) {
             self.waiters.forget(id);
             self.metrics.server.proposals_failed.inc();

@@ -37,6 +37,8 @@ impl Hasher for IdHasher {
 
 struct Waiter {
     since: Instant,
+    /// A client's write, which need not enter the log once the client has gone.
+    is_cancellable: bool,
     answer: oneshot::Sender<Settled>,
 }
 
@@ -46,9 +48,9 @@ pub(crate) struct Waiters(Mutex<HashMap<u64, Waiter, BuildHasherDefault<IdHasher
 
 impl Waiters {
     /// Waits for the outcome of request `id`.
-    pub(crate) fn register(&self, id: u64) -> oneshot::Receiver<Settled> {
+    pub(crate) fn register(&self, id: u64, is_cancellable: bool) -> oneshot::Receiver<Settled> {
         let (answer, receiver) = oneshot::channel();
-        self.0.lock().insert(id, Waiter { since: Instant::now(), answer });
+        self.0.lock().insert(id, Waiter { since: Instant::now(), is_cancellable, answer });
         receiver
     }
 
@@ -96,6 +98,6 @@ impl Waiters {
 
     /// Whether request `id` has a waiter.
     pub(crate) fn has(&self, id: u64) -> bool {
-        self.0.lock().contains_key(&id)
+        self.0.lock().get(&id).is_some_and(|waiter| !(waiter.is_cancellable && waiter.answer.is_closed()))
     }
 }
