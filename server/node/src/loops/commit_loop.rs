@@ -134,6 +134,8 @@ impl Worker {
         self.snapshots.release_databases(index)?;
         self.snapshot_index = index;
         self.shared.inbox.send(Input::SnapshotSaved(record));
+        // As in etcd, a small `--snapshot-count` also trims the log in memory more often.
+        self.shared.inbox.send(Input::Applied(index));
         Ok(())
     }
 }

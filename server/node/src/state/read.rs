@@ -26,7 +26,12 @@ impl Shared {
     /// Resolves once the state here is at least as new as any write that was acknowledged by any member
     /// before the call.
     pub fn barrier(&self) -> Barrier {
-        if self.position.sole_leader.load(Ordering::Acquire) {
+        let is_local = self.position.sole_leader.load(Ordering::Acquire);
+        // In etcd a sleep at these points stalls reads too, and its suite relies on that to keep histories checkable.
+        #[cfg(feature = "failpoints")]
+        let is_local =
+            is_local && !["raftBeforeSave", "raftAfterSave"].into_iter().any(oxetcd_failpoints::is_set);
+        if is_local {
             return Barrier::Ready;
         }
         let (sender, receiver) = oneshot::channel();
