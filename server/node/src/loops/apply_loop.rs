@@ -186,14 +186,15 @@ impl ApplyLoop {
         shared.position.applied.store(last, Ordering::Release);
         #[cfg(feature = "failpoints")]
         oxetcd_failpoints::hit("afterWritebackBuf");
+        // Before the waits end: a member that was removed then fails every open proposal.
+        for (id, outcome) in changed {
+            shared.waiters.answer(id, outcome);
+        }
         shared.applied_waits.reached(last);
         if !events.is_empty() {
             self.hub.publish(events);
         }
         self.respond(answers);
-        for (id, outcome) in changed {
-            shared.waiters.answer(id, outcome);
-        }
         self.tell(last);
         Ok(())
     }

@@ -110,6 +110,8 @@ impl RaftLoop {
     }
 
     fn change_members(&mut self, entry: Entry) -> Result<(), MemberError> {
+        // First: a removed member keeps its clients until it has applied what it knows to be committed.
+        self.shared.position.committed.store(entry.index(), Ordering::Relaxed);
         let roster = self.shared.machine().members().roster();
         let decided = conf_change::decide(&entry, &roster, self.max_learners, &mut self.replica)?;
         if let Ok(change) = &decided.verdict {
