@@ -6,7 +6,7 @@ use super::{
     report::figures,
 };
 use crate::target::{MAX_ANSWER_BYTES, Source, Target};
-use anyhow::{Result, bail};
+use anyhow::{Result, ensure};
 use oxetcd_api::etcdserverpb::SnapshotRequest;
 use oxetcd_grpc::etcdserverpb::maintenance_client::MaintenanceClient;
 use std::time::Duration;
@@ -57,7 +57,10 @@ pub(crate) async fn run(
     let mut all = Vec::new();
     for (during, waits) in parts {
         if let Some(error) = &waits.first_error {
-            bail!("{} puts failed beside {during}, first: {error}", waits.errors);
+            let failure = format!("{} puts failed beside {during}, first: {error}", waits.errors);
+            // etcd refuses puts once a long defragmentation has let 5,000 of them queue up.
+            ensure!(error.contains("too many requests"), failure);
+            eprintln!("{failure}");
         }
         let [_, p99_ms, longest_ms] = figures(&waits);
         all.push(Latency { during, p99_ms, longest_ms });

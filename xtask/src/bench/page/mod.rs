@@ -38,7 +38,7 @@ const PLOTS: [(Figure, &str, &str); 3] = [
     (Figure::Longest, "pauses", "Longest put in ms (less is better)"),
 ];
 
-/// Measures all servers and replaces what stands between the page's marks. A failed request leaves the page as it is.
+/// Measures all servers and replaces what stands between the page's marks. An error leaves the page as it is.
 pub(super) fn write(path: &Path, sources: &[Source], options: &Options) -> Result<()> {
     let page = fs::read_to_string(path).with_context(|| format!("cannot read {}", path.display()))?;
     let unmarked = || format!("{} needs the lines {} and {END}", path.display(), BEGIN.trim());
