@@ -8,15 +8,18 @@
 use std::{
     fs::{self, File, OpenOptions},
     io,
+    os::unix::fs::MetadataExt,
     path::Path,
     thread,
     time::{Duration, Instant},
 };
 
-/// Bytes given back at a time.
-const STEP_BYTES: u64 = 16 << 20;
+/// Bytes given back at a time. A file system that discards them keeps the device busy meanwhile.
+const STEP_BYTES: u64 = 1 << 20;
+/// A file up to this size goes at once.
+const SMALL_BYTES: u64 = 16 << 20;
 /// Rest between two steps: as long as the step took, within these.
-const REST_MIN: Duration = Duration::from_millis(5);
+const REST_MIN: Duration = Duration::from_millis(2);
 const REST_MAX: Duration = Duration::from_millis(50);
 
 /// A file without a name, whose room is given back when this is dropped: in the background, a little at a time.
@@ -62,7 +65,8 @@ impl From<File> for Doomed {
 impl Drop for Doomed {
     fn drop(&mut self) {
         let Some(file) = self.0.take() else { return };
-        if file.metadata().is_ok_and(|metadata| metadata.len() <= STEP_BYTES) {
+        // A file that still has a name is somebody's backup, or the target of a symbolic link.
+        if !file.metadata().is_ok_and(|metadata| metadata.nlink() == 0 && metadata.len() > SMALL_BYTES) {
             return;
         }
         // Without a thread it all goes at once, when the file is closed.
@@ -88,17 +92,36 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_file_with_another_name_keeps_its_contents() -> io::Result<()> {
+        let dir = tempfile::tempdir()?;
+        let [kept, hard, soft, lone] = ["kept", "hard", "soft", "lone"].map(|name| dir.path().join(name));
+        File::create_new(&kept)?.set_len(2 * SMALL_BYTES)?;
+        fs::hard_link(&kept, &hard)?;
+        std::os::unix::fs::symlink(&kept, &soft)?;
+        let last = File::create_new(&lone)?;
+        last.set_len(2 * SMALL_BYTES)?;
+        for path in [hard, soft, lone] {
+            Doomed::unlink(&path)?;
+        }
+        while last.metadata()?.len() > 0 {
+            thread::yield_now();
+        }
+        assert_eq!(kept.metadata()?.len(), 2 * SMALL_BYTES);
+        Ok(())
+    }
+
+    #[test]
     fn the_name_goes_at_once_and_the_room_when_nobody_reads_any_more() {
         let dir = tempfile::tempdir().expect("a directory");
         let path = dir.path().join("inner").join("large");
         fs::create_dir(dir.path().join("inner")).expect("a directory");
         let file = File::create_new(&path).expect("a file");
-        file.set_len(5 * STEP_BYTES + 1).expect("a length");
+        file.set_len(5 * SMALL_BYTES + 1).expect("a length");
         File::create_new(dir.path().join("inner").join("small")).expect("a file");
         let doomed = Doomed::unlink_all(&dir.path().join("inner"));
         assert_eq!((doomed.len(), fs::read_dir(dir.path()).expect("a listing").count()), (2, 0));
         let len = || file.metadata().expect("metadata").len();
-        assert_eq!(len(), 5 * STEP_BYTES + 1, "whoever has it open still reads it");
+        assert_eq!(len(), 5 * SMALL_BYTES + 1, "whoever has it open still reads it");
         drop(doomed);
         let began = Instant::now();
         while len() > 0 && began.elapsed() < Duration::from_secs(60) {
