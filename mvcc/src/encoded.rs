@@ -87,6 +87,11 @@ impl EncodedKvs {
     }
 }
 
+/// Bytes that a record of `len` bytes takes in a chunk.
+pub(crate) fn framed_len(len: usize) -> usize {
+    1 + varint_len(len as u64) + len
+}
+
 /// Reads a varint that an [`Encoder`] wrote, and its width.
 fn read_varint(bytes: &[u8]) -> Option<(usize, usize)> {
     let width = bytes.iter().position(|byte| *byte < 0x80)? + 1;
@@ -112,7 +117,7 @@ impl Encoder {
 
     /// Appends a record of `len` bytes, which `fill` must append.
     fn push_with(&mut self, len: usize, fill: impl FnOnce(&mut Vec<u8>)) {
-        let whole = 1 + varint_len(len as u64) + len;
+        let whole = framed_len(len);
         if self.open.capacity() - self.open.len() < whole {
             self.rotate(whole);
         }

@@ -72,6 +72,14 @@ impl Store {
     /// # Errors
     /// [`Error::Compacted`] and [`Error::FutureRevision`] for a revision out of reach.
     pub fn hash_kv(&self, revision: i64) -> Result<(KeyValueHash, i64)> {
+        self.hash_kv_with_pauses(revision, &|| {})
+    }
+
+    /// As [`Store::hash_kv`]; calls `pause` between pieces of the work, with no lock held.
+    ///
+    /// # Errors
+    /// As [`Store::hash_kv`].
+    pub fn hash_kv_with_pauses(&self, revision: i64, pause: &dyn Fn()) -> Result<(KeyValueHash, i64)> {
         if revision != 0
             && let Some(known) = self.shared.hashes.find(revision)
         {
@@ -106,7 +114,9 @@ impl Store {
                 Ok(entry.is_some_and(|entry| entry.revision() == seen.revision))
             })?;
             Ok(ControlFlow::Continue(()))
-        })? {}
+        })? {
+            pause();
+        }
         Ok((hasher.finish(), current))
     }
 

@@ -65,9 +65,14 @@ impl Index {
         let leaf = tree.leaf_mut(key);
         let (before, place) = match leaf.search(key) {
             Ok(at) => leaf.put(at, main, sub, leased),
-            Err(_) => {
+            Err(at) => {
                 let entry = Entry { main, version: 1, sub, leased };
-                tree.insert(key, History::new(main, entry));
+                let history = History::new(main, entry);
+                if leaf.is_full() {
+                    tree.insert(key, history);
+                } else {
+                    leaf.insert(at, key, history);
+                }
                 (None, Place { revision: entry.revision(), created: main, version: 1, leased })
             }
         };

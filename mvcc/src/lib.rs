@@ -74,6 +74,7 @@ mod intervals;
 mod key;
 mod leaf;
 mod lease;
+mod lengths;
 mod load;
 mod log;
 mod marks;

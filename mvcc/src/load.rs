@@ -91,19 +91,32 @@ impl Loader {
         let same_key = |a: &Loaded, b: &Loaded| a.head == b.head && key(a) == key(b);
         let runs = self.group.chunk_by(same_key);
         if std::mem::replace(&mut self.begun, true) {
-            for run in runs {
-                let key = key(&run[0]);
-                let leaf = self.tree.leaf_mut(key);
-                match leaf.search(key) {
-                    Ok(at) => extend(leaf, at, run),
-                    Err(_) => self.tree.insert(key, history(run)),
-                }
-            }
+            add_sorted(&mut self.tree, runs.map(|run| (key(&run[0]), run)));
         } else {
             self.tree = Tree::from_sorted(runs.map(|run| (key(&run[0]), history(run))));
         }
         self.group.clear();
         self.arena.clear();
+    }
+}
+
+/// Adds the changes of keys in ascending order, with one descent for all that share a leaf.
+fn add_sorted<'a>(tree: &mut Tree, runs: impl Iterator<Item = (&'a [u8], &'a [Loaded])>) {
+    let mut runs = runs.peekable();
+    while let Some((first, _)) = runs.peek() {
+        let (leaf, end) = tree.leaf_and_end(first);
+        while let Some((key, run)) =
+            runs.next_if(|(key, _)| end.as_ref().is_none_or(|end| *key < end.as_slice()))
+        {
+            match leaf.search(key) {
+                Ok(at) => extend(leaf, at, run),
+                Err(at) if !leaf.is_full() => leaf.insert(at, key, history(run)),
+                Err(_) => {
+                    tree.insert(key, history(run));
+                    break;
+                }
+            }
+        }
     }
 }
 

@@ -13,6 +13,7 @@ use crate::{
     encoded::Encoder,
     history::Place,
     index::{WALK_KEYS, Walk},
+    lengths::Lengths,
     range::Shape,
     read,
     span::{Span, Target},
@@ -100,7 +101,7 @@ impl RangeStream {
     /// # Errors
     /// [`Error::Compacted`] when the revision was compacted meanwhile.
     pub fn next_page(&mut self, keys_max: usize) -> Result<Option<RangePage>> {
-        self.page(keys_max, false)
+        self.page(keys_max, false, None)
     }
 
     /// As [`next_page`](Self::next_page), but no compaction overtakes a stream in key order whose
@@ -109,10 +110,35 @@ impl RangeStream {
     /// # Errors
     /// When the engine fails.
     pub fn next_pinned_page(&mut self, keys_max: usize, pin: &Pin) -> Result<Option<RangePage>> {
-        self.page(keys_max, pin.revision() <= self.at)
+        self.page(keys_max, pin.revision() <= self.at, None)
     }
 
-    fn page(&mut self, keys_max: usize, is_pinned: bool) -> Result<Option<RangePage>> {
+    /// The encoded length of the records that are still to come, and the stream's end; `None` behind the last page.
+    /// The stream stays where it is. `pause` is called between pieces of the work, with no lock held.
+    ///
+    /// # Errors
+    /// As [`next_pinned_page`](Self::next_pinned_page).
+    pub fn measure(&self, pin: &Pin, pause: &dyn Fn()) -> Result<Option<(usize, PageEnd)>> {
+        let shared = &self.store.shared;
+        let is_pinned = pin.revision() <= self.at;
+        let _pin = (!is_pinned).then(|| shared.pins.pin(self.at).ok_or(Error::Compacted)).transpose()?;
+        let (mut ahead, mut lengths, mut bytes) = (self.clone(), Lengths::new(&shared.buffer, pause), 0);
+        while let Some(page) = ahead.page(WALK_KEYS, true, Some(&mut lengths))? {
+            bytes += page.kvs.encoded_len();
+            if let Some(end) = page.end {
+                return Ok(Some((bytes + lengths.total()?, end)));
+            }
+            pause();
+        }
+        Ok(None)
+    }
+
+    fn page(
+        &mut self,
+        keys_max: usize,
+        is_pinned: bool,
+        lengths: Option<&mut Lengths<'_>>,
+    ) -> Result<Option<RangePage>> {
         if self.done {
             return Ok(None);
         }
@@ -137,7 +163,7 @@ impl RangeStream {
             }
         };
         let wanted = if request.count_only { 0 } else { keys_max.max(1).min(self.left) };
-        let (kvs, next_key) = self.fetch(span, wanted)?;
+        let (kvs, next_key) = self.fetch(span, wanted, lengths)?;
         let taken = kvs.len();
         self.left -= taken;
         self.count += taken as i64;
@@ -161,8 +187,13 @@ impl RangeStream {
         Ok(Sorted { pieces: answer.kvs.into_pieces().collect(), end })
     }
 
-    /// Up to `wanted` records from the start of `span`, and the next live key.
-    fn fetch(&self, span: Span<'_>, wanted: usize) -> Result<(EncodedKvs, Option<Bytes>)> {
+    /// Up to `wanted` records from the start of `span`, and the next live key. With `lengths`, stored records are only noted there.
+    fn fetch(
+        &self,
+        span: Span<'_>,
+        wanted: usize,
+        mut lengths: Option<&mut Lengths<'_>>,
+    ) -> Result<(EncodedKvs, Option<Bytes>)> {
         let shared = &self.store.shared;
         let shape = Shape::of(&self.request);
         let mut walk = Walk::new(&shared.index, span, self.at, false);
@@ -182,8 +213,12 @@ impl RangeStream {
                 }
                 ControlFlow::Continue(())
             });
-            encoder.expect(revisions.len());
-            read::fetch(&shared.buffer, &revisions, &mut |_, record| shape.push(&mut encoder, record))?;
+            if let Some(lengths) = &mut lengths {
+                lengths.add(&revisions)?;
+            } else {
+                encoder.expect(revisions.len());
+                read::fetch(&shared.buffer, &revisions, &mut |_, record| shape.push(&mut encoder, record))?;
+            }
             if !goes_on || next_key.is_some() {
                 return Ok((encoder.finish(), next_key));
             }

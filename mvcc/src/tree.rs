@@ -39,6 +39,12 @@ impl Tree {
         leaves.next_back().expect("the first bound is below every key").1
     }
 
+    /// As [`Tree::leaf_mut`], with the bound of the next leaf.
+    pub(crate) fn leaf_and_end(&mut self, key: &[u8]) -> (&mut Leaf, Option<Key>) {
+        let end = self.leaves_behind(key).next().map(|(bound, _)| bound.clone());
+        (self.leaf_mut(key), end)
+    }
+
     /// The leaves behind the one of `key`, with their bounds.
     pub(crate) fn leaves_behind(&self, key: &[u8]) -> impl Iterator<Item = (&Key, &Leaf)> {
         let leaves = self.leaves.range::<[u8], _>((Bound::Excluded(key), Bound::Unbounded));
@@ -59,12 +65,12 @@ impl Tree {
 
     /// Adds a key that is not there.
     pub(crate) fn insert(&mut self, key: &[u8], history: History) {
-        let leaf = self.leaf_mut(key);
+        let mut leaf = self.leaf_mut(key);
         if leaf.is_full() {
             let (bound, right) = leaf.split(key);
             self.leaves.insert(Key::new(&bound), Box::new(right));
+            leaf = self.leaf_mut(key);
         }
-        let leaf = self.leaf_mut(key);
         let at = leaf.count_below(key);
         leaf.insert(at, key, history);
     }

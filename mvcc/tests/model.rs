@@ -328,6 +328,9 @@ impl Test {
             Ok(stream) => stream,
             Err(error) => return assert_eq!(Err(common::words(error)), whole.map(drop)),
         };
+        let pin = self.world.store.pin(stream.read_revision());
+        let measured = pin.and_then(|pin| stream.measure(&pin, &|| {})).map_err(common::words);
+        let mut bytes = 0;
         loop {
             let page = match stream.next_page(keys).map_err(common::words) {
                 Ok(page) => page.expect("the last page says that it is"),
@@ -335,7 +338,9 @@ impl Test {
             };
             assert!(sorted || page.kvs.len() <= keys);
             kvs.extend(page.kvs.decode().expect("well-formed"));
+            bytes += page.kvs.encoded_len();
             if let Some(end) = page.end {
+                assert_eq!(measured, Ok(Some((bytes, end))));
                 let whole = whole.expect("the stream could be read");
                 assert_eq!((&kvs, end.count, end.more), (&whole.kvs, whole.count, whole.more));
                 assert_eq!(Some(end.revision), whole.header.map(|header| header.revision));
