@@ -30,19 +30,19 @@ mod replay;
 mod segments;
 mod settle;
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 
 use encode::Encoder;
 pub use error::WalError;
 use error::io_error;
-use name::{SegmentName, list_segments};
+use name::{SegmentName, list_segments, parent, with_suffix};
 pub use options::WalOptions;
 pub use replay::Replay;
 use segments::Segments;
 use settle::{keep_broken, settle};
 
-use crate::disk::{Disk, Open};
+use crate::disk::{Disk, DiskFile, Open};
 use crate::pb::{raftpb, walpb};
 
 /// How much may wait in the buffer for a sync before it is written out without one.
@@ -287,6 +287,15 @@ impl Wal {
     /// # Errors
     /// [`WalError::Io`]. The log stays usable.
     pub fn purge(&mut self, keep_files: usize) -> Result<usize, WalError> {
+        self.unlink_old(keep_files).map(|files| files.len())
+    }
+
+    /// As [`Wal::purge`], but returns the removed files still open. Closing one frees its blocks, which can take tens of
+    /// milliseconds and may be left to another thread.
+    ///
+    /// # Errors
+    /// As [`Wal::purge`].
+    pub fn unlink_old(&mut self, keep_files: usize) -> Result<Vec<Box<dyn DiskFile>>, WalError> {
         self.segments.purge(keep_files)
     }
 
@@ -375,19 +384,5 @@ fn committing(record: &walpb::Snapshot, state: raftpb::HardState) -> raftpb::Har
         term: Some(state.term().max(record.term())),
         vote: Some(if known { state.vote() } else { 0 }),
         commit: Some(record.index()),
-    }
-}
-
-fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
-    let mut name = path.as_os_str().to_owned();
-    name.push(suffix);
-    name.into()
-}
-
-/// The directory that holds `path`'s name.
-fn parent(path: &Path) -> PathBuf {
-    match path.parent() {
-        Some(parent) if !parent.as_os_str().is_empty() => parent.to_owned(),
-        _ => PathBuf::from("."),
     }
 }

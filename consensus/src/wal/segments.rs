@@ -118,22 +118,21 @@ impl Segments {
         self.held.drain(..keep_from);
     }
 
-    pub(super) fn purge(&mut self, keep_files: usize) -> Result<usize, WalError> {
+    pub(super) fn purge(&mut self, keep_files: usize) -> Result<Vec<Box<dyn DiskFile>>, WalError> {
         let names = list_segments(self.disk.as_ref(), &self.dir)?;
         let oldest_held = self.held.first().map_or(0, |segment| segment.name.sequence);
         let surplus = names.len().saturating_sub(keep_files);
-        let mut removed = 0;
+        let mut removed = Vec::new();
         for name in names.into_iter().take(surplus).take_while(|name| name.sequence < oldest_held) {
             let path = self.dir.join(name.file_name());
             match self.disk.open(&path, Open::Write) {
                 // A reader has it locked; the ones after it must stay too, or there would be a gap.
                 Err(error) if error.kind() == std::io::ErrorKind::WouldBlock => break,
-                other => drop(other.map_err(io_error("lock", &path))?),
+                other => removed.push(other.map_err(io_error("lock", &path))?),
             }
             self.disk.remove_file(&path).map_err(io_error("remove", &path))?;
-            removed += 1;
         }
-        if removed > 0 {
+        if !removed.is_empty() {
             self.disk.sync_dir(&self.dir).map_err(io_error("sync", &self.dir))?;
         }
         Ok(removed)

@@ -98,6 +98,17 @@ fn segments_left_by_an_earlier_run_are_purged_too() {
 }
 
 #[test]
+fn unlinked_segments_are_returned_open() {
+    let disk = MemDisk::new();
+    let mut wal = long_log(&disk, 60);
+    let before = segments(&disk).len();
+    wal.release_to(50);
+    let files = wal.unlink_old(before - 2).unwrap();
+    assert_eq!((files.len(), segments(&disk).len()), (2, before - 2));
+    assert!(files.iter().all(|file| file.len().unwrap() >= 4096));
+}
+
+#[test]
 fn a_missing_segment_is_named() {
     let disk = MemDisk::new();
     drop(long_log(&disk, 40));

@@ -6,17 +6,11 @@ use crate::{
     raw::{self, ReadTxn},
 };
 use lmdb::Error as Code;
+use oxetcd_pace::SyncPace;
 use oxetcd_storage::Result;
-use std::time::{Duration, Instant};
-
-/// Longest rest between two flushes: on a device that is slow anyhow, rests would only add to it.
-const REST_MAX: Duration = Duration::from_millis(50);
-/// Bytes after which the copy is flushed. All at once at the end would be a second of writing, and other users of the
-/// device, above all the WAL, would wait for it.
-const FLUSH_BYTES: usize = 4 << 20;
 
 /// Bytes of records a write transaction takes. LMDB keeps the memory for their pages until it is closed.
-const CHUNK_BYTES: usize = 1 << 20;
+const CHUNK_BYTES: usize = 256 << 10;
 
 /// Records in one piece of memory.
 #[derive(Default)]
@@ -32,7 +26,7 @@ struct Chunk {
 pub(crate) fn copy(old: &Env, txn: &ReadTxn, new: &Env, map_limit_bytes: u64) -> Result<()> {
     // Its commits need no sync: the file is not read before it is renamed into place.
     new.set_sync(false)?;
-    let (mut chunk, mut unflushed_bytes) = (Chunk::default(), 0);
+    let (mut chunk, mut pace) = (Chunk::default(), SyncPace::default());
     for part in Part::all() {
         let mut records = old.walk(txn, part, b"")?;
         while let Some((key, value)) = records.next().map_err(|code| old.error(code))? {
@@ -40,25 +34,14 @@ pub(crate) fn copy(old: &Env, txn: &ReadTxn, new: &Env, map_limit_bytes: u64) ->
             chunk.bytes.extend_from_slice(value);
             chunk.lengths.push((key.len(), value.len()));
             if chunk.bytes.len() >= CHUNK_BYTES {
-                unflushed_bytes += chunk.bytes.len();
+                let bytes = chunk.bytes.len();
                 chunk.write(new, part, map_limit_bytes)?;
-            }
-            if unflushed_bytes >= FLUSH_BYTES {
-                unflushed_bytes = 0;
-                flush(new)?;
+                pace.sync_and_rest(bytes, || new.sync())?;
             }
         }
         chunk.write(new, part, map_limit_bytes)?;
     }
     new.sync()
-}
-
-/// Flushes, and leaves the device to others for as long as that took.
-fn flush(new: &Env) -> Result<()> {
-    let began = Instant::now();
-    new.sync()?;
-    std::thread::sleep(began.elapsed().min(REST_MAX));
-    Ok(())
 }
 
 impl Chunk {

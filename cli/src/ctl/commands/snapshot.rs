@@ -9,6 +9,7 @@ use crate::{
     progress,
 };
 use oxetcd_client::Client;
+use oxetcd_pace::SyncPace;
 use std::{
     ffi::OsString,
     fs::{self, File},
@@ -94,7 +95,7 @@ async fn fetch(session: &Session, limited: bool, path: &Path) -> Result<String, 
     let start = Instant::now();
     tracing::info!(path = %part.path.display(), "created temporary db file");
     tracing::info!(endpoint, "fetching snapshot");
-    let (size, version) = download(&client, &part.file).await?;
+    let (size, version) = download(&client, &part).await?;
     if size % PAGE_BYTES != CHECKSUM_BYTES {
         return Err(format!("sha256 checksum not found [bytes: {size}]"));
     }
@@ -108,12 +109,12 @@ async fn fetch(session: &Session, limited: bool, path: &Path) -> Result<String, 
     Ok(version)
 }
 
-async fn download(client: &Client, mut file: &File) -> Result<(u64, String), String> {
+async fn download(client: &Client, part: &Part) -> Result<(u64, String), String> {
     let text = |error: oxetcd_client::Error| error.to_string();
     let mut pieces = client.snapshot().await.map_err(text)?;
     tracing::info!("opened snapshot stream; downloading");
     let (mut size, mut version) = (0, None);
-    let mut bar = None;
+    let (mut bar, mut file, mut pace) = (None, &part.file, SyncPace::default());
     loop {
         // Whatever goes wrong after the first piece goes wrong while writing, from the user's point of view.
         let piece = pieces.next().await.map_err(|error| match version {
@@ -129,6 +130,11 @@ async fn download(client: &Client, mut file: &File) -> Result<(u64, String), Str
         let total = piece.remaining_bytes.saturating_add(length + CHECKSUM_BYTES);
         bar.get_or_insert_with(|| progress::known_bytes(total)).inc(length);
         file.write_all(&piece.blob).map_err(|error| format!("could not write snapshot: {error}"))?;
+        if part.is_temporary {
+            // The disk is often the member's own.
+            pace.sync_if_due(piece.blob.len(), || file.sync_data())
+                .map_err(|error| format!("could not fsync snapshot: {error}"))?;
+        }
         size += length;
         version.get_or_insert(piece.version);
     }

@@ -6,6 +6,7 @@ use bytes::{Bytes, BytesMut};
 use http_body::Body;
 use http_body_util::BodyExt;
 use oxetcd_consensus::raftpb::{Message, MessageType};
+use oxetcd_pace::SyncPace;
 use std::{
     fmt, io,
     path::{Path, PathBuf},
@@ -19,7 +20,7 @@ use tokio::{
 };
 
 /// Collected before it is written.
-const WRITE_BYTES: usize = 1 << 20;
+const WRITE_BYTES: usize = 256 << 10;
 
 /// Why a snapshot was not taken.
 pub(crate) enum Refusal {
@@ -45,7 +46,7 @@ pub(crate) struct Saved {
     pub(crate) bytes: u64,
     /// From its first byte to its name.
     pub(crate) took: Duration,
-    /// The part of it that waited for the device.
+    /// The last sync.
     pub(crate) sync: Duration,
 }
 
@@ -143,7 +144,7 @@ where
     let begun = Instant::now();
     let (mut file, unfinished) = create(path.parent().unwrap_or(Path::new("."))).await?;
     let mut bytes = rest.len() as u64;
-    let mut waiting = rest;
+    let (mut waiting, mut pace) = (rest, SyncPace::default());
     loop {
         let next = input.next().await?;
         if let Some(data) = &next {
@@ -152,6 +153,12 @@ where
         }
         if waiting.len() >= WRITE_BYTES || next.is_none() {
             file.write_all(&waiting).await?;
+            if pace.wrote(waiting.len()) {
+                file.flush().await?;
+                let syncing = Instant::now();
+                file.sync_data().await?;
+                pace.synced(syncing.elapsed());
+            }
             waiting.clear();
         }
         if next.is_none() {

@@ -1,6 +1,7 @@
 //! New files without a free page: an empty database, or the copy that a defragmentation makes.
 
 use crate::{LockedFile, Reader, Result, SeekWriter};
+use oxetcd_pace::SyncPace;
 use oxetcd_storage::Table;
 use std::{
     collections::BTreeSet,
@@ -9,18 +10,15 @@ use std::{
     ops::ControlFlow,
     os::unix::fs::OpenOptionsExt,
     path::Path,
-    time::{Duration, Instant},
 };
 
-/// Bytes between two syncs. A sync of the write-ahead log waits behind whatever the device has queued.
-const SYNC_BYTES: usize = 4 << 20;
-/// Longest rest behind a sync.
-const REST_MAX: Duration = Duration::from_millis(50);
+/// Most bytes of one write: the pace is checked between two.
+const WRITE_BYTES: usize = 256 << 10;
 
 /// Writes every table and all buckets of `source`, those of other programs included, to `path`, durably.
 pub(super) fn write(path: &Path, source: Option<&Reader<&LockedFile>>) -> Result<LockedFile> {
     let file = OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(path)?;
-    let mut writer = SeekWriter::new(Paced { file: &file, unsynced_bytes: 0 })?;
+    let mut writer = SeekWriter::new(Paced { file: &file, pace: SyncPace::default() })?;
     let found = source.map(Reader::buckets).transpose()?.unwrap_or_default();
     let tables = Table::ALL.map(|table| table.name().as_bytes());
     for name in found.iter().map(Vec::as_slice).chain(tables).collect::<BTreeSet<_>>() {
@@ -41,19 +39,13 @@ pub(super) fn write(path: &Path, source: Option<&Reader<&LockedFile>>) -> Result
 /// A file that is synced in small pieces, and leaves the device to others half of the time.
 struct Paced<'a> {
     file: &'a File,
-    unsynced_bytes: usize,
+    pace: SyncPace,
 }
 
 impl Write for Paced<'_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let written = self.file.write(bytes)?;
-        self.unsynced_bytes += written;
-        if self.unsynced_bytes >= SYNC_BYTES {
-            self.unsynced_bytes = 0;
-            let began = Instant::now();
-            self.file.sync_data()?;
-            std::thread::sleep(began.elapsed().min(REST_MAX));
-        }
+        let written = self.file.write(&bytes[..bytes.len().min(WRITE_BYTES)])?;
+        self.pace.sync_and_rest(written, || self.file.sync_data())?;
         Ok(written)
     }
 
