@@ -7,21 +7,33 @@ use super::{
     Identity,
     coalesce::OpenRequests,
     connection::{Connection, Remote},
+    executor::Executor,
     half_close::HalfClose,
     handshake::shake_hands,
     listener::Listener,
 };
-use futures::{FutureExt, future::BoxFuture};
-use hyper::{Request, Response, body::Incoming};
+use futures::{FutureExt, TryFutureExt, future::BoxFuture};
+use hyper::{
+    Request, Response,
+    body::Incoming,
+    header::{CONTENT_TYPE, DATE},
+};
 use hyper_util::{
-    rt::{TokioExecutor, TokioIo, TokioTimer},
+    rt::{TokioIo, TokioTimer},
     server::{
         conn::auto,
         graceful::{GracefulShutdown, Watcher},
     },
 };
 use oxetcd_tls::{ServerTls, TlsStream};
-use std::{convert::Infallible, future::Future, io, pin::Pin, sync::Arc, time::Duration};
+use std::{
+    convert::Infallible,
+    future::Future,
+    io,
+    pin::Pin,
+    sync::Arc,
+    time::{Duration, SystemTime},
+};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_util::sync::CancellationToken;
 use tonic::body::Body;
@@ -98,7 +110,6 @@ async fn accept(
     limits: ConnectionLimits,
     stop: CancellationToken,
 ) {
-    let builder = Arc::new(builder(limits));
     let graceful = GracefulShutdown::new();
     loop {
         let accepted = tokio::select! {
@@ -112,8 +123,7 @@ async fn accept(
                 continue;
             }
         };
-        let attendant =
-            Attendant { builder: builder.clone(), handler: handler.clone(), watcher: graceful.watcher() };
+        let attendant = Attendant { limits, handler: handler.clone(), watcher: graceful.watcher() };
         let (tls, may_be_plain, stop) = (listener.tls.clone(), listener.plain, stop.clone());
         tokio::spawn(async move {
             let remote = connection.remote();
@@ -158,7 +168,7 @@ async fn greet(
 
 /// Serves one connection.
 struct Attendant {
-    builder: Arc<auto::Builder<TokioExecutor>>,
+    limits: ConnectionLimits,
     handler: Erased,
     watcher: Watcher,
 }
@@ -170,26 +180,39 @@ impl Attendant {
         S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
     {
         let (handler, open) = (self.handler, OpenRequests::default());
-        let counter = open.clone();
+        let executor = Executor::default();
+        let builder = builder(self.limits, executor.clone());
+        let (counter, arrivals) = (open.clone(), executor.clone());
         let service = hyper::service::service_fn(move |mut request: Request<Incoming>| {
             if let Some(identity) = &identity {
                 request.extensions_mut().insert(identity.clone());
             }
-            counter.count(handler(request, remote))
+            arrivals.expect(request.uri().path());
+            counter.count(handler(request, remote).map_ok(dated))
         });
         let connection =
-            self.builder.serve_connection_with_upgrades(TokioIo::new(HalfClose::new(stream)), service);
-        if let Err(error) = open.drive(self.watcher.watch(connection).boxed()).await {
+            builder.serve_connection_with_upgrades(TokioIo::new(HalfClose::new(stream)), service);
+        if let Err(error) = open.drive(executor.drive(self.watcher.watch(connection).boxed()).boxed()).await {
             tracing::debug!(error = %error, "connection ended");
         }
     }
 }
 
-fn builder(limits: ConnectionLimits) -> auto::Builder<TokioExecutor> {
-    let mut builder = auto::Builder::new(TokioExecutor::new());
+/// Adds the `Date` header, except to gRPC responses: etcd's have none.
+fn dated(mut response: Response<Body>) -> Response<Body> {
+    let is_grpc = response.headers().get(CONTENT_TYPE).is_some_and(|kind| kind == "application/grpc");
+    if !is_grpc && let Ok(date) = httpdate::fmt_http_date(SystemTime::now()).try_into() {
+        response.headers_mut().entry(DATE).or_insert(date);
+    }
+    response
+}
+
+fn builder(limits: ConnectionLimits, executor: Executor) -> auto::Builder<Executor> {
+    let mut builder = auto::Builder::new(executor);
     builder
         .http2()
         .timer(TokioTimer::new())
+        .auto_date_header(false)
         .max_concurrent_streams(limits.max_concurrent_streams)
         .max_header_list_size(HEADER_BYTES)
         .initial_stream_window_size(STREAM_WINDOW_BYTES)
@@ -231,7 +254,9 @@ mod tests {
             keepalive_timeout: GRACE,
         };
         let service = hyper::service::service_fn(|_| async { io::Result::Ok(Response::new(String::new())) });
-        tokio::spawn(builder(limits).serve_connection(TokioIo::new(server), service).into_owned());
+        tokio::spawn(
+            builder(limits, Executor::default()).serve_connection(TokioIo::new(server), service).into_owned(),
+        );
         for _ in 0..2 {
             client.write_all(b"GET / HTTP/1.1\r\nHost: localhost\r\n\r\n").await?;
             let mut answer = Vec::with_capacity(4096);

@@ -4,6 +4,7 @@
 //! same form with the status in trailers. That is read and written here directly; an answer may be several
 //! buffers, so that a large one never exists twice.
 
+use super::Burst;
 use crate::status;
 use bytes::{BufMut, Bytes, BytesMut};
 use http_body_util::BodyExt;
@@ -106,7 +107,13 @@ impl Reply {
 
     /// The answer of a call that went well.
     pub fn into_response(self) -> http::Response<Body> {
-        respond(Frames { only: Some(self.first), rest: self.rest, later: self.later, done: false })
+        respond(Frames {
+            only: Some(self.first),
+            rest: self.rest,
+            later: self.later,
+            burst: Burst::default(),
+            done: false,
+        })
     }
 }
 
@@ -122,6 +129,7 @@ struct Frames {
     only: Option<Bytes>,
     rest: VecDeque<Bytes>,
     later: Option<mpsc::Receiver<Result<Vec<Bytes>, Status>>>,
+    burst: Burst,
     done: bool,
 }
 
@@ -133,6 +141,9 @@ impl http_body::Body for Frames {
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<http_body::Frame<Bytes>, Status>>> {
+        if !self.rest.is_empty() {
+            ready!(self.burst.poll_yield(context));
+        }
         while self.only.is_none()
             && self.rest.is_empty()
             && let Some(later) = &mut self.later
@@ -143,6 +154,7 @@ impl http_body::Body for Frames {
             }
         }
         if let Some(frame) = self.only.take().or_else(|| self.rest.pop_front()) {
+            self.burst.add(frame.len());
             return Poll::Ready(Some(Ok(http_body::Frame::data(frame))));
         }
         if std::mem::replace(&mut self.done, true) {
