@@ -5,6 +5,16 @@ programs=$(realpath "${1:?folder of programs}") out=$(realpath -m "${2:?folder f
 suite=$(realpath "${SUITES:?folder of robustness.test}/robustness.test")
 mkdir -p "$out"
 cd "${REFERENCE:?source tree of etcd}/tests/robustness"
+# A downgrade stops members cleanly, which logs lease checkpoints. The suite's reader of the WAL panics at those.
+if [ -e "$programs/etcd-last-release" ]; then
+    wrapped=$(mktemp -d)
+    trap 'rm -rf "$wrapped"' EXIT
+    ln -s "$programs"/* "$wrapped"
+    rm "$wrapped/etcd"
+    printf '#!/usr/bin/env bash\nexec %q "$@" --feature-gates=LeaseCheckpoint=false\n' "$programs/etcd" >"$wrapped/etcd"
+    chmod +x "$wrapped/etcd"
+    programs=$wrapped
+fi
 status=0
 for round in $(seq "${3:?number of rounds}"); do
     scratch=$(mktemp -d)

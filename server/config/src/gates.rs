@@ -52,9 +52,6 @@ impl Gate {
     }
 }
 
-const CHECKPOINTS: &str =
-    "what is left of leases is always written down here, and always kept over a restart";
-
 const ALL_ALPHA: &str = "AllAlpha";
 const ALL_BETA: &str = "AllBeta";
 
@@ -69,9 +66,13 @@ pub const GATES: &[Gate] = &[
     gate("FastLeaseKeepAlive", Stage::Beta, "Renew leases without waiting for entries to be applied.")
         .but("a renewal touches nothing but the leader's clock here, and never waits"),
     gate("InitialCorruptCheck", Stage::Alpha, "Compare data with the other members before serving.").on(),
-    gate("LeaseCheckpoint", Stage::Alpha, "Write down what is left of leases.").but(CHECKPOINTS),
+    gate(
+        "LeaseCheckpoint",
+        Stage::Alpha,
+        "Write down what is left of leases. Done here unless the gate is set to false.",
+    ),
     gate("LeaseCheckpointPersist", Stage::Alpha, "Keep what is left of leases over a restart.")
-        .but(CHECKPOINTS),
+        .but("what is written down of leases is always kept over a restart"),
     gate("PriorityRequest", Stage::Alpha, "Admit lease revocations, compactions and alarms under overload.")
         .but("these requests are always admitted"),
     gate(
@@ -98,6 +99,7 @@ pub const GATES: &[Gate] = &[
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct FeatureGates {
     gates: BTreeMap<&'static str, bool>,
+    checkpoints_disabled: bool,
     console_disabled: bool,
     stop_export_timeout: Option<Duration>,
 }
@@ -123,6 +125,9 @@ impl FeatureGates {
             let gate = GATES.iter().find(|gate| gate.name == name);
             let gate = gate.ok_or_else(|| format!("unrecognized feature gate: {name}"))?;
             next.gates.insert(gate.name, on);
+            if name == "LeaseCheckpoint" {
+                next.checkpoints_disabled = !on;
+            }
         }
         next.spread();
         *self = next;
@@ -143,6 +148,11 @@ impl FeatureGates {
     pub fn enabled(&self, name: &str) -> bool {
         let default = || GATES.iter().any(|gate| gate.name == name && gate.default);
         self.gates.get(name).copied().unwrap_or_else(default)
+    }
+
+    /// Whether a leader logs the remaining TTLs of leases: unless `LeaseCheckpoint` is switched off by name.
+    pub fn lease_checkpoints(&self) -> bool {
+        !self.checkpoints_disabled
     }
 
     /// An operator who has running members compared more than once a minute asks for etcd's way: a damaged member starts

@@ -122,6 +122,7 @@ fn share(
         peer_client: PeerClient::new(dialer.clone()),
         shutdown: Shutdown::default(),
         logins,
+        checkpoints_leases: config.features.lease_checkpoints(),
         admission: Default::default(),
         snapshot_wanted: Default::default(),
         metrics,

@@ -1,5 +1,9 @@
-//! A member that is told to stop before it serves: it waits for others that do not come.
+//! What a member does when it is told to stop.
 
+use crate::support::Server;
+use oxetcd_api::etcdserverpb::InternalRaftRequest;
+use oxetcd_consensus::{Wal, disk::OsDisk};
+use prost::Message;
 use std::{
     io::{BufRead as _, BufReader},
     net::TcpListener,
@@ -48,5 +52,24 @@ fn a_member_that_still_waits_for_others_can_be_stopped() {
         }
         let log = log.join().expect("the log is read");
         assert!(status.is_some_and(|status| status.success()), "{signal}: {status:?}: {log:#?}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn leases_are_written_down_unless_the_gate_is_switched_off_by_name() {
+    for (gates, is_written) in [("AllAlpha=false", true), ("LeaseCheckpoint=false", false)] {
+        let dir = tempfile::tempdir().unwrap();
+        let server = Server::start(dir.path(), &["--feature-gates", gates]);
+        let mut client = etcd_client::Client::connect([server.url()], None).await.unwrap();
+        let id = client.lease_grant(3600, None).await.unwrap().id();
+        while client.lease_time_to_live(id, None).await.unwrap().ttl() > 3597 {
+            tokio::time::sleep(std::time::Duration::from_millis(50)).await;
+        }
+        drop(client);
+        assert!(server.terminate().success());
+        let log = Wal::read_newest(&OsDisk, &dir.path().join("member/wal")).unwrap();
+        let mut requests =
+            log.entries.iter().filter_map(|entry| InternalRaftRequest::decode(entry.data()).ok());
+        assert_eq!(requests.any(|request| request.lease_checkpoint.is_some()), is_written, "{gates}");
     }
 }

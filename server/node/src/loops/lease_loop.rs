@@ -123,6 +123,9 @@ impl LeaseLoop {
         if machine.v2().lock().has_ttl_keys() {
             self.expire_v2(term);
         }
+        if !self.shared.checkpoints_leases {
+            return;
+        }
         // Locked until it is on its way: a renewal takes it back, and must come after it in the log.
         let mut book = machine.leases().lock();
         let due = book.checkpoint_due(now_ms, CHECKPOINTS_PER_ENTRY);
@@ -158,7 +161,7 @@ fn checkpoint(checkpoints: Vec<LeaseCheckpoint>) -> InternalRaftRequest {
 pub async fn write_leases_down(shared: &Shared, timeout: Duration) {
     let now_ms = shared.clock.now_ms();
     let seen = shared.leadership.seen();
-    if seen.leader != shared.member_id {
+    if seen.leader != shared.member_id || !shared.checkpoints_leases {
         return;
     }
     let due = {

@@ -55,7 +55,9 @@ pub struct Shared {
     /// What is counted and measured.
     pub metrics: Arc<Metrics>,
     /// Who may take how much.
-    pub(crate) admission: Admission,
+    pub(crate) admission: Arc<Admission>,
+    /// Whether this member logs the remaining TTLs of leases while it leads.
+    pub(crate) checkpoints_leases: bool,
     /// Tokens and passwords of users.
     pub(crate) logins: Logins,
     /// Room that the engine took when it was last measured.
