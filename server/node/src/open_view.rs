@@ -3,9 +3,13 @@
 //! Engines retain the data of an open view, so a long-lived one costs disk space. Metrics therefore report how many are
 //! open, and for how long.
 
+use crate::{
+    admission::{Admission, Pacer},
+    state::Shared,
+};
 use oxetcd_datadir::Export;
 use oxetcd_metrics::Metrics;
-use oxetcd_storage::Buffer;
+use oxetcd_storage::{Buffer, Checkpoint, Table, Visit};
 use prometheus::{Histogram, IntGauge};
 use std::{ops::Deref, sync::Arc, time::Instant};
 
@@ -25,8 +29,26 @@ impl OpenView {
     /// # Errors
     /// When the engine fails.
     pub fn of(buffer: &Arc<Buffer>, metrics: &Metrics) -> oxetcd_storage::Result<OpenView> {
+        OpenView::over(buffer.checkpoint()?, buffer, metrics)
+    }
+
+    /// A view of the member's state whose scans pause while the member serves requests.
+    ///
+    /// # Errors
+    /// When the engine fails.
+    pub fn paced(member: &Shared) -> oxetcd_storage::Result<OpenView> {
+        let buffer = member.machine().buffer().clone();
+        let paced = Paced { checkpoint: buffer.checkpoint()?, admission: member.admission.clone() };
+        OpenView::over(Box::new(paced), &buffer, member.metrics())
+    }
+
+    fn over(
+        checkpoint: Box<dyn Checkpoint>,
+        buffer: &Arc<Buffer>,
+        metrics: &Metrics,
+    ) -> oxetcd_storage::Result<OpenView> {
         let began = Instant::now();
-        let export = Export::new(buffer.checkpoint()?)?;
+        let export = Export::new(checkpoint)?;
         let (open, times) = (metrics.mvcc.open_reads.clone(), metrics.disk.backend_snapshot.clone());
         open.inc();
         Ok(OpenView { export, _buffer: buffer.clone(), open, times, began })
@@ -45,5 +67,26 @@ impl Drop for OpenView {
     fn drop(&mut self) {
         self.open.dec();
         self.times.observe(self.began.elapsed().as_secs_f64());
+    }
+}
+
+struct Paced {
+    checkpoint: Box<dyn Checkpoint>,
+    admission: Arc<Admission>,
+}
+
+impl Checkpoint for Paced {
+    fn scan(&self, table: Table, from: &[u8], visit: &mut Visit<'_>) -> oxetcd_storage::Result<()> {
+        /// Read between two looks at the pace, each of which is a system call.
+        const STRIDE_BYTES: usize = 32 << 10;
+        let (pacer, mut bytes) = (Pacer::begin(&self.admission), 0);
+        self.checkpoint.scan(table, from, &mut |key, value| {
+            bytes += key.len() + value.len();
+            if bytes >= STRIDE_BYTES {
+                bytes = 0;
+                pacer.pause();
+            }
+            visit(key, value)
+        })
     }
 }

@@ -17,9 +17,13 @@ pub(crate) use permits::{Permit, Permits};
 
 use crate::net::Remote;
 use oxetcd_api::etcdserverpb::InternalRaftRequest;
-use std::sync::{
-    Arc,
-    atomic::{AtomicU64, Ordering},
+use parking_lot::Mutex;
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
+    time::{Duration, Instant},
 };
 
 /// Long answers that are put together at the same time.
@@ -31,11 +35,20 @@ const PLACES_PER_CLIENT: usize = 1;
 pub struct Admission {
     turns: Arc<Permits<Remote>>,
     calls: AtomicU64,
+    /// The origin of the pacers' clock.
+    began: Instant,
+    /// When a pacer last saw new calls.
+    calls_seen: Mutex<Option<Duration>>,
 }
 
 impl Default for Admission {
     fn default() -> Self {
-        Admission { turns: Arc::new(Permits::new(PLACES, PLACES_PER_CLIENT)), calls: AtomicU64::new(0) }
+        Admission {
+            turns: Arc::new(Permits::new(PLACES, PLACES_PER_CLIENT)),
+            calls: AtomicU64::new(0),
+            began: Instant::now(),
+            calls_seen: Mutex::default(),
+        }
     }
 }
 

@@ -23,7 +23,7 @@ const PRESENT: Duration = Duration::from_millis(20);
 /// No rest is longer.
 const REST_MAX: Duration = Duration::from_millis(5);
 /// So much rest beyond what was due counts for the work that follows.
-const CREDIT_MAX: Duration = Duration::from_millis(2);
+const CREDIT_MAX: Duration = Duration::from_micros(500);
 
 /// A moment of a thread.
 #[derive(Clone, Copy, Debug, Default)]
@@ -74,22 +74,23 @@ impl Pace {
 /// A pace by the clock, for a thread that may sleep.
 pub struct Pacer<'a> {
     admission: &'a Admission,
-    began: Instant,
     pace: RefCell<Pace>,
 }
 
 impl<'a> Pacer<'a> {
     /// Work of this thread that begins now.
     pub fn begin(admission: &'a Admission) -> Self {
-        let began = Instant::now();
-        let pace = RefCell::new(Pace::begin(moment(began), admission.calls()));
-        Pacer { admission, began, pace }
+        // Work that comes in many short parts would otherwise begin each as if it were alone.
+        let called = *admission.calls_seen.lock();
+        let pace = RefCell::new(Pace { called, ..Pace::begin(moment(admission.began), admission.calls()) });
+        Pacer { admission, pace }
     }
 
     /// To be called every few dozen microseconds of work. Sleeps when it is time to.
     pub fn pause(&self) {
-        let rest = self.pace.borrow_mut().rest(moment(self.began), || self.admission.calls());
+        let rest = self.pace.borrow_mut().rest(moment(self.admission.began), || self.admission.calls());
         if let Some(rest) = rest {
+            *self.admission.calls_seen.lock() = self.pace.borrow().called;
             std::thread::sleep(rest);
         }
     }

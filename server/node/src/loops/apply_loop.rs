@@ -88,6 +88,8 @@ impl ApplyLoop {
     }
 
     fn apply(&mut self, entries: Vec<Entry>, changes: Vec<Decided>) -> Result<(), MemberError> {
+        // A follower is busy even if no client calls it.
+        self.shared.admission.called();
         let mut changes = changes.into_iter();
         let mut entries = entries.into_iter().peekable();
         while entries.peek().is_some() {

@@ -1,7 +1,7 @@
 //! The compaction loop: removes superseded records in small batches with pauses between, so that requests are not
 //! delayed.
 
-use crate::{MemberError, state::Shared};
+use crate::{MemberError, admission::Pacer, state::Shared};
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, unbounded};
 use oxetcd_machine::Machine;
 use oxetcd_mvcc::{Compaction, Progress};
@@ -12,6 +12,11 @@ use std::{
     thread::JoinHandle,
     time::{Duration, Instant, SystemTime, UNIX_EPOCH},
 };
+
+/// Records between two looks at the pace.
+const SLICE_RECORDS: usize = 100;
+/// A batch with so many removals is committed by itself. Left to the commit loop, those of ten batches would reach the disk at once.
+const COMMIT_RECORDS: u64 = 50;
 
 /// A handle on the compaction loop.
 pub(crate) struct CompactLoop(Sender<Job>);
@@ -80,6 +85,31 @@ impl Worker {
         }
     }
 
+    fn batch(
+        &self,
+        shared: &Shared,
+        machine: &Machine,
+        job: &mut Compaction,
+    ) -> Result<Progress, MemberError> {
+        let pacer = Pacer::begin(shared.admission());
+        let (limit, removed) = (self.batch_limit.max(1), job.removed());
+        let (mut progress, mut worked) = (Progress::More, Duration::ZERO);
+        for done in (0..limit).step_by(SLICE_RECORDS) {
+            let began = Instant::now();
+            progress = job.run_batch(SLICE_RECORDS.min(limit - done))?;
+            worked += began.elapsed();
+            if progress != Progress::More {
+                break;
+            }
+            pacer.pause();
+        }
+        shared.metrics.mvcc.compaction_pause_ms.observe(worked.as_secs_f64() * 1e3);
+        if progress == Progress::More && job.removed() - removed >= COMMIT_RECORDS {
+            machine.buffer().commit(Durability::Buffered)?;
+        }
+        Ok(progress)
+    }
+
     fn compact(
         &mut self,
         shared: &Shared,
@@ -90,10 +120,7 @@ impl Worker {
         let revision = job.revision();
         let mvcc = &shared.metrics.mvcc;
         loop {
-            let batch = Instant::now();
-            let progress = job.run_batch(self.batch_limit)?;
-            mvcc.compaction_pause_ms.observe(batch.elapsed().as_secs_f64() * 1e3);
-            if progress == Progress::Done {
+            if self.batch(shared, machine, &mut job)? == Progress::Done {
                 break;
             }
             // What is not done is taken up again at the next start, or was done where the snapshot came from.

@@ -5,16 +5,16 @@
 
 use super::Committed;
 use crate::{
-    MemberError, conf_change,
+    MemberError, background, conf_change,
     leadership::Lost,
     state::{Mail, ReadWaiter, Shared},
 };
 use crossbeam_channel::{Receiver, Sender};
-use oxetcd_consensus::{Replica, SnapStore, Transport, Wal, raftpb::Entry, replica::Work};
+use oxetcd_consensus::{Replica, SnapStore, Transport, Wal, disk::DiskFile, raftpb::Entry, replica::Work};
 use oxetcd_peer::Peers;
 use std::{
     sync::{Arc, atomic::Ordering},
-    time::Instant,
+    time::{Duration, Instant},
 };
 
 /// See the module's header.
@@ -85,10 +85,8 @@ impl RaftLoop {
             }
             Work::ReleaseLog(index) => {
                 self.wal.release_to(index);
-                if self.max_wals > 0
-                    && let files @ 1.. = self.wal.purge(self.max_wals)?
-                {
-                    tracing::info!(files, "purged write-ahead log files");
+                if self.max_wals > 0 {
+                    close_later(self.wal.unlink_old(self.max_wals)?);
                 }
             }
             Work::Restore(snapshot) => {
@@ -124,4 +122,20 @@ impl RaftLoop {
         self.shared.position.committed.store(committed.last_index(), Ordering::Relaxed);
         self.apply.send(committed).map_err(|_| MemberError::ApplyEnded)
     }
+}
+
+/// Frees the blocks of purged segments off this thread, with time for the log's syncs between two.
+fn close_later(files: Vec<Box<dyn DiskFile>>) {
+    const PAUSE: Duration = Duration::from_millis(100);
+    if files.is_empty() {
+        return;
+    }
+    tracing::info!(files = files.len(), "purged write-ahead log files");
+    // Without a thread they are closed here.
+    let _ = background::with_low_priority("purge", move || {
+        for file in files {
+            drop(file);
+            std::thread::sleep(PAUSE);
+        }
+    });
 }

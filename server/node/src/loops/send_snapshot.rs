@@ -63,7 +63,7 @@ fn send(
     opened: oneshot::Sender<(Snapshot, u64)>,
     sender: &mpsc::Sender<io::Result<Bytes>>,
 ) -> Result<(), MemberError> {
-    let export = OpenView::of(shared.machine.load().buffer(), &shared.metrics)?;
+    let export = OpenView::paced(shared)?;
     let snapshot = export.snapshot().map_err(MemberError::DataDir)?;
     let layout = export.plan()?;
     if opened.send((snapshot, layout.bytes())).is_ok() {

@@ -13,8 +13,13 @@ use oxetcd_datadir::EngineHome;
 use oxetcd_lease::LeaseConfig;
 use oxetcd_machine::Machine;
 use oxetcd_mvcc::Compaction;
-use oxetcd_storage::Buffer;
-use std::{path::PathBuf, sync::Arc, time::Duration};
+use oxetcd_storage::{Buffer, Doomed};
+use std::{
+    io,
+    path::{Path, PathBuf},
+    sync::Arc,
+    time::Duration,
+};
 
 /// How often it is looked whether the old state is still read from.
 const LOOK: Duration = Duration::from_millis(100);
@@ -54,7 +59,7 @@ impl SnapshotInstall {
         if !self.home.is_volatile() {
             // The engine has it; memory would need it at the next start.
             let received = install::snapshot_path(self.home.snap_dir(), metadata.index());
-            if let Err(error) = oxetcd_datadir::remove(&received) {
+            if let Err(error) = remove_gradually(&received) {
                 tracing::warn!(path = %received.display(), %error, "cannot remove an installed database");
             }
         }
@@ -72,11 +77,24 @@ fn retire(machine: &Arc<Machine>, dir: Option<PathBuf>) {
             buffer = in_use;
             std::thread::sleep(LOOK);
         }
-        if let Err(error) = oxetcd_datadir::remove(&dir) {
+        if let Err(error) = remove_gradually(&dir) {
             tracing::warn!(path = %dir.display(), %error, "cannot remove the data that was exchanged");
         }
     };
     if let Err(error) = std::thread::Builder::new().name("retire".into()).spawn(wait) {
         tracing::warn!(%error, "the data that was exchanged is removed at the next start");
     }
+}
+
+/// Removes a file or folder. Its space is freed in the background, once no crash can bring the names back.
+fn remove_gradually(path: &Path) -> io::Result<()> {
+    let _files = if path.is_file() {
+        vec![Doomed::unlink(path)?]
+    } else if path.is_symlink() {
+        Vec::new()
+    } else {
+        Doomed::unlink_all(path)
+    };
+    oxetcd_datadir::remove(path)?;
+    oxetcd_datadir::sync_name(path)
 }

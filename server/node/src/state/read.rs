@@ -1,12 +1,18 @@
 //! Reading the member's state, and waiting until it is current.
 
 use super::{Input, RequestLimits, Shared};
-use crate::{admission::Admission, leadership::Leadership, logins::Logins, status};
+use crate::{
+    admission::{Admission, Pacer},
+    leadership::Leadership,
+    logins::Logins,
+    status,
+};
 use arc_swap::Guard;
 use futures::{FutureExt, future::BoxFuture};
 use oxetcd_api::etcdserverpb::ResponseHeader;
 use oxetcd_machine::Machine;
 use oxetcd_metrics::Metrics;
+use oxetcd_mvcc::KeyValueHash;
 use oxetcd_storage::Size;
 use std::{
     pin::Pin,
@@ -47,6 +53,15 @@ impl Shared {
             done.map(drop).map_err(|_| status::stopped())
         }
         .boxed()
+    }
+
+    /// [`oxetcd_mvcc::Store::hash_kv`], with pauses while the member serves requests. It blocks.
+    ///
+    /// # Errors
+    /// For a revision out of reach, and when the engine fails.
+    pub fn hash_kv(&self, revision: i64) -> oxetcd_mvcc::Result<(KeyValueHash, i64)> {
+        let pacer = Pacer::begin(&self.admission);
+        self.machine().store().hash_kv_with_pauses(revision, &|| pacer.pause())
     }
 
     /// Milliseconds of the member's monotonic clock, by which leases are counted.

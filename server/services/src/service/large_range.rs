@@ -16,7 +16,7 @@ use tonic::Status;
 /// A response up to this size is read once.
 const KEPT_BYTES: usize = 16 << 20;
 /// What is read at a time after that. The client takes one such part while the next waits.
-const PART_BYTES: usize = 4 << 20;
+const PART_BYTES: usize = 1 << 20;
 /// Records between two looks at the size and the pace.
 const PAGE_KEYS: usize = 32;
 /// How often a wait for the client is interrupted to look for a compaction.
@@ -58,19 +58,12 @@ pub(super) fn begin(member: &Shared, request: &RangeRequest) -> Result<Records, 
             opened => break opened?,
         }
     };
-    let (first, mut end) = read(&mut stream, &pin, KEPT_BYTES, &pacer)?;
-    let (mut ahead, mut bytes) = (stream.clone(), 0);
-    loop {
-        if let Some(end) = end {
-            return Ok(Records {
-                first,
-                rest: (bytes > 0).then_some(Rest { bytes, stream, machine, pin }),
-                end,
-            });
-        }
-        let (page, last) = read(&mut ahead, &pin, 1, &pacer)?;
-        (bytes, end) = (bytes + page.iter().map(Bytes::len).sum::<usize>(), last);
+    let (first, end) = read(&mut stream, &pin, KEPT_BYTES, &pacer)?;
+    if let Some(end) = end {
+        return Ok(Records { first, rest: None, end });
     }
+    let (bytes, end) = stream.measure(&pin, &|| pacer.pause())?.expect("the last page is still to come");
+    Ok(Records { first, rest: Some(Rest { bytes, stream, machine, pin }), end })
 }
 
 /// Reads at least `wanted_bytes`, or to the end.
@@ -89,7 +82,7 @@ fn read(
         (bytes, end) = (bytes + page.kvs.encoded_len(), page.end);
         for chunk in page.kvs.into_chunks() {
             if open.capacity() - open.len() < chunk.len() {
-                let next = Vec::with_capacity(FRAME_BYTES.min(wanted_bytes).max(chunk.len()));
+                let next = Vec::with_capacity(FRAME_BYTES.max(chunk.len()));
                 buffers.push(Bytes::from(std::mem::replace(&mut open, next)));
             }
             open.extend_from_slice(&chunk);

@@ -106,12 +106,14 @@ impl Maintenance for MaintenanceService {
         let disk = &self.0.metrics().disk;
         disk.defrag_inflight.set(1);
         let began = Instant::now();
-        let done =
-            self.blocking(|member| member.machine().buffer().defragment().map_err(status::of_storage)).await;
+        let done = self
+            .blocking(|member| {
+                member.machine().buffer().defragment().map(|()| member.measure()).map_err(status::of_storage)
+            })
+            .await;
         disk.defrag_inflight.set(0);
         done?;
         disk.backend_defrag.observe(began.elapsed().as_secs_f64());
-        self.0.measure();
         tracing::info!("finished defragment");
         Ok(Response::new(DefragmentResponse::default()))
     }
@@ -129,9 +131,7 @@ impl Maintenance for MaintenanceService {
         let revision = request.into_inner().revision;
         let began = Instant::now();
         let (hash, current) = self
-            .blocking(move |member| {
-                member.machine().store().hash_kv(revision).map_err(|error| status::of_store(&error))
-            })
+            .blocking(move |member| member.hash_kv(revision).map_err(|error| status::of_store(&error)))
             .await?;
         self.0.metrics().mvcc.hash_rev.observe(began.elapsed().as_secs_f64());
         let header = Some(ResponseHeader { revision: current, ..Default::default() });
@@ -146,12 +146,7 @@ impl Maintenance for MaintenanceService {
     type SnapshotStream = snapshot::Pieces;
 
     async fn snapshot(&self, _: Request<SnapshotRequest>) -> Result<Response<snapshot::Pieces>, Status> {
-        let export = self
-            .blocking(|member| {
-                let view = OpenView::of(member.machine().buffer(), member.metrics());
-                view.map_err(status::of_storage)
-            })
-            .await?;
+        let export = self.blocking(|member| OpenView::paced(member).map_err(status::of_storage)).await?;
         let pieces = snapshot::pieces(export);
         Ok(Response::new(pieces.map_err(|error| Status::unavailable(format!("etcdserver: {error}")))?))
     }

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use futures::Stream;
 use oxetcd_api::etcdserverpb::SnapshotResponse;
 use oxetcd_datadir::ExportFailure;
-use oxetcd_node::{background, open_view::OpenView};
+use oxetcd_node::{background, net::Burst, open_view::OpenView};
 use parking_lot::Mutex;
 use sha2::{Digest, Sha256};
 use std::{
@@ -40,13 +40,16 @@ pub(crate) struct Pieces {
     pieces: mpsc::Receiver<Piece>,
     /// The error that ends the stream. Kept out of the channel, so that a stalled client cannot block its sender.
     failure: Arc<Mutex<Option<Status>>>,
+    burst: Burst,
 }
 
 impl Stream for Pieces {
     type Item = Piece;
 
     fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Piece>> {
+        ready!(self.burst.poll_yield(context));
         let piece = ready!(self.pieces.poll_recv(context));
+        self.burst.add(PIECE_BYTES);
         Poll::Ready(piece.or_else(|| self.failure.lock().take().map(Err)))
     }
 }
@@ -71,7 +74,7 @@ fn pieces_within(export: OpenView, patience: Duration) -> io::Result<Pieces> {
             *told.lock() = Some(Status::unavailable(format!("etcdserver: {error}")));
         }
     })?;
-    Ok(Pieces { pieces, failure })
+    Ok(Pieces { pieces, failure, burst: Burst::default() })
 }
 
 /// Who gets the pieces.

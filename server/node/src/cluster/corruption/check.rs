@@ -73,7 +73,8 @@ pub async fn check_at_start(member: &Arc<Shared>) -> Result<(), MemberError> {
     let timeout = member.limits().request_timeout;
     tracing::info!("local-member-id" = me, ?timeout, "starting initial corruption check");
     let until = Instant::now() + MAJORITY_TIMEOUT;
-    loop {
+    // Hashing reads the whole database, and a sole member has nobody to compare with.
+    while member.machine().members().list().iter().any(|other| other.id != id) {
         let hashed = hash_now(member).await;
         let (own, _) = hashed
             .map_err(|error| format!("{me} failed to fetch hash ({error})"))
@@ -148,7 +149,7 @@ fn differs(me: &str, own: KeyValueHash, asked: &Asked) -> bool {
 /// Hashes all data of this member. Returns the hash and the newest revision.
 async fn hash_now(member: &Arc<Shared>) -> Result<(KeyValueHash, i64), MemberError> {
     let hashing = member.clone();
-    let hashed = background::run(move || hashing.machine().store().hash_kv(0)).await;
+    let hashed = background::run(move || hashing.hash_kv(0)).await;
     hashed.ok_or_else(|| "stopped".to_owned()).map_err(MemberError::Cluster)?.map_err(MemberError::from)
 }
 
