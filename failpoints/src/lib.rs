@@ -6,7 +6,7 @@ mod http;
 mod registry;
 mod term;
 
-pub use registry::{NAMES, hit, is_set, set};
+pub use registry::{NAMES, hit, is_set, returned, set};
 
 use std::{env, io, net::TcpListener, thread};
 

@@ -37,6 +37,18 @@ pub const NAMES: &[&str] = &[
     "defragBeforeCopy",
     "defragBeforeRename",
     "beforeSendWatchResponse",
+    "raftBeforeAdvance",
+    "raftDropHeartbeat",
+    "walBeforeSync",
+    "walAfterSync",
+    "beforePublishing",
+    "beforeCheckpointInLeaseRenew",
+    "beforeServeHTTPLeaseRenew",
+    "beforeLookupWhenLeaseTimeToLive",
+    "beforeLookupWhenForwardLeaseTimeToLive",
+    "beforeRangeStreamChunk",
+    "defragOpenFileError",
+    "defragdbFail",
 ];
 
 pub(crate) struct Setting {
@@ -49,7 +61,7 @@ pub(crate) static SETTINGS: Mutex<BTreeMap<String, Setting>> = Mutex::new(BTreeM
 /// Held during a control request, so that its response leaves before the crash that it causes.
 pub(crate) static CONTROL: Mutex<()> = Mutex::new(());
 
-/// Sets a point to `panic`, `sleep("1s")`, `sleep(100)` or `off`.
+/// Sets a point to `panic`, `sleep("1s")`, `sleep(100)`, `return("text")` or `off`.
 ///
 /// # Errors
 /// For an unknown name or term.
@@ -58,7 +70,7 @@ pub fn set(name: &str, text: &str) -> io::Result<()> {
         return Err(io::Error::other(format!("there is no failure point {name:?}")));
     }
     let term = Term::parse(text)
-        .ok_or_else(|| io::Error::other(format!("{text:?} is not panic, sleep(...) or off")))?;
+        .ok_or_else(|| io::Error::other(format!("{text:?} is not panic, sleep(...), return(...) or off")))?;
     SETTINGS.lock().insert(name.to_owned(), Setting { text: text.to_owned(), hits: 0, term });
     Ok(())
 }
@@ -75,18 +87,24 @@ pub fn is_set(name: &str) -> bool {
 
 /// Passes a point. `panic` ends the process at once with exit code 2, as Go's does, without running destructors.
 pub fn hit(name: &str) {
+    returned(name);
+}
+
+/// As [`hit`], for a point that can make its place fail: gives the text of the term `return("text")`.
+pub fn returned(name: &str) -> Option<String> {
     debug_assert!(NAMES.contains(&name), "{name} is not listed");
     let term = SETTINGS.lock().get_mut(name).map(|setting| {
         setting.hits += 1;
-        setting.term
+        setting.term.clone()
     });
-    match term {
-        None => {}
-        Some(Term::Sleep(time)) => std::thread::sleep(time),
-        Some(Term::Panic) => {
+    match term? {
+        Term::Return(text) => return Some(text),
+        Term::Sleep(time) => std::thread::sleep(time),
+        Term::Panic => {
             let _responded = CONTROL.lock();
             eprintln!("panic: failpoint panic: {name}");
             std::process::exit(2);
         }
     }
+    None
 }

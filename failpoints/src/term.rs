@@ -2,15 +2,19 @@
 
 use std::time::Duration;
 
-#[derive(Clone, Copy)]
+#[derive(Clone)]
 pub(crate) enum Term {
     Panic,
     Sleep(Duration),
+    Return(String),
 }
 
 impl Term {
-    /// Reads `panic`, `off`, `sleep("1s")`, or `sleep(100)` in milliseconds.
+    /// Reads `panic`, `off`, `return("text")`, `sleep("1s")`, or `sleep(100)` in milliseconds.
     pub(crate) fn parse(text: &str) -> Option<Term> {
+        if let Some(quoted) = text.strip_prefix("return(\"") {
+            return Some(Term::Return(quoted.strip_suffix("\")")?.to_owned()));
+        }
         match text {
             "panic" | "panic()" => Some(Term::Panic),
             "off" => Some(Term::Sleep(Duration::ZERO)),

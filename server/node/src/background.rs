@@ -58,3 +58,11 @@ pub async fn on_thread<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'sta
     spawned.ok()?;
     receiver.await.ok()
 }
+
+/// Passes a failure point without blocking the runtime.
+#[cfg(feature = "failpoints")]
+pub async fn failpoint(name: &'static str) {
+    if oxetcd_failpoints::is_set(name) {
+        on_thread(move || oxetcd_failpoints::hit(name)).await;
+    }
+}

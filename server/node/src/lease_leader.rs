@@ -140,6 +140,8 @@ async fn ask<A: Message + Default>(
 pub async fn renew_here(member: &Shared, id: LeaseId) -> Result<i64, Refusal> {
     surely_leads(member).await?;
     when_known(member, id).await?;
+    #[cfg(feature = "failpoints")]
+    crate::background::failpoint("beforeCheckpointInLeaseRenew").await;
     let term = member.leadership().seen().term;
     let (renewed, renewed_ms) = {
         let machine = member.machine();
@@ -175,6 +177,8 @@ pub async fn time_to_live_here(
     let LeaseTimeToLiveRequest { id, keys } = request;
     surely_leads(member).await?;
     when_known(member, id).await?;
+    #[cfg(feature = "failpoints")]
+    crate::background::failpoint("beforeLookupWhenLeaseTimeToLive").await;
     let found = member.machine().leases().lock().time_to_live(member.now_ms(), id, keys);
     let found = found.map_err(refusal)?;
     Ok(LeaseTimeToLiveResponse {

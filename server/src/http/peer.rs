@@ -23,7 +23,15 @@ pub(crate) async fn answer(member: &Arc<Shared>, request: Request<Incoming>) -> 
         }
         "/version" => version(member),
         V2_SPOKEN if get => Text::ok("true"),
-        "/leases" | "/leases/internal" => leases::answer(member, request).await,
+        "/leases" | "/leases/internal" => {
+            #[cfg(feature = "failpoints")]
+            oxetcd_node::background::failpoint(match request.uri().path() {
+                "/leases" => "beforeServeHTTPLeaseRenew",
+                _ => "beforeLookupWhenForwardLeaseTimeToLive",
+            })
+            .await;
+            leases::answer(member, request).await
+        }
         "/members" => members(member),
         "/downgrade/enabled" => downgrade_enabled(member).await,
         "/members/hashkv" => match hash_kv(member, request).await {
@@ -91,7 +99,7 @@ async fn hash_kv(member: &Arc<Shared>, request: Request<Incoming>) -> Result<Tex
         Some(revision) => revision.as_i64().ok_or_else(|| bad("error unmarshalling request"))?,
     };
     let hashing = member.clone();
-    let hash = background::run(move || hashing.machine().store().hash_kv(revision)).await;
+    let hash = background::run(move || hashing.hash_kv(revision)).await;
     let (hash, revision) =
         hash.ok_or_else(|| internal("stopped"))?.map_err(|error| bad(&error.to_string()))?;
     let answer = HashResponse {

@@ -1,9 +1,12 @@
-//! A member crashes at each step of taking over a leader's snapshot, and recovers.
+//! Failure points that take a cluster.
 
 use crate::harness::{
     ask,
     cluster::{Cluster, is_ours, program},
 };
+use oxetcd_api::etcdserverpb::{LeaseKeepAliveRequest, LeaseTimeToLiveRequest, RangeRequest};
+use oxetcd_grpc::etcdserverpb::{kv_client::KvClient, lease_client::LeaseClient};
+use std::io::Write;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_crash_anywhere_in_a_snapshots_installation_loses_nothing() {
@@ -36,4 +39,44 @@ async fn a_crash_anywhere_in_a_snapshots_installation_loses_nothing() {
         cluster.restart(follower).await;
     }
     cluster.verify(load).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_points_of_starts_streams_and_forwarded_calls_are_passed() {
+    const POINTS: [&str; 5] = [
+        "beforePublishing",
+        "raftDropHeartbeat",
+        "beforeRangeStreamChunk",
+        "beforeServeHTTPLeaseRenew",
+        "beforeLookupWhenForwardLeaseTimeToLive",
+    ];
+    if !is_ours() {
+        return;
+    }
+    let mut cluster = Cluster::start_with(&program(), 2, &[]).await;
+    let controls = [(); 2].map(|()| format!("127.0.0.1:{}", oxetcd_testkit::free_port()));
+    for (at, control) in controls.iter().enumerate() {
+        cluster.kill(at);
+        let points = POINTS.map(|point| format!("{point}=sleep(1)")).join(";");
+        cluster.member(at).env = vec![("GOFAIL_HTTP", control.clone()), ("GOFAIL_FAILPOINTS", points)];
+        cluster.restart(at).await;
+    }
+    let follower = 1 - cluster.leader().await;
+    let channel = ask::connect(&cluster.member(follower).url()).await.unwrap();
+    let mut pages = KvClient::new(channel.clone()).range_stream(RangeRequest::prefix("a")).await.unwrap();
+    pages.get_mut().message().await.unwrap();
+    let mut leases = LeaseClient::new(channel);
+    leases.lease_time_to_live(LeaseTimeToLiveRequest { id: 1, keys: false }).await.unwrap();
+    let mut renewals =
+        leases.lease_keep_alive(tokio_stream::once(LeaseKeepAliveRequest { id: 1 })).await.unwrap();
+    renewals.get_mut().message().await.unwrap();
+    for point in POINTS {
+        assert!(controls.iter().any(|control| hits(control, point) > 0), "{point}");
+    }
+}
+
+fn hits(control: &str, point: &str) -> u64 {
+    let mut stream = std::net::TcpStream::connect(control).unwrap();
+    write!(stream, "GET /{point}/count HTTP/1.1\r\nConnection: close\r\n\r\n").unwrap();
+    std::io::read_to_string(stream).unwrap().lines().last().unwrap().parse().unwrap()
 }

@@ -12,7 +12,7 @@ fn start(dir: &Path) -> (Server, String) {
     (server, control)
 }
 
-/// Passes every point of a single member.
+/// Passes every point that a single, running member has for this client.
 async fn work(client: &mut Client, acknowledged: &mut Vec<String>) -> Result<(), Error> {
     let mut watch = client.watch("watched", None).await?;
     for _ in 0..3 {
@@ -22,6 +22,9 @@ async fn work(client: &mut Client, acknowledged: &mut Vec<String>) -> Result<(),
     }
     let revision = client.put("watched", "", None).await?.header().unwrap().revision();
     while watch.message().await?.is_some_and(|response| response.events().is_empty()) {}
+    let lease = client.lease_grant(3600, None).await?.id();
+    client.lease_keep_alive(lease).await?;
+    client.lease_time_to_live(lease, None).await?;
     client.compact(revision, Some(CompactionOptions::new().with_physical())).await?;
     client.defragment().await.map(drop)
 }
@@ -31,10 +34,20 @@ async fn a_crash_at_any_point_keeps_what_was_acknowledged() -> Result<(), Error>
     let (dir, mut acknowledged) = (tempfile::tempdir()?, Vec::new());
     let (mut server, mut control) = start(dir.path());
     let mut client = Client::connect([server.url()], None).await?;
-    let needs_peers =
-        |name: &str| ["Snap", "WALRelease", "Follower", "ConfChange"].iter().any(|part| name.contains(part));
+    let of_cluster_tests = [
+        "Snap",
+        "WALRelease",
+        "Follower",
+        "ConfChange",
+        "Heartbeat",
+        "ServeHTTP",
+        "Forward",
+        "Publishing",
+        "RangeStream",
+    ];
+    let is_elsewhere = |name: &str| of_cluster_tests.iter().any(|part| name.contains(part));
     let listed = http(&control, "GET", "/", "").body;
-    for point in listed.lines().map(|line| line.trim_end_matches('=')).filter(|name| !needs_peers(name)) {
+    for point in listed.lines().map(|line| line.trim_end_matches('=')).filter(|name| !is_elsewhere(name)) {
         assert_eq!(http(&control, "PUT", &format!("/{point}"), "panic").status, 204);
         assert!(work(&mut client, &mut acknowledged).await.is_err(), "{point} is not passed");
         let (status, log) = server.wait();
@@ -63,6 +76,22 @@ async fn a_sleep_is_counted_and_cleared_and_nonsense_is_refused() -> Result<(), 
         [("GET", "/defragBeforeCopy", ""), ("PUT", "/nowhere", "panic"), ("PUT", "/afterCommit", "nap")]
     {
         assert_eq!(http(&control, method, path, term).status, 400, "{method} {path}");
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_failed_defragmentation_leaves_no_copy_and_the_member_serves_on() -> Result<(), Error> {
+    let dir = tempfile::tempdir()?;
+    let (server, control) = start(dir.path());
+    let mut client = Client::connect([server.url()], None).await?;
+    for point in ["/defragOpenFileError", "/defragdbFail"] {
+        assert_eq!(http(&control, "PUT", point, r#"return("no space")"#).status, 204);
+        assert!(client.defragment().await.unwrap_err().to_string().contains("no space"));
+        assert_eq!(http(&control, "DELETE", point, "").status, 204);
+        let mut files = std::fs::read_dir(dir.path().join("member/snap"))?;
+        assert!(!files.any(|file| file.unwrap().file_name().to_string_lossy().starts_with("tmp")));
+        work(&mut client, &mut Vec::new()).await?;
     }
     Ok(())
 }

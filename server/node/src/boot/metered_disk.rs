@@ -69,6 +69,16 @@ impl Disk for MeteredDisk {
     }
 }
 
+#[cfg(feature = "failpoints")]
+impl MeteredFile {
+    /// Only the WAL's writes are timed.
+    fn hit_if_wal(&self, point: &str) {
+        if self.times.write.is_some() {
+            oxetcd_failpoints::hit(point);
+        }
+    }
+}
+
 impl DiskFile for MeteredFile {
     fn read_at(&self, buf: &mut [u8], offset: u64) -> io::Result<usize> {
         self.file.read_at(buf, offset)
@@ -84,7 +94,11 @@ impl DiskFile for MeteredFile {
 
     fn sync_data(&mut self) -> io::Result<()> {
         let began = Instant::now();
+        #[cfg(feature = "failpoints")]
+        self.hit_if_wal("walBeforeSync");
         let synced = self.file.sync_data();
+        #[cfg(feature = "failpoints")]
+        self.hit_if_wal("walAfterSync");
         self.times.sync.observe(began.elapsed().as_secs_f64());
         synced
     }

@@ -22,6 +22,8 @@ const TRY_AGAIN_AFTER: Duration = Duration::from_millis(100);
 /// # Errors
 /// When the member ends meanwhile.
 pub async fn publish(here: &Shared, name: &str, client_urls: &[String]) -> Result<(), MemberError> {
+    #[cfg(feature = "failpoints")]
+    crate::background::failpoint("beforePublishing").await;
     let (stopped, removed) = (here.shutdown.token(), here.shutdown.removed());
     loop {
         let tried = tokio::select! {

@@ -36,6 +36,7 @@ pub(super) fn around<R>(work: &Work<R>, node: &Node) -> After {
         Work::Restore(_) => (Some("raftBeforeApplySnap"), Some("raftAfterApplySnap")),
         Work::ReleaseLog(index) if *index > node.status().applied => (None, Some("raftAfterWALRelease")),
         Work::ChangeMembers(_) => (Some("beforeApplyOneConfChange"), None),
+        Work::Apply(_) => (None, Some("raftBeforeAdvance")),
         _ => (None, None),
     };
     before.into_iter().for_each(hit);

@@ -39,6 +39,8 @@ impl MemberHost {
 impl PeerHost for MemberHost {
     fn step(&self, message: raftpb::Message) {
         match message.r#type() {
+            #[cfg(feature = "failpoints")]
+            MessageType::MsgHeartbeat if oxetcd_failpoints::returned("raftDropHeartbeat").is_some() => return,
             MessageType::MsgApp => self.metrics.appends.received(message.encoded_len() as u64),
             MessageType::MsgAppResp => self.metrics.appends.confirmed(message.from()),
             _ => {}

@@ -50,6 +50,8 @@ pub(crate) fn pages(
 
 impl State {
     async fn step(mut self) -> Result<(Option<RangeStreamResponse>, Self), Status> {
+        #[cfg(feature = "failpoints")]
+        background::failpoint("beforeRangeStreamChunk").await;
         let takes_long = self.stream.is_to_be_sorted();
         let step = move || self.next().map(|page| (page, self));
         if takes_long { background::run(step).await.ok_or_else(status::stopped)? } else { step() }

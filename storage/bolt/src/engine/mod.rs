@@ -122,7 +122,11 @@ impl Bolt {
     /// Copies what `view` shows to `temporary`, catches up with later commits, and goes on with the copy.
     fn replace(&self, view: View, temporary: &Path) -> Result<()> {
         let is_ours = view.reader().is_last_commit_ours().map_err(failed)?;
+        #[cfg(feature = "failpoints")]
+        fail_at("defragOpenFileError")?;
         let copy = dense::write(temporary, Some(&view.reader())).map_err(failed)?;
+        #[cfg(feature = "failpoints")]
+        fail_at("defragdbFail")?;
         drop(view);
         let mut store = Store::open(copy).map_err(failed)?;
         if is_ours {
@@ -225,6 +229,11 @@ impl Engine for Bolt {
     fn checkpoint(&self) -> Result<Box<dyn Checkpoint>> {
         Ok(Box::new(self.view()))
     }
+}
+
+#[cfg(feature = "failpoints")]
+fn fail_at(point: &str) -> std::io::Result<()> {
+    oxetcd_failpoints::returned(point).map_or(Ok(()), |text| Err(std::io::Error::other(text)))
 }
 
 fn bytes(batch: &Batch) -> usize {
