@@ -93,6 +93,10 @@ enum Task {
     Soak(soak::Options),
 }
 
+/// The load generator shares the cores with the server that it measures.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 fn main() -> ExitCode {
     let done = match Arguments::parse().task {
         Task::Ci(options) => checks::ci(&options),

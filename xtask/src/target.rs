@@ -1,11 +1,15 @@
 //! A server under load.
 
-use crate::process::{self, Addresses, Plan, Server};
+use crate::{
+    command,
+    process::{self, Addresses, Plan, Server},
+};
 use anyhow::{Context, Result, bail};
 use oxetcd_api::etcdserverpb::{MemberAddRequest, MemberRemoveRequest, StatusRequest};
 use oxetcd_grpc::etcdserverpb::{cluster_client::ClusterClient, maintenance_client::MaintenanceClient};
 use std::{
     path::{Path, PathBuf},
+    process::Command,
     time::{Duration, Instant},
 };
 use tempfile::TempDir;
@@ -102,8 +106,8 @@ impl Target {
         self.servers.first().map(Server::client)
     }
 
-    /// Adds a learner to a single member, waits until it serves, and removes it again.
-    pub(crate) async fn catch_up_learner(&self, source: &Source) -> Result<()> {
+    /// Adds a learner to a single member, and waits until it serves. Returns its id and process.
+    pub(crate) async fn catch_up_learner(&self, source: &Source) -> Result<(u64, Server)> {
         let (Kind::Program(program), [first], Some(dir)) = (&source.kind, &self.servers[..], &self.dir)
         else {
             bail!("not a single member that was started here")
@@ -116,12 +120,20 @@ impl Target {
             .await?
             .into_inner();
         let extra = [&source.extra[..], &["--initial-cluster-state=existing".to_owned()]].concat();
-        let mut learner =
-            Server::spawn(&Plan { program, name: "learner", dir: dir.path(), extra: &extra }, at, &initial)?;
-        tokio::task::spawn_blocking(move || learner.wait_healthy().and_then(|()| learner.kill())).await??;
-        cluster
-            .member_remove(MemberRemoveRequest { id: added.member.context("no member was added")?.id })
-            .await?;
+        let (program, dir) = (program.clone(), dir.path().to_owned());
+        let learner = in_background(move || {
+            let plan = Plan { program: &program, name: "learner", dir: &dir, extra: &extra };
+            let mut learner = Server::spawn(&plan, at, &initial)?;
+            learner.wait_healthy().map(|()| learner)
+        })
+        .await?;
+        Ok((added.member.context("no member was added")?.id, learner))
+    }
+
+    /// Undoes [`Target::catch_up_learner`].
+    pub(crate) async fn remove_learner(&self, (id, mut learner): (u64, Server)) -> Result<()> {
+        learner.kill()?;
+        ClusterClient::new(self.connect().await?).member_remove(MemberRemoveRequest { id }).await?;
         Ok(())
     }
 
@@ -134,7 +146,8 @@ impl Target {
         Ok(began.elapsed())
     }
 
-    fn pids(&self) -> impl Iterator<Item = u32> {
+    /// The members' processes, the leader first.
+    pub(crate) fn pids(&self) -> impl Iterator<Item = u32> {
         self.servers.iter().map(Server::pid).chain(self.foreign_pid)
     }
 
@@ -171,7 +184,22 @@ impl Drop for Target {
     }
 }
 
-async fn connect(uri: &str) -> Result<Channel> {
+/// Runs `work`, and the programs that it starts, only when a core is idle: it stands for another machine.
+pub(crate) async fn in_background<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T> + Send + 'static,
+) -> Result<T> {
+    let (done, result) = tokio::sync::oneshot::channel();
+    std::thread::Builder::new().name("neighbour".into()).spawn(move || {
+        // A nice value is not enough: the scheduler lets even the nicest thread finish its time slice.
+        let thread = rustix::thread::gettid().as_raw_nonzero().to_string();
+        let idle = command::output_of(Command::new("chrt").args(["--idle", "--pid", "0", &thread]));
+        // The send fails only if the receiver is gone.
+        let _ = done.send(idle.and_then(|_| work()));
+    })?;
+    result.await?
+}
+
+pub(crate) async fn connect(uri: &str) -> Result<Channel> {
     let endpoint = Endpoint::from_shared(uri.to_owned())?.connect_timeout(CONNECT_LIMIT);
     endpoint.connect().await.with_context(|| format!("cannot connect to {uri}"))
 }

@@ -9,6 +9,7 @@ mod page;
 mod report;
 mod sample;
 mod scenario;
+mod threads;
 
 use crate::{
     build, compat, official, paths,
@@ -18,7 +19,7 @@ use anyhow::{Context, Result, bail};
 use clap::Args;
 use report::Report;
 use scenario::Scenario;
-use std::path::PathBuf;
+use std::{num::NonZeroUsize, path::PathBuf};
 
 #[derive(Args)]
 pub(crate) struct Options {
@@ -43,6 +44,12 @@ pub(crate) struct Options {
     /// connections at the usual size and at ten times that.
     #[arg(long)]
     scale: Option<Option<f64>>,
+    /// Members of each cluster. Clients call the leader.
+    #[arg(long, default_value = "1", conflicts_with_all = ["page", "endpoint"])]
+    members: NonZeroUsize,
+    /// Also prints what each thread of each member spent on a request.
+    #[arg(long, conflicts_with = "page")]
+    by_thread: bool,
     /// Threads of the load generator.
     #[arg(long, default_value_t = 2)]
     threads: usize,
@@ -57,6 +64,9 @@ pub(crate) struct Options {
     #[arg(long, value_name = "FILE", num_args = 0..=1, default_missing_value = "docs/performance.md")]
     #[arg(conflicts_with_all = ["endpoint", "scenario", "out"])]
     page: Option<PathBuf>,
+    /// Leaves the rates of requests out of the page.
+    #[arg(long, requires = "page")]
+    maintenance_only: bool,
     /// Our server, instead of building it with the `dist` profile.
     #[arg(long, value_name = "PROGRAM", conflicts_with_all = ["server", "endpoint"])]
     ours: Option<PathBuf>,
@@ -90,12 +100,16 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     let mut report = Report::new(sources.iter().map(|source| source.name.clone()).collect());
     for round in 1..=options.rounds.max(1) {
         for source in &sources {
-            let target = Target::open(source, options.dir.as_deref())?;
+            let target = Target::cluster(source, options.dir.as_deref(), options.members.get())?;
             for scenario in scenarios {
+                let before = options.by_thread.then(|| threads::Times::of(&target)).transpose()?;
                 let sample = scenario
                     .run(&target, options.threads.max(1), options.scale())
                     .with_context(|| format!("{scenario} on {}{}", source.name, target.log_tail()))?;
                 eprintln!("round {round}  {:<10} {scenario:<16} {sample}", source.name);
+                if let Some(before) = before {
+                    threads::Times::of(&target)?.print_since(&before, sample.requests);
+                }
                 report.add(&source.name, *scenario, sample);
             }
         }

@@ -4,7 +4,7 @@ use super::report::Part;
 use crate::{
     paced::{Waits, pace, pace_while},
     scrape::Scrape,
-    target::{MAX_ANSWER_BYTES, Target},
+    target::{MAX_ANSWER_BYTES, Target, connect, in_background},
 };
 use anyhow::{Context, Result};
 use bytes::Bytes;
@@ -58,6 +58,20 @@ impl Load {
     /// A connection for whatever goes on beside the requests.
     pub(super) fn own_channel(&self) -> Channel {
         self.apart.clone()
+    }
+
+    /// Runs a client of large responses with its own connection, on a thread of the lowest priority: its work must not
+    /// count as the server's.
+    pub(super) async fn apart<T: Send + 'static>(
+        &self,
+        client: impl AsyncFnOnce(Channel) -> Result<T> + Send + 'static,
+    ) -> Result<T> {
+        let uri = format!("http://{}", self.metrics);
+        in_background(move || {
+            let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+            runtime.block_on(async { client(connect(&uri).await?).await })
+        })
+        .await
     }
 
     fn kv(&self, number: usize) -> KvClient<Channel> {
@@ -116,7 +130,7 @@ impl Load {
     }
 
     /// Sends puts for as long as `work` takes, and at least one.
-    pub(super) async fn puts_during<T>(&self, work: impl Future<Output = Result<T>>) -> Result<Waits> {
+    pub(super) async fn puts_during<T>(&self, work: impl Future<Output = Result<T>>) -> Result<(Waits, T)> {
         let over = CancellationToken::new();
         let puts = pace_while(
             |number| number == 0 || !over.is_cancelled(),
@@ -127,7 +141,7 @@ impl Load {
             },
         );
         let (waits, done) = tokio::join!(puts, work.inspect(|_| over.cancel()));
-        done.map(|_| waits)
+        done.map(|done| (waits, done))
     }
 
     /// Lets requests come for `length`, and `work` go on beside them. Work that does not end by itself ends when the

@@ -9,6 +9,7 @@ mod neighbour;
 mod report;
 pub(crate) mod survey;
 
+pub(crate) use neighbour::whole_range;
 pub(crate) use report::machine_load;
 
 use crate::{

@@ -1,15 +1,21 @@
 //! What goes on beside the requests.
 
 use super::load::Load;
-use crate::target::MAX_ANSWER_BYTES;
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use bytes::Bytes;
 use clap::ValueEnum;
+use http_body_util::{BodyExt, Full};
 use oxetcd_api::etcdserverpb::{DefragmentRequest, RangeRequest};
-use oxetcd_grpc::etcdserverpb::{kv_client::KvClient, maintenance_client::MaintenanceClient};
-use std::time::Instant;
+use oxetcd_grpc::etcdserverpb::maintenance_client::MaintenanceClient;
+use prost::Message;
+use std::{future::poll_fn, time::Instant};
 use tokio_util::sync::CancellationToken;
-use tonic::transport::Channel;
+use tonic::{
+    Code, Status,
+    body::Body,
+    codegen::{Service, http::Request},
+    transport::Channel,
+};
 
 /// Work beside which requests are measured.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -44,7 +50,7 @@ impl Neighbour {
     pub(super) async fn work(self, load: &Load, over: CancellationToken) -> Result<String> {
         match self {
             Neighbour::Defrag => defragment(load).await,
-            Neighbour::Scan | Neighbour::ScanElsewhere => scan(load.own_channel(), over).await,
+            Neighbour::Scan | Neighbour::ScanElsewhere => scan(load, over).await,
         }
     }
 }
@@ -56,35 +62,35 @@ async fn defragment(load: &Load) -> Result<String> {
     Ok(format!("took {took:.1} s, from {before} to {}", load.room().await?))
 }
 
-/// The client has a thread of its own, of the lowest priority: on a machine that it shares with the server, what it does
-/// with the answers must not count as the server's doing.
-async fn scan(channel: Channel, over: CancellationToken) -> Result<String> {
-    let (done, scans) = tokio::sync::oneshot::channel();
-    std::thread::Builder::new().name("scan".into()).spawn(move || {
-        // Without it the figures are worse, not better.
-        let _ = rustix::process::setpriority_process(Some(rustix::thread::gettid()), 19);
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-        // The send fails only if the receiver is gone.
-        let _ = done
-            .send(runtime.map_err(anyhow::Error::from).and_then(|it| it.block_on(read_all(channel, over))));
-    })?;
-    let (scans, mib) = scans.await??;
+async fn scan(load: &Load, over: CancellationToken) -> Result<String> {
+    let (scans, mib) = load.apart(async move |channel| read_all(channel, over).await).await?;
     Ok(format!("{scans} scans of {mib} MiB"))
 }
 
 /// Returns the number of scans, and the size of the last in MiB.
 async fn read_all(channel: Channel, over: CancellationToken) -> Result<(usize, usize)> {
-    let mut kv = KvClient::new(channel).max_decoding_message_size(MAX_ANSWER_BYTES);
-    let all = Bytes::from_static(&[0]);
     let (mut scans, mut bytes) = (0, 0);
-    while !over.is_cancelled() {
-        let range = RangeRequest { key: all.clone(), range_end: all.clone(), ..Default::default() };
-        let answer = tokio::select! {
-            answer = kv.range(range) => answer?.into_inner(),
-            () = over.cancelled() => break,
-        };
-        bytes = answer.kvs.iter().map(|kv| kv.key.len() + kv.value.len()).sum();
-        scans += 1;
+    while let Some(length) = over.run_until_cancelled(whole_range(channel.clone())).await {
+        (scans, bytes) = (scans + 1, length?);
     }
     Ok((scans, bytes >> 20))
+}
+
+/// Reads all keys in one response, and returns its length. It is dropped as it comes: mapping and freeing hundreds of
+/// megabytes would stall this process's other threads.
+pub(crate) async fn whole_range(mut channel: Channel) -> Result<usize> {
+    let message = RangeRequest::prefix("").encode_to_vec();
+    let framed = Bytes::from([&[0, 0, 0, 0, u8::try_from(message.len())?], &message[..]].concat());
+    let request = Request::post("/etcdserverpb.KV/Range")
+        .header("content-type", "application/grpc")
+        .header("te", "trailers");
+    poll_fn(|context| channel.poll_ready(context)).await?;
+    let (head, mut body) = channel.call(request.body(Body::new(Full::new(framed)))?).await?.into_parts();
+    let (mut bytes, mut status) = (0, Status::from_header_map(&head.headers));
+    while let Some(frame) = body.frame().await.transpose()? {
+        bytes += frame.data_ref().map_or(0, Bytes::len);
+        status = frame.trailers_ref().and_then(Status::from_header_map).or(status);
+    }
+    ensure!(status.as_ref().is_some_and(|status| status.code() == Code::Ok), "a range ended with {status:?}");
+    Ok(bytes)
 }

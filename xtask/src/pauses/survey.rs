@@ -12,6 +12,7 @@ use oxetcd_grpc::etcdserverpb::maintenance_client::MaintenanceClient;
 use std::time::Duration;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
+use tonic::transport::Channel;
 
 pub(crate) const PUTS_PER_S: u32 = 2_000;
 const VALUE_BYTES: usize = 256;
@@ -23,6 +24,8 @@ pub(crate) struct Latency {
     pub(crate) during: &'static str,
     pub(crate) p99_ms: f64,
     pub(crate) longest_ms: f64,
+    /// How long the work took, if it has an end of its own.
+    pub(crate) took_s: Option<f64>,
 }
 
 /// Fills the server with `keys` and measures it. Work without an end of its own lasts for `length`.
@@ -45,14 +48,21 @@ pub(crate) async fn run(
         let over = CancellationToken::new();
         tokio::try_join!(Neighbour::Scan.work(&load, over.clone()), wait(over))
     };
+    let joining = async {
+        let (waits, learner) = load.puts_during(target.catch_up_learner(source)).await?;
+        target.remove_learner(learner).await.map(|()| waits)
+    };
     let parts = [
-        ("nothing", load.puts_during(wait(CancellationToken::new())).await?),
-        ("snapshot", load.puts_during(snapshot(&load)).await?),
-        ("compaction", load.puts_during(load.compact()).await?),
-        ("defragmentation", load.puts_during(Neighbour::Defrag.work(&load, CancellationToken::new())).await?),
-        ("a new member's snapshot", load.puts_during(target.catch_up_learner(source)).await?),
+        ("nothing", load.puts_during(wait(CancellationToken::new())).await?.0),
+        ("snapshot", load.puts_during(load.apart(snapshot)).await?.0),
+        ("compaction", load.puts_during(load.compact()).await?.0),
+        (
+            "defragmentation",
+            load.puts_during(Neighbour::Defrag.work(&load, CancellationToken::new())).await?.0,
+        ),
+        ("a new member's snapshot", joining.await?),
         // Last, because the server may go on with the scan that is cancelled.
-        ("full scans", load.puts_during(scans).await?),
+        ("full scans", load.puts_during(scans).await?.0),
     ];
     let mut all = Vec::new();
     for (during, waits) in parts {
@@ -63,13 +73,15 @@ pub(crate) async fn run(
             eprintln!("{failure}");
         }
         let [_, p99_ms, longest_ms] = figures(&waits);
-        all.push(Latency { during, p99_ms, longest_ms });
+        let has_end = !matches!(during, "nothing" | "full scans");
+        let took_s = has_end.then(|| waits.all.len() as f64 / f64::from(PUTS_PER_S));
+        all.push(Latency { during, p99_ms, longest_ms, took_s });
     }
     Ok(all)
 }
 
-async fn snapshot(load: &Load) -> Result<()> {
-    let mut client = MaintenanceClient::new(load.own_channel()).max_decoding_message_size(MAX_ANSWER_BYTES);
+async fn snapshot(channel: Channel) -> Result<()> {
+    let mut client = MaintenanceClient::new(channel).max_decoding_message_size(MAX_ANSWER_BYTES);
     let mut pieces = client.snapshot(SnapshotRequest {}).await?.into_inner();
     while pieces.message().await?.is_some() {}
     Ok(())

@@ -11,14 +11,20 @@ use crate::{
     target::{Source, Target},
 };
 use anyhow::{Context, Result, bail};
-use std::{env, fs, path::Path, process::Command, thread, time::Duration};
+use std::{
+    env, fs,
+    path::Path,
+    process::Command,
+    thread,
+    time::{Duration, Instant},
+};
 use table::{Figure, Table};
 
 const BEGIN: &str = "<!-- measured: begin -->\n";
 const END: &str = "<!-- measured: end -->";
-const KEYS: f64 = 500_000.0;
+const KEYS: f64 = 1_000_000.0;
 /// How long work without an end of its own is measured.
-const PART_S: f64 = 4.0;
+const PART_S: f64 = 8.0;
 
 const ONE_MEMBER: &[(Scenario, &str)] = &[
     (Scenario::Put1, "Put, 1 client"),
@@ -49,7 +55,9 @@ pub(super) fn write(path: &Path, sources: &[Source], options: &Options) -> Resul
     for _ in 0..options.rounds.max(1) {
         for (column, source) in sources.iter().enumerate() {
             let mut record = |load: &str, figure, value| table.add(load, figure, column, value);
-            requests(source, options, &mut record)?;
+            if !options.maintenance_only {
+                requests(source, options, &mut record)?;
+            }
             maintenance(source, options, &mut record)?;
         }
     }
@@ -97,6 +105,9 @@ fn maintenance(source: &Source, options: &Options, record: &mut impl FnMut(&str,
         let load = format!("Puts beside {}", latency.during);
         record(&load, Figure::P99, latency.p99_ms);
         record(&load, Figure::Longest, latency.longest_ms);
+        if let Some(took_s) = latency.took_s {
+            record(&load, Figure::Seconds, took_s);
+        }
     }
     let peak_mib = |target: &Target| -> Result<f64> {
         Ok(target.peak_rss_kib()?.context("no process to measure")? as f64 / 1024.0)
@@ -105,6 +116,11 @@ fn maintenance(source: &Source, options: &Options, record: &mut impl FnMut(&str,
     let load = "Restart after kill -9";
     record(load, Figure::UntilHealthy, target.restart()?.as_secs_f64());
     record(load, Figure::Memory, peak_mib(&target)?);
+    target.reset_peak();
+    let (load, before_mib, began) = ("All keys in one response", peak_mib(&target)?, Instant::now());
+    runtime.block_on(async { pauses::whole_range(target.connect().await?).await })?;
+    record(load, Figure::Seconds, began.elapsed().as_secs_f64());
+    record(load, Figure::AddedMemory, peak_mib(&target)? - before_mib);
     Ok(())
 }
 
@@ -123,7 +139,7 @@ fn conditions(options: &Options) -> Result<String> {
          ```sh\ncargo xtask {arguments}\n```\n\n\
          Values are 256 bytes; gets are linearizable. With three members, clients call the leader, and CPU and memory\n\
          are sums. Maintenance and restart use {keys} keys, a quarter of them deleted, and {puts} puts a second, each\n\
-         timed from when it was due.\n\n",
+         timed from when it was due. The reader of a snapshot or scan, and the new member, run at idle priority.\n\n",
         date = date.trim(),
         cores = thread::available_parallelism()?,
         model = model.unwrap_or(env::consts::ARCH),

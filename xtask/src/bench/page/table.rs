@@ -9,6 +9,7 @@ pub(super) enum Figure {
     Longest,
     Cpu,
     Memory,
+    AddedMemory,
     UntilHealthy,
     Seconds,
 }
@@ -21,6 +22,7 @@ impl Figure {
             Figure::Longest => "longest, ms",
             Figure::Cpu => "CPU, µs/request",
             Figure::Memory => "peak memory, MiB",
+            Figure::AddedMemory => "added memory, MiB",
             Figure::Seconds => "time, s",
             Figure::UntilHealthy => "until healthy, s",
         }

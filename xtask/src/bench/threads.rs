@@ -1,0 +1,44 @@
+//! `cargo xtask bench --by-thread`: where a request's time goes, by the scheduler's accounts and the leader's metrics.
+
+use crate::{scrape::Scrape, target::Target};
+use anyhow::Result;
+use std::{collections::BTreeMap, fs};
+
+/// Microseconds since the start, by what they were spent on. Threads of one name are added up.
+pub(super) struct Times(BTreeMap<String, f64>);
+
+impl Times {
+    pub(super) fn of(target: &Target) -> Result<Times> {
+        let mut times = BTreeMap::new();
+        for (member, pid) in target.pids().enumerate() {
+            let role = if member == 0 { "leader" } else { "followers" };
+            for thread in fs::read_dir(format!("/proc/{pid}/task"))? {
+                let path = thread?.path();
+                // A thread may end meanwhile.
+                let [Ok(name), Ok(stat)] =
+                    ["comm", "schedstat"].map(|file| fs::read_to_string(path.join(file)))
+                else {
+                    continue;
+                };
+                for (state, nanos) in ["running", "waiting for a core"].iter().zip(stat.split(' ')) {
+                    *times.entry(format!("{role}: {} {state}", name.trim())).or_default() +=
+                        nanos.parse::<f64>()? / 1e3;
+                }
+            }
+        }
+        if let Some(address) = target.address() {
+            let seconds = Scrape::of(address)?.value("etcd_disk_wal_fsync_duration_seconds_sum");
+            times.insert("leader: WAL syncs".to_owned(), seconds * 1e6);
+        }
+        Ok(Times(times))
+    }
+
+    pub(super) fn print_since(&self, before: &Times, requests: usize) {
+        for (what, micros) in &self.0 {
+            let each = (micros - before.0.get(what).unwrap_or(&0.0)) / requests as f64;
+            if each >= 1.0 {
+                println!("{each:>8.0} us/req  {what}");
+            }
+        }
+    }
+}
