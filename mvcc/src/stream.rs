@@ -163,8 +163,7 @@ impl RangeStream {
             }
         };
         let wanted = if request.count_only { 0 } else { keys_max.max(1).min(self.left) };
-        let (kvs, next_key) = self.fetch(span, wanted, lengths)?;
-        let taken = kvs.len();
+        let (kvs, taken, next_key) = self.fetch(span, wanted, lengths)?;
         self.left -= taken;
         self.count += taken as i64;
         let more = next_key.is_some();
@@ -187,13 +186,14 @@ impl RangeStream {
         Ok(Sorted { pieces: answer.kvs.into_pieces().collect(), end })
     }
 
-    /// Up to `wanted` records from the start of `span`, and the next live key. With `lengths`, stored records are only noted there.
+    /// Up to `wanted` records from the start of `span`, their number, and the next live key.
+    /// With `lengths`, stored records are only noted there.
     fn fetch(
         &self,
         span: Span<'_>,
         wanted: usize,
         mut lengths: Option<&mut Lengths<'_>>,
-    ) -> Result<(EncodedKvs, Option<Bytes>)> {
+    ) -> Result<(EncodedKvs, usize, Option<Bytes>)> {
         let shared = &self.store.shared;
         let shape = Shape::of(&self.request);
         let mut walk = Walk::new(&shared.index, span, self.at, false);
@@ -220,7 +220,7 @@ impl RangeStream {
                 read::fetch(&shared.buffer, &revisions, &mut |_, record| shape.push(&mut encoder, record))?;
             }
             if !goes_on || next_key.is_some() {
-                return Ok((encoder.finish(), next_key));
+                return Ok((encoder.finish(), taken, next_key));
             }
         }
     }
