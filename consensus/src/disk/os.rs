@@ -115,7 +115,12 @@ impl DiskFile for OsFile {
     fn allocate(&mut self, len: u64) -> io::Result<()> {
         let len = i64::try_from(len).map_err(|_| io::Error::from(io::ErrorKind::InvalidInput))?;
         loop {
-            match nix::fcntl::posix_fallocate(self.file(), 0, len) {
+            // Where a file system cannot allocate, glibc's `posix_fallocate` writes to every block, which takes seconds.
+            #[cfg(target_os = "linux")]
+            let allocated = nix::fcntl::fallocate(self.file(), nix::fcntl::FallocateFlags::empty(), 0, len);
+            #[cfg(not(target_os = "linux"))]
+            let allocated = nix::fcntl::posix_fallocate(self.file(), 0, len);
+            match allocated {
                 Err(nix::errno::Errno::EINTR) => {}
                 // Not every file system can; then the file grows as it is written.
                 Err(

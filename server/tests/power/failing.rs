@@ -176,3 +176,19 @@ async fn sled_does_not_build_on_a_failed_sync() {
 async fn bolt_does_not_build_on_a_failed_sync() {
     a_failed_sync_is_not_built_on("bolt").await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_file_system_that_cannot_allocate_is_not_written_block_by_block() {
+    let dir = tempfile::tempdir().unwrap();
+    let on_ramfs =
+        format!(r#"exec unshare -rm sh -c 'mount -t ramfs none "$0" && exec "$@"' {:?}"#, dir.path());
+    if !std::process::Command::new("sh").args(["-c", &format!("{on_ramfs} true")]).status().unwrap().success()
+    {
+        return say("SKIPPED: cannot mount a ramfs");
+    }
+    let server = Server::start_after(&format!(r#"{on_ramfs} "$0" "$@""#), &dir.path().join("data"), &[]);
+    assert!(put(connect(&server).await, 0, 1000).await);
+    let io = std::fs::read_to_string(format!("/proc/{}/io", server.pid())).unwrap();
+    let writes: u64 = io.lines().find_map(|line| line.strip_prefix("syscw: ")).unwrap().parse().unwrap();
+    assert!(writes < 5000, "{writes} writes; a segment of the log has 15,625 blocks");
+}
