@@ -6,12 +6,13 @@ suite=$(realpath "${SUITES:?folder of robustness.test}/robustness.test")
 mkdir -p "$out"
 cd "${REFERENCE:?source tree of etcd}/tests/robustness"
 # A downgrade stops members cleanly, which logs lease checkpoints. The suite's reader of the WAL panics at those.
+# After an upgrade the suite expects the cluster version to rise by itself.
 if [ -e "$programs/etcd-last-release" ]; then
     wrapped=$(mktemp -d)
     trap 'rm -rf "$wrapped"' EXIT
     ln -s "$programs"/* "$wrapped"
     rm "$wrapped/etcd"
-    printf '#!/usr/bin/env bash\nexec %q "$@" --feature-gates=LeaseCheckpoint=false\n' "$programs/etcd" >"$wrapped/etcd"
+    printf '#!/usr/bin/env bash\nexec %q "$@" --feature-gates=LeaseCheckpoint=false --raise-cluster-version\n' "$programs/etcd" >"$wrapped/etcd"
     chmod +x "$wrapped/etcd"
     programs=$wrapped
 fi

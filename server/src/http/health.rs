@@ -64,7 +64,10 @@ async fn unhealthy(member: &Shared, serializable: bool, excluded: &[&str]) -> St
 
 async fn read(member: &Shared, serializable: bool) -> Result<(), String> {
     if !serializable {
-        member.barrier().await.map_err(|status| status.message().to_owned())?;
+        let passed = tokio::time::timeout(member.limits().request_timeout, member.raft_barrier()).await;
+        passed
+            .unwrap_or_else(|_| Err(oxetcd_node::status::timeout()))
+            .map_err(|status| status.message().to_owned())?;
     }
     let turn = READS.acquire().await.map_err(|error| error.to_string())?;
     let machine = member.machine().clone();

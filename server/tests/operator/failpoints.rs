@@ -95,3 +95,23 @@ async fn a_failed_defragmentation_leaves_no_copy_and_the_member_serves_on() -> R
     }
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_sole_member_whose_log_hangs_is_alive_but_not_healthy() -> Result<(), Error> {
+    let dir = tempfile::tempdir()?;
+    let (server, control) = start(dir.path());
+    let mut client = Client::connect([server.url()], None).await?;
+    client.put("key", "", None).await?;
+    assert_eq!(http(&control, "PUT", "/walBeforeSync", r#"sleep("1h")"#).status, 204);
+    tokio::spawn(async move { client.put("key", "", None).await });
+    while http(&control, "GET", "/walBeforeSync/count", "").body == "0" {
+        tokio::task::yield_now().await;
+    }
+    for (path, status) in
+        [("/livez", 200), ("/health?serializable=true", 200), ("/health", 503), ("/readyz", 503)]
+    {
+        assert_eq!(http(server.endpoint(), "GET", path, "").status, status, "{path}");
+    }
+    server.kill();
+    Ok(())
+}

@@ -109,6 +109,7 @@ impl ApplyLoop {
         #[cfg(feature = "failpoints")]
         oxetcd_failpoints::hit("applyBeforeOpenSnapshot");
         let compaction = self.install.restore(shared, metadata)?;
+        tracing::debug!("applySnapshot: opened snapshot backend");
         #[cfg(feature = "failpoints")]
         oxetcd_failpoints::hit("applyAfterOpenSnapshot");
         let machine = shared.machine.load_full();
@@ -127,6 +128,7 @@ impl ApplyLoop {
         tracing::info!(index = applied, revision = machine.store().revision(), "restored snapshot");
         shared.note_role();
         shared.meet_members();
+        tracing::info!("incoming-leader-snapshot-index" = metadata.index(), "applied snapshot");
         self.told = applied;
         self.shared.inbox.send(Input::Applied(applied));
         Ok(())

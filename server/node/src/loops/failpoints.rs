@@ -2,6 +2,7 @@
 
 use oxetcd_consensus::{
     Node, Replica,
+    raftpb::MessageType,
     replica::{Sabotage, Work},
 };
 use oxetcd_failpoints::hit;
@@ -18,7 +19,11 @@ impl Drop for After {
 /// Passes the point before `work`.
 pub(super) fn around<R>(work: &Work<R>, node: &Node) -> After {
     let (before, after) = match work {
-        Work::Send(_) if node.leads_in(node.term()) => (Some("raftBeforeLeaderSend"), None),
+        Work::Send(messages) if node.leads_in(node.term()) => {
+            // etcd's leader passes its point even with nothing to save.
+            let beats = messages.iter().any(|message| message.r#type() == MessageType::MsgHeartbeat);
+            (Some("raftBeforeLeaderSend"), beats.then_some("raftBeforeSave"))
+        }
         Work::Send(_) => (Some("raftBeforeFollowerSend"), None),
         Work::Append { .. } => {
             // etcd's leader passes its point even with nothing to send.

@@ -37,9 +37,11 @@ impl Shared {
         #[cfg(feature = "failpoints")]
         let is_local =
             is_local && !["raftBeforeSave", "raftAfterSave"].into_iter().any(oxetcd_failpoints::is_set);
-        if is_local {
-            return Barrier::Ready;
-        }
+        if is_local { Barrier::Ready } else { self.raft_barrier() }
+    }
+
+    /// As [`Shared::barrier`], but passes the raft loop on a sole member too, and so waits while the log's disk hangs.
+    pub fn raft_barrier(&self) -> Barrier {
         let (sender, receiver) = oneshot::channel();
         self.inbox.send(Input::Read(sender));
         Barrier::Waiting(receiver)
