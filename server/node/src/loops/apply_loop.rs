@@ -109,7 +109,7 @@ impl ApplyLoop {
         #[cfg(feature = "failpoints")]
         oxetcd_failpoints::hit("applyBeforeOpenSnapshot");
         let compaction = self.install.restore(shared, metadata)?;
-        tracing::debug!("applySnapshot: opened snapshot backend");
+        tracing::info!("applySnapshot: opened snapshot backend");
         #[cfg(feature = "failpoints")]
         oxetcd_failpoints::hit("applyAfterOpenSnapshot");
         let machine = shared.machine.load_full();
