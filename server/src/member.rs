@@ -25,7 +25,7 @@ use oxetcd_node::{
         contact, corruption::check_at_start, discover, downgrade, forgotten::Returning,
         hand_over_before_stopping, join, publish::publish, version_monitor,
     },
-    loops::{Watching, write_leases_down},
+    loops::{Watching, finish_downgrade_snapshot, write_leases_down},
     net::{self, Listener, Secure},
     peer_client::PeerClient,
     state::Shared,
@@ -285,6 +285,7 @@ impl Member {
             tokio::time::sleep_until((then + LINGER).into()).await;
         }
         write_leases_down(&self.shared, self.transfer_timeout).await;
+        finish_downgrade_snapshot(&self.shared).await;
         self.shared.stop_loops();
         let threads = std::mem::take(&mut self.runtime.threads);
         let joined =

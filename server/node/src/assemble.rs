@@ -124,6 +124,7 @@ fn share(
         logins,
         checkpoints_leases: config.features.lease_checkpoints(),
         admission: Default::default(),
+        downgrade_saved: Default::default(),
         snapshot_wanted: Default::default(),
         metrics,
         size: Mutex::new(Size::default()),

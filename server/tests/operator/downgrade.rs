@@ -2,6 +2,9 @@
 
 use crate::support::{Server, http_get};
 use etcd_client::{Client, DowngradeOptions, Error};
+use oxetcd_api::etcdserverpb::InternalRaftRequest;
+use oxetcd_consensus::{Wal, disk::OsDisk};
+use prost::Message;
 use std::time::{Duration, Instant};
 
 type Outcome = Result<(), Box<dyn std::error::Error>>;
@@ -78,5 +81,25 @@ async fn a_downgrade_is_begun_survives_and_is_called_off() -> Outcome {
     wait_for_version(&server, "3.7.0").await;
     assert_eq!(http_get(server.peer(), "/downgrade/enabled"), (200, "false".to_owned()));
     assert_eq!(client.get("key", None).await?.count(), 1);
+    Ok(())
+}
+
+/// etcd 3.6 panics when it replays the entry that set the cluster version to 3.7.
+#[tokio::test(flavor = "multi_thread")]
+async fn after_a_downgrade_no_entry_with_the_newer_version_is_replayed() -> Outcome {
+    let dir = tempfile::tempdir()?;
+    // The stop then comes before the commit loop's next turn.
+    let server = Server::start(dir.path(), &["--backend-batch-interval=1500ms"]);
+    let client = Client::connect([server.url()], None).await?;
+    wait_for_version(&server, "3.7.0").await;
+    assert!(ask(&client, DowngradeOptions::Enable("3.6".to_owned())).await.is_ok());
+    wait_for_version(&server, "3.6.0").await;
+    assert!(server.terminate().success());
+    let log = Wal::read_newest(&OsDisk, &dir.path().join("member/wal"))?;
+    let mut versions = log
+        .entries
+        .iter()
+        .filter_map(|entry| InternalRaftRequest::decode(entry.data()).ok()?.cluster_version_set);
+    assert_eq!(versions.find(|set| set.ver != "3.6.0"), None);
     Ok(())
 }

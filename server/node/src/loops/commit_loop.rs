@@ -12,6 +12,7 @@ use crate::{
 };
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, bounded};
 use oxetcd_consensus::{SnapStore, driver::snapshot_record};
+use oxetcd_machine::meta::version_parts;
 use oxetcd_storage::{Batch, Durability};
 use std::{
     sync::{Arc, atomic::Ordering},
@@ -109,9 +110,16 @@ impl Worker {
             send_snapshot::offer_snapshot(&self.shared)?;
         }
         let applied = self.shared.position.applied.load(Ordering::Acquire);
-        if applied >= self.snapshot_index.saturating_add(self.limits.snapshot_count) {
+        // An older etcd replays the log from the newest snapshot, and panics at the entry that set a newer version.
+        let is_downgraded = is_downgraded(&self.shared);
+        // A volatile engine takes no snapshots: it needs its whole log.
+        let is_forced = is_downgraded
+            && !self.shared.downgrade_saved.load(Ordering::Acquire)
+            && self.limits.snapshot_count != u64::MAX;
+        if is_forced || applied >= self.snapshot_index.saturating_add(self.limits.snapshot_count) {
             self.snapshot()?;
         }
+        self.shared.downgrade_saved.store(is_downgraded, Ordering::Release);
         Ok(())
     }
 
@@ -124,6 +132,9 @@ impl Worker {
         let snapshot = export.snapshot().map_err(MemberError::DataDir)?;
         let record = snapshot_record(&snapshot);
         let index = record.index();
+        if index <= self.snapshot_index {
+            return Ok(());
+        }
         let began = Instant::now();
         self.snapshots.save(&snapshot)?;
         self.shared.metrics.disk.snap_save.observe(began.elapsed().as_secs_f64());
@@ -137,5 +148,30 @@ impl Worker {
         // As in etcd, a small `--snapshot-count` also trims the log in memory more often.
         self.shared.inbox.send(Input::Applied(index));
         Ok(())
+    }
+}
+
+/// Whether a downgrade is under way and has lowered the cluster version.
+fn is_downgraded(shared: &Shared) -> bool {
+    let machine = shared.machine();
+    machine.members().downgrade().is_some_and(|downgrade| {
+        machine.members().cluster_version().as_deref().and_then(version_parts)
+            == version_parts(&downgrade.target_version)
+    })
+}
+
+/// Lets a stopping member finish the snapshot that a downgrade needs, while the raft loop can still record it.
+pub async fn finish_downgrade_snapshot(shared: &Shared) {
+    let deadline = Instant::now() + shared.limits.request_timeout;
+    while is_downgraded(shared)
+        && !shared.downgrade_saved.load(Ordering::Acquire)
+        && !shared.shutdown.is_over()
+    {
+        if Instant::now() > deadline {
+            return tracing::warn!(
+                "no snapshot was saved after the downgrade; start this member again before an older etcd"
+            );
+        }
+        tokio::time::sleep(Duration::from_millis(10)).await;
     }
 }

@@ -32,6 +32,7 @@ mod watching;
 pub(crate) use apply_loop::{ApplyLoop, Committed};
 pub(crate) use auto_compact::AutoCompact;
 pub(crate) use auto_disarm::AutoDisarm;
+pub use commit_loop::finish_downgrade_snapshot;
 pub(crate) use commit_loop::{CommitLimits, CommitLoop};
 pub(crate) use compact_loop::CompactLoop;
 use compaction_schedule::CompactionSchedule;

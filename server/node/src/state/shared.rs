@@ -52,6 +52,8 @@ pub struct Shared {
     pub shutdown: Shutdown,
     /// Set when raft wants a snapshot for a member that lags too far behind.
     pub(crate) snapshot_wanted: AtomicBool,
+    /// Set once a snapshot covers the lowering of the cluster version by the current downgrade.
+    pub(crate) downgrade_saved: AtomicBool,
     /// What is counted and measured.
     pub metrics: Arc<Metrics>,
     /// Who may take how much.
