@@ -65,11 +65,12 @@ fn exchange(address: SocketAddr, method: &str, path: &str, body: &str) -> Result
     let mut stream = TcpStream::connect_timeout(&address, PATIENCE)?;
     stream.set_read_timeout(Some(PATIENCE))?;
     let length = body.len();
-    write!(
-        stream,
+    let request = format!(
         "{method} {path} HTTP/1.1\r\nHost: {address}\r\nOrigin: http://elsewhere:80\r\nConnection: close\r\n\
          Content-Length: {length}\r\n\r\n{body}"
-    )?;
+    );
+    // In one write: a server that answers and closes before the body has come resets the connection.
+    stream.write_all(request.as_bytes())?;
     let mut answer = String::new();
     stream.read_to_string(&mut answer).context("an answer that is no text, or none in time")?;
     if answer.is_empty() {
