@@ -1,0 +1,1 @@
+//! A replicated log on a shared database: the protocol as a core without I/O, and the trait that a database implements.

@@ -1,0 +1,1 @@
+//! The log and the records of an oxetcd cluster in PostgreSQL or Citus.
