@@ -122,6 +122,18 @@
 # Deprecation stage of the v2 store. Stages after not-yet make --enable-v2 default to false; no data is dropped.
 #v2-deprecation: ''
 
+# PostgreSQL URL, such as postgres://user@host/database, of a database that replaces raft and the local storage engine. Not a flag of etcd.
+#datastore-endpoint: ''
+
+# File with the database password; read for every new connection.
+#datastore-password-file: ''
+
+# Capacity of the cache of database records, in bytes.
+#datastore-cache-bytes: 268435456
+
+# Time after which a silent member is removed, and no longer delays the deletion of old rows.
+#datastore-member-timeout: 120000000000 # 2m0s
+
 # Validity of self-signed certificates, in years.
 #self-signed-cert-validity: 1
 

@@ -18,6 +18,13 @@ fn member(line: Notice, config: &Config) -> Notice {
     let (member, raft) = (&config.member, &config.raft);
     let member_dir = member.data_dir.join("member");
     let log_dir = member.wal_dir.clone().unwrap_or_else(|| member_dir.join("wal"));
+    let line = match &config.datastore().endpoint {
+        Some(endpoint) => line
+            .with("datastore-endpoint", endpoint.to_string())
+            .with("datastore-cache-bytes", config.datastore().cache_bytes)
+            .with("datastore-member-timeout", time(config.datastore().member_timeout)),
+        None => line,
+    };
     let dedicated = member.wal_dir.as_deref().map(shown).unwrap_or_default();
     line.with("member-initialized", holds_files(&log_dir))
         .with("name", &member.name)

@@ -2,6 +2,7 @@
 //!
 //! * [`Process`] runs any server program: captured log, waits, signals, restarts, and no survivors.
 //! * [`Server`] is a process that serves etcd's API, with the addresses that it logged.
+//! * [`Postgres`] is a PostgreSQL server, with faults and a standby.
 //! * [`skip`] is the only way for a test to pass without running.
 //! * [`free_port`], [`http`] and [`http2`] provide ports and raw protocol clients.
 //! * [`usage`] measures CPU time and memory.
@@ -11,6 +12,7 @@
 pub mod http;
 pub mod http2;
 mod port;
+mod postgres;
 mod process;
 mod program;
 mod server;
@@ -19,6 +21,7 @@ mod spawn;
 pub mod usage;
 
 pub use port::{free_address, free_port};
+pub use postgres::{Backup, Postgres};
 pub use process::{Exited, Process, WaitError};
 pub use program::{beside, server_program};
 pub use rustix::process::Signal;

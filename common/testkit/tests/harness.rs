@@ -85,3 +85,21 @@ fn a_skip_is_visible_and_fails_where_all_tests_are_required() {
         );
     }
 }
+
+#[test]
+fn postgres_goes_back_in_time_and_fails_over() {
+    let Some(primary) = oxetcd_testkit::Postgres::start() else { return };
+    primary.sql("CREATE TABLE t AS SELECT 1 AS n");
+    let backup = primary.backup();
+    primary.sql("UPDATE t SET n = 2");
+    primary.restart();
+    assert_eq!(primary.sql("TABLE t"), "2");
+    primary.restore(&backup);
+    assert_eq!(primary.sql("TABLE t"), "1");
+
+    let standby = primary.synchronous_standby();
+    primary.sql("UPDATE t SET n = 3");
+    primary.kill();
+    standby.promote();
+    assert_eq!(standby.sql("UPDATE t SET n = n + 1 RETURNING n"), "4");
+}

@@ -3,7 +3,7 @@
 //! Flags have one hyphen or two, as `-name=value` or `-name value`; a boolean flag takes a value only after `=`.
 //! Parsing stops at `--` or the first positional argument. If a flag is repeated, the last value wins.
 
-use crate::{error::ConfigError, settings::Settings, table};
+use crate::{error::ConfigError, secrets::redacted_argument, settings::Settings, table};
 
 /// Parses flags into `settings`, and returns the remaining arguments.
 pub(super) fn parse<'a>(
@@ -18,7 +18,7 @@ pub(super) fn parse<'a>(
         }
         let body = body.strip_prefix('-').unwrap_or(body);
         if body.is_empty() || body.starts_with(['-', '=']) {
-            return Err(ConfigError::BadFlagSyntax(argument.clone()));
+            return Err(ConfigError::BadFlagSyntax(redacted_argument(argument)));
         }
         rest = parse_one(body, following, settings)?;
     }
@@ -60,7 +60,9 @@ fn parse_one<'a>(
     match settings.set(flag, value) {
         Ok(()) => Ok(rest),
         Err(error) => {
-            Err(ConfigError::InvalidValue { flag: flag.name, value: value.to_owned(), source: error.into() })
+            // If the value was forgotten, this is the next flag.
+            let value = redacted_argument(value);
+            Err(ConfigError::InvalidValue { flag: flag.name, value, source: error.into() })
         }
     }
 }

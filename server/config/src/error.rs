@@ -114,6 +114,9 @@ pub enum ConfigError {
     /// A discovery endpoint is empty.
     #[error("--discovery-endpoints must not contain empty endpoints")]
     EmptyDiscoveryEndpoint,
+    /// A flag of raft or of the local storage engine is set together with an external database.
+    #[error("--{flag} cannot be used with --datastore-endpoint: {reason}")]
+    ConflictsWithDatastore { flag: &'static str, reason: &'static str },
     /// `--initial-cluster` is invalid.
     #[error("{0}")]
     Cluster(#[from] ClusterError),

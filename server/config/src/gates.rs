@@ -125,6 +125,7 @@ pub struct FeatureGates {
     gates: BTreeMap<&'static str, bool>,
     /// The gates that were set by name, not by their stage.
     named: BTreeSet<&'static str>,
+    pub(super) datastore: crate::datastore::DatastoreConfig,
     console_disabled: bool,
     stop_export_timeout: Option<Duration>,
 }

@@ -13,6 +13,7 @@ mod arguments;
 mod checks;
 mod cluster;
 mod cluster_error;
+mod datastore;
 #[doc(hidden)]
 mod deprecated;
 mod duration;
@@ -49,6 +50,7 @@ mod yaml;
 
 pub use cluster::{ClusterConfig, ClusterState, Discovery};
 pub use cluster_error::{ClusterError, UrlMismatch};
+pub use datastore::{DatastoreConfig, DatastoreEndpoint};
 #[allow(deprecated)]
 #[doc(hidden)]
 pub use deprecated::Refused;
@@ -123,6 +125,16 @@ pub fn environment() -> Vec<(String, String)> {
 }
 
 impl Config {
+    /// The external database.
+    pub fn datastore(&self) -> &DatastoreConfig {
+        &self.features.datastore
+    }
+
+    /// The external database, for changing its settings.
+    pub fn datastore_mut(&mut self) -> &mut DatastoreConfig {
+        &mut self.features.datastore
+    }
+
     /// Loads the configuration from a command line (starting with the program name), an environment, and the file that
     /// either may name.
     ///
@@ -239,7 +251,7 @@ impl Config {
         let (log, style) = log::options(settings)?;
         checks::check(settings, from_file, notices)?;
         warn_of_ineffective_flags(settings, notices);
-        let config = Config {
+        let mut config = Config {
             member: MemberConfig::of(settings),
             listen: ListenConfig::of(settings),
             cluster: ClusterConfig::of(settings),
@@ -261,6 +273,7 @@ impl Config {
                 .with_stop_export_timeout(settings.duration("stop-export-timeout").wait()),
             notices: Vec::new(),
         };
+        *config.datastore_mut() = DatastoreConfig::of(settings, notices)?;
         Ok((config, style))
     }
 }
@@ -276,7 +289,7 @@ fn flag_settings(flags: &[String]) -> Result<Settings, ConfigError> {
     let mut settings = Settings::defaults();
     let rest = arguments::parse(flags, &mut settings)?;
     if let Some(first) = rest.first() {
-        return Err(ConfigError::UnexpectedArgument(first.clone()));
+        return Err(ConfigError::UnexpectedArgument(secrets::redacted_argument(first)));
     }
     if settings.bool("version") {
         return Err(ConfigError::Version);

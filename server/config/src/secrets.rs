@@ -1,6 +1,6 @@
 //! Secret settings, which must appear neither in the log nor where the command line is reported.
 
-use std::borrow::Cow;
+use std::{borrow::Cow, ops::Range};
 
 const HIDDEN: &str = "***";
 
@@ -8,30 +8,70 @@ const HIDDEN: &str = "***";
 pub(super) fn redacted<'a>(name: &str, value: &'a str) -> Cow<'a, str> {
     let name = name.trim_start_matches('-').to_ascii_lowercase().replace('_', "-");
     match value.split_once(':') {
-        _ if name.contains("password") => HIDDEN.into(),
+        _ if name.contains("password") && !name.ends_with("password-file") => HIDDEN.into(),
         // The value may be `name:password`.
         Some((user, _)) if name.ends_with("discovery-user") => format!("{user}:{HIDDEN}").into(),
+        _ if name.contains("datastore") || is_database_url(value) => redacted_url(value).into(),
         _ => value.into(),
+    }
+}
+
+fn is_database_url(text: &str) -> bool {
+    text.starts_with("postgres:") || text.starts_with("postgresql:")
+}
+
+/// A database URL or connection string without its password. It may be malformed, so all that could be part of a
+/// password is redacted.
+pub(super) fn redacted_url(url: &str) -> String {
+    let parameter = url.match_indices('=').map(|(at, _)| at).find(|at| {
+        let name = url[..*at].trim_end().rsplit(['?', '&', ' ']).next().unwrap_or_default();
+        let name = name.to_ascii_lowercase();
+        (name.contains("pass") && name != "passfile") || name.ends_with("pwd") || name.contains('%')
+    });
+    // The value of a parameter may have an unescaped `&`, so it extends to the end.
+    let (end, suffix) = parameter.map_or((url.len(), ""), |at| (at + 1, HIDDEN));
+    match password_in_authority(url).filter(|password| password.start < end) {
+        Some(password) if password.end >= end => format!("{}{HIDDEN}", &url[..password.start]),
+        Some(password) => format!("{}{HIDDEN}{}{suffix}", &url[..password.start], &url[password.end..end]),
+        None => format!("{}{suffix}", &url[..end]),
+    }
+}
+
+/// From the first colon after the scheme to the last `@`; without an `@`, to the end unless a port follows.
+fn password_in_authority(url: &str) -> Option<Range<usize>> {
+    let scheme = url.split_once("://").filter(|(scheme, _)| !scheme.contains(':'));
+    let start = scheme.map_or(0, |(scheme, _)| scheme.len() + "://".len());
+    let colon = start + url[start..].find(':')? + 1;
+    if let Some(at) = url.rfind('@') {
+        return (colon <= at).then_some(colon..at);
+    }
+    let port = url[colon..].split([',', '/', '?']).next().unwrap_or_default();
+    (!url[start..colon].contains('[') && port.parse::<u16>().is_err()).then_some(colon..url.len())
+}
+
+/// One argument, which may be `--flag=value`, with any password redacted.
+pub(super) fn redacted_argument(argument: &str) -> String {
+    match argument.split_once('=') {
+        _ if is_database_url(argument) => redacted_url(argument),
+        Some((name, value)) => format!("{name}={}", redacted(name, value)),
+        None => argument.to_owned(),
     }
 }
 
 /// A command line with its passwords redacted.
 pub fn shown_arguments(arguments: &[String]) -> Vec<String> {
-    let mut flag: Option<String> = None;
-    let show = |argument: &String| {
-        if let Some(flag) = flag.take() {
-            return redacted(&flag, argument).into_owned();
-        }
-        match argument.split_once('=') {
-            _ if !argument.starts_with('-') => argument.clone(),
-            Some((name, value)) => format!("{name}={}", redacted(name, value)),
-            None => {
-                flag = Some(argument.clone());
-                argument.clone()
-            }
-        }
-    };
-    arguments.iter().map(show).collect()
+    let mut previous = "";
+    let mut shown = Vec::new();
+    for argument in arguments {
+        // A boolean flag is followed by another flag instead of its value.
+        let may_be_value = previous.starts_with('-') && !previous.contains('=');
+        shown.push(match redacted(if may_be_value { previous } else { "" }, argument) {
+            value if value == argument.as_str() => redacted_argument(argument),
+            value => value.into_owned(),
+        });
+        previous = argument;
+    }
+    shown
 }
 
 #[cfg(test)]

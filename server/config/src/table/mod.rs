@@ -1,6 +1,7 @@
 //! Every flag, once, by group. The order is that of `--help`.
 
 mod clustering;
+mod datastore;
 mod features;
 mod keys;
 mod legacy;
@@ -32,6 +33,7 @@ const fn group(title: &'static str, flags: &'static [Flag]) -> Group {
 pub const GROUPS: &[Group] = &[
     group("Member", member::MEMBER),
     group("Clustering", clustering::CLUSTERING),
+    group("External database", datastore::DATASTORE),
     group("Security", security::SECURITY),
     group("Auth", security::AUTH),
     group("Profiling and Monitoring", monitoring::MONITORING),

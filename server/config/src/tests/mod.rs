@@ -1,6 +1,7 @@
 //! Tests from the user's side: arguments, variables and files go in, settings or errors come out.
 
 mod command_line;
+mod datastore;
 mod effects;
 mod environment;
 mod errors;

@@ -1,0 +1,26 @@
+//! Flags of the external database.
+
+use crate::flag::{Flag, Kind::*, flag};
+
+pub(super) const DATASTORE: &[Flag] = &[
+    flag(
+        "datastore-endpoint",
+        Text,
+        "",
+        "PostgreSQL URL, such as postgres://user@host/database, of a database that replaces raft and the local \
+         storage engine. Not a flag of etcd.",
+    ),
+    flag(
+        "datastore-password-file",
+        Text,
+        "",
+        "File with the database password; read for every new connection.",
+    ),
+    flag("datastore-cache-bytes", Uint, "268435456", "Capacity of the cache of database records, in bytes."),
+    flag(
+        "datastore-member-timeout",
+        Duration,
+        "2m0s",
+        "Time after which a silent member is removed, and no longer delays the deletion of old rows.",
+    ),
+];
