@@ -3,7 +3,7 @@
 //! `--cfg without_grpc`, `without_gateway` and `without_v2` leave one out of a build; the gateway needs gRPC. They are not
 //! cargo features, because `default-features = false` is how programs choose an engine.
 
-use crate::http::{Access, Http, Role, Text};
+use crate::http::{Access, Decode, Http, Role, Text};
 use bytes::Bytes;
 use hyper::{Method, Request, Response, body::Incoming};
 use oxetcd_config::Config;
@@ -26,6 +26,7 @@ pub(crate) struct Apis {
     gateway: Option<gateway::Route>,
     v2: Option<v2::Route>,
     console: bool,
+    decode: Decode,
     http: Http,
 }
 
@@ -42,6 +43,7 @@ impl Apis {
         Apis {
             console: gateway.is_some() && config.features.console(),
             v2: v2::Route::new(member, closing).filter(|_| listen.v2),
+            decode: Decode::new(config.limits.max_request_bytes),
             http: Http::new(config, member, Role::Client),
             gateway,
             grpc,
@@ -62,6 +64,9 @@ impl Apis {
         let refusal = access.refusal(&request).or_else(|| access.certificate_refusal(&request));
         if let Some(refusal) = refusal.or_else(|| access.foreign_write(&request)) {
             return refusal.into_response();
+        }
+        if self.console && path == Decode::PATH {
+            return self.decode.answer(request).await.into_response();
         }
         if self.console
             && let Some(file) = oxetcd_console::respond(request.method(), path)

@@ -12,6 +12,7 @@ mod compat;
 mod cuts;
 mod differential;
 mod dist;
+mod kube;
 mod life;
 mod manual;
 mod mixed;
@@ -50,6 +51,8 @@ enum Task {
     Tidy(tidy::Options),
     /// Verify random certificate chains, and compare the results with Go's crypto/x509.
     Chains(chains::Options),
+    /// Check the schemas of Kubernetes' kinds against their Go sources, and decode Kubernetes' own samples.
+    Kube(kube::Options),
     /// Let fifty clients contend for a lock and an election for a minute, with random kills.
     Contend,
     /// Run a local cluster until Ctrl-C, and print its events.
@@ -89,6 +92,7 @@ fn main() -> ExitCode {
         Task::Fix => checks::fix(),
         Task::Tidy(options) => tidy::run(&options),
         Task::Chains(options) => chains::run(&options),
+        Task::Kube(options) => kube::run(&options),
         Task::Contend => checks::contend(),
         Task::Cluster(options) => cluster::run(&options),
         Task::Bench(options) => bench::run(&options),

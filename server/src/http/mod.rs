@@ -4,6 +4,7 @@
 //! listener, so it exposes less.
 
 mod debug;
+mod decode;
 mod guard;
 mod health;
 mod leases;
@@ -20,6 +21,7 @@ use oxetcd_node::{Context, Credentials, Error, Node};
 use oxetcd_transport::server::{Handler, Remote, ResponseFuture, boxed};
 use std::sync::Arc;
 
+pub(crate) use decode::Decode;
 pub(crate) use guard::Access;
 pub(crate) use health::check_all;
 pub(crate) use raft::PeerHttp;

@@ -6,6 +6,7 @@ mod bad_input;
 mod compaction;
 mod coordination;
 mod dashboards;
+mod decode;
 mod discovery;
 mod downgrade;
 mod failpoints;

@@ -81,6 +81,7 @@ tests! {
     go_text: 100_000,
     grpc: 15_000,
     http2: 20_000,
+    kube: 10_000,
     peer: 50_000,
     pem: 3_000,
     snap: 25_000,

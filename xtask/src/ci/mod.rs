@@ -6,7 +6,7 @@
 mod runner;
 
 use crate::{
-    build, chains, checks, command, compat, differential, life, manual, mixed, official, packages, tidy,
+    build, chains, checks, command, compat, differential, kube, life, manual, mixed, official, packages, tidy,
 };
 use anyhow::{Result, ensure};
 use clap::{Args, ValueEnum, builder::PossibleValuesParser};
@@ -88,6 +88,7 @@ const BACKGROUND: [&[Step]; 2] = [
         idle("scripts", checks::scripts),
         idle("deny", checks::deny),
         idle("chains", || chains::run(&chains::Options::default())),
+        idle("kube", || kube::run(&kube::Options::default())),
         idle("simulation", checks::simulation),
     ],
 ];

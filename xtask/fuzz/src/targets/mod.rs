@@ -8,6 +8,7 @@ pub mod gateway;
 pub mod go_text;
 pub mod grpc;
 pub mod http2;
+pub mod kube;
 pub mod peer;
 pub mod pem;
 pub mod snap;

@@ -1,0 +1,3 @@
+module oxetcd.invalid/generate
+
+go 1.26.0

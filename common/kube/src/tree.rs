@@ -1,0 +1,117 @@
+//! The tree that every encoding is decoded to, and the limits on its size.
+
+use crate::Error;
+use base64::{Engine as _, engine::general_purpose::STANDARD};
+
+/// The deepest nesting, as in serde_json.
+const MAX_DEPTH: usize = 128;
+
+/// A value of JSON's data model.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) enum Tree {
+    Null,
+    Bool(bool),
+    /// As it is written.
+    Number(String),
+    Text(String),
+    List(Vec<Tree>),
+    /// Sorted by name, without duplicates: build it with [`Tree::map`].
+    Map(Vec<(String, Tree)>),
+}
+
+impl Tree {
+    /// Of entries with the same name, the last counts. Field numbers sort first, by value.
+    pub(crate) fn map(mut entries: Vec<(String, Tree)>) -> Tree {
+        fn order(name: &str) -> (u64, &str) {
+            (name.parse().unwrap_or(u64::MAX), name)
+        }
+        entries.reverse();
+        entries.sort_by(|(a, _), (b, _)| order(a).cmp(&order(b)));
+        entries.dedup_by(|(a, _), (b, _)| a == b);
+        entries.shrink_to_fit();
+        Tree::Map(entries)
+    }
+
+    pub(crate) fn number(number: impl ToString) -> Tree {
+        Tree::Number(number.to_string())
+    }
+
+    pub(crate) fn float(number: f64) -> Tree {
+        match number {
+            f64::INFINITY => Tree::number(".inf"),
+            f64::NEG_INFINITY => Tree::number("-.inf"),
+            _ if number.is_nan() => Tree::number(".nan"),
+            _ if number == 0.0 || (1e-9..1e21).contains(&number.abs()) => Tree::number(number),
+            // YAML 1.1 requires the point and the exponent's sign.
+            _ => {
+                let text = format!("{number:e}");
+                let (digits, exponent) = text.split_once('e').unwrap_or((&text, "0"));
+                let point = if digits.contains('.') { "" } else { ".0" };
+                let sign = if exponent.starts_with('-') { "" } else { "+" };
+                Tree::Number(format!("{digits}{point}e{sign}{exponent}"))
+            }
+        }
+    }
+
+    /// Invalid UTF-8 is replaced, as the API server does in JSON.
+    pub(crate) fn text(bytes: &[u8]) -> Tree {
+        Tree::Text(String::from_utf8_lossy(bytes).into_owned())
+    }
+
+    pub(crate) fn base64(bytes: &[u8]) -> Tree {
+        Tree::Text(STANDARD.encode(bytes))
+    }
+
+    pub(crate) fn is_zero(&self) -> bool {
+        match self {
+            Tree::Null => true,
+            Tree::Bool(value) => !value,
+            Tree::Number(number) => number == "0",
+            Tree::Text(text) => text.is_empty(),
+            Tree::List(items) => items.is_empty(),
+            Tree::Map(entries) => entries.is_empty(),
+        }
+    }
+
+    /// The entry `name` of a map, if it is text.
+    pub(crate) fn text_of(&self, name: &str) -> Option<&str> {
+        let Tree::Map(entries) = self else { return None };
+        entries.iter().find_map(|entry| match entry {
+            (key, Tree::Text(text)) if key == name => Some(text.as_str()),
+            _ => None,
+        })
+    }
+
+    /// The node below these nested maps.
+    pub(crate) fn find(&mut self, path: &[&str]) -> Option<&mut Tree> {
+        path.iter().try_fold(self, |tree, name| match tree {
+            Tree::Map(entries) => entries.iter_mut().find(|(key, _)| key == name).map(|(_, value)| value),
+            _ => None,
+        })
+    }
+
+    /// Adds or replaces an entry, if this is a map.
+    pub(crate) fn set(&mut self, name: &str, value: Tree) {
+        if let Tree::Map(entries) = self {
+            entries.push((name.to_owned(), value));
+            *self = Tree::map(std::mem::take(entries));
+        }
+    }
+}
+
+/// The bytes that the nodes of one tree may still take, in memory and as indentation. Two bytes of input can be a node,
+/// which without this limit would multiply a request's size by hundreds.
+pub(crate) struct Budget(usize);
+
+impl Budget {
+    pub(crate) fn for_input(input: &[u8]) -> Self {
+        Budget(input.len().saturating_mul(16).saturating_add(8 << 20))
+    }
+
+    /// Accounts for one node.
+    pub(crate) fn charge(&mut self, depth: usize) -> Result<(), Error> {
+        let left = self.0.checked_sub(64 + 2 * depth).filter(|_| depth <= MAX_DEPTH);
+        self.0 = left.ok_or(Error::TooComplex)?;
+        Ok(())
+    }
+}
