@@ -4,7 +4,7 @@
 pub const ERROR: u8 = 1;
 /// The connection failed, or the server's response was invalid.
 pub const BAD_CONNECTION: u8 = 2;
-/// The input of `txn` or `watch` cannot be read.
+/// The input of `txn`, `watch` or `import` cannot be read.
 pub const INVALID_INPUT: u8 = 3;
 /// A flag has an unsupported value.
 pub const BAD_FEATURE: u8 = 4;

@@ -22,5 +22,6 @@ pub mod log;
 mod offline;
 pub mod print;
 pub mod progress;
+mod transfer;
 pub mod utl;
 pub mod v2ctl;

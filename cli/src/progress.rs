@@ -4,7 +4,7 @@
 //! terminal lacks them or `NO_COLOR` is set.
 
 use crate::print::Output;
-use indicatif::{ProgressBar, ProgressStyle};
+use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 use std::time::Duration;
 
 /// The redraw interval of a bar with a clock.
@@ -13,6 +13,18 @@ const REDRAW_EVERY: Duration = Duration::from_millis(200);
 /// A bar over a known number of steps.
 pub fn steps(total: u64) -> ProgressBar {
     styled(ProgressBar::new(total), "{pos}/{len} {wide_bar:.green} {percent}% {elapsed}")
+}
+
+/// A bar over the keys of one phase of a command. It is cleared when dropped.
+pub(crate) fn phase(what: &'static str, total: u64) -> ProgressBar {
+    let bar = styled(ProgressBar::new(total), "{msg} {pos}/{len} {wide_bar:.green} {percent}% {elapsed}");
+    bar.with_message(what).with_finish(ProgressFinish::AndClear)
+}
+
+/// A counter that is first drawn when it moves, and cleared when dropped.
+pub(crate) fn counter(what: &'static str) -> ProgressBar {
+    let bar = styled(ProgressBar::no_length(), "{pos} {msg}, {elapsed}");
+    bar.with_message(what).with_finish(ProgressFinish::AndClear)
 }
 
 /// A bar over a known number of bytes.

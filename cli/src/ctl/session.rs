@@ -136,6 +136,22 @@ impl Session {
         Ok(self.connect().await?.with_connect_timeout(self.command_timeout))
     }
 
+    /// A client for a command that makes many calls, each with the command timeout. Unless flags set limits, only the server
+    /// limits requests, and responses that would take much memory fail, so that the caller asks for less.
+    pub(crate) async fn connect_for_batches(&self) -> Result<Client, Failure> {
+        const MAX_RESPONSE_BYTES: usize = 16 << 20;
+        let (mut config, default) = (self.config.clone(), Config::new(self.endpoints.clone()));
+        if config.max_receive_bytes == default.max_receive_bytes {
+            config.max_receive_bytes = MAX_RESPONSE_BYTES;
+        }
+        if config.max_send_bytes == default.max_send_bytes {
+            config.max_send_bytes = default.max_receive_bytes;
+        }
+        let client =
+            connectivity::connect(config).await.map_err(|error| Failure::new(exit::BAD_CONNECTION, error))?;
+        Ok(client.with_timeout(self.deadline().duration_since(Instant::now())))
+    }
+
     /// The deadline of a short command that starts now.
     pub fn deadline(&self) -> Instant {
         Instant::now() + self.command_timeout.min(Duration::from_secs(u64::from(u32::MAX)))

@@ -10,10 +10,13 @@ use crate::{
     go::os_error,
     print::{Format, Style},
 };
-use oxetcd_datadir::DatadirError;
+use oxetcd_datadir::{DatadirError, FileEngine, Offline, open_reader};
+use oxetcd_mvcc::Store;
+use oxetcd_storage::Buffer;
 use std::{
     fs, io,
     path::{Path, PathBuf},
+    sync::Arc,
     time::Duration,
 };
 
@@ -38,6 +41,17 @@ pub(crate) enum ReadError {
 /// The metadata of `path`, with Go's error message.
 pub(crate) fn stat(path: &Path) -> Result<fs::Metadata, ReadError> {
     fs::metadata(path).map_err(|source| ReadError::Stat { path: path.to_owned(), source })
+}
+
+/// Opens the keys in a database file, or in the data directory of a stopped member, for reading.
+pub(crate) fn open_store(path: &Path, wait: Duration) -> Result<Store, ReadError> {
+    let buffer = if stat(path)?.is_dir() {
+        Offline::find_read_only(path, wait)?.open_buffer(wait)?
+    } else {
+        Arc::new(Buffer::new(Arc::new(FileEngine::new(open_reader(path, wait)?))))
+    };
+    let (store, _compaction) = Store::open(buffer, &mut |_, _| {})?;
+    Ok(store)
 }
 
 /// A failure with the general exit code.

@@ -55,7 +55,7 @@ impl Page<'_> {
 }
 
 /// A signed number in 16 hexadecimal digits.
-pub(super) fn padded_hex(id: i64) -> String {
+pub(crate) fn padded_hex(id: i64) -> String {
     if id < 0 { format!("-{:015x}", id.unsigned_abs()) } else { format!("{id:016x}") }
 }
 
@@ -192,7 +192,7 @@ impl ToJson for ResponseOp {
 #[derive(Debug)]
 pub struct WatchShown<'a>(pub &'a WatchResponse);
 
-fn event_name(event: &Event) -> &'static str {
+pub(super) fn event_name(event: &Event) -> &'static str {
     if event.r#type() == EventType::Put { "PUT" } else { "DELETE" }
 }
 

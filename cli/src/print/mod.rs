@@ -5,6 +5,7 @@
 
 mod alarm;
 mod auth;
+mod decoded;
 mod endpoint;
 mod json;
 mod kv;
@@ -16,16 +17,20 @@ mod table;
 #[cfg(test)]
 mod tests;
 mod window;
+mod words;
 
 pub use auth::{PasswordChanged, RoleNamed, RoleRevoked, RoleShown, UserNamed, UserRole, UserShown};
+pub(crate) use decoded::Decoder;
 pub use endpoint::{HashList, Health, HealthList, StatusList};
 pub use json::{Json, ToJson};
 pub use kv::WatchShown;
+pub(crate) use kv::padded_hex;
 pub use lease::{LeaseRevoked, TimeToLive};
 pub use member::{DowngradeDone, LeaderMoved, MemberAction, MemberChanged};
 pub use output::{Output, Page};
 pub use table::Table;
 pub(crate) use window::Window;
+pub(crate) use words::{counted, one_line};
 
 use crate::{exit, failure::Failure};
 

@@ -3,13 +3,11 @@
 use super::{failed, style, usage, wait};
 use crate::{
     args::{Command, Failure, Flag, Invocation},
-    offline::{ReadError, stat},
+    offline::{ReadError, open_store},
     print::{Answer, Json, Page, Table, Unsupported, line, show},
 };
-use oxetcd_datadir::{FileEngine, Offline, open_reader};
-use oxetcd_mvcc::{KeyValueHash, Store};
-use oxetcd_storage::Buffer;
-use std::{path::Path, sync::Arc, time::Duration};
+use oxetcd_mvcc::KeyValueHash;
+use std::{path::Path, time::Duration};
 
 static REV: Flag = Flag::int("rev", "last revision to hash (default: the latest)");
 
@@ -33,13 +31,7 @@ async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
 }
 
 fn hash(path: &Path, revision: i64, wait: Duration) -> Result<KeyValueHash, ReadError> {
-    let buffer = if stat(path)?.is_dir() {
-        Offline::find_read_only(path, wait)?.open_buffer(wait)?
-    } else {
-        Arc::new(Buffer::new(Arc::new(FileEngine::new(open_reader(path, wait)?))))
-    };
-    let (store, _compaction) = Store::open(buffer, &mut |_, _| {})?;
-    Ok(store.hash_kv(revision)?.0)
+    Ok(open_store(path, wait)?.hash_kv(revision)?.0)
 }
 
 struct Shown(KeyValueHash);

@@ -3,6 +3,7 @@
 mod completion;
 mod convert;
 mod defrag;
+mod export;
 mod hashkv;
 mod help;
 mod migrate;
@@ -30,6 +31,7 @@ pub static ETCDUTL: Command = Command {
         &convert::CONVERT,
         &recover::RECOVER,
         &migrate_v2::MIGRATE_V2,
+        &export::EXPORT,
         &help::HELP,
     ],
     ..Command::new("etcdutl", "A command-line tool for etcd's data directories and snapshots.")

@@ -3,11 +3,14 @@
 //! No test here sleeps. A client that waits for a lock is detected by its key in the store, and output is detected on
 //! the screen of the pseudo-terminal.
 
+mod browsing;
 mod coordination;
 mod discovery;
 mod elsewhere;
+mod export;
 mod files;
 mod hidden;
+mod import;
 mod messages;
 mod operations;
 mod proxies;
@@ -15,6 +18,7 @@ mod screen;
 mod scripts;
 mod server;
 mod shells;
+mod store;
 mod terminal;
 mod typed;
 mod words;

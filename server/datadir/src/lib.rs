@@ -12,6 +12,7 @@
 
 mod altered;
 mod backup;
+mod checksum;
 mod conf_state;
 mod convert;
 mod deprecated;
@@ -40,6 +41,7 @@ mod v2_tree;
 
 pub use altered::{Altered, Progress};
 pub use backup::Backup;
+pub use checksum::verify_checksum;
 pub use conf_state::{decode_conf_state, encode_state};
 pub use convert::convert_engine;
 #[allow(deprecated)]

@@ -5,26 +5,22 @@
 //! directly into the chosen engine.
 
 use crate::{
-    Altered, DatadirError, EngineHome, EngineOptions, altered::Progress, dirs::LOST_AND_FOUND,
-    ensure_complete, new_dir::NewDir, new_log::InitialCluster,
+    Altered, DatadirError, EngineHome, EngineOptions, altered::Progress, checksum::check_hash,
+    dirs::LOST_AND_FOUND, ensure_complete, new_dir::NewDir, new_log::InitialCluster,
 };
 use oxetcd_api::Revision;
 use oxetcd_consensus::{Disk, OsDisk};
 use oxetcd_machine::{Member, V2Records, meta::Notes};
 use oxetcd_storage::{Batch, Buffer, Durability, Engine, Memory, Table};
-use oxetcd_storage_bolt::{Reader, TRAILER_BYTES, has_trailer};
+use oxetcd_storage_bolt::Reader;
 use oxetcd_v2::Tree;
-use sha2::{Digest, Sha256};
 use std::{
-    fs::{self, File},
-    io::{self, Read},
+    fs, io,
     ops::ControlFlow,
     path::{Path, PathBuf},
     sync::Arc,
 };
 
-/// Read buffer size for hashing a snapshot.
-const HASHED_BYTES: usize = 1 << 20;
 /// Key of the revision of the last scheduled compaction.
 const SCHEDULED: &[u8] = b"scheduledCompactRev";
 /// Key of the revision of the last finished compaction.
@@ -61,7 +57,7 @@ impl Restore {
     /// left behind.
     pub fn execute(&self, progress: &mut Progress<'_>) -> Result<(), DatadirError> {
         self.check_target()?;
-        self.check_hash(progress)?;
+        check_hash(&self.snapshot, self.skip_hash_check, progress)?;
         let reader = Reader::open(&self.snapshot)
             .map_err(|source| DatadirError::OpenDatabase { path: self.snapshot.clone(), source })?;
         let new = NewDir::begin(&self.data_dir, &self.wal_dir)?;
@@ -82,38 +78,6 @@ impl Restore {
             return Err(DatadirError::WalDirExists { wal_dir: self.wal_dir.clone() });
         }
         Ok(())
-    }
-
-    fn check_hash(&self, progress: &mut Progress<'_>) -> Result<(), DatadirError> {
-        let failed = |source| DatadirError::OpenSnapshot { path: self.snapshot.clone(), source };
-        let file = File::open(&self.snapshot).map_err(failed)?;
-        let bytes = file.metadata().map_err(failed)?.len();
-        if self.skip_hash_check {
-            progress(bytes);
-            return Ok(());
-        }
-        if !has_trailer(bytes) {
-            return Err(DatadirError::MissingHash);
-        }
-        let mut sha = Sha256::new();
-        let mut content = file.take(bytes - TRAILER_BYTES);
-        let mut piece = vec![0; HASHED_BYTES];
-        loop {
-            let read = content.read(&mut piece).map_err(failed)?;
-            if read == 0 {
-                break;
-            }
-            sha.update(&piece[..read]);
-            progress(read as u64);
-        }
-        let mut stated = Vec::new();
-        content.into_inner().read_to_end(&mut stated).map_err(failed)?;
-        let found = sha.finalize();
-        if found[..] == stated[..] {
-            Ok(())
-        } else {
-            Err(DatadirError::HashMismatch { expected: stated, actual: found.to_vec() })
-        }
     }
 
     fn make(

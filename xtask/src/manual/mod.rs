@@ -16,7 +16,7 @@ use std::{
 };
 use tempfile::TempDir;
 
-const PARTS: [&str; 9] = [
+const PARTS: [&str; 10] = [
     "links",
     "tutorial",
     "single",
@@ -24,6 +24,7 @@ const PARTS: [&str; 9] = [
     "security",
     "recovery",
     "moving",
+    "keys",
     "deployments",
     "packages",
 ];
@@ -78,7 +79,7 @@ fn script(name: &str, programs: &Path, options: &Options) -> Result<Outcome> {
         return Ok(Outcome::Skipped(format!("no private network: {error:#}")));
     }
     let mut shell = isolated(programs);
-    if name == "moving" {
+    if matches!(name, "moving" | "keys") {
         match options.official.clone().map_or_else(|| official::release(official::CURRENT), Ok) {
             Ok(official) => shell.env("OLD", path::absolute(official)?),
             Err(error) => return Ok(Outcome::Skipped(format!("{error:#}"))),

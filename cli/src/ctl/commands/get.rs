@@ -5,22 +5,23 @@ use crate::{
     args::{Command, Failure, Flag, Invocation, Matches},
     ctl::{KEY_VALUE, Session},
     exit,
-    print::Format,
+    print::{Decoder, Format},
 };
 use bytes::Bytes;
 use oxetcd_api::{
     KeyRange,
     etcdserverpb::{
-        RangeRequest,
+        RangeRequest, RangeResponse,
         range_request::{SortOrder, SortTarget},
     },
 };
 use oxetcd_client::Client;
 
-static CONSISTENCY: Flag =
+pub(super) static CONSISTENCY: Flag =
     Flag::text("consistency", "l", "l: linearizable; s: serializable, which may be stale")
         .choices(&["l", "s"]);
 static COUNT_ONLY: Flag = Flag::switch("count-only", "get only the number of keys");
+pub(super) static DECODE: Flag = Flag::switch("decode", "show Kubernetes objects as YAML");
 static FROM_KEY: Flag =
     Flag::switch("from-key", "get all keys greater than or equal to the key, in byte order");
 static KEYS_ONLY: Flag = Flag::switch("keys-only", "get keys without their values");
@@ -45,6 +46,7 @@ pub(super) static GET: Command = Command {
     flags: &[
         &CONSISTENCY,
         &COUNT_ONLY,
+        &DECODE,
         &FROM_KEY,
         &KEYS_ONLY,
         &LIMIT,
@@ -69,29 +71,38 @@ async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
     let matches = &invocation.matches;
     let client = session.connect_briefly().await?;
     let checked = check_format(matches, &mut session);
+    let mut decoder = matches.bool(&DECODE).then(|| Decoder::new(&session.out, session.style)).transpose()?;
+    let mut show = |response: &RangeResponse| match &mut decoder {
+        Some(decoder) => {
+            response.kvs.iter().for_each(|kv| decoder.key_value(kv));
+            Ok(())
+        }
+        None => session.show(response),
+    };
     if matches.bool(&STREAM) {
-        return stream(&client, request, &session, checked).await;
+        return stream(&client, request, session.style.format, checked, show).await;
     }
     let response = client.range(request).await.map_err(failed)?;
     checked?;
-    session.show(&response)
+    show(&response)
 }
 
 /// Prints chunks as they arrive in the simple format; other formats need the whole response.
 async fn stream(
     client: &Client,
     request: RangeRequest,
-    session: &Session,
+    format: Format,
     checked: Result<(), Failure>,
+    mut show: impl FnMut(&RangeResponse) -> Result<(), Failure>,
 ) -> Result<(), Failure> {
     let mut chunks = client.range_stream(request).await.map_err(failed)?;
-    if session.style.format != Format::Simple || checked.is_err() {
+    if format != Format::Simple || checked.is_err() {
         let response = chunks.collect().await.map_err(failed)?;
         checked?;
-        return session.show(&response);
+        return show(&response);
     }
     while let Some(chunk) = chunks.next().await.map_err(failed)? {
-        session.show(&chunk)?;
+        show(&chunk)?;
     }
     Ok(())
 }

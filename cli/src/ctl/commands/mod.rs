@@ -12,14 +12,18 @@ mod downgrade;
 mod elect;
 mod endpoint;
 mod exec;
+mod export;
 mod get;
 mod help;
+mod import;
 mod lease;
 mod lock;
+mod ls;
 mod make_mirror;
 mod member;
 mod move_leader;
 mod options;
+mod paging;
 mod put;
 mod role;
 mod snapshot;
@@ -66,6 +70,9 @@ pub(super) static ALL: &[&Command] = &[
     &auth::AUTH,
     &check::CHECK,
     &top::TOP,
+    &ls::LS,
+    &export::EXPORT,
+    &import::IMPORT,
     &user::USER,
     &role::ROLE,
     &cluster_health::CLUSTER_HEALTH,

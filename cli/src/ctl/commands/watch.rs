@@ -3,6 +3,7 @@
 use super::{
     bad_args,
     exec::{describe, describe_spawn_error},
+    get::DECODE,
     watch_args::{FLAGS, INTERACTIVE, InteractiveLine, KeysFromEnvironment, WatchLine, parse_interactive},
 };
 use crate::{
@@ -10,7 +11,7 @@ use crate::{
     ctl::{KEY_VALUE, Session},
     exit,
     go::quote::quote,
-    print::{Output, Style, WatchShown, show},
+    print::{Decoder, Output, Style, WatchShown, show},
 };
 use oxetcd_api::mvccpb::{Event, event::EventType};
 use oxetcd_client::{Watch, WatchUpdate};
@@ -47,7 +48,7 @@ async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
     let client = session.connect().await?;
     let request = line.request().map_err(bad_args)?;
     let watch = client.require_leader().watch(request);
-    show_changes(watch, line.exec, session.out.clone(), session.style).await?;
+    show_changes(watch, line, session.out.clone(), session.style).await?;
     Err(Failure::new(exit::INTERRUPTED, "watch is canceled by the server"))
 }
 
@@ -63,11 +64,12 @@ async fn interactive(invocation: &mut Invocation, environment: KeysFromEnvironme
         match parse_interactive(&line, &environment).map_err(bad_args)? {
             InteractiveLine::Progress => watcher.request_progress(),
             InteractiveLine::Invalid(message) => eprintln!("{message}"),
-            InteractiveLine::Watch(line) => {
+            InteractiveLine::Watch(mut line) => {
+                line.decode |= invocation.matches.bool(&DECODE);
                 let watch = watcher.watch(line.request().map_err(bad_args)?);
                 let (out, style) = (session.out.clone(), session.style);
                 tokio::task::spawn_local(async move {
-                    if let Err(failure) = show_changes(watch, line.exec, out.clone(), style).await {
+                    if let Err(failure) = show_changes(watch, line, out.clone(), style).await {
                         out.flush();
                         if let Some(message) = failure.message {
                             eprintln!("Error: {message}");
@@ -112,12 +114,13 @@ fn read_lines() -> mpsc::UnboundedReceiver<Result<Vec<u8>, InputError>> {
 /// Prints a watch's updates until it ends.
 async fn show_changes(
     mut watch: Watch,
-    exec: Vec<Vec<u8>>,
+    WatchLine { exec, decode, .. }: WatchLine,
     out: Output,
     style: Style,
 ) -> Result<(), Failure> {
+    let mut decoder = decode.then(|| Decoder::new(&out, style)).transpose()?;
     while let Some(update) = watch.next().await {
-        show_update(&update, &out, style)?;
+        show_update(&update, &out, style, decoder.as_mut())?;
         if !exec.is_empty() {
             out.flush();
             let revision = update.response.header.map_or(0, |header| header.revision);
@@ -128,7 +131,7 @@ async fn show_changes(
         // A burst of updates is flushed once.
         let mut next = watch.try_next();
         while let Some(update) = next.take().filter(|_| exec.is_empty()) {
-            show_update(&update, &out, style)?;
+            show_update(&update, &out, style, decoder.as_mut())?;
             next = watch.try_next();
         }
         out.flush();
@@ -136,7 +139,12 @@ async fn show_changes(
     Ok(())
 }
 
-fn show_update(update: &WatchUpdate, out: &Output, style: Style) -> Result<(), Failure> {
+fn show_update(
+    update: &WatchUpdate,
+    out: &Output,
+    style: Style,
+    decoder: Option<&mut Decoder>,
+) -> Result<(), Failure> {
     if update.response.canceled {
         out.flush();
         let why = update.error.as_ref().map_or("<nil>".to_owned(), ToString::to_string);
@@ -146,7 +154,9 @@ fn show_update(update: &WatchUpdate, out: &Output, style: Style) -> Result<(), F
         let revision = update.response.header.map_or(0, |header| header.revision);
         out.line(format_args!("progress notify: {revision}"));
     }
-    show(out, style, &WatchShown(&update.response))
+    let Some(decoder) = decoder else { return show(out, style, &WatchShown(&update.response)) };
+    update.response.events.iter().for_each(|event| decoder.event(event));
+    Ok(())
 }
 
 /// Runs the command with the event in its environment.

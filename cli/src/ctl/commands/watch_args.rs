@@ -1,5 +1,6 @@
 //! Parses the arguments of `watch`, and the lines of its interactive mode.
 
+use super::get::DECODE;
 use crate::{
     args::{Flag, Matches, UsageError, parse_flags},
     go::scan::{SplitError, split_line},
@@ -15,7 +16,7 @@ pub(super) static PROGRESS_NOTIFY: Flag =
     Flag::switch("progress-notify", "print periodic progress notifications");
 pub(super) static REV: Flag = Flag::int("rev", "watch from this revision on");
 
-pub(super) static FLAGS: &[&Flag] = &[&INTERACTIVE, &PREFIX, &PREV_KV, &PROGRESS_NOTIFY, &REV];
+pub(super) static FLAGS: &[&Flag] = &[&DECODE, &INTERACTIVE, &PREFIX, &PREV_KV, &PROGRESS_NOTIFY, &REV];
 
 /// A watch, and the command to run for each event.
 #[derive(Clone, Debug, PartialEq)]
@@ -24,6 +25,7 @@ pub(super) struct WatchLine {
     pub(super) keys: Vec<Vec<u8>>,
     /// The command and its arguments; empty for none.
     pub(super) exec: Vec<Vec<u8>>,
+    pub(super) decode: bool,
     prefix: bool,
     prev_kv: bool,
     progress_notify: bool,
@@ -86,6 +88,7 @@ impl WatchLine {
         Ok(WatchLine {
             keys,
             exec: exec.to_vec(),
+            decode: matches.bool(&DECODE),
             prefix: matches.bool(&PREFIX),
             prev_kv: matches.bool(&PREV_KV),
             progress_notify: matches.bool(&PROGRESS_NOTIFY),

@@ -1,0 +1,87 @@
+//! Groups records into transactions that the cluster accepts.
+
+use super::{super::paging::is_too_large, error::ImportError};
+use crate::transfer::{InputError, Record, Spool};
+use oxetcd_client::ErrorKind;
+use std::collections::VecDeque;
+
+/// The default of `--max-txn-ops`.
+const MAX_KEYS: usize = 128;
+/// Well below the default of `--max-request-bytes`.
+const MAX_BYTES: usize = 512 << 10;
+
+/// The records of a spool, in batches. The API does not tell a cluster's limits, so a refused batch is retried smaller.
+pub(super) struct Batches<'a> {
+    records: Box<dyn Iterator<Item = Result<Record, InputError>> + 'a>,
+    pending: VecDeque<Record>,
+    /// Falls with each refusal, and recovers slowly, up to `max_keys`.
+    keys: usize,
+    max_keys: usize,
+    pub(super) total: u64,
+}
+
+impl<'a> Batches<'a> {
+    pub(super) fn new(spool: &'a mut Spool) -> Result<Self, ImportError> {
+        let total = spool.count();
+        Ok(Batches {
+            records: Box::new(spool.records()?),
+            pending: VecDeque::new(),
+            keys: MAX_KEYS,
+            max_keys: MAX_KEYS,
+            total,
+        })
+    }
+
+    /// Runs `work` on the next batch, and returns that with the result; `None` after the last.
+    pub(super) async fn next<T>(
+        &mut self,
+        mut work: impl AsyncFnMut(&[Record]) -> Result<T, ImportError>,
+    ) -> Result<Option<(Vec<Record>, T)>, ImportError> {
+        loop {
+            let batch = self.take()?;
+            if batch.is_empty() {
+                return Ok(None);
+            }
+            let source = match work(&batch).await {
+                Ok(done) => {
+                    self.keys = (self.keys + 1).min(self.max_keys);
+                    return Ok(Some((batch, done)));
+                }
+                // Halving also finds the key for which the user lacks permission.
+                Err(ImportError::Cluster(error))
+                    if is_too_large(&error) || error.kind() == Some(ErrorKind::PermissionDenied) =>
+                {
+                    error
+                }
+                Err(error) => return Err(error),
+            };
+            if let [Record { line, key, .. }] = &batch[..] {
+                return Err(ImportError::Refused { line: *line, key: key.clone(), source });
+            }
+            self.keys = batch.len() / 2;
+            if source.kind() == Some(ErrorKind::TooManyOperations) {
+                self.max_keys = self.keys;
+            }
+            batch.into_iter().rev().for_each(|record| self.pending.push_front(record));
+        }
+    }
+
+    fn take(&mut self) -> Result<Vec<Record>, InputError> {
+        let (mut batch, mut bytes) = (Vec::new(), 0);
+        while batch.len() < self.keys {
+            let Some(record) =
+                self.pending.pop_front().map(Ok).or_else(|| self.records.next()).transpose()?
+            else {
+                break;
+            };
+            // A transaction holds each key twice.
+            bytes += record.size() + record.key.len();
+            if bytes > MAX_BYTES && !batch.is_empty() {
+                self.pending.push_front(record);
+                break;
+            }
+            batch.push(record);
+        }
+        Ok(batch)
+    }
+}

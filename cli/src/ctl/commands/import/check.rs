@@ -1,0 +1,87 @@
+//! The second pass: compares the keys with the cluster, and has it judge permissions and sizes. It changes nothing.
+
+use super::{
+    super::paging::is_too_large,
+    batches::Batches,
+    diff,
+    error::ImportError,
+    plan::{Action, Planner, Summary},
+};
+use crate::{
+    print::Output,
+    progress,
+    transfer::{Record, Spool},
+};
+use bytes::Bytes;
+use oxetcd_api::etcdserverpb::{AuthStatusRequest, Compare, PutRequest, TxnRequest};
+use oxetcd_client::{Client, Error};
+
+/// How many conflicts the error names.
+const CONFLICTS_NAMED: usize = 10;
+
+/// Returns what an import would do, and prints the differences to `diff`. In a dry run, conflicts are no error, and the user
+/// needs no permission to write.
+pub(super) async fn check(
+    planner: &Planner<'_>,
+    spool: &mut Spool,
+    is_dry_run: bool,
+    diff: Option<&Output>,
+) -> Result<Summary, ImportError> {
+    let client = planner.client;
+    // Some releases tell only administrators.
+    let checks_permissions =
+        !is_dry_run && !client.auth_status(AuthStatusRequest {}).await.is_ok_and(|auth| !auth.enabled);
+    let mut batches = Batches::new(spool)?;
+    let bar = progress::phase("Checking", batches.total);
+    let (mut summary, mut conflicts, mut largest) = (Summary::new(is_dry_run), Vec::new(), None::<Record>);
+    let plan = async |batch: &[Record]| {
+        let steps = planner.plan(batch, false).await?;
+        if checks_permissions {
+            let written = batch.iter().zip(&steps).filter(|(_, step)| step.writes());
+            rehearse(
+                client,
+                written.map(|(record, _)| PutRequest::new(record.key.clone(), Bytes::new())).collect(),
+            )
+            .await?;
+        }
+        Ok(steps)
+    };
+    while let Some((batch, steps)) = batches.next(&plan).await? {
+        if let Some(out) = diff {
+            bar.suspend(|| {
+                batch.iter().zip(&steps).for_each(|(record, step)| diff::show(out, record, step));
+                out.flush();
+            });
+        }
+        bar.inc(batch.len() as u64);
+        for (record, step) in batch.into_iter().zip(steps) {
+            summary.add(&record, &step);
+            if step.action == Action::Conflict && conflicts.len() < CONFLICTS_NAMED {
+                conflicts.push(Record {
+                    key: record.key.to_vec().into(),
+                    line: record.line,
+                    ..Record::default()
+                });
+            } else if step.writes() && largest.as_ref().is_none_or(|largest| largest.size() < record.size()) {
+                largest = Some(record);
+            }
+        }
+    }
+    if summary.conflicts > 0 && !is_dry_run {
+        return Err(ImportError::Conflicts { count: summary.conflicts, first: conflicts });
+    }
+    let Some(record) = largest else { return Ok(summary) };
+    let put = PutRequest::new(record.key.clone(), record.value.clone()).with_lease(record.lease);
+    match rehearse(client, vec![put]).await {
+        Err(error) if is_dry_run && !is_too_large(&error) => Ok(summary),
+        Err(source) => Err(ImportError::Refused { line: record.line, key: record.key, source }),
+        Ok(()) => Ok(summary),
+    }
+}
+
+/// Sends `puts` in a transaction whose condition is never true. The cluster still checks its size and permissions.
+async fn rehearse(client: &Client, puts: Vec<PutRequest>) -> Result<(), Error> {
+    let Some(first) = puts.first() else { return Ok(()) };
+    let never = TxnRequest::when([Compare::mod_revision_eq(first.key.clone(), -1)]);
+    client.txn(puts.into_iter().fold(never, TxnRequest::and_then)).await.map(drop)
+}

@@ -1,0 +1,58 @@
+//! Why an import stops.
+
+use crate::{
+    args::Failure,
+    exit,
+    go::quote::quote,
+    print::{counted, one_line, padded_hex},
+    transfer::{InputError, Record},
+};
+use bytes::Bytes;
+use oxetcd_client::Error;
+
+#[derive(Debug, thiserror::Error)]
+pub(super) enum ImportError {
+    #[error(transparent)]
+    Input(#[from] InputError),
+    #[error(transparent)]
+    Cluster(#[from] Error),
+    #[error("line {line}: key {}: {source}", quote(.key))]
+    Refused { line: u64, key: Bytes, source: Error },
+    #[error(
+        "line {}: key {} has the lease {}, which this cluster lacks, and the file has no TTL for it; \
+         use --lease-ttl=SECONDS, --leases=skip or --leases=drop",
+        .0.line, quote(&.0.key), padded_hex(.0.lease)
+    )]
+    UnknownTtl(Record),
+    #[error(
+        "the cluster has a different value or lease for {}:\n{}Use --overwrite or --skip-existing; --dry-run shows the differences.",
+        counted(*.count, "key"), list(.first, *.count)
+    )]
+    Conflicts { count: u64, first: Vec<Record> },
+    #[error("line {}: other clients keep changing {} or the keys after it", .0.line, quote(&.0.key))]
+    Contended(Record),
+}
+
+impl ImportError {
+    /// The command's failure. `written` is the number of keys written, once writing has begun.
+    pub(super) fn after(self, written: Option<u64>) -> Failure {
+        let state = match written {
+            None => "Nothing was imported.".to_owned(),
+            Some(count) => format!(
+                "The import stopped after writing {}; run it again to continue.",
+                counted(count, "key")
+            ),
+        };
+        let code = match self {
+            ImportError::Input(_) => exit::IO,
+            ImportError::UnknownTtl(_) => exit::INVALID_INPUT,
+            _ => exit::ERROR,
+        };
+        Failure::new(code, format!("{self}\n{state}"))
+    }
+}
+
+fn list(first: &[Record], count: u64) -> String {
+    let lines = first.iter().map(|record| format!("  line {}: {}\n", record.line, one_line(&record.key)));
+    lines.chain((count > first.len() as u64).then(|| "  ...\n".to_owned())).collect()
+}

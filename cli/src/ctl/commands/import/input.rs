@@ -1,0 +1,83 @@
+//! The first pass: parses the file, selects and renames its keys, and spools them.
+
+use super::plan::{Existing, Policy};
+use crate::{
+    args::Failure,
+    exit,
+    go::quote::quote,
+    print::{counted, one_line},
+    progress,
+    transfer::{self, Contents, InputError, Problem, Record, Spool},
+};
+use bytes::Bytes;
+use std::{
+    ffi::OsStr,
+    fs::File,
+    io::{self, Read},
+    os::unix::ffi::OsStrExt as _,
+};
+
+/// `--prefix` and `--dest-prefix`, if given.
+pub(super) struct Prefixes {
+    pub(super) source: Option<Bytes>,
+    pub(super) destination: Option<Bytes>,
+}
+
+impl Prefixes {
+    /// The key in the cluster; `None` if it is not selected. `exported` is the prefix in the file's header.
+    fn apply(&self, key: Bytes, exported: &Bytes) -> Result<Option<Bytes>, Problem> {
+        let prefix = self.source.as_ref().unwrap_or(exported);
+        match (key.strip_prefix(&prefix[..]), &self.destination) {
+            (None, _) if self.source.is_some() => Ok(None),
+            (_, None) => Ok(Some(key)),
+            (None, Some(_)) => Err(Problem::OutsidePrefix { key, prefix: prefix.clone() }),
+            (Some([]), Some(destination)) if destination.is_empty() => Err(Problem::EmptyKey),
+            (Some(rest), Some(destination)) => Ok(Some([destination, rest].concat().into())),
+        }
+    }
+}
+
+/// Reads the file at `path`, and prints its warnings.
+pub(super) fn load(path: &[u8], prefixes: &Prefixes, policy: Policy) -> Result<Spool, Failure> {
+    let name = if path == b"-" { "standard input".to_owned() } else { one_line(path) };
+    let refuse = |code, problem: &dyn std::fmt::Display| {
+        Failure::new(code, format!("{name}: {problem}\nNothing was imported."))
+    };
+    let (spool, contents) = parse(path, prefixes).map_err(|error| match error {
+        InputError::Read(_) | InputError::Spool(_) => refuse(exit::IO, &error),
+        _ => refuse(exit::INVALID_INPUT, &error),
+    })?;
+    if let Some(prefix) = prefixes.source.as_ref().filter(|_| spool.count() == 0) {
+        let problem =
+            format!("the prefix {} matches none of its {}", quote(prefix), counted(contents.keys, "key"));
+        return Err(refuse(exit::INVALID_INPUT, &problem));
+    }
+    if contents.lacks_values() && policy.existing == Existing::Overwrite {
+        return Err(refuse(
+            exit::INVALID_INPUT,
+            &"it has no values, as after `get --keys-only`; --overwrite would empty the keys",
+        ));
+    }
+    for warning in contents.warnings() {
+        eprintln!("Warning: {warning}");
+    }
+    Ok(spool)
+}
+
+fn parse(path: &[u8], prefixes: &Prefixes) -> Result<(Spool, Contents), InputError> {
+    let input: Box<dyn Read> = match path {
+        b"-" => Box::new(io::stdin().lock()),
+        _ => Box::new(File::open(OsStr::from_bytes(path)).map_err(InputError::Read)?),
+    };
+    let mut spool = Spool::new()?;
+    let bar = progress::counter("keys read");
+    let contents = transfer::read(input, &mut |record, exported| {
+        bar.inc(1);
+        match prefixes.apply(record.key.clone(), exported).map_err(|problem| problem.at(record.line))? {
+            Some(key) => spool.push(&Record { key, ..record }),
+            None => Ok(()),
+        }
+    })?;
+    spool.check_unique()?;
+    Ok((spool, contents))
+}

@@ -1,0 +1,77 @@
+//! Why a file cannot be imported.
+
+use super::VERSION;
+use crate::go::{os_error, quote::quote};
+use bytes::Bytes;
+use std::io;
+
+/// A file that cannot be imported.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum InputError {
+    #[error("line {line}: {problem}")]
+    At { line: u64, problem: Problem },
+    #[error("the input is empty")]
+    Empty,
+    #[error("{}", os_error(.0))]
+    Read(io::Error),
+    #[error("temporary file in {}: {}", std::env::temp_dir().display(), os_error(.0))]
+    Spool(io::Error),
+}
+
+/// What is wrong with a line.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum Problem {
+    #[error("{}", describe(.0))]
+    Json(serde_json::Error),
+    #[error("the file is not UTF-8 or UTF-16 text; decompress it, or read a snapshot with `etcdutl export`")]
+    Encoding,
+    #[error("unknown field {}", quote(.0))]
+    UnknownField(String),
+    #[error("the field {} appears twice", quote(.0))]
+    RepeatedField(String),
+    #[error("the field \"{0}\" is missing")]
+    Missing(&'static str),
+    #[error("\"{0}\" and \"{0}_base64\" exclude each other")]
+    BothEncodings(&'static str),
+    #[error("\"{field}\" must be {expected}")]
+    Type { field: &'static str, expected: &'static str },
+    #[error("\"{field}\" is not base64: {source}")]
+    Base64 { field: &'static str, source: base64::DecodeError },
+    #[error("the key is empty")]
+    EmptyKey,
+    #[error(
+        "in a JSON array, values may be text or base64; write one object per line for text, or add \"flags\":0 for Consul's base64"
+    )]
+    AmbiguousArray,
+    #[error("unsupported format {0}")]
+    Format(serde_json::Value),
+    #[error("unsupported version {0}; this release reads version {VERSION}")]
+    Version(i64),
+    #[error(
+        "the export is truncated: its last line, {{\"end\":true,...}}, is missing; if you removed that on purpose, remove the first line too"
+    )]
+    Truncated,
+    #[error("the key {} is also on line {first_line}", quote(.key))]
+    Duplicate { key: Bytes, first_line: u64 },
+    #[error("the key {} lacks the prefix {} that --dest-prefix replaces; name one with --prefix", quote(.key), quote(.prefix))]
+    OutsidePrefix { key: Bytes, prefix: Bytes },
+}
+
+impl Problem {
+    pub(crate) fn at(self, line: u64) -> InputError {
+        InputError::At { line, problem: self }
+    }
+}
+
+/// serde_json's message, with the usual cause.
+fn describe(error: &serde_json::Error) -> String {
+    let message = error.to_string();
+    let hint = match message.split(" at line").next().unwrap_or_default() {
+        _ if error.is_eof() => "; the file may be truncated",
+        "invalid unicode code point" => "; save the file as UTF-8",
+        "invalid escape" => r"; write a backslash as \\",
+        "expected value" => "; expected one JSON object per line, without commas or comments",
+        _ => "",
+    };
+    format!("invalid JSON: {message}{hint}")
+}

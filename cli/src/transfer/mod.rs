@@ -1,0 +1,52 @@
+//! The files of `export` and `import`; docs/keys.md describes them.
+//!
+//! Everything here streams: memory depends on the largest value, not on the size of a file.
+
+mod entry;
+mod error;
+mod read;
+mod spool;
+#[cfg(test)]
+mod tests;
+mod text;
+mod write;
+
+pub(crate) use error::{InputError, Problem};
+pub(crate) use read::{Contents, read};
+pub(crate) use spool::Spool;
+pub(crate) use write::{Writer, as_text};
+
+use bytes::Bytes;
+use oxetcd_api::LeaseId;
+
+/// The `format` in the first line.
+const FORMAT: &str = "oxetcd-export";
+/// The `version` in the first line.
+const VERSION: u64 = 1;
+/// The longest TTL that etcd grants.
+pub(crate) const MAX_TTL_S: i64 = 9_000_000_000;
+
+/// A key of a file. It is a message only for the [`Spool`].
+#[derive(Clone, PartialEq, prost::Message)]
+pub(crate) struct Record {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub(crate) key: Bytes,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub(crate) value: Bytes,
+    /// 0 for none.
+    #[prost(int64, tag = "3")]
+    pub(crate) lease: LeaseId,
+    /// The lease's time to live, if the file has it; 0 if the lease had ended.
+    #[prost(int64, optional, tag = "4")]
+    pub(crate) ttl_s: Option<i64>,
+    /// Where it begins in the file.
+    #[prost(uint64, tag = "5")]
+    pub(crate) line: u64,
+}
+
+impl Record {
+    /// The bytes of key and value.
+    pub(crate) fn size(&self) -> usize {
+        self.key.len() + self.value.len()
+    }
+}

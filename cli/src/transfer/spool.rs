@@ -1,0 +1,87 @@
+//! The checked records of an input, in a temporary file. They can be read repeatedly even if the input is a pipe, and
+//! cannot change between checking and writing.
+
+use super::{InputError, Problem, Record};
+use bytes::Bytes;
+use prost::Message as _;
+use std::{
+    collections::HashMap,
+    fs::File,
+    hash::{BuildHasher, RandomState},
+    io::{self, BufReader, BufWriter, Read, Seek, Write},
+};
+
+const BUFFER_BYTES: usize = 64 << 10;
+
+/// Records in an unlinked file, each after its length.
+pub(crate) struct Spool {
+    file: BufWriter<File>,
+    count: u64,
+    last_key: Bytes,
+    is_ascending: bool,
+}
+
+impl Spool {
+    pub(crate) fn new() -> Result<Self, InputError> {
+        let file = BufWriter::with_capacity(BUFFER_BYTES, tempfile::tempfile().map_err(InputError::Spool)?);
+        Ok(Spool { file, count: 0, last_key: Bytes::new(), is_ascending: true })
+    }
+
+    pub(crate) fn count(&self) -> u64 {
+        self.count
+    }
+
+    /// Appends a record. Not to be called after [`Spool::records`].
+    pub(crate) fn push(&mut self, record: &Record) -> Result<(), InputError> {
+        self.is_ascending &= self.last_key < record.key;
+        self.last_key = record.key.clone();
+        self.count += 1;
+        let encoded = record.encode_to_vec();
+        let written =
+            self.file.write_all(&encoded.len().to_ne_bytes()).and_then(|()| self.file.write_all(&encoded));
+        written.map_err(InputError::Spool)
+    }
+
+    /// The records, from the first.
+    pub(crate) fn records(&mut self) -> Result<impl Iterator<Item = Result<Record, InputError>>, InputError> {
+        self.file.rewind().map_err(InputError::Spool)?;
+        let mut file = BufReader::with_capacity(BUFFER_BYTES, self.file.get_ref());
+        Ok((0..self.count).map(move |_| next(&mut file).map_err(InputError::Spool)))
+    }
+
+    /// Fails if a key occurs twice. Takes eight bytes of memory per key, unless the keys are sorted.
+    pub(crate) fn check_unique(&mut self) -> Result<(), InputError> {
+        /// Enough that not all of them are collisions of different keys.
+        const MAX_SUSPECTS: usize = 1000;
+        if self.is_ascending {
+            return Ok(());
+        }
+        let hasher = RandomState::new();
+        let hashes = self.records()?.map(|record| Ok(hasher.hash_one(record?.key)));
+        let mut hashes = hashes.collect::<Result<Vec<_>, InputError>>()?;
+        hashes.sort_unstable();
+        let repeated = hashes.chunk_by(PartialEq::eq).filter(|same| same.len() > 1);
+        let suspects: Vec<u64> = repeated.map(|same| same[0]).take(MAX_SUSPECTS).collect();
+        if suspects.is_empty() {
+            return Ok(());
+        }
+        let mut lines = HashMap::new();
+        for record in self.records()? {
+            let Record { key, line, .. } = record?;
+            if suspects.binary_search(&hasher.hash_one(&key)).is_ok()
+                && let Some(first_line) = lines.insert(key.to_vec(), line)
+            {
+                return Err(Problem::Duplicate { key, first_line }.at(line));
+            }
+        }
+        Ok(())
+    }
+}
+
+fn next(file: &mut impl Read) -> io::Result<Record> {
+    let mut length = [0; size_of::<usize>()];
+    file.read_exact(&mut length)?;
+    let mut encoded = vec![0; usize::from_ne_bytes(length)];
+    file.read_exact(&mut encoded)?;
+    Ok(Record::decode(Bytes::from(encoded))?)
+}

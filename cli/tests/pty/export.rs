@@ -1,0 +1,133 @@
+//! Keys out of a cluster or a snapshot, and back in.
+//!
+//! covers: etcdctl export --rev
+//! covers: etcdutl export --rev --skip-hash-check
+
+use super::{
+    store::{Store, line},
+    terminal::Terminal,
+};
+use proptest::{
+    collection::{btree_map, vec},
+    prelude::*,
+};
+use std::{
+    cell::Cell,
+    io::{BufRead as _, BufReader, Read as _, Write as _},
+    process::{Command, Stdio},
+};
+
+fn utl(store: &Store, line: &str) -> (bool, String) {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_etcdutl"));
+    let output =
+        command.args(line.split(' ')).current_dir(store.server.dir.path()).output().expect("it starts");
+    (output.status.success(), String::from_utf8([output.stdout, output.stderr].concat()).expect("text"))
+}
+
+#[test]
+fn arbitrary_keys_and_values_come_back_unchanged() {
+    let (source, target, case) = (Store::start(&[]), Store::start(&[]), Cell::new(0));
+    let bytes = || {
+        prop_oneof![
+            vec(any::<u8>(), 0..20),
+            vec(any::<char>(), 0..10).prop_map(|text| String::from_iter(text).into_bytes())
+        ]
+    };
+    proptest!(ProptestConfig::with_cases(24), |(keys in btree_map(bytes(), bytes(), 1..40))| {
+        let prefix = format!("{}/", case.replace(case.get() + 1));
+        for (key, value) in &keys {
+            source.put([prefix.as_bytes(), key].concat(), value);
+        }
+        let mut export = source.command(&format!("export {prefix}")).spawn().expect("it starts");
+        let import = target.command("import -").stdin(export.stdout.take().expect("a pipe")).output().expect("it starts");
+        prop_assert!(export.wait().expect("it ends").success() && import.status.success(), "{import:?}");
+        prop_assert_eq!(target.keys(&prefix), keys);
+    });
+}
+
+#[test]
+fn an_export_is_of_one_revision_whatever_the_sizes() {
+    let store = Store::start(&[]);
+    // Pages grow over the small values, and then exceed the limit.
+    store.file(
+        (0..160)
+            .map(|at| line(format!("/{at:03}"), &"v".repeat(if at < 60 { 1 } else { 10_000 })))
+            .collect::<String>(),
+    );
+    store.ok("import f");
+    let before = store.ok("export /");
+    assert_eq!(before.lines().count(), 162);
+    let mut export = store.command("export / --max-recv-bytes=50000").spawn().expect("it starts");
+    let (mut output, mut text) = (BufReader::new(export.stdout.take().expect("a pipe")), String::new());
+    // It has begun, and the full pipe holds it back.
+    output.read_line(&mut text).expect("the header");
+    store.put("/159", "changed");
+    store.ok("del /158");
+    output.read_to_string(&mut text).expect("the rest");
+    assert!(export.wait().expect("it ends").success() && text == before);
+    store.fails("export / --max-recv-bytes=5000", 1, "raise --max-recv-bytes");
+}
+
+#[test]
+fn a_deleted_folder_comes_back_from_history_or_a_snapshot() {
+    let store = Store::start(&[]);
+    let first = store.put("/app/a", "1");
+    store.put("/other", "");
+    store.file(r#"{"key":"/app/leased","value":"","lease":"a","ttl":3600}"#);
+    store.ok("import f");
+    let (revision, before) = (store.put("/app/b", b"\xff"), store.keys("/app/"));
+    assert!(store.command("snapshot save s.db").output().expect("it starts").status.success());
+    let (_, from_snapshot) = utl(&store, "export s.db /app/");
+    assert!(from_snapshot.contains(r#""lease":"000000000000000a","ttl":3600}"#), "{from_snapshot}");
+    assert_eq!(
+        utl(&store, &format!("export s.db / --rev {first}")).1,
+        store.ok(&format!("export / --rev {first}"))
+    );
+    store.ok("del --prefix /app/");
+    for file in [store.ok(&format!("export /app/ --rev {revision}")), from_snapshot] {
+        store.ok("del --prefix /app/");
+        store.file(file);
+        store.ok("import f");
+        assert_eq!((store.keys("/app/"), store.lease_of("/app/leased")), (before.clone(), 10));
+    }
+    store.ok(&format!("compaction {}", store.revision()));
+    store.fails(&format!("export /app/ --rev {revision}"), 1, "etcdutl export");
+
+    let mut snapshot = std::fs::read(store.server.dir.path().join("s.db")).expect("a snapshot");
+    *snapshot.last_mut().expect("a checksum") ^= 1;
+    store.file(snapshot);
+    let (succeeded, message) = utl(&store, "export f /app/");
+    assert!(!succeeded && message.starts_with("Error: expected sha256"), "{message}");
+    assert!(utl(&store, "export f /app/ --skip-hash-check").0);
+}
+
+#[test]
+fn a_terminal_shows_progress() {
+    let store = Store::start(&[]);
+    store.file(line("a", "b"));
+    let script = r#""$0" --endpoints "$1" --command-timeout 100s import f && "$0" --endpoints "$1" --command-timeout 100s export a >g"#;
+    let arguments = ["-c", script, super::server::ETCDCTL, store.server.endpoint()];
+    let mut terminal = Terminal::run("sh", &arguments, store.server.dir.path(), &[("TERM", "xterm")]);
+    for text in ["1 keys read", "Checking 1/1", "Writing 1/1", "1 created", "Exporting 1/1"] {
+        terminal.expect(text);
+    }
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn piped_input_is_not_held_in_memory() {
+    const MEGABYTE: usize = 1 << 20;
+    let store = Store::start(&[]);
+    let mut import = store.command("import -").stdin(Stdio::piped()).spawn().expect("it starts");
+    let mut input = import.stdin.take().expect("a pipe");
+    // One line, as `get -w json` writes it.
+    input.write_all(br#"{"kvs":["#).expect("it reads");
+    let kv = format!(r#"{{"key":"YQ==","value":"{}"}},"#, "A".repeat(MEGABYTE / 16));
+    let mut peak_kib_after = |megabytes: usize| {
+        input.write_all(kv.repeat(16 * megabytes).as_bytes()).expect("it reads");
+        oxetcd_testkit::usage::peak_resident_kib(import.id()).expect("it runs")
+    };
+    let (early, late) = (peak_kib_after(1), peak_kib_after(8));
+    import.kill().and_then(|()| import.wait()).expect("it ends");
+    assert!(late - early < 3 << 10, "from {early} to {late} KiB");
+}

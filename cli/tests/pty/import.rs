@@ -1,0 +1,148 @@
+//! What `import` checks, decides and reports.
+//!
+//! covers: etcdctl import --dest-prefix --dry-run --lease-ttl --leases --overwrite --prefix --skip-existing
+
+use super::store::{Store, line};
+
+fn many(count: usize) -> String {
+    (0..count).map(|at| line(format!("/k/{at:04}"), "v")).collect()
+}
+
+#[test]
+fn a_problem_in_the_last_line_changes_nothing() {
+    let store = Store::start(&["--max-request-bytes=20000"]);
+    store.put("/z", "old");
+    for (last, code, message) in [
+        ("{".to_owned(), 3, "f: line 301: invalid JSON"),
+        (line("/k/0007", "w"), 3, "line 301: the key \"/k/0007\" is also on line 8"),
+        (line("/z", "new"), 1, "line 301: /z"),
+        (
+            line("/large", &"v".repeat(30_000)),
+            1,
+            "line 301: key \"/large\": etcdserver: request is too large",
+        ),
+        (r#"{"key":"/l","value":"","lease":"a"}"#.to_owned(), 3, "line 301: key \"/l\" has the lease"),
+    ] {
+        store.file(many(300) + &last);
+        store.fails("import f", code, message);
+    }
+    store.fails("import -", 3, "standard input: the input is empty");
+    store.fails("import missing", 6, "missing: no such file");
+}
+
+#[test]
+fn a_missing_permission_changes_nothing() {
+    let store = Store::start(&["--bcrypt-cost=4"]);
+    for setup in [
+        "user add root:r",
+        "user grant-role root root",
+        "user add u:p",
+        "role add k",
+        "role grant-permission k --prefix read /",
+        "role grant-permission k --prefix readwrite /k/",
+        "user grant-role u k",
+        "auth enable",
+    ] {
+        assert!(store.command(setup).output().expect("it starts").status.success(), "{setup}");
+    }
+    store.file(many(300) + &line("/z", ""));
+    let refused = store.command("import f --user u:p").output().expect("it starts");
+    let problem = String::from_utf8_lossy(&refused.stderr);
+    assert!(problem.contains("line 301: key \"/z\": etcdserver: permission denied"), "{problem}");
+    assert!(
+        store.ok("import f --user u:p --dry-run").ends_with("301 to create, 0 to replace, 0 unchanged\n")
+    );
+    store.ok("import f --user u:p --prefix /k/");
+    assert_eq!(store.ok("ls /k/00 --user u:p").lines().count(), 100);
+}
+
+#[test]
+fn different_values_are_shown_kept_or_replaced() {
+    let store = Store::start(&[]);
+    store.put("differs", "a\nb\nc\n");
+    store.put("same", "1");
+    store.file(line("differs", "a\nB\r\nc\n") + &line("new", "2") + &line("same", "1"));
+    let revision = store.revision();
+    let diff = "~ differs\n      a\n    - b\n    + \"B\\r\\n\"\n      c\n+ new = \"2\"\n";
+    assert_eq!(
+        store.ok("import f --dry-run --overwrite"),
+        format!("{diff}Dry run: 1 to create, 1 to replace, 1 unchanged\n")
+    );
+    assert!(store.ok("import f --dry-run").contains("1 key in conflict"));
+    assert_eq!(store.revision(), revision);
+    assert_eq!(
+        store.ok("import f --skip-existing"),
+        "1 created, 0 replaced, 1 unchanged\n1 key skipped: different in the cluster\n"
+    );
+    assert_eq!(store.keys("differs")[&b""[..]], b"a\nb\nc\n");
+    assert!(store.ok("import f --overwrite -w json").contains(r#""created":0,"replaced":1,"unchanged":2"#));
+    assert_eq!(store.keys("differs")[&b""[..]], b"a\nB\r\nc\n");
+    store.file(store.ok("get same --keys-only -w json"));
+    store.fails("import f --overwrite", 3, "--keys-only");
+}
+
+#[test]
+fn it_adapts_to_small_limits_and_continues_after_an_interruption() {
+    let store = Store::start(&["--max-txn-ops=10", "--max-request-bytes=3000"]);
+    store.file(many(130));
+    store.ok("import f");
+    store
+        .file(many(300) + &(0..20).map(|at| line(format!("/l/{at}"), &"v".repeat(1000))).collect::<String>());
+    assert_eq!(store.ok("import f"), "190 created, 0 replaced, 130 unchanged\n");
+    let revision = store.revision();
+    assert_eq!(store.ok("import f"), "0 created, 0 replaced, 320 unchanged\n");
+    assert_eq!((store.keys("/").len(), store.revision()), (320, revision));
+}
+
+#[test]
+fn prefixes_select_and_rename() {
+    let store = Store::start(&[]);
+    store.put("/a/x/1", "1");
+    store.put("/a/y", "2");
+    let export = store.ok("export /a/");
+    store.file(&export);
+    store.ok("import f --dest-prefix /b/");
+    assert_eq!(store.keys("/b/"), store.keys("/a/"));
+    store.ok("import f --prefix /a/x/ --dest-prefix /c/");
+    assert_eq!(store.keys("/c/"), store.keys("/a/x/"));
+    store.fails("import f --prefix /none/", 3, "matches none of its 2 keys");
+    store.fails("import f --prefix /a/y --dest-prefix=", 3, "line 3: the key is empty");
+    store.file(export + &line("/elsewhere", ""));
+    store.fails("import f --dest-prefix /d/", 3, "line 5: the key \"/elsewhere\" lacks the prefix");
+    store.file(store.ok("get --prefix /a/ -w json"));
+    store.ok("import f --dest-prefix /e");
+    assert_eq!(store.keys("/e/a/"), store.keys("/a/"));
+}
+
+#[test]
+fn a_leased_key_stays_leased_unless_the_user_says_otherwise() {
+    let store = Store::start(&[]);
+    store.file(
+        ["a", "b"]
+            .map(|key| format!(r#"{{"key":"/l/{key}","value":"","lease":"ff","ttl":3600}}"#))
+            .join("\n"),
+    );
+    assert!(store.ok("import f").contains("2 keys with a lease"));
+    assert_eq!((store.lease_of("/l/a"), store.lease_of("/l/b")), (255, 255));
+    assert!(store.ok("lease timetolive ff").contains("TTL(3600s)"));
+    let (revision, without_ttl) = (store.revision(), store.ok("get --prefix /l/ -w json"));
+    assert!(store.ok("import f --dest-prefix /s --leases skip").contains("2 keys skipped: leased"));
+    assert!(store.ok("import f --dest-prefix /d --leases drop").contains("2 keys made permanent"));
+    assert_eq!((store.keys("/s").len(), store.lease_of("/d/l/a")), (0, 0));
+
+    // The same value without a lease is a change, in either direction.
+    store.fails("import f --dest-prefix /d", 1, "different value or lease");
+    store.file(line("/l/a", ""));
+    store.fails("import f", 1, "different value or lease");
+    assert!(store.ok("import f --overwrite").contains("1 key made permanent"));
+
+    store.file(without_ttl.replace("\"version\"", "\"value\":\"dg==\",\"version\""));
+    store.ok("import f --dest-prefix /j");
+    assert_eq!(store.lease_of("/j/l/a"), 255);
+    store.ok("lease revoke ff");
+    store.fails("import f --dest-prefix /j", 3, "--lease-ttl");
+    store.file(store.ok(&format!("export /l/ --rev {revision}")));
+    assert!(store.ok("import f --dest-prefix /e/").contains("2 keys skipped: the lease has ended"));
+    store.ok("import f --dest-prefix /e/ --lease-ttl 7200");
+    assert!(store.lease_of("/e/a") == 255 && store.ok("lease timetolive ff").contains("TTL(7200s)"));
+}

@@ -1,0 +1,98 @@
+//! A member whose keys a test reads and writes as bytes, through the client library.
+
+use super::server::{ETCDCTL, Server};
+use bytes::Bytes;
+use oxetcd_api::etcdserverpb::{PutRequest, RangeRequest};
+use oxetcd_client::{Client, Config};
+use std::{
+    collections::BTreeMap,
+    process::{Command, Stdio},
+};
+
+pub(crate) type Keys = BTreeMap<Vec<u8>, Vec<u8>>;
+
+pub(crate) struct Store {
+    pub(crate) server: Server,
+    client: Client,
+    runtime: tokio::runtime::Runtime,
+}
+
+impl Store {
+    pub(crate) fn start(flags: &[&str]) -> Self {
+        let server = Server::start_with("http", &[flags, &["--unsafe-no-fsync"]].concat());
+        let runtime = tokio::runtime::Builder::new_multi_thread()
+            .worker_threads(1)
+            .enable_all()
+            .build()
+            .expect("a runtime");
+        let config = Config::new(vec![server.endpoint().to_owned()]);
+        Store { client: runtime.block_on(Client::connect(config)).expect("a client"), server, runtime }
+    }
+
+    /// Returns the revision.
+    pub(crate) fn put(&self, key: impl AsRef<[u8]>, value: impl AsRef<[u8]>) -> i64 {
+        let put = PutRequest::new(key.as_ref().to_vec(), value.as_ref().to_vec());
+        self.runtime.block_on(self.client.put(put)).expect("a put").header.expect("a header").revision
+    }
+
+    /// The keys below `prefix`, without it.
+    pub(crate) fn keys(&self, prefix: &str) -> Keys {
+        let range = self.client.range(RangeRequest::prefix(Bytes::from(prefix.to_owned())));
+        let kvs = self.runtime.block_on(range).expect("a range").kvs;
+        kvs.iter().map(|kv| (kv.key[prefix.len()..].to_vec(), kv.value.to_vec())).collect()
+    }
+
+    pub(crate) fn lease_of(&self, key: &'static str) -> i64 {
+        self.runtime.block_on(self.client.range(RangeRequest::key(key))).expect("a range").kvs[0].lease
+    }
+
+    pub(crate) fn revision(&self) -> i64 {
+        self.runtime
+            .block_on(self.client.range(RangeRequest::key("-")))
+            .expect("a range")
+            .header
+            .expect("a header")
+            .revision
+    }
+
+    /// etcdctl with the words of `line`, in the member's folder.
+    pub(crate) fn command(&self, line: &str) -> Command {
+        let mut command = Command::new(ETCDCTL);
+        command.args(["--command-timeout=100s", "--endpoints", self.server.endpoint()]).args(line.split(' '));
+        command.current_dir(self.server.dir.path()).stdin(Stdio::null()).stdout(Stdio::piped());
+        command
+    }
+
+    /// The output of a command that must succeed without a warning.
+    #[track_caller]
+    pub(crate) fn ok(&self, line: &str) -> String {
+        let output = self.command(line).output().expect("it starts");
+        let problem = String::from_utf8_lossy(&output.stderr);
+        assert!(output.status.success() && problem.is_empty(), "{line}: {problem}");
+        String::from_utf8(output.stdout).expect("text")
+    }
+
+    /// Checks that a command fails with `code` and `message`, and changes no key.
+    #[track_caller]
+    pub(crate) fn fails(&self, line: &str, code: i32, message: &str) {
+        let before = self.keys("");
+        let output = self.command(line).output().expect("it starts");
+        let problem = String::from_utf8_lossy(&output.stderr);
+        assert!(
+            output.status.code() == Some(code) && problem.contains(message),
+            "{line}: {}: {problem}",
+            output.status
+        );
+        assert!(self.keys("") == before, "{line} changed keys");
+    }
+
+    /// Writes the file `f` in the member's folder.
+    pub(crate) fn file(&self, text: impl AsRef<[u8]>) {
+        std::fs::write(self.server.dir.path().join("f"), text).expect("a file");
+    }
+}
+
+/// A line of an export.
+pub(crate) fn line(key: impl AsRef<str>, value: &str) -> String {
+    format!("{}\n", serde_json::json!({"key": key.as_ref(), "value": value}))
+}

@@ -1,0 +1,15 @@
+# docs/keys.md with our tools, on our server and on the official one.
+for server in "$NEW" "$OLD"; do
+    "$server/etcd" --data-dir "data$RANDOM" 2>>etcd.log &
+    eventually etcdctl endpoint health
+    follow docs/keys.md "List folders"
+    [ "$(etcdctl ls /app)" = $'/app/db/\t2 keys\n/app/name' ]
+    printf 'k8s\0\n\t\n\2v1\22\3Pod\22\7\n\5\n\3web' | etcdctl put /registry/pods/default/web
+    follow docs/keys.md "Kubernetes objects" | grep -x '  name: web'
+    follow docs/keys.md "Export and import"
+    has /staging/app/db/port 5432
+    follow docs/keys.md "Undo a deletion"
+    has /app/db/host db1
+    kill $!
+    wait $! || true
+done
