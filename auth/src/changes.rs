@@ -2,7 +2,8 @@
 
 use crate::{
     AuthError, AuthStore,
-    store::{ROOT, Result, has_root_role},
+    rights::{ROOT, has_root_role},
+    store::Result,
     stored,
 };
 use base64::{Engine, engine::general_purpose::STANDARD};
@@ -78,6 +79,7 @@ impl AuthStore {
             };
             stored::put_user(step, &user);
             state.users.insert(request.name.clone(), user);
+            state.rights.add_user(&request.name);
             Ok(())
         })
     }
@@ -91,7 +93,8 @@ impl AuthStore {
             return Err(AuthError::InvalidManagement);
         }
         self.change(step, |state| {
-            state.users.remove(name).ok_or(AuthError::UserNotFound)?;
+            let user = state.users.remove(name).ok_or(AuthError::UserNotFound)?;
+            state.rights.remove_user(name, &user.roles);
             stored::delete_user(step, name);
             Ok(())
         })
@@ -127,6 +130,7 @@ impl AuthStore {
             }
             user.roles.push(role.to_owned());
             user.roles.sort();
+            state.rights.grant_role(name, role);
             stored::put_user(step, user);
             Ok(())
         })
@@ -147,6 +151,7 @@ impl AuthStore {
             if user.roles.len() == before {
                 return Err(AuthError::RoleNotGranted);
             }
+            state.rights.revoke_role(name, role);
             stored::put_user(step, user);
             Ok(())
         })
@@ -183,10 +188,9 @@ impl AuthStore {
         self.change(step, |state| {
             state.roles.remove(name).ok_or(AuthError::RoleNotFound)?;
             stored::delete_role(step, name);
-            for user in state.users.values_mut() {
-                let before = user.roles.len();
-                user.roles.retain(|has| has != name);
-                if user.roles.len() != before {
+            for holder in state.rights.remove_role(name) {
+                if let Some(user) = state.users.get_mut(&holder) {
+                    user.roles.retain(|has| has != name);
                     stored::put_user(step, user);
                 }
             }
@@ -204,7 +208,8 @@ impl AuthStore {
             return Err(AuthError::InvalidManagement);
         }
         self.change(step, |state| {
-            let role = state.roles.get_mut(role).ok_or(AuthError::RoleNotFound)?;
+            let (name, role) = (role, state.roles.get_mut(role).ok_or(AuthError::RoleNotFound)?);
+            state.rights.role_changed(name);
             let has = &mut role.key_permission;
             let at = has.partition_point(|has| has.key < permission.key);
             // As in etcd, only the first of several permissions with the same key is compared.
@@ -212,10 +217,7 @@ impl AuthStore {
                 Some(same) if same.key == permission.key && same.range_end == permission.range_end => {
                     same.perm_type = permission.perm_type;
                 }
-                _ => {
-                    has.push(permission.clone());
-                    has.sort_by(|a, b| a.key.cmp(&b.key));
-                }
+                _ => has.insert(has.partition_point(|has| has.key <= permission.key), permission.clone()),
             }
             stored::put_role(step, role);
             Ok(())
@@ -228,12 +230,13 @@ impl AuthStore {
     /// When there is no such role, or it has no such permission.
     pub fn revoke_permission(&self, step: &Step<'_>, role: &str, key: &[u8], range_end: &[u8]) -> Result {
         self.change(step, |state| {
-            let role = state.roles.get_mut(role).ok_or(AuthError::RoleNotFound)?;
+            let (name, role) = (role, state.roles.get_mut(role).ok_or(AuthError::RoleNotFound)?);
             let before = role.key_permission.len();
             role.key_permission.retain(|has| has.key != key || has.range_end != range_end);
             if role.key_permission.len() == before {
                 return Err(AuthError::PermissionNotGranted);
             }
+            state.rights.role_changed(name);
             stored::put_role(step, role);
             Ok(())
         })

@@ -13,6 +13,7 @@ mod error;
 mod intervals;
 mod jwt;
 pub mod password;
+mod rights;
 mod simple;
 mod store;
 mod stored;

@@ -3,34 +3,29 @@
 //! Everything is held in memory, and the tables persist it. The enabled flag and the revision are atomics, so with auth
 //! disabled a request costs one load.
 
-use crate::{AuthError, Caller, Intervals, stored};
+use crate::{
+    AuthError, Caller,
+    rights::{ROOT, Rights, RightsIndex, has_root_role},
+    stored,
+};
 use oxetcd_api::authpb::{Permission, Role, User, permission::Type};
 use oxetcd_storage::{Buffer, Result as StorageResult, Step};
 use parking_lot::RwLock;
 use std::{
-    collections::{BTreeMap, HashMap},
+    collections::BTreeMap,
     sync::atomic::{AtomicBool, AtomicU64, Ordering},
 };
 
-pub(crate) const ROOT: &str = "root";
 /// Revision of a store that has never been changed.
 const FIRST_REVISION: u64 = 1;
 
 pub(crate) type Result<T = (), E = AuthError> = std::result::Result<T, E>;
 
-/// One user's permissions.
-#[derive(Debug, Default)]
-struct Rights {
-    is_root: bool,
-    read: Intervals,
-    write: Intervals,
-}
-
 #[derive(Default)]
 pub(crate) struct State {
     pub(crate) users: BTreeMap<String, User>,
     pub(crate) roles: BTreeMap<String, Role>,
-    rights: HashMap<String, Rights>,
+    pub(crate) rights: RightsIndex,
 }
 
 /// Users, roles, and whether auth is enabled.
@@ -42,26 +37,9 @@ pub struct AuthStore {
 }
 
 impl State {
-    fn rebuild_rights(&mut self) {
-        let State { users, roles, rights } = self;
-        *rights = users.iter().map(|(name, user)| (name.clone(), rights_of(user, roles))).collect();
+    fn rights_of(&self, name: &str) -> Option<&Rights> {
+        self.rights.get(name, &self.users, &self.roles)
     }
-}
-
-pub(crate) fn has_root_role(user: &User) -> bool {
-    user.roles.iter().any(|role| role == ROOT)
-}
-
-fn rights_of(user: &User, roles: &BTreeMap<String, Role>) -> Rights {
-    let granted = |wanted: Type| {
-        let permissions = user.roles.iter().filter_map(|role| roles.get(role));
-        let permissions = permissions.flat_map(|role| &role.key_permission);
-        let granted = permissions.filter(|permission| {
-            permission.perm_type == Type::Readwrite as i32 || permission.perm_type == wanted as i32
-        });
-        Intervals::union(granted.map(|permission| (&permission.key[..], &permission.range_end[..])))
-    };
-    Rights { is_root: has_root_role(user), read: granted(Type::Read), write: granted(Type::Write) }
 }
 
 impl AuthStore {
@@ -76,8 +54,7 @@ impl AuthStore {
             stored::set_revision(&buffer.begin(), revision);
         }
         let (users, roles) = (stored::users(buffer)?, stored::roles(buffer)?);
-        let mut state = State { users, roles, rights: HashMap::new() };
-        state.rebuild_rights();
+        let state = State { rights: RightsIndex::new(&users, revision), users, roles };
         Ok(AuthStore {
             enabled: AtomicBool::new(stored::is_enabled(buffer)?),
             revision: AtomicU64::new(revision),
@@ -108,8 +85,8 @@ impl AuthStore {
         change: impl FnOnce(&mut State) -> Result<T>,
     ) -> Result<T> {
         let mut state = self.state.write();
+        state.rights.begin_change(self.revision() + 1);
         let done = change(&mut state)?;
-        state.rebuild_rights();
         self.advance(step);
         Ok(done)
     }
@@ -123,6 +100,12 @@ impl AuthStore {
     /// When there is no such user.
     pub fn roles_of(&self, name: &str) -> Result<Vec<String>> {
         Ok(self.state.read().users.get(name).ok_or(AuthError::UserNotFound)?.roles.clone())
+    }
+
+    /// A revision since which the user's roles and their permissions have not changed; `None` if there is no such user.
+    /// While it stays the same, so do the results of [`AuthStore::may_read`] and [`AuthStore::may_write`] with auth enabled.
+    pub fn rights_revision(&self, name: &str) -> Option<u64> {
+        self.state.read().rights.revision(name)
     }
 
     /// All users, in order.
@@ -213,7 +196,7 @@ impl AuthStore {
         if caller.revision < self.revision() {
             return Err(AuthError::OldRevision);
         }
-        match state.rights.get(&caller.name) {
+        match state.rights_of(&caller.name) {
             Some(rights) if rights.is_root || granted(rights) => Ok(()),
             _ => Err(AuthError::PermissionDenied),
         }
@@ -230,9 +213,9 @@ impl AuthStore {
         if caller.name.is_empty() {
             return Err(AuthError::UserEmpty);
         }
-        match self.state.read().rights.get(&caller.name) {
+        match self.state.read().users.get(&caller.name) {
             None => Err(AuthError::UserNotFound),
-            Some(rights) if rights.is_root => Ok(()),
+            Some(user) if has_root_role(user) => Ok(()),
             Some(_) => Err(AuthError::PermissionDenied),
         }
     }

@@ -183,6 +183,29 @@ fn with_alice() -> (Buffer, AuthStore) {
 }
 
 #[test]
+fn a_change_invalidates_only_the_users_that_it_concerns() {
+    let (buffer, store) = with_alice();
+    let concerns_alice = [
+        (Change::UserAdd(2), false),
+        (Change::RoleAdd(2), false),
+        (Change::Grant(2, 2), false),
+        (Change::Permit(2, 1, 2), false),
+        (Change::Permit(1, 0, 1), true),
+        (Change::Grant(1, 2), true),
+        (Change::Forbid(2, 1), true),
+        (Change::Revoke(1, 2), true),
+        (Change::RoleDelete(2), false),
+        (Change::RoleDelete(1), true),
+        (Change::UserDelete(1), true),
+    ];
+    for (change, concerns) in concerns_alice {
+        let before = store.rights_revision("a");
+        make(&store, &buffer, &change).expect("made");
+        assert_eq!(store.rights_revision("a") != before, concerns, "{change:?}");
+    }
+}
+
+#[test]
 fn old_revisions_and_nobody_are_refused() {
     let (buffer, store) = with_alice();
     let caller = Caller::new("a", store.revision());
