@@ -1,9 +1,13 @@
 //! History for watchers: the events since a revision, and previous values.
 
 use crate::{
-    Error, Result, Store, bump, read,
+    Error, Result, Store, bump,
+    history::History,
+    log::Entry,
+    read,
     record::{self, Fields},
     scan::{Scan, Scanned},
+    span::Span,
 };
 use bytes::Bytes;
 use oxetcd_api::{Event, EventBatch, EventKind, KeyRange, Revision};
@@ -14,6 +18,10 @@ use std::ops::ControlFlow;
 const SCAN_RECORDS: usize = 512;
 /// Records examined per call.
 const CALL_RECORDS: usize = 16_384;
+/// Leaves, keys and changes that a lookup may examine in the index, about 50 µs under its lock.
+const LOOKUP_WORK: usize = 4096;
+/// Changes of one key per lookup.
+const LOOKUP_CHANGES: usize = 1000;
 
 /// How much of history one call may return.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,6 +55,88 @@ impl Store {
         Ok((found.batches, found.next.unwrap_or(current + 1)))
     }
 
+    /// As [`Store::events`], but finds the changes in the index, so that it reads only their records. `None` if the range
+    /// has too many keys or changes for that; a single key never has.
+    ///
+    /// # Errors
+    /// As [`Store::events`].
+    pub fn indexed_events(
+        &self,
+        range: &KeyRange,
+        from: i64,
+        limit: HistoryLimit,
+    ) -> Result<Option<(Vec<EventBatch>, i64)>> {
+        let current = self.revision();
+        if from > current {
+            return Ok(Some((Vec::new(), from)));
+        }
+        let _pin = self.shared.pins.pin_from(from).ok_or(Error::Compacted)?;
+        let Some((changes, end)) = self.changes(range, from, current + 1) else { return Ok(None) };
+        let mut found = Found { range, limit, batches: Vec::new(), bytes: 0, looked_at: 0, next: None };
+        for revision in changes.chunk_by(|a, b| a.main == b.main) {
+            if found.is_full() {
+                return Ok(Some((found.batches, revision[0].main)));
+            }
+            revision.iter().try_for_each(|change| self.read_change(change, &mut found))?;
+        }
+        Ok(Some((found.batches, end)))
+    }
+
+    /// The changes in `range` from revision `from` on, in order, and the revision before which they are complete, which
+    /// is at most `end`.
+    fn changes(&self, range: &KeyRange, from: i64, mut end: i64) -> Option<(Vec<Entry>, i64)> {
+        let successor;
+        let span = match range {
+            KeyRange::Single(key) => {
+                successor = [key, &[0][..]].concat();
+                Span { start: key, end: Some(&successor) }
+            }
+            KeyRange::Between(start, end) => Span { start, end: Some(end) },
+            KeyRange::From(start) => Span { start, end: None },
+        };
+        let mut changes: Vec<Entry> = Vec::new();
+        let mut collect = |history: &History| {
+            let before = changes.len();
+            let History::Many(log) = history else {
+                changes.extend(history.kept(i64::MAX).filter(|change| change.main >= from));
+                return 0;
+            };
+            for at in log.find(from.saturating_sub(1)).map_or(0, |at| at + 1)..log.len() {
+                let change = *log.get(at);
+                let enough = changes.len() - before >= LOOKUP_CHANGES && log.get(at - 1).main < change.main;
+                if enough || change.main >= end {
+                    end = end.min(change.main);
+                    break;
+                }
+                changes.push(change);
+            }
+            changes.len() - before
+        };
+        if !self.shared.index.changed_since(span, from, LOOKUP_WORK, &mut collect) {
+            return None;
+        }
+        changes.retain(|change| change.main < end);
+        changes.sort_unstable_by_key(|change| (change.main, change.sub));
+        Some((changes, end))
+    }
+
+    fn read_change(&self, change: &Entry, found: &mut Found<'_>) -> Result<()> {
+        let (revision, tombstone) = (change.revision(), change.is_tombstone());
+        let (put_key, tombstone_key) = (revision.to_bytes(), revision.to_tombstone_bytes());
+        let rev_key: &[u8] = if tombstone { &tombstone_key } else { &put_key };
+        let mut outcome = None;
+        self.shared.buffer.get_many(Table::Key, &[rev_key], &mut |_, record| {
+            outcome = record.map(|record| found.add(&Scanned { revision, tombstone, rev_key, record }));
+            ControlFlow::Break(())
+        })?;
+        match outcome {
+            Some(outcome) => outcome,
+            // A compaction at this revision keeps only the last change of a key, and may be running.
+            None if revision.main <= self.compacted() => Ok(()),
+            None => Err(read::missing(revision)),
+        }
+    }
+
     /// The record of `key` just before its change at `revision`. `None` if there was none, or if it was
     /// compacted away.
     ///
@@ -74,29 +164,34 @@ struct Found<'a> {
 }
 
 impl Found<'_> {
-    fn look_at(&mut self, scanned: &Scanned<'_>) -> Result<ControlFlow<()>> {
-        let main = scanned.revision.main;
-        let begins = self.batches.last().is_none_or(|batch| batch.revision != main);
-        let full = self.batches.len() >= self.limit.revisions
+    fn is_full(&self) -> bool {
+        self.batches.len() >= self.limit.revisions
             || self.bytes >= self.limit.bytes && !self.batches.is_empty()
-            || self.looked_at >= CALL_RECORDS;
+            || self.looked_at >= CALL_RECORDS
+    }
+
+    fn look_at(&mut self, scanned: &Scanned<'_>) -> Result<ControlFlow<()>> {
         // Stop only at the first record of a revision.
-        if begins && full && scanned.revision.sub == 0 {
-            self.next = Some(main);
+        if scanned.revision.sub == 0 && self.is_full() {
+            self.next = Some(scanned.revision.main);
             return Ok(ControlFlow::Break(()));
         }
+        self.add(scanned).map(ControlFlow::Continue)
+    }
+
+    fn add(&mut self, scanned: &Scanned<'_>) -> Result<()> {
         self.looked_at += 1;
-        let fields = record::fields(scanned.record)?;
+        let (main, fields) = (scanned.revision.main, record::fields(scanned.record)?);
         if bump::is_marker(scanned.record) || !self.range.contains(fields.key) {
-            return Ok(ControlFlow::Continue(()));
+            return Ok(());
         }
         let event = event(scanned, &fields);
         self.bytes += event.kv.len();
-        match self.batches.last_mut().filter(|_| !begins) {
+        match self.batches.last_mut().filter(|batch| batch.revision == main) {
             Some(batch) => batch.events.push(event),
             None => self.batches.push(EventBatch { revision: main, events: vec![event] }),
         }
-        Ok(ControlFlow::Continue(()))
+        Ok(())
     }
 }
 

@@ -120,6 +120,36 @@ impl Index {
         of(self.tree.read().get(key)?)
     }
 
+    /// Passes the histories in `span` that may have changed at or after `main` to `visit`, under one hold of the lock.
+    /// `visit` returns the work that it did; each leaf and each key adds one. `false` if it stopped at `work_max`.
+    pub(crate) fn changed_since(
+        &self,
+        span: Span<'_>,
+        main: i64,
+        work_max: usize,
+        visit: &mut dyn FnMut(&History) -> usize,
+    ) -> bool {
+        let (tree, mut work) = (self.tree.read(), 0);
+        let inside = |(bound, _): &(&crate::key::Key, _)| span.end.is_none_or(|end| bound.as_slice() < end);
+        let later = tree.leaves_after(span.start).take_while(inside).map(|(_, leaf)| leaf);
+        for leaf in std::iter::once(tree.leaf(span.start)).chain(later) {
+            work += 1;
+            if leaf.newest() >= main {
+                let end = span.end.map_or(leaf.len(), |end| leaf.count_below(end));
+                for at in leaf.count_below(span.start)..end {
+                    work += 1 + visit(leaf.history(at));
+                    if work > work_max {
+                        return false;
+                    }
+                }
+            }
+            if work > work_max {
+                return false;
+            }
+        }
+        true
+    }
+
     /// Whether `of` finds anything in the history of any key that was changed up to `main`.
     pub(crate) fn any(&self, main: i64, of: &dyn Fn(&History) -> Option<Entry>) -> bool {
         let everything = Span { start: b"", end: None };

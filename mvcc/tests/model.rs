@@ -10,6 +10,9 @@ use pb::{compare::TargetUnion, request_op::Request};
 use proptest::prelude::*;
 use std::collections::{BTreeMap, VecDeque};
 
+/// Reads events from a revision on, and returns the revision to continue from.
+type ReadEvents<'a> = dyn Fn(i64) -> Option<(Vec<oxetcd_api::EventBatch>, i64)> + 'a;
+
 /// What happens next. Revisions are given as a distance, so that most are in reach.
 #[derive(Clone, Debug)]
 enum Step {
@@ -268,13 +271,18 @@ impl Test {
 
     fn history(&self, from: i64, range: &KeyRange, limit: HistoryLimit) {
         let store = &self.world.store;
+        self.history_by(from, range, limit, &|from| store.events(range, from, limit).ok());
+        self.history_by(from, range, limit, &|from| store.indexed_events(range, from, limit).ok().flatten());
+    }
+
+    fn history_by(&self, from: i64, range: &KeyRange, limit: HistoryLimit, read: &ReadEvents<'_>) {
         if from < self.model.compacted {
-            assert!(store.events(range, from, limit).is_err());
+            assert!(read(from).is_none());
             return;
         }
         let (mut found, mut next) = (Vec::new(), from);
         while next <= self.model.revision() {
-            let (batches, then) = store.events(range, next, limit).expect("not compacted");
+            let (batches, then) = read(next).expect("not compacted");
             assert!(then > next && batches.len() <= limit.revisions);
             found.extend(batches);
             next = then;
