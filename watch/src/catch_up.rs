@@ -1,56 +1,172 @@
 //! Catching up: watchers behind the current revision are served from the history.
 //!
-//! A round takes the lock to choose a cohort, reads a bounded chunk without the lock, and takes it again, for a few
-//! watchers at a time, to deliver the events. Publishing and stream requests continue in between, so each watcher's
-//! state is checked again before delivery.
+//! A round serves all waiting watchers. Those whose events the store finds in its index are read range by range. The
+//! others share scans of the history, which start at up to three revisions:
+//!
+//! * near the current revision, so that a watcher that is almost synced never waits for one far behind;
+//! * at the watcher furthest behind, which picks up the others on its way, so that all need only one pass;
+//! * at the watcher that has waited longest, so that none starves.
+//!
+//! The hub's lock is held for a few watchers at a time, and never during a read. Publishing and stream requests continue
+//! in between, so each watcher's state is checked again before delivery.
 
 use crate::{
-    CatchUp, Hub, ReadLimit,
-    cohort::{Cohort, Sorter},
+    CatchUp, HistoryError, Hub, ReadLimit,
+    cohort::{Member, Stage},
+    sorter::Sorter,
 };
+use oxetcd_api::KeyRange;
+use std::collections::HashMap;
 
 /// Limits of one read. The revision limit is etcd's per response; the byte limit keeps queued replies small.
 const CHUNK_LIMIT: ReadLimit = ReadLimit { revisions: 1000, size_bytes: 1 << 20 };
-/// Watchers served under one hold of the lock.
-const DELIVER_STEP: usize = 64;
+/// Watchers handled under one hold of the lock.
+const LOCK_STEP: usize = 64;
+/// A pass may read one more chunk for this many watchers, which amortizes the cost of gathering them.
+const WATCHERS_PER_READ: usize = 32;
+
+/// How a pass reads the history.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Access {
+    Index,
+    Scan,
+}
 
 impl Hub {
-    /// Serves watchers that are behind, in at most `max_rounds` rounds. One round reads one bounded chunk of
-    /// the history (up to 1,000 revisions or about 1 MiB) and serves up to 512 watchers with it.
+    /// Serves watchers that are behind, in at most `max_rounds` rounds. A round reads a few bounded chunks of the history
+    /// (up to 1,000 revisions or about 1 MiB each), and more if many watchers wait.
     ///
     /// Call it from one thread whenever the hub's waker was called, and again at once while it returns
     /// [`CatchUp::More`]. It may read from disk; the hub's lock is not held during the read.
     pub fn catch_up(&self, max_rounds: usize) -> CatchUp {
         for _ in 0..max_rounds {
-            let compacted = self.history().compacted_revision();
-            let gathered = self.locked(|state| {
-                state.compacted = state.compacted.max(compacted);
-                state.gather()
-            });
-            let Some(cohort) = gathered else { break };
-            if !self.serve(&cohort) {
-                return CatchUp::Failed;
+            let (mut members, to) = self.gather();
+            if members.is_empty() {
+                break;
+            }
+            let outcome = self.look_up(&mut members, to).and_then(|()| self.scan(&mut members, to));
+            for step in members.chunks(LOCK_STEP) {
+                self.locked(|state| step.iter().for_each(|member| state.release(member)));
+            }
+            match outcome {
+                Ok(()) => {}
+                // The next round ends the watchers that it concerns.
+                Err(HistoryError::Compacted(revision)) if members.iter().any(|m| m.next < revision) => {
+                    self.locked(|state| state.compacted = state.compacted.max(revision));
+                }
+                Err(_) => return CatchUp::Failed,
             }
         }
         // Not `locked`: moving watchers has set the wake-up flag, but the caller is already awake.
         let mut state = self.state().lock();
         state.take_wake();
-        if state.has_ready() { CatchUp::More } else { CatchUp::Idle }
+        if state.ready_len() > 0 { CatchUp::More } else { CatchUp::Idle }
     }
 
-    /// Reads history for a cohort and delivers it. `false` when the history cannot be read.
-    fn serve(&self, cohort: &Cohort) -> bool {
-        let mut sorter = Sorter::new(cohort);
-        let mut take = |event| sorter.take(event);
-        match self.history().events(&cohort.range, cohort.from, cohort.to, CHUNK_LIMIT, &mut take) {
-            Ok(next) => {
-                let next = next.clamp(cohort.from + 1, cohort.to + 1);
-                for step in sorter.finish().chunks(DELIVER_STEP) {
-                    self.locked(|state| state.deliver(step, next, cohort.to));
-                }
-                true
-            }
-            Err(error) => self.locked(|state| state.requeue(cohort, &error)),
+    /// Takes the waiting watchers, longest wait first, and the revision to read up to.
+    fn gather(&self) -> (Vec<Member>, i64) {
+        let compacted = self.history().compacted_revision();
+        let waiting = self.locked(|state| {
+            state.compacted = state.compacted.max(compacted);
+            state.ready_len()
+        });
+        let (mut members, mut to) = (Vec::with_capacity(waiting), 0);
+        for _ in 0..waiting.div_ceil(LOCK_STEP) {
+            to = self.locked(|state| {
+                state.enlist(LOCK_STEP, &mut members);
+                state.current
+            });
         }
+        (members, to)
+    }
+
+    /// Serves the members whose ranges the store can look up in its index.
+    fn look_up(&self, members: &mut [Member], to: i64) -> Result<(), HistoryError> {
+        let mut numbers: HashMap<KeyRange, usize> = HashMap::new();
+        let mut groups: Vec<Vec<&mut Member>> = Vec::new();
+        for member in members.iter_mut().filter(|member| !member.needs_scan) {
+            let number = *numbers.entry(member.range.clone()).or_insert(groups.len());
+            groups.resize_with(groups.len().max(number + 1), Vec::new);
+            groups[number].push(member);
+        }
+        for mut group in groups {
+            // Earlier groups may have filled the sinks.
+            for step in group.chunks_mut(LOCK_STEP) {
+                self.locked(|state| step.iter_mut().for_each(|member| state.block_if_full(member)));
+            }
+            self.serve(&mut group, to, Access::Index)?;
+        }
+        Ok(())
+    }
+
+    /// Serves the other members from scans.
+    fn scan(&self, members: &mut [Member], to: i64) -> Result<(), HistoryError> {
+        let mut rest: Vec<&mut Member> = members.iter_mut().filter(|member| member.needs_scan).collect();
+        self.serve(&mut rest, to, Access::Scan)
+    }
+
+    /// Runs the passes of one round, from the three revisions that the module's documentation names.
+    fn serve(&self, members: &mut [&mut Member], to: i64, access: Access) -> Result<(), HistoryError> {
+        let near = to - CHUNK_LIMIT.revisions as i64;
+        for turn in 0..3 {
+            let mut waiting = members.iter().filter(|m| m.stage == Stage::Waiting).map(|m| m.next);
+            let from = match turn {
+                0 => waiting.filter(|next| *next > near).min(),
+                1 => waiting.min(),
+                _ => waiting.next(),
+            };
+            let Some(from) = from else { continue };
+            let mut covered: Vec<&mut Member> = members
+                .iter_mut()
+                .filter(|member| member.stage != Stage::Gone && (from..=to).contains(&member.next))
+                .map(|member| &mut **member)
+                .collect();
+            if !self.pass(&mut covered, from, to, access)? {
+                members.iter_mut().for_each(|member| member.needs_scan = true);
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// Reads consecutive chunks from revision `from` on, and delivers them. No member is behind `from`. `false` if the
+    /// index cannot serve them.
+    fn pass(
+        &self,
+        members: &mut [&mut Member],
+        mut from: i64,
+        to: i64,
+        access: Access,
+    ) -> Result<bool, HistoryError> {
+        let mut sorter = Sorter::new(members);
+        let (range, mut present) = (sorter.range().clone(), members.len());
+        let mut outcome = Ok(true);
+        for _ in 0..members.len().div_ceil(WATCHERS_PER_READ) {
+            let share_bytes = self.budget().share_bytes().unwrap_or(usize::MAX);
+            let limit = ReadLimit { size_bytes: CHUNK_LIMIT.size_bytes.min(share_bytes), ..CHUNK_LIMIT };
+            let take = &mut |event| sorter.take(event, from..=to);
+            let read = match access {
+                Access::Index => self.history().indexed_events(&range, from, to, limit, take),
+                Access::Scan => Some(self.history().events(&range, from, to, limit, take)),
+            };
+            let Some(Ok(next)) = read else {
+                outcome = read.transpose().map(|_| false);
+                break;
+            };
+            from = next.clamp(from + 1, to + 1);
+            for step in sorter.finish(members, self.budget()).chunks(LOCK_STEP) {
+                self.locked(|state| {
+                    for (at, events) in step {
+                        state.deliver(members[*at], events, from, to);
+                        present -= usize::from(members[*at].stage == Stage::Gone);
+                    }
+                });
+            }
+            if from > to || present == 0 {
+                break;
+            }
+        }
+        members.iter_mut().for_each(|member| member.advance(from));
+        outcome
     }
 }

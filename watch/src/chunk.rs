@@ -4,10 +4,16 @@
 //! transaction, or of one read of the history. A watcher's [`EventSet`] is a reference to the chunk and the
 //! numbers of the events that match it ([`Picks`]), which in turn are shared among the watchers of one range.
 
-use crate::History;
+use crate::{History, budget::Budget};
 use bytes::Bytes;
 use oxetcd_api::{Event, EventKind};
-use std::sync::{Arc, OnceLock};
+use std::{
+    ops::Range,
+    sync::{
+        Arc, OnceLock,
+        atomic::{AtomicUsize, Ordering},
+    },
+};
 
 /// Maximum wire overhead of an event besides its record: tags, lengths and type.
 const EVENT_FRAMING_BYTES: usize = 14;
@@ -18,11 +24,23 @@ pub(crate) struct Chunk {
     events: Vec<Event>,
     /// One cell per event, allocated when the first watcher wants previous values.
     previous: OnceLock<Box<[OnceLock<Option<Bytes>>]>>,
+    budget: Arc<Budget>,
+    /// What it has charged to the budget.
+    charged_bytes: AtomicUsize,
+}
+
+impl Drop for Chunk {
+    fn drop(&mut self) {
+        self.budget.release(*self.charged_bytes.get_mut());
+    }
 }
 
 impl Chunk {
-    pub(crate) fn new(events: Vec<Event>) -> Self {
-        Chunk { events, previous: OnceLock::new() }
+    pub(crate) fn new(events: Vec<Event>, budget: &Arc<Budget>) -> Self {
+        let records_bytes: usize = events.iter().map(|event| event.kv.len()).sum();
+        let size_bytes = size_of::<Chunk>() + events.capacity() * size_of::<Event>() + records_bytes;
+        budget.charge(size_bytes);
+        Chunk { events, previous: OnceLock::new(), budget: budget.clone(), charged_bytes: size_bytes.into() }
     }
 
     pub(crate) fn events(&self) -> &[Event] {
@@ -33,7 +51,12 @@ impl Chunk {
         let cells = self.previous.get_or_init(|| self.events.iter().map(|_| OnceLock::new()).collect());
         let event = &self.events[at];
         if !event.created {
-            cells[at].get_or_init(|| history.previous(&event.key, event.revision.main));
+            cells[at].get_or_init(|| {
+                let record = history.previous(&event.key, event.revision.main)?;
+                self.budget.charge(record.len());
+                self.charged_bytes.fetch_add(record.len(), Ordering::Relaxed);
+                Some(record)
+            });
         }
     }
 
@@ -116,9 +139,9 @@ impl EventSet {
         self.previous
     }
 
-    pub(crate) fn look_up_previous(&self, history: &dyn History) {
+    pub(crate) fn look_up_previous(&self, history: &dyn History, part: Range<usize>) {
         if self.previous {
-            for at in self.picks.as_slice() {
+            for at in self.picks.as_slice().iter().take(part.end).skip(part.start) {
                 self.chunk.look_up_previous(*at as usize, history);
             }
         }

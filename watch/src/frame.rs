@@ -141,10 +141,36 @@ impl Frame {
     /// # Panics
     /// When a fixed-size `out` is too small.
     pub fn encode(&self, out: &mut impl BufMut) {
+        for step in 0..=2 * self.event_count() {
+            if let Some(record) = self.encode_step(step, out) {
+                out.put_slice(record);
+            }
+        }
+    }
+
+    /// Writes one step of a [`FrameWriter`](crate::FrameWriter) up to the record that ends it, and returns that record.
+    pub(crate) fn encode_step(&self, step: usize, out: &mut impl BufMut) -> Option<&Bytes> {
+        let Some(step) = step.checked_sub(1) else {
+            self.encode_fields(out);
+            return None;
+        };
+        let (event, previous) = self.reply.events()?.get(self.part.start + step / 2);
+        if step % 2 == 1 {
+            return previous.inspect(|record| put_length(event::PREV_KV, record.len(), out));
+        }
+        put_length(response::EVENTS, event_len(event, previous), out);
+        if event.kind == EventKind::Delete {
+            put_number(event::TYPE, event::TYPE_DELETE, out);
+        }
+        put_length(event::KV, event.kv.len(), out);
+        Some(&event.kv)
+    }
+
+    /// Writes the fields that precede the events.
+    fn encode_fields(&self, out: &mut impl BufMut) {
         let fields = Fields::of(&self.reply);
         let head = header_fields(&self.header, &self.reply);
-        encode_key(response::HEADER, WireType::LengthDelimited, out);
-        encode_varint(header_len(&head) as u64, out);
+        put_length(response::HEADER, header_len(&head), out);
         for (tag, value) in head {
             put_number(tag, value, out);
         }
@@ -153,14 +179,10 @@ impl Frame {
         put_number(response::CANCELED, fields.canceled.into(), out);
         put_number(response::COMPACT_REVISION, fields.compact_revision as u64, out);
         if !fields.reason.is_empty() {
-            put_bytes(response::CANCEL_REASON, fields.reason.as_bytes(), out);
+            put_length(response::CANCEL_REASON, fields.reason.len(), out);
+            out.put_slice(fields.reason.as_bytes());
         }
         put_number(response::FRAGMENT, self.more.into(), out);
-        if let Some(events) = self.reply.events() {
-            for at in self.part.clone() {
-                put_event(events, at, out);
-            }
-        }
     }
 }
 
@@ -224,19 +246,6 @@ fn event_field_len(events: &EventSet, at: usize) -> usize {
     bytes_len(response::EVENTS, event_len(event, previous))
 }
 
-fn put_event(events: &EventSet, at: usize, out: &mut impl BufMut) {
-    let (event, previous) = events.get(at);
-    encode_key(response::EVENTS, WireType::LengthDelimited, out);
-    encode_varint(event_len(event, previous) as u64, out);
-    if event.kind == EventKind::Delete {
-        put_number(event::TYPE, event::TYPE_DELETE, out);
-    }
-    put_bytes(event::KV, &event.kv, out);
-    if let Some(kv) = previous {
-        put_bytes(event::PREV_KV, kv, out);
-    }
-}
-
 /// Writes a number field; zero is omitted, as in proto3.
 fn put_number(tag: u32, value: u64, out: &mut impl BufMut) {
     if value != 0 {
@@ -249,10 +258,10 @@ fn number_len(tag: u32, value: u64) -> usize {
     if value == 0 { 0 } else { key_len(tag) + encoded_len_varint(value) }
 }
 
-fn put_bytes(tag: u32, bytes: &[u8], out: &mut impl BufMut) {
+/// Writes the tag and the length of a length-delimited field.
+fn put_length(tag: u32, len: usize, out: &mut impl BufMut) {
     encode_key(tag, WireType::LengthDelimited, out);
-    encode_varint(bytes.len() as u64, out);
-    out.put_slice(bytes);
+    encode_varint(len as u64, out);
 }
 
 fn bytes_len(tag: u32, len: usize) -> usize {

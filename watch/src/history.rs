@@ -52,6 +52,19 @@ pub trait History: Send + Sync {
         visit: &mut dyn FnMut(Event),
     ) -> Result<i64, HistoryError>;
 
+    /// As [`History::events`], if the store can find the events of `range` without scanning those of other keys.
+    /// Otherwise it returns `None` and visits nothing, and the hub shares one scan among all such watchers.
+    fn indexed_events(
+        &self,
+        _range: &KeyRange,
+        _from_rev: i64,
+        _to_rev: i64,
+        _limit: ReadLimit,
+        _visit: &mut dyn FnMut(Event),
+    ) -> Option<Result<i64, HistoryError>> {
+        None
+    }
+
     /// The encoded `KeyValue` that `key` had just before revision `mod_rev`. `None` when it had none or when
     /// it is compacted.
     fn previous(&self, key: &[u8], mod_rev: i64) -> Option<Bytes>;

@@ -1,6 +1,6 @@
 //! The hub: the one object that the server holds.
 
-use crate::{History, state::State};
+use crate::{History, budget::Budget, state::State};
 use oxetcd_api::EventBatch;
 use parking_lot::Mutex;
 use std::sync::Arc;
@@ -33,6 +33,7 @@ pub struct Stats {
 pub struct Hub {
     state: Mutex<State>,
     history: Arc<dyn History>,
+    budget: Arc<Budget>,
     waker: Box<dyn Fn() + Send + Sync>,
 }
 
@@ -40,8 +41,23 @@ impl Hub {
     /// A hub over `history`, which begins at its current revision. `waker` is called whenever watchers wait
     /// for [`Hub::catch_up`]: from any thread, without the hub's lock, often; it must only wake a thread.
     pub fn new(history: Arc<dyn History>, waker: impl Fn() + Send + Sync + 'static) -> Arc<Hub> {
-        let state = Mutex::new(State::new(history.current_revision()));
-        Arc::new(Hub { state, history, waker: Box::new(waker) })
+        let budget = Arc::new(Budget::new());
+        let state = Mutex::new(State::new(history.current_revision(), budget.clone()));
+        Arc::new(Hub { state, history, budget, waker: Box::new(waker) })
+    }
+
+    /// Bounds the memory of the events that all streams hold together; 256 MiB by default. It may be changed at any time.
+    ///
+    /// Near the limit, watchers of streams with unsent replies fall behind and catch up from the history later. A stream
+    /// that has sent everything is always served, so each may exceed the limit by 16 KiB and one revision. This relies on
+    /// [`Sink::backlog_bytes`](crate::Sink::backlog_bytes).
+    pub fn set_memory_limit(&self, limit_bytes: usize) {
+        self.budget.set_limit(limit_bytes);
+    }
+
+    /// The memory of the events in replies that have not been dropped yet. A shared event counts once.
+    pub fn memory_bytes(&self) -> usize {
+        self.budget.used_bytes()
     }
 
     /// Pushes the events of newly applied transactions to the watchers that match.
@@ -81,6 +97,10 @@ impl Hub {
     /// The history that the hub was created with.
     pub fn history(&self) -> &dyn History {
         &*self.history
+    }
+
+    pub(crate) fn budget(&self) -> &Arc<Budget> {
+        &self.budget
     }
 
     pub(crate) fn state(&self) -> &Mutex<State> {

@@ -7,8 +7,8 @@
 //!   are *synced* and indexed by range; the event is pushed to the [`Sink`] of each one that matches. A full sink is
 //!   never waited for: its watcher leaves the index and remembers the revision that it missed, but holds no events. So
 //!   the writer pays only for matching watchers, and a lagging watcher costs no memory.
-//! * **The catch-up thread** calls [`Hub::catch_up`]. Lagging watchers wait in a queue. Each round reads one bounded
-//!   chunk of [`History`] without the hub's lock, delivers it to all watchers that it covers, and requeues those still
+//! * **The catch-up thread** calls [`Hub::catch_up`]. Lagging watchers wait in a queue. Each round reads bounded
+//!   chunks of [`History`] without the hub's lock, delivers each to all watchers that it covers, and requeues those still
 //!   behind. A watcher whose sink is full is blocked until its stream calls [`drained`](Stream::drained). One that
 //!   reaches the current revision returns to the index.
 //! * **A stream** ([`Stream`], one per gRPC watch stream) creates and cancels watchers and requests progress.
@@ -17,9 +17,12 @@
 //! precedes the events, a progress reply follows the events that it covers, and nothing follows `canceled`. The lock is
 //! never held during a read.
 //!
+//! [`Hub::set_memory_limit`] bounds the events that all sinks hold together.
+//!
 //! The crate does no I/O, starts no thread and reads no clock. [`WatchReply::into_frames`] produces the wire format:
 //! events are encoded once for all watchers, and their bytes are copied into each message.
 
+mod budget;
 mod catch_up;
 mod chunk;
 mod cohort;
@@ -32,10 +35,12 @@ mod publish;
 mod queue;
 mod reply;
 mod sink;
+mod sorter;
 mod state;
 mod stream;
 mod tree;
 mod watcher;
+mod writer;
 
 pub use chunk::EventSet;
 pub use frame::{Frame, Frames, Header};
@@ -45,3 +50,4 @@ pub use queue::{QueueLimit, ReplyQueue};
 pub use reply::{ReplyBody, WatchReply};
 pub use sink::{Sink, SinkError};
 pub use stream::{Stream, progress_period};
+pub use writer::FrameWriter;

@@ -59,7 +59,7 @@ impl State {
         if matches.is_empty() {
             return;
         }
-        let chunk = Arc::new(Chunk::new(events));
+        let chunk = Arc::new(Chunk::new(events, &self.budget));
         let mut lagging = Vec::new();
         for run in matches.chunk_by(|a, b| a.0 == b.0) {
             let picks: Vec<u32> = run.iter().map(|(_, event)| *event).collect();
@@ -96,7 +96,7 @@ impl State {
                 continue;
             }
             let Some(events) = variants.get(watcher.options.filter) else { continue };
-            match watcher.offer(events, revision, revision + 1) {
+            match watcher.offer(events, revision, revision + 1, &self.budget) {
                 Ok(()) => self.events_sent += events.len() as u64,
                 Err(_) => lagging.push(*key),
             }

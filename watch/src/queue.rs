@@ -2,6 +2,9 @@
 //!
 //! It needs no runtime: the reader is woken through a [`std::task::Waker`]. Replies are taken in batches, so a busy
 //! stream costs one lock and one wake-up for many replies.
+//!
+//! A queue that has filled up stays full until half of it is taken. Its watchers then catch up together, instead of a few
+//! after each take.
 
 use crate::{Sink, SinkError, WatchReply};
 use parking_lot::Mutex;
@@ -9,6 +12,9 @@ use std::{
     collections::VecDeque,
     task::{Context, Poll, Waker},
 };
+
+/// The slots that an idle queue keeps.
+const IDLE_REPLIES: usize = 16;
 
 /// The capacity of a [`ReplyQueue`], beyond which events are rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,6 +42,12 @@ pub struct ReplyQueue {
 struct Inner {
     replies: VecDeque<WatchReply>,
     size_bytes: usize,
+    /// The size of the replies of the last take, which count as unsent until the reader returns for more.
+    taken_bytes: usize,
+    /// The size of the last reply with events, as an estimate for the next ones.
+    typical_bytes: usize,
+    /// It has reached a limit, and has not been half empty since.
+    congested: bool,
     watchers: usize,
     closed: bool,
     reader: Option<Waker>,
@@ -52,8 +64,9 @@ impl ReplyQueue {
     /// [`Stream::drained`](crate::Stream::drained) afterwards.
     pub fn poll_take(&self, context: &mut Context<'_>, max: usize, out: &mut Vec<WatchReply>) -> Poll<usize> {
         let mut inner = self.inner.lock();
-        let taken = inner.take(max, out);
+        let taken = inner.take(max, out, self.limit);
         if taken == 0 && !inner.closed {
+            inner.replies.shrink_to(IDLE_REPLIES);
             inner.reader = Some(context.waker().clone());
             return Poll::Pending;
         }
@@ -62,7 +75,7 @@ impl ReplyQueue {
 
     /// As [`ReplyQueue::poll_take`], without waiting.
     pub fn take(&self, max: usize, out: &mut Vec<WatchReply>) -> usize {
-        self.inner.lock().take(max, out)
+        self.inner.lock().take(max, out, self.limit)
     }
 
     /// Rejects all further replies and wakes the reader. Queued replies can still be taken.
@@ -89,20 +102,26 @@ impl ReplyQueue {
     }
 
     fn free(&self, inner: &Inner) -> usize {
-        if inner.closed || inner.size_bytes >= self.limit.size_bytes {
+        if inner.closed || inner.congested {
             return 0;
         }
-        self.limit.replies.max(inner.watchers).saturating_sub(inner.replies.len())
+        let free_bytes = self.limit.size_bytes.saturating_sub(inner.size_bytes);
+        let slots = self.limit.replies.max(inner.watchers).saturating_sub(inner.replies.len());
+        slots.min(free_bytes.div_ceil(inner.typical_bytes.max(1)))
     }
 }
 
 impl Inner {
-    fn take(&mut self, max: usize, out: &mut Vec<WatchReply>) -> usize {
+    fn take(&mut self, max: usize, out: &mut Vec<WatchReply>, limit: QueueLimit) -> usize {
         let count = self.replies.len().min(max);
+        self.taken_bytes = 0;
         for reply in self.replies.drain(..count) {
-            self.size_bytes -= reply.size_bytes();
+            self.taken_bytes += reply.size_bytes();
             out.push(reply);
         }
+        self.size_bytes -= self.taken_bytes;
+        self.congested &= self.size_bytes > limit.size_bytes / 2
+            || self.replies.len() > limit.replies.max(self.watchers) / 2;
         count
     }
 
@@ -128,7 +147,11 @@ impl Sink for ReplyQueue {
         if self.free(&inner) == 0 {
             return Err(SinkError::Full);
         }
+        if reply.events().is_some() {
+            inner.typical_bytes = reply.size_bytes();
+        }
         inner.push(reply);
+        inner.congested = self.free(&inner) == 0;
         Ok(())
     }
 
@@ -141,6 +164,11 @@ impl Sink for ReplyQueue {
 
     fn room(&self) -> usize {
         self.free(&self.inner.lock())
+    }
+
+    fn backlog_bytes(&self) -> usize {
+        let inner = self.inner.lock();
+        inner.size_bytes + inner.taken_bytes
     }
 
     fn resize(&self, watchers: usize) {

@@ -1,7 +1,7 @@
 //! The replies sent to a stream.
 
 use crate::{EventSet, History};
-use std::borrow::Cow;
+use std::{borrow::Cow, ops::Range};
 
 /// The watch id of replies that belong to no watcher: refused creations and requested progress.
 pub(crate) const NO_WATCH_ID: i64 = -1;
@@ -66,8 +66,14 @@ impl WatchReply {
     /// for all watchers of the same event. Call it on the stream's own task, before
     /// [`WatchReply::into_frames`]; it may read from disk. It does nothing where it is not needed.
     pub fn look_up_previous(&self, history: &dyn History) {
+        self.look_up_previous_in(history, 0..self.event_count());
+    }
+
+    /// As [`WatchReply::look_up_previous`], for the events at the positions `part`: a task can yield between the parts of
+    /// a large reply.
+    pub fn look_up_previous_in(&self, history: &dyn History, part: Range<usize>) {
         if let ReplyBody::Events(events) = &self.body {
-            events.look_up_previous(history);
+            events.look_up_previous(history, part);
         }
     }
 

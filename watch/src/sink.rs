@@ -1,6 +1,9 @@
 //! The destination of replies: one sink per stream.
 
-use crate::WatchReply;
+use crate::{WatchReply, budget::Budget};
+
+/// The assumed size of a reply, to convert a share of the budget into a number of replies.
+const REPLY_BYTES: usize = 256;
 
 /// Why a sink rejected a reply.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -28,9 +31,28 @@ pub trait Sink: Send + Sync {
     /// per watcher, so a server that stops reading requests while the queue is full bounds these too.
     fn send_control(&self, reply: WatchReply);
 
-    /// How many more replies [`Sink::try_send`] would take now; 0 for a closed sink.
+    /// About how many more replies [`Sink::try_send`] would take now; 0 only if it takes none, as a closed sink does.
     fn room(&self) -> usize;
+
+    /// The size of the replies that it has accepted and not yet sent, for [`Hub::set_memory_limit`](crate::Hub::set_memory_limit).
+    /// The reader must call [`Stream::drained`](crate::Stream::drained) after it has dropped to 0.
+    fn backlog_bytes(&self) -> usize {
+        0
+    }
 
     /// Reports how many watchers now share this sink, so that it can hold one reply for each.
     fn resize(&self, _watchers: usize) {}
+}
+
+impl dyn Sink {
+    /// Whether it has used up its share of the budget.
+    pub(crate) fn exceeds(&self, budget: &Budget) -> bool {
+        budget.share_bytes().is_some_and(|share| self.backlog_bytes() >= share)
+    }
+
+    /// As [`Sink::room`], within its share of the budget.
+    pub(crate) fn room_within(&self, budget: &Budget) -> usize {
+        let Some(share) = budget.share_bytes() else { return self.room() };
+        self.room().min(share.saturating_sub(self.backlog_bytes()).div_ceil(REPLY_BYTES))
+    }
 }

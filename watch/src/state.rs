@@ -9,6 +9,7 @@
 
 use crate::{
     ReplyBody, Sink, WatchReply,
+    budget::Budget,
     index::Index,
     watcher::{Status, Ticket, WatchOptions, Watcher},
 };
@@ -45,6 +46,7 @@ pub(crate) struct State {
     pub(crate) watchers: Slab<Watcher>,
     pub(crate) streams: Slab<StreamState>,
     pub(crate) index: Index,
+    pub(crate) budget: Arc<Budget>,
     pub(crate) events_sent: u64,
     /// Watchers to read for, longest wait first.
     ready: BTreeMap<Ticket, usize>,
@@ -54,13 +56,14 @@ pub(crate) struct State {
 }
 
 impl State {
-    pub(crate) fn new(current: i64) -> Self {
+    pub(crate) fn new(current: i64, budget: Arc<Budget>) -> Self {
         State {
             current,
             compacted: 0,
             watchers: Slab::new(),
             streams: Slab::new(),
             index: Index::new(),
+            budget,
             events_sent: 0,
             ready: BTreeMap::new(),
             last_ticket: 0,
@@ -72,8 +75,8 @@ impl State {
         std::mem::take(&mut self.wake)
     }
 
-    pub(crate) fn has_ready(&self) -> bool {
-        !self.ready.is_empty()
+    pub(crate) fn ready_len(&self) -> usize {
+        self.ready.len()
     }
 
     pub(crate) fn open_stream(&mut self, sink: Arc<dyn Sink>, flag: Arc<AtomicBool>) -> usize {
@@ -93,8 +96,16 @@ impl State {
         let owner = &mut self.streams[stream];
         let sink = owner.sink.clone();
         let status = Status::Detached;
-        let key =
-            self.watchers.insert(Watcher { stream, sink, id, options, next, status, progress_due: true });
+        let key = self.watchers.insert(Watcher {
+            stream,
+            sink,
+            id,
+            options,
+            next,
+            status,
+            progress_due: true,
+            needs_scan: false,
+        });
         owner.watchers.insert(id, key);
         owner.sink.resize(owner.watchers.len());
         key
@@ -156,6 +167,7 @@ impl State {
     fn join(&mut self, key: usize) {
         self.leave(key);
         let watcher = &mut self.watchers[key];
+        watcher.needs_scan = false;
         watcher.status = Status::Synced(self.index.insert(&watcher.options.range, key));
     }
 
@@ -190,7 +202,7 @@ impl State {
         loop {
             let state = &mut self.streams[stream];
             state.flag.store(!state.blocked.is_empty(), Ordering::SeqCst);
-            let free = state.sink.room().saturating_sub(state.queued);
+            let free = state.sink.room_within(&self.budget).saturating_sub(state.queued);
             if free == 0 || state.blocked.is_empty() {
                 return;
             }
@@ -201,18 +213,9 @@ impl State {
         }
     }
 
-    /// Starts a read for the longest-waiting watcher that is behind and has sink capacity. Up to `tries` ineligible
-    /// ones are reclassified on the way.
-    pub(crate) fn next_reader(&mut self, mut tries: usize) -> Option<usize> {
-        while tries > 0 {
-            tries -= 1;
-            let (_, key) = self.ready.first_key_value()?;
-            let key = *key;
-            if self.start_reading(key) {
-                return Some(key);
-            }
-        }
-        None
+    /// The ready watcher that has waited longest.
+    pub(crate) fn first_ready(&self) -> Option<(Ticket, usize)> {
+        self.ready.first_key_value().map(|(ticket, key)| (*ticket, *key))
     }
 
     /// Marks a ready watcher as being read for. `false` if it was instead synced, blocked or ended.
@@ -223,7 +226,7 @@ impl State {
             self.retire(key, self.compacted);
         } else if watcher.next > self.current {
             self.join(key);
-        } else if watcher.sink.room() == 0 {
+        } else if watcher.sink.room_within(&self.budget) == 0 {
             self.block(key);
         } else {
             watcher.status = Status::Reading(ticket);
@@ -239,11 +242,6 @@ impl State {
             self.leave(key);
             self.enqueue_as(key, ticket);
         }
-    }
-
-    /// The ready watchers that have waited longest, in that order.
-    pub(crate) fn ready(&self) -> impl Iterator<Item = usize> + '_ {
-        self.ready.values().copied()
     }
 
     /// Advances to revision `current` without the events in between, which synced watchers must read from the history.

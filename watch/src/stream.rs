@@ -182,8 +182,8 @@ impl Stream {
         });
     }
 
-    /// Reports that replies were taken from the sink. Call it after every take; it is nearly free unless a watcher is
-    /// blocked.
+    /// Reports that replies were taken from the sink. Call it after every take, also one that found nothing; it is nearly
+    /// free unless a watcher is blocked.
     pub fn drained(&self) {
         if self.blocked.load(Ordering::SeqCst) {
             self.hub.locked(|state| state.unblock(self.key));

@@ -1,6 +1,8 @@
 //! One watcher: its options, its position in the history, and its status.
 
-use crate::{ReplyBody, Sink, SinkError, WatchReply, chunk::EventSet, chunk::Filter, index::Position};
+use crate::{
+    ReplyBody, Sink, SinkError, WatchReply, budget::Budget, chunk::EventSet, chunk::Filter, index::Position,
+};
 use oxetcd_api::KeyRange;
 use std::sync::Arc;
 
@@ -47,11 +49,22 @@ pub(crate) struct Watcher {
     pub(crate) status: Status,
     /// Whether the next tick sends it progress: nothing was sent since the last one.
     pub(crate) progress_due: bool,
+    /// The store's index could not serve its range, and is not asked again until the watcher has caught up.
+    pub(crate) needs_scan: bool,
 }
 
 impl Watcher {
     /// Offers it events. On success it has seen everything before revision `next`.
-    pub(crate) fn offer(&mut self, events: &EventSet, header_rev: i64, next: i64) -> Result<(), SinkError> {
+    pub(crate) fn offer(
+        &mut self,
+        events: &EventSet,
+        header_rev: i64,
+        next: i64,
+        budget: &Budget,
+    ) -> Result<(), SinkError> {
+        if self.sink.exceeds(budget) {
+            return Err(SinkError::Full);
+        }
         let mut events = events.clone();
         events.previous = self.options.previous;
         events.fragment = self.options.fragment;

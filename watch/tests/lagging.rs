@@ -258,8 +258,8 @@ fn watchers_that_fell_behind_together_share_the_reads() {
 }
 
 #[test]
-fn few_keys_are_read_one_by_one_and_a_crowd_at_once() {
-    for (keys, reads) in [(3, 3), (100, 1)] {
+fn watchers_of_different_keys_share_one_scan() {
+    for keys in [3, 100] {
         let world = World::new();
         let client = world.client();
         let key = |number: i32| format!("key{number}");
@@ -269,7 +269,7 @@ fn few_keys_are_read_one_by_one_and_a_crowd_at_once() {
         }
         world.hub.reset();
         world.settle();
-        assert_eq!(world.store.reads.load(Ordering::Relaxed), reads);
+        assert_eq!(world.store.reads.load(Ordering::Relaxed), 1);
         let later = |id: i64| format!("{id}@{} +key{id}=v:{}", keys + 1, id + 2);
         let mut seen = client.brief();
         seen.sort_by_key(|line| line.split('@').next().and_then(|id| id.parse::<i64>().ok()));

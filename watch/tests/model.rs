@@ -56,6 +56,12 @@ enum Step {
         stream: usize,
     },
     Reset,
+    /// Switches the store's index, the hub's memory limit and the length of reads.
+    Configure {
+        indexed: bool,
+        tight: bool,
+        read_step: usize,
+    },
     Break {
         broken: bool,
     },
@@ -79,6 +85,8 @@ fn step() -> impl Strategy<Value = Step> {
         2 => stream.clone().prop_map(|stream| Step::Tick { stream }),
         1 => stream.prop_map(|stream| Step::Close { stream }),
         1 => Just(Step::Reset),
+        2 => (any::<bool>(), any::<bool>(), 0..4usize)
+            .prop_map(|(indexed, tight, read_step)| Step::Configure { indexed, tight, read_step }),
         1 => any::<bool>().prop_map(|broken| Step::Break { broken }),
     ]
 }
@@ -265,6 +273,11 @@ fn run(steps: Vec<Step>) {
             Step::Tick { stream } => readers[stream].client.stream.tick(),
             Step::Close { stream } => readers[stream] = Reader::new(&world),
             Step::Reset => world.hub.reset(),
+            Step::Configure { indexed, tight, read_step } => {
+                store.indexed.store(indexed, std::sync::atomic::Ordering::Relaxed);
+                store.step.store(read_step, std::sync::atomic::Ordering::Relaxed);
+                world.hub.set_memory_limit(if tight { 0 } else { usize::MAX });
+            }
             Step::Break { broken } => store.broken.store(broken, std::sync::atomic::Ordering::Relaxed),
         }
     }
@@ -282,6 +295,7 @@ fn finish(world: &World, readers: &mut [Reader]) {
         readers.iter_mut().for_each(|reader| reader.take(&world.store, usize::MAX));
     }
     assert_eq!(world.hub.stats().slow_watchers, 0);
+    assert_eq!(world.hub.memory_bytes(), 0);
     for reader in readers {
         assert!(reader.asked.is_empty());
         for (id, watcher) in &reader.watchers {

@@ -38,6 +38,10 @@ pub struct Store {
     pub broken: AtomicBool,
     /// Number of reads of events.
     pub reads: AtomicUsize,
+    /// Revisions that reads have examined.
+    pub examined: AtomicUsize,
+    /// While true, single keys are read from an index: only their own revisions count as examined.
+    pub indexed: AtomicBool,
     /// A read looks at so many revisions at most; 0 is no limit of its own.
     pub step: AtomicUsize,
     /// Called once, in the middle of the next read.
@@ -54,6 +58,10 @@ struct Past {
 impl Store {
     fn past(&self) -> MutexGuard<'_, Past> {
         self.inner.lock().unwrap()
+    }
+
+    fn is_indexed(&self, range: &KeyRange) -> bool {
+        self.indexed.load(Ordering::Relaxed) && matches!(range, KeyRange::Single(_))
     }
 
     /// Applies a transaction without publishing it. Deleting what is not there changes nothing.
@@ -165,6 +173,9 @@ impl History for Store {
                 continue;
             };
             let mut found = false;
+            let is_free =
+                self.is_indexed(range) && !batch.events.iter().any(|event| range.contains(&event.key));
+            self.examined.fetch_add(usize::from(!is_free), Ordering::Relaxed);
             for event in batch.events.iter().filter(|event| range.contains(&event.key)) {
                 found = true;
                 size_bytes += event.key.len() + event.kv.len();
@@ -173,6 +184,17 @@ impl History for Store {
             revisions += usize::from(found);
         }
         Ok(to_rev + 1)
+    }
+
+    fn indexed_events(
+        &self,
+        range: &KeyRange,
+        from_rev: i64,
+        to_rev: i64,
+        limit: ReadLimit,
+        visit: &mut dyn FnMut(Event),
+    ) -> Option<Result<i64, HistoryError>> {
+        self.is_indexed(range).then(|| self.events(range, from_rev, to_rev, limit, visit))
     }
 
     fn previous(&self, key: &[u8], mod_rev: i64) -> Option<Bytes> {
@@ -266,6 +288,12 @@ impl Client {
                 let mut bytes = BytesMut::new();
                 frame.encode(&mut bytes);
                 assert_eq!(bytes.len(), frame.encoded_len());
+                let (mut writer, mut pieces) = (frame.into_writer(), BytesMut::new());
+                while !writer.is_done() {
+                    let shared = writer.write_next(&mut pieces).unwrap_or_default();
+                    pieces.extend_from_slice(&shared);
+                }
+                assert!(pieces == bytes, "the pieces differ from the whole");
                 let response = WatchResponse::decode(bytes.clone().freeze()).expect("a valid message");
                 assert_eq!(response.encode_to_vec(), bytes, "not the canonical encoding");
                 responses.push(response);

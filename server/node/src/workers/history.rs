@@ -2,7 +2,7 @@
 
 use crate::shared::damage::is_store_damage;
 use bytes::Bytes;
-use oxetcd_api::{Event, KeyRange};
+use oxetcd_api::{Event, EventBatch, KeyRange};
 use oxetcd_machine::Machine;
 use oxetcd_mvcc::HistoryLimit;
 use oxetcd_watch::{History, HistoryError, ReadLimit};
@@ -14,6 +14,38 @@ pub struct StoreHistory {
     pub machine: Box<dyn Fn() -> Arc<Machine> + Send + Sync>,
     /// Called when a read finds the database damaged.
     pub fail: Box<dyn Fn(oxetcd_mvcc::Error) + Send + Sync>,
+}
+
+fn store_limit(limit: ReadLimit) -> HistoryLimit {
+    HistoryLimit { revisions: limit.revisions, bytes: limit.size_bytes }
+}
+
+impl StoreHistory {
+    /// Passes the events of a read to `visit`, or translates its error.
+    fn pass_on(
+        &self,
+        machine: &Machine,
+        read: oxetcd_mvcc::Result<(Vec<EventBatch>, i64)>,
+        to_rev: i64,
+        visit: &mut dyn FnMut(Event),
+    ) -> Result<i64, HistoryError> {
+        match read {
+            Ok((batches, next)) => {
+                // Events after `to_rev` are read again by a later call.
+                let wanted = batches.into_iter().take_while(|batch| batch.revision <= to_rev);
+                wanted.flat_map(|batch| batch.events).for_each(visit);
+                Ok(next.min(to_rev + 1))
+            }
+            Err(oxetcd_mvcc::Error::Compacted) => Err(HistoryError::Compacted(machine.store().compacted())),
+            Err(error) => {
+                let unavailable = HistoryError::Unavailable(error.to_string());
+                if is_store_damage(&error) {
+                    (self.fail)(error);
+                }
+                Err(unavailable)
+            }
+        }
+    }
 }
 
 impl History for StoreHistory {
@@ -34,24 +66,21 @@ impl History for StoreHistory {
         visit: &mut dyn FnMut(Event),
     ) -> Result<i64, HistoryError> {
         let machine = (self.machine)();
-        let store = machine.store();
-        let limit = HistoryLimit { revisions: limit.revisions, bytes: limit.size_bytes };
-        match store.events(range, from_rev, limit) {
-            Ok((batches, next)) => {
-                // Events after `to_rev` are read again by a later call.
-                let wanted = batches.into_iter().take_while(|batch| batch.revision <= to_rev);
-                wanted.flat_map(|batch| batch.events).for_each(visit);
-                Ok(next.min(to_rev + 1))
-            }
-            Err(oxetcd_mvcc::Error::Compacted) => Err(HistoryError::Compacted(store.compacted())),
-            Err(error) => {
-                let unavailable = HistoryError::Unavailable(error.to_string());
-                if is_store_damage(&error) {
-                    (self.fail)(error);
-                }
-                Err(unavailable)
-            }
-        }
+        let read = machine.store().events(range, from_rev, store_limit(limit));
+        self.pass_on(&machine, read, to_rev, visit)
+    }
+
+    fn indexed_events(
+        &self,
+        range: &KeyRange,
+        from_rev: i64,
+        to_rev: i64,
+        limit: ReadLimit,
+        visit: &mut dyn FnMut(Event),
+    ) -> Option<Result<i64, HistoryError>> {
+        let machine = (self.machine)();
+        let read = machine.store().indexed_events(range, from_rev, store_limit(limit)).transpose()?;
+        Some(self.pass_on(&machine, read, to_rev, visit))
     }
 
     fn previous(&self, key: &[u8], mod_rev: i64) -> Option<Bytes> {

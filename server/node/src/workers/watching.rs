@@ -10,8 +10,8 @@ use std::{
     time::Duration,
 };
 
-/// Watchers served at a time.
-const WATCHERS: usize = 16;
+/// Rounds of catching up between two checks for shutdown.
+const ROUNDS: usize = 16;
 /// Pause after the history could not be read.
 const RETRY: Duration = Duration::from_millis(10);
 
@@ -58,7 +58,7 @@ impl Drop for Watching {
 
 fn catch_up(hub: &Hub, wakes: &Receiver<()>, over: &AtomicBool) {
     while !over.load(Ordering::Acquire) {
-        match hub.catch_up(WATCHERS) {
+        match hub.catch_up(ROUNDS) {
             CatchUp::More => {}
             CatchUp::Failed => std::thread::sleep(RETRY),
             CatchUp::Idle => {
