@@ -1,6 +1,9 @@
 //! Runs a [`Session`] over real connections.
 
-use super::session::{Action, Session};
+use super::{
+    call::{self, Responses},
+    session::{Action, Session},
+};
 use crate::{
     Client, Error, ErrorKind,
     shared::{
@@ -9,14 +12,13 @@ use crate::{
     },
 };
 use oxetcd_api::etcdserverpb::{ResponseHeader, WatchRequest, WatchResponse};
-use oxetcd_grpc::etcdserverpb::watch_client::WatchClient;
 use std::{collections::HashMap, time::Duration};
 use tokio::{
     sync::{mpsc, watch},
     time::Instant,
 };
 use tokio_stream::wrappers::UnboundedReceiverStream;
-use tonic::{Code, Streaming};
+use tonic::Code;
 
 /// The initial backoff before reopening a broken stream.
 const FIRST_BACKOFF: Duration = Duration::from_millis(1);
@@ -230,14 +232,9 @@ fn is_create(action: &Action) -> bool {
     matches!(action, Action::Send(WatchRequest { request_union: Some(CreateRequest(_)) }))
 }
 
-async fn open(
-    client: &Client,
-    requests: mpsc::UnboundedReceiver<WatchRequest>,
-) -> Result<Streaming<WatchResponse>, Error> {
+async fn open(client: &Client, requests: mpsc::UnboundedReceiver<WatchRequest>) -> Result<Responses, Error> {
     let limit = client.inner.config.max_receive_bytes;
     client
-        .open(UnboundedReceiverStream::new(requests), |channel, request| async move {
-            WatchClient::new(channel).max_decoding_message_size(limit).watch(request).await
-        })
+        .open(UnboundedReceiverStream::new(requests), |channel, request| call::watch(channel, request, limit))
         .await
 }

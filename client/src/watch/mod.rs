@@ -4,6 +4,7 @@
 //! and recreates every watch from the revision after the last one that was received. What the task sends and delivers
 //! is decided by a state machine without I/O, [`session::Session`].
 
+mod call;
 mod driver;
 mod session;
 

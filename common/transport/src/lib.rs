@@ -7,6 +7,7 @@ pub mod client;
 #[cfg(feature = "server")]
 mod http2;
 mod limits;
+pub mod messages;
 #[cfg(feature = "server")]
 pub mod server;
 

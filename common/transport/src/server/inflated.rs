@@ -4,6 +4,7 @@
 //! uncompressed ones. Responses are not compressed: a client that accepts compression accepts uncompressed messages too.
 
 use super::unary::PREFIX_BYTES;
+use crate::messages::message_too_large;
 use bytes::{BufMut, Bytes, BytesMut};
 use flate2::read::MultiGzDecoder;
 use hyper::{
@@ -36,11 +37,6 @@ where
     request.map(|body| tonic::body::Body::new(Inflated { body, limit_bytes, pending: BytesMut::new() }))
 }
 
-/// grpc-go's error for a message beyond the limit.
-pub fn message_too_large(length: usize, limit: usize) -> Status {
-    Status::resource_exhausted(format!("grpc: received message larger than max ({length} vs. {limit})"))
-}
-
 /// A body that decompresses the messages of `body`.
 struct Inflated<B> {
     body: B,
@@ -62,6 +58,10 @@ impl<B> Inflated<B> {
             return Ok(None);
         }
         let message = self.pending.split_to(PREFIX_BYTES + length).freeze();
+        if self.pending.is_empty() {
+            // An idle stream must not keep the allocation of its largest message.
+            self.pending = BytesMut::new();
+        }
         if is_compressed == 0 {
             return Ok(Some(message));
         }

@@ -16,8 +16,7 @@ use std::{
 use tokio::sync::mpsc;
 use tonic::{Status, body::Body};
 
-/// The size of the prefix of a message: the compression flag and the length.
-pub const PREFIX_BYTES: usize = 5;
+pub use crate::messages::PREFIX_BYTES;
 
 /// Decodes a message.
 ///

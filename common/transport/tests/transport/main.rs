@@ -4,4 +4,5 @@ mod authority;
 mod busy;
 mod limits;
 mod listeners;
+mod streams;
 mod support;

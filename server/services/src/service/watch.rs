@@ -1,18 +1,14 @@
-//! The Watch service. Events were encoded when they were applied, so its codec writes frames rather than messages.
+//! The Watch service. Events were encoded when they were applied, so it writes frames rather than messages.
 
-use super::{Replies, Reply, reply_stream, unpack};
 use crate::status;
-use futures::{TryStreamExt, future};
-use oxetcd_api::etcdserverpb::WatchRequest;
+use bytes::{Bytes, BytesMut};
+use futures::{StreamExt, TryStreamExt};
+use http::{Request, Response};
 use oxetcd_node::Node;
-use oxetcd_watch::Frame;
+use oxetcd_transport::server::streaming::{self, Outgoing};
+use oxetcd_watch::FrameWriter;
 use tokio_util::sync::CancellationToken;
-use tonic::{
-    Request, Status, Streaming,
-    codec::{BufferSettings, Codec, EncodeBuf, Encoder},
-    server::StreamingService,
-};
-use tonic_prost::ProstDecoder;
+use tonic::{Status, body::Body};
 
 #[derive(Clone)]
 pub(crate) struct WatchService {
@@ -23,58 +19,45 @@ pub(crate) struct WatchService {
 
 impl WatchService {
     /// Serves one call.
-    pub(crate) async fn serve<B>(self, request: http::Request<B>) -> http::Response<tonic::body::Body>
+    pub(crate) async fn serve<B>(self, request: Request<B>) -> Response<Body>
     where
-        B: http_body::Body + Send + 'static,
+        B: http_body::Body<Data = Bytes> + Send + 'static,
         B::Error: Into<Box<dyn std::error::Error + Send + Sync>> + Send,
     {
-        let limit = self.node.limits().max_message_bytes();
-        let mut grpc = tonic::server::Grpc::new(FrameCodec).max_decoding_message_size(limit);
-        grpc.streaming(self, request).await
+        self.open(request.map(Body::new)).unwrap_or_else(Status::into_http)
     }
-}
 
-impl StreamingService<WatchRequest> for WatchService {
-    type Response = Frame;
-    type ResponseStream = Replies<Frame>;
-    type Future = future::Ready<Reply<Replies<Frame>>>;
-
-    fn call(&mut self, request: Request<Streaming<WatchRequest>>) -> Self::Future {
-        let ((context, requests), metrics) = (unpack(request), self.node.metrics().clone());
+    fn open(self, request: Request<Body>) -> Result<Response<Body>, Status> {
+        let ((mut head, body), metrics) = (request.into_parts(), self.node.metrics().clone());
+        let requests = streaming::requests(&head.headers, body, self.node.limits().max_message_bytes())?;
         let requests = requests.inspect_err(move |status| {
             if !status::is_disconnect(status) {
                 metrics.network.stream_failed("receive", "watch");
             }
         });
-        future::ready(reply_stream(self.node.watches().open(context, requests, self.closing.clone())))
+        let context = head.extensions.remove().unwrap_or_default();
+        let frames = self.node.watches().open(context, requests, self.closing).map_err(status::of)?;
+        let responses =
+            frames.map_ok(|frame| WatchFrame { length: frame.encoded_len(), writer: frame.into_writer() });
+        Ok(streaming::respond(responses.map_err(status::of).boxed()))
     }
 }
 
-/// Decodes requests and writes frames.
-struct FrameCodec;
-
-impl Encoder for FrameCodec {
-    type Item = Frame;
-    type Error = Status;
-
-    fn encode(&mut self, frame: Frame, buffer: &mut EncodeBuf<'_>) -> Result<(), Status> {
-        buffer.reserve(frame.encoded_len());
-        frame.encode(buffer);
-        Ok(())
-    }
+struct WatchFrame {
+    length: usize,
+    writer: FrameWriter,
 }
 
-impl Codec for FrameCodec {
-    type Encode = Frame;
-    type Decode = WatchRequest;
-    type Encoder = FrameCodec;
-    type Decoder = ProstDecoder<WatchRequest>;
-
-    fn encoder(&mut self) -> FrameCodec {
-        FrameCodec
+impl Outgoing for WatchFrame {
+    fn encoded_len(&self) -> usize {
+        self.length
     }
 
-    fn decoder(&mut self) -> ProstDecoder<WatchRequest> {
-        ProstDecoder::new(BufferSettings::default())
+    fn write_next(&mut self, out: &mut BytesMut) -> Option<Bytes> {
+        self.writer.write_next(out)
+    }
+
+    fn is_done(&self) -> bool {
+        self.writer.is_done()
     }
 }

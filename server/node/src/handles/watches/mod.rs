@@ -12,21 +12,23 @@ use bytes::Bytes;
 use futures::{Stream, StreamExt, TryStreamExt};
 use meter::{Kind, WatchMeter};
 use oxetcd_api::etcdserverpb::{WatchRequest, WatchResponse};
-use oxetcd_watch::{Frame, Header, QueueLimit, ReplyQueue, WatchReply};
+use oxetcd_watch::{Frame, Frames, Header, QueueLimit, ReplyQueue, WatchReply};
 use permissions::Permissions;
 use prost::Message;
 use receiver::Receiver;
 use std::{
     collections::VecDeque,
-    pin::Pin,
+    pin::{Pin, pin},
     sync::{Arc, Weak},
-    task::{self, Poll},
+    task::{self, Poll, ready},
 };
 use tokio::sync::Notify;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 /// The most replies taken from the queue at once.
 const BATCH: usize = 64;
+/// Previous values that a stream looks up before it yields its worker.
+const LOOKUPS_PER_TURN: usize = 128;
 
 /// Watches keys. Each watcher needs read permission on its range, and is cancelled when its user loses that.
 #[derive(Clone, Copy)]
@@ -63,8 +65,10 @@ impl Watches<'_> {
             session,
             header: Header { cluster_id, member_id, raft_term: self.0.progress().term },
             limit_bytes: self.0.limits().max_message_bytes(),
-            batch: Vec::new(),
-            frames: VecDeque::new(),
+            replies: VecDeque::new(),
+            looked_up: 0,
+            lookups_left: LOOKUPS_PER_TURN,
+            frames: None,
             ended: false,
             meter: WatchMeter::new(self.0.metrics()),
             _done: done.drop_guard(),
@@ -77,8 +81,13 @@ pub struct WatchStream {
     session: Arc<Session>,
     header: Header,
     limit_bytes: usize,
-    batch: Vec<WatchReply>,
-    frames: VecDeque<Frame>,
+    /// Taken from the queue, and permitted.
+    replies: VecDeque<WatchReply>,
+    /// The events of the first reply whose previous values were looked up.
+    looked_up: usize,
+    lookups_left: usize,
+    /// The remaining messages of the reply that is being sent.
+    frames: Option<Frames>,
     ended: bool,
     meter: WatchMeter,
     _done: DropGuard,
@@ -91,7 +100,7 @@ impl Stream for WatchStream {
         let this = &mut *self;
         this.meter.polled();
         loop {
-            if let Some(frame) = this.frames.pop_front() {
+            if let Some(frame) = this.frames.as_mut().and_then(Iterator::next) {
                 #[cfg(feature = "failpoints")]
                 if frame.event_count() > 0 && oxetcd_failpoints::is_set("beforeSendWatchResponse") {
                     #[expect(
@@ -103,14 +112,23 @@ impl Stream for WatchStream {
                 this.meter.begin(Kind::of(&frame));
                 return Poll::Ready(Some(Ok(frame)));
             }
-            match this.session.queue.poll_take(context, BATCH, &mut this.batch) {
+            if !this.replies.is_empty() {
+                ready!(this.poll_previous(context));
+                let reply = this.replies.pop_front();
+                this.frames = reply.map(|reply| reply.into_frames(this.header, this.limit_bytes));
+                continue;
+            }
+            let mut batch = Vec::new();
+            let taken = this.session.queue.poll_take(context, BATCH, &mut batch);
+            this.session.stream.drained();
+            match taken {
                 Poll::Pending => return Poll::Pending,
                 Poll::Ready(0) if this.session.closing.is_cancelled() && !this.ended => {
                     this.ended = true;
                     return Poll::Ready(Some(Err(Error::Stopped)));
                 }
                 Poll::Ready(0) => return Poll::Ready(None),
-                Poll::Ready(_) => this.unpack(),
+                Poll::Ready(_) => this.admit(batch),
             }
         }
     }
@@ -128,29 +146,47 @@ impl WatchStream {
         })
     }
 
-    fn unpack(&mut self) {
+    /// Keeps the replies that the client may still see.
+    fn admit(&mut self, mut batch: Vec<WatchReply>) {
         let Session { stream, taken, permissions, .. } = &*self.session;
-        stream.drained();
         taken.notify_one();
         permissions.recheck(stream);
-        for reply in self.batch.drain(..) {
-            if !permissions.allows(&reply) {
+        batch.retain(|reply| {
+            let allowed = permissions.allows(reply);
+            if !allowed {
                 self.meter.dropped(reply.event_count());
-                continue;
             }
-            if reply.wants_previous() {
-                reply.look_up_previous(stream.history());
+            allowed
+        });
+        self.replies = batch.into();
+    }
+
+    /// Looks up the previous values of the first reply, and yields the worker in between.
+    fn poll_previous(&mut self, context: &mut task::Context<'_>) -> Poll<()> {
+        let Some(reply) = self.replies.front().filter(|reply| reply.wants_previous()) else {
+            return Poll::Ready(());
+        };
+        while self.looked_up < reply.event_count() {
+            if self.lookups_left == 0 {
+                self.lookups_left = LOOKUPS_PER_TURN;
+                ready!(pin!(tokio::task::yield_now()).poll(context));
             }
-            self.frames.extend(reply.into_frames(self.header, self.limit_bytes));
+            let part = self.looked_up..reply.event_count().min(self.looked_up + self.lookups_left);
+            (self.looked_up, self.lookups_left) = (part.end, self.lookups_left - part.len());
+            reply.look_up_previous_in(self.session.stream.history(), part);
         }
+        self.looked_up = 0;
+        Poll::Ready(())
     }
 }
 
 impl Drop for WatchStream {
     fn drop(&mut self) {
         self.session.queue.close();
-        while self.session.queue.take(BATCH, &mut self.batch) > 0 {}
-        let queued: usize = self.batch.iter().map(WatchReply::event_count).sum();
-        self.meter.dropped(queued + self.frames.iter().map(Frame::event_count).sum::<usize>());
+        let mut unsent = Vec::from(std::mem::take(&mut self.replies));
+        self.session.queue.take(usize::MAX, &mut unsent);
+        let queued: usize = unsent.iter().map(WatchReply::event_count).sum();
+        let begun: usize = self.frames.take().into_iter().flatten().map(|frame| frame.event_count()).sum();
+        self.meter.dropped(queued + begun);
     }
 }

@@ -3,7 +3,8 @@
 //! A watcher outlives its permission check, so the check is repeated whenever users or roles change: by the stream's
 //! receiving half, which is notified of changes, and by its sending half, before it sends anything. The second is what
 //! counts: a permission change precedes later events in the log, so a task that holds such an event sees the change
-//! too, and events queued for a cancelled watcher are dropped.
+//! too, and events queued for a cancelled watcher are dropped. Only the watchers of users whose rights have changed are
+//! checked.
 
 use crate::{
     Error,
@@ -35,6 +36,8 @@ pub(super) struct Permissions {
 struct Watchers {
     /// The user and the range of each authorized watcher, by id.
     allowed: HashMap<i64, (String, KeyRange)>,
+    /// The users of those watchers, and the revision of each one's rights when they were last checked.
+    users: HashMap<String, Option<u64>>,
     /// Watchers that lost their permission, until the client has been notified.
     revoked: HashSet<i64>,
 }
@@ -83,9 +86,11 @@ impl Permissions {
             Ok::<_, CancelReason>(())
         });
         if let (Some(id), Some(authorized)) = (created, authorized) {
+            watchers.users.entry(authorized.0.clone()).or_default();
             watchers.allowed.insert(id, authorized);
             // The permission may have been revoked between the check and the creation.
-            if auth_state(&self.shared.machine()) != before {
+            if auth_state(&self.shared.machine()) != before || before & 1 == 0 {
+                watchers.users.values_mut().for_each(|checked| *checked = None);
                 self.recheck_all(stream, &mut watchers);
             }
         }
@@ -107,20 +112,27 @@ impl Permissions {
     fn recheck_all(&self, stream: &Stream, watchers: &mut Watchers) {
         let machine = self.shared.machine();
         let state = auth_state(&machine);
-        let Watchers { allowed, revoked } = watchers;
-        allowed.retain(|id, (name, range)| {
-            let caller = Caller::new(name.clone(), machine.auth().revision());
-            match may_watch(&machine, Some(&caller), range) {
-                Err(denied @ AuthError::PermissionDenied) => {
-                    if stream.end(*id, CancelReason(denied.into()).to_string()) {
-                        revoked.insert(*id);
-                    }
-                    false
-                }
-                // Any other error means a concurrent change, which triggers another check.
-                _ => true,
+        let Watchers { allowed, users, revoked } = watchers;
+        for (user, checked) in users.iter_mut().filter(|_| state & 1 == 1) {
+            // A deleted user has no revision, which differs from all that it had.
+            let revision = Some(machine.auth().rights_revision(user).unwrap_or(0));
+            if std::mem::replace(checked, revision) == revision {
+                continue;
             }
-        });
+            // The highest revision, so that a concurrent change cannot make the check fail as outdated.
+            let caller = Caller::new(user.clone(), u64::MAX);
+            allowed.retain(|id, (name, range)| {
+                let denied = name == user && may_watch(&machine, Some(&caller), range).is_err();
+                if denied && stream.end(*id, CancelReason(AuthError::PermissionDenied.into()).to_string()) {
+                    revoked.insert(*id);
+                }
+                !denied
+            });
+            // A check that auth's being disabled let pass must be repeated.
+            if auth_state(&machine) != state {
+                *checked = None;
+            }
+        }
         self.checked.store(state, Ordering::Release);
     }
 

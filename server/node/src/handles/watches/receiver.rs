@@ -7,8 +7,12 @@ use oxetcd_api::etcdserverpb::{WatchRequest, watch_request::RequestUnion};
 use oxetcd_metrics::ChildSpan;
 use oxetcd_watch::progress_period;
 use std::{collections::HashMap, sync::Arc, time::Duration};
-use tokio::time::Instant;
+use tokio::{sync::watch, time::Instant};
 use tokio_util::sync::CancellationToken;
+
+/// A stream reacts to changes of users and roles at most this often, so that a burst of them does not wake every idle
+/// stream each time. No event is sent before the check in any case.
+const RECHECK_INTERVAL: Duration = Duration::from_millis(250);
 
 pub(super) struct Receiver {
     shared: Arc<Shared>,
@@ -39,6 +43,7 @@ impl Receiver {
         let period = progress_period(interval, rand::random());
         let mut ticks = tokio::time::interval_at(Instant::now() + period, period);
         let mut is_receiving = true;
+        let mut recheck_at = None;
         loop {
             // Backpressure: a client that does not read its responses cannot request more.
             while queue.is_full() {
@@ -56,7 +61,7 @@ impl Receiver {
                     Some(Err(())) => return queue.close(),
                 },
                 _ = ticks.tick() => stream.tick(),
-                _ = auth_changes.changed() => permissions.recheck(stream),
+                () = auth_change(&mut auth_changes, &mut recheck_at) => permissions.recheck(stream),
                 () = self.done.cancelled() => return,
                 () = closing.cancelled() => return queue.close(),
             }
@@ -81,4 +86,15 @@ impl Receiver {
             None => {}
         }
     }
+}
+
+/// Waits until `not_before`, and then for a change. Cancel-safe.
+async fn auth_change(changes: &mut watch::Receiver<u64>, not_before: &mut Option<Instant>) {
+    if let Some(at) = *not_before {
+        tokio::time::sleep_until(at).await;
+        *not_before = None;
+    }
+    // The sender lives as long as the member's state, which the receiver holds.
+    let _ = changes.changed().await;
+    *not_before = Some(Instant::now() + RECHECK_INTERVAL);
 }
