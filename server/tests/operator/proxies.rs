@@ -25,7 +25,11 @@ impl Between {
         Between { process, address }
     }
 
-    async fn client(&self) -> Result<Client, etcd_client::Error> {
+    pub(crate) fn pid(&self) -> u32 {
+        self.process.pid()
+    }
+
+    pub(crate) async fn client(&self) -> Result<Client, etcd_client::Error> {
         Client::connect([format!("http://{}", self.address)], None).await
     }
 
@@ -173,8 +177,8 @@ async fn watchers_of_a_proxy_share_and_lose_nothing() -> Outcome {
     let shared = own.lines().find(|line| line.starts_with("etcd_grpc_proxy_watchers_coalescing_total "));
     assert_eq!(
         shared,
-        Some("etcd_grpc_proxy_watchers_coalescing_total 3"),
-        "four that begin now are one watch"
+        Some("etcd_grpc_proxy_watchers_coalescing_total 5"),
+        "all six are one watch, those from the past too"
     );
     // A watch is ended without the others noticing.
     drop(watchers.remove(0));

@@ -18,6 +18,8 @@ use std::{
 
 /// The capacity of the cache.
 const MAX_ENTRIES: usize = 2048;
+/// The size of all cached responses. A larger one is not cached.
+const MAX_BYTES: usize = 64 << 20;
 /// The lifetime of an entry.
 pub(crate) const MAX_AGE: Duration = Duration::from_secs(1);
 
@@ -43,10 +45,12 @@ pub(crate) struct Cache(Mutex<State>);
 #[derive(Default)]
 struct State {
     entries: HashMap<CacheKey, Entry>,
-    /// Keys in insertion order; their entries may have been removed or replaced since.
-    order: VecDeque<(Instant, CacheKey)>,
+    /// Keys and response sizes in insertion order; their entries may have been removed or replaced since.
+    order: VecDeque<(Instant, CacheKey, usize)>,
     /// Counts invalidations, so that a read that raced with a write is not cached.
     generation: u64,
+    /// The size of the responses in `order`.
+    size_bytes: usize,
 }
 
 struct Entry {
@@ -78,15 +82,24 @@ impl Cache {
         generation: u64,
         now: Instant,
     ) {
+        let size_bytes = response.encoded_len() + size_of_val(&response.kvs[..]);
         let mut state = self.0.lock();
-        if state.generation != generation {
+        if state.generation != generation || size_bytes > MAX_BYTES {
             return;
         }
+        state.size_bytes += size_bytes;
         state.evict(now);
-        let keys = KeyRange::new(request.key.clone(), request.range_end.clone());
+        // Slices of the request would keep its whole read buffer alive.
+        let keys =
+            KeyRange::new(Bytes::copy_from_slice(&request.key), Bytes::copy_from_slice(&request.range_end));
         let entry = Entry { response: response.clone(), keys, revision: request.revision, since: now };
         state.entries.insert(cache_key.clone(), entry);
-        state.order.push_back((now, cache_key));
+        state.order.push_back((now, cache_key, size_bytes));
+    }
+
+    /// Frees the entries that have expired at `now`.
+    pub(crate) fn expire(&self, now: Instant) {
+        self.0.lock().evict(now);
     }
 
     /// Removes the entries that overlap this range.
@@ -112,14 +125,16 @@ impl Cache {
 impl State {
     /// Evicts expired entries, and the oldest ones while the cache is full.
     fn evict(&mut self, now: Instant) {
-        while let Some((since, _)) = self.order.front() {
+        while let Some((since, ..)) = self.order.front() {
             if now.duration_since(*since) < MAX_AGE
                 && self.entries.len() < MAX_ENTRIES
                 && self.order.len() < 2 * MAX_ENTRIES
+                && self.size_bytes <= MAX_BYTES
             {
                 return;
             }
-            let Some((since, cache_key)) = self.order.pop_front() else { return };
+            let Some((since, cache_key, size_bytes)) = self.order.pop_front() else { return };
+            self.size_bytes -= size_bytes;
             if self.entries.get(&cache_key).is_some_and(|entry| entry.since <= since) {
                 self.entries.remove(&cache_key);
             }
@@ -161,6 +176,20 @@ mod tests {
         assert_eq!(cache.get(&CacheKey::new(None, &serializable), now), None, "another user");
         assert_eq!(cache.get(&CacheKey::new(Some(b"t"), &read("b", "")), now), None, "another key");
         assert_eq!(cache.get(&CacheKey::new(Some(b"t"), &serializable), now + MAX_AGE), None, "too old");
+    }
+
+    #[test]
+    fn large_and_expired_responses_do_not_accumulate() {
+        let (cache, now) = (Cache::default(), Instant::now());
+        let record = oxetcd_api::mvccpb::KeyValue { value: vec![0; 10 << 20].into(), ..Default::default() };
+        let large = RangeResponse { kvs: vec![record], ..Default::default() };
+        for number in 0..20 {
+            let request = read(&number.to_string(), "");
+            cache.add(CacheKey::new(None, &request), &request, &large, cache.generation(), now);
+        }
+        assert_eq!(cache.len(), 6);
+        cache.expire(now + MAX_AGE);
+        assert_eq!(cache.len(), 0);
     }
 
     #[test]

@@ -20,7 +20,7 @@ use tonic::{Request, Response, Status, metadata::MetadataMap};
 pub(crate) struct KvProxy {
     pub(crate) upstream: Upstream,
     pub(crate) leasing: Option<Leasing>,
-    pub(crate) cache: Cache,
+    pub(crate) cache: Arc<Cache>,
     pub(crate) metrics: Arc<Metrics>,
 }
 

@@ -127,7 +127,7 @@ impl Proxy {
         let pages = OptionFuture::from(metrics_listener.map(|listener| serve_on(listener, false)));
         let sync = upstream.auto_sync(options.auto_sync);
         let register = register::keep_registered(&upstream, &options);
-        tokio::join!(calls, pages, sync, register);
+        tokio::join!(calls, pages, sync, register, routes.expire_cache());
     }
 }
 

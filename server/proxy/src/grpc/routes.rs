@@ -2,7 +2,7 @@
 
 use super::{
     Options,
-    cache::Cache,
+    cache::{self, Cache},
     forward::{forward, read},
     kv::KvProxy,
     members::Members,
@@ -14,13 +14,13 @@ use super::{
 use http::{Request, Response};
 use hyper::body::Incoming;
 use oxetcd_client::leasing::Leasing;
-use oxetcd_grpc::etcdserverpb::{kv_server::KvServer, watch_server::WatchServer};
+use oxetcd_grpc::etcdserverpb::kv_server::KvServer;
 use oxetcd_transport::server::{
     Handler, Remote, ResponseFuture, boxed, inflated, is_compressed,
     unary::{self, Reply},
 };
 use prost::Message;
-use std::sync::Arc;
+use std::{sync::Arc, time::Instant};
 use tonic::{Status, body::Body, metadata::MetadataMap};
 use tower::Service as _;
 
@@ -55,8 +55,9 @@ pub(crate) struct Routes {
     upstream: Upstream,
     metrics: Arc<Metrics>,
     members: Members,
+    cache: Arc<Cache>,
     kv: KvServer<KvProxy>,
-    watch: WatchServer<WatchProxy>,
+    watch: WatchProxy,
     limit_bytes: usize,
     log_calls: bool,
 }
@@ -69,23 +70,30 @@ impl Routes {
         options: &Options,
     ) -> Self {
         let limit_bytes = options.max_send_bytes.saturating_add(ENVELOPE_BYTES);
-        let kv = KvProxy {
-            upstream: upstream.clone(),
-            leasing,
-            cache: Cache::default(),
-            metrics: metrics.clone(),
-        };
+        let cache = Arc::new(Cache::default());
+        let kv =
+            KvProxy { upstream: upstream.clone(), leasing, cache: cache.clone(), metrics: metrics.clone() };
         let kv = KvServer::new(kv);
-        let watch = WatchServer::new(WatchProxy::new(upstream.clone(), metrics.clone()));
+        let watch = WatchProxy::new(upstream.clone(), metrics.clone());
         let prefix = options.register.as_ref().map(|(prefix, _)| prefix.clone());
         Routes {
             members: Members { advertise: options.advertise.clone(), prefix },
             kv: kv.max_decoding_message_size(limit_bytes).max_encoding_message_size(usize::MAX),
-            watch: watch.max_decoding_message_size(limit_bytes).max_encoding_message_size(usize::MAX),
+            watch,
+            cache,
             limit_bytes,
             log_calls: options.log_calls,
             upstream,
             metrics,
+        }
+    }
+
+    /// Frees expired cache entries, which an idle proxy would otherwise keep. It never returns.
+    pub(crate) async fn expire_cache(&self) {
+        loop {
+            tokio::time::sleep(cache::MAX_AGE).await;
+            self.cache.expire(Instant::now());
+            self.metrics.cache_keys.set(self.cache.len() as i64);
         }
     }
 
@@ -109,7 +117,9 @@ impl Routes {
             tracing::info!(method = path, "received gRPC call");
         }
         match path.as_str() {
-            "/etcdserverpb.Watch/Watch" => infallible(self.watch.clone().call(request).await),
+            "/etcdserverpb.Watch/Watch" => {
+                self.watch.open(request, self.limit_bytes).unwrap_or_else(Status::into_http)
+            }
             path if path.starts_with("/etcdserverpb.KV/") => infallible(self.kv.clone().call(request).await),
             "/etcdserverpb.Cluster/MemberList" => respond(self.list_members(request).await),
             "/etcdserverpb.Lease/LeaseTimeToLive" if self.upstream.has_namespace() => {

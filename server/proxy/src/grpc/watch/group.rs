@@ -1,5 +1,6 @@
 //! Watchers of the same keys, and the one watch that they share.
 
+use super::backlog::{Backlog, Cursor};
 use crate::grpc::metrics::Metrics;
 use bytes::Bytes;
 use oxetcd_api::etcdserverpb::{WatchCreateRequest, WatchResponse};
@@ -7,15 +8,9 @@ use oxetcd_client::{Namespace, Watch, WatchUpdate};
 use parking_lot::Mutex;
 use std::{
     collections::HashMap,
-    sync::{
-        Arc, Weak,
-        atomic::{AtomicU64, Ordering},
-    },
+    sync::{Arc, Weak, atomic::AtomicUsize},
 };
-use tokio::sync::mpsc;
-
-/// The capacity of a watcher's queue. A watcher whose queue is full is removed from the group.
-const QUEUE: usize = 64;
+use tokio::sync::Notify;
 
 /// Watchers with equal keys share a group.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -29,58 +24,55 @@ pub(super) struct Key {
 /// All groups.
 pub(super) struct Groups {
     by_key: Mutex<HashMap<Key, Weak<Group>>>,
+    /// The size of all their backlogs.
+    backlog_bytes: Arc<AtomicUsize>,
     metrics: Arc<Metrics>,
 }
 
 /// One group. It lives as long as a watcher is in it.
 pub(super) struct Group {
-    members: Mutex<Members>,
+    state: Mutex<State>,
+    /// Notified after each update, and when the upstream watch has ended.
+    changed: Notify,
     task: Mutex<Option<tokio::task::AbortHandle>>,
-    ids: AtomicU64,
     metrics: Arc<Metrics>,
 }
 
-struct Members {
-    by_id: HashMap<u64, mpsc::Sender<Arc<WatchUpdate>>>,
+struct State {
+    backlog: Backlog,
+    watchers: usize,
     /// The first revision whose events have not been broadcast yet.
     next: i64,
     /// The upstream watch has ended, so no watcher may join.
     ended: bool,
 }
 
-/// A watcher's subscription to a group.
+/// A watcher's subscription to a group. Dropping it leaves the group.
 pub(super) struct Subscription {
-    /// Events and other responses. The channel closes if the watcher falls behind.
-    pub(super) updates: mpsc::Receiver<Arc<WatchUpdate>>,
-    /// The first revision whose events the watcher gets.
-    pub(super) from: i64,
-    /// Keeps the watcher in the group.
-    pub(super) membership: Membership,
-}
-
-/// Leaves the group on drop.
-pub(super) struct Membership {
-    id: u64,
     group: Arc<Group>,
+    cursor: Cursor,
+    /// The cursor has all events from this revision on.
+    pub(super) from: i64,
 }
 
 impl Groups {
     pub(super) fn new(metrics: Arc<Metrics>) -> Self {
-        Groups { by_key: Mutex::default(), metrics }
+        Groups { by_key: Mutex::default(), backlog_bytes: Arc::default(), metrics }
     }
 
-    /// Joins the group of `key`, or creates it, for events after the revision `now`.
+    /// Joins the group of `key`, or creates it for events after the revision `now`.
     pub(super) fn join(&self, key: Key, keys: &Namespace, now: i64) -> Subscription {
         let mut by_key = self.by_key.lock();
-        let found = by_key.get(&key).and_then(Weak::upgrade).and_then(|group| group.join(now));
+        let found = by_key.get(&key).and_then(Weak::upgrade).and_then(|group| group.join());
         if let Some(subscription) = found {
             return subscription;
         }
         super::sweep(&mut by_key, |group| group.strong_count() > 0);
+        let backlog = Backlog::new(self.backlog_bytes.clone());
         let group = Arc::new(Group {
-            members: Mutex::new(Members { by_id: HashMap::new(), next: now + 1, ended: false }),
+            state: Mutex::new(State { backlog, watchers: 0, next: now + 1, ended: false }),
+            changed: Notify::new(),
             task: Mutex::default(),
-            ids: AtomicU64::new(0),
             metrics: self.metrics.clone(),
         });
         let watch = keys.watch(WatchCreateRequest {
@@ -93,7 +85,7 @@ impl Groups {
             ..Default::default()
         });
         // Joins before the broadcast task starts, because the watch may end at once.
-        let subscription = group.join(now);
+        let subscription = group.join();
         let task = tokio::spawn(relay(Arc::downgrade(&group), watch));
         *group.task.lock() = Some(task.abort_handle());
         by_key.insert(key, Arc::downgrade(&group));
@@ -103,41 +95,54 @@ impl Groups {
 
 impl Group {
     /// `None` if its watch has ended.
-    fn join(self: &Arc<Self>, now: i64) -> Option<Subscription> {
-        let mut members = self.members.lock();
-        if members.ended {
+    fn join(self: &Arc<Self>) -> Option<Subscription> {
+        let mut state = self.state.lock();
+        if state.ended {
             return None;
         }
-        let (sender, updates) = mpsc::channel(QUEUE);
-        let id = self.ids.fetch_add(1, Ordering::Relaxed);
-        members.by_id.insert(id, sender);
-        if members.by_id.len() > 1 {
+        state.watchers += 1;
+        if state.watchers > 1 {
             self.metrics.watchers_coalescing.inc();
         }
-        // Events that were already broadcast precede this watcher.
-        let from = members.next.max(now + 1);
-        Some(Subscription { updates, from, membership: Membership { id, group: self.clone() } })
+        Some(Subscription { group: self.clone(), cursor: state.backlog.open(), from: state.next })
     }
 
-    fn leave(&self, members: &mut Members, id: u64) {
-        if members.by_id.remove(&id).is_some() && !members.by_id.is_empty() {
-            self.metrics.watchers_coalescing.dec();
+    fn broadcast(&self, update: WatchUpdate) {
+        let mut state = self.state.lock();
+        state.next = state.next.max(last_revision(&update.response) + 1);
+        state.ended |= update.error.is_some();
+        let shared = state.watchers.saturating_sub(1) * update.response.events.len();
+        self.metrics.events_coalescing.inc_by(shared as u64);
+        state.backlog.push(update);
+        drop(state);
+        self.changed.notify_waiters();
+    }
+}
+
+impl Subscription {
+    /// The next update; `None` if the watcher has fallen too far behind, or the upstream watch has ended.
+    pub(super) async fn next(&mut self) -> Option<Arc<WatchUpdate>> {
+        loop {
+            let changed = self.group.changed.notified();
+            {
+                let mut state = self.group.state.lock();
+                let update = state.backlog.read(&mut self.cursor).ok()?;
+                if update.is_some() || state.ended {
+                    return update;
+                }
+            }
+            changed.await;
         }
     }
 
-    fn broadcast(&self, update: &Arc<WatchUpdate>) {
-        let mut members = self.members.lock();
-        members.next = members.next.max(last_revision(&update.response) + 1);
-        members.ended |= update.error.is_some();
-        let slow: Vec<u64> = members
-            .by_id
-            .iter()
-            .filter(|(_, sender)| sender.try_send(update.clone()).is_err())
-            .map(|(id, _)| *id)
-            .collect();
-        slow.into_iter().for_each(|id| self.leave(&mut members, id));
-        let shared = (members.by_id.len() as u64).saturating_sub(1);
-        self.metrics.events_coalescing.inc_by(shared * update.response.events.len() as u64);
+    /// Whether [`Subscription::next`] yields all events from revision `next` on. A lost cursor starts again at the
+    /// group's current revision.
+    pub(super) fn covers(&mut self, next: i64) -> bool {
+        let mut state = self.group.state.lock();
+        if state.backlog.is_lost(&self.cursor) {
+            (self.cursor, self.from) = (state.backlog.open(), state.next);
+        }
+        self.from <= next && !state.ended
     }
 }
 
@@ -151,9 +156,14 @@ pub(super) fn last_revision(response: &WatchResponse) -> i64 {
     }
 }
 
-impl Drop for Membership {
+impl Drop for Subscription {
     fn drop(&mut self) {
-        self.group.leave(&mut self.group.members.lock(), self.id);
+        let mut state = self.group.state.lock();
+        state.backlog.close(&self.cursor);
+        state.watchers -= 1;
+        if state.watchers > 0 {
+            self.group.metrics.watchers_coalescing.dec();
+        }
     }
 }
 
@@ -169,13 +179,11 @@ impl Drop for Group {
 async fn relay(group: Weak<Group>, mut watch: Watch) {
     while let Some(update) = watch.next().await {
         let Some(group) = group.upgrade() else { return };
-        group.broadcast(&Arc::new(update));
+        group.broadcast(update);
     }
     // If the watch ended without an error, its watchers continue on dedicated watches.
     if let Some(group) = group.upgrade() {
-        let mut members = group.members.lock();
-        members.ended = true;
-        let all: Vec<u64> = members.by_id.keys().copied().collect();
-        all.into_iter().for_each(|id| group.leave(&mut members, id));
+        group.state.lock().ended = true;
+        group.changed.notify_waiters();
     }
 }

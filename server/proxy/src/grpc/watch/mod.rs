@@ -1,31 +1,28 @@
 //! The Watch service: coalesces watchers of the same keys into one upstream watch.
 //!
-//! A watcher without a start revision joins the [`group`] for its key range and token. A group has one upstream watch and
-//! broadcasts each event to its watchers. A watcher with a start revision, or one too slow for its group, gets a dedicated
-//! upstream watch instead, so it delays only itself.
+//! Each watcher joins the [`group`] for its key range and token. A group has one upstream watch, and one [`backlog`] of
+//! the updates that its slowest watcher has not read. A watcher that needs older events than the backlog has reads them
+//! from a dedicated upstream watch, so it delays only itself, and returns to the group when it has caught up.
 //!
-//! Before a watcher joins, the proxy sends a count-only read of its keys with its token. That checks its permission, and gives
-//! the current revision. The watcher gets only events after that revision, even if the group receives older ones later.
+//! Before a watcher joins, a member checks its permission and reports the current revision: in response to its dedicated
+//! watch, or else to a count-only read of its keys. Without a start revision, it gets only events after that revision.
 //!
 //! [`progress`] answers progress requests, for all watchers of a stream together.
 
+mod backlog;
 mod group;
 mod progress;
+mod responses;
 mod stream;
 mod watcher;
 
 use super::{metrics::Metrics, upstream::Upstream};
-use futures::Stream;
 use group::Groups;
-use oxetcd_api::etcdserverpb::{WatchRequest, WatchResponse};
-use oxetcd_grpc::etcdserverpb::watch_server::Watch;
-use std::{collections::HashMap, hash::Hash, pin::Pin, sync::Arc};
-use tokio::sync::mpsc;
-use tokio_stream::wrappers::ReceiverStream;
-use tonic::{Request, Response, Status, Streaming};
-
-/// The capacity of a client's response queue.
-const QUEUE: usize = 256;
+use http::{Request, Response};
+use oxetcd_transport::server::streaming;
+use responses::Responses;
+use std::{collections::HashMap, hash::Hash, sync::Arc};
+use tonic::{Status, body::Body, metadata::MetadataMap};
 
 /// Removes dead entries when the map is about to grow, which costs amortized constant time per insertion.
 fn sweep<K: Eq + Hash, V>(map: &mut HashMap<K, V>, is_alive: impl Fn(&V) -> bool) {
@@ -45,20 +42,14 @@ impl WatchProxy {
     pub(crate) fn new(upstream: Upstream, metrics: Arc<Metrics>) -> Self {
         WatchProxy { groups: Arc::new(Groups::new(metrics)), upstream }
     }
-}
 
-#[tonic::async_trait]
-impl Watch for WatchProxy {
-    type WatchStream = Pin<Box<dyn Stream<Item = Result<WatchResponse, Status>> + Send>>;
-
-    async fn watch(
-        &self,
-        request: Request<Streaming<WatchRequest>>,
-    ) -> Result<Response<Self::WatchStream>, Status> {
-        let (metadata, _, requests) = request.into_parts();
-        let (sender, receiver) = mpsc::channel(QUEUE);
-        let stream = stream::ClientStream::new(&self.upstream, self.groups.clone(), metadata, sender);
+    /// Serves one call, whose requests may have up to `limit_bytes` each.
+    pub(crate) fn open(&self, request: Request<Body>, limit_bytes: usize) -> Result<Response<Body>, Status> {
+        let (head, body) = request.into_parts();
+        let requests = streaming::requests(&head.headers, body, limit_bytes)?;
+        let (metadata, (responses, queue)) = (MetadataMap::from_headers(head.headers), Responses::new());
+        let stream = stream::ClientStream::new(&self.upstream, self.groups.clone(), metadata, responses);
         tokio::spawn(stream.run(requests));
-        Ok(Response::new(Box::pin(ReceiverStream::new(receiver))))
+        Ok(streaming::respond(queue))
     }
 }

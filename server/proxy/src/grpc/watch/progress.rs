@@ -15,15 +15,19 @@ struct State {
     /// A progress request is pending.
     pending: bool,
     reported: HashMap<i64, Option<i64>>,
+    /// The watchers that have not reported.
+    missing: usize,
 }
 
 impl Progress {
     pub(super) fn add(&self, watcher: i64) {
-        self.0.lock().reported.insert(watcher, None);
+        let mut state = self.0.lock();
+        state.missing += usize::from(state.reported.insert(watcher, None) != Some(None));
     }
 
     pub(super) fn remove(&self, watcher: i64) {
-        self.0.lock().reported.remove(&watcher);
+        let mut state = self.0.lock();
+        state.missing -= usize::from(state.reported.remove(&watcher) == Some(None));
     }
 
     /// Starts a progress request. Requests that arrive while one is pending share its response.
@@ -31,6 +35,7 @@ impl Progress {
         let mut state = self.0.lock();
         if !state.pending {
             state.pending = true;
+            state.missing = state.reported.len();
             state.reported.values_mut().for_each(|revision| *revision = None);
         }
     }
@@ -43,11 +48,11 @@ impl Progress {
     /// Records that all of this watcher's events up to `revision` were sent. Returns the revision for the response, if it is due.
     pub(super) fn report(&self, watcher: i64, revision: i64) -> Option<i64> {
         let mut state = self.0.lock();
-        *state.reported.get_mut(&watcher)? = Some(revision);
-        if !state.pending {
+        state.missing -= usize::from(state.reported.get_mut(&watcher)?.replace(revision).is_none());
+        if !state.pending || state.missing > 0 {
             return None;
         }
-        let lowest = state.reported.values().copied().collect::<Option<Vec<_>>>()?.into_iter().min()?;
+        let lowest = state.reported.values().flatten().copied().min()?;
         state.pending = false;
         Some(lowest)
     }

@@ -3,17 +3,19 @@
 use super::{
     group::Groups,
     progress::Progress,
+    responses::Responses,
     watcher::{DedicatedStream, NO_WATCH_ID, Sink, Watcher},
 };
 use crate::grpc::upstream::{Upstream, requires_leader, token};
 use bytes::Bytes;
+use futures::{Stream, TryStreamExt};
 use oxetcd_api::etcdserverpb::{
     WatchCreateRequest, WatchRequest, WatchResponse, watch_request::RequestUnion,
 };
 use oxetcd_client::Namespace;
 use std::{collections::HashMap, sync::Arc};
-use tokio::{sync::mpsc, task::JoinHandle};
-use tonic::{Status, Streaming, metadata::MetadataMap};
+use tokio::task::JoinHandle;
+use tonic::{Status, metadata::MetadataMap};
 
 /// The state of a client's watch stream.
 pub(super) struct ClientStream {
@@ -24,7 +26,7 @@ pub(super) struct ClientStream {
     progress: Arc<Progress>,
     groups: Arc<Groups>,
     metadata: MetadataMap,
-    responses: mpsc::Sender<Result<WatchResponse, Status>>,
+    responses: Responses,
     watchers: HashMap<i64, JoinHandle<()>>,
     next_id: i64,
 }
@@ -34,7 +36,7 @@ impl ClientStream {
         upstream: &Upstream,
         groups: Arc<Groups>,
         metadata: MetadataMap,
-        responses: mpsc::Sender<Result<WatchResponse, Status>>,
+        responses: Responses,
     ) -> Self {
         let keys = Arc::new(upstream.keys_for(&metadata));
         let (dedicated, progress) = (Arc::new(DedicatedStream::new(&keys)), Arc::default());
@@ -43,11 +45,14 @@ impl ClientStream {
     }
 
     /// Serves the client until it disconnects.
-    pub(super) async fn run(mut self, mut requests: Streaming<WatchRequest>) {
+    pub(super) async fn run(
+        mut self,
+        mut requests: impl Stream<Item = Result<WatchRequest, Status>> + Unpin,
+    ) {
         let responses = self.responses.clone();
         loop {
             let request = tokio::select! {
-                request = requests.message() => request,
+                request = requests.try_next() => request,
                 () = responses.closed() => return,
             };
             match request {
@@ -103,7 +108,7 @@ impl ClientStream {
             id => id,
         };
         create.watch_id = 0;
-        // Slices of the request would keep the stream's whole read buffer alive.
+        // Slices of the request would keep the whole message alive.
         create.key = Bytes::copy_from_slice(&create.key);
         create.range_end = Bytes::copy_from_slice(&create.range_end);
         let watcher = Watcher {
@@ -132,8 +137,8 @@ impl ClientStream {
     }
 
     async fn send(&self, response: WatchResponse) {
-        // An error means that the client has disconnected, which the loop notices.
-        let _ = self.responses.send(Ok(response)).await;
+        // It fails if the client has disconnected, which the loop notices.
+        self.responses.send(response).await;
     }
 }
 

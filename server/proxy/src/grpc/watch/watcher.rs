@@ -1,8 +1,9 @@
-//! One watcher of a client: in a group while it keeps up, and otherwise on a dedicated upstream watch.
+//! One watcher of a client: served by its group, or by a dedicated upstream watch while it is behind.
 
 use super::{
     group::{Groups, Key, Subscription, last_revision},
     progress::Progress,
+    responses::Responses,
 };
 use bytes::Bytes;
 use oxetcd_api::{
@@ -13,7 +14,6 @@ use oxetcd_api::{
 };
 use oxetcd_client::{Code, Error, ErrorKind, Namespace, Watch, WatchUpdate, Watcher as UpstreamStream};
 use std::sync::{Arc, OnceLock};
-use tokio::sync::mpsc;
 use tonic::Status;
 
 /// The watch id of responses that concern no watcher, or all of them.
@@ -22,16 +22,12 @@ pub(super) const NO_WATCH_ID: i64 = -1;
 /// Sends a watcher's responses to its client.
 pub(super) struct Sink {
     id: i64,
-    responses: mpsc::Sender<Result<WatchResponse, Status>>,
+    responses: Responses,
     progress: Arc<Progress>,
 }
 
 impl Sink {
-    pub(super) fn new(
-        id: i64,
-        responses: mpsc::Sender<Result<WatchResponse, Status>>,
-        progress: Arc<Progress>,
-    ) -> Self {
+    pub(super) fn new(id: i64, responses: Responses, progress: Arc<Progress>) -> Self {
         progress.add(id);
         Sink { id, responses, progress }
     }
@@ -41,30 +37,19 @@ impl Sink {
         self.send(WatchResponse { header: Some(header), created: true, ..Default::default() }).await
     }
 
-    /// Whether this is a progress response. If so, records it, and answers the client once all its watchers have reported.
-    async fn handle_progress(&self, update: &WatchUpdate) -> bool {
-        let Some(header) = update
-            .response
-            .header
-            .filter(|_| update.response.watch_id == NO_WATCH_ID && update.is_progress())
-        else {
-            return false;
-        };
+    /// Records a member's response to a progress request, and answers the client once all its watchers have reported.
+    async fn report_progress(&self, header: ResponseHeader) {
         if let Some(revision) = self.progress.report(self.id, header.revision) {
             let header = Some(ResponseHeader { revision, ..header });
-            // An error means that the client has disconnected, which the next event notices.
-            let _ = self
-                .responses
-                .send(Ok(WatchResponse { header, watch_id: NO_WATCH_ID, ..Default::default() }))
-                .await;
+            // It fails if the client has disconnected, which the next event notices.
+            self.responses.send(WatchResponse { header, watch_id: NO_WATCH_ID, ..Default::default() }).await;
         }
-        true
     }
 
     /// `false` when the client has disconnected.
     async fn send(&self, mut response: WatchResponse) -> bool {
         response.watch_id = self.id;
-        self.responses.send(Ok(response)).await.is_ok()
+        self.responses.send(response).await
     }
 }
 
@@ -107,9 +92,12 @@ pub(super) struct Watcher {
 }
 
 /// Where a watcher's events come from.
-pub(super) enum Source {
-    Group(Subscription),
-    Dedicated(Watch),
+pub(super) struct Source {
+    subscription: Subscription,
+    /// Set while the watcher is behind its group. Boxed, since most never are.
+    dedicated: Option<Box<Watch>>,
+    /// The first revision whose events it has not been sent.
+    next: i64,
 }
 
 impl Watcher {
@@ -125,11 +113,12 @@ impl Watcher {
     }
 
     async fn source(&self) -> Result<(ResponseHeader, Source), Error> {
-        if self.create.start_revision != 0 {
-            let watch = self.dedicated.open().watch(self.create.clone());
-            return Ok((watch.created().await?, Source::Dedicated(watch)));
-        }
-        let header = self.current_header().await?;
+        let start = self.create.start_revision;
+        let dedicated = (start != 0).then(|| self.open_dedicated(start));
+        let mut header = match &dedicated {
+            Some(watch) => watch.created().await?,
+            None => self.current_header().await?,
+        };
         let key = Key {
             key: self.create.key.clone(),
             range_end: self.create.range_end.clone(),
@@ -137,20 +126,55 @@ impl Watcher {
             requires_leader: self.requires_leader,
         };
         let subscription = self.groups.join(key, &self.keys, header.revision);
-        Ok((ResponseHeader { revision: subscription.from - 1, ..header }, Source::Group(subscription)))
+        if start == 0 {
+            // Events that were already broadcast precede this watcher.
+            header.revision = header.revision.max(subscription.from - 1);
+        }
+        let next = if start == 0 { header.revision + 1 } else { start };
+        Ok((header, Source { subscription, dedicated, next }))
+    }
+
+    /// Without filters: every event shows how far the watcher has caught up.
+    fn open_dedicated(&self, start_revision: i64) -> Box<Watch> {
+        let create = WatchCreateRequest { start_revision, filters: Vec::new(), ..self.create.clone() };
+        Box::new(self.dedicated.open().watch(create))
     }
 
     /// Serves the watcher until its watch ends, or it is aborted.
-    pub(super) async fn run(&self, source: Source) {
-        let watch = match source {
-            Source::Dedicated(watch) => watch,
-            Source::Group(subscription) => {
-                let Some(start_revision) = self.relay_group(subscription).await else { return };
-                self.dedicated.open().watch(WatchCreateRequest { start_revision, ..self.create.clone() })
+    pub(super) async fn run(&self, mut source: Source) {
+        self.repeat_progress_request();
+        while let Some(update) = self.next_update(&mut source).await {
+            if !self.relay(update, &mut source.next).await {
+                return;
             }
-        };
-        // Boxed, so that the many watchers in groups do not carry its state.
-        Box::pin(self.relay_dedicated(watch)).await;
+        }
+    }
+
+    /// The next update from the group if that has all events that the watcher needs, or else from its dedicated watch.
+    async fn next_update(&self, source: &mut Source) -> Option<Arc<WatchUpdate>> {
+        loop {
+            if let Some(watch) = &mut source.dedicated {
+                if !source.subscription.covers(source.next) {
+                    return watch.next().await.map(Arc::new);
+                }
+                source.dedicated = None;
+                self.repeat_progress_request();
+            }
+            // A compaction may end the group's watch, and spare the revisions that this watcher needs.
+            let applies =
+                |update: &Arc<WatchUpdate>| !(1..=source.next).contains(&update.response.compact_revision);
+            if let Some(update) = source.subscription.next().await.filter(applies) {
+                return Some(update);
+            }
+            source.dedicated = Some(self.open_dedicated(source.next));
+        }
+    }
+
+    /// The client may have requested progress before the watcher began to read from its group.
+    fn repeat_progress_request(&self) {
+        if self.sink.progress.is_pending() {
+            self.keys.client().request_progress();
+        }
     }
 
     /// Reads the watcher's keys, which checks its permission. The header has the current revision.
@@ -167,47 +191,37 @@ impl Watcher {
     async fn refuse(&self, error: &Error) {
         // Clients never retry a rejected watch, but they reopen a broken stream.
         if matches!(error.code(), Code::Unavailable | Code::DeadlineExceeded) {
-            let _ = self.sink.responses.send(Err(Status::unavailable(error.message()))).await;
-            return;
+            return self.sink.responses.fail(Status::unavailable(error.message()));
         }
         let reason = format!("rpc error: code = {:?} desc = {}", error.code(), error.message());
         let (watch_id, created, canceled) = (NO_WATCH_ID, true, true);
         let refusal =
             WatchResponse { watch_id, created, canceled, cancel_reason: reason, ..Default::default() };
-        let _ = self.sink.responses.send(Ok(refusal)).await;
+        self.sink.responses.send(refusal).await;
     }
 
-    /// Relays the group's events. Returns the revision at which a dedicated watch must resume, or `None` if the watch has ended.
-    async fn relay_group(&self, subscription: Subscription) -> Option<i64> {
-        let Subscription { mut updates, from, membership: _membership } = subscription;
-        let mut next = from;
-        if self.sink.progress.is_pending() {
-            // The client requested progress before this watcher was created.
-            self.keys.client().request_progress();
+    /// Sends what an update holds from revision `next` on, and advances that. `false` if the watch has ended.
+    async fn relay(&self, update: Arc<WatchUpdate>, next: &mut i64) -> bool {
+        if let Some(error) = &update.error {
+            Box::pin(self.end(update.response.clone(), error)).await;
+            return false;
         }
-        while let Some(update) = updates.recv().await {
-            if self.sink.handle_progress(&update).await {
-                continue;
-            }
-            if let Some(error) = &update.error {
-                Box::pin(self.end(update.response.clone(), error)).await;
-                return None;
-            }
-            let last = last_revision(&update.response);
-            if last < next {
-                continue;
-            }
-            next = last + 1;
-            if let Some(response) = self.filter(&update.response, from)
-                && !self.sink.send(response).await
-            {
-                return None;
-            }
+        let (from, last) = (*next, last_revision(&update.response));
+        *next = from.max(last + 1);
+        // Progress below what was sent would make a client that reconnects receive events twice.
+        if last + 1 < from {
+            return true;
         }
-        Some(next)
+        if update.response.watch_id == NO_WATCH_ID && update.is_progress() {
+            self.sink.report_progress(update.response.header.unwrap_or_default()).await;
+            return true;
+        }
+        let Some(response) = self.filter(&update.response, from) else { return true };
+        drop(update);
+        self.sink.send(response).await
     }
 
-    /// Filters a group's response for this watcher; `None` if nothing remains.
+    /// Filters a response for this watcher; `None` if nothing remains.
     fn filter(&self, response: &WatchResponse, from: i64) -> Option<WatchResponse> {
         if response.events.is_empty() {
             return (self.create.progress_notify || response.canceled).then(|| response.clone());
@@ -229,29 +243,11 @@ impl Watcher {
         (!filtered.events.is_empty()).then_some(filtered)
     }
 
-    /// Relays the events of a dedicated watch.
-    async fn relay_dedicated(&self, mut watch: Watch) {
-        while let Some(update) = watch.next().await {
-            if self.sink.handle_progress(&update).await {
-                continue;
-            }
-            let WatchUpdate { response, error } = update;
-            if let Some(error) = error {
-                return self.end(response, &error).await;
-            }
-            if !self.sink.send(response).await {
-                return;
-            }
-        }
-    }
-
     /// Reports the error that ended the watch.
     async fn end(&self, mut response: WatchResponse, error: &Error) {
         // Without a leader the whole stream ends, as it does at a member.
         if error.code() == Code::Unavailable && error.kind() == Some(ErrorKind::NoLeader) {
-            let status = crate::grpc::upstream::status(error);
-            let _ = self.sink.responses.send(Err(status)).await;
-            return;
+            return self.sink.responses.fail(crate::grpc::upstream::status(error));
         }
         if !response.canceled {
             response.canceled = true;

@@ -1,0 +1,170 @@
+//! The updates of a group that some watcher has not read yet: one copy, and a cursor for each watcher.
+//!
+//! All backlogs share one memory limit. Beyond it a backlog drops its oldest updates, and the cursors that pointed at
+//! them are lost.
+
+use oxetcd_client::WatchUpdate;
+use prost::Message;
+use std::{
+    collections::VecDeque,
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering},
+    },
+};
+
+/// The limit of all backlogs together.
+const LIMIT_BYTES: usize = 64 << 20;
+/// What a backlog may always hold, so that stuck watchers do not break up the groups of others.
+const RESERVE_BYTES: usize = 64 << 10;
+
+/// The position of the next update that a watcher reads.
+#[derive(Debug)]
+pub(super) struct Cursor(u64);
+
+/// The update at a cursor has been dropped.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Lost;
+
+struct Entry {
+    update: Arc<WatchUpdate>,
+    size_bytes: usize,
+    /// The cursors that point at it.
+    cursors: usize,
+}
+
+pub(super) struct Backlog {
+    entries: VecDeque<Entry>,
+    /// The position of the first entry.
+    first: u64,
+    /// The cursors that have read everything.
+    at_end: usize,
+    size_bytes: usize,
+    /// The size of all backlogs.
+    total_bytes: Arc<AtomicUsize>,
+}
+
+impl Backlog {
+    pub(super) fn new(total_bytes: Arc<AtomicUsize>) -> Self {
+        Backlog { entries: VecDeque::new(), first: 0, at_end: 0, size_bytes: 0, total_bytes }
+    }
+
+    /// A cursor for the updates that are pushed from now on. It must be closed.
+    pub(super) fn open(&mut self) -> Cursor {
+        self.at_end += 1;
+        Cursor(self.first + self.entries.len() as u64)
+    }
+
+    pub(super) fn close(&mut self, cursor: &Cursor) {
+        if !self.is_lost(cursor) {
+            *self.cursors_at(cursor) -= 1;
+            self.trim();
+        }
+    }
+
+    pub(super) fn is_lost(&self, cursor: &Cursor) -> bool {
+        cursor.0 < self.first
+    }
+
+    pub(super) fn push(&mut self, update: WatchUpdate) {
+        let events = &update.response.events;
+        let size_bytes = size_of::<WatchUpdate>() + size_of_val(&events[..]) + update.response.encoded_len();
+        let cursors = std::mem::take(&mut self.at_end);
+        self.entries.push_back(Entry { update: Arc::new(update), size_bytes, cursors });
+        self.size_bytes += size_bytes;
+        self.total_bytes.fetch_add(size_bytes, Ordering::Relaxed);
+        while self.entries.len() > 1
+            && self.size_bytes > RESERVE_BYTES
+            && self.total_bytes.load(Ordering::Relaxed) > LIMIT_BYTES
+        {
+            self.pop();
+        }
+        self.trim();
+    }
+
+    /// The update at `cursor`, which moves past it; `None` at the end.
+    pub(super) fn read(&mut self, cursor: &mut Cursor) -> Result<Option<Arc<WatchUpdate>>, Lost> {
+        let at = cursor.0.checked_sub(self.first).ok_or(Lost)?;
+        let Some(entry) = self.entries.get_mut(at as usize) else { return Ok(None) };
+        let update = entry.update.clone();
+        entry.cursors -= 1;
+        cursor.0 += 1;
+        *self.cursors_at(cursor) += 1;
+        self.trim();
+        Ok(Some(update))
+    }
+
+    fn cursors_at(&mut self, cursor: &Cursor) -> &mut usize {
+        let entry = self.entries.get_mut((cursor.0 - self.first) as usize);
+        entry.map_or(&mut self.at_end, |entry| &mut entry.cursors)
+    }
+
+    /// Drops the updates that all watchers have read.
+    fn trim(&mut self) {
+        while self.entries.front().is_some_and(|entry| entry.cursors == 0) {
+            self.pop();
+        }
+        if self.entries.is_empty() {
+            self.entries.shrink_to(4);
+        }
+    }
+
+    fn pop(&mut self) {
+        if let Some(entry) = self.entries.pop_front() {
+            self.first += 1;
+            self.size_bytes -= entry.size_bytes;
+            self.total_bytes.fetch_sub(entry.size_bytes, Ordering::Relaxed);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use bytes::Bytes;
+    use oxetcd_api::{
+        etcdserverpb::WatchResponse,
+        mvccpb::{Event, KeyValue},
+    };
+
+    fn update(watch_id: i64, value: &Bytes) -> WatchUpdate {
+        let kv = Some(KeyValue { value: value.clone(), ..Default::default() });
+        let events = vec![Event { kv, ..Default::default() }];
+        WatchUpdate { response: WatchResponse { watch_id, events, ..Default::default() }, error: None }
+    }
+
+    fn read(backlog: &mut Backlog, cursor: &mut Cursor) -> Result<Option<i64>, Lost> {
+        Ok(backlog.read(cursor)?.map(|update| update.response.watch_id))
+    }
+
+    #[test]
+    fn slow_watchers_share_one_copy_until_the_last_has_read_it() {
+        let (total, value) = (Arc::new(AtomicUsize::new(0)), Bytes::from(vec![0; 100_000]));
+        let mut backlog = Backlog::new(total.clone());
+        let mut cursors: Vec<Cursor> = (0..50).map(|_| backlog.open()).collect();
+        (0..100).for_each(|id| backlog.push(update(id, &value)));
+        for cursor in &mut cursors {
+            assert!((10_000_000..10_100_000).contains(&total.load(Ordering::Relaxed)));
+            (0..100).for_each(|id| assert_eq!(read(&mut backlog, cursor), Ok(Some(id))));
+            assert_eq!(read(&mut backlog, cursor), Ok(None));
+        }
+        assert_eq!(total.load(Ordering::Relaxed), 0);
+    }
+
+    #[test]
+    fn beyond_the_limit_only_the_stuck_cursor_is_lost() {
+        let (total, value) = (Arc::new(AtomicUsize::new(0)), Bytes::from(vec![0; 1 << 20]));
+        let mut backlog = Backlog::new(total.clone());
+        let (mut stuck, mut quick) = (backlog.open(), backlog.open());
+        for id in 0..100 {
+            backlog.push(update(id, &value));
+            assert!(total.load(Ordering::Relaxed) <= LIMIT_BYTES);
+            assert_eq!(read(&mut backlog, &mut quick), Ok(Some(id)));
+        }
+        assert_eq!(read(&mut backlog, &mut stuck), Err(Lost));
+        backlog.push(update(100, &value));
+        backlog.close(&stuck);
+        backlog.close(&quick);
+        assert_eq!(total.load(Ordering::Relaxed), 0);
+    }
+}
