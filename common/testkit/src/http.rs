@@ -1,4 +1,4 @@
-//! A blocking HTTP/1.1 client without TLS: one request a connection, no decoding of the body.
+//! A blocking HTTP/1.1 client without TLS: one request a connection.
 
 use std::{
     io::{self, Read, Write},
@@ -16,7 +16,7 @@ pub struct Answer {
     pub status: u16,
     /// Names and values, as sent.
     pub headers: Vec<(String, String)>,
-    /// Everything after the headers.
+    /// The body, without the framing of its chunks.
     pub body: String,
 }
 
@@ -28,13 +28,27 @@ impl Answer {
         let status = lines.next().and_then(|line| line.split(' ').nth(1)?.parse().ok()).unwrap_or(0);
         let headers = lines.filter_map(|line| line.split_once(": "));
         let headers = headers.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
-        Answer { status, headers, body: body.to_owned() }
+        let is_chunked = head.to_ascii_lowercase().contains("\r\ntransfer-encoding: chunked");
+        Answer { status, headers, body: if is_chunked { join_chunks(body) } else { body.to_owned() } }
     }
 
     /// The value of a header. The name is case-sensitive.
     pub fn header(&self, name: &str) -> Option<&str> {
         self.headers.iter().find(|(found, _)| found == name).map(|(_, value)| value.as_str())
     }
+}
+
+/// The data of a chunked body, up to its last complete chunk.
+fn join_chunks(mut rest: &str) -> String {
+    let mut body = String::new();
+    while let Some((size, after)) = rest.split_once("\r\n")
+        && let Some((data, after)) =
+            usize::from_str_radix(size, 16).ok().and_then(|size| after.split_at_checked(size))
+    {
+        body.push_str(data);
+        rest = after.strip_prefix("\r\n").unwrap_or(after);
+    }
+    body
 }
 
 /// Sends a request to `host:port`. Panics on I/O errors.

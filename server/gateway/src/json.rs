@@ -1,4 +1,4 @@
-//! Converts messages to and from JSON, using their descriptors.
+//! Parses requests from JSON, using their descriptors. Responses are written by [`crate::encoder`].
 //!
 //! The format is etcd's: names as in the .proto files, 64-bit numbers as strings, bytes in base64, enums by name, zero
 //! values omitted. Input may also have camel case names, unquoted numbers and unknown fields. [`validate`] handles input
@@ -8,14 +8,34 @@ use crate::validate::validate;
 use bytes::Bytes;
 use oxetcd_transport::server::unary;
 use prost::Message;
-use prost_reflect::{DeserializeOptions, DynamicMessage, MessageDescriptor, SerializeOptions};
+use prost_reflect::{DeserializeOptions, DynamicMessage, MessageDescriptor};
+use tokio::{runtime::Handle, sync::Semaphore};
 use tonic::Status;
+
+/// Longer requests are parsed off the async workers.
+const INLINE_BYTES: usize = 16 << 10;
+/// Limits how many of them are parsed at once.
+static PARSERS: Semaphore = Semaphore::const_new(2);
+
+/// Translates a request to a gRPC message with its length prefix.
+///
+/// # Errors
+/// When the text is not valid JSON for this message type.
+pub(super) async fn to_grpc(descriptor: MessageDescriptor, text: Bytes) -> Result<Bytes, Status> {
+    let runtime = (text.len() > INLINE_BYTES).then(Handle::try_current).and_then(Result::ok);
+    let translate = move || decode(descriptor, &text).map(|message| framed(&message));
+    let Some(runtime) = runtime else { return translate() };
+    let permit = PARSERS.acquire().await;
+    // The work outlives a cancelled call, and so must its permit.
+    let parsed = runtime.spawn_blocking(move || (translate(), permit).0);
+    parsed.await.map_err(|error| Status::internal(error.to_string()))?
+}
 
 /// Parses a message. Empty input is an empty message; anything after the first value is ignored.
 ///
 /// # Errors
 /// When the text is not valid JSON for this message type.
-pub(super) fn decode(descriptor: MessageDescriptor, text: &[u8]) -> Result<DynamicMessage, Status> {
+fn decode(descriptor: MessageDescriptor, text: &[u8]) -> Result<DynamicMessage, Status> {
     if text.iter().all(u8::is_ascii_whitespace) {
         return Ok(DynamicMessage::new(descriptor));
     }
@@ -29,27 +49,11 @@ pub(super) fn decode(descriptor: MessageDescriptor, text: &[u8]) -> Result<Dynam
         .map_err(|error| Status::invalid_argument(format!("proto: {error}")))
 }
 
-/// Appends an encoded message to `text` as JSON.
-///
-/// # Errors
-/// When the bytes are not a valid message of this type.
-pub(super) fn encode(
-    descriptor: MessageDescriptor,
-    message: Bytes,
-    text: &mut Vec<u8>,
-) -> Result<(), Status> {
-    let internal = |error: &dyn std::fmt::Display| Status::internal(error.to_string());
-    let message = DynamicMessage::decode(descriptor, message).map_err(|error| internal(&error))?;
-    let options = SerializeOptions::new().use_proto_field_name(true);
-    let mut target = serde_json::Serializer::new(text);
-    message.serialize_with_options(&mut target, &options).map_err(|error| internal(&error))
-}
-
 /// Encodes a message with gRPC's length prefix.
-pub(super) fn framed(message: &DynamicMessage) -> Bytes {
-    let bytes = message.encode_to_vec();
-    let mut framed = unary::begin(bytes.len(), bytes.len());
-    framed.extend_from_slice(&bytes);
+fn framed(message: &DynamicMessage) -> Bytes {
+    let length = message.encoded_len();
+    let mut framed = unary::begin(length, length);
+    message.encode_raw(&mut framed);
     framed.freeze()
 }
 

@@ -9,11 +9,12 @@
 
 #[allow(deprecated)]
 mod deprecated;
+mod encoder;
 mod headers;
 mod json;
 mod json_error;
-mod messages;
 mod requests;
+mod responses;
 mod routes;
 mod status_code;
 mod validate;
@@ -23,11 +24,9 @@ pub use websocket::wanted as wants_websocket;
 
 use bytes::Bytes;
 use http::{HeaderValue, Method, Request, Response, StatusCode, Version, header};
-use http_body::Frame;
 use http_body_util::{Full, StreamBody};
-use messages::Messages;
 use oxetcd_transport::server::{Remote, ResponseFuture, boxed, timeout::deadline_exceeded};
-use prost_reflect::MessageDescriptor;
+use responses::Responses;
 use routes::Route;
 use std::{sync::Arc, time::Instant};
 use tonic::{Status, body::Body};
@@ -86,12 +85,8 @@ async fn respond(gateway: Arc<Gateway>, request: Request<Body>, remote: Remote) 
     let streams = route.method.is_server_streaming();
     let deadline = timeout.and_then(|timeout| Instant::now().checked_add(timeout));
     let response = async {
-        let messages = call(route, &gateway, request, remote, deadline).await?;
-        if streams {
-            stream_response(messages, route.method.output()).await
-        } else {
-            unary_response(messages, route).await
-        }
+        let responses = call(route, &gateway, request, remote, deadline).await?;
+        if streams { Ok(stream_response(responses).await) } else { unary_response(responses).await }
     };
     let response = match deadline {
         Some(deadline) => until(deadline, response).await,
@@ -119,7 +114,7 @@ async fn call(
     request: Request<Body>,
     remote: Remote,
     deadline: Option<Instant>,
-) -> Result<Messages, Status> {
+) -> Result<Responses, Status> {
     let limit_bytes = gateway.max_message_bytes.saturating_mul(MAX_JSON_FACTOR);
     let (head, body) = request.into_parts();
     let descriptor = route.method.input();
@@ -127,7 +122,7 @@ async fn call(
         Body::new(StreamBody::new(requests::stream(body, descriptor, limit_bytes)))
     } else {
         let text = requests::collect(body, limit_bytes).await?;
-        Body::new(Full::new(json::framed(&json::decode(descriptor, &text)?)))
+        Body::new(Full::new(json::to_grpc(descriptor, text).await?))
     };
     if deadline.is_some_and(has_passed) {
         // The deadline has passed before the request was dispatched.
@@ -142,60 +137,36 @@ async fn call(
     let path = http::Uri::try_from(route.grpc_path.as_str());
     *inner.uri_mut() = path.map_err(|error| Status::internal(error.to_string()))?;
     match (gateway.grpc)(inner, remote).await {
-        Ok(response) => Ok(Messages::new(response)),
+        Ok(response) => Ok(Responses::new(response, &route.method)),
     }
 }
 
-/// The response of a unary method.
-async fn unary_response(mut messages: Messages, route: &Route) -> Result<Response<Body>, Status> {
-    let message = messages.next().await?.unwrap_or_default();
-    // The status follows the message. A call whose status is not read counts as cancelled.
-    messages.next().await?;
-    let mut text = Vec::with_capacity(message.len() * 2);
-    json::encode(route.method.output(), message, &mut text)?;
-    let mut response = json_response(StatusCode::OK, Full::new(text.into()));
+/// The response of a unary method. A large one is sent while it is translated.
+async fn unary_response(mut responses: Responses) -> Result<Response<Body>, Status> {
+    let first = responses.next().await?.unwrap_or(Bytes::from_static(b"{}"));
+    let mut response = if responses.is_within_message() {
+        json_response(StatusCode::OK, StreamBody::new(responses.into_frames(first, error_line)))
+    } else {
+        // The status follows the message. A call whose status is not read counts as cancelled.
+        responses.next().await?;
+        json_response(StatusCode::OK, Full::new(first))
+    };
     response.headers_mut().insert("grpc-metadata-content-type", HeaderValue::from_static("application/grpc"));
     Ok(response)
 }
 
 /// The response of a server-streaming method. The headers wait for the first message, because an error decides the HTTP status.
-async fn stream_response(
-    mut messages: Messages,
-    descriptor: MessageDescriptor,
-) -> Result<Response<Body>, Status> {
-    let first = match messages.next().await {
-        Ok(Some(first)) => line(descriptor.clone(), first)?,
-        Ok(None) => return Ok(json_response(StatusCode::OK, Full::new(Bytes::new()))),
-        Err(status) => {
-            return Ok(json_response(status_code::of(status.code()), Full::new(error_line(&status))));
-        }
+async fn stream_response(mut responses: Responses) -> Response<Body> {
+    let first = match responses.next().await {
+        Ok(Some(first)) => first,
+        Ok(None) => return json_response(StatusCode::OK, Full::new(Bytes::new())),
+        Err(status) => return json_response(status_code::of(status.code()), Full::new(error_line(&status))),
     };
-    let rest = futures::stream::unfold(Some((messages, descriptor)), |state| async move {
-        let (mut messages, descriptor) = state?;
-        let next = match messages.next().await {
-            Ok(None) => return None,
-            Ok(Some(message)) => line(descriptor.clone(), message),
-            Err(status) => Err(status),
-        };
-        Some(match next {
-            Ok(line) => (line, Some((messages, descriptor))),
-            Err(status) => (error_line(&status), None),
-        })
-    });
-    let lines = futures::StreamExt::chain(futures::stream::iter([first]), rest);
-    let frames = futures::StreamExt::map(lines, |line| Ok::<_, Status>(Frame::data(line)));
-    let mut response = json_response(StatusCode::OK, StreamBody::new(frames));
+    let mut response =
+        json_response(StatusCode::OK, StreamBody::new(responses.into_frames(first, error_line)));
     // Otherwise nginx holds events back until its buffer is full.
     response.headers_mut().insert("x-accel-buffering", HeaderValue::from_static("no"));
-    Ok(response)
-}
-
-fn line(descriptor: MessageDescriptor, message: Bytes) -> Result<Bytes, Status> {
-    let mut text = Vec::with_capacity(message.len() * 2);
-    text.extend_from_slice(b"{\"result\":");
-    json::encode(descriptor, message, &mut text)?;
-    text.extend_from_slice(b"}\n");
-    Ok(text.into())
+    response
 }
 
 fn error_line(status: &Status) -> Bytes {

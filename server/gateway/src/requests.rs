@@ -37,8 +37,8 @@ pub(super) fn stream(
     let values = Values { body, pending: BytesMut::new(), scan: Scan::default(), limit_bytes };
     futures::stream::unfold((values, descriptor), |(mut values, descriptor)| async move {
         let text = values.next().await?;
-        let message = json::decode(descriptor.clone(), &text).ok()?;
-        Some((Ok(Frame::data(json::framed(&message))), (values, descriptor)))
+        let message = json::to_grpc(descriptor.clone(), text).await.ok()?;
+        Some((Ok(Frame::data(message)), (values, descriptor)))
     })
 }
 
@@ -57,6 +57,10 @@ impl Values {
                 Ok(Some(end)) => return Some(self.pending.split_to(end).freeze()),
                 Ok(None) if self.pending.len() <= self.limit_bytes => {}
                 Ok(None) | Err(NotAnObject) => return None,
+            }
+            if self.scan.depth == 0 {
+                // Only whitespace is left. An idle stream must not keep the allocation of its largest request.
+                (self.pending, self.scan) = (BytesMut::new(), Scan::default());
             }
             let frame = self.body.frame().await?.ok()?;
             if let Ok(data) = frame.into_data() {

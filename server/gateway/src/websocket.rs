@@ -5,10 +5,10 @@
 //! on a WebSocket, so the auth token may be sent as a subprotocol: `Bearer, TOKEN`.
 
 use crate::{Gateway, MAX_JSON_FACTOR, respond, routes};
-use bytes::{Bytes, BytesMut};
-use futures::{Sink, SinkExt, Stream, StreamExt, channel::mpsc, stream};
+use bytes::Bytes;
+use futures::{Sink, SinkExt, Stream, StreamExt, channel::mpsc};
 use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, header};
-use http_body::Frame;
+use http_body::{Body as _, Frame};
 use http_body_util::{BodyExt, StreamBody};
 use hyper_util::rt::TokioIo;
 use oxetcd_transport::server::Remote;
@@ -18,7 +18,13 @@ use tokio_tungstenite::{
     tungstenite::{
         self, Message,
         handshake::derive_accept_key,
-        protocol::{Role, WebSocketConfig},
+        protocol::{
+            Role, WebSocketConfig,
+            frame::{
+                self,
+                coding::{Data, OpCode},
+            },
+        },
     },
 };
 use tonic::{Status, body::Body};
@@ -134,11 +140,7 @@ async fn serve<S>(
         }
     };
     let writing = async {
-        let lines = lines(respond(gateway, request, remote).await.into_body());
-        futures::pin_mut!(lines);
-        while let Some(line) = lines.next().await {
-            out.send(Message::Text(line.try_into().unwrap_or_default())).await?;
-        }
+        send_lines(respond(gateway, request, remote).await.into_body(), &mut out).await?;
         out.send(Message::Close(None)).await
     };
     // When either direction ends, so does the other: a call whose client has disconnected is dropped.
@@ -148,34 +150,29 @@ async fn serve<S>(
     }
 }
 
-/// The lines of a body, without line terminators.
-fn lines(body: Body) -> impl Stream<Item = Bytes> + Send {
-    stream::unfold((body, BytesMut::new(), false), |(mut body, mut pending, mut ended)| async move {
-        loop {
-            if let Some(end) = pending.iter().position(|byte| *byte == b'\n') {
-                let line = pending.split_to(end + 1).freeze().slice(..end);
-                return Some((line, (body, pending, ended)));
-            }
-            if ended {
-                let last = pending.split().freeze();
-                return (!last.is_empty()).then_some((last, (body, pending, ended)));
-            }
-            match body.frame().await {
-                Some(Ok(frame)) => {
-                    if let Ok(data) = frame.into_data() {
-                        pending.extend_from_slice(&data);
-                    }
-                }
-                Some(Err(_)) | None => ended = true,
-            }
-        }
-    })
+/// Sends each line of a response as a message. A line of several pieces is fragmented, because the library's write buffer
+/// would keep the size of the largest frame.
+async fn send_lines<S: Sink<Message> + Unpin>(mut body: Body, out: &mut S) -> Result<(), S::Error> {
+    let fragment =
+        |piece, data, is_final| Message::Frame(frame::Frame::message(piece, OpCode::Data(data), is_final));
+    let mut data = Data::Text;
+    while let Some(frame) = body.frame().await {
+        // A line that was cut short stays unfinished.
+        let Ok(Ok(piece)) = frame.map(Frame::into_data) else { return Ok(()) };
+        let text = piece.slice(..piece.strip_suffix(b"\n").map_or(piece.len(), <[u8]>::len));
+        let is_final = text.len() < piece.len() || body.is_end_stream();
+        out.send(fragment(text, data, is_final)).await?;
+        data = if is_final { Data::Text } else { Data::Continue };
+    }
+    if data == Data::Continue {
+        out.send(fragment(Bytes::new(), data, true)).await?;
+    }
+    Ok(())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use http_body_util::Full;
 
     #[test]
     fn an_upgrade_needs_two_headers() {
@@ -189,14 +186,5 @@ mod tests {
         assert_eq!(token(&headers), Some(HeaderValue::from_static("Bearer t.1")));
         headers.insert(header::SEC_WEBSOCKET_PROTOCOL, HeaderValue::from_static("chat, t.1"));
         assert_eq!(token(&headers), None);
-    }
-
-    #[tokio::test]
-    async fn a_response_is_split_into_lines() {
-        for (text, wanted) in [("a\nb\n", &["a", "b"][..]), ("a\n\nb", &["a", "", "b"]), ("", &[])] {
-            let found: Vec<Bytes> =
-                lines(Body::new(Full::new(Bytes::from_static(text.as_bytes())))).collect().await;
-            assert_eq!(found, wanted, "{text:?}");
-        }
     }
 }

@@ -236,3 +236,23 @@ fn what_it_offers_can_be_restricted() {
     let answer = ask("/v3/kv/range", "Host: localhost\r\n");
     assert!(answer.starts_with("HTTP/1.1 404") && answer.contains("404 page not found"), "{answer}");
 }
+
+#[test]
+fn a_large_response_is_sent_while_it_is_translated() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let server = Server::start(dir.path(), &[]);
+    let value = "AAEC".repeat(200_000);
+    for key in ["YQ==", "Yg==", "Yw=="] {
+        assert_eq!(post(&server, "/v3/kv/put", &format!(r#"{{"key":"{key}","value":"{value}"}}"#)).0, 200);
+    }
+    let answer = crate::support::http(
+        server.endpoint(),
+        "POST",
+        "/v3/kv/range",
+        r#"{"key":"YQ==","range_end":"ZA=="}"#,
+    );
+    assert_eq!((answer.status, answer.header("Transfer-Encoding")), (200, Some("chunked")));
+    let range: serde_json::Value = serde_json::from_str(&answer.body).expect("JSON");
+    assert_eq!(range["count"], "3");
+    assert!((0..3).all(|at| range["kvs"][at]["value"] == value));
+}

@@ -35,4 +35,5 @@ mod third_party_client;
 mod traces;
 mod upkeep;
 mod v2;
+mod watch_memory;
 mod websocket;

@@ -100,11 +100,17 @@ impl Event {
 
     /// A copy without the internal key prefix, which clients do not see.
     pub fn without_prefix(&self, prefix: &str) -> Event {
+        let mut event = self.clone();
+        event.strip_prefix(prefix);
+        event
+    }
+
+    /// As [`Event::without_prefix`], in place.
+    pub fn strip_prefix(&mut self, prefix: &str) {
         // The refresh flag is internal, and etcd drops it here.
-        let mut event = Event { refresh: false, ..self.clone() };
-        for node in [&mut event.node, &mut event.prev_node].into_iter().flatten() {
+        self.refresh = false;
+        for node in [&mut self.node, &mut self.prev_node].into_iter().flatten() {
             node.strip(prefix);
         }
-        event
     }
 }

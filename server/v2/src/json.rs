@@ -8,6 +8,10 @@ struct Go;
 
 impl Formatter for Go {
     fn write_string_fragment<W: ?Sized + Write>(&mut self, out: &mut W, fragment: &str) -> io::Result<()> {
+        // One pass without branches, since few texts need escaping. 0xe2 begins both line separators.
+        if !fragment.bytes().fold(false, |found, byte| found | matches!(byte, b'<' | b'>' | b'&' | 0xe2)) {
+            return out.write_all(fragment.as_bytes());
+        }
         let mut rest = fragment;
         while let Some(at) = rest.find(['<', '>', '&', '\u{2028}', '\u{2029}']) {
             out.write_all(&rest.as_bytes()[..at])?;

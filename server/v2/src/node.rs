@@ -112,6 +112,26 @@ impl Node {
         }
     }
 
+    /// Whether [`Node::listing`] would copy more than about `limit_bytes`. It stops counting there.
+    pub(crate) fn listing_exceeds(&self, path: &str, all: bool, limit_bytes: usize) -> bool {
+        /// The JSON of a node besides its path and value.
+        const NODE_BYTES: usize = 64;
+        let mut size_bytes = path.len() + self.value().len();
+        let mut open = vec![(self, path.len())];
+        while let Some((dir, path_bytes)) = open.pop() {
+            for (name, child) in dir.each() {
+                size_bytes += NODE_BYTES + path_bytes + name.len() + child.value().len();
+                if size_bytes > limit_bytes {
+                    return true;
+                }
+                if all && child.is_dir() {
+                    open.push((child, path_bytes + 1 + name.len()));
+                }
+            }
+        }
+        size_bytes > limit_bytes
+    }
+
     /// Visits this node at `path` and all its descendants, in post-order.
     pub(crate) fn walk(&self, path: &str, visit: &mut dyn FnMut(&str, &Node)) {
         let mut at = path.to_owned();

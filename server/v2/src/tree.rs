@@ -132,6 +132,12 @@ impl Tree {
         event
     }
 
+    /// Whether the response of [`Tree::get`] would be larger than about `limit_bytes`. The cost is bounded by that limit.
+    pub fn get_exceeds(&self, path: &str, recursive: bool, limit_bytes: usize) -> bool {
+        let path = path::clean(path);
+        self.find(&path).is_ok_and(|node| node.listing_exceeds(&path, recursive, limit_bytes))
+    }
+
     /// Creates a file, or a directory if `content` is `None`. With `unique`, it is created under `path` and named by
     /// its index.
     ///

@@ -84,8 +84,8 @@ impl NodeView {
     pub(crate) fn strip(&mut self, prefix: &str) {
         let mut left = vec![self];
         while let Some(node) = left.pop() {
-            if let Some(rest) = node.key.strip_prefix(prefix) {
-                node.key = rest.to_owned();
+            if node.key.starts_with(prefix) {
+                node.key.drain(..prefix.len());
             }
             left.extend(&mut node.nodes);
         }

@@ -47,7 +47,7 @@ async fn answered(
     if !caller.may_use_key(member, key, request.recursive()).await {
         return Err(V2Error::request(Code::Unauthorized, DENIED));
     }
-    let event = match method {
+    let response = match method {
         Method::GET | Method::HEAD => {
             let quorum = method == Method::GET && request.quorum();
             if request.wait() && !quorum {
@@ -57,11 +57,17 @@ async fn answered(
                 // A read barrier suffices; no log entry is needed.
                 member.v2().sync().await.map_err(to_v2)?;
             }
-            Arc::new(member.v2().get(request.path(), request.recursive())?)
+            let encode = |event| event_response(event, false);
+            member.v2().get_encoded(request.path(), request.recursive(), encode).await.map_err(to_v2)?
         }
-        _ => member.v2().write(request).await.map_err(to_v2)?,
+        _ => event_response(Arc::unwrap_or_clone(member.v2().write(request).await.map_err(to_v2)?), no_value),
     };
-    Ok(event_response(member, &event, no_value).into_response())
+    let progress = member.progress();
+    Ok(response
+        .of_cluster(member.cluster_id())
+        .with("x-raft-index", progress.committed)
+        .with("x-raft-term", progress.term)
+        .into_response())
 }
 
 /// A form in the body of a request that may have one; empty for any other body.
@@ -76,19 +82,15 @@ fn body_form(request: Request<body::Received>) -> Result<String, body::BodyError
 }
 
 /// The response for an event.
-fn event_response(member: &Node, event: &Event, no_value: bool) -> V2Response {
-    let (status, progress) = (if event.is_created() { 201 } else { 200 }, member.progress());
-    let mut visible = event.without_prefix(PREFIX);
+fn event_response(mut event: Event, no_value: bool) -> V2Response {
+    let status = if event.is_created() { 201 } else { 200 };
+    event.strip_prefix(PREFIX);
     if no_value
         && matches!(event.action, Action::Set | Action::Create | Action::Update | Action::CompareAndSwap)
     {
-        (visible.node, visible.prev_node) = (None, None);
+        (event.node, event.prev_node) = (None, None);
     }
-    V2Response::json(status, visible.to_json() + "\n")
-        .of_cluster(member.cluster_id())
-        .with("x-etcd-index", event.etcd_index)
-        .with("x-raft-index", progress.committed)
-        .with("x-raft-term", progress.term)
+    V2Response::json(status, event.to_json() + "\n").with("x-etcd-index", event.etcd_index)
 }
 
 fn invalid_form(error: impl std::error::Error) -> V2Error {

@@ -3,13 +3,19 @@
 use super::v2_readers;
 use crate::{
     Error,
+    overload::background,
     shared::{Shared, unix_nanos},
     space::quota,
 };
 use oxetcd_api::{etcdserverpb::Request, limits};
 use oxetcd_machine::Response;
 use oxetcd_v2::{Event, Sink, Stats, V2Error, Watch, WatchId};
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
+
+/// Larger reads leave the async workers.
+const INLINE_BYTES: usize = 32 << 10;
+/// How long an async worker waits for the tree to read it.
+const MAX_LOCK_WAIT: Duration = Duration::from_micros(500);
 
 /// The v2 store, by its full paths. It authorizes nothing: v2 keeps its users in this very store, so the protocol
 /// checks them.
@@ -20,6 +26,33 @@ impl V2<'_> {
     /// Reads a node from this member's state.
     pub fn get(self, path: &str, recursive: bool) -> Result<Event, V2Error> {
         self.0.machine().v2().lock().get(path, recursive, unix_nanos())
+    }
+
+    /// As [`V2::get`], and converts the result with `encode`. For a large response both run on a background thread.
+    pub async fn get_encoded<T: Send + 'static>(
+        self,
+        path: &str,
+        recursive: bool,
+        encode: impl FnOnce(Event) -> T + Send + 'static,
+    ) -> Result<T, Error> {
+        let machine = Arc::clone(&self.0.machine());
+        // A tree that is locked may be locked by another large read.
+        let small = machine.v2().try_lock_for(MAX_LOCK_WAIT).and_then(|mut tree| {
+            (!tree.get_exceeds(path, recursive, INLINE_BYTES))
+                .then(|| tree.get(path, recursive, unix_nanos()))
+        });
+        let path = path.to_owned();
+        let read = match small {
+            Some(read) => Some(read.map(encode)),
+            None => {
+                background::run(move || {
+                    let read = machine.v2().lock().get(&path, recursive, unix_nanos());
+                    read.map(encode)
+                })
+                .await
+            }
+        };
+        read.ok_or(Error::Stopped)?.map_err(Error::V2)
     }
 
     /// Waits until this member has applied all acknowledged writes, which makes a following read linearizable.

@@ -21,6 +21,19 @@ fn copies(tree: &Tree) -> [Tree; 2] {
 }
 
 #[test]
+fn a_large_listing_is_recognized_before_it_is_built() -> Result<(), V2Error> {
+    let mut tree = Tree::default();
+    for number in 0..100 {
+        tree.set(&format!("/1/dir/{number}"), Some(&"v".repeat(100)), NEVER, NOW)?;
+    }
+    for (path, recursive) in [("/1", false), ("/1", true), ("/1/dir", false), ("/1/dir/7", true)] {
+        let size_bytes = tree.get(path, recursive, NOW)?.to_json().len();
+        assert_eq!(tree.get_exceeds(path, recursive, 10_000), size_bytes > 10_000, "{path} {recursive}");
+    }
+    Ok(())
+}
+
+#[test]
 fn the_deepest_path_is_kept_shown_and_removed() -> Result<(), V2Error> {
     let levels = limits::V2_LEVELS - 1;
     let mut tree = Tree::default();

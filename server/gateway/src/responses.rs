@@ -1,0 +1,125 @@
+//! The messages of a gRPC response as JSON, in bounded pieces.
+//!
+//! The gRPC response is read only as fast as the client takes the JSON, and the worker is yielded after each full piece.
+
+use crate::encoder::{Encoder, Stop};
+use bytes::{Buf, Bytes};
+use futures::Stream;
+use http_body::Frame;
+use http_body_util::BodyExt;
+use oxetcd_transport::server::unary::PREFIX_BYTES;
+use prost_reflect::{MessageDescriptor, MethodDescriptor};
+use tonic::{Code, Status, body::Body};
+
+/// The size of a piece.
+const PIECE_BYTES: usize = 32 << 10;
+
+/// Translates the messages of a response, and reads its final status.
+pub(super) struct Responses {
+    body: Body,
+    /// The status of a trailers-only response, which has no message.
+    early: Option<Status>,
+    /// Read from the body, and not translated yet.
+    input: Bytes,
+    kind: MessageDescriptor,
+    /// Whether each message becomes a line, `{"result": ...}`.
+    as_lines: bool,
+    /// Set between two pieces of one message.
+    encoder: Option<Encoder>,
+}
+
+impl Responses {
+    /// Reads a response of `method`.
+    pub(super) fn new(response: http::Response<Body>, method: &MethodDescriptor) -> Self {
+        Responses {
+            early: Status::from_header_map(response.headers()),
+            body: response.into_body(),
+            input: Bytes::new(),
+            kind: method.output(),
+            as_lines: method.is_server_streaming(),
+            encoder: None,
+        }
+    }
+
+    /// Whether the last piece did not complete its message.
+    pub(super) fn is_within_message(&self) -> bool {
+        self.encoder.is_some()
+    }
+
+    /// The next piece, which belongs to one message; `None` after the last one.
+    ///
+    /// # Errors
+    /// The status of a failed call.
+    pub(super) async fn next(&mut self) -> Result<Option<Bytes>, Status> {
+        let mut text = String::new();
+        if self.encoder.is_some() {
+            tokio::task::yield_now().await;
+            text.reserve(PIECE_BYTES + 256);
+        } else {
+            while self.input.len() < PREFIX_BYTES {
+                if !self.read().await? {
+                    return Ok(None);
+                }
+            }
+            self.input.advance(1);
+            let length = self.input.get_u32() as usize;
+            text.reserve(PIECE_BYTES.min(2 * length) + 256);
+            text.push_str(if self.as_lines { "{\"result\":" } else { "" });
+            self.encoder = Some(Encoder::begin(self.kind.clone(), length, &mut text));
+        }
+        while let Some(encoder) = &mut self.encoder {
+            let mut rest = &self.input[..];
+            let stop = encoder.write(&mut rest, &mut text, PIECE_BYTES);
+            self.input = self.input.slice(self.input.len() - rest.len()..);
+            match stop.map_err(|error| Status::internal(error.to_string()))? {
+                Stop::Full => break,
+                Stop::NeedsInput if self.read().await? => {}
+                Stop::NeedsInput => return Err(Status::internal("the response ended within a message")),
+                Stop::Done => {
+                    text.push_str(if self.as_lines { "}\n" } else { "" });
+                    self.encoder = None;
+                }
+            }
+        }
+        Ok(Some(text.into()))
+    }
+
+    /// Appends the body's next frame to the input. `false` at the end of a successful call.
+    async fn read(&mut self) -> Result<bool, Status> {
+        let status = match self.early.take() {
+            Some(status) => Some(status),
+            None => match self.body.frame().await.transpose()?.map(Frame::into_data) {
+                Some(Ok(data)) => {
+                    let is_all = self.input.is_empty();
+                    self.input = if is_all { data } else { [&self.input[..], &data].concat().into() };
+                    return Ok(true);
+                }
+                Some(Err(frame)) => frame.trailers_ref().and_then(Status::from_header_map),
+                None => None,
+            },
+        };
+        status.filter(|status| status.code() != Code::Ok).map_or(Ok(false), Err)
+    }
+
+    /// A body of `first` and the remaining pieces. A failure between two lines becomes the line that `error_line` makes.
+    /// Any other aborts the body, so that the client cannot take it for complete.
+    pub(super) fn into_frames(
+        self,
+        first: Bytes,
+        error_line: fn(&Status) -> Bytes,
+    ) -> impl Stream<Item = Result<Frame<Bytes>, Status>> + Send {
+        futures::stream::unfold(Some((self, Some(first))), move |state| async move {
+            let (mut responses, first) = state?;
+            let between_lines = responses.as_lines && !responses.is_within_message();
+            let piece = match first {
+                Some(first) => Ok(first),
+                None => responses.next().await.transpose()?,
+            };
+            Some(match piece {
+                Ok(piece) => (Ok(Frame::data(piece)), Some((responses, None))),
+                Err(status) if between_lines => (Ok(Frame::data(error_line(&status))), None),
+                Err(status) => (Err(status), None),
+            })
+        })
+    }
+}
