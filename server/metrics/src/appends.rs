@@ -138,6 +138,11 @@ impl AppendStats {
         follower.waiting = None;
     }
 
+    /// Drops the statistics of a removed member.
+    pub fn forget(&self, member: u64) {
+        self.state.lock().followers.remove(&member);
+    }
+
     /// Records a received append.
     pub fn received(&self, bytes: u64) {
         self.state.lock().received.note(bytes);

@@ -99,6 +99,14 @@ pub struct Metrics {
 }
 
 impl Metrics {
+    /// Drops the series and statistics of all peers for which `is_removed` holds. `local` is this member.
+    pub fn forget_removed(&self, local: u64, is_removed: impl Fn(u64) -> bool) {
+        for id in self.network.exported_members().into_iter().filter(|id| is_removed(*id)) {
+            self.network.forget(local, id);
+            self.appends.forget(id);
+        }
+    }
+
     /// All metrics at zero.
     pub fn new(level: MetricsLevel) -> Arc<Metrics> {
         let registry = Registry::new();

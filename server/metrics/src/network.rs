@@ -1,7 +1,9 @@
 //! Bytes to and from clients, and the traffic with each peer.
 
 use crate::registrar::{Buckets, Registrar};
+use parking_lot::Mutex;
 use prometheus::{Histogram, HistogramVec, IntCounter, IntCounterVec, IntGauge, IntGaugeVec};
+use std::collections::HashSet;
 
 /// Handles of `etcd_network_*`.
 #[derive(Debug)]
@@ -20,6 +22,8 @@ pub struct NetworkMetrics {
     received_failures: IntCounterVec,
     round_trip: HistogramVec,
     snapshots: SnapshotTraffic,
+    /// The members that have series.
+    exported: Mutex<HashSet<u64>>,
 }
 
 #[derive(Debug)]
@@ -125,6 +129,7 @@ impl NetworkMetrics {
                 &["To"],
             ),
             snapshots: SnapshotTraffic::new(to),
+            exported: Mutex::default(),
         }
     }
 
@@ -136,17 +141,27 @@ impl NetworkMetrics {
 
     /// Records that a member was added or removed.
     pub fn set_known(&self, local: u64, remote: u64, known: bool) {
+        let mut exported = self.exported.lock();
+        exported.insert(remote);
         let (local, remote) = (format!("{local:x}"), format!("{remote:x}"));
         self.known_peers.with_label_values(&[&local, &remote]).set(i64::from(known));
     }
 
+    /// The members that have series, which [`NetworkMetrics::forget`] removes.
+    pub fn exported_members(&self) -> Vec<u64> {
+        self.exported.lock().iter().copied().collect()
+    }
+
     /// Removes the series of a removed member.
     pub fn forget(&self, local: u64, remote: u64) {
+        let mut exported = self.exported.lock();
+        exported.remove(&remote);
         let (local, remote) = (format!("{local:x}"), format!("{remote:x}"));
         let (pair, one) = ([local.as_str(), remote.as_str()], [remote.as_str()]);
         let snapshots = &self.snapshots;
         // Removing a series that does not exist fails, which is harmless.
         let _ = (
+            self.known_peers.remove_label_values(&pair),
             self.active_peers.remove_label_values(&pair),
             self.disconnected_peers.remove_label_values(&pair),
         );
@@ -172,6 +187,8 @@ impl NetworkMetrics {
 
     /// The handles of one peer, whose series are exported from now on.
     pub fn peer(&self, local: u64, remote: u64) -> PeerMetrics {
+        let mut exported = self.exported.lock();
+        exported.insert(remote);
         let (local, remote) = (format!("{local:x}"), format!("{remote:x}"));
         let (pair, one) = ([local.as_str(), remote.as_str()], [remote.as_str()]);
         let snapshots = &self.snapshots;

@@ -23,6 +23,8 @@ pub struct QueueMetrics {
     pub engine_pending_bytes: IntGauge,
     /// Events dequeued by a watch connection, or discarded when it closed.
     pub watch_events_taken: IntCounter,
+    /// Memory of the events that watch streams have not sent yet, in bytes.
+    pub watch_memory_bytes: IntGauge,
     /// Active leases.
     pub leases: IntGauge,
     /// Successful reloads of TLS files.
@@ -73,6 +75,10 @@ impl QueueMetrics {
             watch_events_taken: to.counter(
                 "oxetcd_watch_events_taken_total",
                 "Events dequeued by a watch connection, or discarded when it closed.",
+            ),
+            watch_memory_bytes: to.gauge(
+                "oxetcd_watch_memory_bytes",
+                "Memory of the events that watch streams have not sent yet.",
             ),
             leases: to.gauge("oxetcd_leases", "Active leases."),
             tls_reloads: to.counter("oxetcd_tls_reloads_total", "Successful reloads of TLS files."),

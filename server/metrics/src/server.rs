@@ -244,4 +244,10 @@ impl ServerMetrics {
     pub fn set_alarm(&self, member_id: u64, kind: &str, raised: bool) {
         self.families.alarms.with_label_values(&[&format!("{member_id:x}"), kind]).set(i64::from(raised));
     }
+
+    /// Removes the series of an alarm.
+    pub fn forget_alarm(&self, member_id: u64, kind: &str) {
+        // Removing a series that does not exist fails, which is harmless.
+        let _ = self.families.alarms.remove_label_values(&[&format!("{member_id:x}"), kind]);
+    }
 }

@@ -198,8 +198,7 @@ async fn a_removed_member_leaves_no_series() -> Outcome {
         let end = std::time::Instant::now() + std::time::Duration::from_secs(60);
         loop {
             let mut series = scrape(&server);
-            // As in etcd, that one stays, at 0.
-            series.retain(|name, _| name.contains(&format!("{id:x}")) && !name.contains("known_peers"));
+            series.retain(|name, _| name.contains(&format!("{id:x}")));
             if series.is_empty() != shown {
                 return;
             }
@@ -210,6 +209,19 @@ async fn a_removed_member_leaves_no_series() -> Outcome {
     wait_until_shown(true);
     client.member_remove(id).await?;
     wait_until_shown(false);
+    // Nor do members that no scrape has seen.
+    let mut ids = Vec::new();
+    for _ in 0..5 {
+        let url = format!("http://127.0.0.1:{}", oxetcd_testkit::free_port());
+        let added =
+            client.member_add([url], Some(etcd_client::MemberAddOptions::new().with_is_learner())).await?;
+        let id = added.member().ok_or("no member")?.id();
+        client.member_remove(id).await?;
+        ids.push(format!("\"{id:x}\""));
+    }
+    let mut series = scrape(&server);
+    series.retain(|name, _| ids.iter().any(|id| name.contains(id)));
+    assert_eq!(series, HashMap::new());
     Ok(())
 }
 

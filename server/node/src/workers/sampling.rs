@@ -18,12 +18,12 @@ use std::{
 /// Registers the sampling of the member and its hub. The metrics keep neither alive.
 pub(crate) fn sample(shared: &Arc<Shared>, hub: &Arc<Hub>) {
     let (member, hub): (Weak<Shared>, Weak<Hub>) = (Arc::downgrade(shared), Arc::downgrade(hub));
-    let (alarms, members) = (Mutex::new(HashSet::new()), Mutex::new(HashSet::new()));
+    let alarms = Mutex::new(HashSet::new());
     shared.metrics.on_scrape(move |metrics| {
         if let Some(member) = member.upgrade() {
             look_at_member(metrics, &member);
             look_at_alarms(metrics, &member, &mut alarms.lock());
-            look_at_members(metrics, &member, &mut members.lock());
+            look_at_members(metrics, &member);
             sample_queues(metrics, &member);
             look_at_v2(metrics, &member);
         }
@@ -69,31 +69,29 @@ fn count(store: &Store, prefix: &[u8]) -> i64 {
     store.range(&request).map_or(0, |answer| answer.count)
 }
 
-/// Disarmed alarms are exported as 0.
+/// Disarmed alarms are exported as 0 for as long as their member exists.
 fn look_at_alarms(metrics: &Metrics, member: &Shared, seen: &mut HashSet<AlarmMember>) {
-    let raised = member.machine.load().alarms().list(None);
+    let machine = member.machine.load();
+    let raised: HashSet<AlarmMember> = machine.alarms().list(None).into_iter().collect();
     seen.extend(&raised);
-    for alarm in seen.iter() {
+    seen.retain(|alarm| {
         let kind = AlarmType::try_from(alarm.alarm).map_or("UNKNOWN", |kind| kind.as_str_name());
-        metrics.server.set_alarm(alarm.member_id, kind, raised.contains(alarm));
-    }
+        let stays = raised.contains(alarm) || machine.members().get(alarm.member_id).is_some();
+        match stays {
+            true => metrics.server.set_alarm(alarm.member_id, kind, raised.contains(alarm)),
+            false => metrics.server.forget_alarm(alarm.member_id, kind),
+        }
+        stays
+    });
 }
 
-/// Exports the known members, including this one.
-fn look_at_members(metrics: &Metrics, member: &Shared, seen: &mut HashSet<u64>) {
-    let now: HashSet<u64> =
-        member.machine.load().members().list().into_iter().map(|member| member.id).collect();
-    seen.extend(&now);
-    for id in seen.iter() {
-        metrics.network.set_known(member.member_id, *id, now.contains(id));
+/// Exports the known members, including this one, and drops the series of removed ones.
+fn look_at_members(metrics: &Metrics, member: &Shared) {
+    let machine = member.machine.load();
+    for known in machine.members().list() {
+        metrics.network.set_known(member.member_id, known.id, true);
     }
-    // Drop the series of removed members, or they would accumulate as the membership changes.
-    seen.retain(|id| {
-        now.contains(id) || {
-            metrics.network.forget(member.member_id, *id);
-            false
-        }
-    });
+    metrics.forget_removed(member.member_id, |id| machine.members().is_removed(id));
 }
 
 fn sample_queues(metrics: &Metrics, member: &Shared) {
@@ -135,6 +133,7 @@ fn look_at_v2(metrics: &Metrics, member: &Shared) {
 
 fn look_at_hub(metrics: &Metrics, hub: &Hub) {
     let (mvcc, stats) = (&metrics.mvcc, hub.stats());
+    metrics.queues.watch_memory_bytes.set(hub.memory_bytes() as i64);
     mvcc.watch_streams.set(stats.streams as i64);
     mvcc.watchers.set(stats.watchers as i64);
     mvcc.slow_watchers.set(stats.slow_watchers as i64);

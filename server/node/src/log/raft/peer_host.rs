@@ -91,6 +91,8 @@ impl PeerHost for MemberHost {
     }
 
     fn observer(&self, id: u64) -> Arc<dyn PeerObserver> {
+        // Scrapes do this too, but there may be none.
+        self.metrics.forget_removed(self.id, |id| self.is_removed(id));
         let peer = self.metrics.network.peer(self.id, id);
         Arc::new(Traffic { id, peer, metrics: self.metrics.clone() })
     }
