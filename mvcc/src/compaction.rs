@@ -4,15 +4,20 @@
 //! pending. The caller then runs it in batches of up to `limit` records, in revision order. Each record that is not
 //! visible at the compacted revision is deleted from the table and the index. The records are hashed along the way, for
 //! members to compare. After a crash the marker makes the compaction start again.
+//!
+//! Reading all records of a remote engine would take too long. There the batches go through the index instead, in key
+//! order, and no hash is computed.
 
-use crate::{Error, Result, Store, hash::Hasher, marks, record, scan::Scan, shared::Shared};
+use crate::{Error, Result, Store, hash::Hasher, log::Entry, marks, record, scan::Scan, shared::Shared};
 use bytes::Bytes;
 use oxetcd_api::Revision;
-use oxetcd_storage::{Step, Table};
+use oxetcd_storage::{Durability, Step, Table};
 use std::{ops::ControlFlow, sync::Arc};
 
 /// Records deleted per step, and keys pruned per hold of the index lock.
 const STEP_RECORDS: usize = 32;
+/// Looking at so many keys of the index counts as processing one record.
+const KEYS_PER_RECORD: usize = 16;
 
 /// The result of one compaction batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,6 +40,8 @@ pub struct Compaction {
     hash_counts: bool,
     hasher: Option<Hasher>,
     scan: Scan,
+    /// Where a walk through the index continues.
+    next_key: Vec<u8>,
     removed: u64,
     done: bool,
 }
@@ -68,7 +75,17 @@ impl Store {
 impl Compaction {
     pub(crate) fn new(shared: Arc<Shared>, revision: i64, previous: i64, hash_counts: bool) -> Self {
         let scan = Scan::new(Revision::new(0, 0), revision);
-        Compaction { shared, revision, previous, hash_counts, hasher: None, scan, removed: 0, done: false }
+        Compaction {
+            shared,
+            revision,
+            previous,
+            hash_counts,
+            hasher: None,
+            scan,
+            next_key: Vec::new(),
+            removed: 0,
+            done: false,
+        }
     }
 
     /// The revision compacted at.
@@ -95,10 +112,36 @@ impl Compaction {
         if shared.pins.any_below(self.revision) {
             return Ok(Progress::Waiting);
         }
+        let is_remote = shared.buffer.engine().remote().is_some();
+        let more = if is_remote { self.remove_by_index(limit)? } else { self.remove_by_scan(limit)? };
+        if more {
+            #[cfg(feature = "failpoints")]
+            oxetcd_failpoints::hit("compactAfterCommitBatch");
+            return Ok(Progress::More);
+        }
+        #[cfg(feature = "failpoints")]
+        oxetcd_failpoints::hit("compactBeforeSetFinishedCompact");
+        self.mark_finished()?;
+        #[cfg(feature = "failpoints")]
+        oxetcd_failpoints::hit("compactAfterSetFinishedCompact");
+        if is_remote {
+            // The engine attributes all deletions up to this commit to this compaction.
+            shared.buffer.commit(Durability::Buffered)?;
+        }
+        if let Some(hasher) = self.hasher.as_ref().filter(|_| self.hash_counts) {
+            shared.hashes.add(hasher.finish());
+        }
+        self.done = true;
+        Ok(Progress::Done)
+    }
+
+    /// Hashes the next records, and removes the superseded ones among them. Returns whether there are more.
+    fn remove_by_scan(&mut self, limit: usize) -> Result<bool> {
+        let shared = &*self.shared;
         let keeps_any = || shared.index.any(self.revision, &|history| history.kept(self.revision));
         let hasher = self.hasher.get_or_insert_with(|| {
             Hasher::new(self.previous, self.revision, keeps_any(), shared.bump_revision())
-                .with_alternatives(&shared)
+                .with_alternatives(shared)
         });
         let mut removed: Vec<(Bytes, Box<[u8]>)> = Vec::new();
         let more = self.scan.next(&shared.buffer, limit.max(1), &mut |scanned| {
@@ -118,22 +161,38 @@ impl Compaction {
             let step = shared.buffer.begin();
             chunk.iter().for_each(|(rev_key, _)| step.delete(Table::Key, rev_key.clone()));
         }
-        if more {
-            #[cfg(feature = "failpoints")]
-            oxetcd_failpoints::hit("compactAfterCommitBatch");
-            return Ok(Progress::More);
+        Ok(more)
+    }
+
+    /// Removes the superseded records of the next keys. Returns whether there are more.
+    fn remove_by_index(&mut self, limit: usize) -> Result<bool> {
+        let shared = &*self.shared;
+        if self.next_key.is_empty() {
+            // Other members may still need a record. In the buffer its deletion would replace it.
+            shared.buffer.commit(Durability::Buffered)?;
         }
-        let hash = hasher.finish();
-        #[cfg(feature = "failpoints")]
-        oxetcd_failpoints::hit("compactBeforeSetFinishedCompact");
-        self.mark_finished()?;
-        #[cfg(feature = "failpoints")]
-        oxetcd_failpoints::hit("compactAfterSetFinishedCompact");
-        if self.hash_counts {
-            shared.hashes.add(hash);
+        let mut keys_left = limit.max(1).saturating_mul(KEYS_PER_RECORD);
+        while keys_left > 0 {
+            let (mut keys, mut entries, mut visited) = (Vec::new(), Vec::<Entry>::new(), 1);
+            let next_key = shared.index.histories(&self.next_key, |key, history| {
+                let before = entries.len();
+                entries.extend(history.superseded(self.revision));
+                keys.extend((entries.len() > before).then(|| key.to_vec()));
+                visited += 1;
+            });
+            for chunk in keys.chunks(STEP_RECORDS) {
+                shared.index.compact(chunk.iter().map(Vec::as_slice), self.revision);
+            }
+            for chunk in entries.chunks(STEP_RECORDS) {
+                let step = shared.buffer.begin();
+                chunk.iter().for_each(|entry| step.delete(Table::Key, rev_key(entry)));
+            }
+            self.removed += entries.len() as u64;
+            keys_left = keys_left.saturating_sub(visited + entries.len() * KEYS_PER_RECORD);
+            let Some(next_key) = next_key else { return Ok(false) };
+            self.next_key = next_key;
         }
-        self.done = true;
-        Ok(Progress::Done)
+        Ok(true)
     }
 
     /// Sets the "finished" marker, unless a later compaction has.
@@ -145,4 +204,10 @@ impl Compaction {
         }
         Ok(())
     }
+}
+
+/// The key of a version's record.
+fn rev_key(entry: &Entry) -> Vec<u8> {
+    let revision = entry.revision();
+    if entry.is_tombstone() { revision.to_tombstone_bytes().into() } else { revision.to_bytes().into() }
 }

@@ -147,6 +147,17 @@ impl History {
         if before.any(Entry::is_tombstone) { None } else { Some(newest) }
     }
 
+    /// The versions that a compaction at `main` removes.
+    pub(crate) fn superseded(&self, main: i64) -> impl Iterator<Item = &Entry> {
+        let log = match self {
+            History::One(_) => None,
+            History::Many(log) => {
+                log.find(main).map(|found| (log, found + usize::from(self.kept(main).is_none())))
+            }
+        };
+        log.into_iter().flat_map(|(log, count)| (0..count).map(|at| log.get(at)))
+    }
+
     /// Drops the versions that a compaction at `main` removes. `false` if none is left, and the key must be removed.
     pub(crate) fn compact(&mut self, main: i64, garbage: &mut Garbage) -> bool {
         let History::Many(log) = self else { return true };

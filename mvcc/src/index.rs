@@ -161,6 +161,18 @@ impl Index {
         found
     }
 
+    /// Passes the keys from `from` to the end of its leaf to `visit`, deleted ones too. Returns the key to continue from.
+    pub(crate) fn histories(
+        &self,
+        from: &[u8],
+        mut visit: impl FnMut(KeyRef<'_>, &History),
+    ) -> Option<Vec<u8>> {
+        let tree = self.tree.read();
+        let leaf = tree.leaf(from);
+        (leaf.count_below(from)..leaf.len()).for_each(|at| visit(leaf.key(at), leaf.history(at)));
+        tree.leaves_after(from).next().map(|(bound, _)| bound.as_slice().to_vec())
+    }
+
     /// Drops the versions of `keys` that a compaction at `main` removes.
     pub(crate) fn compact<'a>(&self, keys: impl Iterator<Item = &'a [u8]>, main: i64) {
         let mut garbage = Garbage::new();

@@ -8,8 +8,8 @@
 use crate::{
     Error, Result, bump, history::History, index::Index, leaf::Leaf, log::Entry, record, tree::Tree,
 };
-use oxetcd_api::Revision;
-use oxetcd_storage::{Buffer, Table};
+use oxetcd_api::{LeaseId, Revision};
+use oxetcd_storage::{Buffer, Durability, Table};
 use std::ops::ControlFlow;
 
 /// Records of a group: a compromise between order and memory (about 20 MiB).
@@ -25,17 +25,35 @@ struct Loaded {
     entry: Entry,
 }
 
-/// Reads all records. Returns the index, the newest revision seen (1 if there is none), and that of the newest bump marker.
-pub(crate) fn index(buffer: &Buffer) -> Result<(Index, i64, Option<i64>)> {
+/// What the records hold.
+pub(crate) struct Contents {
+    pub(crate) index: Index,
+    /// The newest revision; 1 if there is none.
+    pub(crate) newest: i64,
+    /// The revision of the newest bump marker.
+    pub(crate) bump: Option<i64>,
+    /// The records that name a lease, in order.
+    pub(crate) leases: Vec<(Revision, LeaseId)>,
+}
+
+/// Reads all records, and from a remote engine only their metadata.
+pub(crate) fn contents(buffer: &Buffer) -> Result<Contents> {
     let mut loader = Loader { newest: 1, ..Loader::default() };
-    let mut outcome = Ok(());
-    buffer.scan(Table::Key, &Revision::new(1, 0).to_bytes(), None, &mut |rev_key, record| {
-        outcome = loader.add(rev_key, record);
+    let (first, mut outcome) = (Revision::new(1, 0).to_bytes(), Ok(()));
+    let mut add = |rev_key: &[u8], record: &[u8], len: usize| {
+        outcome = loader.add(rev_key, record, len);
         if outcome.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
-    })?;
+    };
+    if let Some(remote) = buffer.engine().remote() {
+        buffer.commit(Durability::Buffered)?;
+        remote.scan_metadata(&mut add)?;
+    } else {
+        buffer.scan(Table::Key, &first, None, &mut |rev_key, record| add(rev_key, record, record.len()))?;
+    }
     outcome?;
     loader.merge();
-    Ok((Index::new(loader.tree), loader.newest, loader.bump))
+    let Loader { tree, newest, bump, leases, .. } = loader;
+    Ok(Contents { index: Index::new(tree), newest, bump, leases })
 }
 
 #[derive(Default)]
@@ -45,12 +63,14 @@ struct Loader {
     group: Vec<Loaded>,
     newest: i64,
     bump: Option<i64>,
+    leases: Vec<(Revision, LeaseId)>,
     /// Whether a group is in the tree already.
     begun: bool,
 }
 
 impl Loader {
-    fn add(&mut self, rev_key: &[u8], record: &[u8]) -> Result<()> {
+    /// `record` may lack its value; `len` is its length with it.
+    fn add(&mut self, rev_key: &[u8], record: &[u8], _len: usize) -> Result<()> {
         let damaged = || Error::Corrupt(format!("{rev_key:02x?} holds an invalid record"));
         let (revision, tombstone) = Revision::from_bytes(rev_key).ok_or_else(damaged)?;
         let fields = record::fields(record)?;
@@ -79,6 +99,9 @@ impl Loader {
             entry,
         });
         self.arena.extend_from_slice(fields.key);
+        if fields.lease != 0 {
+            self.leases.push((revision, fields.lease));
+        }
         if self.group.len() == GROUP_RECORDS {
             self.merge();
         }

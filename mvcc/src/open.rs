@@ -2,7 +2,7 @@
 
 #[cfg(doc)]
 use crate::Error;
-use crate::{Compaction, Result, Store, index::Walk, load, marks, read, record, shared::Shared, span::Span};
+use crate::{Compaction, Result, Store, index::Walk, load, marks, shared::Shared, span::Span};
 use oxetcd_api::{LeaseId, Revision};
 use oxetcd_storage::Buffer;
 use std::{ops::ControlFlow, sync::Arc};
@@ -19,11 +19,11 @@ impl Store {
     ) -> Result<(Store, Option<Compaction>)> {
         let finished = marks::read(&buffer, marks::FINISHED)?;
         let scheduled = marks::read(&buffer, marks::SCHEDULED)?;
-        let (index, newest, bump) = load::index(&buffer)?;
+        let load::Contents { index, newest, bump, leases } = load::contents(&buffer)?;
         // A compaction may have removed the newest records, if they were tombstones. The revision must not decrease.
         let current = newest.max(finished.unwrap_or(-1)).max(scheduled.unwrap_or(-1));
         let shared = Arc::new(Shared::new(buffer, index, finished.unwrap_or(-1), current, bump));
-        attachments(&shared, leased)?;
+        attachments(&shared, &leases, leased);
         let compacted = shared.pins.compacted();
         let interrupted = scheduled.filter(|scheduled| *scheduled > compacted);
         let compaction = interrupted.map(|revision| {
@@ -34,26 +34,15 @@ impl Store {
     }
 }
 
-/// Reports the live keys that have a lease to `leased`.
-fn attachments(shared: &Shared, leased: &mut dyn FnMut(&[u8], LeaseId)) -> Result<()> {
-    let everything = Span { start: b"", end: None };
-    let mut walk = Walk::new(&shared.index, everything, i64::MAX, false);
-    let mut found: Vec<Revision> = Vec::new();
-    loop {
-        found.clear();
-        let more = walk.next(crate::index::WALK_KEYS, |_, key_version| {
-            if key_version.leased {
-                found.push(key_version.revision);
-            }
-            ControlFlow::Continue(())
-        });
-        read::fetch(&shared.buffer, &found, &mut |_, record| {
-            let fields = record::fields(record)?;
-            leased(fields.key, fields.lease);
-            Ok(())
-        })?;
-        if !more {
-            return Ok(());
+/// Reports the live keys that have a lease to `leased`. `leases` has that of every record, in order.
+fn attachments(shared: &Shared, leases: &[(Revision, LeaseId)], leased: &mut dyn FnMut(&[u8], LeaseId)) {
+    let mut walk = Walk::new(&shared.index, Span { start: b"", end: None }, i64::MAX, false);
+    while walk.next(crate::index::WALK_KEYS, |key, key_version| {
+        if key_version.leased
+            && let Ok(at) = leases.binary_search_by_key(&key_version.revision, |(revision, _)| *revision)
+        {
+            leased(&key.to_vec(), leases[at].1);
         }
-    }
+        ControlFlow::Continue(())
+    }) {}
 }

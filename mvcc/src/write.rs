@@ -72,7 +72,7 @@ impl<'a> WriteTxn<'a> {
         let record =
             record::encode_put(Revision::new(main, i64::from(sub)), created, version, key, value, lease);
         self.record(EventKind::Put, put.key_version.revision, version == 1, record);
-        let old = put.leased_before.map_or(Ok(0), |revision| self.lease_of(revision))?;
+        let old = put.leased_before.map_or(Ok(0), |revision| self.lease_of(key, revision))?;
         if old != lease {
             if old != 0 {
                 self.leases.detach(old, key);
@@ -112,7 +112,7 @@ impl<'a> WriteTxn<'a> {
                 let key = record.key.clone();
                 self.record(EventKind::Delete, revision, false, record);
                 if key_version.leased {
-                    let lease = self.lease_of(key_version.revision)?;
+                    let lease = self.lease_of(&key, key_version.revision)?;
                     self.leases.detach(lease, &key);
                 }
             }
@@ -146,7 +146,11 @@ impl<'a> WriteTxn<'a> {
         self.events.push(Event { kind, key: record.key, revision, created, kv: record.event });
     }
 
-    fn lease_of(&self, revision: Revision) -> Result<LeaseId> {
+    /// The lease of `key`, whose record is at `revision`.
+    fn lease_of(&self, key: &[u8], revision: Revision) -> Result<LeaseId> {
+        if let Some(lease) = self.leases.lease_of(key) {
+            return Ok(lease);
+        }
         read::fetch_one(&self.shared.buffer, revision, |record| Ok(record::fields(record)?.lease))
     }
 }

@@ -211,7 +211,8 @@ impl Buffer {
             return self.engine.scan(table, from, to, visit).map(Some);
         }
         let mut flow = ControlFlow::Continue(());
-        let mut is_mixed = None;
+        // Opening a remote view may always take longer than a commit. Its records are immutable, so a newer one will do.
+        let mut is_mixed = (table == Table::Key && self.engine.remote().is_some()).then_some(false);
         let mut check = || *is_mixed.get_or_insert_with(|| self.layers.read().seals != seals);
         self.engine.scan(table, from, to, &mut |key, value| {
             if check() {

@@ -1,6 +1,6 @@
 //! The `Engine` trait: everything that a member needs from storage.
 
-use crate::{Batch, Result, Table};
+use crate::{Batch, Remote, Result, Table};
 use bytes::Bytes;
 use std::ops::ControlFlow;
 
@@ -94,6 +94,11 @@ pub trait Engine: Send + Sync + 'static {
     /// # Errors
     /// As [`Engine::get`].
     fn checkpoint(&self) -> Result<Box<dyn Checkpoint>>;
+
+    /// `Some` if the engine keeps its records on another machine.
+    fn remote(&self) -> Option<&dyn Remote> {
+        None
+    }
 }
 
 /// All tables at one point in time.

@@ -1,4 +1,4 @@
-//! Engine errors. Each stops the member: working around a failed read or write would let members diverge.
+//! Engine errors. Each stops the member, unless [`Error::is_unavailable`]: working around a failed read or write would let members diverge.
 
 use std::io;
 

@@ -7,6 +7,7 @@
 //! * [`Engine`]: the trait that engines implement. [`Memory`] is always available.
 //! * [`Buffer`]: the open write batch over an engine. Writes are readable at once and reach the engine when the
 //!   caller runs [`Buffer::commit`], so no engine has to be on the latency path of a request.
+//! * [`Remote`]: what an engine adds whose records are on another machine.
 //! * [`fs`], [`DefragBacklog`], [`UnlinkedFile`] and [`copy_ownership`]: helpers for engines with files.
 //! * `contract` (feature `contract`): the tests that every engine must pass. Implement `contract::Subject`, then call
 //!   `engine_contract!(Mine)` for a volatile engine, or `engine_contract!(Mine, durable)` for one with files.
@@ -24,6 +25,7 @@ mod file_lease;
 pub mod fs;
 mod memory;
 mod ownership;
+mod remote;
 mod sorted_map;
 mod table;
 mod unlinked_file;
@@ -39,5 +41,6 @@ pub use factory::EngineFactory;
 pub use file_lease::is_open_for_writing;
 pub use memory::Memory;
 pub use ownership::{Ownership, copy_ownership, copy_tree_ownership, inherit_owner, without_digits};
+pub use remote::{Remote, VisitMetadata, is_retrying, retrying};
 pub use table::Table;
 pub use unlinked_file::UnlinkedFile;

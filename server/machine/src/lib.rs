@@ -19,6 +19,7 @@ mod members;
 pub mod meta;
 mod outcome;
 mod permissions;
+mod prefetch;
 mod roster;
 mod turn;
 mod v2_apply;

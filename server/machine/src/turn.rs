@@ -49,6 +49,10 @@ impl LeaseBinding for Bindings<'_> {
         self.0.contains(id)
     }
 
+    fn lease_of(&self, key: &[u8]) -> Option<LeaseId> {
+        Some(self.0.lease_of(key).unwrap_or(0))
+    }
+
     fn attach(&mut self, id: LeaseId, key: &[u8]) {
         // The store has checked that the lease exists.
         let _ = self.0.attach(id, key);

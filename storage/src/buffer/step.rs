@@ -1,7 +1,7 @@
 //! Steps: groups of writes that reach the engine in one commit.
 
 use super::Buffer;
-use crate::{Error, Result, Table};
+use crate::{Error, Result, Table, remote::Retrying};
 use bytes::Bytes;
 use parking_lot::ReentrantMutexGuard;
 
@@ -13,7 +13,7 @@ impl Buffer {
     /// When this thread has an open step already.
     pub fn begin(&self) -> Step<'_> {
         assert!(!self.step.is_owned_by_current_thread(), "steps do not nest: drop the open step first");
-        Step { buffer: self, _turn: self.step.lock() }
+        Step { buffer: self, _turn: self.step.lock(), _retrying: Retrying::begin() }
     }
 
     /// Guards `work` that waits for the open step to end.
@@ -33,6 +33,7 @@ impl Buffer {
 pub struct Step<'a> {
     buffer: &'a Buffer,
     _turn: ReentrantMutexGuard<'a, ()>,
+    _retrying: Retrying,
 }
 
 impl Step<'_> {

@@ -42,6 +42,11 @@ pub(crate) fn stop(shutdown: &Shutdown, id: u64, error: &dyn Display) {
     }
 }
 
+/// Whether a remote engine could not reach its records.
+pub(crate) fn is_unavailable(error: &StoreError) -> bool {
+    matches!(error, StoreError::Storage(error) if error.is_unavailable())
+}
+
 pub(crate) fn is_store_damage(error: &StoreError) -> bool {
     match error {
         StoreError::Storage(error) => is_engine_damage(error),
@@ -52,6 +57,7 @@ pub(crate) fn is_store_damage(error: &StoreError) -> bool {
 /// Running out of descriptors, memory or reader slots is transient, and clients can cause it.
 pub(crate) fn is_engine_damage(error: &EngineError) -> bool {
     match error {
+        error if error.is_unavailable() => false,
         EngineError::Corrupt(_) => true,
         EngineError::Io(error) => !matches!(
             Errno::from_io_error(error),

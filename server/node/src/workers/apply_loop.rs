@@ -8,11 +8,11 @@ use super::{CommitLoop, CompactLoop, apply_meter::ApplyMeter};
 use crate::{
     FatalError,
     log::{Committed, DecidedChange, Entry, Payload, Snapshot},
-    shared::Shared,
+    shared::{Shared, damage::is_unavailable},
 };
 use crossbeam_channel::Receiver;
 use oxetcd_api::EventBatch;
-use oxetcd_machine::{ApplyError, Effects, Machine, Outcome, Response, meta::Applied};
+use oxetcd_machine::{ApplyError, Effects, Failure, Machine, Outcome, Response, meta::Applied};
 use oxetcd_metrics::Op;
 use oxetcd_mvcc::Compaction;
 use oxetcd_storage::Durability;
@@ -26,6 +26,8 @@ use std::{
 const TURN_LIMIT: usize = 512;
 /// The engine may lag this far behind, in bytes, before applying waits for it.
 const PENDING_LIMIT_BYTES: usize = 256 << 20;
+/// The same for a remote engine, which has a backlog of its own.
+const REMOTE_PENDING_LIMIT_BYTES: usize = 64 << 20;
 /// The log is notified after this many applied entries, so that it can free them.
 const NOTIFY_AFTER: u64 = 256;
 
@@ -61,7 +63,10 @@ impl ApplyLoop {
                 }
             };
             if let Err(error) = done {
-                self.shared.shutdown.fail(error);
+                // A remote engine gives up only when the member stops, and has reported its own failure.
+                if !matches!(&error, FatalError::Machine(Failure::Store(error)) if is_unavailable(error)) {
+                    self.shared.shutdown.fail(error);
+                }
                 break;
             }
         }
@@ -72,10 +77,19 @@ impl ApplyLoop {
         self.shared.admission.called();
         let mut entries = entries.into_iter();
         while entries.len() > 0 {
+            self.prefetch(&entries.as_slice()[..entries.len().min(TURN_LIMIT)])?;
             self.turn(entries.by_ref().take(TURN_LIMIT))?;
             self.throttle()?;
         }
         Ok(())
+    }
+
+    fn prefetch(&self, entries: &[Entry]) -> Result<(), FatalError> {
+        let requests = entries.iter().filter_map(|entry| match &entry.payload {
+            Payload::Data(data) => Some(data.clone()),
+            Payload::Change(_) => None,
+        });
+        Ok(self.shared.machine().prefetch(requests, &|id| self.shared.waiters.has(id))?)
     }
 
     /// Replaces this member's state by a snapshot from the leader.
@@ -212,7 +226,8 @@ impl ApplyLoop {
         let machine = self.shared.machine.load();
         let pending = machine.buffer().pending();
         self.commits.look(pending.ops);
-        if pending.bytes > PENDING_LIMIT_BYTES {
+        let is_remote = machine.buffer().engine().remote().is_some();
+        if pending.bytes > if is_remote { REMOTE_PENDING_LIMIT_BYTES } else { PENDING_LIMIT_BYTES } {
             self.shared.metrics.queues.apply_held_back.inc();
             machine.buffer().commit(Durability::Synced)?;
         }

@@ -86,7 +86,10 @@ impl Worker {
         buffer.commit(Durability::Buffered)?;
         // Hashes, snapshots and compactions commit too.
         let commits = self.shared.metrics.disk.backend_commit.get_sample_count();
-        if std::mem::replace(&mut self.measured_commits, commits) != commits {
+        // A remote engine shrinks later, when the leader deletes the records.
+        if std::mem::replace(&mut self.measured_commits, commits) != commits
+            || buffer.engine().remote().is_some()
+        {
             *self.shared.size.lock() = buffer.size()?;
         }
         // An older etcd replays the log from the newest snapshot, and panics at the entry that set a newer version.

@@ -144,7 +144,8 @@ impl Worker {
         machine.buffer().commit(Durability::Synced)?;
         // This may free enough space to end a NOSPACE alarm.
         shared.measure();
-        if job.removed() > 0 && (was_full || machine.alarms().no_space()) {
+        let is_local = machine.buffer().engine().remote().is_none();
+        if is_local && job.removed() > 0 && (was_full || machine.alarms().no_space()) {
             defrag::if_still_full(shared, &self.data_dir);
         }
         shared.compacted.send_if_modified(|done| {

@@ -1,0 +1,179 @@
+//! The engine's interface.
+
+use crate::{
+    Error, Options, RecordStore,
+    format::Data,
+    local::NAME,
+    open,
+    read::{GROUP_BYTES, Purpose},
+    shared::Shared,
+    view::{AllTables, View},
+    worker,
+};
+use bytes::Bytes;
+use oxetcd_api::Revision;
+use oxetcd_storage::{
+    Batch, Checkpoint, Durability, Engine, Remote, Result, Size, Table, Visit, VisitFound, VisitMetadata,
+    retrying,
+};
+use std::{ops::ControlFlow, sync::Arc, time::Duration};
+
+/// How long closing waits for the last flush.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// An engine over a shared database; see the crate's documentation.
+///
+/// No commit is durable when it returns: the log is, and is replayed from the flushed index after a restart.
+pub struct CachedEngine {
+    shared: Arc<Shared>,
+}
+
+impl CachedEngine {
+    /// Registers as a reader, loads the state as of the flushed index, and starts the background thread. Blocks.
+    ///
+    /// # Errors
+    /// When the database refuses, stays unreachable for ten seconds, or holds an incomplete restore.
+    pub fn open(store: Arc<dyn RecordStore>, options: Options) -> Result<Arc<CachedEngine>, Error> {
+        let shared = Arc::new(open::load(store, options)?);
+        worker::start(shared.clone())?;
+        Ok(Arc::new(CachedEngine { shared }))
+    }
+
+    /// Sets the term in which this member leads. While it does, it flushes, deletes compacted records and old batches
+    /// of the log, and expires readers. Does not block.
+    pub fn set_leader_term(&self, term: Option<u64>) {
+        self.shared.update(|control| {
+            control.is_woken |= std::mem::replace(&mut control.leader_term, term) != term;
+        });
+    }
+
+    /// The registered readers at the last heartbeat, this one included, in order.
+    pub fn readers(&self) -> Vec<u64> {
+        self.shared.control.lock().readers.clone()
+    }
+
+    /// Ends all retries and waits: reads that need the database fail from now on. If it is reachable, flushes as the
+    /// leader, and unregisters; that blocks for two seconds at most. Then closes the store. Dropping does the same.
+    pub fn close(&self) {
+        let shared = &self.shared;
+        shared.update(|control| control.is_closed = true);
+        shared.changed.wait_while_for(
+            &mut shared.control.lock(),
+            |control| !(control.has_worker_ended || control.has_failed || control.is_unreachable),
+            CLOSE_TIMEOUT,
+        );
+        shared.store.close();
+    }
+
+    fn view(&self) -> View {
+        View::new(&self.shared, &self.shared.local.read())
+    }
+
+    fn look_up(
+        &self,
+        keys: &[&[u8]],
+        visit: &mut dyn FnMut(usize, Option<Bytes>) -> ControlFlow<()>,
+    ) -> Result<()> {
+        let mut visit = |at: usize, data: Option<Data>| {
+            let is_tombstone = keys[at].len() > Revision::default().to_bytes().len();
+            visit(at, data.filter(|data| data.tombstone == is_tombstone).map(|data| data.bytes))
+        };
+        let _ = self.shared.read(self.shared.slots(keys), (Purpose::Lookup, GROUP_BYTES), &mut visit)?;
+        Ok(())
+    }
+
+    fn tables(&self) -> Result<Box<dyn Checkpoint>> {
+        self.shared.local.read().tables.checkpoint()
+    }
+}
+
+impl Drop for CachedEngine {
+    fn drop(&mut self) {
+        self.close();
+    }
+}
+
+impl Engine for CachedEngine {
+    fn name(&self) -> &'static str {
+        NAME
+    }
+
+    fn get(&self, table: Table, key: &[u8]) -> Result<Option<Bytes>> {
+        if table != Table::Key {
+            return self.shared.local.read().tables.get(table, key);
+        }
+        let mut found = None;
+        self.look_up(&[key], &mut |_, bytes| {
+            found = bytes;
+            ControlFlow::Break(())
+        })?;
+        Ok(found)
+    }
+
+    fn get_many(&self, table: Table, keys: &[&[u8]], visit: &mut VisitFound<'_>) -> Result<()> {
+        if table == Table::Key {
+            return self.look_up(keys, &mut |at, bytes| visit(at, bytes.as_deref()));
+        }
+        let local = self.shared.local.read();
+        let values = keys.iter().map(|key| local.tables.get(table, key)).collect::<Result<Vec<_>>>()?;
+        drop(local);
+        let _ = values.iter().enumerate().try_for_each(|(at, value)| visit(at, value.as_deref()));
+        Ok(())
+    }
+
+    fn scan(&self, table: Table, from: &[u8], to: Option<&[u8]>, visit: &mut Visit<'_>) -> Result<()> {
+        if table == Table::Key {
+            return self.view().scan(from, to, visit);
+        }
+        self.tables()?.scan(table, from, &mut |key, value| {
+            if to.is_some_and(|to| key >= to) { ControlFlow::Break(()) } else { visit(key, value) }
+        })
+    }
+
+    fn commit(&self, batch: &Batch, _durability: Durability) -> Result<()> {
+        let shared = &self.shared;
+        shared.changed.wait_while(&mut shared.control.lock(), |control| {
+            !control.is_closed && shared.local.read().backlog_bytes() > shared.options.backlog_bytes
+        });
+        shared.local.write().commit(batch)?;
+        shared.repeat(|local| local.trim());
+        shared.update(|control| control.is_woken = true);
+        Ok(())
+    }
+
+    fn size(&self) -> Result<Size> {
+        let bytes = self.shared.local.read().size_bytes()?;
+        Ok(Size { total_bytes: bytes, in_use_bytes: bytes })
+    }
+
+    fn checkpoint(&self) -> Result<Box<dyn Checkpoint>> {
+        let local = self.shared.local.read();
+        Ok(Box::new(AllTables {
+            others: local.tables.checkpoint()?,
+            records: View::new(&self.shared, &local),
+        }))
+    }
+
+    fn remote(&self) -> Option<&dyn Remote> {
+        Some(self)
+    }
+}
+
+impl Remote for CachedEngine {
+    fn scan_metadata(&self, visit: &mut VisitMetadata<'_>) -> Result<()> {
+        // A start can take minutes, and should not begin again for one lost connection.
+        retrying(|| self.view().scan_metadata(visit))
+    }
+
+    fn prefetch(&self, keys: &[&[u8]]) -> Result<()> {
+        // The last group may exceed the budget by as much again.
+        let budget_bytes = self.shared.local.read().cache.probation_share() / 2;
+        let (slots, mut bytes) = (self.shared.slots(keys), 0);
+        let _ =
+            self.shared.read(slots, (Purpose::Prefetch, budget_bytes.min(GROUP_BYTES)), &mut |_, data| {
+                bytes += data.map_or(0, |data| data.weight());
+                if bytes < budget_bytes { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+            })?;
+        Ok(())
+    }
+}

@@ -1,0 +1,189 @@
+//! The leader's work: flushing, deleting what no reader needs, and expiring silent readers.
+//!
+//! Every write can be repeated and is fenced by the term, so nothing here needs to know whether a failed one took effect.
+
+use crate::{Fence, Flush, Progress, Reader, Record, Status, format, shared::Shared};
+use hashbrown::HashMap;
+use oxetcd_api::Revision;
+use oxetcd_datastore::StoreError;
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+/// The most records that one call inserts or deletes.
+pub(crate) const PIECE_RECORDS: usize = 4096;
+/// A piece of records is closed at this size. A backlog of this size is flushed before the interval has passed.
+pub(crate) const PIECE_BYTES: usize = 4 << 20;
+
+/// The result of a piece of work; the greatest of several decides.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Outcome {
+    Idle,
+    Busy,
+    /// There is a newer leader, or a new reader.
+    Rejected,
+}
+
+/// The deletion of one compaction's records.
+struct Deletion {
+    compaction: i64,
+    /// In order. Whatever part is deleted, each key then has lost its oldest versions and has no gaps.
+    records: Vec<Revision>,
+    done: usize,
+}
+
+/// The state of one term.
+pub(crate) struct Leader {
+    shared: Arc<Shared>,
+    fence: Fence,
+    flush: Option<Flush>,
+    /// All records before this one are inserted.
+    next_record: Revision,
+    /// What was inserted since the last heartbeat or flush.
+    inserted_bytes: u64,
+    deletion: Option<Deletion>,
+    log_deleted: u64,
+    /// Each reader as last seen, and for how long it has been seen so.
+    silences: HashMap<u64, (Reader, Duration)>,
+    observed_at: Instant,
+}
+
+impl Leader {
+    pub(crate) fn new(shared: Arc<Shared>, term: u64) -> Self {
+        Leader {
+            shared,
+            fence: Fence { term, restore: 0 },
+            flush: None,
+            next_record: Revision::default(),
+            inserted_bytes: 0,
+            deletion: None,
+            log_deleted: 0,
+            silences: HashMap::new(),
+            observed_at: Instant::now(),
+        }
+    }
+
+    pub(crate) fn term(&self) -> u64 {
+        self.fence.term
+    }
+
+    /// Does a piece of each kind of work. `is_new`: `status` has just been read.
+    pub(crate) fn step(&mut self, status: &Status, is_new: bool) -> Result<Outcome, StoreError> {
+        let mut outcome = Outcome::Idle;
+        if is_new {
+            self.inserted_bytes = 0;
+            outcome = self.expire(&status.readers)?.max(self.delete_log(status)?);
+        }
+        // Deleting goes first, because it may free a full disk, and twice, so that it outpaces inserting.
+        for _ in 0..2 {
+            outcome = outcome.max(self.delete_records(&status.readers)?);
+        }
+        Ok(outcome.max(self.flush(is_new)?))
+    }
+
+    /// Inserts the next piece of records, or after the last one stores the state.
+    pub(crate) fn flush(&mut self, is_due: bool) -> Result<Outcome, StoreError> {
+        let shared = &self.shared;
+        let local = shared.local.read();
+        let is_large = local.backlog_bytes() >= PIECE_BYTES.min(shared.options.backlog_bytes / 2);
+        if self.flush.is_none() && (is_due || is_large) {
+            self.flush = local.to_flush();
+        }
+        let Some(flush) = &self.flush else { return Ok(Outcome::Idle) };
+        let (from, mut bytes) = (self.next_record.max(Revision::new(local.flushed.revision + 1, 0)), 0);
+        let piece = local.recent(from).take(PIECE_RECORDS).take_while(|(revision, data)| {
+            let fits = bytes < PIECE_BYTES;
+            bytes += data.bytes.len();
+            fits && revision.main <= flush.revision
+        });
+        let piece: Vec<_> = piece.map(|(revision, data)| (revision, data.clone())).collect();
+        let known = local.flushed;
+        drop(local);
+        let records: Vec<Record> =
+            piece.into_iter().map(|(revision, data)| data.into_record(revision)).collect();
+        if let Some(last) = records.last() {
+            if !shared.store.insert(self.fence, &records)? {
+                return Ok(Outcome::Rejected);
+            }
+            self.next_record = format::successor(last.revision);
+            self.inserted_bytes += records.iter().map(|record| record.data.len() as u64).sum::<u64>();
+        } else {
+            if !shared.store.flush(self.fence, flush)? {
+                return Ok(Outcome::Rejected);
+            }
+            shared.advance(Progress {
+                index: flush.index.max(known.index),
+                revision: flush.revision.max(known.revision),
+                // An estimate, until the next heartbeat.
+                record_bytes: known.record_bytes + std::mem::take(&mut self.inserted_bytes),
+                ..known
+            });
+            self.flush = None;
+        }
+        Ok(Outcome::Busy)
+    }
+
+    fn delete_records(&mut self, readers: &[Reader]) -> Result<Outcome, StoreError> {
+        let shared = &self.shared;
+        let local = shared.local.read();
+        let (known, oldest) = (local.flushed, local.removed.oldest().cloned());
+        drop(local);
+        let Some(oldest) = oldest.filter(|oldest| {
+            oldest.index <= known.index && readers.iter().all(|reader| reader.compacted >= oldest.revision)
+        }) else {
+            return Ok(Outcome::Idle);
+        };
+        self.deletion.take_if(|deletion| deletion.compaction != oldest.revision);
+        let deletion = self.deletion.get_or_insert_with(|| {
+            let mut records = oldest.records.to_vec();
+            records.sort_unstable();
+            Deletion { compaction: oldest.revision, records, done: 0 }
+        });
+        let rest = &deletion.records[deletion.done..];
+        let piece = &rest[..rest.len().min(PIECE_RECORDS)];
+        if !shared.store.delete_records(self.fence, deletion.compaction, piece)? {
+            return Ok(Outcome::Rejected);
+        }
+        deletion.done += piece.len();
+        if piece.is_empty() {
+            self.deletion = None;
+            shared.advance(Progress { compacted: oldest.revision, ..known });
+        }
+        Ok(Outcome::Busy)
+    }
+
+    fn delete_log(&mut self, status: &Status) -> Result<Outcome, StoreError> {
+        // A member that registers later starts from this flushed index or a newer one.
+        let through =
+            status.readers.iter().map(|reader| reader.applied).fold(status.progress.index, u64::min);
+        if through > self.log_deleted {
+            if !self.shared.store.delete_log(self.fence, through)? {
+                return Ok(Outcome::Rejected);
+            }
+            self.log_deleted = through;
+        }
+        Ok(Outcome::Idle)
+    }
+
+    fn expire(&mut self, readers: &[Reader]) -> Result<Outcome, StoreError> {
+        let options = &self.shared.options;
+        // A longer gap was an outage, or a pause of this process. Neither counts against the others.
+        let gap = std::mem::replace(&mut self.observed_at, Instant::now()).elapsed();
+        let gap = gap.min(2 * options.heartbeat_interval());
+        let silence = |reader: &Reader| match self.silences.get(&reader.id) {
+            Some((seen, silence)) if seen == reader => (reader.id, (*reader, *silence + gap)),
+            _ => (reader.id, (*reader, Duration::ZERO)),
+        };
+        self.silences = readers.iter().map(silence).collect();
+        for (reader, silence) in self.silences.values() {
+            if *silence >= options.reader_timeout {
+                if !self.shared.store.expire(self.fence, *reader)? {
+                    return Ok(Outcome::Rejected);
+                }
+                tracing::warn!(reader = format!("{:x}", reader.id), ?silence, "expired a silent member");
+            }
+        }
+        Ok(Outcome::Idle)
+    }
+}

@@ -1,0 +1,233 @@
+//! What a member holds in memory, and how it relates to the database. No I/O.
+
+use crate::{
+    Flush, Progress,
+    cache::Cache,
+    format::{self, APPLIED_INDEX, Data, FINISHED_COMPACTION},
+    removed::Removed,
+};
+use bytes::Bytes;
+use hashbrown::HashMap;
+use oxetcd_api::Revision;
+use oxetcd_storage::{Batch, Durability, Engine, Error, Memory, Op, Result, Table};
+use std::collections::VecDeque;
+
+/// The engine's name.
+pub(crate) const NAME: &str = "datastore";
+/// What an unflushed change of a small table costs besides its key and value.
+const CHANGE_OVERHEAD_BYTES: usize = 128;
+
+/// One of the newest records.
+struct Recent {
+    revision: Revision,
+    data: Data,
+    /// Whether the database has deleted it; its bytes are then empty.
+    is_deleted: bool,
+}
+
+/// An unflushed change of a small table.
+struct Change {
+    value: Option<Bytes>,
+    /// A flush of this index or a later one includes it.
+    index: u64,
+}
+
+/// Invariant: the database has every record up to `stored_main` that a view needs, and `recent` every later one.
+/// `stored_main` is at most `flushed.revision` and `newest_main`.
+pub(crate) struct Local {
+    /// All tables but that of the records.
+    pub(crate) tables: Memory,
+    changes: HashMap<(Table, Bytes), Change>,
+    change_bytes: usize,
+    recent: VecDeque<Recent>,
+    recent_bytes: usize,
+    recent_capacity_bytes: usize,
+    /// The weight of the records above `flushed.revision`.
+    unflushed_bytes: usize,
+    pub(crate) cache: Cache,
+    pub(crate) removed: Removed,
+    /// The number of commits.
+    pub(crate) commits: u64,
+    /// The applied index of the last commit.
+    pub(crate) index: u64,
+    pub(crate) newest_main: i64,
+    pub(crate) stored_main: i64,
+    /// The last compaction that this member has finished.
+    pub(crate) compacted: i64,
+    /// What the database is known to have durably. It may be ahead of this member.
+    pub(crate) flushed: Progress,
+}
+
+impl Local {
+    /// The state of a member at `flushed`.
+    pub(crate) fn new(tables: Memory, flushed: Progress, cache_bytes: usize) -> Self {
+        let recent_capacity_bytes = cache_bytes / 4;
+        Local {
+            tables,
+            changes: HashMap::new(),
+            change_bytes: 0,
+            recent: VecDeque::new(),
+            recent_bytes: 0,
+            recent_capacity_bytes,
+            unflushed_bytes: 0,
+            cache: Cache::new(cache_bytes - recent_capacity_bytes),
+            removed: Removed::default(),
+            commits: 0,
+            index: flushed.index,
+            newest_main: flushed.revision,
+            stored_main: flushed.revision,
+            compacted: flushed.compacted,
+            flushed,
+        }
+    }
+
+    /// The memory that only a flush can free.
+    pub(crate) fn backlog_bytes(&self) -> usize {
+        self.unflushed_bytes + self.change_bytes
+    }
+
+    /// Applies all of `batch`, or nothing.
+    pub(crate) fn commit(&mut self, batch: &Batch) -> Result<()> {
+        let (mut tables, mut records) = (Vec::new(), Vec::with_capacity(batch.ops().len()));
+        let (mut index, mut compacted) = (self.index, self.compacted);
+        let mut last = Revision::new(self.newest_main, i64::MAX);
+        for op in batch.ops() {
+            match (op.table, &op.key[..], &op.value) {
+                (Table::Key, key, value) => {
+                    let (revision, tombstone) = format::parse_key(key)?;
+                    if value.is_some() && std::mem::replace(&mut last, revision) >= revision {
+                        let message = format!("the record of revision {} is out of order", revision.main);
+                        return Err(Error::Engine { engine: NAME, message });
+                    }
+                    records.push((revision, value.clone().map(|bytes| Data { tombstone, bytes })));
+                    continue;
+                }
+                (Table::Meta, APPLIED_INDEX, Some(value)) => index = format::parse_index(value),
+                (Table::Meta, FINISHED_COMPACTION, Some(value)) => compacted = format::parse_mark(value)?,
+                _ => {}
+            }
+            tables.push(op.clone());
+        }
+        let tables = Batch::from_iter(tables);
+        self.tables.commit(&tables, Durability::Buffered)?;
+        // A change that no entry made is flushed with the next entry.
+        let flushed_with = index.max(self.index + 1);
+        tables.ops().iter().for_each(|op| self.note_change(op, flushed_with));
+        self.commits += 1;
+        for (revision, data) in records {
+            match data {
+                Some(data) => self.push(revision, data),
+                None => self.removed.add(revision, self.commits),
+            }
+        }
+        if compacted > self.compacted {
+            self.removed.finish(compacted, index);
+        }
+        (self.index, self.compacted, self.newest_main) = (index, compacted.max(self.compacted), last.main);
+        Ok(())
+    }
+
+    fn note_change(&mut self, op: &Op, index: u64) {
+        // That mark is each member's own. The database has `Progress::compacted` instead.
+        if index <= self.flushed.index || (op.table, &op.key[..]) == (Table::Meta, FINISHED_COMPACTION) {
+            return;
+        }
+        let change = Change { value: op.value.clone(), index };
+        self.change_bytes += weight(&op.key, &change);
+        if let Some(old) = self.changes.insert((op.table, op.key.clone()), change) {
+            self.change_bytes -= weight(&op.key, &old);
+        }
+    }
+
+    fn push(&mut self, revision: Revision, data: Data) {
+        self.recent_bytes += data.weight();
+        if revision.main > self.flushed.revision {
+            self.unflushed_bytes += data.weight();
+        }
+        self.recent.push_back(Recent { revision, data, is_deleted: false });
+    }
+
+    fn position(&self, from: Revision) -> usize {
+        self.recent.partition_point(|recent| recent.revision < from)
+    }
+
+    /// The newest records from `from` on, in order.
+    pub(crate) fn recent(&self, from: Revision) -> impl Iterator<Item = (Revision, &Data)> {
+        let present = self.recent.range(self.position(from)..).filter(|recent| !recent.is_deleted);
+        present.map(|recent| (recent.revision, &recent.data))
+    }
+
+    /// The record, if it is in memory. It may have been removed.
+    pub(crate) fn get(&self, revision: Revision, is_use: bool) -> Option<&Data> {
+        if self.recent.front().is_none_or(|first| revision < first.revision) {
+            return self.cache.get(revision, is_use);
+        }
+        let recent = self.recent.get(self.position(revision))?;
+        (recent.revision == revision && !recent.is_deleted).then_some(&recent.data)
+    }
+
+    /// What takes the database from any index since `flushed.index` to this member's; `None` if it is not behind.
+    pub(crate) fn to_flush(&self) -> Option<Flush> {
+        let op = |((table, key), change): (&(Table, Bytes), &Change)| Op {
+            table: *table,
+            key: key.clone(),
+            value: change.value.clone(),
+        };
+        (self.index > self.flushed.index).then(|| Flush {
+            index: self.index,
+            revision: self.newest_main,
+            changes: self.changes.iter().map(op).collect(),
+        })
+    }
+
+    /// Notes that the database has reached `progress`.
+    pub(crate) fn advance(&mut self, progress: Progress) {
+        let first = Revision::new(self.flushed.revision + 1, 0);
+        let flushed = self.recent(first).take_while(|(revision, _)| revision.main <= progress.revision);
+        self.unflushed_bytes -= flushed.map(|(_, data)| data.weight()).sum::<usize>();
+        self.changes.retain(|(_, key), change| {
+            let is_flushed = change.index <= progress.index;
+            if is_flushed {
+                self.change_bytes -= weight(key, change);
+            }
+            !is_flushed
+        });
+        self.flushed = progress;
+    }
+
+    /// Moves the oldest recent record to the cache, if it is flushed and there are too many. Returns whether it did.
+    pub(crate) fn trim(&mut self) -> bool {
+        let is_flushed =
+            self.recent.front().is_some_and(|first| first.revision.main <= self.flushed.revision);
+        if !is_flushed || self.recent_bytes <= self.recent_capacity_bytes {
+            return false;
+        }
+        let Some(Recent { revision, data, is_deleted }) = self.recent.pop_front() else { return false };
+        self.recent_bytes -= data.weight();
+        self.stored_main = revision.main;
+        if !is_deleted {
+            self.cache.insert(revision, data, true);
+        }
+        true
+    }
+
+    /// Drops all that is held for a record that the database has deleted.
+    pub(crate) fn forget(&mut self, revision: Revision) {
+        self.removed.forget(revision);
+        self.cache.remove(revision);
+        let at = self.position(revision);
+        if let Some(recent) = self.recent.get_mut(at).filter(|recent| recent.revision == revision) {
+            self.recent_bytes -= std::mem::take(&mut recent.data.bytes).len();
+            recent.is_deleted = true;
+        }
+    }
+
+    /// The bytes of all records and small tables.
+    pub(crate) fn size_bytes(&self) -> Result<u64> {
+        Ok(self.flushed.record_bytes + self.unflushed_bytes as u64 + self.tables.size()?.in_use_bytes)
+    }
+}
+
+fn weight(key: &[u8], change: &Change) -> usize {
+    key.len() + change.value.as_ref().map_or(0, Bytes::len) + CHANGE_OVERHEAD_BYTES
+}

@@ -1,0 +1,62 @@
+//! The records that this member has compacted, and that the database may still have.
+
+use oxetcd_api::Revision;
+use std::{
+    collections::{BTreeMap, VecDeque},
+    sync::Arc,
+};
+
+/// A compaction that this member has finished.
+#[derive(Clone)]
+pub(crate) struct Compaction {
+    pub(crate) revision: i64,
+    /// An index at which it was scheduled. Until that is flushed, a starting member needs its records.
+    pub(crate) index: u64,
+    /// What it removed, in no order.
+    pub(crate) records: Arc<Vec<Revision>>,
+}
+
+#[derive(Default)]
+pub(crate) struct Removed {
+    /// The number of the commit that removed each record.
+    commits: BTreeMap<Revision, u64>,
+    /// What the running compaction has removed.
+    open: Vec<Revision>,
+    finished: VecDeque<Compaction>,
+    /// Changes when records are forgotten. A list that was read before may still name them.
+    pub(crate) generation: u64,
+}
+
+impl Removed {
+    pub(crate) fn add(&mut self, revision: Revision, commit: u64) {
+        self.commits.entry(revision).or_insert_with(|| {
+            self.open.push(revision);
+            commit
+        });
+    }
+
+    /// Whether the commit with this number, or an earlier one, removed the record.
+    pub(crate) fn hides(&self, revision: Revision, commit: u64) -> bool {
+        self.commits.get(&revision).is_some_and(|removed| *removed <= commit)
+    }
+
+    pub(crate) fn finish(&mut self, revision: i64, index: u64) {
+        let records = Arc::new(std::mem::take(&mut self.open));
+        self.finished.push_back(Compaction { revision, index, records });
+    }
+
+    pub(crate) fn oldest(&self) -> Option<&Compaction> {
+        self.finished.front()
+    }
+
+    /// Takes the oldest compaction, if it is at most `compacted`. Its records are hidden until they are forgotten.
+    pub(crate) fn take_deleted(&mut self, compacted: i64) -> Option<Compaction> {
+        self.oldest().filter(|oldest| oldest.revision <= compacted)?;
+        self.finished.pop_front()
+    }
+
+    pub(crate) fn forget(&mut self, revision: Revision) {
+        self.commits.remove(&revision);
+        self.generation += 1;
+    }
+}

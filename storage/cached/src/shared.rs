@@ -1,0 +1,109 @@
+//! The state that an engine shares with its views and its background thread.
+
+use crate::{Error, Options, Progress, Reader, RecordStore, Status, local::Local};
+use parking_lot::{Condvar, Mutex, RwLock, RwLockWriteGuard};
+use std::{collections::BTreeMap, sync::Arc};
+
+/// Records moved or dropped per hold of the lock.
+const LOCKED_RECORDS: usize = 256;
+
+/// Lock order: `control`, `local`, `holds`.
+pub(crate) struct Shared {
+    pub(crate) store: Arc<dyn RecordStore>,
+    pub(crate) options: Options,
+    pub(crate) session: u64,
+    pub(crate) local: RwLock<Local>,
+    /// The number of open views, by the compaction that was the last finished one when they were taken.
+    pub(crate) holds: Mutex<BTreeMap<i64, usize>>,
+    pub(crate) control: Mutex<Control>,
+    /// Signals changes of `control`, and of the backlog.
+    pub(crate) changed: Condvar,
+}
+
+#[derive(Default)]
+pub(crate) struct Control {
+    pub(crate) leader_term: Option<u64>,
+    /// The ids of the readers at the last heartbeat.
+    pub(crate) readers: Vec<u64>,
+    /// Whether the background thread may have work.
+    pub(crate) is_woken: bool,
+    /// Whether the last heartbeat could not reach the database.
+    pub(crate) is_unreachable: bool,
+    pub(crate) is_closed: bool,
+    pub(crate) has_failed: bool,
+    pub(crate) has_worker_ended: bool,
+}
+
+impl Shared {
+    pub(crate) fn update(&self, change: impl FnOnce(&mut Control)) {
+        change(&mut self.control.lock());
+        self.changed.notify_all();
+    }
+
+    /// Closes the engine and reports `error`, unless it is closed already.
+    pub(crate) fn fail(&self, error: Error) {
+        let mut control = self.control.lock();
+        if !control.is_closed && !std::mem::replace(&mut control.has_failed, true) {
+            drop(control);
+            // First, so that the member learns the cause before the errors that follow from it.
+            (self.options.on_fatal)(error);
+            self.update(|control| control.is_closed = true);
+        }
+    }
+
+    /// What this member still needs.
+    pub(crate) fn reader(&self, beat: u64) -> Reader {
+        let local = self.local.read();
+        let compacted = self.holds.lock().first_key_value().map_or(local.compacted, |(oldest, _)| *oldest);
+        Reader { id: self.options.reader, session: self.session, beat, applied: local.index, compacted }
+    }
+
+    /// Compares the session that the database has for this reader with ours.
+    pub(crate) fn check_session(&self, session: Option<u64>) -> Result<(), Error> {
+        match session {
+            Some(session) if session == self.session => Ok(()),
+            Some(_) => Err(Error::Replaced),
+            None => Err(Error::Expired),
+        }
+    }
+
+    /// Takes in the response to a heartbeat.
+    pub(crate) fn accept(&self, Status { progress, readers }: &Status) -> Result<(), Error> {
+        let known = self.local.read().flushed;
+        if progress.index < known.index
+            || progress.revision < known.revision
+            || progress.compacted < known.compacted
+        {
+            return Err(Error::WentBack { known: known.index, found: progress.index });
+        }
+        let own = readers.iter().find(|reader| reader.id == self.options.reader);
+        self.check_session(own.map(|reader| reader.session))?;
+        let mut ids: Vec<u64> = readers.iter().map(|reader| reader.id).collect();
+        ids.sort_unstable();
+        self.control.lock().readers = ids;
+        self.advance(*progress);
+        Ok(())
+    }
+
+    /// Frees what the database has taken over or deleted by `progress`, and lets waiting commits go on.
+    pub(crate) fn advance(&self, progress: Progress) {
+        self.local.write().advance(progress);
+        self.repeat(|local| local.trim());
+        self.update(|_| {});
+        loop {
+            let Some(compaction) = self.local.write().removed.take_deleted(progress.compacted) else {
+                return;
+            };
+            let mut records = compaction.records.iter();
+            self.repeat(|local| records.next().map(|revision| local.forget(*revision)).is_some());
+        }
+    }
+
+    /// Repeats `step` while it returns `true`, and lets readers in between.
+    pub(crate) fn repeat(&self, mut step: impl FnMut(&mut Local) -> bool) {
+        let mut local = self.local.write();
+        while (0..LOCKED_RECORDS).all(|_| step(&mut local)) {
+            RwLockWriteGuard::bump(&mut local);
+        }
+    }
+}

@@ -1,0 +1,197 @@
+//! A consistent view of the records: those of the database up to some revision, then the newest ones from memory.
+
+use crate::{
+    Listed,
+    format::{self, Data},
+    local::Local,
+    read::{Purpose, Slot},
+    shared::Shared,
+};
+use oxetcd_api::Revision;
+use oxetcd_storage::{Checkpoint, Error, Result, Table, Visit, VisitMetadata};
+use std::{ops::ControlFlow, sync::Arc};
+
+/// Records per page of a scan with values, and of one without.
+const PAGE_RECORDS: usize = 1024;
+const METADATA_PAGE_RECORDS: usize = 4096;
+/// Bytes that a scan fetches ahead of its visitor.
+const READ_AHEAD_BYTES: usize = 1 << 20;
+
+/// Gets a record, possibly without its value, and its whole length.
+type VisitRecord<'a> = dyn FnMut(Revision, &Data, usize) -> ControlFlow<()> + 'a;
+
+/// The records as of one commit. While it exists, the database deletes none of them.
+pub(crate) struct View {
+    shared: Arc<Shared>,
+    commit: u64,
+    newest_main: i64,
+    compacted: i64,
+}
+
+/// The position of a scan.
+struct Cursor {
+    next: Revision,
+    last_main: i64,
+    /// How many main revisions the next list spans. Each shard returns up to a whole page, so it is kept narrow.
+    window: i64,
+    with_values: bool,
+}
+
+impl View {
+    pub(crate) fn new(shared: &Arc<Shared>, local: &Local) -> Self {
+        *shared.holds.lock().entry(local.compacted).or_default() += 1;
+        let Local { commits: commit, newest_main, compacted, .. } = *local;
+        View { shared: shared.clone(), commit, newest_main, compacted }
+    }
+
+    /// As [`Engine::scan`](oxetcd_storage::Engine::scan).
+    pub(crate) fn scan(&self, from: &[u8], to: Option<&[u8]>, visit: &mut Visit<'_>) -> Result<()> {
+        let next = format::parse_key(from).map_or(Revision::new(main_of(from), 0), |(revision, _)| revision);
+        let last_main = to.map_or(i64::MAX, |to| match format::parse_key(to) {
+            Ok((Revision { main, sub: 0 }, false)) => main - 1,
+            _ => main_of(to),
+        });
+        self.run(next, last_main, true, &mut |key, record, _| match to {
+            Some(to) if key >= to => ControlFlow::Break(()),
+            _ if key < from => ControlFlow::Continue(()),
+            _ => visit(key, record),
+        })
+    }
+
+    /// As [`Remote::scan_metadata`](oxetcd_storage::Remote::scan_metadata). A record in memory comes with its value.
+    pub(crate) fn scan_metadata(&self, visit: &mut VisitMetadata<'_>) -> Result<()> {
+        self.run(Revision::default(), i64::MAX, false, visit)
+    }
+
+    fn run(
+        &self,
+        next: Revision,
+        last_main: i64,
+        with_values: bool,
+        visit: &mut VisitMetadata<'_>,
+    ) -> Result<()> {
+        let last_main = last_main.min(self.newest_main);
+        let mut cursor = Cursor { next, last_main, window: PAGE_RECORDS as i64, with_values };
+        let mut visit = |revision: Revision, data: &Data, len| {
+            let key = revision.to_tombstone_bytes();
+            visit(&key[..key.len() - usize::from(!data.tombstone)], &data.bytes, len)
+        };
+        while cursor.next.main <= last_main && self.page(&mut cursor, &mut visit)?.is_continue() {}
+        Ok(())
+    }
+
+    fn page(&self, cursor: &mut Cursor, visit: &mut VisitRecord<'_>) -> Result<ControlFlow<()>> {
+        let local = self.shared.local.read();
+        if cursor.next.main <= local.stored_main {
+            let (stored_main, generation) = (local.stored_main, local.removed.generation);
+            drop(local);
+            return self.stored_page(cursor, stored_main, generation, visit);
+        }
+        let (mut page, mut last) = (Vec::new(), None);
+        let in_range =
+            local.recent(cursor.next).take_while(|(revision, _)| revision.main <= cursor.last_main);
+        for (revision, data) in in_range.take(PAGE_RECORDS / 4) {
+            last = Some(revision);
+            if !local.removed.hides(revision, self.commit) {
+                page.push((revision, data.clone()));
+            }
+        }
+        drop(local);
+        let Some(last) = last else { return Ok(ControlFlow::Break(())) };
+        cursor.next = format::successor(last);
+        Ok(page.iter().try_for_each(|(revision, data)| visit(*revision, data, data.bytes.len())))
+    }
+
+    fn stored_page(
+        &self,
+        cursor: &mut Cursor,
+        stored_main: i64,
+        generation: u64,
+        visit: &mut VisitRecord<'_>,
+    ) -> Result<ControlFlow<()>> {
+        let (shared, from) = (&self.shared, cursor.next);
+        let limit = if cursor.with_values { PAGE_RECORDS } else { METADATA_PAGE_RECORDS };
+        let last_main = from.main.saturating_add(cursor.window - 1).min(cursor.last_main).min(stored_main);
+        let mut listed = shared.call(|store| store.list(from, last_main, limit))?;
+        shared.check_registered()?;
+        let local = shared.local.read();
+        if local.removed.generation != generation {
+            return Ok(ControlFlow::Continue(()));
+        }
+        cursor.advance(&listed, last_main, limit);
+        listed.retain(|record| !local.removed.hides(record.revision, self.commit));
+        let slot = |record: &Listed| match local.get(record.revision, false) {
+            Some(data) => Slot::Found(data.clone()),
+            None if cursor.with_values && record.len > record.meta.len() => {
+                Slot::Wanted(record.revision, Some(record.len))
+            }
+            None => Slot::Found(Data { tombstone: record.tombstone, bytes: record.meta.clone() }),
+        };
+        let slots = listed.iter().map(slot).collect();
+        drop(local);
+        let mut missing = None;
+        let flow = shared.read(slots, (Purpose::Scan, READ_AHEAD_BYTES), &mut |at, data| match data {
+            Some(data) => visit(listed[at].revision, &data, listed[at].len),
+            None => {
+                missing = Some(listed[at].revision);
+                ControlFlow::Break(())
+            }
+        })?;
+        missing.map_or(Ok(flow), |Revision { main, sub }| {
+            Err(Error::Corrupt(format!(
+                "the record of revision {main}.{sub} was deleted while it was needed"
+            )))
+        })
+    }
+}
+
+impl Cursor {
+    /// Moves past a list that was read up to `last_main`, and fits the window to the density of the records.
+    fn advance(&mut self, listed: &[Listed], last_main: i64, limit: usize) {
+        match listed.last() {
+            Some(last) if listed.len() >= limit => {
+                self.window = last.revision.main - self.next.main + 1;
+                self.next = format::successor(last.revision);
+            }
+            _ => {
+                let factor = (limit / (listed.len() + 1)).clamp(1, 16);
+                self.window = self.window.saturating_mul(factor as i64);
+                self.next = Revision::new(last_main + 1, 0);
+            }
+        }
+    }
+}
+
+/// The main revision in which any byte string falls as a bound.
+fn main_of(bound: &[u8]) -> i64 {
+    let mut main = [0; 8];
+    main.iter_mut().zip(bound).for_each(|(to, from)| *to = *from);
+    i64::try_from(u64::from_be_bytes(main)).unwrap_or(i64::MAX)
+}
+
+impl Drop for View {
+    fn drop(&mut self) {
+        let mut holds = self.shared.holds.lock();
+        if let Some(count) = holds.get_mut(&self.compacted) {
+            *count -= 1;
+            if *count == 0 {
+                holds.remove(&self.compacted);
+            }
+        }
+    }
+}
+
+/// A view of the records, and of the other tables at the same commit.
+pub(crate) struct AllTables {
+    pub(crate) records: View,
+    pub(crate) others: Box<dyn Checkpoint>,
+}
+
+impl Checkpoint for AllTables {
+    fn scan(&self, table: Table, from: &[u8], visit: &mut Visit<'_>) -> Result<()> {
+        match table {
+            Table::Key => self.records.scan(from, None, visit),
+            _ => self.others.scan(table, from, visit),
+        }
+    }
+}

@@ -1,0 +1,127 @@
+//! The background thread: heartbeats, and between them the leader's work in bounded pieces.
+
+use crate::{
+    Error, Status,
+    leader::{Leader, Outcome},
+    shared::Shared,
+};
+use oxetcd_datastore::{Severity, StoreError};
+use std::{
+    panic::{AssertUnwindSafe, catch_unwind},
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+/// The time between heartbeats while this member waits to hear of a flush, or has a finished compaction to report.
+const URGENT_INTERVAL: Duration = Duration::from_millis(20);
+
+struct Worker {
+    shared: Arc<Shared>,
+    /// The response to the last heartbeat. A rejected write clears it, which pauses the leader's work.
+    status: Option<Status>,
+    leader: Option<Leader>,
+    beat: u64,
+    beat_at: Instant,
+    reported_compaction: i64,
+    is_failing: bool,
+}
+
+pub(crate) fn start(shared: Arc<Shared>) -> Result<(), Error> {
+    let run = move || {
+        let reported_compaction = shared.reader(0).compacted;
+        let mut worker = Worker {
+            shared: shared.clone(),
+            status: None,
+            leader: None,
+            beat: 1,
+            beat_at: Instant::now(),
+            reported_compaction,
+            is_failing: false,
+        };
+        if let Err(error) = catch_unwind(AssertUnwindSafe(|| worker.run())).unwrap_or(Err(Error::Panicked)) {
+            shared.fail(error);
+        }
+        shared.update(|control| control.has_worker_ended = true);
+    };
+    std::thread::Builder::new().name("flush".into()).spawn(run).map(drop).map_err(Error::Spawn)
+}
+
+impl Worker {
+    fn run(&mut self) -> Result<(), Error> {
+        let shared = self.shared.clone();
+        loop {
+            let mut control = shared.control.lock();
+            control.is_woken = false;
+            let (term, is_closed, has_failed) = (control.leader_term, control.is_closed, control.has_failed);
+            drop(control);
+            if term != self.leader.as_ref().map(Leader::term) {
+                self.leader = term.map(|term| Leader::new(shared.clone(), term));
+            }
+            if is_closed {
+                return if has_failed { Ok(()) } else { self.finish() };
+            }
+            let (pause, is_failing) = match self.step() {
+                Ok(Outcome::Busy) => (Duration::ZERO, false),
+                Ok(Outcome::Idle | Outcome::Rejected) => (self.until_heartbeat(), false),
+                Err(Error::Store(error)) if error.severity != Severity::Fatal => {
+                    if !self.is_failing {
+                        tracing::warn!(%error, "a call to the database failed; retrying");
+                    }
+                    (shared.options.retry_interval(), true)
+                }
+                Err(error) => return Err(error),
+            };
+            self.is_failing = is_failing;
+            shared.changed.wait_while_for(
+                &mut shared.control.lock(),
+                |control| !control.is_closed && (is_failing || !control.is_woken),
+                pause,
+            );
+        }
+    }
+
+    fn until_heartbeat(&self) -> Duration {
+        let shared = &self.shared;
+        let is_urgent = shared.reader(0).compacted > self.reported_compaction
+            || shared.local.read().backlog_bytes() > shared.options.backlog_bytes / 2;
+        let interval = shared.options.heartbeat_interval();
+        if is_urgent { interval.min(URGENT_INTERVAL) } else { interval }
+            .saturating_sub(self.beat_at.elapsed())
+    }
+
+    fn step(&mut self) -> Result<Outcome, Error> {
+        let is_new = self.until_heartbeat().is_zero();
+        if is_new {
+            self.heartbeat()?;
+        }
+        let (Some(leader), Some(status)) = (&mut self.leader, &self.status) else { return Ok(Outcome::Idle) };
+        let outcome = leader.step(status, is_new)?;
+        if outcome == Outcome::Rejected {
+            self.status = None;
+        }
+        Ok(outcome)
+    }
+
+    fn heartbeat(&mut self) -> Result<(), Error> {
+        self.beat += 1;
+        let reader = self.shared.reader(self.beat);
+        let status = self.shared.store.heartbeat(reader);
+        let is_transient = |error: &StoreError| error.severity == Severity::Transient;
+        // One lost connection is no outage.
+        let is_unreachable = self.is_failing && status.as_ref().is_err_and(is_transient);
+        self.shared.update(|control| control.is_unreachable = is_unreachable);
+        let status = status?;
+        self.shared.accept(&status)?;
+        (self.status, self.beat_at, self.reported_compaction) =
+            (Some(status), Instant::now(), reader.compacted);
+        Ok(())
+    }
+
+    /// The last calls of a clean stop. Neither is needed for safety.
+    fn finish(&mut self) -> Result<(), Error> {
+        if let Some(leader) = &mut self.leader {
+            while leader.flush(true).is_ok_and(|outcome| outcome == Outcome::Busy) {}
+        }
+        Ok(self.shared.store.unregister(self.shared.options.reader, self.shared.session)?)
+    }
+}
