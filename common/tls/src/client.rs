@@ -7,7 +7,7 @@ use crate::{
     reload::Reloading,
     rules::Rules,
     suites::{provider, versions},
-    verify::{ServerVerifier, Validator},
+    verify::{NameCheck, ServerVerifier, Validator},
 };
 use rustls::{ClientConfig, client::Resumption, pki_types::ServerName};
 use std::{fmt, io, net::Ipv4Addr, sync::Arc};
@@ -27,6 +27,7 @@ pub enum Protocol {
 pub struct ClientTls {
     config: Reloading<(ClientConfig, Arc<Validator>)>,
     server_name: Option<String>,
+    names: NameCheck,
 }
 
 impl ClientTls {
@@ -44,7 +45,13 @@ impl ClientTls {
         let files = files.flatten().cloned().collect();
         let rules = Arc::new(Rules::load(&options)?);
         let config = Reloading::new(files, Box::new(move || config(&options, protocol, rules.clone())))?;
-        Ok(ClientTls { config, server_name })
+        Ok(ClientTls { config, server_name, names: NameCheck::AltNames })
+    }
+
+    /// Selects how a server's certificate must match its host name.
+    #[must_use]
+    pub fn with_name_check(self, names: NameCheck) -> ClientTls {
+        ClientTls { names, ..self }
     }
 
     /// Performs the handshake with `server` (`host` or `host:port`), without a timeout. In TLS 1.3, a rejection of the
@@ -59,9 +66,8 @@ impl ClientTls {
     {
         let host = self.server_name.as_deref().unwrap_or_else(|| host(server));
         let (mut config, validator) = (*self.config.get()).clone();
-        config
-            .dangerous()
-            .set_certificate_verifier(Arc::new(ServerVerifier { validator, host: host.to_owned() }));
+        let verifier = ServerVerifier { validator, host: host.to_owned(), names: self.names };
+        config.dangerous().set_certificate_verifier(Arc::new(verifier));
         // Used only for SNI. An IP address omits SNI, so it stands in for socket paths that are not DNS names.
         let sni = ServerName::try_from(host.to_owned()).unwrap_or(Ipv4Addr::UNSPECIFIED.into());
         let connected = TlsConnector::from(Arc::new(config)).connect(sni, stream).await;
@@ -105,7 +111,8 @@ fn config(
     let validator =
         Validator::new(provider.clone(), (!options.insecure_skip_verify).then_some(trusted), rules);
     let validator = Arc::new(validator);
-    let verifier = ServerVerifier { validator: validator.clone(), host: String::new() };
+    let verifier =
+        ServerVerifier { validator: validator.clone(), host: String::new(), names: NameCheck::AltNames };
     let builder = builder.dangerous().with_custom_certificate_verifier(Arc::new(verifier));
     let own = match (&options.client_cert_file, &options.client_key_file) {
         (None, None) => (&options.cert_file, &options.key_file),

@@ -75,6 +75,7 @@ fn our_verdict(side: &str, host: &str, roots: &str, presented: &str) -> Result<S
     let (leaf, rest) = (&presented[0], &presented[1..]);
     let verdict = if side == "server" {
         let verifier = ServerVerifier {
+            names: crate::NameCheck::AltNames,
             validator: Arc::new(validator),
             host: String::from_utf8(decode(host)).expect("UTF-8"),
         };

@@ -39,3 +39,4 @@ pub use reload::{Reloads, reloads};
 pub use self_signed::self_signed;
 pub use suites::check_cipher_suites;
 pub use tokio_rustls::server::TlsStream;
+pub use verify::NameCheck;

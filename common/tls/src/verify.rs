@@ -15,6 +15,18 @@ use rustls::{
 };
 use std::sync::Arc;
 
+/// How a server's certificate must match the host that was dialled.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum NameCheck {
+    /// By a subject alternative name, as in Go. This is the default.
+    AltNames,
+    /// By its common name if it has no alternative names, as in libpq.
+    AltNamesOrCommonName,
+    /// Not at all: only the chain is verified.
+    Skip,
+}
+
 /// The checks that client and server certificates have in common.
 #[derive(Debug)]
 pub(crate) struct Validator {
@@ -42,11 +54,16 @@ impl Validator {
         &self,
         leaf: &CertificateDer<'_>,
         intermediates: &[CertificateDer<'_>],
-        host: Option<&str>,
+        host: Option<(&str, NameCheck)>,
         now: UnixTime,
     ) -> Result<(), Error> {
         let purpose = if host.is_some() { Purpose::Server } else { Purpose::Client };
         let leaf = presented(leaf, purpose)?;
+        let host = host.and_then(|(host, names)| match names {
+            NameCheck::AltNamesOrCommonName if leaf.matches_by_common_name(host) => None,
+            NameCheck::AltNames | NameCheck::AltNamesOrCommonName => Some(host),
+            NameCheck::Skip => None,
+        });
         let intermediates = intermediates.iter().map(|der| presented(der, purpose));
         let intermediates = &intermediates.collect::<Result<Vec<_>, _>>()?;
         if let Some(roots) = &self.authorities {
@@ -180,6 +197,7 @@ pub(crate) struct ServerVerifier {
     pub(crate) validator: Arc<Validator>,
     /// The name that was dialled. rustls' own type cannot hold every name that a certificate can.
     pub(crate) host: String,
+    pub(crate) names: NameCheck,
 }
 
 impl ServerCertVerifier for ServerVerifier {
@@ -191,7 +209,7 @@ impl ServerCertVerifier for ServerVerifier {
         _: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        self.validator.check(end, chain, Some(&self.host), now)?;
+        self.validator.check(end, chain, Some((&self.host, self.names)), now)?;
         Ok(ServerCertVerified::assertion())
     }
 

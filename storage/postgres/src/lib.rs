@@ -1,1 +1,23 @@
 //! The log and the records of an oxetcd cluster in PostgreSQL or Citus.
+//!
+//! [`Settings`] parses a libpq URL. [`Database`] opens a cluster's schema (`tables.sql`) and provides the two traits
+//! that a member needs: `LogStore` and `RecordStore`.
+//!
+//! * No statement is named and no setting outlives its transaction, so a pooler in transaction mode works.
+//! * Every call checks that the schema still holds the cluster that was opened.
+//! * A write succeeds only once the synchronous standbys have it, whatever the role's `synchronous_commit` is.
+//! * Keys and values are only ever parameters.
+
+mod connection;
+mod database;
+mod error;
+mod log;
+mod pool;
+mod records;
+mod schema;
+mod settings;
+mod setup;
+mod tls;
+
+pub use database::Database;
+pub use settings::{Settings, SettingsError};

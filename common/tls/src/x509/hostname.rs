@@ -4,6 +4,15 @@ use super::{Certificate, error::HostnameError};
 use std::net::IpAddr;
 
 impl Certificate {
+    /// Whether the certificate has no alternative names, and its common name matches `host`.
+    pub(crate) fn matches_by_common_name(&self, host: &str) -> bool {
+        let is_match = match host.parse::<IpAddr>() {
+            Ok(_) => self.common_name == host,
+            Err(_) => matches(&self.common_name, host),
+        };
+        is_match && self.extensions.alt_names.encoded.is_empty()
+    }
+
     /// Checks a DNS name, or an IP address with or without brackets, against the alternative names of that kind.
     ///
     /// # Errors

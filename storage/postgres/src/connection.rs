@@ -1,0 +1,158 @@
+//! One connection. It has no task of its own: the caller's future does its I/O, so dropping a call closes the socket.
+
+use crate::{
+    error::{Error, Result},
+    settings::{Host, Settings},
+    tls::{Connector, Stream},
+};
+use std::{
+    error::Error as _,
+    future::poll_fn,
+    io,
+    pin::pin,
+    task::{Context, Poll, Waker},
+    time::Duration,
+};
+use tokio::time::{Instant, sleep, timeout};
+use tokio_postgres::{
+    AsyncMessage, Client, Config, Row, Socket,
+    config::SslMode,
+    error::{DbError, Severity, SqlState},
+    types::{ToSql, Type},
+};
+
+/// A call fails once the connection has neither sent nor received anything for this long.
+pub(crate) const SILENCE_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The parameters of a statement. With their types given, it needs no name and only one round trip.
+pub(crate) type Parameters<'a> = &'a [(&'a (dyn ToSql + Sync), Type)];
+
+pub(crate) struct Connection {
+    client: Client,
+    driver: Driver,
+}
+
+struct Driver {
+    socket: tokio_postgres::Connection<Socket, Stream>,
+    /// The server's warnings during the last call.
+    warnings: Vec<DbError>,
+    /// The last call was abandoned, or failed in a way that suggests a failover.
+    is_suspect: bool,
+}
+
+impl Connection {
+    /// Connects to `host`, which must accept writes.
+    pub(crate) async fn open(settings: &Settings, host: &Host) -> Result<Connection> {
+        let mut config = settings.config_for(host)?;
+        let modes = if host.is_unix() { &[SslMode::Disable] } else { settings.ssl.modes };
+        let is_rejected = |error: &Error| error.is(&SqlState::INVALID_AUTHORIZATION_SPECIFICATION);
+        let first = match Connection::open_with(settings, config.ssl_mode(modes[0])).await {
+            Err(error) if is_rejected(&error) || error.io_kind() == Some(io::ErrorKind::InvalidData) => error,
+            opened => return opened,
+        };
+        let Some(fallback) = modes.get(1) else { return Err(first) };
+        let opened = Connection::open_with(settings, config.ssl_mode(*fallback)).await;
+        opened.map_err(|second| if second.is(&SqlState::INVALID_PASSWORD) { second } else { first })
+    }
+
+    async fn open_with(settings: &Settings, config: &Config) -> Result<Connection> {
+        let limit = 2 * settings.connect_timeout;
+        let connected = timeout(limit, config.connect(Connector::new(settings.ssl.client.clone()))).await;
+        // The driver has no error kind for this.
+        let is_read_only = |error: &tokio_postgres::Error| {
+            error.source().is_some_and(|source| source.to_string() == "database does not allow writes")
+        };
+        match connected.map_err(|_| Error::Timeout(limit))? {
+            Ok((client, socket)) => {
+                Ok(Connection { client, driver: Driver { socket, warnings: Vec::new(), is_suspect: false } })
+            }
+            Err(error) if is_read_only(&error) => Err(Error::ReadOnly),
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    /// Runs one statement, in one round trip.
+    pub(crate) async fn query(&mut self, sql: &str, parameters: Parameters<'_>) -> Result<Vec<Row>> {
+        self.driver.run(self.client.query_typed(sql, parameters), SILENCE_TIMEOUT).await
+    }
+
+    /// Runs two statements in order, in one round trip.
+    pub(crate) async fn query_pair(
+        &mut self,
+        first: (&str, Parameters<'_>),
+        second: (&str, Parameters<'_>),
+    ) -> Result<(Vec<Row>, Vec<Row>)> {
+        let client = &self.client;
+        let both = async {
+            tokio::try_join!(biased; client.query_typed(first.0, first.1), client.query_typed(second.0, second.1))
+        };
+        self.driver.run(both, SILENCE_TIMEOUT).await
+    }
+
+    /// Runs statements without parameters. Outside a transaction they form one.
+    pub(crate) async fn execute(&mut self, sql: &str, limit: Duration) -> Result<()> {
+        self.driver.run(self.client.batch_execute(sql), limit).await
+    }
+
+    /// The server's warnings during the last call.
+    pub(crate) fn warnings(&self) -> &[DbError] {
+        &self.driver.warnings
+    }
+
+    pub(crate) fn is_suspect(&self) -> bool {
+        self.driver.is_suspect
+    }
+
+    /// Whether the server has not closed this idle connection.
+    pub(crate) fn is_open(&mut self) -> bool {
+        self.driver.poll_failure(&mut Context::from_waker(Waker::noop())).is_pending()
+    }
+}
+
+impl Driver {
+    async fn run<T>(
+        &mut self,
+        call: impl Future<Output = std::result::Result<T, tokio_postgres::Error>>,
+        limit: Duration,
+    ) -> Result<T> {
+        self.warnings.clear();
+        self.is_suspect = true;
+        let (mut call, mut silence) = (pin!(call), pin!(sleep(limit)));
+        let result = poll_fn(|context| {
+            // The call queues its request for the socket, which then queues the response for the call.
+            if let Poll::Ready(result) = call.as_mut().poll(context) {
+                return Poll::Ready(result.map_err(Error::from));
+            }
+            let failure = self.poll_failure(context);
+            match (call.as_mut().poll(context), failure) {
+                (Poll::Ready(result), _) => return Poll::Ready(result.map_err(Error::from)),
+                (Poll::Pending, Poll::Ready(error)) => return Poll::Ready(Err(error)),
+                (Poll::Pending, Poll::Pending) => {}
+            }
+            // Unless the timer has fired, it is the socket that woke this task.
+            if !silence.is_elapsed() {
+                silence.as_mut().reset(Instant::now() + limit);
+            }
+            silence.as_mut().poll(context).map(|()| Err(Error::Timeout(limit)))
+        })
+        .await;
+        self.is_suspect = result.as_ref().is_err_and(Error::suggests_failover);
+        result
+    }
+
+    /// Does the socket's I/O. Ready only when the connection has ended.
+    fn poll_failure(&mut self, context: &mut Context<'_>) -> Poll<Error> {
+        loop {
+            match std::task::ready!(self.socket.poll_message(context)) {
+                Some(Ok(AsyncMessage::Notice(notice)))
+                    if notice.parsed_severity() == Some(Severity::Warning) =>
+                {
+                    self.warnings.push(notice);
+                }
+                Some(Ok(_)) => {}
+                Some(Err(error)) => return Poll::Ready(error.into()),
+                None => return Poll::Ready(Error::Disconnected),
+            }
+        }
+    }
+}

@@ -1,0 +1,93 @@
+//! Opens a cluster's schema.
+
+use crate::{
+    error::Error,
+    log::Log,
+    pool::{Hosts, Pool},
+    records::Records,
+    schema::Schema,
+    settings::Settings,
+    setup::{self, Found},
+};
+use oxetcd_datastore::{LogStore, StoreError};
+use oxetcd_storage_cached::RecordStore;
+use std::{fmt, sync::Arc};
+
+/// The tables of one cluster.
+pub struct Database {
+    schema: Schema,
+    log: Arc<Log>,
+    records: Arc<Records>,
+}
+
+impl Database {
+    /// Connects and checks the schema. If it is absent or empty, creates the tables of a new cluster; several processes
+    /// may do so at once. Logs a warning for each server setting that endangers the data.
+    ///
+    /// # Errors
+    /// When the database is unreachable or read-only, the role lacks a privilege, or the schema holds other tables, a
+    /// newer format or an unfinished restore.
+    pub async fn open(settings: &Settings) -> Result<Database, StoreError> {
+        Database::open_with(settings, false).await
+    }
+
+    /// Like [`Database::open`], but accepts an unfinished restore.
+    ///
+    /// # Errors
+    /// As [`Database::open`].
+    pub async fn open_for_restore(settings: &Settings) -> Result<Database, StoreError> {
+        Database::open_with(settings, true).await
+    }
+
+    async fn open_with(settings: &Settings, accepts_restore: bool) -> Result<Database, StoreError> {
+        let hosts = Hosts::new(settings);
+        let pool = Pool::new(hosts.clone());
+        let mut connection = pool.get().await?;
+        let (schema, is_restoring) = setup::ensure(&mut connection, &settings.schema).await?;
+        if is_restoring && !accepts_restore {
+            return Err(Error::UnfinishedRestore { schema: schema.quoted }.into());
+        }
+        for warning in setup::warnings(&mut connection).await? {
+            tracing::warn!("{warning}");
+        }
+        let log = Arc::new(Log::new(hosts.clone(), schema.clone()));
+        let records = Arc::new(Records::new(hosts, schema.clone())?);
+        Ok(Database { schema, log, records })
+    }
+
+    /// Makes the checks of [`Database::open`] without writing, and returns the warnings that it would log.
+    ///
+    /// # Errors
+    /// As [`Database::open`].
+    pub async fn check(settings: &Settings) -> Result<Vec<&'static str>, StoreError> {
+        let pool = Pool::new(Hosts::new(settings));
+        let mut connection = pool.get().await?;
+        match setup::inspect(&mut connection, &settings.schema).await? {
+            Found::Cluster { schema, is_restoring: true } => {
+                Err(Error::UnfinishedRestore { schema: schema.quoted }.into())
+            }
+            Found::Cluster { .. } | Found::Nothing { .. } => Ok(setup::warnings(&mut connection).await?),
+        }
+    }
+
+    /// The random id that the cluster got when its tables were created.
+    pub fn cluster_id(&self) -> u64 {
+        self.schema.cluster_id
+    }
+
+    /// The log. It connects on first use and does its I/O in the calling task, so call it from one tokio runtime only.
+    pub fn log(&self) -> Arc<dyn LogStore> {
+        self.log.clone()
+    }
+
+    /// The records. Calls block, and may come from any thread.
+    pub fn records(&self) -> Arc<dyn RecordStore> {
+        self.records.clone()
+    }
+}
+
+impl fmt::Debug for Database {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Database").field("schema", &self.schema).finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,210 @@
+//! [`LogStore`]: every call is one statement and one round trip, so a client holds no lock while it is paused.
+//!
+//! Every result starts with the columns of the table `cluster`, and a write changes nothing if those are another
+//! cluster's.
+
+use crate::{
+    connection::Parameters,
+    error::{Error, Result},
+    pool::{Hosts, Pool},
+    schema::{FORMAT, Schema, WRITE_SETTINGS},
+};
+use bytes::Bytes;
+use oxetcd_datastore::{Batch, Claim, Head, Leader, LogStore, Position, StoreFuture};
+use std::sync::Arc;
+use tokio_postgres::{Row, types::Type};
+
+/// With a default isolation above `READ COMMITTED`, concurrent updates of the head fail instead of waiting.
+const MAX_ATTEMPTS: usize = 50;
+
+const HEAD_COLUMNS: &str =
+    "term, leader_id, leader_urls, leader_timeout_ms, beat, last_index, last_hash, halted";
+
+const CLAIM: &str = "\
+    claimed AS (UPDATE {s}.head \
+        SET term = term + 1, beat = beat + 1, leader_id = $3, leader_urls = $4, leader_timeout_ms = $5 \
+        WHERE (SELECT ours FROM guard) AND term = $1 AND beat = $2 AND halted IS NULL RETURNING *)";
+
+const APPEND: &str = "\
+    moved AS (UPDATE {s}.head SET last_index = $4, last_hash = $5, beat = beat + 1 \
+        WHERE (SELECT ours FROM guard) AND term = $1 AND halted IS NULL \
+            AND (last_index = $2 AND last_hash = $3 OR last_index = $4 AND last_hash = $5) \
+        RETURNING beat)";
+
+const INSERT_BATCH: &str = "\
+    inserted AS (INSERT INTO {s}.log (term, previous_index, previous_hash, last_index, last_hash, data) \
+        SELECT $1, $2, $3, $4, $5, $6 FROM moved ON CONFLICT DO NOTHING)";
+
+const RESIGN: &str = "\
+    resigned AS (UPDATE {s}.head SET leader_id = 0, leader_urls = '{}', leader_timeout_ms = 0, beat = beat + 1 \
+        WHERE (SELECT ours FROM guard) AND term = $1)";
+
+const SET_HALTED: &str = "halted AS (UPDATE {s}.head SET halted = $1 WHERE (SELECT ours FROM guard))";
+
+/// The batches that start within the first 4 MiB. `octet_length` does not read the data.
+const READ: &str = "\
+    SELECT oxetcd_format, id, term, previous_index, previous_hash, last_index, last_hash, data \
+    FROM {s}.cluster LEFT JOIN ( \
+        SELECT *, sum(octet_length(data)) OVER (ORDER BY last_index) - octet_length(data) AS start \
+        FROM (SELECT * FROM {s}.log WHERE last_index > $1 ORDER BY last_index LIMIT 1000) page \
+    ) batches ON start < 4194304 AND last_index <= $2";
+
+pub(crate) struct Log {
+    pool: Pool,
+    schema: Schema,
+    head: String,
+    claim: String,
+    append: String,
+    heartbeat: String,
+    resign: String,
+    set_halted: String,
+    read: String,
+}
+
+impl Log {
+    pub(crate) fn new(hosts: Arc<Hosts>, schema: Schema) -> Log {
+        let id = schema.cluster_id.cast_signed();
+        // The update depends on `guard`, so the settings are in force before it waits for a lock.
+        let write = |changes: &str, result: &str| {
+            schema.sql(&format!(
+                "WITH guard AS MATERIALIZED (SELECT oxetcd_format, id, oxetcd_format = {FORMAT} AND id = {id} AS ours, \
+                 {WRITE_SETTINGS} FROM {{s}}.cluster), {changes} SELECT oxetcd_format, id{result}"
+            ))
+        };
+        let beat = ", (SELECT beat FROM moved) FROM guard";
+        Log {
+            head: schema
+                .sql(&format!("SELECT oxetcd_format, id, {HEAD_COLUMNS} FROM {{s}}.cluster, {{s}}.head")),
+            claim: write(CLAIM, &format!(", {HEAD_COLUMNS} FROM guard LEFT JOIN claimed ON true")),
+            append: write(&format!("{APPEND}, {INSERT_BATCH}"), beat),
+            heartbeat: write(APPEND, beat),
+            resign: write(RESIGN, " FROM guard"),
+            set_halted: write(SET_HALTED, " FROM guard"),
+            read: schema.sql(READ),
+            pool: Pool::new(hosts),
+            schema,
+        }
+    }
+
+    /// Runs a statement, and returns at least one row.
+    async fn run(&self, sql: &str, parameters: Parameters<'_>) -> Result<Vec<Row>> {
+        let mut connection = self.pool.get().await?;
+        let mut attempts = 1;
+        let rows = loop {
+            match connection.query(sql, parameters).await {
+                Ok(rows) => break rows,
+                Err(error) if error.is_conflict() && attempts < MAX_ATTEMPTS => attempts += 1,
+                Err(error) => {
+                    self.schema.recover_from(&error, &mut connection).await;
+                    return Err(error);
+                }
+            }
+        };
+        // A cancelled wait for a synchronous standby reports success. The warning's text depends on the locale.
+        if let Some(warning) =
+            connection.warnings().iter().find(|warning| warning.file() == Some("syncrep.c"))
+        {
+            return Err(Error::Unconfirmed(warning.message().to_owned()));
+        }
+        connection.release();
+        self.schema.verify(&rows)?;
+        Ok(rows)
+    }
+
+    /// Whether an outer join has found a row.
+    fn is_found(&self, row: &Row) -> Result<bool> {
+        Ok(self.schema.get::<Option<i64>>(row, 2)?.is_some())
+    }
+
+    fn position(&self, row: &Row, column: usize) -> Result<Position> {
+        Ok(Position {
+            index: self.schema.unsigned(row, column)?,
+            hash: self.schema.unsigned(row, column + 1)?,
+        })
+    }
+
+    fn head_of(&self, row: &Row) -> Result<Head> {
+        let number = |column| self.schema.unsigned(row, column);
+        Ok(Head {
+            term: number(2)?,
+            leader: Leader { id: number(3)?, peer_urls: self.schema.get(row, 4)?, timeout_ms: number(5)? },
+            beat: number(6)?,
+            last: self.position(row, 7)?,
+            halted: self.schema.get(row, 9)?,
+        })
+    }
+
+    fn batch_of(&self, row: &Row) -> Result<Batch> {
+        Ok(Batch {
+            term: self.schema.unsigned(row, 2)?,
+            previous: self.position(row, 3)?,
+            last: self.position(row, 5)?,
+            data: Bytes::copy_from_slice(self.schema.get(row, 7)?),
+        })
+    }
+}
+
+impl LogStore for Log {
+    fn head(&self) -> StoreFuture<'_, Head> {
+        Box::pin(async move { Ok(self.head_of(&self.run(&self.head, &[]).await?[0])?) })
+    }
+
+    fn claim(&self, claim: Claim) -> StoreFuture<'_, Option<Head>> {
+        Box::pin(async move {
+            let [term, beat, id, timeout_ms] =
+                [claim.term, claim.beat, claim.leader.id, claim.leader.timeout_ms].map(u64::cast_signed);
+            let parameters: Parameters<'_> = &[
+                (&term, Type::INT8),
+                (&beat, Type::INT8),
+                (&id, Type::INT8),
+                (&claim.leader.peer_urls, Type::TEXT_ARRAY),
+                (&timeout_ms, Type::INT8),
+            ];
+            let row = &self.run(&self.claim, parameters).await?[0];
+            Ok(self.is_found(row)?.then(|| self.head_of(row)).transpose()?)
+        })
+    }
+
+    fn append(&self, batch: Batch) -> StoreFuture<'_, Option<u64>> {
+        Box::pin(async move {
+            let Batch { term, previous, last, data } = batch;
+            let numbers = [term, previous.index, previous.hash, last.index, last.hash].map(u64::cast_signed);
+            let parameters: Parameters<'_> = &[
+                (&numbers[0], Type::INT8),
+                (&numbers[1], Type::INT8),
+                (&numbers[2], Type::INT8),
+                (&numbers[3], Type::INT8),
+                (&numbers[4], Type::INT8),
+                (&&data[..], Type::BYTEA),
+            ];
+            let rows = match previous == last {
+                true => self.run(&self.heartbeat, &parameters[..numbers.len()]).await?,
+                false => self.run(&self.append, parameters).await?,
+            };
+            Ok(self.schema.get::<Option<i64>>(&rows[0], 2)?.map(i64::cast_unsigned))
+        })
+    }
+
+    fn resign(&self, term: u64) -> StoreFuture<'_, ()> {
+        Box::pin(
+            async move { Ok(self.run(&self.resign, &[(&term.cast_signed(), Type::INT8)]).await.map(drop)?) },
+        )
+    }
+
+    fn read(&self, after: u64, through: u64) -> StoreFuture<'_, Vec<Batch>> {
+        Box::pin(async move {
+            let [after, through] = [after, through].map(|index| i64::try_from(index).unwrap_or(i64::MAX));
+            let rows = self.run(&self.read, &[(&after, Type::INT8), (&through, Type::INT8)]).await?;
+            if !self.is_found(&rows[0])? {
+                return Ok(Vec::new());
+            }
+            let mut batches = rows.iter().map(|row| self.batch_of(row)).collect::<Result<Vec<_>>>()?;
+            batches.sort_by_key(|batch| batch.last.index);
+            Ok(batches)
+        })
+    }
+
+    fn set_halted(&self, reason: Option<String>) -> StoreFuture<'_, ()> {
+        Box::pin(async move { Ok(self.run(&self.set_halted, &[(&reason, Type::TEXT)]).await.map(drop)?) })
+    }
+}

@@ -1,0 +1,119 @@
+//! [`RecordStore`]: blocking calls over a small pool, in which reads and writes do not wait for each other.
+
+mod blocking;
+mod read;
+mod readers;
+mod revision;
+mod transaction;
+mod write;
+
+use crate::{
+    connection::SILENCE_TIMEOUT,
+    error::Error,
+    pool::{Hosts, Pool},
+    schema::Schema,
+};
+use blocking::Executor;
+use oxetcd_api::Revision;
+use oxetcd_datastore::StoreError;
+use oxetcd_storage_cached::{Fence, Fetched, Flush, Listed, Reader, Record, RecordStore, Status, Stored};
+use std::sync::Arc;
+use tokio::{sync::Semaphore, time::timeout};
+
+const MAX_READS: usize = 6;
+const MAX_WRITES: usize = 4;
+
+pub(crate) struct Records {
+    pool: Pool,
+    schema: Schema,
+    reads: Semaphore,
+    writes: Semaphore,
+    executor: Executor,
+}
+
+impl Records {
+    pub(crate) fn new(hosts: Arc<Hosts>, schema: Schema) -> Result<Records, Error> {
+        Ok(Records {
+            pool: Pool::new(hosts),
+            schema,
+            reads: Semaphore::new(MAX_READS),
+            writes: Semaphore::new(MAX_WRITES),
+            executor: Executor::new()?,
+        })
+    }
+
+    fn call<T>(
+        &self,
+        permits: &Semaphore,
+        call: impl Future<Output = Result<T, Error>>,
+    ) -> Result<T, StoreError> {
+        Ok(self.executor.block_on(async {
+            let permit = timeout(SILENCE_TIMEOUT, permits.acquire()).await;
+            let _permit = permit.map_err(|_| Error::Timeout(SILENCE_TIMEOUT))?;
+            call.await
+        })?)
+    }
+}
+
+impl RecordStore for Records {
+    fn register(&self, id: u64, session: u64) -> Result<bool, StoreError> {
+        self.call(&self.writes, self.insert_reader(id, session))
+    }
+
+    fn heartbeat(&self, reader: Reader) -> Result<Status, StoreError> {
+        self.call(&self.writes, self.update_reader(reader))
+    }
+
+    fn session(&self, id: u64) -> Result<Option<u64>, StoreError> {
+        self.call(&self.reads, self.read_session(id))
+    }
+
+    fn unregister(&self, id: u64, session: u64) -> Result<(), StoreError> {
+        self.call(&self.writes, self.delete_reader(id, session))
+    }
+
+    fn expire(&self, fence: Fence, reader: Reader) -> Result<bool, StoreError> {
+        self.call(&self.writes, self.expire_reader(fence, reader))
+    }
+
+    fn load(&self) -> Result<Stored, StoreError> {
+        self.call(&self.reads, self.read_state())
+    }
+
+    fn list(&self, from: Revision, last_main: i64, limit: usize) -> Result<Vec<Listed>, StoreError> {
+        self.call(&self.reads, self.read_page(from, last_main, limit))
+    }
+
+    fn fetch(&self, revisions: &[Revision], len_max: usize) -> Result<Vec<Fetched>, StoreError> {
+        self.call(&self.reads, self.read_records(revisions, len_max))
+    }
+
+    fn insert(&self, fence: Fence, records: &[Record]) -> Result<bool, StoreError> {
+        self.call(&self.writes, self.insert_records(fence, records))
+    }
+
+    fn flush(&self, fence: Fence, flush: &Flush) -> Result<bool, StoreError> {
+        self.call(&self.writes, self.flush_state(fence, flush))
+    }
+
+    fn delete_records(
+        &self,
+        fence: Fence,
+        compaction: i64,
+        revisions: &[Revision],
+    ) -> Result<bool, StoreError> {
+        self.call(&self.writes, self.compact(fence, compaction, revisions))
+    }
+
+    fn delete_log(&self, fence: Fence, through: u64) -> Result<bool, StoreError> {
+        self.call(&self.writes, self.trim_log(fence, through))
+    }
+
+    fn begin_restore(&self, token: u64) -> Result<bool, StoreError> {
+        self.call(&self.writes, self.start_restore(token))
+    }
+
+    fn close(&self) {
+        self.executor.close();
+    }
+}

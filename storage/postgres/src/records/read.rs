@@ -1,0 +1,126 @@
+//! The calls that only read.
+
+use super::{Records, revision};
+use crate::{
+    connection::{Parameters, SILENCE_TIMEOUT},
+    error::Result,
+};
+use bytes::Bytes;
+use oxetcd_api::Revision;
+use oxetcd_storage::Table;
+use oxetcd_storage_cached::{Fetched, Listed, Progress, Stored};
+use tokio_postgres::{Row, types::Type};
+
+const CLUSTER: &str = "SELECT oxetcd_format, id FROM {s}.cluster";
+
+const PROGRESS: &str = "\
+    SELECT oxetcd_format, id, flushed_index, flushed_revision, compacted, record_bytes, last_deleted \
+    FROM {s}.cluster, {s}.progress";
+
+/// With an upper bound, a table without statistics would be sorted for every page.
+const LIST: &str = "\
+    SELECT revision, tombstone, octet_length(data), meta FROM {s}.records \
+    WHERE revision >= $1 ORDER BY revision LIMIT $2";
+
+const FETCH: &str = "\
+    SELECT revision, tombstone, octet_length(data), CASE WHEN octet_length(data) <= $2 THEN data END \
+    FROM {s}.records WHERE revision = ANY($1)";
+
+impl Records {
+    /// Runs a query, and in the same round trip checks that the schema still holds this cluster.
+    async fn read(&self, template: &str, parameters: Parameters<'_>) -> Result<Vec<Row>> {
+        let mut connection = self.pool.get().await?;
+        let (query, cluster) = (self.schema.sql(template), self.schema.sql(CLUSTER));
+        let (rows, cluster) = connection.query_pair((&query, parameters), (&cluster, &[])).await?;
+        connection.release();
+        self.schema.verify(&cluster)?;
+        Ok(rows)
+    }
+
+    pub(super) async fn read_session(&self, id: u64) -> Result<Option<u64>> {
+        let sql = "SELECT session FROM {s}.readers WHERE id = $1";
+        let rows = self.read(sql, &[(&id.cast_signed(), Type::INT8)]).await?;
+        rows.first().map(|row| self.schema.unsigned(row, 0)).transpose()
+    }
+
+    pub(super) async fn read_state(&self) -> Result<Stored> {
+        let schema = &self.schema;
+        let mut connection = self.pool.get().await?;
+        let begin = "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; \
+                     SET LOCAL idle_in_transaction_session_timeout = '1min'";
+        connection.execute(begin, SILENCE_TIMEOUT).await?;
+        let progress = connection.query(&schema.sql(PROGRESS), &[]).await?;
+        let progress = schema.verify(&progress)?;
+        let state = connection.query(&schema.sql("SELECT bucket, key, value FROM {s}.state"), &[]).await?;
+        connection.execute("COMMIT", SILENCE_TIMEOUT).await?;
+        connection.release();
+        let entry = |row: &Row| {
+            let bucket: &str = schema.get(row, 0)?;
+            let table = Table::ALL.into_iter().find(|table| table.name() == bucket);
+            let table =
+                table.ok_or_else(|| schema.damaged(format!("state has the unknown bucket {bucket:?}")))?;
+            Ok((table, self.bytes(row, 1)?, self.bytes(row, 2)?))
+        };
+        let last_deleted = revision::split(schema.get(progress, 6)?);
+        Ok(Stored {
+            progress: self.progress(progress, 2)?,
+            state: state.iter().map(entry).collect::<Result<_>>()?,
+            last_deleted: last_deleted.into_iter().map(|key| self.revision(key)).collect::<Result<_>>()?,
+        })
+    }
+
+    pub(super) async fn read_page(
+        &self,
+        from: Revision,
+        last_main: i64,
+        limit: usize,
+    ) -> Result<Vec<Listed>> {
+        let (from, limit) = (revision::encode(from), i64::try_from(limit).unwrap_or(i64::MAX));
+        let rows = self.read(LIST, &[(&&from[..], Type::BYTEA), (&limit, Type::INT8)]).await?;
+        let listed = |row: &Row| {
+            let (revision, tombstone, len) = self.record(row)?;
+            Ok(Listed { revision, tombstone, len, meta: self.bytes(row, 3)? })
+        };
+        let mut page = rows.iter().map(listed).collect::<Result<Vec<_>>>()?;
+        page.retain(|listed| listed.revision.main <= last_main);
+        Ok(page)
+    }
+
+    pub(super) async fn read_records(&self, revisions: &[Revision], len_max: usize) -> Result<Vec<Fetched>> {
+        let keys = revision::encode_all(revisions.iter().copied());
+        let len_max = i64::try_from(len_max).unwrap_or(i64::MAX);
+        let rows =
+            self.read(FETCH, &[(&revision::split(&keys), Type::BYTEA_ARRAY), (&len_max, Type::INT8)]).await?;
+        let fetched = |row: &Row| {
+            let (revision, tombstone, len) = self.record(row)?;
+            let data = self.schema.get::<Option<&[u8]>>(row, 3)?.map(Bytes::copy_from_slice);
+            Ok(Fetched { revision, tombstone, len, data })
+        };
+        rows.iter().map(fetched).collect()
+    }
+
+    /// The four columns of [`Progress`], from `first` on.
+    pub(super) fn progress(&self, row: &Row, first: usize) -> Result<Progress> {
+        Ok(Progress {
+            index: self.schema.unsigned(row, first)?,
+            revision: self.schema.get(row, first + 1)?,
+            compacted: self.schema.get(row, first + 2)?,
+            record_bytes: self.schema.unsigned(row, first + 3)?,
+        })
+    }
+
+    /// A record's revision, whether it is a tombstone, and its length.
+    fn record(&self, row: &Row) -> Result<(Revision, bool, usize)> {
+        let len: i32 = self.schema.get(row, 2)?;
+        Ok((self.revision(self.schema.get(row, 0)?)?, self.schema.get(row, 1)?, len.unsigned_abs() as usize))
+    }
+
+    fn revision(&self, key: &[u8]) -> Result<Revision> {
+        revision::decode(key)
+            .ok_or_else(|| self.schema.damaged(format!("a revision has {} bytes", key.len())))
+    }
+
+    fn bytes(&self, row: &Row, column: usize) -> Result<Bytes> {
+        self.schema.get(row, column).map(Bytes::copy_from_slice)
+    }
+}

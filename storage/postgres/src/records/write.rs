@@ -1,0 +1,165 @@
+//! The writes to records, state and progress. Each statement takes all its rows as arrays.
+
+use super::{Records, revision, transaction::Transaction};
+use crate::{connection::Parameters, error::Result};
+use oxetcd_api::Revision;
+use oxetcd_storage::Op;
+use oxetcd_storage_cached::{Fence, Flush, Record};
+use tokio_postgres::types::Type;
+
+/// PostgreSQL limits a message to 1 GiB, and copies it several times.
+const STATEMENT_BYTES: usize = 16 << 20;
+
+const INSERT: &str = "\
+    WITH inserted AS (INSERT INTO {s}.records (revision, tombstone, meta, data) SELECT * FROM unnest($1, $2, $3, $4) \
+        ON CONFLICT DO NOTHING RETURNING octet_length(data) AS len) \
+    SELECT coalesce(sum(len), 0)::bigint FROM inserted";
+
+/// The sum is null if nothing was deleted.
+const DELETE: &str = "\
+    WITH deleted AS (DELETE FROM {s}.records WHERE revision = ANY($1) RETURNING octet_length(data) AS len) \
+    SELECT sum(len)::bigint FROM deleted";
+
+/// A null value deletes its key.
+const CHANGE_STATE: &str = "\
+    WITH changes AS (SELECT bucket, sha256(key) AS key_sha256, key, value FROM unnest($1, $2, $3) c (bucket, key, value)), \
+    deleted AS (DELETE FROM {s}.state s USING changes c \
+        WHERE c.value IS NULL AND s.bucket = c.bucket AND s.key_sha256 = c.key_sha256) \
+    INSERT INTO {s}.state (bucket, key_sha256, key, value) SELECT * FROM changes WHERE value IS NOT NULL \
+    ON CONFLICT (bucket, key_sha256) DO UPDATE SET value = excluded.value";
+
+const SET_FLUSHED: &str = "UPDATE {s}.progress SET flushed_index = $1, flushed_revision = greatest(flushed_revision, $2), restore = 0";
+
+const DELETE_LOG: &str = "\
+    DELETE FROM {s}.log WHERE last_index <= least($1, \
+        (SELECT last_index FROM {s}.log ORDER BY last_index OFFSET 9999 LIMIT 1))";
+
+const IS_UNUSED: &str = "\
+    SELECT FROM {s}.progress p, {s}.head h WHERE p.term = 0 AND flushed_revision = 0 AND h.term = 0 \
+        AND NOT EXISTS (SELECT FROM {s}.state) AND NOT EXISTS (SELECT FROM {s}.readers) \
+        AND NOT EXISTS (SELECT FROM {s}.log)";
+
+impl Records {
+    pub(super) async fn begin(&self) -> Result<Transaction<'_>> {
+        Transaction::begin(self.pool.get().await?, &self.schema).await
+    }
+
+    /// Runs one statement behind the fence.
+    pub(super) async fn fenced(
+        &self,
+        fence: Fence,
+        template: &str,
+        parameters: Parameters<'_>,
+    ) -> Result<bool> {
+        let mut transaction = self.begin().await?;
+        if transaction.fence(fence).await?.is_none() {
+            return transaction.commit(false).await;
+        }
+        transaction.query(template, parameters).await?;
+        transaction.commit(true).await
+    }
+
+    pub(super) async fn insert_records(&self, fence: Fence, records: &[Record]) -> Result<bool> {
+        let mut transaction = self.begin().await?;
+        let Some(flushed) = transaction.fence(fence).await? else { return transaction.commit(false).await };
+        let records = &records[records.partition_point(|record| record.revision.main <= flushed.revision)..];
+        if records.is_empty() {
+            return transaction.commit(true).await;
+        }
+        let keys = revision::encode_all(records.iter().map(|record| record.revision));
+        let tombstones: Vec<bool> = records.iter().map(|record| record.tombstone).collect();
+        let (meta, data): (Vec<&[u8]>, Vec<&[u8]>) =
+            records.iter().map(|record| (&record.meta[..], &record.data[..])).unzip();
+        let columns: Parameters<'_> = &[
+            (&revision::split(&keys), Type::BYTEA_ARRAY),
+            (&tombstones, Type::BOOL_ARRAY),
+            (&meta, Type::BYTEA_ARRAY),
+            (&data, Type::BYTEA_ARRAY),
+        ];
+        let rows = transaction.query(INSERT, columns).await?;
+        let bytes: i64 = self.schema.get(self.schema.only(&rows)?, 0)?;
+        let sql = "UPDATE {s}.progress SET record_bytes = record_bytes + $1";
+        transaction.query(sql, &[(&bytes, Type::INT8)]).await?;
+        transaction.commit(true).await
+    }
+
+    pub(super) async fn flush_state(&self, fence: Fence, flush: &Flush) -> Result<bool> {
+        let mut transaction = self.begin().await?;
+        let Some(flushed) = transaction.fence(fence).await? else { return transaction.commit(false).await };
+        if flushed.index > flush.index {
+            return transaction.commit(true).await;
+        }
+        let mut rest = &flush.changes[..];
+        while !rest.is_empty() {
+            let changes;
+            (changes, rest) = rest.split_at(fitting(rest));
+            let buckets: Vec<&str> = changes.iter().map(|change| change.table.name()).collect();
+            let (keys, values): (Vec<&[u8]>, Vec<Option<&[u8]>>) =
+                changes.iter().map(|change| (&change.key[..], change.value.as_deref())).unzip();
+            let columns: Parameters<'_> =
+                &[(&buckets, Type::TEXT_ARRAY), (&keys, Type::BYTEA_ARRAY), (&values, Type::BYTEA_ARRAY)];
+            transaction.query(CHANGE_STATE, columns).await?;
+        }
+        let index = flush.index.cast_signed();
+        transaction.query(SET_FLUSHED, &[(&index, Type::INT8), (&flush.revision, Type::INT8)]).await?;
+        transaction.commit(true).await
+    }
+
+    pub(super) async fn compact(
+        &self,
+        fence: Fence,
+        compaction: i64,
+        revisions: &[Revision],
+    ) -> Result<bool> {
+        let mut transaction = self.begin().await?;
+        let compaction: Parameters<'_> = &[(&compaction, Type::INT8)];
+        if transaction.fence(fence).await?.is_none()
+            || !transaction
+                .query("SELECT FROM {s}.readers WHERE compacted < $1", compaction)
+                .await?
+                .is_empty()
+        {
+            return transaction.commit(false).await;
+        }
+        if revisions.is_empty() {
+            let sql = "UPDATE {s}.progress SET compacted = greatest(compacted, $1), last_deleted = ''";
+            transaction.query(sql, compaction).await?;
+            return transaction.commit(true).await;
+        }
+        let keys = revision::encode_all(revisions.iter().copied());
+        let rows = transaction.query(DELETE, &[(&revision::split(&keys), Type::BYTEA_ARRAY)]).await?;
+        if let Some(bytes) = self.schema.get::<Option<i64>>(self.schema.only(&rows)?, 0)? {
+            let sql = "UPDATE {s}.progress SET record_bytes = record_bytes - $1, last_deleted = $2";
+            transaction.query(sql, &[(&bytes, Type::INT8), (&keys, Type::BYTEA)]).await?;
+        }
+        transaction.commit(true).await
+    }
+
+    pub(super) async fn trim_log(&self, fence: Fence, through: u64) -> Result<bool> {
+        let through = i64::try_from(through).unwrap_or(i64::MAX);
+        self.fenced(fence, DELETE_LOG, &[(&through, Type::INT8)]).await
+    }
+
+    pub(super) async fn start_restore(&self, token: u64) -> Result<bool> {
+        let mut transaction = self.begin().await?;
+        transaction.query("SELECT FROM {s}.progress FOR UPDATE", &[]).await?;
+        if transaction.query(IS_UNUSED, &[]).await?.is_empty() {
+            return transaction.commit(false).await;
+        }
+        let sql = "UPDATE {s}.progress SET restore = $1, record_bytes = 0";
+        transaction.query(sql, &[(&token.cast_signed(), Type::INT8)]).await?;
+        transaction.query("TRUNCATE {s}.records", &[]).await?;
+        transaction.commit(true).await
+    }
+}
+
+/// How many of the first `changes` go into one statement; at least one.
+fn fitting(changes: &[Op]) -> usize {
+    let mut bytes = 0;
+    let overflows = |change: &Op| {
+        // The constant stands for the cost of a row, which bounds the time of a statement.
+        bytes += change.key.len() + change.value.as_ref().map_or(0, |value| value.len()) + 512;
+        bytes > STATEMENT_BYTES
+    };
+    changes.iter().position(overflows).map_or(changes.len(), |at| at.max(1))
+}

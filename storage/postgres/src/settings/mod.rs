@@ -1,0 +1,238 @@
+//! Connection settings, from a libpq URL and libpq's environment variables and files.
+
+mod error;
+mod password;
+mod ssl;
+mod url;
+
+pub use error::SettingsError;
+
+use password::Password;
+use ssl::Ssl;
+use std::{
+    fmt,
+    net::IpAddr,
+    path::{Path, PathBuf},
+    str::FromStr,
+    time::Duration,
+};
+use tokio_postgres::{
+    Config,
+    config::{ChannelBinding, TargetSessionAttrs},
+};
+use url::{PARAMETERS, Parameters};
+
+const DEFAULT_SCHEMA: &str = "oxetcd";
+/// PostgreSQL would truncate a longer name, so that two clusters could share a schema.
+const MAX_NAME_BYTES: usize = 63;
+
+/// Where a cluster's tables are, and how to connect. `Debug` and `Display` show no password.
+#[derive(Clone)]
+pub struct Settings {
+    pub(crate) hosts: Vec<Host>,
+    pub(crate) schema: String,
+    pub(crate) ssl: Ssl,
+    /// Per address, for the TCP connection; and again for TLS and authentication.
+    pub(crate) connect_timeout: Duration,
+    /// All that is the same for every host.
+    common: Config,
+    password: Password,
+    /// The user whose lines in a passfile apply.
+    login: String,
+}
+
+/// One server of a URL.
+#[derive(Clone, Debug)]
+pub(crate) struct Host {
+    /// A host name, an IP address, or the directory of a Unix socket.
+    name: String,
+    address: Option<IpAddr>,
+    port: u16,
+}
+
+impl Settings {
+    /// Parses a libpq URL, with defaults from this process's `PG*` variables, and loads the certificates. The additional
+    /// parameter `schema` selects the cluster.
+    ///
+    /// # Errors
+    /// When the URL, a variable or a file is invalid.
+    pub fn parse(url: &str, password_file: Option<&Path>) -> Result<Settings, SettingsError> {
+        Settings::parse_with_env(url, password_file, |name| std::env::var(name).ok())
+    }
+
+    /// [`Settings::parse`] with another environment.
+    ///
+    /// # Errors
+    /// As [`Settings::parse`].
+    pub fn parse_with_env(
+        url: &str,
+        password_file: Option<&Path>,
+        env: impl Fn(&str) -> Option<String>,
+    ) -> Result<Settings, SettingsError> {
+        let mut parameters = url::parse(url)?;
+        if password_file.is_some() && parameters.contains_key("password") {
+            return Err(SettingsError::TwoPasswords);
+        }
+        let env = |name: &str| env(name).filter(|value| !value.is_empty());
+        for (name, variable) in PARAMETERS.iter().filter(|(_, variable)| !variable.is_empty()) {
+            if let Some(value) = env(variable) {
+                parameters.entry(name).or_insert(value);
+            }
+        }
+        let home = env("HOME").map(PathBuf::from);
+        let pgpass = || Some(home.as_ref()?.join(".pgpass")).filter(|path| path.exists());
+        let passfile = parameters.get("passfile").map(PathBuf::from).or_else(pgpass);
+        let password = match (password_file, parameters.get("password")) {
+            (Some(path), _) => Password::File(path.into()),
+            (None, Some(password)) => Password::Given(password.clone()),
+            (None, None) => passfile.map_or(Password::None, Password::Passfile),
+        };
+        password.read([""; 4])?;
+        Ok(Settings {
+            hosts: hosts(&parameters)?,
+            schema: schema(&parameters)?,
+            ssl: Ssl::of(&parameters, home.as_deref())?,
+            connect_timeout: Duration::from_secs(positive(&parameters, "connect_timeout", 5)?.into()),
+            common: common(&parameters)?,
+            password,
+            login: parameters.get("user").cloned().or_else(|| env("USER")).unwrap_or_default(),
+        })
+    }
+
+    /// The driver's settings for one host, with the current password.
+    pub(crate) fn config_for(&self, host: &Host) -> Result<Config, SettingsError> {
+        let mut config = self.common.clone();
+        config.host(&host.name).port(host.port).connect_timeout(self.connect_timeout);
+        if let Some(address) = host.address {
+            config.hostaddr(address);
+        }
+        let name = if host.name == default_socket_dir() { "localhost" } else { &host.name };
+        let database = self.common.get_dbname().unwrap_or(&self.login);
+        if let Some(password) = self.password.read([name, &host.port.to_string(), database, &self.login])? {
+            config.password(password);
+        }
+        Ok(config)
+    }
+}
+
+impl Host {
+    pub(crate) fn is_unix(&self) -> bool {
+        self.name.starts_with('/') && self.address.is_none()
+    }
+}
+
+fn default_socket_dir() -> &'static str {
+    ["/var/run/postgresql"].into_iter().find(|dir| Path::new(dir).is_dir()).unwrap_or("/tmp")
+}
+
+fn hosts(parameters: &Parameters) -> Result<Vec<Host>, SettingsError> {
+    let list = |name| parameters.get(name).map_or(Vec::new(), |list| list.split(',').collect::<Vec<&str>>());
+    let (names, addresses, ports) = (list("host"), list("hostaddr"), list("port"));
+    let count = names.len().max(addresses.len()).max(1);
+    let bad_port = || SettingsError::Invalid {
+        name: "port",
+        expected: "a number from 1 to 65535, or one for each host; percent-encode / and ? in a password",
+    };
+    let bad_address = || SettingsError::Invalid { name: "hostaddr", expected: "an IP address for each host" };
+    if ports.len() > 1 && ports.len() != count {
+        return Err(bad_port());
+    }
+    if !names.is_empty() && !addresses.is_empty() && names.len() != addresses.len() {
+        return Err(bad_address());
+    }
+    let host = |at: usize| {
+        let [name, address, port] = [names.get(at), addresses.get(at), ports.get(at).or(ports.first())]
+            .map(|item| item.copied().filter(|item| !item.is_empty()));
+        Ok(Host {
+            name: name.or(address).unwrap_or(default_socket_dir()).to_owned(),
+            address: address.map(IpAddr::from_str).transpose().map_err(|_| bad_address())?,
+            port: port.unwrap_or("5432").parse().ok().filter(|port| *port > 0).ok_or_else(bad_port)?,
+        })
+    };
+    (0..count).map(host).collect()
+}
+
+fn schema(parameters: &Parameters) -> Result<String, SettingsError> {
+    let schema = parameters.get("schema").map_or(DEFAULT_SCHEMA, String::as_str);
+    if schema.is_empty() || schema.len() > MAX_NAME_BYTES || schema.starts_with("pg_") {
+        let expected = "a name of 1 to 63 bytes that does not start with pg_";
+        return Err(SettingsError::Invalid { name: "schema", expected });
+    }
+    Ok(schema.to_owned())
+}
+
+fn common(parameters: &Parameters) -> Result<Config, SettingsError> {
+    // Whatever is asked for, only a server that accepts writes is of use.
+    choice(parameters, "target_session_attrs", "read-write, primary, any")?;
+    choice(parameters, "gssencmode", "disable, prefer")?;
+    choice(parameters, "sslnegotiation", "postgres")?;
+    let positive = |name, default| positive(parameters, name, default);
+    let name = parameters.get("application_name").or(parameters.get("fallback_application_name"));
+    let mut config = Config::new();
+    config
+        .target_session_attrs(TargetSessionAttrs::ReadWrite)
+        .application_name(name.map_or("oxetcd", String::as_str))
+        .channel_binding(match choice(parameters, "channel_binding", "prefer, disable, require")? {
+            "disable" => ChannelBinding::Disable,
+            "require" => ChannelBinding::Require,
+            _ => ChannelBinding::Prefer,
+        })
+        .keepalives(choice(parameters, "keepalives", "1, 0")? == "1")
+        .tcp_user_timeout(Duration::from_millis(positive("tcp_user_timeout", 15_000)?.into()));
+    config
+        .keepalives_idle(Duration::from_secs(positive("keepalives_idle", 5)?.into()))
+        .keepalives_interval(Duration::from_secs(positive("keepalives_interval", 2)?.into()))
+        .keepalives_retries(positive("keepalives_count", 5)?);
+    if let Some(user) = parameters.get("user") {
+        config.user(user);
+    }
+    if let Some(database) = parameters.get("dbname") {
+        config.dbname(database);
+    }
+    if let Some(options) = parameters.get("options") {
+        config.options(options);
+    }
+    Ok(config)
+}
+
+/// A number for which zero selects the default.
+fn positive(parameters: &Parameters, name: &'static str, default: u32) -> Result<u32, SettingsError> {
+    match parameters.get(name).map_or(Ok(0), |text| text.parse()) {
+        Ok(0) => Ok(default),
+        Ok(number) => Ok(number),
+        Err(_) => Err(SettingsError::Invalid { name, expected: "a non-negative integer" }),
+    }
+}
+
+/// The value of a parameter among comma-separated `choices`, of which the first is the default.
+fn choice(
+    parameters: &Parameters,
+    name: &'static str,
+    choices: &'static str,
+) -> Result<&'static str, SettingsError> {
+    let chosen = choices.split(", ").find(|choice| parameters.get(name).is_none_or(|value| value == choice));
+    chosen.ok_or(SettingsError::Invalid { name, expected: choices })
+}
+
+impl fmt::Display for Host {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.name.contains(':') {
+            true => write!(f, "[{}]:{}", self.name, self.port),
+            false => write!(f, "{}:{}", self.name, self.port),
+        }
+    }
+}
+
+impl fmt::Display for Settings {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let hosts: Vec<String> = self.hosts.iter().map(Host::to_string).collect();
+        let database = self.common.get_dbname().unwrap_or_default();
+        write!(f, "postgres://{}@{}/{database}?schema={}", self.login, hosts.join(","), self.schema)
+    }
+}
+
+impl fmt::Debug for Settings {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Settings").field(&self.to_string()).finish()
+    }
+}

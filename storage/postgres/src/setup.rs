@@ -1,0 +1,173 @@
+//! Inspects a schema, and creates the tables in an empty one.
+
+use crate::{
+    connection::Connection,
+    error::{Error, Result},
+    schema::{FORMAT, Schema, WRITE_SETTINGS},
+};
+use std::time::Duration;
+use tokio_postgres::{error::SqlState, types::Type};
+
+const TABLES: [&str; 7] = ["cluster", "head", "log", "progress", "readers", "records", "state"];
+/// Citus creates every shard in turn.
+const CREATE_TIMEOUT: Duration = Duration::from_secs(120);
+
+/// Name, whether it is logged, whether the role may use it, and whether it marks the schema as ours.
+const LIST_TABLES: &str = "\
+    SELECT relname::text, relpersistence = 'p', \
+        has_table_privilege(c.oid, 'SELECT') AND has_table_privilege(c.oid, 'INSERT') \
+            AND has_table_privilege(c.oid, 'UPDATE') AND has_table_privilege(c.oid, 'DELETE'), \
+        relname = 'cluster' AND EXISTS (SELECT FROM pg_attribute WHERE attrelid = c.oid AND attname = 'oxetcd_format') \
+    FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace \
+    WHERE nspname = $1 AND (relkind IN ('r', 'p', 'f') OR relname = ANY($2)) ORDER BY 1";
+
+/// The schema's privileges are null if it does not exist.
+const PRIVILEGES: &str = "\
+    SELECT has_schema_privilege(n.oid, 'USAGE'), has_schema_privilege(n.oid, 'CREATE'), \
+        has_database_privilege(current_database(), 'CREATE'), \
+        EXISTS (SELECT FROM pg_extension WHERE extname = 'citus') \
+    FROM (SELECT) one LEFT JOIN pg_namespace n ON nspname = $1";
+
+const DURABILITY: &str = "\
+    SELECT current_setting('fsync') = 'off', current_setting('autovacuum') = 'off', \
+        current_setting('synchronous_standby_names') = '' AND EXISTS (SELECT FROM pg_stat_replication)";
+const DURABILITY_WARNINGS: [&str; 3] = [
+    "the database runs with fsync=off: a power loss can destroy acknowledged writes",
+    "the database runs with autovacuum=off: its tables grow until they are vacuumed",
+    "the database replicates only asynchronously: a failover loses acknowledged writes; set synchronous_standby_names",
+];
+
+/// What a schema holds.
+pub(crate) enum Found {
+    /// No tables, and the role may create them.
+    Nothing {
+        schema_exists: bool,
+        has_citus: bool,
+    },
+    Cluster {
+        schema: Schema,
+        is_restoring: bool,
+    },
+}
+
+/// Checks the schema `name` without writing.
+pub(crate) async fn inspect(connection: &mut Connection, name: &str) -> Result<Found> {
+    let schema = Schema::named(name);
+    let missing = |privilege: &str| Error::MissingPrivilege(format!("{privilege} schema {}", schema.quoted));
+    let rows = connection.query(PRIVILEGES, &[(&name, Type::TEXT)]).await?;
+    let privileges = schema.only(&rows)?;
+    if schema.get::<Option<bool>>(privileges, 0)? == Some(false) {
+        return Err(missing("USAGE on"));
+    }
+    let rows = connection.query(LIST_TABLES, &[(&name, Type::TEXT), (&&TABLES[..], Type::TEXT_ARRAY)]).await?;
+    if rows.is_empty() {
+        let may_create: Option<bool> = schema.get(privileges, 1)?;
+        return match may_create {
+            Some(false) => Err(missing("CREATE on")),
+            None if !schema.get::<bool>(privileges, 2)? => {
+                Err(missing("CREATE on the database, or to own the"))
+            }
+            _ => Ok(Found::Nothing {
+                schema_exists: may_create.is_some(),
+                has_citus: schema.get(privileges, 3)?,
+            }),
+        };
+    }
+    let table = |row| {
+        let (is_logged, is_usable, is_marker) =
+            (schema.get(row, 1)?, schema.get(row, 2)?, schema.get(row, 3)?);
+        Ok(Table { name: schema.get(row, 0)?, is_logged, is_usable, is_marker })
+    };
+    let tables = rows.iter().map(table).collect::<Result<Vec<_>>>()?;
+    identify(connection, schema, &tables).await
+}
+
+struct Table {
+    name: String,
+    is_logged: bool,
+    is_usable: bool,
+    is_marker: bool,
+}
+
+async fn identify(connection: &mut Connection, mut schema: Schema, tables: &[Table]) -> Result<Found> {
+    if !tables.iter().any(|table| table.is_marker) {
+        let names: Vec<&str> = tables.iter().take(10).map(|table| table.name.as_str()).collect();
+        return Err(Error::ForeignTables { schema: schema.quoted, tables: names.join(", ") });
+    }
+    if let Some(table) = tables.iter().find(|table| !table.is_usable && TABLES.contains(&table.name.as_str()))
+    {
+        let privileges = format!("SELECT, INSERT, UPDATE and DELETE on {}.{}", schema.quoted, table.name);
+        return Err(Error::MissingPrivilege(privileges));
+    }
+    // Only this column is the same in every format.
+    let rows = connection.query(&schema.sql("SELECT oxetcd_format FROM {s}.cluster"), &[]).await?;
+    let found = schema.get(schema.only(&rows)?, 0)?;
+    if found != FORMAT {
+        return Err(Error::Format { schema: schema.quoted, found, supported: FORMAT });
+    }
+    for name in TABLES {
+        match tables.iter().find(|table| table.name == name) {
+            None => return Err(schema.damaged(format!("table {name} is missing"))),
+            Some(table) if !table.is_logged => {
+                return Err(schema.damaged(format!("table {name} is unlogged, so a crash would empty it")));
+            }
+            Some(_) => {}
+        }
+    }
+    let sql = schema.sql("SELECT id, restore <> 0 FROM {s}.cluster, {s}.progress, {s}.head");
+    let rows = connection.query(&sql, &[]).await?;
+    let row = schema.only(&rows)?;
+    schema.cluster_id = schema.unsigned(row, 0)?;
+    Ok(Found::Cluster { is_restoring: schema.get(row, 1)?, schema })
+}
+
+/// Returns the schema `name`, whose tables it creates if there are none, and whether a restore into it is unfinished.
+pub(crate) async fn ensure(connection: &mut Connection, name: &str) -> Result<(Schema, bool)> {
+    let lost_race = [
+        SqlState::UNIQUE_VIOLATION,
+        SqlState::DUPLICATE_SCHEMA,
+        SqlState::DUPLICATE_TABLE,
+        SqlState::DUPLICATE_OBJECT,
+        SqlState::LOCK_NOT_AVAILABLE,
+    ];
+    let mut attempts = 0;
+    loop {
+        let sql = match inspect(connection, name).await? {
+            Found::Cluster { schema, is_restoring } => return Ok((schema, is_restoring)),
+            Found::Nothing { schema_exists, has_citus } => creation(name, schema_exists, has_citus),
+        };
+        attempts += 1;
+        match connection.execute(&sql, CREATE_TIMEOUT).await {
+            Ok(()) => tracing::info!(schema = name, "created the cluster's tables"),
+            Err(error)
+                if attempts < 30
+                    && (error.is_conflict() || lost_race.iter().any(|state| error.is(state))) => {}
+            Err(error) => return Err(error),
+        }
+    }
+}
+
+/// One message and so one transaction, which a paused client cannot hold open.
+fn creation(name: &str, schema_exists: bool, has_citus: bool) -> String {
+    let schema = Schema::named(name);
+    let mut sql = format!("SELECT {WRITE_SETTINGS};");
+    if !schema_exists {
+        // With IF NOT EXISTS it would need the privilege even if the schema exists.
+        sql += &schema.sql("CREATE SCHEMA {s};");
+    }
+    sql += &schema.sql(include_str!("tables.sql"));
+    let id = rand::random_range(1..=u64::MAX).cast_signed();
+    sql += &format!("INSERT INTO {}.cluster VALUES ({FORMAT}, {id});", schema.quoted);
+    if has_citus {
+        let table = schema.sql("{s}.records").replace('\\', "\\\\").replace('\'', "''");
+        sql += &format!("SELECT create_distributed_table(E'{table}', 'revision', colocate_with => 'none');");
+    }
+    sql
+}
+
+/// Settings of the server that endanger the data.
+pub(crate) async fn warnings(connection: &mut Connection) -> Result<Vec<&'static str>> {
+    let rows = connection.query(DURABILITY, &[]).await?;
+    let applies = |at: &usize| rows.first().is_some_and(|row| row.try_get(*at).unwrap_or(false));
+    Ok((0..DURABILITY_WARNINGS.len()).filter(applies).map(|at| DURABILITY_WARNINGS[at]).collect())
+}

@@ -1,0 +1,142 @@
+//! Restarts, failovers, unconfirmed commits, a full disk, and paused clients.
+
+use crate::{FIRST_TERM, assert_fails, batch, lead, open, position, record, settings};
+use oxetcd_datastore::{
+    Severity::{Refused, Transient},
+    StoreError,
+};
+use oxetcd_postgres::Database;
+use oxetcd_storage_cached::{Fence, Reader};
+use oxetcd_testkit::Postgres;
+use std::{
+    io::{self, Read},
+    net::{TcpListener, TcpStream},
+    sync::Arc,
+    thread,
+};
+
+/// Repeats a call through a few transient failures, as a member does.
+async fn retry<T>(call: impl AsyncFn() -> Result<T, StoreError>) -> T {
+    for _ in 0..20 {
+        match call().await {
+            Ok(value) => return value,
+            Err(error) => assert_eq!(error.severity, Transient, "{error}"),
+        }
+    }
+    panic!("the failure is not transient");
+}
+
+const AWAITS_STANDBY: &str = "SELECT count(*) > 0 FROM pg_stat_activity WHERE wait_event = 'SyncRep'";
+
+/// Waits in the background until a commit waits for a standby.
+async fn commit_is_waiting(postgres: &Arc<Postgres>) {
+    let postgres = postgres.clone();
+    tokio::task::spawn_blocking(move || postgres.wait_for(AWAITS_STANDBY)).await.unwrap();
+}
+
+#[tokio::test]
+async fn calls_resume_after_a_crash_and_name_a_full_disk() {
+    let Some(postgres) = Postgres::start() else { return };
+    let url = postgres.url();
+    let database = open(&url).await;
+    let (log, records) = (database.log(), database.records());
+    lead(&*log).await;
+    records.insert(FIRST_TERM, &[record(1, 10)]).unwrap();
+    postgres.kill();
+    assert_eq!(log.head().await.unwrap_err().severity, Transient);
+    assert_eq!(records.load().unwrap_err().severity, Transient);
+    postgres.restart();
+    assert_eq!(log.append(batch(1, 10)).await.unwrap(), Some(2));
+    assert_eq!(records.load().unwrap().progress.record_bytes, 10);
+
+    postgres.sql(&format!(
+        "CREATE FUNCTION no_space() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RAISE disk_full; END'; \
+         CREATE TRIGGER no_space BEFORE INSERT ON {}.log EXECUTE FUNCTION no_space()",
+        Postgres::schema_of(&url)
+    ));
+    assert_fails(log.append(batch(2, 10)).await, Refused, "the database's disk is full");
+    assert_eq!(log.head().await.unwrap().last, position(1));
+}
+
+#[tokio::test]
+async fn commits_wait_for_the_standby_and_a_cancelled_wait_is_no_success() {
+    let Some(postgres) = Postgres::start().map(Arc::new) else { return };
+    postgres
+        .sql("ALTER ROLE etcd SET synchronous_commit = off; ALTER ROLE etcd SET client_min_messages = error");
+    let database = open(&postgres.url()).await;
+    let (log, records) = (database.log(), database.records());
+    lead(&*log).await;
+    postgres.sql("ALTER SYSTEM SET synchronous_standby_names = 'absent'");
+    postgres.restart();
+    retry(async || log.head().await).await;
+    let cancel = async || {
+        commit_is_waiting(&postgres).await;
+        postgres.sql("SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE wait_event = 'SyncRep'");
+    };
+    let (appended, ()) = tokio::join!(log.append(batch(1, 1)), cancel());
+    assert_fails(appended, Transient, "outcome is unknown");
+    // This reader is not registered, so its heartbeat changes no reader.
+    let heartbeat = tokio::task::spawn_blocking(move || records.heartbeat(Reader::default()));
+    cancel().await;
+    assert_fails(heartbeat.await.unwrap(), Transient, "outcome is unknown");
+}
+
+#[tokio::test]
+async fn all_connections_leave_a_former_primary() {
+    let Some(primary) = Postgres::start().map(Arc::new) else { return };
+    let standby = primary.synchronous_standby();
+    assert_fails(Database::open(&settings(&standby.url())).await, Refused, "read-only standby");
+    let database = open(&Postgres::url_at(&[standby.port(), primary.port()])).await;
+    let (log, records) = (database.log(), database.records());
+    lead(&*log).await;
+    log.append(batch(1, 1)).await.unwrap().expect("appended");
+    records.insert(FIRST_TERM, &[record(1, 1)]).unwrap();
+
+    // The old primary keeps running and answers reads, but its commits wait for ever.
+    standby.promote();
+    tokio::select! {
+        appended = log.append(batch(2, 1)) => panic!("{appended:?}"),
+        () = commit_is_waiting(&primary) => {}
+    }
+    log.append(batch(2, 2)).await.unwrap().expect("appended");
+    assert_eq!(log.read(0, 9).await.unwrap(), [batch(1, 1), batch(2, 2)]);
+    records.insert(FIRST_TERM, &[record(2, 1)]).unwrap();
+    assert_eq!(records.load().unwrap().progress.record_bytes, 2);
+
+    standby.kill();
+    let _ = log.head().await.expect_err("the connection is closed");
+    assert_fails(log.head().await, Transient, "former primary");
+}
+
+/// A proxy that forwards only the first `limit` bytes of each client.
+fn stalling_proxy(port: u16, limit: u64) -> u16 {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = listener.local_addr().unwrap();
+    thread::spawn(move || {
+        for client in listener.incoming().flatten() {
+            let (client, server) =
+                (Arc::new(client), Arc::new(TcpStream::connect(("127.0.0.1", port)).unwrap()));
+            let (from, to) = (client.clone(), server.clone());
+            thread::spawn(move || io::copy(&mut (&*from).take(limit), &mut &*to));
+            thread::spawn(move || io::copy(&mut &*server, &mut &*client));
+        }
+    });
+    address.port()
+}
+
+#[tokio::test]
+async fn a_leader_that_is_paused_in_mid_statement_loses_its_locks() {
+    let Some(postgres) = Postgres::start() else { return };
+    let url = postgres.url();
+    let new = open(&url).await.records();
+    let proxy = stalling_proxy(postgres.port(), 100_000);
+    let old = open(&url.replace(&format!(":{}/", postgres.port()), &format!(":{proxy}/"))).await.records();
+    let paused = thread::spawn(move || old.insert(FIRST_TERM, &[record(1, 200_000)]));
+    postgres.wait_for(
+        "SELECT count(*) = 1 FROM pg_stat_activity \
+         WHERE state = 'active' AND wait_event = 'ClientRead' AND query LIKE 'WITH inserted%'",
+    );
+    assert!(retry(async || new.insert(Fence { term: 2, restore: 0 }, &[record(1, 5)])).await);
+    assert_eq!(paused.join().unwrap().unwrap_err().severity, Transient);
+    assert_eq!(new.load().unwrap().progress.record_bytes, 5);
+}
