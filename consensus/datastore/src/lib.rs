@@ -1,5 +1,15 @@
 //! A replicated log on a shared database: the protocol as a core without I/O, and the trait that a database implements.
+//!
+//! The database decides everything that a quorum would. Its [`Head`] row holds the term and the end of the log, and every
+//! write is conditional on them, so a deposed leader changes nothing. One member leads: it batches the proposals of all,
+//! appends them, and sends what the database has confirmed to the others. See [`Replica`].
 
+mod entry;
+mod message;
+mod replica;
 mod store;
 
+pub use entry::{Entry, Malformed};
+pub use message::{Commit, Message};
+pub use replica::{Call, Config, FollowerStatus, Lane, Output, Replica, Response, Stop};
 pub use store::{Batch, Claim, Head, Leader, LogStore, Position, Severity, StoreError, StoreFuture};

@@ -1,0 +1,107 @@
+//! Proposals that wait for an append or for a leader.
+//!
+//! A proposal is in one place at a time: a queue, a message or a batch. It is never copied, so it is committed at most
+//! once.
+
+use super::{Output, Replica};
+use crate::{Entry, Message};
+use std::{collections::VecDeque, time::Duration};
+
+/// A batch or message ends once it has this size.
+const BATCH_BYTES: usize = 1 << 20;
+
+#[derive(Default)]
+pub(super) struct Proposals {
+    queue: VecDeque<Proposal>,
+    next_expiry: Duration,
+}
+
+struct Proposal {
+    /// `None` if it has been forwarded.
+    id: Option<u64>,
+    entry: Entry,
+    /// Whether only this member may append it, in the current term.
+    is_fenced: bool,
+    /// It is forwarded only to a leader of this term or later, so that it cannot circle.
+    min_term: u64,
+    deadline: Duration,
+}
+
+impl<R> Replica<R> {
+    pub(super) fn queue_own(&mut self, id: u64, entry: Entry, term: Option<u64>) {
+        let leads = self.leading.as_ref().is_some_and(super::Leading::is_serving);
+        if term.is_some_and(|term| !leads || term != self.term) {
+            return self.emit(Output::Rejected(id));
+        }
+        let deadline = self.now + self.config.request_timeout;
+        self.proposals.queue.push_back(Proposal {
+            id: Some(id),
+            entry,
+            is_fenced: term.is_some(),
+            min_term: 0,
+            deadline,
+        });
+    }
+
+    pub(super) fn queue_forwarded(&mut self, min_term: u64, ttl_ms: u64, entries: Vec<Entry>) {
+        let deadline = self.now + Duration::from_millis(ttl_ms).min(self.config.request_timeout);
+        let proposal = |entry| Proposal { id: None, entry, is_fenced: false, min_term, deadline };
+        self.proposals.queue.extend(entries.into_iter().map(proposal));
+    }
+
+    pub(super) fn expire_proposals(&mut self) {
+        if self.now >= self.proposals.next_expiry {
+            self.proposals.next_expiry = self.now + self.config.heartbeat;
+            self.proposals.queue.retain(|proposal| proposal.deadline > self.now);
+        }
+    }
+
+    /// Rejects the proposals that were valid only in the term that is ending.
+    pub(super) fn reject_fenced(&mut self) {
+        let fenced = self.proposals.queue.iter().filter(|proposal| proposal.is_fenced);
+        let ids: Vec<u64> = fenced.filter_map(|proposal| proposal.id).collect();
+        self.proposals.queue.retain(|proposal| !proposal.is_fenced);
+        ids.into_iter().for_each(|id| self.emit(Output::Rejected(id)));
+    }
+
+    /// Whether a proposal has waited, and its client has left meanwhile.
+    fn is_abandoned(&self, proposal: &Proposal, is_awaited: &dyn Fn(u64) -> bool) -> bool {
+        let has_waited = proposal.deadline + self.config.heartbeat < self.now + self.config.request_timeout;
+        has_waited && proposal.id.is_some_and(|id| !is_awaited(id))
+    }
+
+    /// Moves the oldest proposals into a batch.
+    pub(super) fn take_proposals(&mut self, entries: &mut Vec<Entry>, is_awaited: &dyn Fn(u64) -> bool) {
+        let mut bytes = 0;
+        while bytes < BATCH_BYTES
+            && let Some(proposal) = self.proposals.queue.pop_front()
+        {
+            if !self.is_abandoned(&proposal, is_awaited) {
+                bytes += proposal.entry.encoded_len();
+                entries.push(proposal.entry);
+            }
+        }
+    }
+
+    pub(super) fn forward_proposals(&mut self, leader: u64, is_awaited: &dyn Fn(u64) -> bool) {
+        let (mut entries, mut bytes, mut deadline) = (Vec::new(), 0, Duration::ZERO);
+        for left in (0..self.proposals.queue.len()).rev() {
+            let Some(proposal) = self.proposals.queue.pop_front() else { break };
+            if proposal.min_term > self.term {
+                self.proposals.queue.push_back(proposal);
+            } else if !self.is_abandoned(&proposal, is_awaited) {
+                bytes += proposal.entry.encoded_len();
+                deadline = deadline.max(proposal.deadline);
+                entries.push(proposal.entry);
+            }
+            if !entries.is_empty() && (left == 0 || bytes >= BATCH_BYTES) {
+                let ttl_ms = deadline.saturating_sub(self.now).as_millis() as u64;
+                self.send(
+                    leader,
+                    Message::Propose { term: self.term, ttl_ms, entries: std::mem::take(&mut entries) },
+                );
+                (bytes, deadline) = (0, Duration::ZERO);
+            }
+        }
+    }
+}

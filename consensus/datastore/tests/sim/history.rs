@@ -1,0 +1,60 @@
+//! The properties that every run must have.
+
+use oxetcd_datastore::Entry;
+use std::collections::{BTreeMap, BTreeSet};
+
+pub(crate) type Verdict = Result<(), String>;
+
+#[derive(Default)]
+pub(crate) struct History {
+    /// The term and proposal of each entry that any member has delivered. A leader's first entry is proposal 0.
+    pub(crate) log: Vec<(u64, u64)>,
+    pub(crate) committed: BTreeSet<u64>,
+    rejected: BTreeSet<u64>,
+    /// The terms of fenced proposals.
+    pub(crate) fenced: BTreeMap<u64, u64>,
+    leaders: BTreeMap<u64, u64>,
+    pub(crate) reads: u64,
+}
+
+fn ensure(holds: bool, violation: impl FnOnce() -> String) -> Verdict {
+    if holds { Ok(()) } else { Err(violation()) }
+}
+
+impl History {
+    pub(crate) fn delivered(&mut self, index: u64, term: u64, entry: &Entry) -> Verdict {
+        let (Entry::Data(data) | Entry::Change(data)) = entry;
+        let id = data[..].try_into().map_or(0, u64::from_be_bytes);
+        if let Some(known) = self.log.get(index as usize - 1) {
+            return ensure(*known == (term, id), || {
+                format!("entry {index} is both {known:?} and {:?}", (term, id))
+            });
+        }
+        ensure(self.log.len() as u64 + 1 == index, || format!("a gap before entry {index}"))?;
+        ensure(self.log.last().is_none_or(|last| last.0 <= term), || format!("the term falls at {index}"))?;
+        ensure(id == 0 || self.committed.insert(id), || format!("proposal {id} is committed twice"))?;
+        ensure(!self.rejected.contains(&id), || format!("proposal {id} was rejected"))?;
+        ensure(self.fenced.get(&id).is_none_or(|own| *own == term), || {
+            format!("proposal {id} left its term")
+        })?;
+        self.log.push((term, id));
+        Ok(())
+    }
+
+    pub(crate) fn rejected(&mut self, id: u64) -> Verdict {
+        self.rejected.insert(id);
+        ensure(!self.committed.contains(&id), || format!("proposal {id} was committed"))
+    }
+
+    /// `floor` is the length of the log when the read began.
+    pub(crate) fn read(&mut self, floor: u64, index: u64) -> Verdict {
+        self.reads += 1;
+        ensure(index >= floor, || format!("stale read: index {index} after entry {floor}"))
+    }
+
+    pub(crate) fn leads(&mut self, id: u64, term: u64) -> Verdict {
+        ensure(id == 0 || *self.leaders.entry(term).or_insert(id) == id, || {
+            format!("term {term} has two leaders")
+        })
+    }
+}

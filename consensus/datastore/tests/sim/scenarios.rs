@@ -1,0 +1,135 @@
+//! Single situations, and what they cost.
+
+use crate::{
+    cluster::{Cluster, TIMEOUT_MS},
+    history::Verdict,
+};
+use bytes::Bytes;
+use oxetcd_datastore::{Batch, Entry, Lane, Message, Position, Stop};
+use proptest::prelude::*;
+
+/// Two members with a leader, and the leader's number.
+fn settled() -> Result<(Cluster, usize), String> {
+    let mut cluster = Cluster::new(1, 2);
+    cluster.run_for(TIMEOUT_MS)?;
+    let leader = cluster.leader().ok_or("no leader")?;
+    Ok((cluster, leader))
+}
+
+fn writes(cluster: &Cluster) -> usize {
+    cluster.calls.iter().filter(|(_, lane)| *lane == Lane::Write).count()
+}
+
+#[test]
+fn reads_cost_no_commit_and_followers_no_call() -> Verdict {
+    let (mut cluster, leader) = settled()?;
+    cluster.calls.clear();
+    for read in 0..100 {
+        cluster.read(read % 2);
+        cluster.run_for(30)?;
+    }
+    assert_eq!(cluster.history.reads, 100);
+    assert!(writes(&cluster) <= 15, "only the heartbeats of three seconds");
+    assert!(cluster.calls.iter().all(|(at, _)| *at == leader));
+    Ok(())
+}
+
+#[test]
+fn concurrent_proposals_share_appends() -> Verdict {
+    let (mut cluster, _) = settled()?;
+    cluster.calls.clear();
+    (0..1000).for_each(|proposal| _ = cluster.propose(proposal % 2, None));
+    cluster.run_for(100)?;
+    assert_eq!(cluster.history.committed.len(), 1000);
+    assert!(writes(&cluster) <= 3);
+    Ok(())
+}
+
+#[test]
+fn a_transfer_takes_no_election_timeout_and_loses_no_proposal() -> Verdict {
+    let (mut cluster, leader) = settled()?;
+    cluster.members[leader].replica.transfer(2 - leader as u64);
+    for proposal in 0..40 {
+        cluster.propose(proposal % 2, None);
+        cluster.run_for(2)?;
+    }
+    cluster.run_for(TIMEOUT_MS / 5)?;
+    assert_eq!((cluster.leader(), cluster.history.committed.len()), (Some(1 - leader), 40));
+    Ok(())
+}
+
+#[test]
+fn an_outage_ends_the_term_and_its_fenced_proposals() -> Verdict {
+    let (mut cluster, leader) = settled()?;
+    let term = cluster.members[leader].leader.1;
+    cluster.database.is_down = true;
+    cluster.run_for(TIMEOUT_MS / 2)?;
+    let (fenced, plain) = (cluster.propose(leader, Some(term)), cluster.propose(leader, None));
+    cluster.run_for(3 * TIMEOUT_MS)?;
+    assert!(cluster.members.iter().all(|member| member.leader.0 == 0));
+    cluster.database.is_down = false;
+    cluster.run_for(TIMEOUT_MS)?;
+    assert!(cluster.members.iter().all(|member| member.leader.0 != 0 && member.leader.1 > term));
+    assert!(!cluster.history.committed.contains(&fenced) && cluster.history.committed.contains(&plain));
+    Ok(())
+}
+
+#[test]
+fn a_database_that_went_back_in_time_stops_every_member_that_knows_more() -> Verdict {
+    let (mut cluster, leader) = settled()?;
+    let backup = cluster.database.primary.clone();
+    cluster.propose(leader, None);
+    cluster.run_for(100)?;
+    (cluster.database.primary, cluster.database.standby) = (backup.clone(), backup);
+    cluster.run_for(2 * TIMEOUT_MS)?;
+    assert!(
+        cluster.members.iter().all(|member| matches!(member.stop, Some(Stop::RolledBack { index: 2, .. })))
+    );
+    Ok(())
+}
+
+#[test]
+fn a_halted_head_or_a_damaged_row_stops_a_member() -> Verdict {
+    let (mut cluster, leader) = settled()?;
+    cluster.propose(leader, None);
+    cluster.run_for(100)?;
+    cluster.database.primary.rows[1].data =
+        Batch::new(1, Position::default(), &[Entry::Data("x".into())]).data;
+    cluster.restart(1 - leader);
+    cluster.run_for(TIMEOUT_MS)?;
+    assert_eq!(cluster.members[1 - leader].stop, Some(Stop::Damaged(2)));
+    cluster.database.primary.head.halted = Some("why".into());
+    cluster.run_for(TIMEOUT_MS)?;
+    assert_eq!(cluster.members[leader].stop, Some(Stop::Halted("why".into())));
+    Ok(())
+}
+
+#[test]
+fn the_stored_encoding_is_stable() {
+    let entries = [Entry::Data("ab".into()), Entry::Change("c".into())];
+    let batch = Batch::new(3, Position { index: 7, hash: 9 }, &entries);
+    assert_eq!(&batch.data[..], b"\0\0\0\0\x02ab\x01\0\0\0\x01c");
+    assert_eq!(batch.last, Position { index: 9, hash: 1_368_234_992_526_728_742 });
+}
+
+proptest! {
+    #[test]
+    fn no_message_causes_a_panic(
+        messages in prop::collection::vec((0..6_u64, prop::collection::vec(extreme(), 8), any::<Vec<u8>>()), 1..8),
+    ) {
+        let (mut cluster, _) = settled().unwrap();
+        for (kind, words, payload) in messages {
+            let header: Bytes = [kind].into_iter().chain(words).flat_map(u64::to_be_bytes).collect();
+            let Ok(message) = Message::decode(header, payload.into()) else { continue };
+            for member in &mut cluster.members {
+                let now = member.replica.deadline();
+                member.replica.step(now, 9, message.clone());
+                member.replica.poll(now, &|_| true);
+            }
+        }
+    }
+}
+
+fn extreme() -> impl Strategy<Value = u64> {
+    prop_oneof![0..4_u64, Just(u64::MAX), any::<u64>()]
+}
