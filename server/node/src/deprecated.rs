@@ -96,9 +96,10 @@ fn to_member_error(error: FatalError) -> MemberError {
     match error {
         FatalError::Setting(error) => MemberError::Config(error.to_string()),
         FatalError::Data(error) => MemberError::DataDir(error.to_string()),
-        FatalError::Membership(_) | FatalError::Stopped | FatalError::Failed(_) => {
-            MemberError::Cluster(error.to_string())
-        }
+        FatalError::Membership(_)
+        | FatalError::Datastore(_)
+        | FatalError::Stopped
+        | FatalError::Failed(_) => MemberError::Cluster(error.to_string()),
         FatalError::ConfChange { index, source } => {
             MemberError::ConfChange { index, cause: source.to_string() }
         }
@@ -204,6 +205,7 @@ impl Shared {
 fn to_barrier(barrier: ReadBarrier) -> state::Barrier {
     match barrier {
         ReadBarrier::Ready => state::Barrier::Ready,
+        ReadBarrier::Unavailable => state::Barrier::Waiting(tokio::sync::oneshot::channel().1),
         ReadBarrier::Waiting(receiver) => state::Barrier::Waiting(receiver),
     }
 }

@@ -22,7 +22,7 @@ pub enum Error {
     /// The requested action does not exist.
     #[error("etcdserver: unknown method")]
     UnknownMethod,
-    /// This version cannot apply the request.
+    /// This version, or a member on an external database, cannot serve the request.
     #[error("etcdserver: {0}")]
     Unsupported(&'static str),
     /// The revision has been compacted.
@@ -140,6 +140,9 @@ pub enum Error {
     /// The membership change would lose the quorum.
     #[error("etcdserver: re-configuration failed due to not enough started members")]
     NotEnoughStartedMembers,
+    /// The external database does not work.
+    #[error("etcdserver: the external database is unavailable")]
+    DatastoreUnavailable,
     /// Too few members are connected.
     #[error("etcdserver: unhealthy cluster")]
     Unhealthy,
@@ -242,7 +245,7 @@ impl Error {
             ClusterVersionUnavailable | DowngradeInProgress => ErrorKind::FailedPrecondition,
             NoLeader | LeaderChanged | Stopped | Unhealthy | V2SupportUnknown(_) => ErrorKind::Unavailable,
             Timeout | TimeoutLeaderFailed | TimeoutDisconnected => ErrorKind::Unavailable,
-            Storage(_) | Snapshot(_) | Spawn(_) => ErrorKind::Unavailable,
+            Storage(_) | Snapshot(_) | Spawn(_) | DatastoreUnavailable => ErrorKind::Unavailable,
             UnknownMethod | NotPrimary | TooManyRequests | TimeoutTransfer => ErrorKind::Unknown,
             NotEnoughStartedMembers | LeaderResponse(_) | Password(_) | Token(_) => ErrorKind::Unknown,
             UnexpectedResponse => ErrorKind::Internal,

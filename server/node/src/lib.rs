@@ -39,7 +39,8 @@ pub use deprecated::{
 };
 pub use error::{Error, ErrorKind};
 pub use fatal::{
-    ConfChangeError, DataError, DataLoss, Divergence, FatalError, KeyFileError, MembershipError, SettingError,
+    ConfChangeError, DataError, DataLoss, DatastoreError, Divergence, FatalError, KeyFileError,
+    MembershipError, SettingError,
 };
 pub use handles::{
     Cluster, EncodedRange, Keys, Leases, Maintenance, Node, RangePages, RangeRemainder, SnapshotStream,

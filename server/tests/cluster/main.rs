@@ -25,6 +25,10 @@ mod mixed_auth;
 mod mixed_newer;
 mod mixed_past;
 mod partitions;
+#[cfg(feature = "postgres")]
+mod postgres;
+#[cfg(feature = "postgres")]
+mod postgres_chaos;
 mod replaced_dir;
 mod restarts;
 mod rollback;

@@ -16,7 +16,7 @@ use std::{fmt, sync::Arc};
 /// The tables of one cluster.
 pub struct Database {
     schema: Schema,
-    log: Arc<Log>,
+    hosts: Arc<Hosts>,
     records: Arc<Records>,
 }
 
@@ -50,9 +50,8 @@ impl Database {
         for warning in setup::warnings(&mut connection).await? {
             tracing::warn!("{warning}");
         }
-        let log = Arc::new(Log::new(hosts.clone(), schema.clone()));
-        let records = Arc::new(Records::new(hosts, schema.clone())?);
-        Ok(Database { schema, log, records })
+        let records = Arc::new(Records::new(hosts.clone(), schema.clone())?);
+        Ok(Database { schema, hosts, records })
     }
 
     /// Makes the checks of [`Database::open`] without writing, and returns the warnings that it would log.
@@ -75,9 +74,9 @@ impl Database {
         self.schema.cluster_id
     }
 
-    /// The log. It connects on first use and does its I/O in the calling task, so call it from one tokio runtime only.
+    /// A new handle on the log. It connects on first use and does its I/O in the calling task, so call it from one tokio runtime only.
     pub fn log(&self) -> Arc<dyn LogStore> {
-        self.log.clone()
+        Arc::new(Log::new(self.hosts.clone(), self.schema.clone()))
     }
 
     /// The records. Calls block, and may come from any thread.

@@ -1,6 +1,7 @@
-//! Opens or creates a member's data directory, and exports its database at shutdown.
+//! Opens or creates a member's data directory, and exports its database at shutdown; or loads its state from a [`datastore`].
 
 pub(crate) mod attributes;
+pub(crate) mod datastore;
 mod force_new_cluster;
 mod held_dir;
 pub(crate) mod install;

@@ -5,6 +5,7 @@ pub(crate) mod corruption;
 pub(crate) mod data_loss;
 pub(crate) mod discover;
 pub(crate) mod downgrade;
+pub(crate) mod enrol;
 pub(crate) mod join;
 mod lists;
 pub(crate) mod membership;

@@ -76,6 +76,9 @@ pub enum ConfChangeError {
     /// The entry is not a `ConfChange` message.
     #[error(transparent)]
     Protobuf(#[from] prost::DecodeError),
+    /// The entry ends before the message.
+    #[error("it is truncated")]
+    Truncated,
     /// Its context does not describe a member.
     #[error(transparent)]
     Context(#[from] serde_json::Error),

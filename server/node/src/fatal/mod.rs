@@ -2,9 +2,11 @@
 
 mod cluster;
 mod data;
+mod datastore;
 
 pub use cluster::{DataLoss, Divergence, MembershipError};
 pub use data::{ConfChangeError, DataError};
+pub use datastore::DatastoreError;
 
 use oxetcd_config::Url;
 use oxetcd_consensus::{NodeError, SnapError, WalError, replica::ReplicaError};
@@ -30,6 +32,9 @@ pub enum FatalError {
     /// The data directory is in use, damaged, incomplete or another member's.
     #[error(transparent)]
     Data(#[from] DataError),
+    /// The external database refuses this member, or has lost data.
+    #[error(transparent)]
+    Datastore(#[from] DatastoreError),
     /// The other members cannot be found, or are inconsistent with this one.
     #[error(transparent)]
     Membership(#[from] MembershipError),

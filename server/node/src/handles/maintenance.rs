@@ -70,6 +70,11 @@ impl Maintenance<'_> {
     /// Returns free pages to the file system.
     pub async fn defragment(self, context: &Context) -> Result<(), Error> {
         context.require_admin(self.0).await?;
+        if self.0.has_datastore() {
+            return Err(Error::Unsupported(
+                "there is nothing to defragment: the external database's vacuum frees space",
+            ));
+        }
         self.blocking(|shared| Ok(defrag::run(shared)?)).await
     }
 
@@ -131,6 +136,11 @@ impl Maintenance<'_> {
         request: DowngradeRequest,
     ) -> Result<DowngradeResponse, Error> {
         context.require_admin(self.0).await?;
+        if self.0.has_datastore() {
+            return Err(Error::Unsupported(
+                "no older etcd runs on an external database: restore a snapshot instead",
+            ));
+        }
         let version = match DowngradeAction::try_from(request.action).map_err(|_| Error::UnknownMethod)? {
             DowngradeAction::Validate => downgrade::validate(self.0, &request.version).await?,
             DowngradeAction::Enable => downgrade::enable(self.0, &request.version).await?,

@@ -27,7 +27,7 @@ pub(super) async fn check(shared: &Shared) -> Result<(), Error> {
         let store = machine.v2().lock();
         (members, store.is_in_use(), store.holds_anything())
     };
-    if holds_anything {
+    if holds_anything || shared.has_datastore() {
         return Ok(());
     }
     others.retain(|other| other.id != shared.member_id);

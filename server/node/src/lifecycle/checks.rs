@@ -30,12 +30,12 @@ pub fn check_auth_tokens(config: &Config) -> Result<(), FatalError> {
     Logins::from_config(config).map(drop)
 }
 
-/// Checks `--initial-cluster`, unless an existing log or discovery makes it irrelevant.
+/// Checks `--initial-cluster`, unless an existing log, a database or discovery makes it irrelevant.
 ///
 /// # Errors
 /// When it is inconsistent with this member's name or peer URLs.
 pub fn check_initial_cluster(config: &Config) -> Result<(), FatalError> {
-    if has_log(config) || config.cluster.discovery.is_set() {
+    if has_log(config) || config.datastore().endpoint.is_some() || config.cluster.discovery.is_set() {
         return Ok(());
     }
     match config.cluster.state {

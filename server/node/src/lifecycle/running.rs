@@ -3,16 +3,18 @@
 use super::{Closer, closer::Threads};
 use crate::{
     FatalError, Node,
-    bootstrap::StopExport,
+    bootstrap::{StopExport, datastore},
     coordination::{
         contact,
         corruption::{StartCheck, restore_bump_marker},
-        downgrade, hand_over_before_stopping,
+        downgrade,
+        enrol::enrol,
+        hand_over_before_stopping,
         publish::publish,
         version_monitor,
     },
     shared::Shared,
-    startup::Running,
+    startup::Started,
     workers::{Watching, finish_downgrade_snapshot, write_leases_down},
 };
 use oxetcd_config::Config;
@@ -34,15 +36,16 @@ pub struct RunningNode {
     shared: Arc<Shared>,
     config: Config,
     threads: Threads,
-    stop_export: StopExport,
+    /// `None` on an external database.
+    stop_export: Option<StopExport>,
     transferred_at: Option<Instant>,
     panic: Option<FatalError>,
     _watching: Watching,
 }
 
 impl RunningNode {
-    pub(super) fn new(running: Running, config: Config) -> Self {
-        let Running { shared, threads, watching, stop_export } = running;
+    pub(super) fn new(started: Started, stop_export: Option<StopExport>, config: Config) -> Self {
+        let Started { shared, threads, watching } = started;
         let threads = Threads::new(threads);
         RunningNode {
             shared,
@@ -71,7 +74,11 @@ impl RunningNode {
     /// When its data differ from the majority's, or the member fails.
     pub async fn join_cluster(&self) -> Result<(), FatalError> {
         let (shared, config) = (&self.shared, &self.config);
-        let has_data = shared.machine().store().revision() > 1;
+        if shared.has_datastore() {
+            enrol(shared, &config.member.name, datastore::peer_urls(config)).await?;
+        }
+        // Members on a database share their records, so there is nothing to compare.
+        let has_data = !shared.has_datastore() && shared.machine().store().revision() > 1;
         let check = match has_data && config.features.enabled("InitialCorruptCheck") {
             true => Some(StartCheck::begin(shared).await?),
             false => None,
@@ -85,7 +92,9 @@ impl RunningNode {
             tracing::warn!(%error, "the cluster has no version yet");
         }
         tokio::spawn(version_monitor::watch(shared.clone(), raise));
-        tokio::spawn(restore_bump_marker(shared.clone()));
+        if !shared.has_datastore() {
+            tokio::spawn(restore_bump_marker(shared.clone()));
+        }
         tokio::spawn(contact::watch(shared.clone()));
         tokio::spawn(downgrade::watch(shared.clone(), config.cluster.downgrade_check_time));
         match check {
@@ -149,8 +158,11 @@ impl RunningNode {
     /// With the cause, if the member had failed.
     pub async fn finish(&mut self) -> Result<(), FatalError> {
         let shutdown = &self.shared.shutdown;
-        if self.panic.is_none() && shutdown.failure().is_none() {
-            let (machine, export) = (self.shared.machine.load_full(), self.stop_export.clone());
+        if self.panic.is_none()
+            && shutdown.failure().is_none()
+            && let Some(export) = self.stop_export.clone()
+        {
+            let machine = self.shared.machine.load_full();
             self.panic = spawn_blocking(move || export.write(machine.buffer())).await.err().map(Into::into);
         }
         shutdown.failure().map(FatalError::Failed).or(self.panic.take()).map_or(Ok(()), Err)

@@ -3,11 +3,14 @@
 use super::RunningNode;
 use crate::{
     FatalError, SettingError,
-    bootstrap::{BootOptions, Booted, Joining, boot},
+    bootstrap::{
+        BootOptions, Booted, Joining, boot,
+        datastore::{self, Loaded},
+    },
     coordination::{data_loss::Returning, discover, join},
     observe::transport::{count_refusals, count_reloads},
     peer::PeerClient,
-    startup::{boot_options, run},
+    startup::{Running, Started, boot_options, lease_config, run, run_on_datastore},
     tls::Secure,
 };
 use oxetcd_config::Config;
@@ -33,11 +36,15 @@ impl PreparedNode {
     /// When a restore is incomplete, a certificate is unusable, or the peers cannot be found or reject this member.
     pub async fn new(config: Config) -> Result<Self, FatalError> {
         oxetcd_datadir::ensure_complete(&config.member.data_dir)?;
-        let config = discover::first_members(config).await?;
+        let has_datastore = config.datastore().endpoint.is_some();
+        if has_datastore {
+            datastore::check_data_dir(&config)?;
+        }
+        let config = if has_datastore { config } else { discover::first_members(config).await? };
         let tls = Secure::load(&config)?;
         let client = PeerClient::new(tls.dialer.clone());
         let is_restart = join::has_log(&config);
-        let joining = join::prepare(&config, &client).await?;
+        let joining = if has_datastore { None } else { join::prepare(&config, &client).await? };
         let metrics = Metrics::new(config.observe.metrics);
         metrics.by_prefix(&config.observe.metrics_prefixes);
         count_reloads(&metrics);
@@ -70,7 +77,8 @@ impl PreparedNode {
         self.tls.for_metrics(&self.config)
     }
 
-    /// Opens or creates the data directory, with the engine of `factory` if there is one.
+    /// Opens or creates the data directory, with the engine of `factory` if there is one. With an external database,
+    /// loads the state from there instead, and waits while it is unreachable.
     ///
     /// # Errors
     /// When the directory is in use or damaged, or the peers show that its data are stale or a copy.
@@ -79,20 +87,29 @@ impl PreparedNode {
         if let Some(tracing) = &config.observe.tracing {
             self.metrics.traces.enable(tracing).map_err(SettingError::from)?;
         }
+        if config.datastore().endpoint.is_some() {
+            let loaded = datastore::load(config, lease_config(config)).await?;
+            return Ok(OpenedNode { prepared: self, data: Data::Datastore(Box::new(loaded)) });
+        }
         let joining = self.joining.clone();
         let options = BootOptions { joining, factory, ..boot_options(config, &self.metrics) };
         let booted = tokio::task::spawn_blocking(move || boot(&options)).await??;
         if self.is_restart && !config.member.force_new_cluster {
             Returning::new(&booted).verify(config, &self.client).await?;
         }
-        Ok(OpenedNode { prepared: self, booted })
+        Ok(OpenedNode { prepared: self, data: Data::Files(Box::new(booted)) })
     }
 }
 
 /// A member whose data are loaded.
 pub struct OpenedNode {
     prepared: PreparedNode,
-    booted: Booted,
+    data: Data,
+}
+
+enum Data {
+    Files(Box<Booted>),
+    Datastore(Box<Loaded>),
 }
 
 impl OpenedNode {
@@ -102,7 +119,14 @@ impl OpenedNode {
     /// When the token settings are unusable, or a thread cannot be started.
     pub fn run(self) -> Result<RunningNode, FatalError> {
         let PreparedNode { config, tls, metrics, .. } = self.prepared;
-        let running = run(&config, self.booted, metrics, tls.dialer)?;
-        Ok(RunningNode::new(running, config))
+        let (started, stop_export) = match self.data {
+            Data::Files(booted) => {
+                let Running { shared, threads, watching, stop_export } =
+                    run(&config, *booted, metrics, tls.dialer)?;
+                (Started { shared, threads, watching }, Some(stop_export))
+            }
+            Data::Datastore(loaded) => (run_on_datastore(&config, *loaded, metrics, tls.dialer)?, None),
+        };
+        Ok(RunningNode::new(started, stop_export, config))
     }
 }

@@ -1,5 +1,7 @@
-//! The replicated log: the [`Log`] trait, the [`Sink`] that receives its output, and its implementation by [`raft`].
+//! The replicated log: the [`Log`] trait, the [`Sink`] that receives its output, and its implementations by [`raft`]
+//! and by an external [`datastore`].
 
+pub(crate) mod datastore;
 pub(crate) mod raft;
 mod replication;
 mod sink;
@@ -24,7 +26,8 @@ pub(crate) struct Stopped;
 ///
 /// * **Order.** All members receive the same entries under the same indexes, which rise without gaps, except across a
 ///   [`Snapshot`]. After a restart, applied entries may be delivered again; the member skips them.
-/// * **Durability.** An entry is delivered only once it survives the loss of any minority of the members. The log keeps it
+/// * **Durability.** An entry is delivered only once it survives the loss of any minority of the members (of all
+///   of them, on a database). The log keeps it
 ///   until [`Log::checkpoint`] has found it durable in the engine.
 /// * **Loss.** A proposal is committed at most once. It may be lost without notice, for example when the leader changes; the
 ///   proposer then times out. Proposals need not commit in the order of the calls.

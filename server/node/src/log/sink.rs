@@ -97,6 +97,8 @@ pub(crate) enum Event {
     Leader { leader: u64, term: u64 },
     /// Whether every acknowledged write is certain to be applied here, so that reads may skip the barrier.
     LocalReads(bool),
+    /// Whether the external database works. While it does not, requests fail at once.
+    Available(bool),
     /// A peer says that this member was removed from the cluster.
     Removed,
 }

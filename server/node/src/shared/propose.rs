@@ -113,6 +113,9 @@ impl Shared {
         if self.shutdown.is_over() || self.shutdown.is_removed() {
             return Err(Error::Stopped);
         }
+        if self.position.is_unavailable.load(Ordering::Relaxed) {
+            return Err(Error::DatastoreUnavailable);
+        }
         let committed = self.position.committed.load(Ordering::Relaxed);
         let is_behind = committed > self.position.applied.load(Ordering::Relaxed) + APPLY_BACKLOG_LIMIT;
         if is_behind && class != Class::Vital {

@@ -41,6 +41,9 @@ impl Shared {
 
     /// As [`Shared::read_barrier`], but passes through the log on a sole member too, and so waits while the log's disk hangs.
     pub(crate) fn log_barrier(&self) -> ReadBarrier {
+        if self.position.is_unavailable.load(Ordering::Relaxed) {
+            return ReadBarrier::Unavailable;
+        }
         let (sender, receiver) = oneshot::channel();
         self.log.read_barrier(sender);
         ReadBarrier::Waiting(receiver)
@@ -162,6 +165,8 @@ impl Shared {
 pub(crate) enum ReadBarrier {
     /// Nothing to wait for.
     Ready,
+    /// The external database is away.
+    Unavailable,
     /// Resolves when the read may proceed.
     Waiting(oneshot::Receiver<()>),
 }
@@ -172,6 +177,7 @@ impl Future for ReadBarrier {
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
         match &mut *self {
             ReadBarrier::Ready => Poll::Ready(Ok(())),
+            ReadBarrier::Unavailable => Poll::Ready(Err(Error::DatastoreUnavailable)),
             ReadBarrier::Waiting(receiver) => {
                 Pin::new(receiver).poll(context).map(|done| done.map_err(|_| Error::Timeout))
             }

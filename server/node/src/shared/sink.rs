@@ -8,7 +8,10 @@ use crate::{
 };
 use arc_swap::Guard;
 use oxetcd_machine::{Machine, MemberChange};
-use std::sync::{Arc, atomic::Ordering};
+use std::{
+    sync::{Arc, atomic::Ordering},
+    time::Instant,
+};
 
 impl Sink for Shared {
     fn commit(&self, committed: Committed) -> Result<(), FatalError> {
@@ -40,6 +43,7 @@ impl Sink for Shared {
                 }
             }
             Event::LocalReads(on) => self.position.sole_leader.store(on, Ordering::Release),
+            Event::Available(is_available) => self.set_available(is_available),
             Event::Removed => self.shutdown.remove(),
         }
     }
@@ -90,6 +94,17 @@ impl Sink for Shared {
 }
 
 impl Shared {
+    fn set_available(&self, is_available: bool) {
+        self.position.is_unavailable.store(!is_available, Ordering::Relaxed);
+        if is_available {
+            tracing::info!("the database is available again");
+        } else {
+            tracing::warn!("the database is unavailable: requests fail until it is back");
+            let failed = self.waiters.expire(Instant::now(), |_| Lost::Disconnected);
+            self.metrics.server.proposals_failed.inc_by(failed as u64);
+        }
+    }
+
     /// Updates the transport after a membership change.
     fn update_peers(&self, change: &MemberChange) {
         match change {

@@ -32,6 +32,8 @@ pub(crate) struct Position {
     /// Set while this member leads and is the only member: every acknowledged write has then been applied
     /// here, and a linearizable read has nothing to wait for.
     pub(crate) sole_leader: AtomicBool,
+    /// Set while the external database is away.
+    pub(crate) is_unavailable: AtomicBool,
     /// Whether this member is a learner.
     pub(crate) learner: AtomicBool,
 }
@@ -74,13 +76,23 @@ pub struct Shared {
     pub(crate) size: Mutex<Size>,
     /// Held during a defragmentation.
     pub(crate) defragmenting: Mutex<()>,
-    /// Where the engine's files are.
-    pub(crate) snap_dir: crate::bootstrap::HeldDir,
+    /// Where the engine's files are; `None` on an external database.
+    pub(crate) snap_dir: Option<crate::bootstrap::HeldDir>,
     /// Revision up to which compactions are done.
     pub(crate) compacted: watch::Sender<i64>,
 }
 
 impl Shared {
+    /// Whether the log and the records are in an external database.
+    pub(crate) fn has_datastore(&self) -> bool {
+        self.snap_dir.is_none()
+    }
+
+    /// Fails if the data directory was replaced under the running member.
+    pub(crate) fn check_files(&self) -> std::io::Result<()> {
+        self.snap_dir.as_ref().map_or(Ok(()), crate::bootstrap::HeldDir::check)
+    }
+
     /// Updates the transport's peers to match the member list.
     pub(crate) fn sync_peers(&self) {
         let machine = self.machine.load();

@@ -18,7 +18,7 @@ pub(crate) fn run(shared: &Shared) -> oxetcd_storage::Result<()> {
     let (disk, began) = (&shared.metrics().disk, Instant::now());
     disk.defrag_inflight.set(1);
     let done =
-        shared.snap_dir.check().map_err(Error::from).and_then(|()| shared.machine().buffer().defragment());
+        shared.check_files().map_err(Error::from).and_then(|()| shared.machine().buffer().defragment());
     shared.measure();
     if done.is_ok() {
         disk.backend_defrag.observe(began.elapsed().as_secs_f64());
@@ -35,7 +35,9 @@ pub(crate) fn run(shared: &Shared) -> oxetcd_storage::Result<()> {
 /// Defragments if the member is still full. Records deleted from between others leave their pages in use.
 pub(crate) fn if_still_full(shared: &Shared, data_dir: &Path) {
     let in_use_bytes = shared.size().in_use_bytes;
-    if shared.limits().quota_bytes.is_none_or(|quota_bytes| quota::has_room(in_use_bytes, quota_bytes)) {
+    if shared.has_datastore()
+        || shared.limits().quota_bytes.is_none_or(|quota_bytes| quota::has_room(in_use_bytes, quota_bytes))
+    {
         return;
     }
     let free_bytes =

@@ -2,8 +2,10 @@
 
 #[cfg(test)]
 mod tests;
+mod with_datastore;
 mod with_raft;
 
+pub(crate) use with_datastore::run_on_datastore;
 pub(crate) use with_raft::run;
 
 use crate::{
@@ -12,7 +14,10 @@ use crate::{
     bootstrap::{BootOptions, HeldDir, StopExport},
     coordination::corruption::CorruptionCheck,
     leader::Leadership,
-    log::{Committed, Log, Sink, raft::Inbox},
+    log::{
+        Committed, Log, Sink,
+        raft::{Inbox, MemberHost},
+    },
     peer::{Dialer, PeerClient},
     shared::{Clock, RequestIds, RequestLimits, Shared, Shutdown},
     workers::{
@@ -28,6 +33,7 @@ use oxetcd_lease::LeaseConfig;
 use oxetcd_machine::Machine;
 use oxetcd_metrics::Metrics;
 use oxetcd_mvcc::Compaction;
+use oxetcd_peer::PeerHost;
 use oxetcd_storage::Size;
 use parking_lot::Mutex;
 use std::{
@@ -71,10 +77,13 @@ pub fn boot_options(config: &Config, metrics: &Arc<Metrics>) -> BootOptions {
     }
 }
 
-fn lease_config(config: &Config) -> LeaseConfig {
+pub(crate) fn lease_config(config: &Config) -> LeaseConfig {
     let min_ttl_s = (config.raft.election_ms * 3 / 2).div_ceil(1000) as i64;
     LeaseConfig { min_ttl_s, ..LeaseConfig::default() }
 }
+
+/// Gives another log the messages of peers.
+type WrapHost = Box<dyn FnOnce(MemberHost) -> Arc<dyn PeerHost>>;
 
 /// The components of a member.
 struct Parts {
@@ -84,10 +93,11 @@ struct Parts {
     /// A compaction that was interrupted.
     compaction: Option<Compaction>,
     log: Arc<dyn Log>,
-    /// Receives the raft messages of peers. With another log it is closed, and the transport only tracks connections.
+    /// Receives the raft messages of peers. With another log it is closed.
     peer_inbox: Inbox,
+    peer_host: WrapHost,
     install: Install,
-    snap_dir: HeldDir,
+    snap_dir: Option<HeldDir>,
     metrics: Arc<Metrics>,
     dialer: Dialer,
 }
@@ -98,14 +108,32 @@ fn share(
     parts: Parts,
     apply_queue: Sender<Option<Committed>>,
 ) -> Result<(Arc<Shared>, Install), FatalError> {
-    let Parts { member_id, cluster_id, machine, log, peer_inbox, install, snap_dir, metrics, dialer, .. } =
-        parts;
+    let Parts {
+        member_id,
+        cluster_id,
+        machine,
+        log,
+        peer_inbox,
+        peer_host,
+        install,
+        snap_dir,
+        metrics,
+        dialer,
+        ..
+    } = parts;
     let applied = machine.applied()?.index;
     let compacted = machine.store().compacted();
     let logins = Logins::from_config(config)?;
     logins.replaced(machine.auth().revision());
     let shared = Arc::new_cyclic(|weak| Shared {
-        peers: with_raft::transport(config, (member_id, cluster_id), weak, peer_inbox, &metrics, &dialer),
+        peers: with_raft::transport(
+            config,
+            (member_id, cluster_id),
+            weak,
+            (peer_inbox, peer_host),
+            &metrics,
+            &dialer,
+        ),
         member_id,
         cluster_id,
         clock: Clock::start(),
@@ -141,14 +169,19 @@ fn share(
     Ok((shared, install))
 }
 
-type Threads = Vec<JoinHandle<()>>;
+/// A member whose loops run.
+pub(crate) struct Started {
+    pub(crate) shared: Arc<Shared>,
+    pub(crate) threads: Vec<JoinHandle<()>>,
+    pub(crate) watching: Watching,
+}
 
 /// Starts the workers. `start_log` starts the log's thread; the other threads end after the log has closed its sink.
 fn start(
     config: &Config,
     mut parts: Parts,
     start_log: impl FnOnce(&Arc<Shared>) -> io::Result<JoinHandle<()>>,
-) -> Result<(Arc<Shared>, Watching, Threads), FatalError> {
+) -> Result<Started, FatalError> {
     let (apply_queue, committed) = crossbeam_channel::unbounded();
     let compaction = parts.compaction.take();
     let (shared, install) = share(config, parts, apply_queue)?;
@@ -167,7 +200,7 @@ fn start(
     let apply = thread::Builder::new().name("apply".into()).spawn(move || apply.run())?;
     let log = start_log(&shared).inspect_err(|_| shared.close())?;
     spawn_tasks(config, &shared);
-    Ok((shared, watching, vec![log, apply, commit, compact]))
+    Ok(Started { shared, threads: vec![log, apply, commit, compact], watching })
 }
 
 fn history(shared: &Arc<Shared>) -> StoreHistory {
@@ -224,7 +257,7 @@ fn limits(config: &Config) -> RequestLimits {
         max_request_bytes: config.limits.max_request_bytes,
         max_txn_ops: config.limits.max_txn_ops,
         request_timeout: config.raft.request_timeout(),
-        strict_reconfig_check: config.cluster.strict_reconfig_check,
+        strict_reconfig_check: config.cluster.strict_reconfig_check && config.datastore().endpoint.is_none(),
         quota_bytes: config.storage.quota_bytes,
         watch_progress_interval_ms: config.limits.watch_progress_interval.as_millis() as u64,
         warn_apply: config.limits.warning_apply,

@@ -1,6 +1,6 @@
 //! The member over a log that is not raft: the real apply loop, workers and handles need only the trait.
 
-use super::{Parts, start};
+use super::{Parts, Started, start};
 use crate::{
     Context, Error, FatalError, Node,
     bootstrap::HeldDir,
@@ -112,12 +112,14 @@ async fn a_member_serves_over_another_log() -> Outcome {
         compaction: None,
         log: log.clone(),
         peer_inbox: Inbox::new().0,
+        peer_host: Box::new(|host| Arc::new(host)),
         install: Box::new(|_, _| unreachable!("this log sends no snapshots")),
-        snap_dir: HeldDir::open(dir.path())?,
+        snap_dir: Some(HeldDir::open(dir.path())?),
         metrics: Metrics::new(config.observe.metrics),
         dialer: Dialer::default(),
     };
-    let (shared, _watching, threads) = start(&config, parts, |_| Ok(std::thread::spawn(|| ())))?;
+    let Started { shared, threads, watching: _watching } =
+        start(&config, parts, |_| Ok(std::thread::spawn(|| ())))?;
     let sink: Arc<dyn Sink> = shared.clone();
     log.sink.get_or_init(|| Arc::downgrade(&sink));
     sink.report(Event::Term(TERM));

@@ -1,6 +1,6 @@
 //! Assembles a member whose log is raft.
 
-use super::{Parts, Running, lease_config, start};
+use super::{Parts, Running, Started, WrapHost, lease_config, start};
 use crate::{
     FatalError,
     bootstrap::Booted,
@@ -56,12 +56,13 @@ pub(crate) fn run(
         compaction: booted.compaction,
         log: Arc::new(RaftLog { inbox: inbox.clone(), snapshotter }),
         peer_inbox: inbox,
+        peer_host: Box::new(|host| Arc::new(host)),
         install: Box::new(move |shared, snapshot| install.restore(shared, snapshot)),
-        snap_dir: booted.stop_export.snap_dir.clone(),
+        snap_dir: Some(booted.stop_export.snap_dir.clone()),
         metrics,
         dialer,
     };
-    let (shared, watching, threads) = start(config, parts, |shared| {
+    let Started { shared, threads, watching } = start(config, parts, |shared| {
         // A joining member's log does not name its peers yet.
         for member in &booted.remotes {
             shared.peers.add(member.id, &member.peer_urls);
@@ -88,7 +89,7 @@ pub(super) fn transport(
     config: &Config,
     (id, cluster_id): (u64, u64),
     shared: &Weak<Shared>,
-    inbox: Inbox,
+    (inbox, wrap_host): (Inbox, WrapHost),
     metrics: &Arc<Metrics>,
     dialer: &Dialer,
 ) -> Peers {
@@ -101,7 +102,7 @@ pub(super) fn transport(
     options.read_timeout = config.raft.read_timeout;
     options.write_timeout = config.raft.write_timeout;
     options.connector = Arc::new(dialer.clone());
-    Peers::new(options, Arc::new(host), tokio::runtime::Handle::current())
+    Peers::new(options, wrap_host(host), tokio::runtime::Handle::current())
 }
 
 fn replica(config: &Config, node: Node, start: Start, shared: &Shared) -> Replica<ReadWaiter> {

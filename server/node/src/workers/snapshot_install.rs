@@ -44,7 +44,7 @@ impl SnapshotInstall {
         shared: &Shared,
         snapshot: &Snapshot,
     ) -> Result<Option<Compaction>, FatalError> {
-        shared.snap_dir.check()?;
+        shared.check_files()?;
         let conf_state = snapshot.conf_state.as_deref().map(oxetcd_datadir::decode_conf_state).transpose()?;
         let metadata =
             &SnapshotMetadata { index: Some(snapshot.index), term: Some(snapshot.term), conf_state };

@@ -100,13 +100,15 @@ impl Member {
         assert!(!self.is_running(), "{} is already running", self.name);
         fs::create_dir_all(&self.dir).expect("a folder can be made");
         let peer = format!("{}://{}", self.peer_scheme(), self.peer);
+        // Members on a database have none.
+        let initial = ["--initial-cluster", &self.initial.0, "--initial-cluster-state", self.initial.1];
         let mut command = Command::new(&self.program);
         command
             .args(["--name", &self.name, "--data-dir"])
             .arg(self.data_dir())
             .args(["--listen-client-urls", &self.url(), "--advertise-client-urls", &self.url()])
             .args(["--listen-peer-urls", &peer, "--initial-advertise-peer-urls", &self.peer_url()])
-            .args(["--initial-cluster", &self.initial.0, "--initial-cluster-state", self.initial.1])
+            .args(initial.iter().filter(|_| !self.initial.0.is_empty()))
             .args(&self.flags)
             .envs(self.env.clone());
         let process = self.process.insert(Process::spawn(command));

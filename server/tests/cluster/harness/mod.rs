@@ -3,6 +3,8 @@
 pub(crate) mod ask;
 mod changes;
 pub(crate) mod cluster;
+#[cfg(feature = "postgres")]
+pub(crate) mod database;
 pub(crate) mod load;
 pub(crate) mod member;
 pub(crate) mod network;

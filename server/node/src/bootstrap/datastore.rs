@@ -1,0 +1,147 @@
+//! Loads a member's state from an external database.
+
+use crate::{
+    DatastoreError, FatalError,
+    coordination::join::has_log,
+    log::datastore::{Inbox, Mailbox, Membership, reader_id},
+};
+use oxetcd_config::Config;
+use oxetcd_datastore::{Entry, LogStore, Severity, Stop, StoreError};
+use oxetcd_lease::LeaseConfig;
+use oxetcd_machine::Machine;
+use oxetcd_mvcc::Compaction;
+use oxetcd_storage::Buffer;
+use oxetcd_storage_cached::{CachedEngine, Options, RecordStore};
+use std::{sync::Arc, time::Duration};
+
+/// The pause between two attempts, and the number of attempts between two warnings.
+const RETRY_DELAY: Duration = Duration::from_millis(250);
+const ATTEMPTS_PER_WARNING: u64 = 20;
+
+/// A member whose state is loaded as of the last flush.
+pub(crate) struct Loaded {
+    pub(crate) member_id: u64,
+    pub(crate) cluster_id: u64,
+    pub(crate) machine: Machine,
+    pub(crate) compaction: Option<Compaction>,
+    pub(crate) engine: Arc<CachedEngine>,
+    pub(crate) store: Arc<dyn LogStore>,
+    pub(crate) mailbox: Mailbox,
+    pub(crate) inbox: Inbox,
+}
+
+struct Connected {
+    cluster_id: u64,
+    /// Two sets of connections to the log, because each belongs to the runtime that first uses it.
+    logs: [Arc<dyn LogStore>; 2],
+    records: Arc<dyn RecordStore>,
+}
+
+/// Refuses a data directory whose raft data would be ignored.
+pub(crate) fn check_data_dir(config: &Config) -> Result<(), FatalError> {
+    let member_dir = config.member.data_dir.join("member");
+    let has_files = member_dir.join("snap").read_dir().is_ok_and(|mut files| files.next().is_some());
+    if has_files || has_log(config) { Err(DatastoreError::RaftData(member_dir).into()) } else { Ok(()) }
+}
+
+/// The advertised peer URLs, sorted, which identify the member.
+pub(crate) fn peer_urls(config: &Config) -> Vec<String> {
+    let mut urls: Vec<String> = config.cluster.advertise_peer.iter().map(ToString::to_string).collect();
+    urls.sort();
+    urls
+}
+
+/// Connects, and loads the state. Waits while the database is unreachable.
+pub(crate) async fn load(config: &Config, leases: LeaseConfig) -> Result<Loaded, FatalError> {
+    let Connected { cluster_id, logs: [log, store], records } = connect(config).await?;
+    if let Some(reason) = retry(|| log.head()).await?.halted {
+        if !config.member.force_new_cluster {
+            return Err(DatastoreError::Halted(reason).into());
+        }
+        retry(|| log.set_halted(None)).await?;
+        tracing::warn!(reason, "the cluster was halted, and goes on; now remove --force-new-cluster");
+    }
+    let ((mailbox, inbox), urls) = (Mailbox::new(), peer_urls(config));
+    let mut options = Options::new(reader_id(&urls));
+    options.cache_bytes = config.datastore().cache_bytes.try_into().unwrap_or(usize::MAX);
+    options.reader_timeout = config.datastore().member_timeout;
+    let failures = mailbox.clone();
+    options.on_fatal = Box::new(move |error| failures.fail(DatastoreError::from(error).into()));
+    let open = move || {
+        let engine = CachedEngine::open(records, options).map_err(DatastoreError::from)?;
+        let opened = Machine::open(Arc::new(Buffer::new(engine.clone())), leases);
+        Ok::<_, FatalError>((opened.inspect_err(|_| engine.close())?, engine))
+    };
+    let ((machine, compaction), engine) = tokio::task::spawn_blocking(open).await??;
+    let membership = newest_members(&*log, &machine).await.inspect_err(|_| engine.close())?;
+    let member_id = membership.id_for(&urls, cluster_id);
+    tracing::info!(
+        "local-member-id" = format!("{member_id:x}"),
+        "cluster-id" = format!("{cluster_id:x}"),
+        revision = machine.store().revision(),
+        "loaded the state from the database"
+    );
+    Ok(Loaded { member_id, cluster_id, machine, compaction, engine, store, mailbox, inbox })
+}
+
+/// The members at the end of the log. This member may have been added or removed since the last flush.
+async fn newest_members(log: &dyn LogStore, machine: &Machine) -> Result<Membership, FatalError> {
+    let (mut membership, mut index) = (Membership::of(machine.members()), machine.applied()?.index);
+    let head = retry(|| log.head()).await?;
+    if head.last.index < index {
+        return Err(DatastoreError::from(Stop::RolledBack { index, term: machine.applied()?.term }).into());
+    }
+    while index < head.last.index {
+        let batches = retry(|| log.read(index, head.last.index)).await?;
+        if batches.first().is_none_or(|first| first.previous.index > index) {
+            return Err(DatastoreError::from(Stop::Trimmed(index)).into());
+        }
+        for batch in batches {
+            let entries =
+                batch.entries().map_err(|_| DatastoreError::from(Stop::Damaged(batch.last.index)))?;
+            for (at, entry) in (batch.previous.index + 1..).zip(entries).filter(|(at, _)| *at > index) {
+                if let Entry::Change(data) = entry {
+                    membership.decide(at, data)?;
+                }
+            }
+            index = batch.last.index;
+        }
+    }
+    Ok(membership)
+}
+
+#[cfg(feature = "postgres")]
+async fn connect(config: &Config) -> Result<Connected, FatalError> {
+    use oxetcd_postgres::{Database, Settings};
+    let url = config.datastore().endpoint.as_ref().map_or("", |endpoint| endpoint.expose());
+    let settings = Settings::parse(url, config.datastore().password_file.as_deref())
+        .map_err(|error| DatastoreError::Store(StoreError::new(Severity::Refused, error)))?;
+    let database = retry(|| Database::open(&settings)).await?;
+    Ok(Connected {
+        cluster_id: database.cluster_id(),
+        logs: [database.log(), database.log()],
+        records: database.records(),
+    })
+}
+
+#[cfg(not(feature = "postgres"))]
+async fn connect(_: &Config) -> Result<Connected, FatalError> {
+    Err(DatastoreError::NotBuilt.into())
+}
+
+/// Repeats `call` while it fails for a transient reason.
+async fn retry<T, F: Future<Output = Result<T, StoreError>>>(call: impl Fn() -> F) -> Result<T, FatalError> {
+    let mut attempts = 0;
+    loop {
+        match call().await {
+            Err(error) if error.severity == Severity::Transient => {
+                if attempts % ATTEMPTS_PER_WARNING == 0 {
+                    tracing::warn!(%error, "waiting for the database");
+                }
+                attempts += 1;
+                tokio::time::sleep(RETRY_DELAY).await;
+            }
+            result => return Ok(result.map_err(DatastoreError::Store)?),
+        }
+    }
+}

@@ -1,0 +1,45 @@
+//! A member on an external database adds itself to the member list.
+
+use crate::{DatastoreError, Error, FatalError, shared::Shared};
+use oxetcd_machine::{Member, MemberChange};
+use std::time::Duration;
+
+/// Delay between attempts.
+const RETRY_DELAY: Duration = Duration::from_millis(100);
+
+/// Resolves when the member list has this member with `peer_urls`, or it has been removed.
+pub(crate) async fn enrol(shared: &Shared, name: &str, peer_urls: Vec<String>) -> Result<(), FatalError> {
+    let stopped = shared.shutdown.token();
+    while !shared.shutdown.is_removed() {
+        let Some(tried) = stopped.run_until_cancelled(once(shared, name, &peer_urls)).await else {
+            return Err(shared.shutdown.failure().map_or(FatalError::Stopped, FatalError::Failed));
+        };
+        match tried {
+            Ok(()) => break,
+            Err(source @ Error::PeerUrlExists) => {
+                return Err(DatastoreError::Join { urls: peer_urls.join(","), source }.into());
+            }
+            // The log loop has named the cause.
+            Err(Error::DatastoreUnavailable | Error::Stopped) => {}
+            Err(error) => tracing::warn!(
+                %error,
+                "failed to join the cluster; this member and its leader must reach each other at their \
+                 --initial-advertise-peer-urls"
+            ),
+        }
+        tokio::time::sleep(RETRY_DELAY).await;
+    }
+    Ok(())
+}
+
+async fn once(shared: &Shared, name: &str, peer_urls: &[String]) -> Result<(), Error> {
+    shared.read_barrier().await?;
+    let (id, peer_urls) = (shared.member_id, peer_urls.to_vec());
+    let listed = shared.machine().members().get(id);
+    let change = match listed {
+        Some(member) if member.peer_urls == peer_urls => return Ok(()),
+        Some(_) => MemberChange::Update { id, peer_urls },
+        None => MemberChange::Add(Member { id, peer_urls, name: name.to_owned(), ..Member::default() }),
+    };
+    shared.submit_change(change)?.await.map(drop)
+}

@@ -1,0 +1,54 @@
+//! Errors of a member on an external database.
+
+use oxetcd_datastore::{Stop, StoreError};
+use std::{path::PathBuf, time::Duration};
+
+/// Why a member cannot start or continue on its database.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum DatastoreError {
+    /// The program was built without a client for the database.
+    #[error("--datastore-endpoint needs a build with the cargo feature \"postgres\"")]
+    NotBuilt,
+    /// The data directory belongs to a raft member.
+    #[error(
+        "{} holds the data of a raft member, which --datastore-endpoint would ignore; move them with `etcdctl snapshot \
+         save` and `etcdutl snapshot restore --datastore-endpoint`, then use another --data-dir",
+        .0.display()
+    )]
+    RaftData(PathBuf),
+    /// The database refused a call.
+    #[error(transparent)]
+    Store(#[from] StoreError),
+    /// The records cannot be used, or this member has lost its claim on them.
+    #[error(transparent)]
+    Records(#[from] oxetcd_storage_cached::Error),
+    /// The database did not respond.
+    #[error("the database did not respond within {0:?}")]
+    Timeout(Duration),
+    /// A member has halted the cluster, for this reason.
+    #[error(
+        "the cluster is halted, because {0} To go on with the data as they are, start one member once with --force-new-cluster"
+    )]
+    Halted(String),
+    /// The log contradicts what this member knows.
+    #[error(transparent)]
+    Protocol(Stop),
+    /// This member's peer URLs cannot be registered.
+    #[error("cannot join the cluster with the peer URLs {urls}: {source}")]
+    Join {
+        /// The URLs.
+        urls: String,
+        /// Why the change was rejected.
+        source: crate::Error,
+    },
+}
+
+impl From<Stop> for DatastoreError {
+    fn from(stop: Stop) -> Self {
+        match stop {
+            Stop::Halted(reason) => DatastoreError::Halted(reason),
+            other => DatastoreError::Protocol(other),
+        }
+    }
+}

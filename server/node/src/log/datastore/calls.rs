@@ -1,0 +1,96 @@
+//! Runs the replica's calls to the database, and tracks whether it works.
+
+use crate::{DatastoreError, FatalError};
+use futures::{FutureExt, StreamExt, future::BoxFuture, stream::FuturesUnordered};
+use oxetcd_datastore::{Call, Lane, LogStore, Response, Severity, StoreError};
+use oxetcd_metrics::Metrics;
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+/// The least time between two warnings.
+const WARNING_INTERVAL: Duration = Duration::from_secs(5);
+
+/// The calls in progress.
+pub(crate) struct Calls {
+    pub(super) store: Arc<dyn LogStore>,
+    metrics: Arc<Metrics>,
+    timeout: Duration,
+    running: FuturesUnordered<BoxFuture<'static, (Lane, Result<Response, StoreError>)>>,
+    lanes: [LaneState; 2],
+    warned_at: Option<Instant>,
+}
+
+#[derive(Default)]
+struct LaneState {
+    began: Option<Instant>,
+    has_failed: bool,
+}
+
+impl Calls {
+    /// A call is abandoned after `timeout`.
+    pub(crate) fn new(store: Arc<dyn LogStore>, metrics: Arc<Metrics>, timeout: Duration) -> Self {
+        Calls {
+            store,
+            metrics,
+            timeout,
+            running: FuturesUnordered::new(),
+            lanes: Default::default(),
+            warned_at: None,
+        }
+    }
+
+    pub(super) fn start(&mut self, call: Call) {
+        let (store, lane, timeout) = (self.store.clone(), call.lane(), self.timeout);
+        let execute = async move {
+            match call {
+                Call::Head => store.head().await.map(Response::Head),
+                Call::Read { after, through } => store.read(after, through).await.map(Response::Read),
+                Call::Claim(claim) => store.claim(claim).await.map(Response::Claim),
+                Call::Append(batch) => store.append(batch).await.map(Response::Append),
+                Call::Resign { term } => store.resign(term).await.map(|()| Response::Resign),
+            }
+        };
+        let late = move |_| Err(StoreError::new(Severity::Transient, DatastoreError::Timeout(timeout)));
+        self.lanes[lane as usize].began = Some(Instant::now());
+        self.running.push(
+            async move { (lane, tokio::time::timeout(timeout, execute).await.unwrap_or_else(late)) }.boxed(),
+        );
+    }
+
+    /// Waits for the next call to end. Cancel safe.
+    pub(super) async fn next(&mut self) -> Result<Response, FatalError> {
+        let Some((lane, result)) = self.running.next().await else { return std::future::pending().await };
+        let state = LaneState { began: None, has_failed: result.is_err() };
+        let LaneState { began, .. } = std::mem::replace(&mut self.lanes[lane as usize], state);
+        match result {
+            Ok(response) => {
+                if let (Response::Append(Some(_)), Some(began)) = (&response, began) {
+                    self.metrics.disk.wal_fsync.observe(began.elapsed().as_secs_f64());
+                }
+                Ok(response)
+            }
+            Err(error) if error.severity == Severity::Fatal => Err(DatastoreError::Store(error).into()),
+            Err(error) => {
+                if self.warned_at.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL) {
+                    self.warned_at = Some(Instant::now());
+                    tracing::warn!(%error, "a call to the database failed, and will be retried");
+                }
+                Ok(Response::Failed(lane))
+            }
+        }
+    }
+
+    /// Whether the last call of a lane has failed, or the current one has taken longer than `limit`.
+    pub(super) fn is_failing(&self, limit: Duration) -> bool {
+        self.lanes
+            .iter()
+            .any(|lane| lane.has_failed || lane.began.is_some_and(|began| began.elapsed() > limit))
+    }
+
+    /// A leader works, so earlier failures no longer matter.
+    pub(super) fn forget_failures(&mut self) {
+        self.lanes.iter_mut().for_each(|lane| lane.has_failed = false);
+    }
+}

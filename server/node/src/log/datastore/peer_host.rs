@@ -1,0 +1,85 @@
+//! Carries the protocol's messages over etcd's peer transport, as raft messages of two types.
+
+use super::{Mail, Mailbox};
+use crate::log::raft::MemberHost;
+use futures::{FutureExt, future::BoxFuture};
+use oxetcd_consensus::raftpb::{self, MessageType};
+use oxetcd_datastore::Message;
+use oxetcd_peer::{OutgoingSnapshot, PeerHost, PeerObserver};
+use std::{io, path::PathBuf, sync::Arc};
+
+/// Wraps a message. The transport returns those of type `MsgProp` if it cannot send them.
+pub(super) fn wrap(from: u64, to: u64, message: &Message) -> raftpb::Message {
+    let kind = if matches!(message, Message::Propose { .. }) {
+        MessageType::MsgProp
+    } else {
+        MessageType::MsgHeartbeat
+    };
+    let (header, payload) = message.encode();
+    let entry = (!payload.is_empty()).then(|| raftpb::Entry { data: Some(payload), ..Default::default() });
+    raftpb::Message {
+        r#type: Some(kind.into()),
+        from: Some(from),
+        to: Some(to),
+        context: Some(header),
+        entries: entry.into_iter().collect(),
+        ..Default::default()
+    }
+}
+
+fn unwrap(mut message: raftpb::Message) -> Option<Message> {
+    let payload = message.entries.pop().and_then(|entry| entry.data).unwrap_or_default();
+    let peer = message.from();
+    Message::decode(message.context.unwrap_or_default(), payload)
+        .inspect_err(
+            |error| tracing::warn!(peer = format!("{peer:x}"), %error, "dropped a message from a peer"),
+        )
+        .ok()
+}
+
+/// Connects the transport to the log loop.
+pub(crate) struct DatastoreHost {
+    /// Answers what does not depend on the log.
+    pub(crate) member: MemberHost,
+    pub(crate) mailbox: Mailbox,
+}
+
+impl PeerHost for DatastoreHost {
+    fn step(&self, message: raftpb::Message) {
+        let from = message.from();
+        if let Some(message) = unwrap(message) {
+            let _ = self.mailbox.send(Mail::Step { from, message });
+        }
+    }
+
+    fn unreachable(&self, _: u64) {}
+
+    fn undelivered(&self, message: raftpb::Message) {
+        if let Some(message) = unwrap(message) {
+            let _ = self.mailbox.send(Mail::Undelivered(message));
+        }
+    }
+
+    fn snapshot_sent(&self, _: u64, _: bool) {}
+
+    fn is_removed(&self, id: u64) -> bool {
+        self.member.is_removed(id)
+    }
+
+    fn this_member_was_removed(&self) {
+        self.member.this_member_was_removed();
+    }
+
+    fn open_snapshot(&self, _: &raftpb::Message) -> BoxFuture<'static, io::Result<OutgoingSnapshot>> {
+        std::future::ready(Err(io::ErrorKind::Unsupported.into())).boxed()
+    }
+
+    /// Members load their state from the database. No file can be created at this path.
+    fn snapshot_path(&self, _: u64) -> PathBuf {
+        PathBuf::from("\0/snapshot")
+    }
+
+    fn observer(&self, id: u64) -> Arc<dyn PeerObserver> {
+        self.member.observer(id)
+    }
+}

@@ -1,0 +1,74 @@
+//! Assembles a member whose log and records are in an external database.
+
+use super::{Parts, Started, start};
+use crate::{
+    FatalError,
+    bootstrap::datastore::{Loaded, peer_urls},
+    log::{
+        Sink,
+        datastore::{Calls, DatastoreHost, DatastoreLog, LogLoop, Membership},
+        raft::Inbox,
+    },
+    peer::Dialer,
+};
+use oxetcd_config::Config;
+use oxetcd_datastore::{self as datastore, Leader, Replica};
+use oxetcd_metrics::Metrics;
+use std::{sync::Arc, thread, time::Duration};
+
+/// Starts the loops of a member that has loaded its state.
+pub(crate) fn run_on_datastore(
+    config: &Config,
+    loaded: Loaded,
+    metrics: Arc<Metrics>,
+    dialer: Dialer,
+) -> Result<Started, FatalError> {
+    let Loaded { member_id: id, cluster_id, machine, compaction, engine, store, mailbox, inbox } = loaded;
+    let membership = Membership::of(machine.members());
+    let parts = Parts {
+        member_id: id,
+        cluster_id,
+        machine,
+        compaction,
+        log: Arc::new(DatastoreLog { mailbox: mailbox.clone(), max_learners: config.cluster.max_learners }),
+        peer_inbox: Inbox::new().0,
+        peer_host: Box::new(|member| Arc::new(DatastoreHost { member, mailbox })),
+        // This log delivers no snapshots.
+        install: Box::new(|_, _| Err(FatalError::Stopped)),
+        snap_dir: None,
+        metrics,
+        dialer,
+    };
+    let raft = &config.raft;
+    start(config, parts, |shared| {
+        let replica = Replica::new(datastore::Config {
+            member: Leader { id, peer_urls: peer_urls(config), timeout_ms: raft.election_ms },
+            heartbeat: Duration::from_millis(raft.heartbeat_ms),
+            request_timeout: raft.request_timeout(),
+            applied: shared.applied(),
+            seed: rand::random(),
+        });
+        let log = LogLoop {
+            id,
+            replica,
+            membership,
+            calls: Calls::new(store, shared.metrics.clone(), raft.request_timeout()),
+            engine,
+            peers: shared.peers.clone(),
+            sink: shared.clone(),
+            election_timeout: raft.election_timeout(),
+            member_timeout: config.datastore().member_timeout,
+        };
+        let shared = shared.clone();
+        thread::Builder::new().name("log".into()).spawn(move || {
+            let _guard = shared.shutdown.fail_on_panic();
+            match tokio::runtime::Builder::new_current_thread().enable_all().build() {
+                Ok(runtime) => runtime.block_on(log.run(inbox)),
+                Err(error) => {
+                    shared.fail(error.into());
+                    shared.close();
+                }
+            }
+        })
+    })
+}

@@ -1,0 +1,173 @@
+//! Members on PostgreSQL: joining, leaving, and a database that is away or has lost data.
+
+use crate::harness::{
+    ask,
+    cluster::{Cluster, require_ours},
+    network::Index,
+    v2,
+    verdict::ask_until,
+};
+use etcd_client::{Client, PutOptions};
+use oxetcd_testkit::{Postgres, Server};
+use tokio::task::block_in_place;
+use tonic::{Code, Status};
+
+fn own_database() -> Option<Postgres> {
+    require_ours().then(Postgres::start)?
+}
+
+fn any_database() -> Option<Postgres> {
+    require_ours().then(Postgres::any)?
+}
+
+async fn value(url: &str, key: &str) -> Option<String> {
+    let found = ask_until(|| ask::get(url, key)).await.kvs.pop();
+    found.map(|kv| String::from_utf8_lossy(&kv.value).into_owned())
+}
+
+async fn client(cluster: &mut Cluster, index: Index) -> Client {
+    Client::connect([cluster.member(index).url()], None).await.unwrap()
+}
+
+/// Waits until the member list has exactly these names.
+async fn members_become(url: &str, names: &[&str]) {
+    ask_until(|| async {
+        let mut found: Vec<String> =
+            ask::members(url, true).await?.into_iter().map(|member| member.name).collect();
+        found.sort();
+        if found == names { Ok(()) } else { Err(Status::unknown(format!("the members are {found:?}"))) }
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn one_survivor_serves_and_empty_members_replace_all() {
+    let Some(database) = any_database() else { return };
+    let (mut cluster, _route) = Cluster::start_on(&database.url(), 3, &["--enable-v2"]).await;
+    let mut load = cluster.load();
+    load.more(50).await;
+    let leader = cluster.leader().await;
+    let (other, survivor) = (cluster.others(&[leader])[0], cluster.others(&[leader])[1]);
+    let (url, id) = (cluster.member(survivor).url(), cluster.id(survivor).await);
+    cluster.kill(leader);
+    cluster.kill(other);
+    load.more(50).await;
+    let written = || async {
+        v2::ask(&url, "PUT", "/v2/keys/old?value=api").await.ok().filter(|answer| answer.status < 300)
+    };
+    ask_until(|| async { written().await.ok_or(Status::unknown("not written")) }).await;
+
+    cluster.kill(survivor);
+    cluster.restart(survivor).await;
+    assert_eq!(cluster.id(survivor).await, id, "the peer URLs identify a member");
+    cluster.kill(survivor);
+    for index in cluster.indices() {
+        assert!(!cluster.discard(index).data_dir().exists(), "members write no files");
+    }
+    let fresh = cluster.start_empty_members(2).await;
+    load.more(50).await;
+    assert!(cluster.member(fresh[0]).get("/v2/keys/old").contains(r#""value":"api""#));
+    cluster.verify(load).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn stopped_members_leave_the_list_and_removed_ones_can_return() {
+    let Some(database) = any_database() else { return };
+    let (mut cluster, _route) =
+        Cluster::start_on(&database.url(), 3, &["--datastore-member-timeout=10s"]).await;
+    let url = cluster.member(0).url();
+    members_become(&url, &["m0", "m1", "m2"]).await;
+    cluster.kill(2);
+    let id = cluster.id(1).await;
+    let admin = client(&mut cluster, 0).await;
+    // Refused or lost during an election.
+    ask_until(|| async {
+        let is_listed = ask::members(&url, true).await?.iter().any(|member| member.id == id);
+        let _ = admin.clone().member_remove(id).await;
+        if is_listed { Err(Status::unknown("still listed")) } else { Ok(()) }
+    })
+    .await;
+    assert!(cluster.member(1).end().await.success());
+    members_become(&url, &["m0"]).await;
+
+    cluster.restart(1).await;
+    assert_ne!(cluster.id(1).await, id);
+    members_become(&url, &["m0", "m1"]).await;
+    let refusal = admin.clone().defragment().await.unwrap_err().to_string();
+    assert!(refusal.contains("vacuum"), "{refusal}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_outage_fails_calls_and_ends_no_lease() {
+    const TTL_S: i64 = 10;
+    let Some(database) = own_database() else { return };
+    let (mut cluster, _route) = Cluster::start_on(&database.url(), 2, &[]).await;
+    let (url, mut holder) = (cluster.member(0).url(), client(&mut cluster, 0).await);
+    let lease =
+        ask_until(|| async { holder.clone().lease_grant(TTL_S, None).await.map_err(unknown) }).await.id();
+    let leased = || Some(PutOptions::new().with_lease(lease));
+    ask_until(|| async { holder.clone().put("leader", "me", leased()).await.map_err(unknown) }).await;
+    let deadline = tokio::time::Instant::now() + std::time::Duration::from_secs(TTL_S as u64 + 1);
+    block_in_place(|| database.stop());
+
+    for index in cluster.indices() {
+        cluster.member(index).logs("the database is unavailable", 1).await;
+        let url = cluster.member(index).url();
+        for status in [ask::put(&url, "k", "v").await.unwrap_err(), ask::get(&url, "k").await.unwrap_err()] {
+            assert_eq!(status.code(), Code::Unavailable, "{status:?}");
+        }
+        assert!(cluster.member(index).get("/readyz").starts_with("HTTP/1.1 503"));
+        assert!(cluster.member(index).get("/livez").starts_with("HTTP/1.1 200"));
+    }
+    // A member stops, and another starts, while the database is away for longer than the lease lasts.
+    cluster.member(1).terminate().await;
+    cluster.member(1).launch();
+    cluster.member(1).logs("waiting for the database", 1).await;
+    tokio::time::sleep_until(deadline).await;
+    block_in_place(|| database.restart());
+    assert_eq!(value(&url, "leader").await.as_deref(), Some("me"));
+    assert!(holder.lease_time_to_live(lease, None).await.unwrap().ttl() > 0);
+    assert_eq!(value(&url, "k").await, None, "a refused write is not made later");
+    cluster.member(1).ready().await;
+    // Leases still end.
+    ask_until(|| async {
+        ask::get(&url, "leader").await?.kvs.is_empty().then_some(()).ok_or(unknown("alive"))
+    })
+    .await;
+}
+
+fn unknown(error: impl ToString) -> Status {
+    Status::unknown(error.to_string())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_database_that_went_back_in_time_halts_the_cluster() {
+    let Some(database) = own_database() else { return };
+    let (mut cluster, _route) = Cluster::start_on(&database.url(), 1, &[]).await;
+    let url = cluster.member(0).url();
+    ask_until(|| ask::put(&url, "key", "old")).await;
+    let backup = block_in_place(|| database.backup());
+    ask_until(|| ask::put(&url, "key", "new")).await;
+    block_in_place(|| database.restore(&backup));
+
+    assert!(!cluster.member(0).end().await.success());
+    assert!(cluster.member(0).log().contains("went back in time"), "{}", cluster.member(0).log());
+    cluster.member(0).launch();
+    assert!(
+        cluster.member(0).ready_or_ended().await.is_err(),
+        "a supervisor's restart must not hide the loss"
+    );
+    assert!(cluster.member(0).log().contains("--force-new-cluster"), "{}", cluster.member(0).log());
+    cluster.member(0).flags.push("--force-new-cluster".into());
+    cluster.restart(0).await;
+    assert_eq!(value(&url, "key").await.as_deref(), Some("old"));
+}
+
+#[test]
+fn raft_data_are_not_ignored() {
+    let dir = tempfile::tempdir().unwrap();
+    Server::start(dir.path(), &[]).terminate();
+    let exited =
+        Server::try_start(dir.path(), &["--datastore-endpoint=postgres://etcd@127.0.0.1:1/etcd"]).err();
+    assert!(format!("{exited:?}").contains("holds the data of a raft member"), "{exited:?}");
+}

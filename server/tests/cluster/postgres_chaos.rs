@@ -1,0 +1,118 @@
+//! Members on PostgreSQL under faults in random order. One member always reaches the database, so clients must always
+//! make progress.
+//!
+//! `OXETCD_SEED` selects the faults, and `OXETCD_STEPS` says how many. `OXETCD_TEST_POSTGRES_URL` selects another
+//! database, which is neither restarted nor replaced.
+
+use crate::harness::{
+    cluster::{Cluster, require_ours},
+    database::{DATABASE, Route},
+    network::{Fault, Index},
+};
+use fastrand::Rng;
+use oxetcd_testkit::Postgres;
+use std::env;
+use tokio::task::block_in_place;
+
+const STEPS: u64 = 12;
+/// Calls that must be answered after every step.
+const CALLS: u64 = 40;
+/// Small, so that reads go to the database.
+const FLAGS: [&str; 1] = ["--datastore-cache-bytes=4096"];
+
+#[derive(Clone, Copy, Debug)]
+enum Step {
+    Kill,
+    Replace,
+    Pause,
+    CutFromDatabase(Fault),
+    /// Statements arrive, and their responses do not.
+    LoseResponses,
+    CutFromPeers,
+    MoveLeader,
+    CrashDatabase,
+    PromoteStandby,
+}
+
+const ALL: [Step; 10] = [
+    Step::Kill,
+    Step::Replace,
+    Step::Pause,
+    Step::CutFromDatabase(Fault::Silent),
+    Step::CutFromDatabase(Fault::Refused),
+    Step::LoseResponses,
+    Step::CutFromPeers,
+    Step::MoveLeader,
+    Step::CrashDatabase,
+    Step::PromoteStandby,
+];
+
+/// Replaces the primary by its synchronous standby, which gets a standby of its own.
+fn fail_over(primary: &mut Postgres, standby: &mut Postgres, route: &Route) {
+    primary.kill();
+    standby.promote();
+    route.redirect(standby.port());
+    let next = standby.synchronous_standby();
+    *primary = std::mem::replace(standby, next);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn one_fault_after_another() {
+    let number = |name| env::var(name).ok().and_then(|text| text.parse().ok());
+    let (true, Some(mut primary)) = (require_ours(), Postgres::any()) else { return };
+    let mut standby =
+        env::var_os("OXETCD_TEST_POSTGRES_URL").is_none().then(|| primary.synchronous_standby());
+    let mut rng = Rng::with_seed(number("OXETCD_SEED").unwrap_or(1));
+    let (mut cluster, route) = Cluster::start_on(&primary.url(), 3, &FLAGS).await;
+    let (mut load, mut steps) = (cluster.load(), Vec::new());
+    for _ in 0..number("OXETCD_STEPS").unwrap_or(STEPS) {
+        if steps.is_empty() {
+            steps = ALL.to_vec();
+            rng.shuffle(&mut steps);
+        }
+        let step = steps.pop().expect("refilled");
+        let (leader, any) = (cluster.leader().await, rng.choice(cluster.indices()).expect("three members"));
+        let victim = if rng.u8(..4) == 0 { any } else { leader };
+        eprintln!("m{victim}: {step:?}");
+        match (step, &mut standby) {
+            (Step::MoveLeader, _) => cluster.move_leader(any).await,
+            (Step::CrashDatabase, Some(_)) => block_in_place(|| primary.restart()),
+            (Step::PromoteStandby, Some(standby)) => {
+                block_in_place(|| fail_over(&mut primary, standby, &route))
+            }
+            _ => harm(&mut cluster, victim, step),
+        }
+        load.more(CALLS).await;
+        recover(&mut cluster, victim, step).await;
+        load.more(CALLS).await;
+    }
+    cluster.verify(load).await;
+    assert_eq!(cluster.running_urls().len(), 3, "no member has stopped by itself");
+}
+
+fn harm(cluster: &mut Cluster, victim: Index, step: Step) {
+    match step {
+        Step::Kill | Step::Replace => cluster.kill(victim),
+        Step::Pause => cluster.member(victim).pause(),
+        Step::CutFromDatabase(fault) => cluster.network.split(&[victim], &[DATABASE], fault),
+        Step::LoseResponses => cluster.network.cut_one_way(DATABASE, victim, Fault::Silent),
+        Step::CutFromPeers => cluster.isolate(victim, Fault::Silent),
+        Step::MoveLeader | Step::CrashDatabase | Step::PromoteStandby => {}
+    }
+}
+
+async fn recover(cluster: &mut Cluster, victim: Index, step: Step) {
+    match step {
+        Step::Kill => cluster.restart(victim).await,
+        Step::Replace => {
+            cluster.discard(victim);
+            cluster.start_empty_members(1).await;
+        }
+        Step::Pause => cluster.member(victim).resume(),
+        // The responses are lost for good.
+        Step::LoseResponses => cluster.network.cut_one_way(DATABASE, victim, Fault::Refused),
+        _ => {}
+    }
+    tokio::task::yield_now().await;
+    cluster.heal();
+}
