@@ -37,6 +37,7 @@ mod meta;
 mod page;
 mod page_set;
 mod plan;
+mod read_ahead;
 mod reader;
 mod retire;
 mod source;

@@ -3,6 +3,8 @@
 //! Only the bytes that the elements refer to are loaded, and these must lie within the page's run. So a corrupt length
 //! cannot cause a large allocation unless the overflow count and the file's length agree with it.
 
+mod outline;
+
 use crate::{
     Error, ReadAt, Result,
     format::{BRANCH, BUCKET_FLAG, ELEMENT_BYTES, HEADER_BYTES, Header, LEAF, u32_at, u64_at},
@@ -62,14 +64,24 @@ pub(crate) struct Page {
     count: usize,
     /// Number of overflow pages.
     overflow: u32,
+    /// Whether it holds the positions of its values instead of the values; see [`outline`].
+    is_outline: bool,
     /// From the header to the end of the last element.
     data: Vec<u8>,
 }
 
-impl Page {
-    /// Loads page `id`, reusing the buffer `data`.
-    pub(crate) fn load(source: &impl ReadAt, bounds: Bounds, id: u64, mut data: Vec<u8>) -> Result<Page> {
-        let damage = |problem| Error::Page { page: id, problem };
+/// The first bytes of a run, with at least its table of elements, which are in bounds.
+struct Beginning {
+    header: Header,
+    /// Of the run in the file.
+    offset: u64,
+    /// Where the last element ends.
+    used_bytes: usize,
+    data: Vec<u8>,
+}
+
+impl Beginning {
+    fn load(source: &impl ReadAt, bounds: Bounds, id: u64, mut data: Vec<u8>) -> Result<Beginning> {
         data.resize(bounds.page_bytes as usize, 0);
         bounds.first_bytes(source, id, &mut data)?;
         let header = bounds.check(Header::decode(&data), id)?;
@@ -77,14 +89,26 @@ impl Page {
         let offset = id * bounds.page_bytes;
         let table_bytes = table_bytes(header);
         if table_bytes as u64 > run_bytes {
-            return Err(damage("more elements than fit"));
+            return Err(Error::Page { page: id, problem: "more elements than fit" });
         }
         read_up_to(source, offset, table_bytes, &mut data)?;
         // The run is at most 1 GiB, so it fits a usize on any machine that this runs on.
         let used_bytes = used_bytes(header, &data, run_bytes as usize)?;
-        read_up_to(source, offset, used_bytes, &mut data)?;
-        data.truncate(used_bytes);
-        Page::ordered(header, data)
+        Ok(Beginning { header, offset, used_bytes, data })
+    }
+
+    /// Reads the rest of the run.
+    fn complete(mut self, source: &impl ReadAt) -> Result<Page> {
+        read_up_to(source, self.offset, self.used_bytes, &mut self.data)?;
+        self.data.truncate(self.used_bytes);
+        Page::ordered(self.header, self.data)
+    }
+}
+
+impl Page {
+    /// Loads page `id`, reusing the buffer `data`.
+    pub(crate) fn load(source: &impl ReadAt, bounds: Bounds, id: u64, data: Vec<u8>) -> Result<Page> {
+        Beginning::load(source, bounds, id, data)?.complete(source)
     }
 
     /// The leaf of an inline bucket, from the bytes that follow the bucket's header.
@@ -113,7 +137,8 @@ impl Page {
 
     fn ordered(header: Header, data: Vec<u8>) -> Result<Page> {
         let Header { id, kind, count, overflow } = header;
-        let page = Page { id, leaf: kind == LEAF, count: usize::from(count), overflow, data };
+        let page =
+            Page { id, leaf: kind == LEAF, count: usize::from(count), overflow, is_outline: false, data };
         if (1..page.count).any(|at| page.key(at - 1) >= page.key(at)) {
             return Err(page.damage("keys out of order"));
         }

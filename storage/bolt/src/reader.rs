@@ -12,7 +12,7 @@ use std::{ops::ControlFlow, path::Path};
 /// An open bbolt file.
 ///
 /// Pages are read on demand, so the file may be larger than memory. Each scan buffers one page per tree level, with its
-/// overflow pages; a run of more than 1 GiB is rejected. Damage in a page that is read gives an [`Error`]. Only
+/// overflow pages, and reads up to 128 KiB ahead; a run of more than 1 GiB is rejected. Damage in a page that is read gives an [`Error`]. Only
 /// [`Reader::check`] reads all pages.
 #[derive(Debug)]
 pub struct Reader<S = LockedFile> {

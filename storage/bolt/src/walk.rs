@@ -7,6 +7,7 @@
 use crate::{
     Error, ReadAt, Result,
     page::{Bounds, Page},
+    read_ahead::ReadAhead,
 };
 
 /// Deeper than any tree of branches with two children could be in a file of 2^64 bytes.
@@ -28,7 +29,7 @@ struct Frame {
 
 /// See the module's header.
 pub(crate) struct Walk<'a, S> {
-    source: &'a S,
+    source: ReadAhead<'a, S>,
     bounds: Bounds,
     /// Taken by the first step.
     root: Option<Root>,
@@ -43,6 +44,7 @@ pub(crate) struct Walk<'a, S> {
 impl<'a, S: ReadAt> Walk<'a, S> {
     /// A walk over the pages that can hold `from` and what follows it.
     pub(crate) fn new(source: &'a S, bounds: Bounds, root: Root, from: &'a [u8]) -> Self {
+        let source = ReadAhead::new(source, bounds);
         Walk { source, bounds, root: Some(root), from: Some(from), stack: Vec::new(), spare: Vec::new() }
     }
 
@@ -80,7 +82,7 @@ impl<'a, S: ReadAt> Walk<'a, S> {
     fn load_next(&mut self) -> Result<Option<Page>> {
         if let Some(root) = self.root.take() {
             let page = match root {
-                Root::Page(id) => Page::load(self.source, self.bounds, id, Vec::new())?,
+                Root::Page(id) => Page::load(&self.source, self.bounds, id, Vec::new())?,
                 Root::Inline(data) => Page::inline(data)?,
             };
             if page.count() == 0 && !page.is_leaf() {
@@ -105,7 +107,7 @@ impl<'a, S: ReadAt> Walk<'a, S> {
         if self.stack.len() >= MAX_DEPTH {
             return Err(Error::Page { page: id, problem: "pages nested too deep" });
         }
-        let page = Page::load(self.source, self.bounds, id, self.spare.pop().unwrap_or_default())?;
+        let page = Page::load(&self.source, self.bounds, id, self.spare.pop().unwrap_or_default())?;
         let Some(last) = page.count().checked_sub(1) else {
             return Err(page.damage("an empty page that is not a root"));
         };

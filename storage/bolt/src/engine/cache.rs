@@ -13,20 +13,31 @@ use std::sync::Arc;
 const BRANCH_BYTES: u64 = 32 << 20;
 /// Capacity for leaf pages.
 const LEAF_BYTES: u64 = 8 << 20;
+/// Capacity for short outlines, of which many fit into the memory of a page.
+const OUTLINE_BYTES: u64 = 16 << 20;
+/// The longest of those.
+const SHORT_BYTES: usize = 512;
 
 type Slot = Mutex<Option<Arc<Page>>>;
 
-/// A direct-mapped cache: each page id has one slot among the branches and one among the leaves.
+/// A direct-mapped cache: each page id has one slot for each kind of page.
 pub(super) struct Cache {
     branches: Box<[Slot]>,
     leaves: Box<[Slot]>,
+    outlines: Box<[Slot]>,
+    page_bytes: usize,
 }
 
 impl Cache {
     pub(super) fn new(page_bytes: u64) -> Self {
         // An odd number spreads ids that lie at regular distances.
-        let slots = |bytes: u64| (0..(bytes / page_bytes) | 1).map(|_| Slot::default()).collect();
-        Cache { branches: slots(BRANCH_BYTES), leaves: slots(LEAF_BYTES) }
+        let slots = |count: u64| (0..count | 1).map(|_| Slot::default()).collect();
+        Cache {
+            branches: slots(BRANCH_BYTES / page_bytes),
+            leaves: slots(LEAF_BYTES / page_bytes),
+            outlines: slots(OUTLINE_BYTES / SHORT_BYTES as u64),
+            page_bytes: page_bytes as usize,
+        }
     }
 
     pub(super) fn get(&self, id: u64) -> Option<Arc<Page>> {
@@ -35,11 +46,18 @@ impl Cache {
             .find_map(|slot| slot.lock().as_ref().filter(|page| page.id() == id).cloned())
     }
 
-    /// Caches `page`, unless it has overflow pages, which would break the memory bound.
+    /// Caches `page`, unless it is longer than one page, which would break the memory bound.
     pub(super) fn insert(&self, page: &Arc<Page>) {
-        if page.overflow() == 0 {
-            let [branch, leaf] = self.slots(page.id());
-            let slot = if page.is_leaf() { leaf } else { branch };
+        if page.used_bytes() <= self.page_bytes {
+            let [branch, leaf, outline] = self.slots(page.id());
+            let is_short = page.is_outline() && page.used_bytes() <= SHORT_BYTES;
+            let slot = if !page.is_leaf() {
+                branch
+            } else if is_short {
+                outline
+            } else {
+                leaf
+            };
             *slot.lock() = Some(page.clone());
         }
     }
@@ -50,7 +68,7 @@ impl Cache {
         }
     }
 
-    fn slots(&self, id: u64) -> [&Slot; 2] {
-        [&self.branches, &self.leaves].map(|slots| &slots[(id % slots.len() as u64) as usize])
+    fn slots(&self, id: u64) -> [&Slot; 3] {
+        [&self.branches, &self.leaves, &self.outlines].map(|slots| &slots[(id % slots.len() as u64) as usize])
     }
 }

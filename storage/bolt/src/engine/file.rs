@@ -13,6 +13,13 @@ const WRITE_BYTES: usize = 1 << 20;
 /// Maximum size of a page-cache folio. The kernel evicts only whole folios.
 const FOLIO_BYTES: u64 = 2 << 20;
 
+/// What the leaves of a tree hold.
+#[derive(Clone, Copy)]
+pub(super) enum Holds {
+    Buckets,
+    Records,
+}
+
 /// A database file under bbolt's exclusive lock.
 pub(super) struct DbFile {
     pub(super) locked: LockedFile,
@@ -32,12 +39,15 @@ impl DbFile {
         Ok((DbFile { locked, cache: Cache::new(meta.page_bytes) }, meta))
     }
 
-    /// Page `id` of a commit that the caller holds a view of.
-    pub(super) fn page(&self, bounds: Bounds, id: u64) -> Result<Arc<Page>> {
+    /// Page `id` of a commit that the caller holds a view of. A leaf of records may come as an outline.
+    pub(super) fn page(&self, bounds: Bounds, id: u64, holds: Holds) -> Result<Arc<Page>> {
         if let Some(page) = self.cache.get(id) {
             return Ok(page);
         }
-        let page = Arc::new(Page::load(&self.locked, bounds, id, Vec::new())?);
+        let page = Arc::new(match holds {
+            Holds::Buckets => Page::load(&self.locked, bounds, id, Vec::new())?,
+            Holds::Records => Page::load_for_lookup(&self.locked, bounds, id)?,
+        });
         self.cache.insert(&page);
         Ok(page)
     }

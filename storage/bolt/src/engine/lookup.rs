@@ -1,6 +1,6 @@
 //! Lookups of single keys in one tree, through the cache.
 
-use super::file::DbFile;
+use super::file::{DbFile, Holds};
 use crate::{
     Result,
     page::{Bounds, Page},
@@ -12,17 +12,18 @@ use std::sync::Arc;
 pub(super) struct Lookup<'a> {
     file: &'a DbFile,
     bounds: Bounds,
+    holds: Holds,
     /// From the root down; never empty.
     path: Vec<Arc<Page>>,
 }
 
 impl<'a> Lookup<'a> {
-    pub(super) fn new(file: &'a DbFile, bounds: Bounds, root: Root) -> Result<Self> {
+    pub(super) fn new(file: &'a DbFile, bounds: Bounds, root: Root, holds: Holds) -> Result<Self> {
         let root = match root {
-            Root::Page(id) => file.page(bounds, id)?,
+            Root::Page(id) => file.page(bounds, id, holds)?,
             Root::Inline(leaf) => Arc::new(Page::inline(leaf)?),
         };
-        Ok(Lookup { file, bounds, path: vec![root] })
+        Ok(Lookup { file, bounds, holds, path: vec![root] })
     }
 
     /// The leaf that holds `key`, and the key's index in it.
@@ -41,7 +42,7 @@ impl<'a> Lookup<'a> {
             depth += 1;
             if self.path.get(depth).is_none_or(|page| page.id() != id) {
                 self.path.truncate(depth);
-                self.path.push(self.file.page(self.bounds, id)?);
+                self.path.push(self.file.page(self.bounds, id, self.holds)?);
             }
         }
         let leaf = &*self.path[depth];

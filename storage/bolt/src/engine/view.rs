@@ -1,6 +1,10 @@
 //! Read views: the tree of one commit, in the file that was current at that time.
 
-use super::{error::failed, file::DbFile, lookup::Lookup};
+use super::{
+    error::failed,
+    file::{DbFile, Holds},
+    lookup::Lookup,
+};
 use crate::{
     Error, LockedFile, Reader, Result,
     meta::Meta,
@@ -69,15 +73,22 @@ impl View {
     /// Looks `keys` up in a table.
     pub(super) fn get_many(&self, table: Table, keys: &[&[u8]], visit: &mut VisitFound<'_>) -> Result<()> {
         let (reader, name) = (self.reader(), table.name().as_bytes());
-        let lookup = |root| Lookup::new(&self.of.file, reader.bounds(), root);
-        let mut bucket = match lookup(reader.root())?.find(name)? {
-            Some((page, at)) => Some(lookup(bucket_root(page, at)?)?),
+        let lookup = |root, holds| Lookup::new(&self.of.file, reader.bounds(), root, holds);
+        let mut bucket = match lookup(reader.root(), Holds::Buckets)?.find(name)? {
+            Some((page, at)) => Some(lookup(bucket_root(page, at)?, Holds::Records)?),
             None => None,
         };
+        let mut buffer = Vec::new();
         for (place, key) in keys.iter().enumerate() {
             let found = bucket.as_mut().map_or(Ok(None), |bucket| bucket.find(key))?;
-            let record = found.map(|(page, at)| plain_record(page, at, name)).transpose()?;
-            if visit(place, record.map(|(_, value)| value)).is_break() {
+            let value = match found {
+                Some((page, at)) => {
+                    plain_record(page, at, name)?;
+                    Some(page.value(at, &self.of.file.locked, reader.bounds(), &mut buffer)?)
+                }
+                None => None,
+            };
+            if visit(place, value).is_break() {
                 break;
             }
         }

@@ -5,5 +5,6 @@ mod damage;
 mod engine;
 mod export;
 mod golden;
+mod reads;
 mod replacement;
 mod round_trip;

@@ -1,0 +1,87 @@
+//! How much lookups and scans read from the file.
+
+use oxetcd_storage::{Batch, Durability, Engine, Table};
+use oxetcd_storage_bolt::{Bolt, ReadAt, Reader, SeekWriter};
+use std::{cell::Cell, io, ops::ControlFlow};
+
+fn value(number: u32, bytes: usize) -> Vec<u8> {
+    number.to_be_bytes().into_iter().cycle().take(bytes).collect()
+}
+
+/// Bytes that this thread has read by system calls.
+#[cfg(target_os = "linux")]
+fn bytes_read() -> Option<usize> {
+    let counters = std::fs::read_to_string("/proc/thread-self/io").ok()?;
+    counters.lines().find_map(|line| line.strip_prefix("rchar: "))?.parse().ok()
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn a_lookup_reads_its_own_value_and_not_its_neighbours() {
+    if bytes_read().is_none() {
+        return oxetcd_testkit::skip("the kernel counts no I/O");
+    }
+    let dir = tempfile::tempdir().unwrap();
+    let (engine, mut batch) = (Bolt::open(dir.path().join("db")).unwrap(), Batch::new());
+    let bytes = |number: u32| [1_000_000, 5, 0, 700, 5, 9000, 5000, 9000, 30][number as usize % 9];
+    (0..90_u32).for_each(|number| {
+        _ = batch.put(Table::Key, number.to_be_bytes().to_vec(), value(number, bytes(number)))
+    });
+    engine.commit(&batch, Durability::Buffered).unwrap();
+    for _ in 0..2 {
+        for number in 0..90_u32 {
+            let before = bytes_read().unwrap();
+            let found = engine.get(Table::Key, &number.to_be_bytes()).unwrap().unwrap();
+            let read = bytes_read().unwrap() - before;
+            assert!(found == value(number, bytes(number)), "record {number}");
+            assert!(read <= found.len() + (20 << 10), "{read} bytes for {}", found.len());
+        }
+        // The copy puts short records into the runs of long ones.
+        engine.defragment().unwrap();
+    }
+}
+
+/// A file that counts its reads, and cannot read the page at `bad`.
+struct Counted {
+    file: Vec<u8>,
+    reads: Cell<usize>,
+    bad: u64,
+}
+
+impl ReadAt for Counted {
+    fn read_exact_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()> {
+        self.reads.set(self.reads.get() + 1);
+        if (offset..offset + buffer.len() as u64).contains(&self.bad) {
+            return Err(io::Error::other("a bad sector"));
+        }
+        self.file.read_exact_at(buffer, offset)
+    }
+
+    fn total_bytes(&self) -> io::Result<u64> {
+        self.file.total_bytes()
+    }
+}
+
+/// Scans 20,000 records. Returns how many were visited, and the number of reads.
+fn scan(bad: u64) -> (u32, usize) {
+    let mut writer = SeekWriter::new(io::Cursor::new(Vec::new())).unwrap();
+    writer.bucket(b"key").unwrap();
+    (0..20_000_u32).for_each(|number| writer.put(&number.to_be_bytes(), &value(number, 388)).unwrap());
+    let source = Counted { file: writer.finish().unwrap().0.into_inner(), reads: Cell::new(0), bad };
+    let mut visited = 0;
+    let outcome = Reader::new(&source).unwrap().scan(b"key", b"", |_, found| {
+        assert!(found == value(visited, 388));
+        visited += 1;
+        ControlFlow::Continue(())
+    });
+    assert_eq!(outcome.is_ok(), bad == u64::MAX);
+    (visited, source.reads.get())
+}
+
+#[test]
+fn a_scan_reads_many_pages_at_a_time_and_all_before_a_bad_one() {
+    let (visited, reads) = scan(u64::MAX);
+    assert!(visited == 20_000 && reads < 200, "{reads} reads for 2,000 pages");
+    // Two meta pages, and ten records a leaf.
+    assert_eq!(scan(52 * 4096).0, 500);
+}
