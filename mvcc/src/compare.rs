@@ -2,26 +2,28 @@
 
 use crate::{
     Result,
+    gather::{self, Location},
     history::KeyVersion,
-    index::{WALK_KEYS, Walk},
-    leaf::KeyRef,
-    read, record,
-    span::Target,
+    index::Walk,
+    part::RECORDS_MAX,
+    record,
+    span::{Span, Target},
     view::View,
+    work,
 };
-use oxetcd_api::{
-    Revision,
-    etcdserverpb::{
-        Compare,
-        compare::{CompareResult, CompareTarget, TargetUnion},
-    },
+use oxetcd_api::etcdserverpb::{
+    Compare,
+    compare::{CompareResult, CompareTarget, TargetUnion},
 };
 use std::{cmp::Ordering, ops::ControlFlow};
+
+/// Records that a comparison over a range reads first.
+const FIRST_BATCH_RECORDS: usize = 16;
 
 /// Whether all comparisons hold at the view's revision, which must not be compacted during the call.
 pub(crate) fn all(view: &View<'_>, compares: &[Compare]) -> Result<bool> {
     for compare in compares {
-        if !holds(view, compare)? {
+        if view.work.is_spent() || !holds(view, compare)? {
             return Ok(false);
         }
     }
@@ -31,44 +33,75 @@ pub(crate) fn all(view: &View<'_>, compares: &[Compare]) -> Result<bool> {
 /// Whether the comparison holds for every live key of its range. If there is none, a value comparison fails and numbers
 /// compare as 0.
 fn holds(view: &View<'_>, compare: &Compare) -> Result<bool> {
-    let target = CompareTarget::try_from(compare.target);
-    let needs_record = matches!(target, Ok(CompareTarget::Value | CompareTarget::Lease));
-    let (mut any, mut all) = (false, true);
-    let mut revisions: Vec<Revision> = Vec::new();
-    let mut check = |key_version: KeyVersion| {
+    let is_value = compare.target == CompareTarget::Value as i32;
+    let is_lease = compare.target == CompareTarget::Lease as i32;
+    let (mut any, mut all, mut wanted) = (false, true, Vec::new());
+    // Returns whether to look at further keys before reading the `wanted` records.
+    let mut check = |key_version: KeyVersion, wanted: &mut Vec<_>, batch: usize| {
         any = true;
-        if needs_record {
-            revisions.push(key_version.revision);
+        if is_value || is_lease && key_version.leased {
+            view.work.charge(work::record_steps(key_version.len));
+            wanted.push((Location::of(&key_version), ()));
         } else {
             all &= meets(compare, known(compare, &key_version));
         }
+        all && wanted.len() < batch
     };
     match Target::new(&compare.key, &compare.range_end) {
-        Target::Key(key) => view.shared.index.get(key, view.current).into_iter().for_each(&mut check),
+        Target::Key(key) => {
+            if let Some(found) = view.shared.index.get(key, view.current) {
+                check(found, &mut wanted, 1);
+            }
+        }
         Target::Span(span) => {
-            let mut walk = Walk::new(&view.shared.index, span, view.current, false);
-            let mut visit = |_: KeyRef<'_>, key_version| {
-                check(key_version);
-                ControlFlow::Continue(())
-            };
-            while walk.next(WALK_KEYS, &mut visit) {}
+            // Most comparisons that fail do so at once, so the first batch is small.
+            let (mut start, mut batch) = (Some(span.start.to_vec()), FIRST_BATCH_RECORDS);
+            while let Some(from) = start.take() {
+                let walk = Walk::new(&view.shared.index, Span { start: &from, ..span }, view.current, false);
+                walk.modified_from(holds_before(compare)).run(view.work, |key, key_version| {
+                    if check(key_version, &mut wanted, batch) {
+                        return ControlFlow::Continue(());
+                    }
+                    start = (wanted.len() == batch).then(|| [key.prefix, key.suffix, &[0]].concat());
+                    ControlFlow::Break(())
+                });
+                if start.is_some() && !stored_meet(view, compare, std::mem::take(&mut wanted))? {
+                    return Ok(false);
+                }
+                batch = (batch * 64).min(RECORDS_MAX);
+            }
         }
     }
     if !any {
-        return Ok(target != Ok(CompareTarget::Value) && meets(compare, number(compare, 0)));
+        return Ok(!is_value && meets(compare, number(compare, 0)));
     }
-    read::fetch(&view.shared.buffer, &revisions, &mut |_, stored| {
+    Ok(all && stored_meet(view, compare, wanted)?)
+}
+
+/// The comparison holds for all keys that were last modified before this revision, and then for an empty range too.
+fn holds_before(compare: &Compare) -> i64 {
+    match (CompareTarget::try_from(compare.target), &compare.target_union) {
+        (Ok(CompareTarget::Mod), Some(TargetUnion::ModRevision(revision)))
+        | (Ok(CompareTarget::Create), Some(TargetUnion::CreateRevision(revision)))
+            if compare.result == CompareResult::Less as i32 =>
+        {
+            *revision
+        }
+        _ => 0,
+    }
+}
+
+/// Whether all `wanted` records meet a comparison of value or lease.
+fn stored_meet(view: &View<'_>, compare: &Compare, wanted: Vec<(Location, ())>) -> Result<bool> {
+    let mut all = true;
+    gather::visit(&view.shared.buffer, wanted, view.work, |(), stored| {
         let fields = record::fields(stored)?;
-        all &= meets(
-            compare,
-            match &compare.target_union {
-                Some(TargetUnion::Value(value)) if target == Ok(CompareTarget::Value) => {
-                    fields.value.cmp(value)
-                }
-                _ if target == Ok(CompareTarget::Value) => fields.value.cmp(&[]),
-                _ => number(compare, fields.lease),
-            },
-        );
+        let order = match &compare.target_union {
+            _ if compare.target != CompareTarget::Value as i32 => number(compare, fields.lease),
+            Some(TargetUnion::Value(value)) => fields.value.cmp(value),
+            _ => fields.value.cmp(&[]),
+        };
+        all &= meets(compare, order);
         Ok(())
     })?;
     Ok(all)

@@ -5,16 +5,14 @@
 //! are part of the encoded response; the server adds the other fields before or after them.
 
 use crate::{Result, history::KeyVersion, leaf::KeyRef, record};
-use bytes::Bytes;
+use bytes::{BufMut, Bytes};
 use oxetcd_api::mvccpb::KeyValue;
 use prost::encoding::{decode_varint, encode_varint, encoded_len_varint};
 
 /// Tag of `RangeResponse.kvs`.
 const KVS: u8 = 0x12;
-/// The first chunk is sized to fit, up to this limit.
-const FIRST_CHUNK_BYTES: usize = 64 << 10;
-/// Size of later chunks.
-const CHUNK_BYTES: usize = 256 << 10;
+/// Chunks are sized to fit, up to this limit.
+pub(crate) const CHUNK_BYTES: usize = 256 << 10;
 /// Records of at least this size get their own chunk, which bounds the unused space in a chunk.
 const LARGE_BYTES: usize = 16 << 10;
 
@@ -44,6 +42,17 @@ impl EncodedKvs {
     /// As [`EncodedKvs::chunks`], by value.
     pub fn into_chunks(self) -> Vec<Bytes> {
         self.chunks
+    }
+
+    /// `len` records in `chunks`.
+    pub(crate) fn from_chunks(chunks: Vec<Bytes>, len: usize) -> Self {
+        EncodedKvs { chunks, len }
+    }
+
+    /// Appends the records of `other`.
+    pub(crate) fn append(&mut self, other: EncodedKvs) {
+        self.chunks.extend(other.chunks);
+        self.len += other.len;
     }
 
     /// Splits into one `EncodedKvs` per chunk.
@@ -84,6 +93,13 @@ impl EncodedKvs {
 /// Bytes that a record of `len` bytes takes in a chunk.
 pub(crate) fn framed_len(len: usize) -> usize {
     1 + encoded_len_varint(len as u64) + len
+}
+
+/// Writes a record to the start of `out`, which has room for its [`framed_len`].
+pub(crate) fn place(mut out: &mut [u8], record: &[u8]) {
+    out.put_u8(KVS);
+    encode_varint(record.len() as u64, &mut out);
+    out.put_slice(record);
 }
 
 /// Builds [`EncodedKvs`].
@@ -140,13 +156,8 @@ impl Encoder {
     /// Closes the open chunk and opens one with capacity for `whole` bytes.
     fn rotate(&mut self, whole: usize) {
         self.close();
-        let capacity = if whole >= LARGE_BYTES {
-            whole
-        } else if self.done.is_empty() {
-            whole.saturating_mul(self.expected.max(1)).min(FIRST_CHUNK_BYTES)
-        } else {
-            CHUNK_BYTES
-        };
+        let records = if whole >= LARGE_BYTES { 1 } else { self.expected.max(1) };
+        let capacity = whole.saturating_mul(records).min(CHUNK_BYTES).max(whole);
         self.open = Vec::with_capacity(capacity);
     }
 
@@ -203,7 +214,8 @@ mod tests {
         let record = record::encode_put(Revision::new(9, 0), 2, 3, b"key", b"value", 4).stored;
         let mut encoder = Encoder::default();
         encoder.push_without_value(&record).expect("it is a record");
-        let key_version = KeyVersion { revision: Revision::new(9, 0), created: 2, version: 3, leased: true };
+        let key_version =
+            KeyVersion { revision: Revision::new(9, 0), created: 2, version: 3, leased: true, len: 0 };
         encoder.push_meta(KeyRef::from(&b"key"[..]), &key_version);
         let kvs = encoder.finish().decode().expect("just written");
         let meta = KeyValue {

@@ -21,11 +21,39 @@ const HASH_RECORDS: usize = 1000;
 /// Keys of the `meta` table that members may differ in.
 const META_IGNORED: [&[u8]; 3] = [b"term", b"consistent_index", b"storageVersion"];
 
+/// The CRC instruction reaches its full speed only on long blocks.
+const CRC_BLOCK_BYTES: usize = 24 << 10;
+
+/// CRC-32C of many short inputs.
+#[derive(Default)]
+struct Crc {
+    value: u32,
+    pending: Vec<u8>,
+}
+
+impl Crc {
+    fn update(&mut self, bytes: &[u8]) {
+        if self.pending.len() + bytes.len() > CRC_BLOCK_BYTES {
+            self.value = self.finish();
+            self.pending.clear();
+        }
+        if bytes.len() > CRC_BLOCK_BYTES {
+            self.value = crc32c::crc32c_append(self.value, bytes);
+        } else {
+            self.pending.extend_from_slice(bytes);
+        }
+    }
+
+    fn finish(&self) -> u32 {
+        crc32c::crc32c_append(self.value, &self.pending)
+    }
+}
+
 /// Computes both hashes of a [`HashPair`] in one pass.
 pub(crate) struct Hasher {
-    crc: u32,
+    crc: Crc,
     /// Maintained only if there is a bump marker.
-    legacy_crc: u32,
+    legacy_crc: Crc,
     bump: Option<i64>,
     compact_revision: i64,
     revision: i64,
@@ -37,8 +65,8 @@ pub(crate) struct Hasher {
 
 impl Hasher {
     pub(crate) fn new(compact_revision: i64, revision: i64, keeps_any: bool, bump: Option<i64>) -> Self {
-        let crc = crc32c::crc32c(Table::Key.name().as_bytes());
-        Hasher { crc, legacy_crc: crc, bump, compact_revision, revision, keeps_any, twin: None }
+        let crc = || Crc { value: 0, pending: Table::Key.name().into() };
+        Hasher { crc: crc(), legacy_crc: crc(), bump, compact_revision, revision, keeps_any, twin: None }
     }
 
     /// Computes [`HashPair::alternatives`] too if every key is deleted at the revision.
@@ -74,19 +102,23 @@ impl Hasher {
         } else {
             remains().map(|remains| (remains && self.bump.is_none(), remains))?
         };
-        let append = |crc| crc32c::crc32c_append(crc32c::crc32c_append(crc, scanned.rev_key), scanned.record);
+        let append = |crc: &mut Crc| {
+            crc.update(scanned.rev_key);
+            crc.update(scanned.record);
+        };
         if in_etcd {
-            self.crc = append(self.crc);
+            append(&mut self.crc);
         }
         if in_legacy && self.bump.is_some() {
-            self.legacy_crc = append(self.legacy_crc);
+            append(&mut self.legacy_crc);
         }
         Ok(())
     }
 
     pub(crate) fn finish(&self) -> HashPair {
-        let Hasher { crc, compact_revision, revision, .. } = *self;
-        let legacy = if self.bump.is_some() { self.legacy_crc } else { crc };
+        let Hasher { compact_revision, revision, .. } = *self;
+        let crc = self.crc.finish();
+        let legacy = if self.bump.is_some() { self.legacy_crc.finish() } else { crc };
         let twin = self.twin.as_ref().map(|twin| twin.finish());
         let alternatives = twin.map_or([crc, legacy], |twin| [twin.etcd.hash, twin.legacy]);
         HashPair { etcd: KeyValueHash { hash: crc, compact_revision, revision }, legacy, alternatives }
@@ -181,16 +213,16 @@ fn hash_tables(buffer: &Buffer) -> Result<u32> {
     let checkpoint = buffer.checkpoint()?;
     let mut tables = Table::ALL;
     tables.sort_unstable_by_key(|table| table.name());
-    let mut crc = 0;
+    let mut crc = Crc::default();
     for table in tables {
-        crc = crc32c::crc32c_append(crc, table.name().as_bytes());
+        crc.update(table.name().as_bytes());
         checkpoint.scan(table, b"", &mut |key, value| {
             if table != Table::Meta || !META_IGNORED.contains(&key) {
-                crc = crc32c::crc32c_append(crc, key);
-                crc = crc32c::crc32c_append(crc, value);
+                crc.update(key);
+                crc.update(value);
             }
             ControlFlow::Continue(())
         })?;
     }
-    Ok(crc)
+    Ok(crc.finish())
 }

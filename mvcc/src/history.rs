@@ -2,7 +2,7 @@
 //!
 //! Most keys have one live version, which takes 24 bytes inline. All others use a [`Log`].
 
-use crate::log::{Entry, Garbage, Log};
+use crate::log::{Entry, Garbage, Log, RecordInfo};
 use oxetcd_api::Revision;
 use std::num::NonZeroI64;
 
@@ -16,44 +16,69 @@ pub(crate) struct KeyVersion {
     pub(crate) version: i64,
     /// Whether the record names a lease.
     pub(crate) leased: bool,
+    /// Length of the record.
+    pub(crate) len: u32,
+}
+
+/// A state of the store: after revision `main`, or inside it.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct At {
+    pub(crate) main: i64,
+    /// If set, only so many changes of `main` are visible.
+    pub(crate) changes: Option<u32>,
+}
+
+impl From<i64> for At {
+    fn from(main: i64) -> Self {
+        At { main, changes: None }
+    }
+}
+
+impl At {
+    /// The newest revision that is visible as a whole.
+    pub(crate) fn complete(self) -> i64 {
+        self.main - i64::from(self.changes.is_some())
+    }
+
+    fn sees(self, entry: &Entry) -> bool {
+        entry.main < self.main || entry.main == self.main && self.changes.is_none_or(|end| entry.sub < end)
+    }
 }
 
 /// The compact form of a single live version whose numbers fit.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct One {
     main: NonZeroI64,
-    created: i64,
+    /// Revisions since the key was created.
+    age: u32,
     version: u32,
-    /// `sub` doubled, plus one if the record names a lease.
-    sub_leased: u32,
+    sub: u32,
+    record: RecordInfo,
 }
 
 impl One {
     fn new(created: i64, entry: &Entry) -> Option<One> {
         let main = NonZeroI64::new(entry.main)?;
+        let age = u32::try_from(entry.main.checked_sub(created)?).ok()?;
         let version = u32::try_from(entry.version).ok().filter(|version| *version > 0)?;
-        let sub_leased = entry.sub.checked_mul(2)? + u32::from(entry.leased);
-        Some(One { main, created, version, sub_leased })
+        Some(One { main, age, version, sub: entry.sub, record: entry.record })
+    }
+
+    fn created(&self) -> i64 {
+        self.main.get() - i64::from(self.age)
     }
 
     fn entry(&self) -> Entry {
-        Entry {
-            main: self.main.get(),
-            version: i64::from(self.version),
-            sub: self.sub_leased / 2,
-            leased: self.sub_leased % 2 == 1,
-        }
+        Entry { main: self.main.get(), version: i64::from(self.version), sub: self.sub, record: self.record }
     }
 }
 
-fn key_version(created: i64, entry: &Entry) -> Option<KeyVersion> {
-    let live = !entry.is_tombstone();
-    live.then(|| KeyVersion {
-        revision: entry.revision(),
-        created,
-        version: entry.version,
-        leased: entry.leased,
-    })
+impl KeyVersion {
+    /// The version that the put `entry` made, of a key created at revision `created`.
+    pub(crate) fn new(created: i64, entry: &Entry) -> Self {
+        let (leased, len) = (entry.record.leased(), entry.record.len());
+        KeyVersion { revision: entry.revision(), created, version: entry.version, leased, len }
+    }
 }
 
 /// The versions of one key that are not compacted away; at least one.
@@ -75,14 +100,16 @@ impl History {
         }
     }
 
-    /// The version that a reader at revision `main` sees.
-    pub(crate) fn at(&self, main: i64) -> Option<KeyVersion> {
+    /// The version that a reader sees.
+    #[inline]
+    pub(crate) fn at(&self, at: impl Into<At>) -> Option<KeyVersion> {
+        let at = at.into();
         match self {
-            History::One(one) if one.main.get() <= main => key_version(one.created, &one.entry()),
-            History::One(_) => None,
+            History::One(one) => at.sees(&one.entry()).then(|| KeyVersion::new(one.created(), &one.entry())),
             History::Many(log) => {
-                let at = log.find(main)?;
-                key_version(log.created(at), log.get(at))
+                let found = (0..=log.find(at.main)?).rfind(|number| at.sees(log.get(*number)))?;
+                let entry = log.get(found);
+                (!entry.is_tombstone()).then(|| KeyVersion::new(log.created(found), entry))
             }
         }
     }
@@ -100,27 +127,32 @@ impl History {
         }
     }
 
-    /// Adds a put, and returns the fields of its record.
-    pub(crate) fn put(&mut self, main: i64, sub: u32, leased: bool) -> KeyVersion {
+    /// Adds a put, and returns the fields of its record. `record` gets its `create_revision` and `version`.
+    pub(crate) fn put(
+        &mut self,
+        main: i64,
+        sub: u32,
+        record: impl FnOnce(i64, i64) -> RecordInfo,
+    ) -> KeyVersion {
         let (created, version) = match self.newest() {
             Some(old) => (old.created, old.version + 1),
             None => (main, 1),
         };
-        let entry = Entry { main, version, sub, leased };
+        let entry = Entry { main, version, sub, record: record(created, version) };
         self.push(entry);
-        KeyVersion { revision: entry.revision(), created, version, leased }
+        KeyVersion::new(created, &entry)
     }
 
     /// Adds a tombstone after a live version.
     pub(crate) fn delete(&mut self, main: i64, sub: u32) {
-        self.push(Entry { main, version: 0, sub, leased: false });
+        self.push(Entry { main, version: 0, sub, record: RecordInfo::default() });
     }
 
     fn push(&mut self, entry: Entry) {
         match self {
             History::Many(log) => log.push(entry),
             History::One(one) => {
-                let mut log = Log::new(one.created, one.entry());
+                let mut log = Log::new(one.created(), one.entry());
                 log.push(entry);
                 *self = History::Many(Box::new(log));
             }
@@ -181,22 +213,27 @@ impl History {
 mod tests {
     use super::*;
 
-    const fn put(main: i64, version: i64) -> Entry {
-        Entry { main, version, sub: 0, leased: false }
+    fn put(main: i64, version: i64) -> Entry {
+        Entry { main, version, sub: 0, record: RecordInfo::default() }
+    }
+
+    fn record(leased: bool) -> impl Fn(i64, i64) -> RecordInfo {
+        move |_, _| RecordInfo::new(9, leased)
     }
 
     /// Put at 2 and 4, deleted at 6, put at 8.
     fn sample() -> History {
         let mut history = History::new(2, put(2, 1));
-        assert_eq!(history.put(4, 0, true).version, 2);
+        assert_eq!(history.put(4, 0, record(true)).version, 2);
         history.delete(6, 0);
-        assert_eq!(history.put(8, 3, false).created, 8);
+        assert_eq!(history.put(8, 3, record(false)).created, 8);
         history
     }
 
     #[test]
     fn takes_no_more_room_than_promised() {
         assert_eq!(size_of::<History>(), 24);
+        assert_eq!(size_of::<Entry>(), 24);
     }
 
     #[test]
@@ -221,7 +258,7 @@ mod tests {
             for at in main..10 {
                 assert_eq!(compacted.at(at), full.at(at), "compacted at {main}, read at {at}");
             }
-            assert_eq!(compacted.put(10, 0, false), full.clone().put(10, 0, false));
+            assert_eq!(compacted.put(10, 0, record(false)), full.clone().put(10, 0, record(false)));
         }
     }
 
@@ -237,13 +274,14 @@ mod tests {
     #[test]
     fn numbers_too_large_for_the_small_form_are_kept_whole() {
         let version = i64::from(u32::MAX) + 5;
-        let mut history = History::new(3, Entry { main: 9, version, sub: u32::MAX, leased: true });
+        let mut history =
+            History::new(3, Entry { main: 9, version, sub: u32::MAX, record: RecordInfo::new(9, true) });
         let key_version = history.newest().expect("it is live");
         assert_eq!(
             (key_version.created, key_version.version, key_version.revision.sub),
             (3, version, i64::from(u32::MAX))
         );
-        assert_eq!(history.put(10, 0, false).version, version + 1);
+        assert_eq!(history.put(10, 0, record(false)).version, version + 1);
         assert_eq!(history.at(10).map(|key_version| key_version.created), Some(3));
     }
 }

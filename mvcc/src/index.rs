@@ -4,10 +4,14 @@
 //! one batch of keys, after which it resumes by key. Changes between batches do not affect the reader: it ignores newer
 //! versions, and those that it needs are not compacted while its revision is pinned.
 
+mod walk;
+
+pub(crate) use walk::{WALK_KEYS, Walk};
+
 use crate::{
     history::{History, KeyVersion},
-    leaf::{KeyRef, LEAF_KEYS, Leaf},
-    log::{Entry, Garbage},
+    leaf::KeyRef,
+    log::{Entry, Garbage, RecordInfo},
     span::Span,
     tree::Tree,
 };
@@ -18,10 +22,8 @@ use std::{
     sync::atomic::{AtomicI64, Ordering},
 };
 
-/// Approximate number of keys that a reader visits per hold of the lock.
-pub(crate) const WALK_KEYS: usize = LEAF_KEYS;
-/// Keys or whole leaves that a reader counts under one hold of the lock.
-const COUNT_STEPS: usize = 512;
+/// Leaves without live keys that a deletion passes under one hold of the lock.
+const SKIPPED_LEAVES: usize = 64;
 
 /// All keys that are live or have versions that are not compacted away.
 #[derive(Default)]
@@ -59,20 +61,26 @@ impl Index {
     }
 
     /// Adds a put of `key`, newer than all existing revisions.
-    pub(crate) fn put(&self, key: &[u8], main: i64, sub: u32, leased: bool) -> Put {
+    pub(crate) fn put(
+        &self,
+        key: &[u8],
+        main: i64,
+        sub: u32,
+        record: impl FnOnce(i64, i64) -> RecordInfo,
+    ) -> Put {
         let mut tree = self.tree.write();
         let leaf = tree.leaf_mut(key);
         let (before, key_version) = match leaf.search(key) {
-            Ok(at) => leaf.put(at, main, sub, leased),
+            Ok(at) => leaf.put(at, main, sub, record),
             Err(at) => {
-                let entry = Entry { main, version: 1, sub, leased };
+                let entry = Entry { main, version: 1, sub, record: record(main, 1) };
                 let history = History::new(main, entry);
                 if leaf.is_full() {
                     tree.insert(key, history);
                 } else {
                     leaf.insert(at, key, history);
                 }
-                (None, KeyVersion { revision: entry.revision(), created: main, version: 1, leased })
+                (None, KeyVersion::new(main, &entry))
             }
         };
         drop(tree);
@@ -106,8 +114,14 @@ impl Index {
             }
         }
         self.live.fetch_sub(i64::from(deleted), Ordering::Relaxed);
-        let next = tree.leaves_after(span.start).next().map(|(bound, _)| bound.as_slice());
-        next.filter(|next| span.end.is_none_or(|end| *next < end)).map(<[u8]>::to_vec)
+        let mut next = None;
+        for (bound, leaf) in tree.leaves_after(span.start).take(SKIPPED_LEAVES) {
+            next = Some(bound.as_slice()).filter(|next| span.end.is_none_or(|end| *next < end));
+            if next.is_none() || leaf.live() > 0 {
+                break;
+            }
+        }
+        next.map(<[u8]>::to_vec)
     }
 
     /// The record of `key` that a compaction at `main` keeps.
@@ -152,11 +166,12 @@ impl Index {
 
     /// Whether `of` finds anything in the history of any key that was changed up to `main`.
     pub(crate) fn any(&self, main: i64, of: &dyn Fn(&History) -> Option<Entry>) -> bool {
-        let everything = Span { start: b"", end: None };
-        let (mut walk, mut found) = (Walk::new(self, everything, main, false), false);
-        while walk.next_raw(WALK_KEYS, &mut |leaf, at| {
-            found = of(leaf.history(at)).is_some();
-            if found { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+        let mut found = false;
+        let mut walk = Walk::new(self, Span { start: b"", end: None }, main, false);
+        while walk.next_leaves(WALK_KEYS, &mut |leaf, mut inside| {
+            let visited = inside.len();
+            found = inside.any(|at| of(leaf.history(at)).is_some());
+            if found { ControlFlow::Break(()) } else { ControlFlow::Continue(visited) }
         }) {}
         found
     }
@@ -185,147 +200,5 @@ impl Index {
         }
         // Release the lock before the garbage is freed.
         drop(tree);
-    }
-}
-
-/// An iterator over a range, ascending or descending, that locks the index per batch.
-pub(crate) struct Walk<'a> {
-    index: &'a Index,
-    span: Span<'a>,
-    main: i64,
-    descending: bool,
-    /// Where to resume: the next key when ascending, the exclusive upper bound when descending.
-    next: Option<Vec<u8>>,
-}
-
-impl<'a> Walk<'a> {
-    /// A walk over the keys of `span` that are live at revision `main`, which must be pinned.
-    pub(crate) fn new(index: &'a Index, span: Span<'a>, main: i64, descending: bool) -> Self {
-        Walk { index, span, main, descending, next: None }
-    }
-
-    /// Passes the live keys among the next `keys_max` or so to `visit`, under the lock. `false` at the end of the
-    /// range, or when `visit` breaks.
-    pub(crate) fn next(
-        &mut self,
-        keys_max: usize,
-        mut visit: impl FnMut(KeyRef<'_>, KeyVersion) -> ControlFlow<()>,
-    ) -> bool {
-        let main = self.main;
-        self.next_raw(keys_max, &mut |leaf, at| match leaf.history(at).at(main) {
-            Some(key_version) => visit(leaf.key(at), key_version),
-            None => ControlFlow::Continue(()),
-        })
-    }
-
-    fn next_raw(&mut self, keys_max: usize, visit: &mut impl FnMut(&Leaf, usize) -> ControlFlow<()>) -> bool {
-        if self.span.is_empty() {
-            return false;
-        }
-        let tree = self.index.tree.read();
-        self.next = if self.descending {
-            self.descend(&tree, keys_max, visit)
-        } else {
-            self.ascend(&tree, keys_max, visit)
-        };
-        self.next.is_some()
-    }
-
-    fn ascend(
-        &self,
-        tree: &Tree,
-        keys_max: usize,
-        visit: &mut impl FnMut(&Leaf, usize) -> ControlFlow<()>,
-    ) -> Option<Vec<u8>> {
-        let from = self.next.as_deref().unwrap_or(self.span.start);
-        let mut after = tree.leaves_after(from);
-        let mut leaf = tree.leaf(from);
-        let (mut start, mut seen) = (leaf.count_below(from), 0);
-        loop {
-            let end = self.span.end.map_or(leaf.len(), |end| leaf.count_below(end));
-            for at in start..end {
-                if visit(leaf, at).is_break() {
-                    return None;
-                }
-            }
-            seen += end - start;
-            let (bound, next) = after.next()?;
-            if self.span.end.is_some_and(|end| end <= bound.as_slice()) {
-                return None;
-            }
-            if seen >= keys_max {
-                return Some(bound.as_slice().to_vec());
-            }
-            (leaf, start) = (next, 0);
-        }
-    }
-
-    fn descend(
-        &self,
-        tree: &Tree,
-        keys_max: usize,
-        visit: &mut impl FnMut(&Leaf, usize) -> ControlFlow<()>,
-    ) -> Option<Vec<u8>> {
-        let upper = self.next.as_deref().or(self.span.end);
-        let mut seen = 0;
-        for (bound, leaf) in tree.leaves_before(upper) {
-            let start = leaf.count_below(self.span.start);
-            let end = upper.map_or(leaf.len(), |upper| leaf.count_below(upper));
-            for at in (start..end).rev() {
-                if visit(leaf, at).is_break() {
-                    return None;
-                }
-            }
-            seen += end.saturating_sub(start);
-            if bound.as_slice() <= self.span.start {
-                return None;
-            }
-            if seen >= keys_max {
-                return Some(bound.as_slice().to_vec());
-            }
-        }
-        None
-    }
-
-    /// Counts the live keys from the current position to the end of the range; ascending only. A leaf is inspected only
-    /// if the range ends in it or it changed after the walk's revision.
-    pub(crate) fn count_rest(mut self) -> i64 {
-        let mut count = 0;
-        if self.span.is_empty() {
-            return count;
-        }
-        loop {
-            let tree = self.index.tree.read();
-            let from = self.next.as_deref().unwrap_or(self.span.start);
-            self.next = self.count_some(&tree, from, &mut count);
-            if self.next.is_none() {
-                return count;
-            }
-        }
-    }
-
-    fn count_some(&self, tree: &Tree, from: &[u8], count: &mut i64) -> Option<Vec<u8>> {
-        let mut after = tree.leaves_after(from);
-        let mut leaf = tree.leaf(from);
-        let (mut start, mut steps) = (leaf.count_below(from), 0);
-        loop {
-            let end = self.span.end.map_or(leaf.len(), |end| leaf.count_below(end));
-            if end - start == leaf.len() && leaf.newest() <= self.main {
-                *count += i64::from(leaf.live());
-                steps += 1;
-            } else {
-                let live = (start..end).filter(|at| leaf.history(*at).at(self.main).is_some());
-                *count += live.count() as i64;
-                steps += end - start;
-            }
-            let (bound, next) = after.next()?;
-            if self.span.end.is_some_and(|end| end <= bound.as_slice()) {
-                return None;
-            }
-            if steps >= COUNT_STEPS {
-                return Some(bound.as_slice().to_vec());
-            }
-            (leaf, start) = (next, 0);
-        }
     }
 }

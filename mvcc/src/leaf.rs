@@ -6,7 +6,7 @@
 
 use crate::{
     history::{History, KeyVersion},
-    log::Garbage,
+    log::{Garbage, RecordInfo},
 };
 
 /// Keys of a full leaf.
@@ -254,10 +254,10 @@ impl Leaf {
         at: usize,
         main: i64,
         sub: u32,
-        leased: bool,
+        record: impl FnOnce(i64, i64) -> RecordInfo,
     ) -> (Option<KeyVersion>, KeyVersion) {
         let before = self.histories[at].newest();
-        let key_version = self.histories[at].put(main, sub, leased);
+        let key_version = self.histories[at].put(main, sub, record);
         self.live += u32::from(before.is_none());
         self.newest = self.newest.max(main);
         (before, key_version)

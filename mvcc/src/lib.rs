@@ -38,8 +38,8 @@
 //! ```
 //!
 //! The index lives in memory and is rebuilt from the records when a store is opened. Of each version it knows
-//! the revision, `create_revision`, `version` and whether there is a lease; so counts, filters, most orders,
-//! conditions and keys-only ranges need no record at all.
+//! the revision, `create_revision`, `version`, the record's length and whether there is a lease; so counts, filters,
+//! most orders, conditions, keys-only ranges and the size of a response need no record at all.
 //!
 //! *Compaction* at a revision removes what is no longer visible at that revision: superseded puts, tombstones and
 //! deleted keys. The revision itself and all later ones stay readable.
@@ -51,6 +51,12 @@
 //! readers ignore versions above their revision. Any number of readers run concurrently. A range reader holds the index
 //! lock for one leaf at a time and pins its revision, which delays the removal of records (not the scheduling of a
 //! compaction). A compaction runs in small batches. No thread blocks another for longer than a few keys take.
+//!
+//! # Large reads
+//!
+//! A read can be given a [`Budget`] ([`Store::try_range`]), or a function that it calls between batches
+//! ([`Store::range_with_pauses`]). [`Store::open_range`] returns a response part by part, and [`Store::defer_ranges`] takes
+//! the reads out of a transaction that writes.
 //!
 //! # Where to start
 //!
@@ -64,9 +70,12 @@ mod bump;
 pub mod check;
 mod compaction;
 mod compare;
+mod cursor;
+mod deferred;
 mod encoded;
 mod error;
 mod events;
+mod gather;
 mod hash;
 mod hashes;
 mod history;
@@ -75,27 +84,31 @@ mod intervals;
 mod key;
 mod leaf;
 mod lease;
-mod lengths;
 mod load;
 mod log;
 mod marks;
 mod open;
+mod part;
 mod pins;
 mod prefetch;
 mod range;
 mod read;
+mod reader;
 mod record;
 mod scan;
 mod shared;
+mod sort;
 mod span;
 mod store;
 mod stream;
 mod tree;
 mod txn;
 mod view;
+mod work;
 mod write;
 
 pub use compaction::{Compaction, Progress};
+pub use deferred::DeferredRanges;
 pub use encoded::EncodedKvs;
 pub use error::{Error, Result};
 pub use events::HistoryLimit;
@@ -104,7 +117,9 @@ pub use lease::{LeaseBinding, NoLeases};
 pub use pins::Pin;
 pub use prefetch::Prefetch;
 pub use range::RangeResult;
+pub use reader::{RangeReader, TxnReader};
 pub use store::Store;
 pub use stream::{PageEnd, RangePage, RangeStream};
 pub use txn::Ranges;
+pub use work::Budget;
 pub use write::WriteTxn;

@@ -6,7 +6,13 @@
 //! copied into one arena.
 
 use crate::{
-    Error, Result, bump, history::History, index::Index, leaf::Leaf, log::Entry, record, tree::Tree,
+    Error, Result, bump,
+    history::History,
+    index::Index,
+    leaf::Leaf,
+    log::{Entry, RecordInfo},
+    record,
+    tree::Tree,
 };
 use oxetcd_api::{LeaseId, Revision};
 use oxetcd_storage::{Buffer, Durability, Table};
@@ -70,7 +76,7 @@ struct Loader {
 
 impl Loader {
     /// `record` may lack its value; `len` is its length with it.
-    fn add(&mut self, rev_key: &[u8], record: &[u8], _len: usize) -> Result<()> {
+    fn add(&mut self, rev_key: &[u8], record: &[u8], len: usize) -> Result<()> {
         let damaged = || Error::Corrupt(format!("{rev_key:02x?} holds an invalid record"));
         let (revision, tombstone) = Revision::from_bytes(rev_key).ok_or_else(damaged)?;
         let fields = record::fields(record)?;
@@ -87,7 +93,8 @@ impl Loader {
             self.bump = Some(revision.main);
             return Ok(());
         }
-        let entry = Entry { main: revision.main, version, sub, leased: !tombstone && fields.lease != 0 };
+        let record = RecordInfo::new(len, !tombstone && fields.lease != 0);
+        let entry = Entry { main: revision.main, version, sub, record };
         let mut head = [0; 8];
         let head_len = fields.key.len().min(8);
         head[..head_len].copy_from_slice(&fields.key[..head_len]);
@@ -154,7 +161,7 @@ fn history(run: &[Loaded]) -> History {
     let mut history = History::new(run[0].created, run[0].entry);
     for Loaded { entry, .. } in &run[1..] {
         if !entry.is_tombstone() {
-            history.put(entry.main, entry.sub, entry.leased);
+            history.put(entry.main, entry.sub, |_, _| entry.record);
         } else if history.newest().is_some() {
             history.delete(entry.main, entry.sub);
         }
@@ -168,7 +175,7 @@ fn extend(leaf: &mut Leaf, at: usize, run: &[Loaded]) {
         if entry.is_tombstone() {
             leaf.delete(at, entry.main, entry.sub);
         } else {
-            leaf.put(at, entry.main, entry.sub, entry.leased);
+            leaf.put(at, entry.main, entry.sub, |_, _| entry.record);
         }
     }
 }

@@ -20,8 +20,28 @@ pub(crate) struct Entry {
     /// How many puts since the key was created, this one included; 0 for a tombstone.
     pub(crate) version: i64,
     pub(crate) sub: u32,
-    /// Whether the record names a lease.
-    pub(crate) leased: bool,
+    pub(crate) record: RecordInfo,
+}
+
+/// A record's length, and whether it names a lease. The default is for tombstones.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct RecordInfo(u32);
+
+impl RecordInfo {
+    const LEASED: u32 = 1 << 31;
+
+    /// No record reaches 2 GiB: neither a request nor a value of bbolt can.
+    pub(crate) fn new(len: usize, leased: bool) -> Self {
+        RecordInfo(len.min(Self::LEASED as usize - 1) as u32 | if leased { Self::LEASED } else { 0 })
+    }
+
+    pub(crate) fn len(self) -> u32 {
+        self.0 & !Self::LEASED
+    }
+
+    pub(crate) fn leased(self) -> bool {
+        self.0 & Self::LEASED != 0
+    }
 }
 
 impl Entry {
@@ -130,7 +150,7 @@ mod tests {
     use super::*;
 
     fn put(main: i64, version: i64) -> Entry {
-        Entry { main, version, sub: 0, leased: false }
+        Entry { main, version, sub: 0, record: RecordInfo::default() }
     }
 
     #[test]

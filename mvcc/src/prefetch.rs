@@ -9,6 +9,7 @@ use crate::{
     shared::Shared,
     span::Target,
     view::View,
+    work::Work,
 };
 use oxetcd_api::{
     Event, Revision,
@@ -74,7 +75,7 @@ impl Prefetch<'_> {
             self.add(&compare.key, &compare.range_end, current, usize::MAX);
             needs_record = true;
         }
-        let decide = || compare::all(&View::new(self.shared, current), &txn.compare).ok();
+        let decide = || compare::all(&View::new(self.shared, current, &Work::unlimited()), &txn.compare).ok();
         let succeeds = if needs_record { None } else { decide() };
         let success = txn.success.iter().filter(|_| succeeds != Some(false));
         for operation in success.chain(txn.failure.iter().filter(|_| succeeds != Some(true))) {

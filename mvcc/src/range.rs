@@ -1,27 +1,23 @@
 //! Range queries: filtering, sorting, limits and counts.
 //!
-//! The index alone handles filters, limits, counts and every order except by value. So only the records of the response
-//! are fetched, in small batches, and each is copied once.
+//! The index alone handles filters, limits, counts and every order except by value. So a range first selects its records,
+//! and then reads only those, part by part.
 
 use crate::{
     EncodedKvs, Result,
+    cursor::Cursor,
     encoded::Encoder,
-    history::KeyVersion,
-    index::{WALK_KEYS, Walk},
-    leaf::KeyRef,
-    read, record,
+    gather::Location,
+    history::{At, KeyVersion},
+    part::Part,
     shared::Shared,
-    span::Span,
+    sort::Sort,
+    work::Work,
 };
-use bytes::Bytes;
-use oxetcd_api::{
-    Revision,
-    etcdserverpb::{
-        RangeRequest, RangeResponse, ResponseHeader,
-        range_request::{SortOrder, SortTarget},
-    },
+use oxetcd_api::etcdserverpb::{
+    RangeRequest, RangeResponse, ResponseHeader,
+    range_request::{SortOrder, SortTarget},
 };
-use std::{cmp::Ordering, ops::ControlFlow};
 
 /// The result of a range request.
 #[derive(Clone, Debug, Default)]
@@ -71,6 +67,11 @@ impl Filters {
         self.modified != (0, 0) || self.created != (0, 0)
     }
 
+    /// No key that was last modified before this revision passes.
+    pub(crate) fn modified_from(&self) -> i64 {
+        self.modified.0.max(self.created.0)
+    }
+
     pub(crate) fn pass(&self, key_version: &KeyVersion) -> bool {
         let inside = |value, (min, max)| (min == 0 || value >= min) && (max == 0 || value <= max);
         inside(key_version.revision.main, self.modified) && inside(key_version.created, self.created)
@@ -117,179 +118,102 @@ pub(crate) fn is_default_order(request: &RangeRequest) -> bool {
     }
 }
 
-/// Serves a multi-key range at revision `at`, which the caller has pinned. The result's revision is left 0. `pause` is
-/// called between batches of keys, with no lock held.
-pub(crate) fn span(
-    shared: &Shared,
-    at: i64,
-    span: Span<'_>,
-    request: &RangeRequest,
-    pause: &dyn Fn(),
-) -> Result<RangeResult> {
-    let limit = usize::try_from(request.limit).ok().filter(|limit| *limit > 0).unwrap_or(usize::MAX);
-    let (filters, shape) = (Filters::new(request), Shape::of(request));
-    let job = Job { shared, at, span, filters, shape, limit, pause };
-    if request.count_only {
-        return Ok(RangeResult { count: job.walk(false).count_rest(), ..RangeResult::default() });
-    }
-    match (request.sort_target(), request.sort_order()) {
-        (SortTarget::Key, order) => job.in_key_order(order == SortOrder::Descend),
-        (target, order) => {
-            // As in etcd, without a sort order the limit (plus one, to compute `more`) applies before sorting.
-            let cut_first = is_default_order(request) && !job.filters.any();
-            let first = if cut_first { limit.saturating_add(1) } else { usize::MAX };
-            job.sorted(target, order == SortOrder::Descend, first)
+/// The most records that the response may have.
+pub(crate) fn limit(request: &RangeRequest) -> usize {
+    usize::try_from(request.limit).ok().filter(|limit| *limit > 0).unwrap_or(usize::MAX)
+}
+
+/// The records of a response that are yet to be read.
+pub(crate) enum Selection {
+    InKeyOrder(Cursor),
+    Sorted {
+        locations: std::vec::IntoIter<Location>,
+        more: bool,
+    },
+    /// Selecting them has encoded them.
+    Encoded {
+        kvs: EncodedKvs,
+        more: bool,
+    },
+}
+
+impl Selection {
+    /// Selects the records of `request`. `at` must be pinned whenever the selection is used.
+    pub(crate) fn new(shared: &Shared, request: &RangeRequest, at: At, work: &Work<'_>) -> Result<Self> {
+        let (target, descending) = (request.sort_target(), request.sort_order() == SortOrder::Descend);
+        if request.count_only {
+            return Ok(Selection::Encoded { kvs: EncodedKvs::default(), more: false });
         }
-    }
-}
-
-/// Records fetched between two pauses.
-const FETCH_KEYS: usize = 32;
-
-/// A record to sort.
-struct Item {
-    metric: i64,
-    /// Its position in key order, which breaks ties.
-    number: usize,
-    revision: Revision,
-}
-
-struct Job<'a> {
-    shared: &'a Shared,
-    at: i64,
-    span: Span<'a>,
-    filters: Filters,
-    shape: Shape,
-    limit: usize,
-    pause: &'a dyn Fn(),
-}
-
-impl Job<'_> {
-    fn walk(&self, descending: bool) -> Walk<'_> {
-        Walk::new(&self.shared.index, self.span, self.at, descending)
-    }
-
-    fn fetch(&self, revisions: &[Revision], encoder: &mut Encoder) -> Result<()> {
-        encoder.expect(revisions.len());
-        for some in revisions.chunks(FETCH_KEYS) {
-            read::fetch(&self.shared.buffer, some, &mut |_, record| self.shape.push(encoder, record))?;
-            if some.len() == FETCH_KEYS {
-                (self.pause)();
+        if target == SortTarget::Key {
+            return Ok(Selection::InKeyOrder(Cursor::new(request, at, descending)));
+        }
+        // As in etcd, without a sort order the limit (plus one, to compute `more`) applies before sorting.
+        let (limit, cut_first) = (limit(request), is_default_order(request) && !Filters::new(request).any());
+        let first = if cut_first { limit.saturating_add(1) } else { usize::MAX };
+        let candidates = Cursor::new(request, at, false).limited(first);
+        let sort = Sort { shared, work, candidates, target, descending, limit };
+        let (kvs, more) = match Shape::of(request) {
+            shape if target == SortTarget::Value => sort.values(shape)?,
+            Shape::Meta => sort.keys(),
+            Shape::Whole | Shape::WithoutValue => {
+                let (locations, more) = sort.locations();
+                return Ok(Selection::Sorted { locations: locations.into_iter(), more });
             }
-        }
-        Ok(())
+        };
+        Ok(Selection::Encoded { kvs, more })
     }
 
-    fn in_key_order(&self, descending: bool) -> Result<RangeResult> {
-        let mut walk = self.walk(descending);
-        let (mut taken, mut more) = (0, false);
-        let mut encoder = Encoder::default();
-        let mut revisions = Vec::with_capacity(WALK_KEYS.min(self.limit));
-        loop {
-            revisions.clear();
-            let has_more = walk.next(WALK_KEYS, |key, key_version| {
-                if !self.filters.pass(&key_version) {
-                    return ControlFlow::Continue(());
-                }
-                if taken == self.limit {
-                    more = true;
-                    return ControlFlow::Break(());
-                }
-                taken += 1;
-                match self.shape {
-                    Shape::Meta => encoder.push_meta(key, &key_version),
-                    Shape::Whole | Shape::WithoutValue => revisions.push(key_version.revision),
-                }
-                ControlFlow::Continue(())
-            });
-            self.fetch(&revisions, &mut encoder)?;
-            if !has_more {
-                let everything = !more && !self.filters.any();
-                let count = if everything { taken as i64 } else { self.walk(false).count_rest() };
-                return Ok(RangeResult { revision: 0, count, more, kvs: encoder.finish() });
+    /// The encoded length of the remaining records, and whether the limit truncates the range. Reads no record.
+    pub(crate) fn measure(&self, shared: &Shared, work: &Work<'_>) -> (usize, bool) {
+        match self {
+            Selection::InKeyOrder(cursor) => cursor.measure(&shared.index, work),
+            Selection::Sorted { locations, more } => {
+                (locations.as_slice().iter().map(|location| location.framed_len()).sum(), *more)
             }
-            (self.pause)();
+            Selection::Encoded { kvs, more } => (kvs.encoded_len(), *more),
         }
     }
 
-    /// Sorts by `target`; considers no more than the `first` records in key order.
-    fn sorted(&self, target: SortTarget, descending: bool, first: usize) -> Result<RangeResult> {
-        let mut walk = self.walk(false);
-        let (mut count, mut items, mut metas) = (0, Vec::new(), Encoder::default());
-        let mut collect = |key: KeyRef<'_>, key_version: KeyVersion| {
-            count += 1;
-            if items.len() < first && self.filters.pass(&key_version) {
-                let metric = match target {
-                    SortTarget::Version => key_version.version,
-                    SortTarget::Create => key_version.created,
-                    SortTarget::Mod => key_version.revision.main,
-                    SortTarget::Key | SortTarget::Value => 0,
-                };
-                items.push(Item { metric, number: items.len(), revision: key_version.revision });
-                if self.shape == Shape::Meta {
-                    metas.push_meta(key, &key_version);
+    /// Once all records are read: whether the limit truncated the range.
+    fn more(&self) -> Option<bool> {
+        match self {
+            Selection::InKeyOrder(cursor) => cursor.more(),
+            Selection::Sorted { locations, more } => (locations.len() == 0).then_some(*more),
+            Selection::Encoded { kvs, more } => kvs.is_empty().then_some(*more),
+        }
+    }
+
+    /// Reads the next records.
+    pub(crate) fn next_part(&mut self, shared: &Shared, work: &Work<'_>) -> Result<EncodedKvs> {
+        let mut part = Part::default();
+        match self {
+            Selection::InKeyOrder(cursor) => cursor.fill(&shared.index, &mut part, work),
+            Selection::Sorted { locations, .. } => {
+                while !part.is_full()
+                    && let Some(location) = locations.next()
+                {
+                    part.push(location, work);
                 }
             }
-            ControlFlow::Continue(())
-        };
-        while walk.next(WALK_KEYS, &mut collect) {
-            (self.pause)();
+            Selection::Encoded { kvs, .. } => return Ok(std::mem::take(kvs)),
         }
-        let more = items.len() > self.limit;
-        let kvs = if target == SortTarget::Value {
-            self.by_value(&items, descending)?
-        } else {
-            self.by_metric(items, descending, metas)?
-        };
-        Ok(RangeResult { revision: 0, count, more, kvs })
-    }
-
-    fn by_metric(&self, mut items: Vec<Item>, descending: bool, metas: Encoder) -> Result<EncodedKvs> {
-        let order =
-            |a: &Item, b: &Item| directed(a.metric.cmp(&b.metric), descending).then(a.number.cmp(&b.number));
-        if self.limit < items.len() {
-            items.select_nth_unstable_by(self.limit, order);
-            items.truncate(self.limit);
-        }
-        items.sort_unstable_by(order);
-        let mut encoder = Encoder::default();
-        if self.shape == Shape::Meta {
-            let metas: Vec<Bytes> = metas.finish().records().collect();
-            encoder.expect(items.len());
-            items.iter().for_each(|item| encoder.push(&metas[item.number]));
-        } else {
-            let revisions: Vec<Revision> = items.iter().map(|item| item.revision).collect();
-            self.fetch(&revisions, &mut encoder)?;
-        }
-        Ok(encoder.finish())
-    }
-
-    /// The one order for which all records must be read.
-    fn by_value(&self, items: &[Item], descending: bool) -> Result<EncodedKvs> {
-        let revisions: Vec<Revision> = items.iter().map(|item| item.revision).collect();
-        let mut all = Encoder::default();
-        all.expect(items.len());
-        for some in revisions.chunks(FETCH_KEYS) {
-            read::fetch(&self.shared.buffer, some, &mut |_, record| {
-                all.push(record);
-                Ok(())
-            })?;
-            (self.pause)();
-        }
-        let value_of = |bytes: Bytes| -> Result<(Bytes, Bytes)> {
-            Ok((bytes.slice_ref(record::fields(&bytes)?.value), bytes))
-        };
-        let mut records = all.finish().records().map(value_of).collect::<Result<Vec<_>>>()?;
-        records.sort_by(|(a, _), (b, _)| directed(a.cmp(b), descending));
-        let mut encoder = Encoder::default();
-        encoder.expect(records.len().min(self.limit));
-        for (_, record) in records.iter().take(self.limit) {
-            self.shape.push(&mut encoder, record)?;
-        }
-        Ok(encoder.finish())
+        part.read(&shared.buffer, work)
     }
 }
 
-fn directed(order: Ordering, descending: bool) -> Ordering {
-    if descending { order.reverse() } else { order }
+/// The number of live keys in the range of `request`.
+pub(crate) fn count(shared: &Shared, request: &RangeRequest, at: At, work: &Work<'_>) -> i64 {
+    Cursor::new(request, at, false).count(&shared.index, work)
+}
+
+/// Serves a range at `at`, which the caller has pinned. The result's revision is left 0.
+pub(crate) fn whole(shared: &Shared, request: &RangeRequest, at: At, work: &Work<'_>) -> Result<RangeResult> {
+    let (mut selection, mut kvs) = (Selection::new(shared, request, at, work)?, EncodedKvs::default());
+    while selection.more().is_none() && !work.is_spent() {
+        kvs.append(selection.next_part(shared, work)?);
+    }
+    let more = selection.more() == Some(true);
+    let is_all = !(more || request.count_only || Filters::new(request).any());
+    let count = if is_all { kvs.len() as i64 } else { count(shared, request, at, work) };
+    Ok(RangeResult { revision: 0, count, more, kvs })
 }

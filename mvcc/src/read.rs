@@ -6,7 +6,7 @@ use oxetcd_storage::{Buffer, Table};
 use std::ops::ControlFlow;
 
 /// Records per engine lookup.
-const FETCH_RECORDS: usize = 128;
+pub(crate) const FETCH_RECORDS: usize = 256;
 
 /// Passes the records of the puts at `revisions` to `visit`, in order.
 ///
@@ -29,16 +29,10 @@ fn fetch_some(
     revisions: &[Revision],
     visit: &mut dyn FnMut(usize, &[u8]) -> Result<()>,
 ) -> Result<()> {
-    let mut keys = [[0; 17]; FETCH_RECORDS];
-    for (key, revision) in keys.iter_mut().zip(revisions) {
-        *key = revision.to_bytes();
-    }
-    let mut borrowed: [&[u8]; FETCH_RECORDS] = [&[]; FETCH_RECORDS];
-    for (borrowed, key) in borrowed.iter_mut().zip(&keys) {
-        *borrowed = key;
-    }
+    let keys: Vec<_> = revisions.iter().map(|revision| revision.to_bytes()).collect();
+    let keys: Vec<&[u8]> = keys.iter().map(|key| &key[..]).collect();
     let mut outcome = Ok(());
-    buffer.get_many(Table::Key, &borrowed[..revisions.len()], &mut |at, record| {
+    buffer.get_many(Table::Key, &keys, &mut |at, record| {
         outcome = match record {
             Some(record) => visit(at, record),
             None => Err(missing(revisions[at])),

@@ -61,6 +61,18 @@ pub(crate) struct Record {
     pub(crate) event: Bytes,
 }
 
+/// Bytes of the record of a put.
+pub(crate) fn put_len(
+    main: i64,
+    created: i64,
+    version: i64,
+    key: &[u8],
+    value: &[u8],
+    lease: LeaseId,
+) -> usize {
+    meta_len(key.into(), created, main, version) + bytes_len(value.len()) + number_len(lease)
+}
+
 /// The record of a put.
 pub(crate) fn encode_put(
     revision: Revision,
@@ -71,8 +83,7 @@ pub(crate) fn encode_put(
     lease: LeaseId,
 ) -> Record {
     let rev_key = revision.to_bytes();
-    let numbers = number_len(created) + number_len(revision.main) + number_len(version) + number_len(lease);
-    let len = rev_key.len() + bytes_len(key.len()) + numbers + bytes_len(value.len());
+    let len = rev_key.len() + put_len(revision.main, created, version, key, value, lease);
     let mut out = Vec::with_capacity(len);
     out.extend_from_slice(&rev_key);
     put_bytes(&mut out, KEY, key);
@@ -92,21 +103,41 @@ pub(crate) fn encode_put(
     }
 }
 
-/// The record of a deletion: it stores the key alone.
+/// The record of one deletion.
 pub(crate) fn encode_tombstone(revision: Revision, key: KeyRef<'_>) -> Record {
-    let rev_key = revision.to_tombstone_bytes();
-    let len = rev_key.len() + bytes_len(key.len()) + number_len(revision.main);
-    let mut out = Vec::with_capacity(len);
-    out.extend_from_slice(&rev_key);
-    put_key(&mut out, key);
-    let key_end = out.len();
-    put_number(&mut out, MOD_REVISION, revision.main);
-    let out = Bytes::from(out);
-    Record {
-        rev_key: out.slice(..rev_key.len()),
-        key: out.slice(key_end - key.len()..key_end),
-        stored: out.slice(rev_key.len()..key_end),
-        event: out.slice(rev_key.len()..),
+    let mut tombstones = Tombstones::default();
+    tombstones.push(revision, key);
+    tombstones.finish().next().expect("one was pushed")
+}
+
+/// The records of deletions, in one buffer. Each stores its key alone.
+#[derive(Default)]
+pub(crate) struct Tombstones {
+    bytes: Vec<u8>,
+    /// Of each: where its `rev_key` ends, where its key lies, and where it ends.
+    marks: Vec<(usize, Range<usize>, usize)>,
+}
+
+impl Tombstones {
+    pub(crate) fn push(&mut self, revision: Revision, key: KeyRef<'_>) {
+        let (out, rev_key) = (&mut self.bytes, revision.to_tombstone_bytes());
+        out.reserve(rev_key.len() + bytes_len(key.len()) + number_len(revision.main));
+        out.extend_from_slice(&rev_key);
+        let rev_key_end = out.len();
+        put_key(out, key);
+        let key = out.len() - key.len()..out.len();
+        put_number(out, MOD_REVISION, revision.main);
+        self.marks.push((rev_key_end, key, out.len()));
+    }
+
+    pub(crate) fn finish(self) -> impl Iterator<Item = Record> {
+        let (bytes, mut start) = (Bytes::from(self.bytes.into_boxed_slice()), 0);
+        self.marks.into_iter().map(move |(rev_key_end, key, end)| Record {
+            rev_key: bytes.slice(std::mem::replace(&mut start, end)..rev_key_end),
+            stored: bytes.slice(rev_key_end..key.end),
+            event: bytes.slice(rev_key_end..end),
+            key: bytes.slice(key),
+        })
     }
 }
 
@@ -241,7 +272,10 @@ mod tests {
 
     #[test]
     fn a_tombstone_stores_its_key_alone() {
-        let record = encode_tombstone(Revision::new(300, 2), KeyRef::from(&b"k"[..]));
+        let mut tombstones = Tombstones::default();
+        tombstones.push(Revision::new(300, 1), KeyRef::from(&b"before"[..]));
+        tombstones.push(Revision::new(300, 2), KeyRef::from(&b"k"[..]));
+        let record = tombstones.finish().last().expect("just written");
         assert_eq!(record.stored[..], *b"\x0a\x01k");
         assert_eq!(record.event[..], *b"\x0a\x01k\x18\xac\x02");
         assert_eq!(Revision::from_bytes(&record.rev_key), Some((Revision::new(300, 2), true)));

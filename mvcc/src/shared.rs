@@ -1,6 +1,10 @@
 //! The state shared by store handles, transactions, views and compactions.
 
-use crate::{hashes::Hashes, index::Index, pins::Pins};
+use crate::{
+    hashes::Hashes,
+    index::Index,
+    pins::{Pin, Pins},
+};
 use oxetcd_storage::Buffer;
 use std::sync::{
     Arc, OnceLock,
@@ -39,6 +43,16 @@ impl Shared {
 
     pub(crate) fn current(&self) -> i64 {
         self.current.load(Ordering::Acquire)
+    }
+
+    /// Pins the current revision.
+    pub(crate) fn pin_current(&self) -> Pin {
+        loop {
+            // If it is compacted before it is pinned, there is a newer one.
+            if let Some(pin) = self.pins.pin(self.current()) {
+                return pin;
+            }
+        }
     }
 
     /// Makes the changes of `revision` visible.

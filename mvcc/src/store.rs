@@ -1,7 +1,8 @@
 //! The store handle, shared between one writer and many readers.
 
 use crate::{
-    Error, KeyValueHash, Pin, RangeResult, Result, WriteTxn, lease::LeaseBinding, shared::Shared, view::View,
+    Budget, Error, KeyValueHash, Pin, RangeResult, Result, WriteTxn, lease::LeaseBinding, shared::Shared,
+    view::View, work::Work,
 };
 use oxetcd_api::etcdserverpb::RangeRequest;
 use oxetcd_storage::{Buffer, Step};
@@ -52,8 +53,20 @@ impl Store {
     /// # Errors
     /// As [`Store::range`].
     pub fn range_with_pauses(&self, request: &RangeRequest, pause: &dyn Fn()) -> Result<RangeResult> {
+        self.range_with(request, &Work::paced(pause))
+    }
+
+    /// As [`Store::range`], but gives up with `None` once it has spent `budget`.
+    ///
+    /// # Errors
+    /// As [`Store::range`].
+    pub fn try_range(&self, request: &RangeRequest, budget: Budget) -> Result<Option<RangeResult>> {
+        Work::attempt(budget, |work| self.range_with(request, work))
+    }
+
+    fn range_with(&self, request: &RangeRequest, work: &Work<'_>) -> Result<RangeResult> {
         loop {
-            let answer = View::with_pauses(&self.shared, self.revision(), pause).range(request);
+            let answer = View::new(&self.shared, self.revision(), work).range(request);
             match answer {
                 // The current revision was compacted before it was read, so retry at the new one.
                 Err(Error::Compacted) if request.revision <= 0 => {}

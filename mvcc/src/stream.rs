@@ -8,22 +8,10 @@
 //! (etcd sorts each chunk separately and resumes after the last key sent, so it skips some keys and repeats others.)
 
 use crate::{
-    EncodedKvs, Error, Pin, Result, Store,
-    encoded::Encoder,
-    history::KeyVersion,
-    index::{WALK_KEYS, Walk},
-    lengths::Lengths,
-    range::Shape,
-    read,
-    span::{Span, Target},
-    view::View,
+    Budget, EncodedKvs, Error, Pin, Result, Store, cursor::Cursor, part::Part, range, view::View, work::Work,
 };
-use bytes::Bytes;
-use oxetcd_api::{
-    Revision,
-    etcdserverpb::{RangeRequest, range_request::SortTarget},
-};
-use std::{collections::VecDeque, ops::ControlFlow};
+use oxetcd_api::etcdserverpb::{RangeRequest, range_request::SortTarget};
+use std::collections::VecDeque;
 
 /// One page.
 #[derive(Clone, Debug)]
@@ -52,9 +40,9 @@ pub struct RangeStream {
     request: RangeRequest,
     at: i64,
     revision: i64,
-    /// Records that may still be sent.
-    left: usize,
-    count: i64,
+    cursor: Cursor,
+    /// Records sent so far.
+    sent: i64,
     done: bool,
     /// The remaining pages of a sorted result.
     sorted: Option<Sorted>,
@@ -74,11 +62,17 @@ impl Store {
     /// # Errors
     /// [`Error::Compacted`] and [`Error::FutureRevision`] for a revision out of range.
     pub fn range_stream(&self, request: RangeRequest) -> Result<RangeStream> {
-        let view = View::new(&self.shared, self.revision());
-        let at = view.revision_of(&request)?;
-        let (revision, store) = (view.current, self.clone());
-        let left = usize::try_from(request.limit).ok().filter(|limit| *limit > 0).unwrap_or(usize::MAX);
-        Ok(RangeStream { store, request, at, revision, left, count: 0, done: false, sorted: None })
+        let revision = self.revision();
+        let at = View::new(&self.shared, revision, &Work::unlimited()).revision_of(&request)?;
+        let request = RangeRequest {
+            min_mod_revision: 0,
+            max_mod_revision: 0,
+            min_create_revision: 0,
+            max_create_revision: 0,
+            ..request
+        };
+        let (store, cursor) = (self.clone(), Cursor::new(&request, at.into(), false));
+        Ok(RangeStream { store, request, at, revision, cursor, sent: 0, done: false, sorted: None })
     }
 }
 
@@ -94,13 +88,38 @@ impl RangeStream {
         !by_key && self.sorted.is_none()
     }
 
-    /// The next page; `None` after the last. In key order it has up to `keys_max` records (at least one); a page of a
-    /// sorted result is one chunk.
+    /// The next page; `None` after the last. In key order it has up to `keys_max` records (at least one) and
+    /// about 16 MiB; a page of a sorted result is one chunk.
     ///
     /// # Errors
     /// [`Error::Compacted`] when the revision has been compacted since the stream began.
     pub fn next_page(&mut self, keys_max: usize) -> Result<Option<RangePage>> {
-        self.page(keys_max, false, None)
+        self.next_page_with_pauses(keys_max, &|| {})
+    }
+
+    /// As [`next_page`](Self::next_page); `pause` is called between batches, with no lock held.
+    ///
+    /// # Errors
+    /// As [`next_page`](Self::next_page).
+    pub fn next_page_with_pauses(&mut self, keys_max: usize, pause: &dyn Fn()) -> Result<Option<RangePage>> {
+        self.page(keys_max, false, &Work::paced(pause))
+    }
+
+    /// As [`next_page`](Self::next_page), but gives up with `None` once it has spent `budget`. The stream does not
+    /// advance then.
+    ///
+    /// # Errors
+    /// As [`next_page`](Self::next_page).
+    pub fn try_next_page(&mut self, keys_max: usize, budget: Budget) -> Result<Option<Option<RangePage>>> {
+        if self.sorted.is_some() {
+            return self.next_page(keys_max).map(Some);
+        }
+        let mut ahead = self.clone();
+        let page = Work::attempt(budget, |work| ahead.page(keys_max, false, work))?;
+        if page.is_some() {
+            *self = ahead;
+        }
+        Ok(page)
     }
 
     /// As [`next_page`](Self::next_page), but no compaction overtakes a stream in key order whose
@@ -109,7 +128,7 @@ impl RangeStream {
     /// # Errors
     /// When the engine fails.
     pub fn next_pinned_page(&mut self, keys_max: usize, pin: &Pin) -> Result<Option<RangePage>> {
-        self.page(keys_max, pin.revision() <= self.at, None)
+        self.page(keys_max, pin.revision() <= self.at, &Work::unlimited())
     }
 
     /// The encoded length of the remaining records, and the stream's totals; `None` after the last page. The stream
@@ -118,113 +137,62 @@ impl RangeStream {
     /// # Errors
     /// As [`next_pinned_page`](Self::next_pinned_page).
     pub fn measure(&self, pin: &Pin, pause: &dyn Fn()) -> Result<Option<(usize, PageEnd)>> {
-        let shared = &self.store.shared;
-        let is_pinned = pin.revision() <= self.at;
-        let _pin = (!is_pinned).then(|| shared.pins.pin(self.at).ok_or(Error::Compacted)).transpose()?;
-        let (mut ahead, mut lengths, mut bytes) = (self.clone(), Lengths::new(&shared.buffer, pause), 0);
-        while let Some(page) = ahead.page(WALK_KEYS, true, Some(&mut lengths))? {
-            bytes += page.kvs.encoded_len();
-            if let Some(end) = page.end {
-                return Ok(Some((bytes + lengths.total()?, end)));
-            }
-            pause();
+        let (shared, work) = (&self.store.shared, &Work::paced(pause));
+        let _pin = self.pin_unless(pin.revision() <= self.at)?;
+        if self.done {
+            return Ok(None);
         }
-        Ok(None)
+        let sorted_now = self.is_to_be_sorted().then(|| self.sort(work)).transpose()?;
+        if let Some(Sorted { pieces, end }) = self.sorted.as_ref().or(sorted_now.as_ref()) {
+            return Ok(Some((pieces.iter().map(EncodedKvs::encoded_len).sum(), *end)));
+        }
+        let (bytes, more) =
+            if self.request.count_only { (0, false) } else { self.cursor.measure(&shared.index, work) };
+        Ok(Some((bytes, self.end(more, work))))
     }
 
-    fn page(
-        &mut self,
-        keys_max: usize,
-        is_pinned: bool,
-        lengths: Option<&mut Lengths<'_>>,
-    ) -> Result<Option<RangePage>> {
+    fn pin_unless(&self, is_pinned: bool) -> Result<Option<Pin>> {
+        (!is_pinned).then(|| self.store.shared.pins.pin(self.at).ok_or(Error::Compacted)).transpose()
+    }
+
+    fn page(&mut self, keys_max: usize, is_pinned: bool, work: &Work<'_>) -> Result<Option<RangePage>> {
         if self.done {
             return Ok(None);
         }
         if self.is_to_be_sorted() {
-            self.sorted = Some(self.sort()?);
+            self.sorted = Some(self.sort(work)?);
         }
         if let Some(sorted) = &mut self.sorted {
             let kvs = sorted.pieces.pop_front().unwrap_or_default();
             self.done = sorted.pieces.is_empty();
             return Ok(Some(RangePage { kvs, end: self.done.then_some(sorted.end) }));
         }
-        let store = self.store.clone();
-        let _pin =
-            (!is_pinned).then(|| store.shared.pins.pin(self.at).ok_or(Error::Compacted)).transpose()?;
-        let request = self.request.clone();
-        let one_end;
-        let span = match Target::new(&request.key, &request.range_end) {
-            Target::Span(span) => span,
-            Target::Key(key) => {
-                one_end = [key, &[0]].concat();
-                Span { start: key, end: Some(&one_end) }
-            }
+        let (_pin, shared) = (self.pin_unless(is_pinned)?, &self.store.shared);
+        let mut part = Part::of_records(keys_max);
+        let more = if self.request.count_only {
+            Some(false)
+        } else {
+            self.cursor.fill(&shared.index, &mut part, work);
+            self.cursor.more()
         };
-        let wanted = if request.count_only { 0 } else { keys_max.max(1).min(self.left) };
-        let (kvs, taken, next_key) = self.fetch(span, wanted, lengths)?;
-        self.left -= taken;
-        self.count += taken as i64;
-        let more = next_key.is_some();
-        if let Some(next_key) = next_key {
-            self.request.key = next_key;
-        }
-        self.done = request.count_only || !more || self.left == 0;
-        let end = self.done.then(|| {
-            let rest = Span { start: &self.request.key, end: span.end };
-            self.count += if more { self.count(rest) } else { 0 };
-            PageEnd { revision: self.revision, count: self.count, more: more && !request.count_only }
-        });
-        Ok(Some(RangePage { kvs, end }))
+        let kvs = part.read(&shared.buffer, work)?;
+        self.sent += kvs.len() as i64;
+        self.done = more.is_some();
+        Ok(Some(RangePage { kvs, end: more.map(|more| self.end(more, work)) }))
     }
 
-    fn sort(&self) -> Result<Sorted> {
+    fn end(&self, more: bool, work: &Work<'_>) -> PageEnd {
+        let count = match self.cursor.more() {
+            Some(false) => self.sent,
+            _ => range::count(&self.store.shared, &self.request, self.at.into(), work),
+        };
+        PageEnd { revision: self.revision, count, more }
+    }
+
+    fn sort(&self, work: &Work<'_>) -> Result<Sorted> {
         let request = RangeRequest { revision: self.at, ..self.request.clone() };
-        let answer = View::new(&self.store.shared, self.revision).range(&request)?;
+        let answer = View::new(&self.store.shared, self.revision, work).range(&request)?;
         let end = PageEnd { revision: self.revision, count: answer.count, more: answer.more };
         Ok(Sorted { pieces: answer.kvs.into_pieces().collect(), end })
-    }
-
-    /// Up to `wanted` records from the start of `span`, their number, and the next live key. With `lengths`, stored
-    /// records are only measured.
-    fn fetch(
-        &self,
-        span: Span<'_>,
-        wanted: usize,
-        mut lengths: Option<&mut Lengths<'_>>,
-    ) -> Result<(EncodedKvs, usize, Option<Bytes>)> {
-        let shared = &self.store.shared;
-        let shape = Shape::of(&self.request);
-        let mut walk = Walk::new(&shared.index, span, self.at, false);
-        let (mut encoder, mut taken, mut next_key) = (Encoder::default(), 0, None);
-        let mut revisions: Vec<Revision> = Vec::with_capacity(wanted.min(WALK_KEYS));
-        loop {
-            revisions.clear();
-            let has_more = walk.next(WALK_KEYS, |key, key_version: KeyVersion| {
-                if taken == wanted {
-                    next_key = Some(key.to_vec().into());
-                    return ControlFlow::Break(());
-                }
-                taken += 1;
-                match shape {
-                    Shape::Meta => encoder.push_meta(key, &key_version),
-                    _ => revisions.push(key_version.revision),
-                }
-                ControlFlow::Continue(())
-            });
-            if let Some(lengths) = &mut lengths {
-                lengths.add(&revisions)?;
-            } else {
-                encoder.expect(revisions.len());
-                read::fetch(&shared.buffer, &revisions, &mut |_, record| shape.push(&mut encoder, record))?;
-            }
-            if !has_more || next_key.is_some() {
-                return Ok((encoder.finish(), taken, next_key));
-            }
-        }
-    }
-
-    fn count(&self, span: Span<'_>) -> i64 {
-        Walk::new(&self.store.shared.index, span, self.at, false).count_rest()
     }
 }

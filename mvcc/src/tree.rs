@@ -138,7 +138,7 @@ mod tests {
     use std::collections::btree_map::Entry;
 
     fn history(main: i64) -> History {
-        History::new(main, log::Entry { main, version: 1, sub: 0, leased: false })
+        History::new(main, log::Entry { main, version: 1, sub: 0, record: Default::default() })
     }
 
     /// Keys that share prefixes of all lengths, with zero bytes and prefixes of each other among them.

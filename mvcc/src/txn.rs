@@ -4,10 +4,11 @@
 //! traversal order, so that validation and execution follow the same path.
 
 use crate::{
-    Error, LeaseBinding, Result, Store, WriteTxn,
+    Budget, Error, LeaseBinding, Result, Store, WriteTxn,
     apply::{self, header},
     compare,
     view::View,
+    work::Work,
 };
 use oxetcd_api::{
     EventBatch,
@@ -64,21 +65,22 @@ impl Store {
     /// # Errors
     /// As [`Store::read_txn`].
     pub fn read_txn_with_pauses(&self, request: &TxnRequest, pause: &dyn Fn()) -> Result<TxnResponse> {
-        let (view, _pin) = loop {
-            let current = self.revision();
-            if let Some(pin) = self.shared.pins.pin(current) {
-                break (View::pinned(&self.shared, current, pause), pin);
-            }
-        };
-        let succeeded = compare::all(&view, &request.compare)?;
-        let operations = || branch(request, succeeded).iter().map(|operation| operation.request.as_ref());
-        for operation in operations() {
-            if let Some(Request::RequestRange(range)) = operation {
-                check_range(&view, range)?;
-            }
-        }
-        let responses = operations().map(|operation| match operation {
-            Some(Request::RequestRange(range)) => range_op(&view, range),
+        self.read_txn_with(request, &Work::paced(pause))
+    }
+
+    /// As [`Store::read_txn`], but gives up with `None` once it has spent `budget`.
+    ///
+    /// # Errors
+    /// As [`Store::read_txn`].
+    pub fn try_read_txn(&self, request: &TxnRequest, budget: Budget) -> Result<Option<TxnResponse>> {
+        Work::attempt(budget, |work| self.read_txn_with(request, work))
+    }
+
+    fn read_txn_with(&self, request: &TxnRequest, work: &Work<'_>) -> Result<TxnResponse> {
+        let (view, _pin) = View::pinned(&self.shared, work);
+        let succeeded = decide_read(&view, request)?;
+        let responses = branch(request, succeeded).iter().map(|operation| match &operation.request {
+            Some(Request::RequestRange(range)) if !work.is_spent() => range_op(&view, range),
             _ => Ok(ResponseOp { response: None }),
         });
         let responses = responses.collect::<Result<_>>()?;
@@ -86,7 +88,18 @@ impl Store {
     }
 }
 
-fn branch(request: &TxnRequest, succeeded: bool) -> &[RequestOp] {
+/// Evaluates the comparisons of a transaction that only reads, and checks the ranges of the chosen branch.
+pub(crate) fn decide_read(view: &View<'_>, request: &TxnRequest) -> Result<bool> {
+    let succeeded = compare::all(view, &request.compare)?;
+    for operation in branch(request, succeeded) {
+        if let Some(Request::RequestRange(range)) = &operation.request {
+            check_range(view, range)?;
+        }
+    }
+    Ok(succeeded)
+}
+
+pub(crate) fn branch(request: &TxnRequest, succeeded: bool) -> &[RequestOp] {
     if succeeded { &request.success } else { &request.failure }
 }
 
@@ -121,7 +134,7 @@ fn check(txn: &WriteTxn<'_>, request: &TxnRequest, outcomes: &mut Iter<'_, bool>
 }
 
 /// Inside a transaction a negative revision does not mean the current one: after any compaction it counts as compacted.
-fn check_range(view: &View<'_>, request: &RangeRequest) -> Result<()> {
+pub(crate) fn check_range(view: &View<'_>, request: &RangeRequest) -> Result<()> {
     view.revision_of(request)?;
     if request.revision != 0 && request.revision < view.shared.pins.compacted() {
         return Err(Error::Compacted);

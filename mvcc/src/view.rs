@@ -1,12 +1,13 @@
 //! Reading at one revision.
 
 use crate::{
-    Error, RangeResult, Result,
+    Error, Pin, RangeResult, Result,
     encoded::Encoder,
     range::{self, Filters, Shape},
     read, record,
     shared::Shared,
     span::Target,
+    work::{self, Work},
 };
 use oxetcd_api::{etcdserverpb::RangeRequest, mvccpb::KeyValue};
 
@@ -18,23 +19,18 @@ pub(crate) struct View<'a> {
     pub(crate) current: i64,
     /// Whether the caller has pinned `current`.
     pinned: bool,
-    /// Called between the batches of a large result.
-    pause: &'a dyn Fn(),
+    pub(crate) work: &'a Work<'a>,
 }
 
 impl<'a> View<'a> {
-    pub(crate) fn new(shared: &'a Shared, current: i64) -> Self {
-        View { shared, current, pinned: false, pause: &|| {} }
+    pub(crate) fn new(shared: &'a Shared, current: i64, work: &'a Work<'a>) -> Self {
+        View { shared, current, pinned: false, work }
     }
 
-    /// A view that calls `pause` between the batches of a large result.
-    pub(crate) fn with_pauses(shared: &'a Shared, current: i64, pause: &'a dyn Fn()) -> Self {
-        View { pause, ..View::new(shared, current) }
-    }
-
-    /// A view of a revision that is pinned for as long as the view is used.
-    pub(crate) fn pinned(shared: &'a Shared, current: i64, pause: &'a dyn Fn()) -> Self {
-        View { pinned: true, ..View::with_pauses(shared, current, pause) }
+    /// A view of the current revision, and the pin that must be kept while it is used.
+    pub(crate) fn pinned(shared: &'a Shared, work: &'a Work<'a>) -> (Self, Pin) {
+        let pin = shared.pin_current();
+        (View { shared, current: pin.revision(), pinned: true, work }, pin)
     }
 
     /// The revision that `request` reads at.
@@ -52,13 +48,12 @@ impl<'a> View<'a> {
     /// [`Error::Compacted`], also when `current` was compacted during the call; [`Error::FutureRevision`].
     pub(crate) fn range(&self, request: &RangeRequest) -> Result<RangeResult> {
         let at = self.revision_of(request)?;
-        let span = match Target::new(&request.key, &request.range_end) {
-            Target::Key(key) => return self.single(at, key, request),
-            Target::Span(span) => span,
-        };
+        if let Target::Key(key) = Target::new(&request.key, &request.range_end) {
+            return self.single(at, key, request);
+        }
         let _pin =
             if self.is_safe(at) { None } else { Some(self.shared.pins.pin(at).ok_or(Error::Compacted)?) };
-        let mut result = range::span(self.shared, at, span, request, self.pause)?;
+        let mut result = range::whole(self.shared, request, at.into(), self.work)?;
         result.revision = self.current;
         Ok(result)
     }
@@ -86,6 +81,7 @@ impl<'a> View<'a> {
         let mut encoder = Encoder::default();
         match Shape::of(request) {
             Shape::Meta => encoder.push_meta(key.into(), &key_version),
+            _ if !self.work.spend(work::record_steps(key_version.len)) => {}
             shape => read::fetch_one(&self.shared.buffer, key_version.revision, |record| {
                 shape.push(&mut encoder, record)
             })?,

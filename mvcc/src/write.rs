@@ -4,11 +4,13 @@ use crate::{
     Error, RangeResult, Result,
     history::KeyVersion,
     lease::LeaseBinding,
+    log::RecordInfo,
     read,
-    record::{self, Record},
+    record::{self, Record, Tombstones},
     shared::Shared,
     span::{Span, Target},
     view::View,
+    work::Work,
 };
 use oxetcd_api::{
     Event, EventBatch, EventKind, LeaseId, Revision, etcdserverpb::RangeRequest, mvccpb::KeyValue,
@@ -25,11 +27,19 @@ pub struct WriteTxn<'a> {
     leases: &'a mut dyn LeaseBinding,
     begin: i64,
     events: Vec<Event>,
+    work: Work<'static>,
 }
 
 impl<'a> WriteTxn<'a> {
     pub(crate) fn new(shared: &'a Shared, step: &'a Step<'a>, leases: &'a mut dyn LeaseBinding) -> Self {
-        WriteTxn { shared, step, leases, begin: shared.current(), events: Vec::new() }
+        WriteTxn {
+            shared,
+            step,
+            leases,
+            begin: shared.current(),
+            events: Vec::new(),
+            work: Work::unlimited(),
+        }
     }
 
     /// The revision that this transaction reads at: its own once it has changed something.
@@ -37,8 +47,8 @@ impl<'a> WriteTxn<'a> {
         if self.events.is_empty() { self.begin } else { self.begin + 1 }
     }
 
-    pub(crate) fn view(&self) -> View<'a> {
-        View::new(self.shared, self.revision())
+    pub(crate) fn view(&self) -> View<'_> {
+        View::new(self.shared, self.revision(), &self.work)
     }
 
     pub(crate) fn lease_exists(&self, id: LeaseId) -> bool {
@@ -67,7 +77,9 @@ impl<'a> WriteTxn<'a> {
     /// [`Error::Storage`] and [`Error::Corrupt`]: the member must stop.
     pub fn put(&mut self, key: &[u8], value: &[u8], lease: LeaseId) -> Result<()> {
         let (main, sub) = self.next()?;
-        let put = self.shared.index.put(key, main, sub, lease != 0);
+        let put = self.shared.index.put(key, main, sub, |created, version| {
+            RecordInfo::new(record::put_len(main, created, version, key, value, lease), lease != 0)
+        });
         let KeyVersion { created, version, .. } = put.key_version;
         let record =
             record::encode_put(Revision::new(main, i64::from(sub)), created, version, key, value, lease);
@@ -97,27 +109,33 @@ impl<'a> WriteTxn<'a> {
                 Span { start: key, end: Some(&one_end) }
             }
         };
-        let mut deleted = 0;
+        // `leased` gets the records whose lease only they can tell.
+        let (before, mut versions, mut leased) = (self.events.len(), Vec::new(), Vec::new());
         let mut start = Some(key.to_vec());
         while let Some(from) = start {
-            let (main, sub) = self.next()?;
-            let mut chunk: Vec<(Revision, KeyVersion, Record)> = Vec::new();
-            let rest = Span { start: &from, end: span.end };
-            start = self.shared.index.delete(rest, main, sub, &mut |key, key_version, sub| {
-                let revision = Revision::new(main, i64::from(sub));
-                chunk.push((revision, key_version, record::encode_tombstone(revision, key)));
+            let (main, first) = self.next()?;
+            let (rest, mut tombstones) = (Span { start: &from, end: span.end }, Tombstones::default());
+            start = self.shared.index.delete(rest, main, first, &mut |key, key_version, sub| {
+                tombstones.push(Revision::new(main, i64::from(sub)), key);
+                versions.push(key_version);
             });
-            deleted += chunk.len() as i64;
-            for (revision, key_version, record) in chunk {
-                let key = record.key.clone();
-                self.record(EventKind::Delete, revision, false, record);
-                if key_version.leased {
-                    let lease = self.lease_of(&key, key_version.revision)?;
-                    self.leases.detach(lease, &key);
+            for ((sub, record), deleted) in
+                (i64::from(first)..).zip(tombstones.finish()).zip(versions.drain(..))
+            {
+                if deleted.leased {
+                    match self.leases.lease_of(&record.key) {
+                        Some(lease) => self.leases.detach(lease, &record.key),
+                        None => leased.push(deleted.revision),
+                    }
                 }
+                self.record(EventKind::Delete, Revision::new(main, sub), false, record);
             }
         }
-        Ok(deleted)
+        leased.sort_unstable();
+        read::fetch(&self.shared.buffer, &leased, &mut |_, record| {
+            record::fields(record).map(|fields| self.leases.detach(fields.lease, fields.key))
+        })?;
+        Ok((self.events.len() - before) as i64)
     }
 
     /// Ends the transaction and makes its changes visible. `None` when there are none: the revision stays.

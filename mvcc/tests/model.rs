@@ -203,12 +203,15 @@ impl Test {
             Step::Txn(mut txn) => {
                 self.place_all(&mut txn);
                 if check::txn(&txn, 128).is_ok() {
-                    assert_eq!(self.world.txn(&txn), self.model.txn(&txn));
+                    let is_deferred = self.model.revision() % 2 == 0 && !check::is_read_only(&txn);
+                    let run = if is_deferred { World::deferring_txn } else { World::txn };
+                    assert_eq!(run(&mut self.world, &txn), self.model.txn(&txn));
                 }
             }
             Step::Range(mut range) => {
                 self.place(&mut range);
                 assert_eq!(self.world.range(&range), self.model.range(&range));
+                assert_eq!(self.world.range_in_parts(&range), self.model.range(&range));
             }
             Step::Compact(distance) => self.compact(self.model.revision() + distance),
             Step::Work(records) => self.work(records),

@@ -103,6 +103,27 @@ impl World {
         self.done(answer)
     }
 
+    /// As [`World::txn`] for one that writes, with its ranges read afterwards.
+    pub fn deferring_txn(&mut self, request: &pb::TxnRequest) -> Answer<pb::TxnResponse> {
+        let mut request = request.clone();
+        let deferred = self.store.defer_ranges(&mut request);
+        let mut response = self.txn(&request)?;
+        deferred.iter().try_for_each(|deferred| deferred.complete(&mut response, &|| {})).map_err(words)?;
+        Ok(response)
+    }
+
+    /// As [`World::range`], read part by part.
+    pub fn range_in_parts(&self, request: &pb::RangeRequest) -> Answer<pb::RangeResponse> {
+        check::range(request).map_err(|invalid| invalid.to_string())?;
+        let mut reader = self.store.open_range(request, &|| {}).map_err(words)?;
+        let (end, mut kvs) = (reader.totals(), Vec::new());
+        while let Some(part) = reader.next_part(&|| {}).map_err(words)? {
+            kvs.extend(part.decode().map_err(words)?);
+        }
+        let header = Some(pb::ResponseHeader { revision: end.revision, ..Default::default() });
+        Ok(pb::RangeResponse { header, kvs, more: end.more, count: end.count })
+    }
+
     pub fn range(&self, request: &pb::RangeRequest) -> Answer<pb::RangeResponse> {
         check::range(request).map_err(|invalid| invalid.to_string())?;
         self.store.range(request).and_then(|result| result.to_message()).map_err(words)

@@ -43,8 +43,8 @@ pub use fatal::{
     MembershipError, SettingError,
 };
 pub use handles::{
-    Cluster, EncodedRange, Keys, Leases, Maintenance, Node, RangePages, RangeRemainder, SnapshotStream,
-    Users, V2, WatchStream, Watches,
+    Cluster, EncodedRange, EncodedTxn, Keys, Leases, Maintenance, Node, RangePages, RangeRemainder,
+    SnapshotStream, Users, V2, WatchStream, Watches,
 };
 pub use lifecycle::{
     Closer, OpenedNode, PreparedNode, RunningNode, check_auth_tokens, check_initial_cluster, check_tls,

@@ -5,7 +5,7 @@ use crate::{
     call::{Audited, Call, Direction, Ended, Metered, Until},
     service::{
         AuthService, ClusterService, ElectionService, HealthService, KvService, LeaseService, LocalKv,
-        LockService, MaintenanceService, Reflection, WatchService, encode_range, gate,
+        LockService, MaintenanceService, Reflection, WatchService, encode_range, encode_txn, gate,
     },
     status,
 };
@@ -236,7 +236,12 @@ impl Dispatch {
         self.node.record_call();
         match request.uri().path() {
             "/etcdserverpb.KV/Put" => keys!("/etcdserverpb.KV/Put", put),
-            "/etcdserverpb.KV/Txn" => keys!("/etcdserverpb.KV/Txn", txn),
+            "/etcdserverpb.KV/Txn" => {
+                self.unary("/etcdserverpb.KV/Txn", request, remote, |node, context, message| async move {
+                    let request = unary::decode(message)?;
+                    encode_txn(node.keys().txn_encoded(&context, request).await.map_err(status::of)?)
+                })
+            }
             "/etcdserverpb.KV/DeleteRange" => keys!("/etcdserverpb.KV/DeleteRange", delete_range),
             "/etcdserverpb.KV/Range" => {
                 self.unary("/etcdserverpb.KV/Range", request, remote, |node, context, message| async move {

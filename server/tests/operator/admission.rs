@@ -1,15 +1,15 @@
 //! What makes room, or ends what should have ended, is let in however overloaded the member is.
 
 use crate::support::Server;
-use etcd_client::{Client, CompactionOptions, Error, GetOptions, SortOrder, SortTarget, Txn, TxnOp};
+use etcd_client::{Client, CompactionOptions, Compare, CompareOp, Error, Txn, TxnOp};
 use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
 
 type Outcome = Result<(), Box<dyn std::error::Error>>;
 
-/// Records that one operation of a slow transaction looks at.
-const RECORDS: usize = 3_000;
-/// Operations of a transaction, as many as are allowed.
+/// Records that one comparison of a slow transaction looks at.
+const RECORDS: usize = 8_000;
+/// Operations or comparisons of a transaction, as many as are allowed.
 const OPS: usize = 128;
 /// More puts than may wait to be applied.
 const PUTS: usize = 8_000;
@@ -19,10 +19,10 @@ fn is_refused<T>(answer: &Result<T, Error>) -> bool {
     matches!(answer, Err(error) if error.to_string().contains("too many requests"))
 }
 
-/// Puts the records that slow transactions sort.
+/// Puts the records that slow transactions compare.
 async fn prepare(client: &mut Client) -> Result<(), Error> {
     for first in (0..RECORDS).step_by(OPS) {
-        let put = |number: usize| TxnOp::put(format!("sorted/{number}"), number.to_string(), None);
+        let put = |number: usize| TxnOp::put(format!("compared/{number}"), number.to_string(), None);
         client.txn(Txn::new().and_then((first..first + OPS).map(put).collect::<Vec<_>>())).await?;
     }
     Ok(())
@@ -30,11 +30,8 @@ async fn prepare(client: &mut Client) -> Result<(), Error> {
 
 /// A transaction that holds up whatever is applied behind it.
 fn slow() -> Txn {
-    let largest =
-        GetOptions::new().with_prefix().with_sort(SortTarget::Value, SortOrder::Descend).with_limit(1);
-    let mut ops = vec![TxnOp::get("sorted/", Some(largest)); OPS - 1];
-    ops.push(TxnOp::put("slow", "", None));
-    Txn::new().and_then(ops)
+    let differs = Compare::value("compared/", CompareOp::NotEqual, "other").with_prefix();
+    Txn::new().when(vec![differs; OPS]).and_then([TxnOp::put("slow", "", None)])
 }
 
 /// Has more wait than may. Returns whether a put was refused by the time that `vital` is done.

@@ -5,6 +5,8 @@ use bytes::Bytes;
 use http_body_util::{BodyExt, Full};
 use oxetcd_api::etcdserverpb::{
     CompactionRequest, DeleteRangeRequest, PutRequest, RangeRequest, RangeResponse, TxnRequest,
+    range_request::{SortOrder, SortTarget},
+    response_op::Response,
 };
 use oxetcd_grpc::etcdserverpb::kv_client::KvClient;
 use prost::Message;
@@ -78,4 +80,64 @@ async fn it_takes_little_memory_and_a_stalled_client_holds_no_compaction_back() 
         .revision;
     kv.compact(CompactionRequest { revision, physical: true }).await.unwrap();
     check(stalled, 2001).await;
+}
+
+/// Starts a member with `keys` records on disk and none in memory.
+async fn filled(dir: &std::path::Path, keys: usize) -> (Server, KvClient<Channel>) {
+    let server = Server::start(dir, &["--snapshot-count=10"]);
+    let mut kv = KvClient::new(connect(&server).await);
+    for first in (0..keys).step_by(20) {
+        kv.txn((first..first + 20).map(record).fold(TxnRequest::default(), TxnRequest::and_then))
+            .await
+            .unwrap();
+    }
+    server.terminate();
+    let server = Server::start(dir, &[]);
+    let kv = KvClient::new(connect(&server).await).max_decoding_message_size(usize::MAX);
+    (server, kv)
+}
+
+fn descending(target: SortTarget, limit: i64) -> RangeRequest {
+    let (sort_target, sort_order) = (target.into(), SortOrder::Descend.into());
+    RangeRequest { sort_target, sort_order, limit, ..RangeRequest::prefix("key") }
+}
+
+#[tokio::test]
+async fn sorts_and_transactions_take_little_memory_too() {
+    const KEYS: usize = 1600;
+    let dir = tempfile::tempdir().unwrap();
+    let (server, mut kv) = filled(dir.path(), KEYS).await;
+    oxetcd_testkit::usage::reset_peak(server.pid()).unwrap();
+    let before = peak_mib(&server);
+    let greatest = kv.range(descending(SortTarget::Value, 2)).await.unwrap().into_inner();
+    assert_eq!(greatest.kvs.iter().map(|kv| &kv.key).collect::<Vec<_>>(), ["key0254", "key0255"]);
+
+    let newest_first = descending(SortTarget::Mod, 0);
+    let ranges = [newest_first, RangeRequest::prefix("none"), descending(SortTarget::Key, 100)];
+    let txn = ranges.iter().cloned().fold(TxnRequest::default(), TxnRequest::and_then);
+    let response = kv.txn(txn).await.unwrap().into_inner();
+    assert!(response.succeeded && response.responses.len() == ranges.len());
+    for (range, op) in ranges.into_iter().zip(response.responses) {
+        let Some(Response::ResponseRange(found)) = op.response else { panic!("not a range") };
+        let alone = kv.range(range).await.unwrap().into_inner();
+        assert_eq!(found.header.unwrap().revision, alone.header.unwrap().revision);
+        assert!((found.kvs, found.count, found.more) == (alone.kvs, alone.count, alone.more));
+    }
+    let grown = peak_mib(&server).saturating_sub(before);
+    assert!(grown <= 48, "responses of 76 MiB took {grown} MiB");
+}
+
+#[tokio::test]
+async fn large_ranges_of_a_writing_transaction_see_only_the_changes_before_them() {
+    let dir = tempfile::tempdir().unwrap();
+    let (_server, mut kv) = filled(dir.path(), 100).await;
+    let all = || RangeRequest::prefix("key");
+    let txn = TxnRequest::default().and_then(all()).and_then(DeleteRangeRequest::prefix("key009"));
+    let txn = txn.and_then(all()).and_then(DeleteRangeRequest::prefix("key008")).and_then(all());
+    let responses = kv.txn(txn).await.unwrap().into_inner().responses;
+    assert_eq!(responses.len(), 5);
+    for (op, keys) in responses.into_iter().step_by(2).zip([100, 90, 80]) {
+        let Some(Response::ResponseRange(found)) = op.response else { panic!("not a range") };
+        assert!(found.kvs.into_iter().map(|kv| PutRequest::new(kv.key, kv.value)).eq((0..keys).map(record)));
+    }
 }

@@ -4,21 +4,15 @@ use super::{
     range::{self, EncodedRange},
     range_stream::{self, RangePages},
     read::{Query, for_each_executed_range, read},
+    txn::{self, EncodedTxn, Form},
     write::{entry, response, write},
 };
-use crate::{
-    Error,
-    authz::Context,
-    observe::spans,
-    overload::{Pacer, background},
-    shared::Shared,
-    space::quota,
-};
+use crate::{Error, authz::Context, observe::spans, shared::Shared, space::quota};
 use oxetcd_api::etcdserverpb::{
     CompactionRequest, CompactionResponse, DeleteRangeRequest, DeleteRangeResponse, PutRequest, PutResponse,
-    RangeRequest, RangeResponse, TxnRequest, TxnResponse, request_op::Request,
+    RangeRequest, RangeResponse, TxnRequest, TxnResponse,
 };
-use oxetcd_mvcc::{Store, check};
+use oxetcd_mvcc::check;
 use std::sync::Arc;
 
 /// Reads, writes and compacts keys. Reads are linearizable unless the request says `serializable`.
@@ -53,7 +47,7 @@ impl Keys<'_> {
             self.0.machine().store().range_stream(request.clone()).map_err(|error| self.0.read_failed(error))
         };
         let (stream, caller) = read(self.0, context, Query::Stream(request), open).await?;
-        Ok(range_stream::pages(self.0.clone(), caller, stream, span))
+        Ok(range_stream::pages(self.0.clone(), context.client, caller, stream, span))
     }
 
     /// Writes a key.
@@ -80,23 +74,41 @@ impl Keys<'_> {
 
     /// Runs a transaction. One that only reads does not enter the log.
     pub async fn txn(self, context: &Context, request: TxnRequest) -> Result<TxnResponse, Error> {
+        Ok(self.txn_as(context, request, Form::Message).await?.head)
+    }
+
+    /// As [`Keys::txn`], but large results stay encoded.
+    pub async fn txn_encoded(self, context: &Context, request: TxnRequest) -> Result<EncodedTxn, Error> {
+        self.txn_as(context, request, Form::Encoded).await
+    }
+
+    async fn txn_as(
+        self,
+        context: &Context,
+        mut request: TxnRequest,
+        form: Form,
+    ) -> Result<EncodedTxn, Error> {
         check::txn(&request, self.0.limits().max_txn_ops)?;
         let read_only = check::is_read_only(&request);
         let mut span = spans::txn(context.span.as_ref(), &request, read_only);
         if read_only {
-            let execute = || self.execute_read_txn(context, &request);
+            let execute = || txn::read(self.0, &request, context.client, form);
             let (mut response, _) = read(self.0, context, Query::Txn(&request), execute).await?;
-            response.header = self.0.complete_header(response.header);
+            response.head.header = self.0.complete_header(response.head.header);
             return Ok(response);
         }
         let counted = self.0.metrics().prefixes.get().map(|prefixes| (prefixes, request.clone()));
+        let deferred = txn::Deferred::take(self.0, &mut request);
         let applied =
             write(self.0, context, quota::of_txn(&request), &mut span, entry!(txn: request)).await?;
         let response = response!(self.0, Txn, applied)?;
         if let Some((prefixes, request)) = counted {
             for_each_executed_range(&request, &response, &mut |range| prefixes.read(&range.key));
         }
-        Ok(response)
+        match deferred {
+            Some(deferred) => Box::pin(deferred.complete(self.0, response, context.client, form)).await,
+            None => Ok(EncodedTxn::whole(response)),
+        }
     }
 
     /// Discards the history before a revision. Needs the root role.
@@ -113,28 +125,4 @@ impl Keys<'_> {
         }
         Ok(CompactionResponse { header: self.0.complete_header(None) })
     }
-
-    async fn execute_read_txn(self, context: &Context, txn: &TxnRequest) -> Result<TxnResponse, Error> {
-        let result = if has_large_range(self.0.machine().store(), txn) {
-            let permit = self.0.admission().acquire(context.client).await;
-            let (shared, txn) = (self.0.clone(), txn.clone());
-            let done = background::on_thread(move || {
-                let (_permit, pacer) = (permit, Pacer::begin(shared.admission()));
-                shared.machine().store().read_txn_with_pauses(&txn, &|| pacer.pause())
-            });
-            done.await.ok_or(Error::Stopped)?
-        } else {
-            self.0.machine().store().read_txn(txn)
-        };
-        result.map_err(|error| self.0.read_failed(error))
-    }
-}
-
-/// Errors are ignored here; the transaction reports them when it runs.
-fn has_large_range(store: &Store, txn: &TxnRequest) -> bool {
-    txn.success.iter().chain(&txn.failure).any(|op| match &op.request {
-        Some(Request::RequestRange(request)) => range::is_large(store, request).unwrap_or(false),
-        Some(Request::RequestTxn(txn)) => has_large_range(store, txn),
-        _ => false,
-    })
 }

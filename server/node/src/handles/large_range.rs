@@ -1,108 +1,78 @@
-//! A range in key order that is too large to hold in memory: its beginning is kept, the rest is sent as it is read.
+//! A response that is too large to hold in memory: its beginning is kept, the rest is sent as it is read.
 //!
-//! gRPC needs a message's length first, so the rest is read twice, at a pinned revision. A slow client must not hold back a
-//! compaction or keep replaced files open: in that case the rest is read into memory after all.
+//! gRPC needs a message's length first, which the index knows. The rest is read at a pinned revision. A slow client must not
+//! hold back a compaction or keep replaced files open: in that case the rest is read into memory after all.
 
-use super::range::EncodedRange;
-use crate::{
-    Error,
-    overload::{Pacer, background},
-    shared::Shared,
-};
+use super::read;
+use crate::{Error, shared::Shared};
 use bytes::Bytes;
-use oxetcd_api::etcdserverpb::{RangeRequest, ResponseHeader, range_request::SortTarget};
 use oxetcd_machine::Machine;
-use oxetcd_mvcc::{Error as StoreError, PageEnd, Pin, RangeStream, check};
+use oxetcd_mvcc::{Error as StoreError, RangeReader};
 use oxetcd_transport::server::Remote;
-use std::{sync::Arc, time::Duration};
+use std::{collections::VecDeque, sync::Arc, time::Duration};
 use tokio::sync::mpsc;
 
-/// A response up to this size is read once.
-const KEPT_BYTES: usize = 16 << 20;
-/// The size of each later part. The client receives one part while the next one waits.
+/// A response up to this size is read at once.
+const WHOLE_BYTES: usize = 4 << 20;
+/// The least that is read at a time otherwise. The client receives so much while as much waits.
 const PART_BYTES: usize = 1 << 20;
-/// Records between two checks of the size and the pacer.
-const PAGE_KEYS: usize = 32;
 /// How often a wait for the client is interrupted to check for a compaction.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Records of a range that have been measured, but not yet read for sending.
 pub struct RangeRemainder(Box<Cursor>);
 
+/// A section of an encoded response.
+pub(super) enum Segment {
+    Encoded(Bytes),
+    Records(Box<RangeReader>),
+}
+
 struct Cursor {
     shared: Arc<Shared>,
     client: Remote,
-    encoded_len: usize,
-    stream: RangeStream,
     machine: Arc<Machine>,
-    pin: Pin,
+    segments: VecDeque<Segment>,
 }
 
-/// Whether the request has neither a sort order nor a filter.
-pub(super) fn is_in_key_order(request: &RangeRequest) -> bool {
-    request.sort_target() == SortTarget::Key && check::range_stream(request).is_ok()
-}
-
-/// Reads the beginning and measures the rest. Blocks.
+/// Reads the beginning of `segments`, which are of `machine`'s store. Blocks.
 pub(super) fn begin(
     shared: &Arc<Shared>,
-    request: &RangeRequest,
     client: Remote,
-) -> Result<EncodedRange, StoreError> {
-    let (machine, pacer) = (shared.machine().clone(), Pacer::begin(shared.admission()));
-    let (mut stream, pin) = loop {
-        let stream = machine.store().range_stream(request.clone());
-        match stream.and_then(|stream| machine.store().pin(stream.read_revision()).map(|pin| (stream, pin))) {
-            // The current revision was compacted before it was pinned: there is a newer one.
-            Err(StoreError::Compacted) if request.revision <= 0 => {}
-            opened => break opened?,
-        }
-    };
-    let (kvs, end) = read(&mut stream, &pin, KEPT_BYTES, &pacer)?;
-    let (PageEnd { revision, count, more }, remainder) = match end {
-        Some(end) => (end, None),
-        None => {
-            let measured = stream.measure(&pin, &|| pacer.pause())?;
-            let (encoded_len, end) = measured.expect("the last page has not been read");
-            let cursor = Cursor { shared: shared.clone(), client, encoded_len, stream, machine, pin };
-            (end, Some(RangeRemainder(Box::new(cursor))))
-        }
-    };
-    Ok(EncodedRange { header: ResponseHeader { revision, ..shared.header() }, kvs, remainder, more, count })
+    machine: Arc<Machine>,
+    segments: Vec<Segment>,
+    pause: &dyn Fn(),
+) -> Result<(Vec<Bytes>, Option<RangeRemainder>), StoreError> {
+    let all = RangeRemainder(Box::new(Cursor {
+        shared: shared.clone(),
+        client,
+        machine,
+        segments: segments.into(),
+    }));
+    let wanted_bytes = if all.encoded_len() <= WHOLE_BYTES { usize::MAX } else { PART_BYTES };
+    all.read(wanted_bytes, pause)
 }
 
-/// Reads at least `wanted_bytes`, or to the end.
-fn read(
-    stream: &mut RangeStream,
-    pin: &Pin,
-    wanted_bytes: usize,
-    pacer: &Pacer<'_>,
-) -> Result<(Vec<Bytes>, Option<PageEnd>), StoreError> {
-    /// Smaller buffers are joined, as each becomes a frame.
-    const FRAME_BYTES: usize = 128 << 10;
-    let (mut buffers, mut open, mut bytes, mut end) = (Vec::new(), Vec::new(), 0, None);
-    while bytes < wanted_bytes
-        && let Some(page) = stream.next_pinned_page(PAGE_KEYS, pin)?
+/// Removes about [`PART_BYTES`] from the front.
+fn take_part(buffers: &mut VecDeque<Bytes>) -> Vec<Bytes> {
+    let (mut part, mut bytes) = (Vec::new(), 0);
+    while bytes < PART_BYTES
+        && let Some(buffer) = buffers.pop_front()
     {
-        (bytes, end) = (bytes + page.kvs.encoded_len(), page.end);
-        for chunk in page.kvs.into_chunks() {
-            if open.capacity() - open.len() < chunk.len() {
-                let next = Vec::with_capacity(FRAME_BYTES.max(chunk.len()));
-                buffers.push(Bytes::from(std::mem::replace(&mut open, next)));
-            }
-            open.extend_from_slice(&chunk);
-        }
-        pacer.pause();
+        bytes += buffer.len();
+        part.push(buffer);
     }
-    buffers.push(open.into());
-    buffers.retain(|buffer| !buffer.is_empty());
-    Ok((buffers, end))
+    part
 }
 
 impl RangeRemainder {
     /// The size of the remaining records, in bytes.
     pub fn encoded_len(&self) -> usize {
-        self.0.encoded_len
+        let len = |segment: &Segment| match segment {
+            Segment::Encoded(bytes) => bytes.len(),
+            Segment::Records(reader) => reader.remaining_len(),
+        };
+        self.0.segments.iter().map(len).sum()
     }
 
     /// Reads the records as fast as the receiver takes them, and appends `suffix`. An error ends the channel.
@@ -112,49 +82,70 @@ impl RangeRemainder {
         convert: fn(Error) -> E,
     ) -> mpsc::Receiver<Result<Vec<Bytes>, E>> {
         let (sender, receiver) = mpsc::channel(1);
+        // Fills the channel, so that nothing more is read before the beginning has been sent.
+        let _ = sender.try_send(Ok(Vec::new()));
         tokio::spawn(async move {
-            let mut next = Some(self);
+            let (mut next, mut ready) = (Some(self), VecDeque::new());
             while let Some(remainder) = next.take() {
                 let wanted_bytes = loop {
                     match tokio::time::timeout(CHECK_INTERVAL, sender.reserve()).await {
-                        Ok(Ok(_)) => break PART_BYTES,
+                        Ok(Ok(_)) if ready.is_empty() => break PART_BYTES,
+                        Ok(Ok(room)) => room.send(Ok(take_part(&mut ready))),
                         Ok(Err(_)) => return,
                         Err(_) if remainder.holds_back_cleanup() => break usize::MAX,
                         Err(_) => {}
                     }
                 };
-                let part = remainder.read_part(wanted_bytes).await.map(|(mut buffers, remainder)| {
-                    buffers.extend(remainder.is_none().then(|| suffix.clone()));
-                    next = remainder;
-                    buffers
-                });
-                if sender.send(part.map_err(convert)).await.is_err() {
-                    return;
+                match remainder.read_part(wanted_bytes).await {
+                    Ok((buffers, remainder)) => {
+                        ready.extend(buffers);
+                        next = remainder;
+                    }
+                    Err(error) => return drop(sender.send(Err(convert(error))).await),
                 }
             }
+            ready.extend((!suffix.is_empty()).then_some(suffix));
+            let _ = sender.send(Ok(ready.into())).await;
         });
         receiver
     }
 
     /// Whether a compaction, or the removal of a replaced engine, waits for this reader.
     fn holds_back_cleanup(&self) -> bool {
-        let Cursor { shared, machine, pin, .. } = &*self.0;
-        machine.store().compacted() > pin.revision() || !Arc::ptr_eq(&shared.machine(), machine)
+        let Cursor { shared, machine, segments, .. } = &*self.0;
+        let holds_back =
+            |segment: &Segment| matches!(segment, Segment::Records(reader) if reader.holds_back_compaction());
+        segments.iter().any(holds_back) || !Arc::ptr_eq(&shared.machine(), machine)
     }
 
     /// Reads at least `wanted_bytes`. Returns the buffers, and what remains after them.
-    pub(super) async fn read_part(
+    pub(super) async fn read_part(self, wanted_bytes: usize) -> Result<(Vec<Bytes>, Option<Self>), Error> {
+        let (shared, client) = (self.0.shared.clone(), self.0.client);
+        read::in_background(&shared, client, move |_, pause| self.read(wanted_bytes, pause)).await
+    }
+
+    /// As [`Self::read_part`], on this thread.
+    fn read(
         mut self,
         wanted_bytes: usize,
-    ) -> Result<(Vec<Bytes>, Option<Self>), Error> {
-        let shared = self.0.shared.clone();
-        let permit = shared.admission().acquire(self.0.client).await;
-        let done = background::on_thread(move || {
-            let (_permit, cursor) = (permit, &mut *self.0);
-            let part = read(&mut cursor.stream, &cursor.pin, wanted_bytes, &Pacer::begin(shared.admission()));
-            let (buffers, end) = part.map_err(|error| shared.read_failed(error))?;
-            Ok((buffers, end.is_none().then_some(self)))
-        });
-        done.await.ok_or(Error::Stopped)?
+        pause: &dyn Fn(),
+    ) -> Result<(Vec<Bytes>, Option<Self>), StoreError> {
+        let (mut buffers, mut bytes, segments) = (Vec::new(), 0, &mut self.0.segments);
+        while bytes < wanted_bytes
+            && let Some(segment) = segments.pop_front()
+        {
+            match segment {
+                Segment::Encoded(encoded) => buffers.push(encoded),
+                Segment::Records(mut reader) => {
+                    let part = reader.next_part(pause)?.unwrap_or_default();
+                    bytes += part.encoded_len();
+                    buffers.extend(part.into_chunks());
+                    if reader.remaining_len() > 0 {
+                        segments.push_front(Segment::Records(reader));
+                    }
+                }
+            }
+        }
+        Ok((buffers, (!segments.is_empty()).then_some(self)))
     }
 }

@@ -1,23 +1,16 @@
 //! Executes a range. Records are stored in wire format, so they reach the socket without being decoded.
 
 use super::{
-    large_range::{self, RangeRemainder},
-    read::Outcome,
+    large_range::{self, RangeRemainder, Segment},
+    read::{self, INLINE, Outcome},
 };
-use crate::{
-    Error,
-    overload::{Pacer, background},
-    shared::Shared,
-};
+use crate::{Error, shared::Shared};
 use bytes::Bytes;
 use oxetcd_api::etcdserverpb::{RangeRequest, RangeResponse, ResponseHeader};
-use oxetcd_mvcc::{RangeResult, Store};
+use oxetcd_mvcc::{Budget, PageEnd, RangeResult};
 use oxetcd_transport::server::Remote;
 use prost::Message;
 use std::sync::Arc;
-
-/// A range with more keys is read on a background thread.
-const LARGE_KEYS: i64 = 1000;
 
 /// A [`RangeResponse`] whose records are still encoded.
 #[non_exhaustive]
@@ -54,38 +47,33 @@ impl EncodedRange {
     }
 }
 
-/// Reads a small range here, and a large one on a background thread when it is `client`'s turn.
+/// Reads a range here if that takes little work, and otherwise on a background thread when it is `client`'s turn.
 pub(super) async fn execute(
     shared: &Arc<Shared>,
     request: &RangeRequest,
     client: Remote,
 ) -> Result<EncodedRange, Error> {
-    let failed = |error| shared.read_failed(error);
-    {
-        let machine = shared.machine();
-        if !is_large(machine.store(), request).map_err(failed)? {
-            return Ok(EncodedRange::complete(shared, machine.store().range(request).map_err(failed)?));
-        }
+    // One record is no larger than the request that wrote it.
+    let budget = if request.range_end.is_empty() { Budget::of_records(usize::MAX) } else { INLINE };
+    let result = shared.machine().store().try_range(request, budget);
+    if let Some(result) = result.map_err(|error| shared.read_failed(error))? {
+        return Ok(EncodedRange::complete(shared, result));
     }
-    let permit = shared.admission().acquire(client).await;
-    let (shared, request) = (shared.clone(), request.clone());
-    let done = background::on_thread(move || {
-        let _permit = permit;
-        if large_range::is_in_key_order(&request) {
-            return large_range::begin(&shared, &request, client);
-        }
-        let pacer = Pacer::begin(shared.admission());
-        let result = shared.machine().store().range_with_pauses(&request, &|| pacer.pause())?;
-        Ok(EncodedRange::complete(&shared, result))
+    let request = request.clone();
+    let large = read::in_background(shared, client, move |shared, pause| {
+        let machine = shared.machine().clone();
+        let reader = machine.store().open_range(&request, pause)?;
+        let PageEnd { revision, count, more } = reader.totals();
+        let segments = vec![Segment::Records(Box::new(reader))];
+        let (kvs, remainder) = large_range::begin(shared, client, machine, segments, pause)?;
+        Ok(EncodedRange {
+            header: ResponseHeader { revision, ..shared.header() },
+            kvs,
+            remainder,
+            more,
+            count,
+        })
     });
-    done.await.ok_or(Error::Stopped)?.map_err(failed)
-}
-
-/// Whether the response has too many records to be built on an async worker.
-pub(super) fn is_large(store: &Store, request: &RangeRequest) -> oxetcd_mvcc::Result<bool> {
-    let limited = request.limit > 0 && request.limit <= LARGE_KEYS;
-    if request.range_end.is_empty() || request.count_only || limited {
-        return Ok(false);
-    }
-    Ok(store.range(&RangeRequest { count_only: true, ..request.clone() })?.count > LARGE_KEYS)
+    // Boxed to keep the future of every read small.
+    Box::pin(large).await
 }

@@ -6,12 +6,13 @@
 //! A stream lasts as long as its reader takes, so permissions are checked again for each page: after any change to users
 //! or roles, the stream fails and must be requested again.
 
-use super::read::Outcome;
-use crate::{Error, authz, observe::spans::Traced, overload::background, shared::Shared};
+use super::read::{self, INLINE, Outcome};
+use crate::{Error, authz, observe::spans::Traced, shared::Shared};
 use futures::{StreamExt, stream::BoxStream};
 use oxetcd_api::etcdserverpb::{RangeResponse, RangeStreamResponse, ResponseHeader};
 use oxetcd_auth::Caller;
 use oxetcd_mvcc::{RangePage, RangeStream};
+use oxetcd_transport::server::Remote;
 use std::{sync::Arc, time::Instant};
 
 const FIRST_PAGE_KEYS: usize = 10;
@@ -23,6 +24,7 @@ impl Outcome for RangeStream {}
 
 struct Pager {
     shared: Arc<Shared>,
+    client: Remote,
     caller: Option<Caller>,
     stream: RangeStream,
     /// The number of keys in the next page.
@@ -33,32 +35,43 @@ struct Pager {
 /// Pages through `stream`, which `caller` is authorized to read.
 pub(super) fn pages(
     shared: Arc<Shared>,
+    client: Remote,
     caller: Option<Caller>,
     stream: RangeStream,
     span: Traced,
 ) -> RangePages {
-    let pager = Pager { shared, caller, stream, keys: FIRST_PAGE_KEYS, _span: span };
+    let pager = Pager { shared, client, caller, stream, keys: FIRST_PAGE_KEYS, _span: span };
     futures::stream::try_unfold(pager, Pager::step).boxed()
 }
 
 impl Pager {
     async fn step(mut self) -> Result<Option<(RangeStreamResponse, Self)>, Error> {
         #[cfg(feature = "failpoints")]
-        background::failpoint("beforeRangeStreamChunk").await;
-        let must_sort = self.stream.is_to_be_sorted();
-        let step = move || Ok(self.next()?.map(|page| (page, self)));
-        if must_sort { background::run(step).await.ok_or(Error::Stopped)? } else { step() }
+        crate::overload::background::failpoint("beforeRangeStreamChunk").await;
+        let began = Instant::now();
+        if let Some(page) = self.stream.try_next_page(self.keys, INLINE).transpose() {
+            return self.answer(page, began);
+        }
+        let (shared, client) = (self.shared.clone(), self.client);
+        read::in_background(&shared, client, move |_, pause| {
+            let page = self.stream.next_page_with_pauses(self.keys, pause);
+            Ok(self.answer(page, began))
+        })
+        .await?
     }
 
-    fn next(&mut self) -> Result<Option<RangeStreamResponse>, Error> {
-        let began = Instant::now();
-        let page = self.stream.next_page(self.keys).map_err(|error| self.shared.read_failed(error));
+    fn answer(
+        mut self,
+        page: oxetcd_mvcc::Result<Option<RangePage>>,
+        began: Instant,
+    ) -> Result<Option<(RangeStreamResponse, Self)>, Error> {
+        let page = page.map_err(|error| self.shared.read_failed(error));
         if !matches!(page, Ok(None)) {
             self.shared.metrics().server.ranged(page.is_ok(), began.elapsed());
         }
         let page = page?;
         authz::check_unchanged(&self.shared.machine(), self.caller.as_ref())?;
-        page.map(|page| self.response(page)).transpose()
+        page.map(|page| Ok((self.response(page)?, self))).transpose()
     }
 
     fn response(&mut self, page: RangePage) -> Result<RangeStreamResponse, Error> {

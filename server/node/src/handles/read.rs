@@ -1,9 +1,13 @@
 //! The read path: barrier, permission check, read, second permission check, metrics.
+//!
+//! A read is judged by its work, not by its form. It starts on the async worker with the budget [`INLINE`]. If that runs
+//! out, it is dropped and repeated [in the background](in_background).
 
 use crate::{
     Error,
     authz::{self, Context},
     observe::describe,
+    overload::{Pacer, background},
     shared::Shared,
 };
 use oxetcd_api::etcdserverpb::{
@@ -11,9 +15,16 @@ use oxetcd_api::etcdserverpb::{
 };
 use oxetcd_auth::Caller;
 use oxetcd_metrics::Op;
-use oxetcd_mvcc::check;
+use oxetcd_mvcc::{Budget, check};
+use oxetcd_transport::server::Remote;
 use prost::Message;
-use std::time::{Duration, Instant};
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+/// What a read may do on an async worker: about as much as one slice of paced work.
+pub(super) const INLINE: Budget = Budget::of_records(1000);
 
 /// A valid request that only reads keys.
 #[derive(Clone, Copy)]
@@ -26,16 +37,24 @@ pub(super) enum Query<'a> {
 
 /// The result of a [`Query`].
 pub(super) trait Outcome {
-    /// The response of a transaction, which tells the branches that ran.
-    fn as_txn(&self) -> Option<&TxnResponse> {
+    /// Whether the comparisons of a transaction held.
+    fn succeeded(&self) -> Option<bool> {
         None
     }
 }
 
-impl Outcome for TxnResponse {
-    fn as_txn(&self) -> Option<&TxnResponse> {
-        Some(self)
-    }
+/// Runs `work` on a background thread when it is `client`'s turn. `work` gets the function to call between its batches.
+pub(super) async fn in_background<T: Send + 'static>(
+    shared: &Arc<Shared>,
+    client: Remote,
+    work: impl FnOnce(&Arc<Shared>, &dyn Fn()) -> oxetcd_mvcc::Result<T> + Send + 'static,
+) -> Result<T, Error> {
+    let (permit, shared) = (shared.admission().acquire(client).await, shared.clone());
+    let done = background::on_thread(move || {
+        let (_permit, pacer) = (permit, Pacer::begin(shared.admission()));
+        work(&shared, &|| pacer.pause()).map_err(|error| shared.read_failed(error))
+    });
+    done.await.ok_or(Error::Stopped)?
 }
 
 /// Runs `execute` once the caller may see the result of `query`, and returns the caller with it.
@@ -91,13 +110,19 @@ impl Query<'_> {
                 prefixes.read(&range.key);
             }
         };
-        match (self, outcome.and_then(Outcome::as_txn)) {
+        match (self, outcome.and_then(Outcome::succeeded)) {
             (Query::Range(range), _) => {
                 count(range);
                 metrics.server.ranged(outcome.is_some(), executing.elapsed());
             }
             (Query::Stream(range), _) => count(range),
-            (Query::Txn(txn), Some(response)) => for_each_executed_range(txn, response, &mut count),
+            (Query::Txn(txn), Some(succeeded)) => {
+                for op in if succeeded { &txn.success } else { &txn.failure } {
+                    if let Some(Request::RequestRange(range)) = &op.request {
+                        count(range);
+                    }
+                }
+            }
             (Query::Txn(_), None) => {}
         }
         metrics.mvcc.ranges.inc_by(ranges);

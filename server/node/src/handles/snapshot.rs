@@ -26,8 +26,10 @@ use tokio::{
 
 /// The size of one message, which every client version accepts.
 const CHUNK_BYTES: usize = 32 << 10;
+/// Chunks that are queued together, which saves waking two threads for each.
+const BLOCK_CHUNKS: usize = 8;
 /// Send queue capacity, in chunks.
-const QUEUE_CHUNKS: usize = 16;
+const QUEUE_CHUNKS: usize = 2 * BLOCK_CHUNKS;
 
 /// A client that reads nothing for this long is dropped. While it is served, the engine cannot reuse the snapshot's pages,
 /// so concurrent writes grow the file.
@@ -37,7 +39,8 @@ type Chunk = Result<SnapshotResponse, Error>;
 
 /// The chunks of a snapshot. The stream ends after an error.
 pub struct SnapshotStream {
-    chunks: mpsc::Receiver<Chunk>,
+    blocks: mpsc::Receiver<Vec<SnapshotResponse>>,
+    block: std::vec::IntoIter<SnapshotResponse>,
     /// The error that ends the stream. Kept out of the channel, so that a stalled client cannot block its sender.
     failure: Arc<Mutex<Option<Error>>>,
     burst: Burst,
@@ -48,7 +51,10 @@ impl Stream for SnapshotStream {
 
     fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Chunk>> {
         ready!(self.burst.poll_yield(context));
-        let chunk = ready!(self.chunks.poll_recv(context));
+        if self.block.len() == 0 {
+            self.block = ready!(self.blocks.poll_recv(context)).unwrap_or_default().into_iter();
+        }
+        let chunk = self.block.next().map(Ok);
         self.burst.add(CHUNK_BYTES);
         Poll::Ready(chunk.or_else(|| self.failure.lock().take().map(Err)))
     }
@@ -60,7 +66,7 @@ pub(super) fn stream(export: OpenView) -> Result<SnapshotStream, Error> {
 }
 
 fn stream_with_timeout(export: OpenView, timeout: Duration) -> Result<SnapshotStream, Error> {
-    let (sender, chunks) = mpsc::channel(QUEUE_CHUNKS);
+    let (sender, blocks) = mpsc::channel(QUEUE_CHUNKS / BLOCK_CHUNKS);
     let failure = Arc::new(Mutex::new(None));
     let (runtime, reported) = (Handle::current(), Arc::clone(&failure));
     background::with_low_priority("snapshot", move || {
@@ -72,20 +78,20 @@ fn stream_with_timeout(export: OpenView, timeout: Duration) -> Result<SnapshotSt
         }
     })
     .map_err(Error::Spawn)?;
-    Ok(SnapshotStream { chunks, failure, burst: Burst::default() })
+    Ok(SnapshotStream { blocks, block: Vec::new().into_iter(), failure, burst: Burst::default() })
 }
 
 /// The sending end of the stream.
 struct Client {
-    sender: mpsc::Sender<Chunk>,
+    sender: mpsc::Sender<Vec<SnapshotResponse>>,
     runtime: Handle,
     timeout: Duration,
 }
 
 impl Client {
-    /// Waits until the queue accepts a chunk.
-    fn send(&self, message: SnapshotResponse) -> io::Result<()> {
-        let sent = self.runtime.block_on(self.sender.send_timeout(Ok(message), self.timeout));
+    /// Waits until the queue accepts a block of chunks.
+    fn send(&self, block: Vec<SnapshotResponse>) -> io::Result<()> {
+        let sent = self.runtime.block_on(self.sender.send_timeout(block, self.timeout));
         sent.map_err(|error| match error {
             SendTimeoutError::Closed(_) => {
                 io::Error::new(io::ErrorKind::BrokenPipe, "the client disconnected")
@@ -102,10 +108,12 @@ fn send(export: &OpenView, client: &Client) -> Result<(), ExportFailure> {
     let layout = export.plan()?;
     let (total, version) = (layout.bytes(), export.storage_version());
     tracing::info!("total-bytes" = total, "sending database snapshot to client");
-    let out = export.write(layout, Sending { client, version, left: total, sha: Sha256::new() })?;
+    let sending = Sending { client, version, left: total, sha: Sha256::new(), block: Vec::new() };
+    let mut out = export.write(layout, sending)?;
     let sha = Bytes::copy_from_slice(&out.sha.finalize());
     let last = SnapshotResponse { blob: sha, version: version.to_owned(), ..Default::default() };
-    client.send(last).map_err(|error| ExportFailure::Bolt(error.into()))?;
+    out.block.push(last);
+    client.send(out.block).map_err(|error| ExportFailure::Bolt(error.into()))?;
     tracing::info!("total-bytes" = total, "successfully sent database snapshot to client");
     Ok(())
 }
@@ -116,6 +124,7 @@ struct Sending<'a> {
     version: &'a str,
     left: u64,
     sha: Sha256,
+    block: Vec<SnapshotResponse>,
 }
 
 impl io::Write for Sending<'_> {
@@ -129,7 +138,10 @@ impl io::Write for Sending<'_> {
             version: self.version.to_owned(),
             ..Default::default()
         };
-        self.client.send(message)?;
+        self.block.push(message);
+        if self.block.len() == BLOCK_CHUNKS {
+            self.client.send(std::mem::take(&mut self.block))?;
+        }
         Ok(chunk.len())
     }
 

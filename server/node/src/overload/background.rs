@@ -1,10 +1,17 @@
 //! Long-running work, on background threads that do not delay requests.
 //!
 //! A scan of the whole store occupies a core for a second, which would block a runtime worker. So each such
-//! job gets its own thread, and few run at a time.
+//! job gets a thread of a pool, and few run at a time.
 
-use std::sync::LazyLock;
-use tokio::sync::{Semaphore, oneshot};
+use std::{
+    panic::{AssertUnwindSafe, catch_unwind},
+    sync::LazyLock,
+    time::Duration,
+};
+use tokio::{
+    runtime::{Builder, Runtime},
+    sync::Semaphore,
+};
 
 /// Maximum number of concurrent background jobs.
 const JOBS: usize = 2;
@@ -14,6 +21,16 @@ const NICE_LOW_PRIORITY: i32 = 10;
 /// Nice value for work that a client waits for: threads that wake up run first, but next to CPU-bound threads it still
 /// gets a third of their share.
 const NICE_REQUEST: i32 = 5;
+
+/// An idle thread of the pool exits after this time, and gives up its memory.
+const KEEP_ALIVE: Duration = Duration::from_millis(500);
+
+/// Only its blocking threads are used. Those of the member's runtime must keep their priority.
+static POOL: LazyLock<Option<Runtime>> = LazyLock::new(|| {
+    let mut pool = Builder::new_current_thread();
+    pool.thread_name("background").thread_keep_alive(KEEP_ALIVE);
+    pool.on_thread_start(|| set_niceness(NICE_REQUEST)).build().ok()
+});
 
 static JOB_PERMITS: LazyLock<Semaphore> = LazyLock::new(|| Semaphore::new(JOBS));
 
@@ -49,17 +66,11 @@ pub async fn run<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -
     .await
 }
 
-/// Runs `work` on a new thread at once; the caller limits concurrency. `None` as for [`run`].
+/// Runs `work` on another thread at once; the caller limits concurrency. `None` as for [`run`].
 pub async fn on_thread<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Option<T> {
-    let (sender, receiver) = oneshot::channel();
-    let thread = std::thread::Builder::new().name("background".into());
-    let spawned = thread.spawn(move || {
-        set_niceness(NICE_REQUEST);
-        // The caller may be gone.
-        let _ = sender.send(work());
-    });
-    spawned.ok()?;
-    receiver.await.ok()
+    let pool = POOL.as_ref()?;
+    // tokio panics if the system refuses a thread.
+    catch_unwind(AssertUnwindSafe(|| pool.spawn_blocking(work))).ok()?.await.ok()
 }
 
 /// Evaluates a failpoint without blocking the runtime.

@@ -12,12 +12,14 @@
 
 use super::Admission;
 use std::{
-    cell::RefCell,
+    cell::{Cell, RefCell},
     time::{Duration, Instant},
 };
 
 /// The length of a slice, in CPU time.
 const SLICE: Duration = Duration::from_micros(250);
+/// The least time between two readings of the CPU time.
+const CHECK_INTERVAL: Duration = Duration::from_micros(50);
 /// Other clients count as active for this long after a call.
 const ACTIVE_FOR: Duration = Duration::from_millis(20);
 /// The longest pause.
@@ -75,6 +77,7 @@ impl Pace {
 pub struct Pacer<'a> {
     admission: &'a Admission,
     pace: RefCell<Pace>,
+    next_check: Cell<Duration>,
 }
 
 impl<'a> Pacer<'a> {
@@ -83,11 +86,17 @@ impl<'a> Pacer<'a> {
         // Otherwise each part of a multi-part job would start as if the member were idle.
         let called = *admission.calls_seen.lock();
         let pace = RefCell::new(Pace { called, ..Pace::begin(moment(admission.began), admission.calls()) });
-        Pacer { admission, pace }
+        Pacer { admission, pace, next_check: Cell::default() }
     }
 
-    /// Sleeps if a pause is due. Call it every few dozen microseconds of work.
+    /// Sleeps if a pause is due. Call it at least every few dozen microseconds of work.
     pub fn pause(&self) {
+        // Unlike CPU time, the wall clock needs no system call.
+        let clock = self.admission.began.elapsed();
+        if clock < self.next_check.get() {
+            return;
+        }
+        self.next_check.set(clock + CHECK_INTERVAL);
         let rest = self.pace.borrow_mut().rest(moment(self.admission.began), || self.admission.calls());
         if let Some(rest) = rest {
             *self.admission.calls_seen.lock() = self.pace.borrow().called;

@@ -23,7 +23,7 @@ pub(crate) use lease::LeaseService;
 pub(crate) use local::LocalKv;
 pub(crate) use lock::LockService;
 pub(crate) use maintenance::MaintenanceService;
-pub(crate) use range::encode_range;
+pub(crate) use range::{encode_range, encode_txn};
 pub(crate) use reflection::Reflection;
 pub(crate) use watch::WatchService;
 

@@ -1,10 +1,10 @@
-//! Frames the response of `Range`: prefix, header, the records as they are stored, then `more` and `count`. Nothing is
+//! Frames the responses of `Range` and `Txn`: prefix, header, the records as they are stored, then `more` and `count`. Nothing is
 //! decoded, and a large response is never copied.
 
 use crate::status;
 use bytes::Bytes;
 use oxetcd_api::etcdserverpb::RangeResponse;
-use oxetcd_node::{EncodedRange, RangeRemainder};
+use oxetcd_node::{EncodedRange, EncodedTxn, RangeRemainder};
 use oxetcd_transport::server::unary::{self, Reply};
 use prost::Message;
 use std::collections::VecDeque;
@@ -18,6 +18,20 @@ pub(crate) fn encode_range(range: EncodedRange) -> Result<Reply, Status> {
     let EncodedRange { header, kvs, remainder, more, count, .. } = range;
     let head = RangeResponse { header: Some(header), ..Default::default() };
     let tail = RangeResponse { more, count, ..Default::default() };
+    frame(&head, kvs, remainder, &tail)
+}
+
+/// As [`encode_range`].
+pub(crate) fn encode_txn(txn: EncodedTxn) -> Result<Reply, Status> {
+    frame(&txn.head, txn.rest, txn.remainder, &())
+}
+
+fn frame(
+    head: &impl Message,
+    kvs: Vec<Bytes>,
+    remainder: Option<RangeRemainder>,
+    tail: &impl Message,
+) -> Result<Reply, Status> {
     let (head_length, tail_length) = (head.encoded_len(), tail.encoded_len());
     let kvs_length =
         kvs.iter().map(Bytes::len).sum::<usize>() + remainder.as_ref().map_or(0, RangeRemainder::encoded_len);
@@ -36,7 +50,7 @@ pub(crate) fn encode_range(range: EncodedRange) -> Result<Reply, Status> {
     }
     let (mut rest, tail) = (VecDeque::from(kvs), Bytes::from(tail.encode_to_vec()));
     let later = remainder.map(|remainder| remainder.send(tail.clone(), status::of));
-    if later.is_none() {
+    if later.is_none() && !tail.is_empty() {
         rest.push_back(tail);
     }
     Ok(Reply { first: first.freeze(), rest, later })

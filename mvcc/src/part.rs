@@ -1,0 +1,85 @@
+//! The records of a response that are read together.
+//!
+//! A small part stays in the CPU's cache and holds little memory. But scattered short records share pages only if many
+//! are read together, so their parts grow larger.
+
+use crate::{
+    EncodedKvs, Result,
+    encoded::{Encoder, framed_len},
+    gather::{self, Location},
+    history::KeyVersion,
+    leaf::KeyRef,
+    record,
+    work::{self, Work},
+};
+use oxetcd_storage::Buffer;
+
+/// Size of a part whose records are long, or were written in order.
+const SMALL_BYTES: usize = 1 << 20;
+/// Size of any other part.
+const LARGE_BYTES: usize = 16 << 20;
+/// Bounds the memory that sorting a part takes.
+pub(crate) const RECORDS_MAX: usize = 1 << 18;
+/// A part stays small if the engine has to seek at most once per so many bytes.
+const BYTES_PER_SEEK: usize = 2 << 10;
+
+/// Collects records in response order: either stored ones, or ones made from the index.
+#[derive(Default)]
+pub(crate) struct Part {
+    /// The exact number of records wanted, as far as memory allows.
+    records: Option<usize>,
+    locations: Vec<Location>,
+    metas: Encoder,
+    len: usize,
+    bytes: usize,
+    seeks: usize,
+}
+
+impl Part {
+    /// A part of `records` records, unless those are too large.
+    pub(crate) fn of_records(records: usize) -> Self {
+        Part { records: Some(records.max(1)), ..Part::default() }
+    }
+
+    pub(crate) fn is_full(&self) -> bool {
+        let is_enough = match self.records {
+            Some(records) => self.len >= records,
+            None => self.bytes >= SMALL_BYTES && self.seeks <= self.bytes / BYTES_PER_SEEK,
+        };
+        is_enough || self.bytes >= LARGE_BYTES || self.len >= RECORDS_MAX
+    }
+
+    /// Adds a stored record.
+    pub(crate) fn push(&mut self, location: Location, work: &Work<'_>) {
+        self.seeks += usize::from(self.locations.last().is_some_and(|last| !location.is_near(*last)));
+        self.locations.push(location);
+        self.len += 1;
+        self.bytes += location.framed_len();
+        work.charge(work::record_steps(location.len));
+    }
+
+    /// Adds a record with only the fields that the index holds.
+    pub(crate) fn push_meta(&mut self, key: KeyRef<'_>, key_version: &KeyVersion, work: &Work<'_>) {
+        let bytes = meta_framed_len(key, key_version);
+        // Chunks double in size, up to their limit.
+        self.metas.expect(self.len.max(64));
+        self.metas.push_meta(key, key_version);
+        self.len += 1;
+        self.bytes += bytes;
+        work.charge(2 + work::copy_steps(bytes));
+    }
+
+    /// Reads the records.
+    pub(crate) fn read(self, buffer: &Buffer, work: &Work<'_>) -> Result<EncodedKvs> {
+        if self.locations.is_empty() {
+            Ok(self.metas.finish())
+        } else {
+            gather::encode(buffer, &self.locations, work)
+        }
+    }
+}
+
+/// Bytes that a record without value and lease takes in a response.
+pub(crate) fn meta_framed_len(key: KeyRef<'_>, key_version: &KeyVersion) -> usize {
+    framed_len(record::meta_len(key, key_version.created, key_version.revision.main, key_version.version))
+}

@@ -1,0 +1,99 @@
+//! Accounts for the work of a read while it runs.
+//!
+//! The unit is a *step*: the cost of visiting one key of the index, some nanoseconds. A read with a [`Budget`] ends early
+//! once that is spent, and its partial result is discarded. A read without one pauses between batches instead.
+
+use crate::Result;
+use std::{cell::Cell, cmp::Ordering};
+
+/// Steps for looking up one record.
+const RECORD_STEPS: usize = 48;
+/// Bytes copied per step.
+const STEP_BYTES: usize = 32;
+/// Comparisons between two pauses of a sort.
+const SORT_COMPARISONS: usize = 4096;
+
+/// How much a read may do before it gives up, counted in keys visited, records read and bytes copied.
+///
+/// A caller that must not block tries the read with a small budget, and repeats it on another thread if that fails.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Budget {
+    steps: usize,
+}
+
+impl Budget {
+    /// As much work as reading `records` short records.
+    pub const fn of_records(records: usize) -> Self {
+        Budget { steps: records.saturating_mul(RECORD_STEPS) }
+    }
+}
+
+/// Steps for copying `len` bytes.
+pub(crate) fn copy_steps(len: usize) -> usize {
+    len / STEP_BYTES
+}
+
+/// Steps for reading a record of `len` bytes.
+pub(crate) fn record_steps(len: u32) -> usize {
+    RECORD_STEPS + copy_steps(len as usize)
+}
+
+/// The account of one read.
+pub(crate) struct Work<'a> {
+    /// Steps left; 0 once the budget is spent.
+    left: Cell<usize>,
+    pause: &'a dyn Fn(),
+}
+
+impl<'a> Work<'a> {
+    /// Neither a budget nor pauses.
+    pub(crate) fn unlimited() -> Self {
+        Work::paced(&|| {})
+    }
+
+    /// No budget; `pause` is called between batches, with no lock held.
+    pub(crate) fn paced(pause: &'a dyn Fn()) -> Self {
+        Work { left: Cell::new(usize::MAX), pause }
+    }
+
+    /// Runs `read` within `budget`; `None` if that does not suffice.
+    pub(crate) fn attempt<T>(budget: Budget, read: impl FnOnce(&Work<'_>) -> Result<T>) -> Result<Option<T>> {
+        let work = Work { left: Cell::new(budget.steps), pause: &|| {} };
+        let result = read(&work);
+        if work.is_spent() { Ok(None) } else { result.map(Some) }
+    }
+
+    pub(crate) fn is_spent(&self) -> bool {
+        self.left.get() == 0
+    }
+
+    /// Counts `steps`, and returns whether the read may go on. May be called under a lock.
+    pub(crate) fn charge(&self, steps: usize) -> bool {
+        if self.left.get() != usize::MAX {
+            self.left.set(self.left.get().saturating_sub(steps));
+        }
+        !self.is_spent()
+    }
+
+    /// As [`Work::charge`], at the end of a batch: no lock may be held.
+    pub(crate) fn spend(&self, steps: usize) -> bool {
+        self.pause();
+        self.charge(steps)
+    }
+
+    pub(crate) fn pause(&self) {
+        (self.pause)();
+    }
+
+    /// Sorts with pauses.
+    pub(crate) fn sort<T>(&self, items: &mut [T], order: impl Fn(&T, &T) -> Ordering) {
+        let mut comparisons = 0;
+        items.sort_unstable_by(|a, b| {
+            comparisons += 1;
+            if comparisons % SORT_COMPARISONS == 0 {
+                self.pause();
+            }
+            order(a, b)
+        });
+    }
+}
