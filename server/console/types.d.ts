@@ -6,8 +6,20 @@ type Entry = { key: Bytes; value: Bytes; version: number; created: number; modif
 type Change = Entry & { deleted: boolean };
 type Grant = Span & { role: string; type: string; wire: Wire.Permission };
 type Child = Node | string | false | undefined | Child[];
-/** Builds a page; `signal` aborts when the user leaves it. */
-type View = (params: URLSearchParams, signal: AbortSignal) => Child;
+/** Shows another address of the same page. */
+type Follower = (params: URLSearchParams) => void;
+/** Builds a page; `signal` aborts when the user leaves it. It is rebuilt for each address unless it gives a follower. */
+type View = (params: URLSearchParams, signal: AbortSignal, onAddress: (follow: Follower) => void) => Child;
+/** The page of keys, as the open key or folder sees it. */
+type Page = {
+  revision: number;
+  list(): void;
+  changed(key?: Bytes): void;
+  changedFolder(prefix: Bytes, report: string, done?: boolean): void;
+  travel(revision: number): void;
+};
+/** A key to write. `ttl` is what a file gives for its lease, `source` the key that a rename removes. */
+type Incoming = { key: Bytes; value: Bytes; lease: string; ttl?: number; source?: Entry; place?: string };
 
 /** A row of the tree: a folder if it has `list`. */
 type Item = { key: Bytes; label: string; count?: number; v2?: boolean; list?: Lister };
@@ -34,6 +46,7 @@ declare namespace Wire {
     version: string;
     storageVersion?: string;
     leader?: string;
+    isLearner?: boolean;
     raftTerm: string;
     raftIndex: string;
     raftAppliedIndex: string;
@@ -42,6 +55,7 @@ declare namespace Wire {
     dbSizeQuota?: string;
     errors?: string[];
   };
+  type Decoded = { yaml?: string; redactedYaml?: string; note?: string };
   type V2Node = {
     key: string;
     value?: string;
@@ -53,7 +67,11 @@ declare namespace Wire {
   };
   type Responses = {
     "kv/range": { header: Header; kvs?: KeyValue[]; count?: string; more?: boolean };
-    "kv/txn": { succeeded?: boolean };
+    "kv/txn": {
+      header: Header;
+      succeeded?: boolean;
+      responses?: { response_range?: { kvs?: KeyValue[] }; response_delete_range?: { deleted?: string } }[];
+    };
     "lease/grant": Lease;
     "lease/timetolive": Lease;
     "lease/leases": { leases?: Lease[] };
@@ -78,6 +96,6 @@ declare namespace Wire {
       compact_revision?: string;
       events?: { type?: string; kv: KeyValue }[];
     };
-    "maintenance/snapshot": { blob?: string };
+    "maintenance/snapshot": { blob?: string; remaining_bytes?: string };
   };
 }

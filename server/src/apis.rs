@@ -8,11 +8,12 @@ use bytes::Bytes;
 use hyper::{Method, Request, Response, body::Incoming};
 use oxetcd_config::Config;
 use oxetcd_node::Node;
-use oxetcd_transport::server::{Handler, Remote, ResponseFuture, boxed};
-use std::sync::Arc;
+use oxetcd_transport::server::{Handler, Listener, Remote, ResponseFuture, boxed};
+use std::{net::Ipv4Addr, sync::Arc};
 use tokio_util::sync::CancellationToken;
 use tonic::{Status, body::Body};
 
+mod browser;
 #[cfg_attr(any(without_gateway, without_grpc), path = "apis/no_gateway.rs")]
 mod gateway;
 #[cfg_attr(without_grpc, path = "apis/no_grpc.rs")]
@@ -50,10 +51,28 @@ impl Apis {
         }
     }
 
+    /// Logs where a browser finds the console on a listener that serves HTTP.
+    pub(crate) fn announce_console(&self, listener: &Listener) {
+        let Some(mut address) = listener.tcp_address().filter(|_| self.console) else { return };
+        if address.ip().is_unspecified() {
+            address.set_ip(Ipv4Addr::LOCALHOST.into());
+        }
+        let scheme = if listener.tls.is_some() { "https" } else { "http" };
+        tracing::info!(url = format!("{scheme}://{address}/console/"), "serving the console");
+    }
+
     /// Serves a gRPC call.
     pub(crate) fn rpc(&self, request: Request<Incoming>, remote: Remote) -> ResponseFuture {
         if self.http.access.borrows_certificate(&request) {
             return boxed(async { Status::permission_denied(Access::UNLISTED_ORIGIN).into_http() });
+        }
+        if self.console
+            && browser::is_json_call(&request)
+            && let Some(gateway) = &self.gateway
+        {
+            let adapt = browser::adapter(&request);
+            let answer = gateway.serve_call(request, remote);
+            return boxed(async { adapt(response_of(answer).await) });
         }
         self.grpc.handle(request, remote)
     }
@@ -80,7 +99,7 @@ impl Apis {
         {
             return refusal.into_response();
         }
-        let origin = access.origin(request.headers());
+        let (origin, adapt) = (access.origin(request.headers()), browser::adapter(&request));
         let mut response = if request.method() == Method::OPTIONS {
             // A browser's preflight.
             Text::ok("").with_type("").into_response()
@@ -94,7 +113,7 @@ impl Apis {
         if let Some(origin) = origin {
             Access::allow(origin, response.headers_mut());
         }
-        response
+        adapt(response)
     }
 }
 

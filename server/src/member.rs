@@ -143,6 +143,9 @@ impl Member {
                     "serving client traffic insecurely; this is strongly discouraged!"
                 );
             }
+            if speaks != Speaks::Grpc {
+                apis.announce_console(&listener);
+            }
             let port = Arc::new(Port { apis: apis.clone(), speaks });
             self.servers.spawn(serve(listener, port, limits, self.closing.clone()));
         }

@@ -20,7 +20,7 @@ fn served_bytes(folder: &Path, route: &str) -> usize {
 }
 
 #[test]
-fn all_files_are_served_and_weigh_less_than_150_kb() {
+fn all_files_are_served_and_weigh_less_than_200_kb() {
     let total = served_bytes(&Path::new(env!("CARGO_MANIFEST_DIR")).join("web"), "/console");
-    assert!((1..150_000).contains(&total), "{total} bytes");
+    assert!((1..200_000).contains(&total), "{total} bytes");
 }

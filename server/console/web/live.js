@@ -1,12 +1,13 @@
 // Changes as they happen. A pause closes the watch; resuming continues at the next revision.
 import { readableSpans } from "./etcd/rights.js";
-import { clip, prefixSpan } from "./etcd/spans.js";
 import { repeat } from "./etcd/timing.js";
 import { Watch } from "./etcd/watch.js";
-import { brief, unescaped } from "./text/bytes.js";
+import { isKubernetes, summary } from "./keys/kubernetes.js";
+import { valueView } from "./keys/value.js";
+import { unescaped } from "./text/bytes.js";
 import { number } from "./text/units.js";
 import { input } from "./ui/dialog.js";
-import { badge, button, code, div, fill, h, keyLink, loading, note, problem } from "./ui/dom.js";
+import { badge, button, code, div, fill, h, keyLink, note, problem } from "./ui/dom.js";
 
 const KEPT_ROWS = 200;
 const REDRAW_MS = 250;
@@ -23,11 +24,8 @@ export function liveView(params, signal) {
     event.preventDefault();
     location.hash = `live?${new URLSearchParams({ prefix: prefix.value })}`;
   };
-  const bounds = prefixSpan(unescaped(prefix.value));
-  const body = loading(async () => {
-    const spans = clip(await readableSpans(), bounds);
-    return spans.length > 0 ? feed(spans, signal) : problem("You may not read any key with this prefix.");
-  });
+  const spans = readableSpans(unescaped(prefix.value));
+  const body = spans.length > 0 ? feed(spans, signal) : problem("You may not read any key with this prefix.");
   return div("page stack", form, body);
 }
 
@@ -88,6 +86,13 @@ function rowOf({ key, value, version, modified, deleted }, time) {
     note(`rev ${number(modified)}`),
     kind,
     keyLink(key, deleted ? modified - 1 : 0),
-    code(brief(value, 120)),
+    isKubernetes(value) ? expandable(value) : code(summary(value)),
   );
+}
+
+/** An object is decoded when it is opened, so that a busy cluster is not asked for each event. @param {Bytes} value */
+function expandable(value) {
+  const element = h("details", {}, h("summary", {}, code(summary(value))));
+  element.addEventListener("toggle", () => element.append(div("stack", valueView(value))), { once: true });
+  return element;
 }

@@ -1,10 +1,13 @@
 // The frame of every page: navigation, the state of the connection, and global shortcuts.
 import { logIn } from "./access/login.js";
-import { call, session } from "./etcd/gateway.js";
-import { repeat } from "./etcd/timing.js";
+import { Refusal, call, requireLogin, session } from "./etcd/gateway.js";
+import { reads } from "./etcd/kv.js";
+import { loadRights } from "./etcd/rights.js";
+import { explainAlarm } from "./etcd/sentences.js";
+import { pause, repeat } from "./etcd/timing.js";
 import { keysView } from "./keys/view.js";
 import { number } from "./text/units.js";
-import { button, fill, h, messageOf, problem } from "./ui/dom.js";
+import { badge, button, fill, h, messageOf, problem } from "./ui/dom.js";
 
 const STATUS_EVERY_MS = 2000;
 const BUSY_AFTER_MS = 3000;
@@ -23,23 +26,54 @@ const state = h("span", { class: "state" });
 const account = h("span", { class: "row" });
 const banner = h("div", { class: "banner", role: "alert" });
 const main = h("main", {});
+const staleBanner = h("div", { class: "banner stale", role: "status" });
 let visit = new AbortController();
+/** Lets the open page follow an address of its own without being rebuilt. @type {{at: number, follow: Follower} | undefined} */
+let follower;
+
+function address() {
+  const [hash, query] = location.hash.split(/\?(.*)/);
+  const at = links.findIndex((link) => link.hash === hash);
+  return { at: Math.max(0, at), params: new URLSearchParams(query) };
+}
+
+function toggleReadOnly() {
+  session.readOnly = !session.readOnly;
+  const url = Object.assign(new URL(document.URL), { search: session.readOnly ? "readonly" : "" });
+  history.replaceState(null, "", url);
+  route();
+}
+
+function showAccount() {
+  const { user, token, readOnly } = session;
+  fill(
+    account,
+    readOnly && badge("Read-only", "warn"),
+    button(readOnly ? "Allow changes" : "Switch to read-only", toggleReadOnly),
+    user && h("b", {}, user),
+    user && (token ? button("Log out", () => location.reload()) : button("Log in", logInAsAnother)),
+  );
+}
+
+const logInAsAnother = () => requireLogin("A password takes the place of your certificate.");
 
 async function route() {
   visit.abort();
   const { signal } = (visit = new AbortController());
-  const [hash, query] = location.hash.split(/\?(.*)/);
-  const at = Math.max(
-    0,
-    links.findIndex((link) => link.hash === hash),
-  );
+  const { at } = address();
+  [follower, reads.stale] = [undefined, false];
   links.forEach((link, index) => (link.ariaCurrent = index === at ? "page" : null));
   document.title = `${PAGES[at].name} · etcd ${location.host}`;
-  fill(account, session.user && [h("b", {}, session.user), button("Log out", () => location.reload())]);
+  showAccount();
   fill(main);
   try {
-    const view = await PAGES[at].load();
-    if (!signal.aborted) fill(main, view(new URLSearchParams(query), signal));
+    // The status tells who the user is, and whether there is a quorum.
+    const [view] = await Promise.all([PAGES[at].load(), firstStatus.then(loadRights)]);
+    if (!signal.aborted)
+      fill(
+        main,
+        view(address().params, signal, (follow) => (follower = { at, follow })),
+      );
   } catch (error) {
     // Browsers remember a failed import until the page is reloaded.
     if (!signal.aborted)
@@ -57,34 +91,57 @@ function showState(label, warning) {
   if (banner.textContent !== warning) banner.textContent = warning;
 }
 
+/** @param {boolean} learner */
+function showStaleness(learner) {
+  const text = reads.local
+    ? `This member ${learner ? "is a learner" : "has no leader"}. You see its own data, which may be stale, and cannot write.`
+    : reads.stale
+      ? "This page was read without a quorum, and may be stale."
+      : "";
+  if ((staleBanner.firstChild?.textContent ?? "") !== text)
+    fill(staleBanner, text, text && !reads.local && button("Read again", route));
+}
+
 async function checkMember() {
   const busy = setTimeout(() => {
     if (!session.pending)
       showState("Waiting", "The member is slow to answer. What you see may be out of date.");
   }, BUSY_AFTER_MS);
   try {
-    const { header, leader, errors = [] } = await call("maintenance/status");
-    const warning = leader ? errors.join("; ") : "This member has no leader. Reads and writes wait for one.";
-    showState(`Revision ${number(header.revision)}`, warning);
+    const { header, leader, isLearner = false, errors = [] } = await call("maintenance/status");
+    reads.local = !leader || isLearner;
+    const alarms = errors.filter((error) => !error.includes("no leader")).map(explainAlarm);
+    showState(`Revision ${number(header.revision)}`, alarms.join(" "));
+    showStaleness(isLearner);
   } catch (error) {
-    showState("Offline", `${messageOf(error)} What you see may be out of date. Retrying…`);
+    const label = error instanceof Refusal && error.definite ? "Refused" : "Offline";
+    showState(label, `${messageOf(error)} What you see may be out of date. Retrying…`);
   } finally {
     clearTimeout(busy);
   }
 }
 
-session.logIn = async () => {
+session.changed = route;
+session.logIn = async (reason) => {
   const before = session.user;
-  await logIn();
+  await logIn(reason);
   if (session.user !== before) route();
+  else showAccount();
 };
-addEventListener("hashchange", route);
+addEventListener("hashchange", () => {
+  const { at, params } = address();
+  if (follower?.at === at) follower.follow(params);
+  else route();
+});
 addEventListener("keydown", (event) => {
   if (event.key !== "/" || document.activeElement?.closest("input, textarea, select, dialog")) return;
   event.preventDefault();
   main.querySelector("input")?.focus();
 });
 const brand = h("b", { class: "brand" }, h("img", { src: "icon.svg", alt: "" }), location.host);
-fill(document.body, h("header", {}, brand, h("nav", {}, links), state, account), main, banner);
+fill(document.body, h("header", {}, brand, h("nav", {}, links), state, account), staleBanner, main, banner);
+const firstStatus = checkMember();
 route();
+await firstStatus;
+await pause(STATUS_EVERY_MS);
 repeat(checkMember, STATUS_EVERY_MS);

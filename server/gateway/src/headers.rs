@@ -36,6 +36,18 @@ pub(super) fn for_call(request: &HeaderMap) -> HeaderMap {
     call
 }
 
+/// Marks a request that is authenticated as a gRPC call is.
+#[derive(Clone, Copy)]
+pub(super) struct GrpcCredentials;
+
+/// Gives `call` exactly those headers of `request` that decide who the caller is.
+pub(super) fn copy_credentials(request: &HeaderMap, call: &mut HeaderMap) {
+    for name in [TOKEN, header::AUTHORIZATION, THROUGH_GATEWAY] {
+        call.remove(&name);
+        call.extend(request.get(&name).map(|value| (name, value.clone())));
+    }
+}
+
 /// The client's timeout, if any. Zero means none, as in etcd.
 ///
 /// # Errors

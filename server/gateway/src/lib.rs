@@ -58,6 +58,17 @@ impl Gateway {
             }
         })
     }
+
+    /// Serves JSON that was sent to the path of a gRPC method. The caller has the credentials of a gRPC call, its client
+    /// certificate included, so pass only requests that would be accepted as gRPC.
+    pub fn handle_call(self: Arc<Self>, mut request: Request<Body>, remote: Remote) -> ResponseFuture {
+        let Some(uri) = routes::of_method(request.uri().path()) else {
+            return boxed(async { error_response(&Status::not_found("Not Found")) });
+        };
+        *request.uri_mut() = uri;
+        request.extensions_mut().insert(headers::GrpcCredentials);
+        boxed(respond(self, request, remote))
+    }
 }
 
 /// Whether `path` belongs to the gateway.
@@ -132,6 +143,9 @@ async fn call(
     *inner.method_mut() = Method::POST;
     *inner.version_mut() = Version::HTTP_2;
     *inner.headers_mut() = headers::for_call(&head.headers);
+    if head.extensions.get::<headers::GrpcCredentials>().is_some() {
+        headers::copy_credentials(&head.headers, inner.headers_mut());
+    }
     // They include the client's TLS identity.
     *inner.extensions_mut() = head.extensions;
     let path = http::Uri::try_from(route.grpc_path.as_str());

@@ -89,6 +89,12 @@ pub(super) fn find(path: &str) -> Option<&'static Route> {
     ROUTES.get(path)
 }
 
+/// The gateway's path for the path of a gRPC method.
+pub(super) fn of_method(grpc_path: &str) -> Option<http::Uri> {
+    let (path, _) = BINDINGS.iter().find(|(_, method)| grpc_path.strip_prefix('/') == Some(method))?;
+    format!("/v3/{path}").parse().ok()
+}
+
 #[cfg(test)]
 mod tests {
     use super::{BINDINGS, find};

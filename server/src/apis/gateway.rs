@@ -24,4 +24,8 @@ impl Route {
     pub(super) fn serve(&self, request: Request<Incoming>, remote: Remote) -> ResponseFuture {
         self.0.clone().handle(request.map(Body::new), remote)
     }
+
+    pub(super) fn serve_call(&self, request: Request<Incoming>, remote: Remote) -> ResponseFuture {
+        self.0.clone().handle_call(request.map(Body::new), remote)
+    }
 }

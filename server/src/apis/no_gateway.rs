@@ -17,6 +17,10 @@ impl Route {
         match *self {}
     }
 
+    pub(super) fn serve_call(&self, _: Request<Incoming>, _: Remote) -> ResponseFuture {
+        match *self {}
+    }
+
     pub(super) fn serve(&self, _: Request<Incoming>, _: Remote) -> ResponseFuture {
         match *self {}
     }

@@ -46,3 +46,54 @@ async fn users_are_managed_and_see_only_what_they_may() -> Outcome {
     page.click("Save").await?;
     page.sees(".value", "new").await
 }
+
+#[tokio::test]
+async fn forbidden_actions_have_no_buttons() -> Outcome {
+    const BUTTONS: &str = "main button:not([hidden])";
+    let Some(page) = Browser::start().await? else { return Ok(()) };
+    let mut member = Member::start(&["--bcrypt-cost=4"]).await?;
+    member.put("mine/a", "1").await?;
+    member.put_leased("theirs/a", "2", 7).await?;
+    let offers_none = async |labels: &[&str]| {
+        let shown = page.text(BUTTONS).await?;
+        assert!(!labels.iter().any(|label| shown.contains(label)), "{shown}");
+        Outcome::Ok(())
+    };
+    let pages = [
+        ("keys?key=theirs/a", "Watching", &["Edit", "Rename", "Delete"][..]),
+        ("keys?folder=theirs/", "Largest keys", &["Import", "Rename", "Delete"]),
+        ("cluster", "Members", &["Defragment", "Compact"]),
+        ("leases", "theirs/a", &["Revoke"]),
+        ("users", "No users", &["New user", "Turn on"]),
+    ];
+    page.open(&member.url, "live").await?;
+    page.click("Switch to read-only").await?;
+    page.client.refresh().await?;
+    for (address, content, labels) in pages {
+        page.eval(&format!("location.hash = {address:?}")).await?;
+        page.sees("main", content).await?;
+        offers_none(labels).await?;
+        offers_none(&["New key", "Copy"]).await?;
+    }
+    page.click("Allow changes").await?;
+    page.sees(BUTTONS, "New user").await?;
+
+    member.client.role_add("dev").await?;
+    member.client.role_grant_permission("dev", Permission::read_write("mine/").with_prefix()).await?;
+    member.client.role_grant_permission("dev", Permission::read("theirs/").with_prefix()).await?;
+    for (user, role) in [("root", "root"), ("anna", "dev")] {
+        member.client.user_add(user, "p", None).await?;
+        member.client.user_grant_role(user, role).await?;
+    }
+    member.client.auth_enable().await?;
+    page.submit(&[("User", "anna"), ("Password", "p")]).await?;
+    page.sees("header", "anna").await?;
+    for (address, content, labels) in &pages[..4] {
+        page.open(&member.url, address).await?;
+        page.sees("main", content).await?;
+        offers_none(labels).await?;
+        offers_none(&["Snapshot"]).await?;
+    }
+    page.open(&member.url, "keys?folder=mine/").await?;
+    page.sees(BUTTONS, "Export Import Copy Rename Delete").await
+}

@@ -8,6 +8,7 @@ use rustix::process::{Pid, Signal, geteuid, kill_process_group};
 use serde_json::{Value, json};
 use std::{
     os::unix::process::CommandExt,
+    path::Path,
     process::Command,
     time::{Duration, Instant},
 };
@@ -69,6 +70,11 @@ pub(crate) struct Browser {
 impl Browser {
     /// `None` where chromedriver is not installed.
     pub(crate) async fn start() -> Outcome<Option<Browser>> {
+        Browser::start_with(None).await
+    }
+
+    /// A browser that presents the client certificate in the NSS database below `home`.
+    pub(crate) async fn start_with(home: Option<&Path>) -> Outcome<Option<Browser>> {
         if !require_program("chromedriver", &["--version"]) {
             return Ok(None);
         }
@@ -76,10 +82,16 @@ impl Browser {
         let (port, dir) = (oxetcd_testkit::free_port(), tempfile::tempdir()?);
         let mut command = Command::new("chromedriver");
         command.arg(format!("--port={port}")).env("TMPDIR", dir.path()).process_group(0);
+        command.envs(home.map(|home| ("HOME", home)));
         let driver = Driver(Process::spawn(command));
         // Chromium's sandbox does not start as root.
         let args: Vec<_> = FLAGS.into_iter().chain(geteuid().is_root().then_some("--no-sandbox")).collect();
-        let prefs = json!({ "download.default_directory": dir.path(), "credentials_enable_service": false });
+        let prefs = json!({
+            "download.default_directory": dir.path(),
+            "credentials_enable_service": false,
+            "profile.content_settings.exceptions.auto_select_certificate":
+                { "https://127.0.0.1:*,*": { "setting": { "filters": [{}] } } },
+        });
         let wanted =
             json!({ "acceptInsecureCerts": true, "goog:chromeOptions": { "args": args, "prefs": prefs } });
         let mut builder = ClientBuilder::new(HttpConnector::new());
@@ -137,7 +149,7 @@ impl Browser {
     /// Clicks the first button, link, option or row of the tree with this text.
     pub(crate) async fn click(&self, label: &str) -> Outcome {
         let xpath = format!(
-            "//*[self::button or self::a or self::option or @role='treeitem'][.='{label}' or @title='{label}' or @aria-label='{label}']"
+            "//*[self::button or self::a or self::option or self::summary or @role='treeitem'][.='{label}' or @title='{label}' or @aria-label='{label}']"
         );
         self.act(&xpath, async |element| Ok(element.click().await?)).await
     }
@@ -147,6 +159,26 @@ impl Browser {
         const SELECT_ALL: &str = "\u{e009}a\u{e000}";
         self.act(&format!("//*[@aria-label='{label}']"), async |field| {
             Ok(field.send_keys(&format!("{SELECT_ALL}{text}")).await?)
+        })
+        .await
+    }
+
+    /// Chooses a file with this content in a file field.
+    pub(crate) async fn upload(&self, label: &str, content: &[u8]) -> Outcome {
+        let (_, path) = tempfile::NamedTempFile::new_in(self.dir.path())?.keep()?;
+        std::fs::write(&path, content)?;
+        self.act(&format!("//*[@aria-label='{label}']"), async |field| {
+            Ok(field.send_keys(&path.to_string_lossy()).await?)
+        })
+        .await
+    }
+
+    /// The content of a finished download.
+    pub(crate) async fn downloaded(&self, name: &str) -> Outcome<Vec<u8>> {
+        eventually(async || {
+            // The browser reserves the name with an empty file.
+            let content = std::fs::read(self.dir.path().join(name))?;
+            if content.is_empty() { Err("the file is empty".into()) } else { Ok(content) }
         })
         .await
     }

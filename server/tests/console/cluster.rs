@@ -29,7 +29,7 @@ async fn a_member_is_observed_and_maintained() -> Outcome {
     let alarm = format!(r#"{{"action":"ACTIVATE","alarm":"NOSPACE","memberID":"{id}"}}"#);
     assert_eq!(http(member.server.endpoint(), "POST", "/v3/maintenance/alarm", &alarm).status, 200);
     page.click("Cluster").await?;
-    page.sees(".banner", "NOSPACE").await?;
+    page.sees(".banner", &format!("Member {id:x} is out of space (NOSPACE), so")).await?;
     page.sees(".plot b", "/s").await?;
     page.sees(".plot b", "MiB").await?;
     page.dialog("Disarm", &[]).await?;
@@ -83,4 +83,22 @@ async fn lag_is_shown_and_the_leader_is_moved() -> Outcome {
     page.sees("table", "two follower connected 0 entries").await?;
     page.dialog("Make leader", &[]).await?;
     page.sees("table", "two leader").await
+}
+
+#[tokio::test]
+async fn without_a_quorum_the_members_own_data_is_shown() -> Outcome {
+    let Some(page) = Browser::start().await? else { return Ok(()) };
+    let mut member = Member::start(&[]).await?;
+    member.put_leased("app/a", "last known", 7).await?;
+    // One of two members is no quorum.
+    member.client.member_add([free_url()], None).await?;
+    page.open(&member.url, "keys?key=app/a").await?;
+    page.sees(".stale", "has no leader. You see its own data, which may be stale").await?;
+    page.sees(".value", "last known").await?;
+    page.click("Open folder app/").await?;
+    page.dialog("Export", &[]).await?;
+    let file = String::from_utf8(page.downloaded("app-2.jsonl").await?)?;
+    assert!(file.contains(r#"{"key":"app/a","value":"last known","lease":"0000000000000007"}"#), "{file}");
+    page.click("Cluster").await?;
+    page.sees("dl", "Leader none").await
 }

@@ -2,7 +2,7 @@
 
 use crate::{
     Outcome,
-    browser::Browser,
+    browser::{Browser, eventually},
     member::{Member, free_url},
     support::{Server, http},
 };
@@ -165,4 +165,31 @@ async fn live_changes_survive_a_pause_and_a_killed_member() -> Outcome {
     page.click("Resume").await?;
     page.sees("main", "Changes may be missing").await?;
     page.sees(".feed a", "in/4 in/2 in/1").await
+}
+
+#[tokio::test]
+async fn back_goes_back() -> Outcome {
+    let Some(page) = Browser::start().await? else { return Ok(()) };
+    let member = Member::start(&[]).await?;
+    for (key, value) in [("a", "first"), ("a", "second"), ("b", "other")] {
+        member.put(key, value).await?;
+    }
+    page.open(&member.url, "keys").await?;
+    page.click("a").await?;
+    page.fill("At revision", "2\n").await?;
+    page.click("Back to now").await?;
+    page.click("b").await?;
+    page.fill("Search", "b").await?;
+    page.click("Cluster").await?;
+    page.sees("main", "Members").await?;
+    for (value, tree) in [("other", "b"), ("second", "a b"), ("first", "a"), ("second", "a b")] {
+        page.client.back().await?;
+        page.sees(".value", value).await?;
+        eventually(async || if page.text(".tree").await? == tree { Ok(()) } else { Err(tree.into()) })
+            .await?;
+    }
+    page.client.back().await?;
+    page.sees(".detail", "Pick a key").await?;
+    page.client.forward().await?;
+    page.sees("[aria-selected=true]", "a").await
 }

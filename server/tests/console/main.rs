@@ -2,9 +2,14 @@
 
 mod access;
 mod browser;
+mod certificates;
 mod cluster;
+mod editing;
+mod folders;
 mod keys;
+mod kubernetes;
 mod member;
+mod proxy;
 mod scale;
 mod serving;
 #[path = "../support/mod.rs"]

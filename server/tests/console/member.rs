@@ -1,7 +1,7 @@
 //! A member, and a gRPC client that sets the scene and checks what the page did.
 
 use crate::{Outcome, support::Server};
-use etcd_client::Client;
+use etcd_client::{Client, GetOptions, LeaseGrantOptions, PutOptions};
 use tempfile::TempDir;
 
 pub(crate) struct Member {
@@ -25,6 +25,23 @@ impl Member {
     pub(crate) async fn put(&self, key: impl Into<Vec<u8>>, value: impl Into<Vec<u8>>) -> Outcome {
         self.client.kv_client().put(key, value, None).await?;
         Ok(())
+    }
+
+    /// Grants the lease `id` for 9,000 seconds, and puts a key with it.
+    pub(crate) async fn put_leased(&self, key: &str, value: &str, id: i64) -> Outcome {
+        self.client.lease_client().grant(9000, Some(LeaseGrantOptions::new().with_id(id))).await?;
+        self.client.kv_client().put(key, value, Some(PutOptions::new().with_lease(id))).await?;
+        Ok(())
+    }
+
+    pub(crate) async fn lease_of(&self, key: &str) -> Outcome<Option<i64>> {
+        Ok(self.client.kv_client().get(key, None).await?.kvs().first().map(etcd_client::KeyValue::lease))
+    }
+
+    /// The keys with a prefix, without it, and their values.
+    pub(crate) async fn folder(&self, prefix: &str) -> Outcome<Vec<(Vec<u8>, Vec<u8>)>> {
+        let found = self.client.kv_client().get(prefix, Some(GetOptions::new().with_prefix())).await?;
+        Ok(found.kvs().iter().map(|kv| (kv.key()[prefix.len()..].to_vec(), kv.value().to_vec())).collect())
     }
 
     pub(crate) async fn get(&self, key: impl Into<Vec<u8>>) -> Outcome<Option<Vec<u8>>> {

@@ -16,6 +16,8 @@ async fn it_is_served_only_beside_the_gateway() -> Outcome {
         let member = Member::start(flags).await?;
         assert_eq!(http(member.server.endpoint(), "GET", "/console/", "").status, status, "{flags:?}");
         assert_eq!(http(member.server.endpoint(), "GET", "/console/../Cargo.toml", "").status, 404);
+        let line = format!(r#""msg":"serving the console","url":"{}/console/""#, member.url);
+        assert_eq!(member.server.process().log().contains(&line), status == 200, "{flags:?}");
         assert_eq!(http(member.server.peer(), "GET", "/console/", "").status, 404);
     }
     Ok(())

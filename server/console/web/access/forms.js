@@ -1,9 +1,9 @@
 // Dialogs that change users and roles. Each resolves to whether it did.
-import { call, session } from "../etcd/gateway.js";
+import { acceptsCertificate, call, session } from "../etcd/gateway.js";
 import { NO_END, keySpan, prefixSpan, toWire } from "../etcd/spans.js";
 import { unescaped } from "../text/bytes.js";
 import { ask, choice, field, input } from "../ui/dialog.js";
-import { note } from "../ui/dom.js";
+import { div, note } from "../ui/dom.js";
 
 const newPassword = () =>
   input("Password", { type: "password", required: true, autocomplete: "new-password" });
@@ -58,7 +58,7 @@ export function grantPermission(name) {
   );
 }
 
-/** @param {"Delete" | "Revoke"} verb @param {string} what @param {string} path @param {object} message */
+/** @param {"Delete" | "Revoke"} verb @param {string} what @param {Parameters<typeof call>[0]} path @param {object} message */
 export const takeAway = (verb, what, path, message) =>
   ask(
     { title: `${verb} ${what}?`, verb, danger: true },
@@ -66,12 +66,27 @@ export const takeAway = (verb, what, path, message) =>
     () => call(path, message),
   );
 
-export const enable = () =>
-  ask(
+export async function enable() {
+  const { certificate } = session;
+  const lockedOut = certificate && !(await acceptsCertificate());
+  const outlook = lockedOut
+    ? div(
+        "banner",
+        `This locks you out of the console: the certificate named ${certificate} cannot be used through a ` +
+          "reverse proxy or a separate HTTP port. First replace it with one that has no common name.",
+      )
+    : certificate && note(`Your certificate then makes you the user ${certificate}.`);
+  return ask(
     { title: "Turn authentication on?", verb: "Turn on", danger: true },
-    note("Clients without credentials are refused from then on. It requires a user root with the role root."),
+    [
+      note(
+        "Clients without credentials are refused from then on. It requires a user root with the role root.",
+      ),
+      outlook,
+    ],
     () => call("auth/enable"),
   );
+}
 
 export function disable() {
   return ask(

@@ -1,5 +1,6 @@
 // Users and roles: all of them for an administrator, their own for other users.
 import { call, session } from "../etcd/gateway.js";
+import { reads } from "../etcd/kv.js";
 import { grantsOfRole, rolesOf, unlessDenied } from "../etcd/rights.js";
 import { badge, button, div, fill, h, heading, loading, table } from "../ui/dom.js";
 import { describe, explainer } from "./explain.js";
@@ -21,13 +22,14 @@ export function usersView() {
 
 /** @param {() => void} reload */
 async function load(reload) {
+  if (reads.local) throw new Error("Users and roles can be read only with a quorum, and not on a learner.");
   const all = await call("auth/user/list").catch(unlessDenied);
   const users = all ? (all.users ?? []) : [session.user];
   const roles = all ? ((await call("auth/role/list")).roles ?? []) : await rolesOf(session.user);
   const enabled = !all || (await call("auth/status")).enabled;
   /** @type {Action} */
   const action = (label, form, className) =>
-    all && button(label, async () => (await form()) && reload(), className);
+    all && !session.readOnly ? button(label, async () => (await form()) && reload(), className) : undefined;
   const state = enabled ? badge("Authentication is on", "good") : badge("Authentication is off", "warn");
   const toggle = enabled ? action("Turn off", forms.disable) : action("Turn on", forms.enable);
   return [

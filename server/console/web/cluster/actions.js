@@ -1,9 +1,12 @@
 // Maintenance, each with a question first.
 import { call, stream } from "../etcd/gateway.js";
 import { toArray } from "../text/bytes.js";
+import { Sha256 } from "../text/sha256.js";
 import { hexId, size } from "../text/units.js";
 import { ask, field, input } from "../ui/dialog.js";
-import { download, fill, note, toast } from "../ui/dom.js";
+import { download, fill, messageOf, note, toast } from "../ui/dom.js";
+
+const HASH_BYTES = 32;
 
 export function defragment() {
   return ask(
@@ -38,14 +41,27 @@ export function snapshot() {
   const progress = note("The file holds all keys and users, unencrypted.");
   return ask({ title: "Download a snapshot?", verb: "Download" }, progress, async (signal) => {
     const parts = [];
-    let received = 0;
-    for await (const { blob = "" } of stream("maintenance/snapshot", [{}], signal)) {
-      // The browser can move blobs to disk; arrays would stay in memory.
-      const part = new Blob([toArray(atob(blob))]);
-      parts.push(part);
-      fill(progress, `${size((received += part.size))} received…`);
+    const hash = new Sha256();
+    // The database, whose length the first message gives, is followed by its hash.
+    let [received, length, trailer] = [0, 0, ""];
+    try {
+      for await (const { blob = "", remaining_bytes = 0 } of stream("maintenance/snapshot", [{}], signal)) {
+        const bytes = atob(blob);
+        length ||= bytes.length + Number(remaining_bytes);
+        if (received < length) hash.update(bytes);
+        else trailer += bytes;
+        // The browser can move blobs to disk; arrays would stay in memory.
+        parts.push(new Blob([toArray(bytes)]));
+        fill(progress, `${size((received += bytes.length))} of ${size(length)} received…`);
+      }
+    } catch (error) {
+      throw new Error(`${messageOf(error)} Nothing was saved.`, { cause: error });
     }
+    if (received !== length + HASH_BYTES) throw new Error("The snapshot was cut off. Nothing was saved.");
+    if (trailer !== hash.digest())
+      throw new Error("The snapshot does not match its hash. Nothing was saved.");
     download("snapshot.db", parts);
+    toast(`Saved ${size(received)}; length and hash are correct.`);
   });
 }
 

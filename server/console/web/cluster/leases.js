@@ -2,9 +2,9 @@
 //
 // A contender for either writes the key NAME/LEASE-IN-HEX under its lease, and the oldest such key holds.
 import { call } from "../etcd/gateway.js";
-import { range } from "../etcd/kv.js";
-import { unlessDenied } from "../etcd/rights.js";
-import { prefixSpan } from "../etcd/spans.js";
+import { range, reads } from "../etcd/kv.js";
+import { mayWrite, mayWriteSome, unlessDenied } from "../etcd/rights.js";
+import { keySpan, prefixSpan } from "../etcd/spans.js";
 import { brief, unescaped } from "../text/bytes.js";
 import { duration, hexId, number } from "../text/units.js";
 import { ask, input } from "../ui/dialog.js";
@@ -38,6 +38,8 @@ export function leasesView(params, signal) {
 
 /** @param {string} query @param {number} from */
 async function load(query, from) {
+  if (reads.local)
+    throw new Error("Only the leader knows the time left of leases, and this member cannot ask it.");
   const listed = await call("lease/leases").catch(unlessDenied);
   const ids = (listed?.leases ?? [])
     .map(({ ID }) => ID)
@@ -122,6 +124,8 @@ function leaseRow({ ID, TTL = "0", grantedTTL = "0", keys = [] }) {
     div("row", h("progress", { value: TTL, max: grantedTTL }), duration(TTL)),
     duration(grantedTTL),
     [keys.slice(0, SHOWN_KEYS).map((key) => div("", keyLink(atob(key)))), rest(keys.length)],
-    titled(button("Revoke", revoke, "danger"), hexId(ID)),
+    mayWriteSome() &&
+      keys.every((key) => mayWrite(keySpan(atob(key)))) &&
+      titled(button("Revoke", revoke, "danger"), hexId(ID)),
   ];
 }

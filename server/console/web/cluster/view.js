@@ -1,5 +1,6 @@
 // The cluster as this member sees it. The page calls no other host, so it links to the other members' consoles.
 import { call, request } from "../etcd/gateway.js";
+import { isRoot, mayAdminister } from "../etcd/rights.js";
 import { hexId, number, size } from "../text/units.js";
 import { badge, button, code, div, facts, h, heading, note, polled, table, titled } from "../ui/dom.js";
 import { compact, defragment, disarm, moveLeader, snapshot } from "./actions.js";
@@ -9,9 +10,8 @@ import { plots } from "./plots.js";
 /** @type {View} */
 export function clusterView(_, signal) {
   const actions = [
-    button("Snapshot", snapshot),
-    button("Defragment", defragment),
-    button("Compact", compact),
+    isRoot() && button("Snapshot", snapshot),
+    mayAdminister() && [button("Defragment", defragment), button("Compact", compact)],
   ];
   return div("page stack", heading("This member", actions), polled(overview, signal));
 }
@@ -26,7 +26,8 @@ async function overview() {
     json("version"),
   ]);
   // Listing alarms takes a log entry, so it is done only when the status reports an error.
-  const { alarms = [] } = status.leader && status.errors ? await call("maintenance/alarm") : {};
+  const { alarms = [] } =
+    status.leader && !status.isLearner && status.errors ? await call("maintenance/alarm") : {};
   const nameOf = (id = "0") => members.find(({ ID }) => ID === id)?.name ?? hexId(id);
   const summary = facts({
     Name: nameOf(status.header.member_id),
@@ -47,10 +48,11 @@ async function overview() {
   const alarmRows = alarms.map((alarm) => [
     badge(alarm.alarm, "bad"),
     nameOf(alarm.memberID),
-    titled(
-      button("Disarm", () => disarm(alarm)),
-      `${alarm.alarm} on ${hexId(alarm.memberID)}`,
-    ),
+    mayAdminister() &&
+      titled(
+        button("Disarm", () => disarm(alarm)),
+        `${alarm.alarm} on ${hexId(alarm.memberID)}`,
+      ),
   ]);
   return [
     div("card padded", summary),
@@ -77,7 +79,7 @@ function rowOf(member, { leader, header }, peers, progress) {
   const urls = (member.clientURLs ?? []).map((url) =>
     div("", /^https?:\/\//.test(url) ? h("a", { href: `${url}/console/#cluster` }, url) : url),
   );
-  const eligible = leader === header.member_id && !own && !member.isLearner;
+  const eligible = mayAdminister() && leader === header.member_id && !own && !member.isLearner;
   return [
     h("b", {}, member.name ?? "not started"),
     member.ID === leader ? badge("leader", "good") : badge(member.isLearner ? "learner" : "follower"),

@@ -1,65 +1,136 @@
 // Requests to the member that served the page. The token exists only here, in memory.
+import { METHODS, READS } from "./methods.js";
+import { explain } from "./sentences.js";
 
 const TIMEOUT_MS = 60_000;
 export const NEEDS_LOGIN = /user name is empty|invalid auth token|revision of auth store is old/;
+const NAMED_CERTIFICATE = /^CommonName of client/;
+/** Without the user and password that the address may hold, which `fetch` refuses. */
+const BASE = new URL("..", location.origin + location.pathname);
 
 /** An error response, as opposed to a failed connection. */
-export class Refusal extends Error {}
+export class Refusal extends Error {
+  /** @param {string} reason The server's words. @param {number} status */
+  constructor(reason, status = 500) {
+    super(explain(reason));
+    this.reason = reason;
+    /** Whether the request is known to have had no effect. After a timeout it may still commit. */
+    this.definite = status < 500 && status !== 408 && status !== 499;
+  }
+}
 
 export const session = {
   user: "",
   token: "",
-  /** Asks the user for credentials. */
+  /** The user that the connection's client certificate names. */
+  certificate: "",
+  /** Whether calls go to the paths of gRPC, where that certificate counts. */
+  viaGrpc: false,
+  readOnly: new URLSearchParams(location.search).has("readonly"),
+  /** Asks the user for credentials. @type {(reason?: string) => Promise<void>} */
   logIn: async () => {},
+  /** Called when the user is another one. */
+  changed: () => {},
   /** The login that all refused requests wait for. @type {Promise<void> | undefined} */
   pending: undefined,
 };
 
 /** @param {unknown} error @param {RegExp} reason */
-export const isRefusal = (error, reason) => error instanceof Refusal && reason.test(error.message);
+export const isRefusal = (error, reason) => error instanceof Refusal && reason.test(error.reason);
+
+/** @param {unknown} error */
+export const hadNoEffect = (error) => error instanceof Refusal && error.definite;
+
+/** @param {string} [reason] */
+export const requireLogin = (reason) =>
+  (session.pending ??= session.logIn(reason).finally(() => (session.pending = undefined)));
+
+/** @param {string} text */
+function messageIn(text) {
+  try {
+    const body = JSON.parse(text);
+    return body.message ?? body.error?.message;
+  } catch {
+    return undefined;
+  }
+}
 
 /** @param {string} path @param {RequestInit} [options] */
 export async function request(path, options = {}) {
   const signal = options.signal ?? AbortSignal.timeout(TIMEOUT_MS);
-  const response = await fetch(`../${path}`, { ...options, signal, cache: "no-store" }).catch((cause) => {
-    throw new Error(signal.aborted ? "The member did not answer in time." : "No connection to the member.", {
-      cause,
-    });
-  });
+  const headers = { ...options.headers, "oxetcd-console": "1" };
+  const response = await fetch(BASE + path, { ...options, headers, signal, cache: "no-store" }).catch(
+    (cause) => {
+      throw new Error(
+        signal.aborted ? "The member did not answer in time." : "No connection to the member.",
+        { cause },
+      );
+    },
+  );
   if (response.ok) return response;
-  const text = await response.text();
-  const body = text.startsWith("{") ? JSON.parse(text) : {};
-  const message = body.message ?? body.error?.message ?? (text.trim() || `HTTP ${response.status}`);
-  throw new Refusal(message.replace("etcdserver: ", ""));
+  const text = (await response.text().catch(() => "")).trim();
+  const plain = response.headers.get("content-type")?.startsWith("text/plain") && response.status < 500;
+  const reason = messageIn(text) || (plain && text.slice(0, 500)) || `HTTP ${response.status}`;
+  throw new Refusal(String(reason).replace("etcdserver: ", ""), response.status);
 }
+
+/** @param {keyof typeof METHODS} path @param {string} body @param {boolean} viaGrpc @param {AbortSignal} [signal] */
+export async function send(path, body, viaGrpc, signal) {
+  const headers = {
+    "content-type": viaGrpc ? "application/grpc+oxetcd-console" : "application/json",
+    // `Authorization` belongs to a reverse proxy.
+    ...(session.token && { [viaGrpc ? "token" : "grpc-metadata-token"]: session.token }),
+  };
+  const route = viaGrpc ? `etcdserverpb.${METHODS[path]}` : `v3/${path}`;
+  const response = await request(route, { method: "POST", headers, body, signal });
+  if (response.headers.get("content-type") !== "application/json")
+    throw new Refusal("the response is not the member's");
+  session.certificate = decodeURIComponent(response.headers.get("oxetcd-certificate-user") ?? "");
+  return response;
+}
+
+/** Whether the browser itself can call as the user of its certificate. A reverse proxy cannot. */
+export const acceptsCertificate = () =>
+  send("maintenance/status", "{}", true).then(
+    () => true,
+    () => false,
+  );
 
 /**
  * Repeats a request after a login, so an expired token loses no edit.
- * @param {string} path @param {object[]} messages @param {AbortSignal} [signal]
+ * @param {keyof typeof METHODS} path @param {object[]} messages @param {AbortSignal} [signal]
  */
 async function post(path, messages, signal) {
+  if (session.readOnly && (!READS.test(path) || "action" in messages[0]))
+    throw new Refusal("The console is in read-only mode.", 403);
   const body = messages.map((message) => JSON.stringify(message)).join("\n");
   for (;;) {
-    const { token } = session;
-    const headers = { "content-type": "application/json", ...(token && { authorization: token }) };
+    const { token, viaGrpc } = session;
     try {
-      return await request(`v3/${path}`, { method: "POST", headers, body, signal });
+      return await send(path, body, viaGrpc, signal);
     } catch (error) {
-      if (!isRefusal(error, NEEDS_LOGIN)) throw error;
-      if (token === session.token)
-        session.pending ??= session.logIn().finally(() => (session.pending = undefined));
-      await session.pending;
+      if (!viaGrpc && isRefusal(error, NAMED_CERTIFICATE) && (await acceptsCertificate())) {
+        if (session.viaGrpc) continue;
+        Object.assign(session, { viaGrpc: true, user: session.certificate });
+        session.changed();
+      } else if (!isRefusal(error, NEEDS_LOGIN)) throw error;
+      else await (token === session.token ? requireLogin() : session.pending);
     }
   }
 }
 
+/** @param {unknown} cause @returns {never} */
+function cutOff(cause) {
+  throw new Error("The response was cut off.", { cause });
+}
+
 /**
- * @template {string} P
+ * @template {keyof typeof METHODS} P
  * @param {P} path @param {object} [message] @param {AbortSignal} [signal] Replaces the timeout.
  * @returns {Promise<Wire.Responses[P]>}
  */
 export async function call(path, message = {}, signal) {
-  return (await post(path, [message], signal)).json();
+  return (await post(path, [message], signal)).json().catch(cutOff);
 }
 
 /**
@@ -70,15 +141,16 @@ export async function call(path, message = {}, signal) {
 export async function* stream(path, messages, signal) {
   const reader = (await post(path, messages, signal)).body?.pipeThrough(new TextDecoderStream()).getReader();
   let partial = "";
-  for (let chunk; (chunk = await reader?.read())?.value;) {
+  for (let chunk; (chunk = await reader?.read().catch(cutOff))?.value;) {
     const lines = chunk.value.split("\n");
     lines[0] = partial + lines[0];
     partial = lines.pop() ?? "";
     for (const line of lines) {
       signal.throwIfAborted();
       const { result, error } = JSON.parse(line);
-      if (error) throw new Refusal(error.message);
+      if (error) throw new Refusal(error.message.replace("etcdserver: ", ""));
       yield result;
     }
   }
+  if (partial) cutOff(partial);
 }

@@ -1,6 +1,17 @@
 // Reads, and writes that apply only to the revision that was read.
-import { call } from "./gateway.js";
-import { keySpan, toWire } from "./spans.js";
+import { call, isRefusal } from "./gateway.js";
+import { after, keySpan, toWire } from "./spans.js";
+
+export const NO_QUORUM = /no leader|request timed out|not supported for learner/;
+const SCAN_KEYS = 1000;
+const SCAN_BYTES = 2 << 20;
+
+export const reads = {
+  /** Whether the member answers from its own data, because it has no leader or is a learner. */
+  local: false,
+  /** Whether the page shows such an answer. */
+  stale: false,
+};
 
 /** @param {Wire.KeyValue} kv @returns {Entry} */
 export const entryOf = (kv) => ({
@@ -14,14 +25,42 @@ export const entryOf = (kv) => ({
 
 /** @param {Span} span @param {object} options Further fields of a RangeRequest. */
 export async function range(span, options) {
-  const {
-    kvs = [],
-    count = 0,
-    more = false,
-    header,
-  } = await call("kv/range", { ...toWire(span), ...options });
+  const read = (serializable = reads.local) => {
+    reads.stale ||= serializable;
+    return call("kv/range", { ...toWire(span), ...options, serializable });
+  };
+  const response = await read().catch((error) => {
+    if (!isRefusal(error, NO_QUORUM)) throw error;
+    return read((reads.local = true));
+  });
+  const { kvs = [], count = 0, more = false, header } = response;
   return { entries: kvs.map(entryOf), count: Number(count), more, revision: Number(header.revision) };
 }
+
+/** Reads `spans` in pages of a bounded size, all at one revision. @param {Span[]} spans @param {number} revision */
+export async function* scan(spans, revision) {
+  for (let limit = 8; spans.length > 0;) {
+    const { entries, more } = await range(spans[0], { limit, revision });
+    yield entries;
+    spans = more ? after(spans, keySpan(entries[entries.length - 1].key).end) : spans.slice(1);
+    const largest = Math.max(1, ...entries.map(bytesOf));
+    limit = Math.min(SCAN_KEYS, limit * 4, Math.ceil(SCAN_BYTES / largest));
+  }
+}
+
+/** The number of keys in `spans`, and the revision of that count. @param {Span[]} spans @param {number} revision 0 is now. */
+export async function count(spans, revision) {
+  let keys = 0;
+  for (const span of spans) {
+    const page = await range(span, { count_only: true, revision });
+    revision ||= page.revision;
+    keys += page.count;
+  }
+  return { keys, revision };
+}
+
+/** @param {{key: Bytes, value: Bytes}} entry */
+export const bytesOf = ({ key, value }) => key.length + value.length;
 
 /** @param {Bytes} key */
 export const get = async (key, revision = 0) => (await range(keySpan(key), { revision })).entries.at(0);

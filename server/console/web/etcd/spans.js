@@ -29,6 +29,15 @@ export function clip(spans, bounds) {
     .filter(({ start, end }) => isBelow(start, end));
 }
 
+/** Whether sorted, disjoint `spans` leave no gap in `span`. @param {Span[]} spans @param {Span} span */
+export function covers(spans, span) {
+  const parts = clip(spans, span);
+  return (
+    parts.at(-1)?.end === span.end &&
+    parts.every(({ start }, at) => start === (parts[at - 1]?.end ?? span.start))
+  );
+}
+
 /** The parts of `spans` from `end` on. @param {Span[]} spans @param {Bytes} end */
 export const after = (spans, end) => (end === NO_END ? [] : clip(spans, { start: end, end: NO_END }));
 

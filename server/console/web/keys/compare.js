@@ -1,8 +1,9 @@
 // Two values side by side, with unchanged stretches left out.
-import { escaped, textOf } from "../text/bytes.js";
+import { encode, escaped, textOf } from "../text/bytes.js";
 import { align } from "../text/diff.js";
 import { isJson, prettyJson } from "../text/formats.js";
-import { div, h } from "../ui/dom.js";
+import { button, div, fill, h, loading } from "../ui/dom.js";
+import { decode, isKubernetes } from "./kubernetes.js";
 
 const CONTEXT_LINES = 3;
 const MAX_ROWS = 200;
@@ -14,7 +15,30 @@ function linesOf(text) {
 }
 
 /** @param {[string, Bytes]} left A title and a value. @param {[string, Bytes]} right */
-export function compare([leftTitle, left], [rightTitle, right]) {
+export function compare(left, right) {
+  if (!isKubernetes(left[1]) && !isKubernetes(right[1])) return table(left, right);
+  return loading(async () => {
+    const objects = await Promise.all([decode(left[1]), decode(right[1])]);
+    const secret = objects.some(({ redacted }) => redacted);
+    const remarks = [...new Set(objects.map(({ note }) => note))].map((note) => note && div("banner", note));
+    const element = div("stack");
+    const show = (revealed = false) => {
+      const [a, b] = [left, right].map(([, value], at) => {
+        const text = (!revealed && objects[at].redacted) || objects[at].yaml;
+        return text ? encode(text) : value;
+      });
+      const unseen = secret && !revealed ? "Only hidden data differs." : "Only the encoding differs.";
+      const toggle = button(`${revealed ? "Hide" : "Show"} the data`, () => show(!revealed));
+      const diff = table([left[0], a], [right[0], b], left[1] === right[1] ? undefined : unseen);
+      fill(element, remarks, diff, secret && div("", toggle));
+    };
+    show();
+    return element;
+  });
+}
+
+/** @param {[string, Bytes]} left @param {[string, Bytes]} right */
+function table([leftTitle, left], [rightTitle, right], whenEqual = "The values are equal.") {
   const [a, b] = [textOf(left), textOf(right)];
   const binary = a === undefined || b === undefined;
   const pairs = binary
@@ -36,7 +60,6 @@ export function compare([leftTitle, left], [rightTitle, right]) {
     rows.push([cell(differs[at] ? "del" : "span", before), cell(differs[at] ? "ins" : "span", after)]);
     next = at + 1;
   }
-  if (rows.length === 0)
-    rows.push(div("gap", left === right ? "The values are equal." : "Only white space differs."));
+  if (rows.length === 0) rows.push(div("gap", left === right ? whenEqual : "Only white space differs."));
   return div("card diff", h("b", {}, leftTitle), h("b", {}, rightTitle), rows);
 }

@@ -1,6 +1,7 @@
 // The open key: its facts, value and history, kept current by a watch.
-import { call } from "../etcd/gateway.js";
-import { range } from "../etcd/kv.js";
+import { range, reads } from "../etcd/kv.js";
+import { timeLeft } from "../etcd/leases.js";
+import { mayWrite, mayWriteSome } from "../etcd/rights.js";
 import { keySpan } from "../etcd/spans.js";
 import { repeat } from "../etcd/timing.js";
 import { Watch } from "../etcd/watch.js";
@@ -13,8 +14,6 @@ import { valueView } from "./value.js";
 
 const REDRAW_MS = 250;
 
-/** @typedef {{revision: number, list(): void, changed(key?: Bytes): void, travel(revision: number): void}} Page */
-
 /** @param {Bytes} key @param {Page} page @param {AbortSignal} signal */
 export function keyDetail(key, page, signal) {
   const actions = div("row");
@@ -26,9 +25,17 @@ export function keyDetail(key, page, signal) {
     let [tab, news, stale] = ["Value", "", true];
     let drawn = new AbortController();
     const position = { format: "", page: 0 };
-    const [summary, content, state, update] = [div(""), div("stack"), div(""), h("div", { role: "status" })];
+    const [summary, content, state, update] = [
+      div(""),
+      div("stack"),
+      div(""),
+      h("div", { role: "status", class: "row" }),
+    ];
+    /** Actions apply to the version on the screen, not to one that is yet to be drawn. */
+    let shown = entry;
     const showTab = (name = tab) => {
-      tab = name;
+      [tab, shown] = [name, lastSeen];
+      fill(update, news && badge(news, "warn"));
       if (tab === "History" && lastSeen) fill(content, historyOf(lastSeen, page));
       else
         fill(
@@ -36,20 +43,20 @@ export function keyDetail(key, page, signal) {
           entry ? valueView(entry.value, position) : div("card empty", "This key does not exist."),
         );
     };
-    /** Actions apply to the version on the screen, not to one that is yet to be drawn. */
-    let shown = entry;
-    const buttons = actionsOf(() => shown, page);
+    const buttons = actionsOf(key, () => shown, page);
     const draw = () => {
       if (!stale) return;
-      [stale, shown] = [false, lastSeen];
+      stale = false;
       drawn.abort();
       drawn = new AbortController();
       buttons.forEach(
         (each, at) => (each.hidden = !lastSeen || (at === 0) === Boolean(entry && !page.revision)),
       );
       fill(summary, entry && factsOf(entry, page.revision > 0, AbortSignal.any([signal, drawn.signal])));
-      fill(update, news && badge(news, "warn"));
       if (news && tab === "Value") showTab();
+      // The history stays as it is while it is being read.
+      else if (news)
+        fill(update, badge(news, "warn"), shown !== lastSeen && button("Show it", () => showTab()));
     };
     if (!page.revision) {
       new Watch([keySpan(key)], revision + 1, {
@@ -75,18 +82,20 @@ export function keyDetail(key, page, signal) {
   return [div("row heading", h("h1", {}, brief(key, 2000)), actions), body];
 }
 
-/** First the action for a past or deleted key, then those for a present one. @param {() => Entry | undefined} current @param {Page} page */
-function actionsOf(current, page) {
+/** First the action for a past or deleted key, then those for a present one. @param {Bytes} key @param {() => Entry | undefined} current @param {Page} page */
+function actionsOf(key, current, page) {
   /** @param {string} label @param {(entry: Entry) => Promise<Bytes | undefined>} run */
   const action = (label, run, className = "") => {
     const click = async (entry = current()) => page.changed(entry && (await run(entry)));
     return button(label, click, className);
   };
+  const copying = action("Copy", (entry) => copy(entry, "Copy"));
+  if (!mayWrite(keySpan(key))) return mayWriteSome() ? [div(""), copying] : [];
   return [
     action("Restore", restore),
     action("Edit", edit),
     action("Rename", (entry) => copy(entry, "Rename")),
-    action("Copy", (entry) => copy(entry, "Copy")),
+    copying,
     // The deleted key stays open, so it can be restored.
     action(
       "Delete",
@@ -101,7 +110,7 @@ function actionsOf(current, page) {
 
 /** @param {Entry} entry @param {boolean} past @param {AbortSignal} signal */
 function factsOf({ value, version, created, modified, lease }, past, signal) {
-  const left = async () => note(`${duration((await call("lease/timetolive", { ID: lease })).TTL)} left`);
+  const left = async () => !reads.local && note(`${duration(await timeLeft(lease))} left`);
   return facts({
     Size: size(value.length),
     Version: number(version),

@@ -20,7 +20,7 @@ const SEARCH_RESPONSE_BYTES = 1 << 20;
 /** @typedef {{spans: Span[], separator: Bytes, revision: number}} Scope */
 
 /** The folder directly below `prefix` that holds `key`, if any. @param {Bytes} key @param {Bytes} prefix @param {Bytes} separator */
-function folderOf(key, prefix, separator) {
+export function folderOf(key, prefix, separator) {
   // A leading separator makes no folder of its own.
   const at = separator ? key.indexOf(separator, prefix.length || 1) : -1;
   return at < 0 ? undefined : key.slice(0, at + separator.length);

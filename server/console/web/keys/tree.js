@@ -30,6 +30,14 @@ export class Tree {
     for (const [id, open] of this.#open) if (!open) this.#open.delete(id);
   }
 
+  /** Marks a key among the rows that are shown. @param {Bytes} key Empty for none. */
+  select(key, v2 = false) {
+    this.#selected = idOf({ key, v2 });
+    for (const row of this.#rows())
+      if (row.ariaSelected) row.ariaSelected = String(row.dataset.id === this.#selected);
+    return this.element.querySelector("[aria-selected=true]") !== null;
+  }
+
   /** Replaces the rows; open folders stay open. @param {Lister} list @param {Promise<Item | undefined>} [extra] A last row. */
   async show(list, extra) {
     const generation = ++this.#generation;
@@ -84,11 +92,8 @@ export class Tree {
     const { list } = item;
     if (!list) {
       row.ariaSelected = String(id === this.#selected);
-      row.onclick = () => {
-        this.element.querySelector("[aria-selected=true]")?.setAttribute("aria-selected", "false");
-        [row.ariaSelected, this.#selected] = ["true", id];
-        this.pick(item);
-      };
+      row.dataset.id = id;
+      row.onclick = () => this.pick(item);
       return node;
     }
     /** @param {boolean} open */
@@ -100,6 +105,15 @@ export class Tree {
       else this.#pages.delete(id);
     };
     row.onclick = () => expand(row.ariaExpanded !== "true");
+    if (!item.v2) {
+      const label = `Open folder ${item.label}`;
+      const open = h("button", { class: "open-folder", tabindex: -1, title: label, "aria-label": label });
+      open.onclick = (event) => {
+        event.stopPropagation();
+        this.pick(item);
+      };
+      row.append(open);
+    }
     await expand(this.#open.get(id) ?? (!item.v2 && this.#revealed.startsWith(item.key)));
     return node;
   }
@@ -111,7 +125,7 @@ export class Tree {
   /** @param {KeyboardEvent} event */
   #navigate(event) {
     const rows = this.#rows();
-    const row = /** @type {HTMLElement} */ (event.target);
+    const row = rows.find((each) => each.contains(document.activeElement)) ?? this.element;
     const at = rows.indexOf(row);
     const parent = row.closest("[role=group]")?.previousSibling;
     const action = {
@@ -122,7 +136,7 @@ export class Tree {
         row.ariaExpanded === "true" ? row.click() : rows.find((each) => each === parent)?.focus(),
       Home: () => rows[0]?.focus(),
       End: () => rows.at(-1)?.focus(),
-      Enter: () => row.click(),
+      Enter: () => (row.querySelector("button") ?? row).click(),
       " ": () => row.click(),
     }[event.key];
     if (!action || event.altKey || event.metaKey) return;

@@ -1,7 +1,8 @@
 // Shows a value in a chosen format, one bounded part at a time.
 import { escaped, textOf, toArray } from "../text/bytes.js";
 import { hexDump, isJson, jsonAsYaml, prettyJson } from "../text/formats.js";
-import { button, div, download, fill, h, note, tabs } from "../ui/dom.js";
+import { button, div, download, fill, h, loading, note, tabs } from "../ui/dom.js";
+import { decode, isKubernetes } from "./kubernetes.js";
 
 const PART_LENGTH = 16_384;
 /** A name, a string or a literal of JSON or YAML. */
@@ -16,19 +17,41 @@ function highlight(text) {
     .map((part, at) => (part && at % 4 ? h("span", { class: classes[at % 4] }, part) : part));
 }
 
-/** @param {Bytes} value @param {{format: string, page: number}} position Kept by the caller across updates. */
+/** What the user chose; the caller keeps it across updates. @typedef {{format: string, page: number, revealed?: boolean}} Position */
+
+/** @param {Bytes} value @param {Position} position @returns {Child} */
 export function valueView(value, position = { format: "", page: 0 }) {
+  if (!isKubernetes(value)) return formatted(value, position);
+  return loading(async () => {
+    const { yaml, redacted, note: remark } = await decode(value);
+    const element = div("stack");
+    const show = (revealed = false) => {
+      position.revealed = revealed;
+      const toggle = redacted && button(`${revealed ? "Hide" : "Show"} the data`, () => show(!revealed));
+      const hidden = redacted !== undefined && !revealed;
+      const object = { yaml: hidden ? redacted : yaml, hidden, toggle };
+      fill(element, remark && div("banner", remark), formatted(value, position, object));
+    };
+    show(position.revealed);
+    return element;
+  });
+}
+
+/** @param {Bytes} value @param {Position} position @param {{yaml?: string, hidden?: boolean, toggle?: Child}} object */
+function formatted(value, position, { yaml, hidden, toggle } = {}) {
   const text = textOf(value);
   const json = text !== undefined && isJson(text);
-  const formats =
+  let formats =
     text === undefined ? ["Hex", "Text"] : json ? ["JSON", "YAML", "Text", "Hex"] : ["Text", "YAML", "Hex"];
+  if (yaml) formats = [...new Set(["YAML", ...(hidden ? [] : formats)])];
   const [output, pager] = [h("pre", { class: "card value", tabindex: 0 }), div("row")];
   /** @param {string} format */
   const show = (format) => {
     position.format = format;
     const structured = format === "JSON" || format === "YAML";
     let source = format === "Hex" ? value : (text ?? value);
-    if (json && structured) source = format === "JSON" ? prettyJson(source) : jsonAsYaml(source);
+    if (yaml && format === "YAML") source = yaml;
+    else if (json && structured) source = format === "JSON" ? prettyJson(source) : jsonAsYaml(source);
     const parts = Math.max(1, Math.ceil(source.length / PART_LENGTH));
     const label = note();
     const turn = (by = 0) => {
@@ -49,7 +72,7 @@ export function valueView(value, position = { format: "", page: 0 }) {
       "row heading",
       tabs(formats, first, show),
       pager,
-      button("Download", () => download("value", [toArray(value)])),
+      div("row", toggle, !hidden && button("Download", () => download("value", [toArray(value)]))),
     ),
     output,
   ];

@@ -1,11 +1,11 @@
 // The page of keys: search and tree beside the open key. Its state is in the URL, so it can be linked to.
 import { range } from "../etcd/kv.js";
-import { readableSpans } from "../etcd/rights.js";
+import { loadRights, mayWriteSome, readableSpans } from "../etcd/rights.js";
 import { pause } from "../etcd/timing.js";
 import { escaped, unescaped } from "../text/bytes.js";
 import { number } from "../text/units.js";
 import { choice, field, input } from "../ui/dialog.js";
-import { button, div, fill, h, note } from "../ui/dom.js";
+import { button, div, fill, h, loading, note } from "../ui/dom.js";
 import { keyDetail } from "./detail.js";
 import { edit } from "./edit.js";
 import { children, search } from "./listing.js";
@@ -16,33 +16,41 @@ const TYPING_MS = 250;
 const RECOUNT_MS = 4000;
 
 /** @type {View} */
-export const keysView = (params, signal) => new KeysPage(params, signal).element;
+export function keysView(params, signal, onAddress) {
+  const page = new KeysPage(signal);
+  page.follow(params);
+  onAddress((next) => page.follow(next));
+  return page.element;
+}
+
+/** What is open beside the tree; an empty key that is no folder is nothing. @typedef {{key: Bytes, folder?: boolean, v2?: boolean}} Subject */
 
 class KeysPage {
   query = input("Search", { type: "search", placeholder: "Search  /" });
   mode = choice("Search by", ["Prefix", "Name", "Value"]);
   separator = input("Separator", { size: 2 });
   revisionInput = input("At revision", { type: "number", min: 1, placeholder: "now" });
-  tree = new Tree((item) => this.open(item.key, item.v2));
+  tree = new Tree((item) => this.open({ key: item.key, v2: item.v2, folder: Boolean(item.list) }));
   detail = h("section", { class: "detail stack" });
   past = div("banner");
   outdated = div("banner");
   listing = new AbortController();
   opened = new AbortController();
+  /** @type {Subject} */
+  subject = { key: "" };
+  revision = 0;
+  listed = "";
 
-  /** @param {URLSearchParams} params @param {AbortSignal} signal */
-  constructor(params, signal) {
+  /** @param {AbortSignal} signal */
+  constructor(signal) {
     this.signal = signal;
-    this.key = unescaped(params.get("key") ?? "");
-    this.v2 = params.has("v2");
-    this.separator.value = params.get("separator") ?? "/";
-    this.revision = 0;
     let typing = 0;
     this.query.oninput =
       this.mode.onchange =
       this.separator.oninput =
         () => {
           clearTimeout(typing);
+          this.remember("replaceState");
           typing = setTimeout(() => this.list(), TYPING_MS);
         };
     this.query.onkeydown = ({ key }) => {
@@ -51,47 +59,76 @@ class KeysPage {
     this.revisionInput.onchange = () => {
       if (this.revisionInput.reportValidity()) this.travel(Number(this.revisionInput.value));
     };
-    const create = button("New key", async () => this.changed(await edit()), "primary");
+    const prefix = () => (this.subject.folder ? this.subject.key : "");
+    const create = button("New key", async () => this.changed(await edit(undefined, prefix())), "primary");
     const settings = div(
       "row settings",
       field(this.separator),
       field(this.revisionInput),
-      button("Refresh", () => this.list()),
+      button("Overview", () => this.open({ key: "", folder: true })),
+      button("Refresh", () => loadRights().finally(() => this.list())),
     );
     const side = h(
       "aside",
       {},
-      div("row search", this.query, this.mode, create),
+      div("row search", this.query, this.mode, mayWriteSome() && create),
       this.tree.element,
       this.outdated,
       settings,
     );
     this.element = div("keys", this.past, side, this.detail);
-    if (!this.v2) this.tree.reveal(this.key);
-    this.travel(Number(params.get("revision")) || 0);
+  }
+
+  /** Shows what an address names. @param {URLSearchParams} params */
+  follow(params) {
+    const before = this.listed;
+    this.query.value = params.get("search") ?? "";
+    this.mode.value = params.get("by") ?? "Prefix";
+    this.separator.value = params.get("separator") ?? "/";
+    const folder = params.get("folder");
+    this.subject = {
+      key: unescaped(folder ?? params.get("key") ?? ""),
+      folder: folder !== null,
+      v2: params.has("v2"),
+    };
+    this.revision = Number(params.get("revision")) || 0;
+    const unlisted = !this.show();
+    if (unlisted && !this.subject.v2) this.tree.reveal(this.subject.key);
+    if (unlisted || before !== this.listingState()) this.list();
+  }
+
+  /** What the rows of the tree depend on. */
+  listingState() {
+    return JSON.stringify([this.query.value, this.mode.value, this.separator.value, this.revision]);
+  }
+
+  /** Opens something, as a new entry of the browser's history. @param {Subject} subject */
+  open(subject, revision = this.revision) {
+    [this.subject, this.revision] = [subject, revision];
+    this.remember("pushState");
+    this.show();
   }
 
   /** @param {number} revision 0 is now. */
   travel(revision) {
-    this.revision = revision;
-    this.revisionInput.value = String(revision || "");
-    fill(
-      this.past,
-      revision > 0 && [
-        `The keys as they were at revision ${number(revision)}.`,
-        button("Back to now", () => this.travel(0)),
-      ],
-    );
+    this.open(this.subject, revision);
     this.list();
-    this.open(this.key, this.v2);
   }
 
   /** Shows the present state of a key that was written. @param {Bytes} [key] */
   changed(key) {
     if (!key) return;
-    [this.key, this.v2] = [key, false];
     this.tree.reveal(key);
-    this.travel(0);
+    this.open({ key }, 0);
+    this.list();
+  }
+
+  /** The same for a folder. @param {Bytes} key @param {string} report */
+  changedFolder(key, report, done = false) {
+    this.tree.reveal(key);
+    this.open({ key, folder: true }, 0);
+    this.detail.prepend(h("div", { class: done ? "banner good" : "banner", role: "status" }, report));
+    this.list();
   }
 
   list() {
@@ -100,7 +137,7 @@ class KeysPage {
     const signal = AbortSignal.any([this.signal, this.listing.signal]);
     const [text, mode, revision] = [unescaped(this.query.value), this.mode.value, this.revision];
     const list = async () => {
-      const scope = { spans: await readableSpans(), separator: unescaped(this.separator.value), revision };
+      const scope = { spans: readableSpans(), separator: unescaped(this.separator.value), revision };
       if (!revision)
         await onCountChange(scope.spans, signal, () =>
           fill(this.outdated, "Keys were added or removed. Refresh to see them."),
@@ -110,32 +147,50 @@ class KeysPage {
     };
     fill(this.outdated);
     this.tree.show(list, text || revision ? undefined : v2Root());
-    this.remember();
+    this.listed = this.listingState();
   }
 
-  /** @param {Bytes} key Empty for none. */
-  open(key, v2 = false) {
-    [this.key, this.v2] = [key, v2];
+  /** Draws the subject, and returns whether the tree needs no further rows to show it. */
+  show() {
+    const { subject, revision } = this;
+    const { key, folder, v2 } = subject;
+    this.revisionInput.value = String(revision || "");
+    fill(
+      this.past,
+      revision > 0 && [
+        `The keys as they were at revision ${number(revision)}.`,
+        button("Back to now", () => this.travel(0)),
+      ],
+    );
     this.opened.abort();
     this.opened = new AbortController();
-    this.element.classList.toggle("open", key !== "");
-    this.remember();
-    if (!key) return fill(this.detail, welcome());
     const signal = AbortSignal.any([this.signal, this.opened.signal]);
-    fill(
-      this.detail,
-      button("‹ All keys", () => this.open(""), "back"),
-      v2 ? v2Detail(key) : keyDetail(key, this, signal),
-    );
+    const separator = unescaped(this.separator.value);
+    const openFolder = async () =>
+      (await import("../folders/view.js")).folderDetail(key, separator, this, signal);
+    this.element.classList.toggle("open", Boolean(key || folder));
+    if (!key && !folder) fill(this.detail, welcome());
+    else
+      fill(
+        this.detail,
+        button("‹ All keys", () => this.open({ key: "" }), "back"),
+        folder ? loading(openFolder) : v2 ? v2Detail(key) : keyDetail(key, this, signal),
+      );
+    return this.tree.select(folder ? "" : key, v2) || folder || !key;
   }
 
-  remember() {
+  /** @param {"pushState" | "replaceState"} how */
+  remember(how) {
+    const { key, folder, v2 } = this.subject;
     const params = new URLSearchParams();
-    if (this.key) params.set("key", escaped(this.key));
-    if (this.v2) params.set("v2", "");
+    if (key || folder) params.set(folder ? "folder" : "key", escaped(key));
+    if (v2) params.set("v2", "");
     if (this.revision) params.set("revision", String(this.revision));
+    if (this.query.value) params.set("search", this.query.value);
+    if (this.mode.value !== "Prefix") params.set("by", this.mode.value);
     if (this.separator.value !== "/") params.set("separator", this.separator.value);
-    if (!this.signal.aborted) history.replaceState(null, "", params.size ? `#keys?${params}` : "#keys");
+    const hash = params.size ? `#keys?${params}` : "#keys";
+    if (!this.signal.aborted && hash !== location.hash) history[how](null, "", hash);
   }
 }
 
@@ -162,5 +217,6 @@ function welcome() {
     "welcome",
     h("h2", {}, "Pick a key to see its value and history"),
     note(keys("/"), " search · ", keys("↑ ↓ ← →"), " walk the tree · ", keys("Enter"), " open"),
+    note("The ⋯ of a folder has its sizes, deleted keys, export and import."),
   );
 }

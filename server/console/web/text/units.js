@@ -5,6 +5,9 @@ const format = new Intl.NumberFormat("en", { maximumFractionDigits: 1 });
 /** @param {number | string} value */
 export const number = (value) => format.format(Number(value));
 
+/** @param {number} count */
+export const keys = (count) => `${number(count)} ${count === 1 ? "key" : "keys"}`;
+
 /** @param {number | string} bytes */
 export function size(bytes = 0) {
   const power = Math.min(4, Math.floor(Math.log2(Math.max(1, Number(bytes))) / 10));

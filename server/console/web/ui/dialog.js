@@ -23,53 +23,142 @@ export const choice = (name, options) =>
 export const field = (control, hint = "") =>
   h("label", {}, control.ariaLabel ?? "", control, hint && h("small", {}, hint));
 
+/** Thrown by an action that needs a second answer. Only the button itself gives it, not a shortcut or a double click. */
+export class Question extends Error {
+  /** @param {string} message @param {string} verb The button's new label. @param {boolean} untilEdited Whether an edit withdraws it. */
+  constructor(message, verb, untilEdited = false) {
+    super(message);
+    this.verb = verb;
+    this.untilEdited = untilEdited;
+  }
+}
+
 /**
- * @param {{title: string, verb: string, danger?: boolean, wide?: boolean, required?: boolean}} options
- * @param {Child} body @param {(signal: AbortSignal) => Promise<unknown>} action
- * @returns {Promise<boolean>} Whether the action was done.
+ * @typedef {object} Options
+ * @property {string} title
+ * @property {string} verb
+ * @property {boolean} [danger]
+ * @property {boolean} [wide]
+ * @property {boolean} [required] It cannot be cancelled.
+ * @property {boolean} [editor] Escape and leaving the page ask before they discard input.
+ * @property {Promise<void>} [ready] It cannot be submitted before this.
+ * @property {boolean} [stoppable] Cancelling aborts a running action and stays open for its report.
  */
-export function ask({ title, verb, danger, wide, required }, body, action) {
-  const closed = new AbortController();
-  const error = div("");
-  const submit = h("button", { class: danger ? "primary danger" : "primary" }, verb);
-  const cancel = button("Cancel", () => dialog.close());
-  const form = h(
-    "form",
-    { class: "stack" },
-    h("h2", {}, title),
-    body,
-    error,
-    div("row end", !required && cancel, submit),
-  );
-  const dialog = h("dialog", { class: wide ? "wide" : "", "aria-label": title }, form);
-  form.onkeydown = (event) => {
-    if (event.key === "Enter" && (event.ctrlKey || event.metaKey)) submit.click();
-  };
-  form.onsubmit = async (event) => {
-    event.preventDefault();
-    fill(error);
+
+class Dialog {
+  message = div("stack");
+  /** @type {Question | undefined} */
+  question;
+  /** @type {AbortController | undefined} */
+  running;
+  edited = false;
+
+  /** @param {Options} options @param {Child} body @param {(signal: AbortSignal) => Promise<unknown>} action */
+  constructor(options, body, action) {
+    const { title, verb, danger, wide, required } = (this.options = options);
+    this.submit = h("button", { class: danger ? "primary danger" : "primary" }, verb);
+    this.submit.disabled = options.ready !== undefined;
+    options.ready?.then(() => (this.submit.disabled = false));
+    this.cancel = button("Cancel", () => this.leave());
+    const buttons = div("row end", !required && this.cancel, this.submit);
+    const form = h("form", { class: "stack" }, h("h2", {}, title), body, this.message, buttons);
+    this.element = h("dialog", { class: wide ? "wide" : "", "aria-label": title }, form);
+    this.element.onkeydown = (event) => this.press(event);
+    this.element.oncancel = (event) => {
+      event.preventDefault();
+      if (event.cancelable) this.escape();
+    };
+    this.submit.onclick = (event) => event.detail < 2;
+    form.oninput = () => {
+      this.edited = Boolean(options.editor);
+      if (this.question?.untilEdited) this.report();
+    };
+    form.onsubmit = (event) => {
+      event.preventDefault();
+      this.run(action);
+    };
+  }
+
+  /** @returns {Promise<boolean>} */
+  show() {
+    const { element } = this;
+    const shown = new AbortController();
+    const unload = (/** @type {Event} */ event) => {
+      if (this.edited || (this.running && this.options.stoppable)) event.preventDefault();
+    };
+    addEventListener("beforeunload", unload, { signal: shown.signal });
+    document.body.append(element);
+    element.showModal();
+    return new Promise((resolve) => {
+      element.onclose = () => {
+        // Browsers close a dialog at the second Escape, whatever its handlers say.
+        if (!element.returnValue) {
+          element.showModal();
+          return this.escape();
+        }
+        shown.abort();
+        this.running?.abort();
+        element.remove();
+        resolve(element.returnValue === "done");
+      };
+    });
+  }
+
+  /** @param {KeyboardEvent} event */
+  press(event) {
+    if (event.key !== "Enter") return;
+    const shortcut = event.ctrlKey || event.metaKey;
+    if (!shortcut && event.target instanceof HTMLTextAreaElement) return;
+    const asks = this.question && (shortcut || !(event.target instanceof HTMLButtonElement));
+    if (event.repeat || asks || shortcut) event.preventDefault();
+    if (shortcut && !event.repeat && !asks) this.submit.click();
+  }
+
+  leave() {
+    if (this.running && this.options.stoppable) this.running.abort(new Error("You stopped it."));
+    else this.element.close("cancelled");
+  }
+
+  escape() {
+    if (this.options.required) return;
+    if (!this.edited) return this.leave();
+    if (this.message.querySelector(".discard")) return;
+    const keep = button("Keep editing", () => prompt.remove());
+    const discard = button("Discard", () => this.leave(), "danger");
+    const prompt = div("banner discard", "Discard your changes?", keep, discard);
+    this.message.append(prompt);
+    keep.focus();
+    this.submit.scrollIntoView({ block: "nearest" });
+  }
+
+  /** @param {unknown} [failure] */
+  report(failure) {
+    this.question = failure instanceof Question ? failure : undefined;
+    fill(this.message, failure !== undefined && problem(failure));
+    this.submit.textContent = this.question?.verb ?? this.options.verb;
+  }
+
+  /** @param {(signal: AbortSignal) => Promise<unknown>} action */
+  async run(action) {
+    const { submit, cancel } = this;
+    this.report();
+    this.running = new AbortController();
     submit.disabled = true;
     // A request that was sent cannot be taken back.
-    [submit.textContent, cancel.textContent] = ["Working…", "Stop waiting"];
+    [submit.textContent, cancel.textContent] = ["Working…", this.options.stoppable ? "Stop" : "Stop waiting"];
     try {
-      await action(closed.signal);
-      dialog.close("done");
+      await action(this.running.signal);
+      this.element.close("done");
     } catch (failure) {
-      fill(error, problem(failure));
+      this.report(failure);
       submit.scrollIntoView({ block: "nearest" });
     }
-    submit.disabled = false;
-    [submit.textContent, cancel.textContent] = [verb, "Cancel"];
-  };
-  document.body.append(dialog);
-  dialog.showModal();
-  return new Promise((resolve) => {
-    dialog.onclose = () => {
-      const done = dialog.returnValue === "done";
-      if (required && !done) return dialog.showModal();
-      closed.abort();
-      dialog.remove();
-      resolve(done);
-    };
-  });
+    [this.running, submit.disabled, cancel.textContent] = [undefined, false, "Cancel"];
+  }
 }
+
+/**
+ * @param {Options} options @param {Child} body @param {(signal: AbortSignal) => Promise<unknown>} action
+ * @returns {Promise<boolean>} Whether the action was done.
+ */
+export const ask = (options, body, action) => new Dialog(options, body, action).show();

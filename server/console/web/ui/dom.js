@@ -140,6 +140,15 @@ export function keyLink(key, revision = 0, label = brief(key)) {
   return h("a", { href: `#keys?${params}`, class: "mono" }, label);
 }
 
+/** @param {Bytes} prefix */
+export function folderLink(prefix, revision = 0, label = brief(prefix)) {
+  const params = new URLSearchParams({
+    folder: escaped(prefix),
+    ...(revision && { revision: String(revision) }),
+  });
+  return h("a", { href: `#keys?${params}`, class: "mono" }, label);
+}
+
 /** @param {string} name @param {BlobPart[]} parts */
 export function download(name, parts) {
   const href = URL.createObjectURL(new Blob(parts, { type: "application/octet-stream" }));

@@ -1,0 +1,31 @@
+// Splits work into transactions that the member, and a proxy before it, accept.
+import { hadNoEffect, isRefusal } from "./gateway.js";
+
+/** The default of --max-txn-ops. */
+const MAX_OPERATIONS = 128;
+/** In base64 this stays below nginx's default limit of 1 MiB. */
+const MAX_BYTES = 512 << 10;
+const TOO_LARGE = /too many operations|too large|larger than|^HTTP 413/;
+
+/**
+ * Calls `run` with consecutive parts of `items`. A part that is refused for its size is halved.
+ * @template T
+ * @param {T[]} items @param {{operations: number, bytes: (item: T) => number}} cost Of one item.
+ * @param {(batch: T[]) => Promise<unknown>} run
+ */
+export async function inBatches(items, cost, run) {
+  let most = Math.floor(MAX_OPERATIONS / cost.operations);
+  for (let at = 0; at < items.length;) {
+    let bytes = 0;
+    const batch = items
+      .slice(at, at + most)
+      .filter((item, n) => (bytes += cost.bytes(item)) <= MAX_BYTES || !n);
+    try {
+      await run(batch);
+      at += batch.length;
+    } catch (error) {
+      if (batch.length === 1 || !hadNoEffect(error) || !isRefusal(error, TOO_LARGE)) throw error;
+      most = Math.ceil(batch.length / 2);
+    }
+  }
+}

@@ -1,0 +1,48 @@
+// The errors of members and proxies, and alarms, as sentences that say what to do.
+import { hexId } from "../text/units.js";
+
+/** @type {[RegExp, string][]} */
+const SENTENCES = [
+  [/^HTTP 40[17]/, "The proxy in front of the member wants a login. Reload the page."],
+  [/^HTTP 413/, "The request is too large for the proxy in front of the member (HTTP 413)."],
+  [/^HTTP 50[23]/, "The proxy cannot reach the member ($&)."],
+  [/^HTTP 504/, "The member did not answer the proxy in time (HTTP 504)."],
+  [/^HTTP \d+/, "The proxy in front of the member refused the request ($&)."],
+  [/is not the member's/, "Something other than the member answered, such as a proxy's login page. Reload."],
+  [
+    /^CommonName of client/,
+    "This connection's certificate has a common name, which a reverse proxy or a separate HTTP port cannot use " +
+      "while authentication is on. Use a certificate without one, or open the member's gRPC port directly.",
+  ],
+  [/^no leader/, "The member has no leader. Writes and logins need a quorum."],
+  [
+    /^request timed out/,
+    "The cluster did not answer in time, and may have no quorum. A write may still apply.",
+  ],
+  [/database space exceeded/, "The database is full. Compact, defragment, then disarm the NOSPACE alarm."],
+  [/required revision has been compacted/, "That revision has been compacted."],
+  [/required revision is a future/, "That revision does not exist yet."],
+  [/requested lease not found/, "The lease has ended."],
+  [/request is too large/, "The request is too large for the member's --max-request-bytes."],
+];
+
+/** @param {string} reason */
+export function explain(reason) {
+  const [pattern, sentence] = SENTENCES.find(([pattern]) => pattern.test(reason)) ?? [];
+  return sentence?.replace("$&", () => pattern?.exec(reason)?.[0] ?? "") ?? reason;
+}
+
+/** @type {Record<string, string>} */
+const ALARMS = {
+  NOSPACE:
+    "is out of space (NOSPACE), so the cluster refuses puts. Compact, defragment, then disarm the alarm.",
+  CORRUPT:
+    "has data that differs from the others' (CORRUPT), so the cluster refuses writes. Replace that member.",
+};
+
+/** @param {string} error An entry of a status's `errors`. */
+export function explainAlarm(error) {
+  const [, id = "0", alarm] = error.match(/(?:memberID:\s*(\d+)\s+)?alarm:\s*(\w+)/) ?? [];
+  if (!alarm) return explain(error.replace("etcdserver: ", ""));
+  return `Member ${hexId(id)} ${ALARMS[alarm] ?? `has raised the alarm ${alarm}.`}`;
+}

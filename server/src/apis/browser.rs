@@ -1,0 +1,48 @@
+//! What the console needs beyond the JSON gateway: calls as the user of a client certificate, and refusals that leave
+//! the login of a reverse proxy intact.
+//!
+//! The gateway refuses certificates that name a user, and gRPC accepts them. A browser can send a gRPC request but cannot
+//! read its trailers. So the console sends the gateway's JSON to the gRPC method's own path, with a gRPC content type.
+//!
+//! Invariant: such a call admits nobody new. It has the path, the checks and the credentials of the same call in protobuf.
+
+use http::{HeaderName, HeaderValue, Request, Response, StatusCode, Version, header};
+use oxetcd_tls::Identity;
+use std::sync::Arc;
+
+/// The content type of a gRPC call whose bodies are those of the gateway.
+const JSON_CALL: &str = "application/grpc+oxetcd-console";
+/// Marks the console's requests.
+const CONSOLE: HeaderName = HeaderName::from_static("oxetcd-console");
+/// The common name of the connection's certificate, percent-encoded.
+const CERTIFICATE_USER: HeaderName = HeaderName::from_static("oxetcd-certificate-user");
+
+fn certificate_user<B>(request: &Request<B>) -> Option<&str> {
+    request.extensions().get::<Arc<Identity>>()?.common_name.as_deref()
+}
+
+/// Whether a gRPC request is the console's, from a browser whose certificate names a user.
+pub(super) fn is_json_call<B>(request: &Request<B>) -> bool {
+    let has = |name: &str, wanted: &str| request.headers().get(name).is_some_and(|value| value == wanted);
+    has("content-type", JSON_CALL)
+        && has("sec-fetch-site", "same-origin")
+        && request.version() == Version::HTTP_2
+        && certificate_user(request).is_some()
+}
+
+/// Adapts the responses to the console's requests, and leaves all others as they are.
+pub(super) fn adapter<B, R>(request: &Request<B>) -> impl FnOnce(Response<R>) -> Response<R> + use<B, R> {
+    let is_console = request.headers().contains_key(CONSOLE);
+    let user = certificate_user(request).filter(|_| is_console).and_then(|name| {
+        HeaderValue::try_from(name.bytes().map(|byte| format!("%{byte:02X}")).collect::<String>()).ok()
+    });
+    move |mut response| {
+        // After a 401 a browser forgets the password of a proxy's basic authentication.
+        if is_console && response.status() == StatusCode::UNAUTHORIZED {
+            *response.status_mut() = StatusCode::FORBIDDEN;
+            response.headers_mut().remove(header::WWW_AUTHENTICATE);
+        }
+        response.headers_mut().extend(user.map(|user| (CERTIFICATE_USER, user)));
+        response
+    }
+}

@@ -1,0 +1,135 @@
+//! The console never spoils data: leases, binary values, line ends, and slips of the finger.
+
+use crate::{Outcome, browser::Browser, member::Member};
+use fantoccini::key::Key;
+
+#[tokio::test]
+async fn a_leased_key_never_becomes_permanent_by_itself() -> Outcome {
+    let Some(page) = Browser::start().await? else { return Ok(()) };
+    let mut member = Member::start(&[]).await?;
+    member.put_leased("lock", "held", 7).await?;
+    page.open(&member.url, "keys?key=lock").await?;
+    page.dialog("Delete", &[]).await?;
+    page.dialog("Restore", &[]).await?;
+    assert_eq!(member.lease_of("lock").await?, Some(7));
+
+    page.click("Edit").await?;
+    page.fill("Value", "mine").await?;
+    member.client.lease_revoke(7).await?;
+    page.click("Save").await?;
+    page.click("Create it again").await?;
+    page.sees("dialog .problem", "lease has ended").await?;
+    assert_eq!(member.get("lock").await?, None);
+    page.click("Cancel").await?;
+
+    page.click("Restore").await?;
+    page.submit(&[]).await?;
+    page.sees("dialog .problem", "lease has ended").await?;
+    assert_eq!(member.get("lock").await?, None);
+    page.submit(&[("Lifetime in seconds", "0")]).await?;
+    page.sees("dl", "Lease none").await
+}
+
+#[tokio::test]
+async fn a_refused_save_leaves_no_lease() -> Outcome {
+    let Some(page) = Browser::start().await? else { return Ok(()) };
+    let mut member = Member::start(&["--max-request-bytes=1000"]).await?;
+    page.open(&member.url, "keys").await?;
+    page.click("New key").await?;
+    page.upload("Value from a file", &[b'x'; 2000]).await?;
+    page.submit(&[("Key", "a"), ("Lifetime in seconds", "9000")]).await?;
+    page.sees("dialog .problem", "too large").await?;
+    assert_eq!(member.client.leases().await?.leases().len(), 0);
+    Ok(())
+}
+
+#[tokio::test]
+async fn values_keep_the_bytes_that_were_not_edited() -> Outcome {
+    let Some(page) = Browser::start().await? else { return Ok(()) };
+    let member = Member::start(&[]).await?;
+    let cases: [(&[u8], &str, &[u8]); 3] = [
+        (b"a\r\nb\r\n", "C:\\x86\\bin\n", b"a\r\nb\r\nC:\\x86\\bin\r\n"),
+        (b"a\nb\r\nc\rd\r\n", "e\n", b"a\nb\r\nc\rd\r\ne\r\n"),
+        (b"\xef\xbb\xbfa\n", "\\x41", b"\xef\xbb\xbfa\n\\x41"),
+    ];
+    let append =
+        async |text: &str| page.press(&format!("{}{}{}{text}", Key::Control, Key::End, Key::Null)).await;
+    for (at, (stored, typed, wanted)) in cases.into_iter().enumerate() {
+        member.put(format!("k{at}"), stored).await?;
+        page.open(&member.url, &format!("keys?key=k{at}")).await?;
+        page.sees("h1", &format!("k{at}")).await?;
+        page.click("Edit").await?;
+        append(typed).await?;
+        page.submit(&[]).await?;
+        page.sees_no("dialog", "Edit key").await?;
+        assert_eq!(member.get(format!("k{at}")).await?.as_deref(), Some(wanted));
+    }
+    member.put("proto", "\n\x05hello").await?;
+    page.open(&member.url, "keys?key=proto").await?;
+    page.sees("h1", "proto").await?;
+    page.click("Edit").await?;
+    page.sees("dialog", "This value is binary").await?;
+    assert_eq!(page.eval("document.querySelectorAll('textarea').length").await?, 0);
+    page.click("Edit the bytes anyway").await?;
+    append("\\x00").await?;
+    page.submit(&[]).await?;
+    page.sees("dl", "Version 2").await?;
+    assert_eq!(member.get("proto").await?, Some("\n\x05hello\0".into()));
+    Ok(())
+}
+
+#[tokio::test]
+async fn keys_of_the_keyboard_neither_confirm_nor_discard() -> Outcome {
+    let Some(page) = Browser::start().await? else { return Ok(()) };
+    let member = Member::start(&[]).await?;
+    let save = format!("{}{}{}", Key::Control, Key::Enter, Key::Null);
+    member.put("a", "{}").await?;
+    page.open(&member.url, "keys?key=a").await?;
+    page.click("Edit").await?;
+    page.fill("Value", "{mine").await?;
+    for _ in 0..3 {
+        page.press(&Key::Escape).await?;
+        page.sees("dialog[open]", "Discard your changes?").await?;
+    }
+    page.click("Keep editing").await?;
+    member.put("a", "theirs").await?;
+    page.fill("Value", &format!("{{mine{save}")).await?;
+    for question in ["Save anyway", "Replace it"] {
+        page.sees("dialog .primary", question).await?;
+        page.eval("document.querySelector('textarea').focus()").await?;
+        page.press(&save.repeat(3)).await?;
+        page.eval("document.querySelector('dialog [type=number]').focus()").await?;
+        page.press(&Key::Enter).await?;
+        assert_eq!(page.text("dialog .primary").await?, question);
+        assert_eq!(member.get("a").await?, Some("theirs".into()));
+        page.click(question).await?;
+    }
+    page.sees(".value", "{mine").await?;
+    page.click("Edit").await?;
+    page.fill("Value", &format!("dropped{}", Key::Escape)).await?;
+    page.click("Discard").await?;
+    page.sees_no("dialog", "Edit key").await?;
+    assert_eq!(member.get("a").await?, Some("{mine".into()));
+    Ok(())
+}
+
+#[tokio::test]
+async fn the_history_deletes_no_version_that_it_does_not_show() -> Outcome {
+    let Some(page) = Browser::start().await? else { return Ok(()) };
+    let member = Member::start(&[]).await?;
+    member.put("a", "seen").await?;
+    page.open(&member.url, "keys?key=a").await?;
+    page.click("History").await?;
+    page.sees("ins", "seen").await?;
+    member.put("a", "newer").await?;
+    page.sees(".detail", "Updated at revision 3").await?;
+    page.click("Delete").await?;
+    page.submit(&[]).await?;
+    page.sees("dialog", "Nothing was written").await?;
+    page.click("Cancel").await?;
+    page.click("Show it").await?;
+    page.sees("ins", "newer").await?;
+    page.dialog("Delete", &[]).await?;
+    assert_eq!(member.get("a").await?, None);
+    Ok(())
+}

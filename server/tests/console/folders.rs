@@ -1,0 +1,177 @@
+//! Folders: sizes, export and import, copy, rename, delete, and undoing a deletion.
+
+use crate::{Outcome, browser::Browser, member::Member};
+
+/// Opens the preview of a file.
+async fn preview_import(page: &Browser, file: &[u8]) -> Outcome {
+    page.click("Import").await?;
+    page.upload("File", file).await?;
+    page.sees("dialog", "The file has").await?;
+    page.click("Preview").await?;
+    page.sees("dialog", "Unchanged").await
+}
+
+#[tokio::test]
+async fn an_export_is_imported_byte_for_byte() -> Outcome {
+    let Some(page) = Browser::start().await? else { return Ok(()) };
+    let mut member = Member::start(&[]).await?;
+    member.put("a/text", "\u{feff}é\"\\\r\n\t").await?;
+    member.put(b"a/\xff", b"\0\x01").await?;
+    member.put("a/sub/empty", "").await?;
+    member.put_leased("a/lock", "held", 0x7fff_ffff_ffff_fff1).await?;
+    member.put("a0", "outside").await?;
+    page.open(&member.url, "keys").await?;
+    page.click("Open folder a/").await?;
+    page.sees(".sizes", "Keys 4 Keys and values 42 B").await?;
+    page.sees(".sizes", "Keys in no subfolder 3 31 B sub/ 1 11 B Largest keys Key Size text 16 B").await?;
+    page.dialog("Export", &[]).await?;
+    let file = String::from_utf8(page.downloaded("a-6.jsonl").await?)?;
+    let (start, rest) = file.split_once(r#""ttl":"#).ok_or("no ttl")?;
+    let (ttl, end) = rest.split_once("}\n").ok_or("no line end")?;
+    assert!((1..=9000).contains(&ttl.parse::<i64>()?));
+    let first = r#"{"format":"oxetcd-export","version":1,"revision":6,"prefix":"a/"}"#;
+    assert_eq!(
+        start,
+        format!("{first}\n{}", r#"{"key":"a/lock","value":"held","lease":"7ffffffffffffff1","#)
+    );
+    let others = [
+        r#"{"key":"a/sub/empty","value":""}"#,
+        "{\"key\":\"a/text\",\"value\":\"\u{feff}é\\\"\\\\\\r\\n\\t\"}",
+        r#"{"key_base64":"YS//","value_base64":"AAE="}"#,
+        "{\"end\":true,\"count\":4}\n",
+    ];
+    assert_eq!(end, others.join("\n"));
+
+    let original = member.folder("a/").await?;
+    member.put("b/text", "theirs").await?;
+    page.open(&member.url, "keys?folder=b/").await?;
+    page.sees("h1", "b/").await?;
+    let windows = format!("\u{feff}{}", file.replace('\n', "\r\n"));
+    let windows: Vec<u8> = windows.encode_utf16().flat_map(u16::to_le_bytes).collect();
+    preview_import(&page, &windows).await?;
+    page.sees("dialog", "New 3 Different 1 Unchanged 0").await?;
+    page.submit(&[]).await?;
+    page.sees(".detail", "Imported 3 keys. Left out 1 key.").await?;
+    assert_eq!(member.get("b/text").await?, Some("theirs".into()));
+    assert_eq!(member.lease_of("b/lock").await?, Some(0x7fff_ffff_ffff_fff1));
+
+    member.client.lease_revoke(0x7fff_ffff_ffff_fff1).await?;
+    preview_import(&page, file.as_bytes()).await?;
+    page.sees("dialog", "1 key whose lease does not exist").await?;
+    page.click("Replace them").await?;
+    page.submit(&[]).await?;
+    page.sees(".detail", "Imported 2 keys.").await?;
+    assert_eq!(member.folder("b/").await?, original);
+    assert_eq!(member.lease_of("b/lock").await?, Some(0x7fff_ffff_ffff_fff1));
+    Ok(())
+}
+
+#[tokio::test]
+async fn other_formats_are_read_and_bad_files_change_nothing() -> Outcome {
+    let Some(page) = Browser::start().await? else { return Ok(()) };
+    let member = Member::start(&["--max-request-bytes=1000"]).await?;
+    member.put_leased("held", "", 9_007_199_254_740_993).await?;
+    page.open(&member.url, "keys?folder=").await?;
+    page.click("Import").await?;
+    let good = r#"{"key":"a","value":"1"}"#;
+    for (second, error) in [
+        (&br#"{"key":"b","value":"#[..], "Line 2: "),
+        (br#"{"key":"b","vaule":""}"#, r#"Line 2: the field "vaule" is unknown"#),
+        (br#"{"key":"b","value":"\ud800"}"#, r#"Line 2: "value" is not a string of valid text"#),
+        (b"{\"key\":\"b\",\"value\":\"\xe9\"}", "Line 2: the text is not valid UTF-8"),
+        (good.as_bytes(), "Line 2: the key a is in the file twice"),
+    ] {
+        page.upload("File", &[good.as_bytes(), second].join(&b'\n')).await?;
+        page.submit(&[]).await?;
+        page.sees("dialog .problem", error).await?;
+    }
+    page.upload("File", format!("{{\"format\":\"oxetcd-export\",\"version\":1}}\n{good}\n").as_bytes())
+        .await?;
+    page.submit(&[]).await?;
+    page.sees("dialog .problem", "Line 2: the file is cut off").await?;
+    page.click("Cancel").await?;
+    preview_import(&page, format!("{good}\n{{\"key\":\"z\",\"value\":\"{:2000}\"}}", "").as_bytes()).await?;
+    page.submit(&[]).await?;
+    page.sees("dialog .problem", "Stopped before z, with 0 of 2 keys done").await?;
+    page.click("Cancel").await?;
+    assert_eq!(member.folder("").await?.len(), 1);
+
+    let etcdctl =
+        r#"{"header":{"revision":2},"kvs":[{"key":"ZQ==","value":"MQ==","lease":9007199254740993}]}"#;
+    let consul = "\u{feff}[\n\t{\"key\": \"c\", \"flags\": 0, \"value\": \"Mg==\"}\n]\n";
+    for file in [etcdctl, consul] {
+        preview_import(&page, file.as_bytes()).await?;
+        page.submit(&[]).await?;
+        page.sees_no("dialog", "Import").await?;
+    }
+    assert_eq!((member.get("e").await?, member.get("c").await?), (Some("1".into()), Some("2".into())));
+    assert_eq!(member.lease_of("e").await?, Some(9_007_199_254_740_993));
+    Ok(())
+}
+
+#[tokio::test]
+async fn folders_move_in_batches_and_lose_no_concurrent_write() -> Outcome {
+    let Some(page) = Browser::start().await? else { return Ok(()) };
+    let member = Member::start(&["--max-txn-ops=10"]).await?;
+    member.put_leased("a/00", "old", 7).await?;
+    for n in 1..40 {
+        member.put(format!("a/{n:02}"), "old").await?;
+    }
+    page.open(&member.url, "keys?folder=a/").await?;
+    page.click("Rename").await?;
+    page.submit(&[("New prefix", "b/")]).await?;
+    page.sees("dialog", "New 40").await?;
+    member.put("a/22", "new").await?;
+    let all = member.folder("a/").await?;
+    page.submit(&[]).await?;
+    page.sees("dialog .problem", "since the preview. Stopped before b/20, with 20 of 40 keys done.").await?;
+    assert_eq!([member.folder("b/").await?, member.folder("a/").await?].concat(), all);
+    page.click("Preview again").await?;
+    page.sees("dialog", "New 20").await?;
+    member.put("a/late", "").await?;
+    page.submit(&[]).await?;
+    page.sees(".detail", "Renamed 20 keys. a/ still has 1 key.").await?;
+    assert_eq!(member.folder("b/").await?, all);
+
+    page.click("Copy").await?;
+    page.submit(&[("New prefix", "c/")]).await?;
+    page.sees("dialog", "New 40").await?;
+    member.put("c/00", "theirs").await?;
+    page.submit(&[]).await?;
+    page.click("Preview again").await?;
+    page.sees("dialog", "New 39 Different 1").await?;
+    page.click("Replace them").await?;
+    page.submit(&[]).await?;
+    page.sees(".detail", "Copied 40 keys.").await?;
+    assert_eq!((member.folder("c/").await?, member.lease_of("c/00").await?), (all, Some(7)));
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_deleted_folder_is_found_and_restored() -> Outcome {
+    let Some(page) = Browser::start().await? else { return Ok(()) };
+    let member = Member::start(&[]).await?;
+    member.put("a/gone", "compacted").await?;
+    member.client.kv_client().delete("a/gone", None).await?;
+    member.put_leased("a/lock", "held", 7).await?;
+    member.put("a0", "outside").await?;
+    member.client.kv_client().compact(5, None).await?;
+    page.open(&member.url, "keys?folder=a/").await?;
+    page.click("Delete").await?;
+    page.sees("dialog", "Keys 1").await?;
+    member.put("a/unseen", "new").await?;
+    let all = member.folder("a").await?;
+    page.submit(&[]).await?;
+    page.sees("dialog .problem", "Nothing was deleted").await?;
+    page.click("Preview again").await?;
+    page.sees("dialog", "a/unseen").await?;
+    page.submit(&[]).await?;
+    page.sees(".detail", "Deleted 2 keys at revision 7.").await?;
+    assert_eq!(member.folder("a").await?.len(), 1);
+    page.click("Recently deleted").await?;
+    page.sees(".detail", "Older history was compacted").await?;
+    page.sees(".deletions", "7 a/lock a/unseen").await?;
+    page.dialog("Restore 2 keys", &[]).await?;
+    assert_eq!((member.folder("a").await?, member.lease_of("a/lock").await?), (all, Some(7)));
+    Ok(())
+}
