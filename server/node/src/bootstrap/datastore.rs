@@ -2,7 +2,6 @@
 
 use crate::{
     DatastoreError, FatalError,
-    coordination::join::has_log,
     log::datastore::{Inbox, Mailbox, Membership, reader_id},
 };
 use oxetcd_config::Config;
@@ -35,13 +34,6 @@ struct Connected {
     /// Two sets of connections to the log, because each belongs to the runtime that first uses it.
     logs: [Arc<dyn LogStore>; 2],
     records: Arc<dyn RecordStore>,
-}
-
-/// Refuses a data directory whose raft data would be ignored.
-pub(crate) fn check_data_dir(config: &Config) -> Result<(), FatalError> {
-    let member_dir = config.member.data_dir.join("member");
-    let has_files = member_dir.join("snap").read_dir().is_ok_and(|mut files| files.next().is_some());
-    if has_files || has_log(config) { Err(DatastoreError::RaftData(member_dir).into()) } else { Ok(()) }
 }
 
 /// The advertised peer URLs, sorted, which identify the member.

@@ -1,6 +1,6 @@
 //! Startup checks that write nothing and open no socket, for `etcd check-config`.
 
-use crate::{FatalError, authn::Logins, coordination::join::has_log, tls::Secure};
+use crate::{DatastoreError, FatalError, authn::Logins, coordination::join::has_log, tls::Secure};
 use oxetcd_config::{ClusterState, Config};
 
 /// Loads the certificates and keys, except those that auto TLS would generate.
@@ -33,9 +33,12 @@ pub fn check_auth_tokens(config: &Config) -> Result<(), FatalError> {
 /// Checks `--initial-cluster`, unless an existing log, a database or discovery makes it irrelevant.
 ///
 /// # Errors
-/// When it is inconsistent with this member's name or peer URLs.
+/// When it is inconsistent with this member's name or peer URLs, or a database is given beside raft data.
 pub fn check_initial_cluster(config: &Config) -> Result<(), FatalError> {
-    if has_log(config) || config.datastore().endpoint.is_some() || config.cluster.discovery.is_set() {
+    if config.datastore().endpoint.is_some() {
+        return check_no_raft_data(config);
+    }
+    if has_log(config) || config.cluster.discovery.is_set() {
         return Ok(());
     }
     match config.cluster.state {
@@ -43,4 +46,11 @@ pub fn check_initial_cluster(config: &Config) -> Result<(), FatalError> {
         ClusterState::Existing => config.cluster.members_for_join(&config.member.name)?,
     };
     Ok(())
+}
+
+/// Refuses a data directory whose raft data would be ignored on an external database.
+pub(super) fn check_no_raft_data(config: &Config) -> Result<(), FatalError> {
+    let member_dir = config.member.data_dir.join("member");
+    let has_files = member_dir.join("snap").read_dir().is_ok_and(|mut files| files.next().is_some());
+    if has_files || has_log(config) { Err(DatastoreError::RaftData(member_dir).into()) } else { Ok(()) }
 }

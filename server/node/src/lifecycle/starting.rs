@@ -1,6 +1,6 @@
 //! The phases before a member's threads run.
 
-use super::RunningNode;
+use super::{RunningNode, checks::check_no_raft_data};
 use crate::{
     FatalError, SettingError,
     bootstrap::{
@@ -38,7 +38,7 @@ impl PreparedNode {
         oxetcd_datadir::ensure_complete(&config.member.data_dir)?;
         let has_datastore = config.datastore().endpoint.is_some();
         if has_datastore {
-            datastore::check_data_dir(&config)?;
+            check_no_raft_data(&config)?;
         }
         let config = if has_datastore { config } else { discover::first_members(config).await? };
         let tls = Secure::load(&config)?;
