@@ -175,9 +175,12 @@ impl Fields {
         }
     }
 
-    /// The JSON gateway writes integers as strings.
+    /// The JSON gateway writes integers as strings, and data frames as floats, of which only small ones are exact.
     fn integer(&mut self, field: &'static str) -> Result<Option<i64>, Problem> {
-        let parse = |value: Value| value.as_i64().or_else(|| value.as_str()?.parse().ok());
+        let whole = |float: f64| (float.fract() == 0.0 && float.abs() < 1e15).then_some(float as i64);
+        let parse = |value: Value| {
+            value.as_i64().or_else(|| whole(value.as_f64()?)).or_else(|| value.as_str()?.parse().ok())
+        };
         self.take(field)
             .map(|value| parse(value).ok_or(Problem::Type { field, expected: "an integer" }))
             .transpose()

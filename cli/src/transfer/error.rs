@@ -55,6 +55,10 @@ pub(crate) enum Problem {
     Duplicate { key: Bytes, first_line: u64 },
     #[error("the key {} lacks the prefix {} that --dest-prefix replaces; name one with --prefix", quote(.key), quote(.prefix))]
     OutsidePrefix { key: Bytes, prefix: Bytes },
+    #[error(
+        "the file does not say which prefix --dest-prefix replaces; name it with --prefix, which may be \"\""
+    )]
+    UnknownPrefix,
 }
 
 impl Problem {

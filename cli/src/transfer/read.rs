@@ -54,8 +54,8 @@ impl Contents {
     }
 }
 
-/// Receives each key, with the prefix of the export that it belongs to (empty in other files).
-type Sink<'a> = dyn FnMut(Record, &Bytes) -> Result<(), InputError> + 'a;
+/// Receives each key, with the prefix of the export that it belongs to (`None` in other files).
+type Sink<'a> = dyn FnMut(Record, Option<&Bytes>) -> Result<(), InputError> + 'a;
 
 /// Reads `input` to its end, or to the first error.
 pub(crate) fn read(input: impl Read, sink: &mut Sink<'_>) -> Result<Contents, InputError> {
@@ -66,7 +66,7 @@ pub(crate) fn read(input: impl Read, sink: &mut Sink<'_>) -> Result<Contents, In
         sink,
         line: &line,
         open_line: None,
-        prefix: Bytes::new(),
+        prefix: None,
         contents: Contents::default(),
         error: None,
     };
@@ -90,7 +90,7 @@ struct Reader<'a, 'b> {
     line: &'a Cell<u64>,
     /// Where the unfinished object began. A missing brace is noticed only on the next line.
     open_line: Option<u64>,
-    prefix: Bytes,
+    prefix: Option<Bytes>,
     contents: Contents,
     /// Our own error, which serde's cannot carry.
     error: Option<InputError>,
@@ -102,7 +102,7 @@ impl Reader<'_, '_> {
         let record = match entry {
             Entry::Header { prefix } => {
                 contents.headers += 1;
-                self.prefix = prefix;
+                self.prefix = Some(prefix);
                 return Ok(());
             }
             Entry::End { count } => {
@@ -129,7 +129,7 @@ impl Reader<'_, '_> {
             return Err(Problem::EmptyKey.at(line));
         }
         contents.keys += 1;
-        (self.sink)(Record { line, ..record }, &self.prefix)
+        (self.sink)(Record { line, ..record }, self.prefix.as_ref())
     }
 
     /// Keeps `error`, and returns one that stops the parser.

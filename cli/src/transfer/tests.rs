@@ -53,7 +53,12 @@ fn encodings_and_line_ends_do_not_matter() {
 #[test]
 fn files_may_be_edited_sorted_and_concatenated() {
     let one = END.replace('2', "1");
-    for lines in [&[B, A][..], &[END, HEADER, B, A], &[HEADER, A, &one, HEADER, B, &one], &[A, B, END]] {
+    for lines in [
+        &[B, A][..],
+        &[END, HEADER, B, A],
+        &[HEADER, A, &one, HEADER, B, &one],
+        &[A, B, r#"{"end":true,"count":2.0}"#],
+    ] {
         assert_eq!(holds_both(lines.join("\n")), [""; 0]);
     }
     holds_both(format!("[{HEADER},{A},{B},{END}]").replace(',', ",\n  "));

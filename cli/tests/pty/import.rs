@@ -110,7 +110,8 @@ fn prefixes_select_and_rename() {
     store.file(export + &line("/elsewhere", ""));
     store.fails("import f --dest-prefix /d/", 3, "line 5: the key \"/elsewhere\" lacks the prefix");
     store.file(store.ok("get --prefix /a/ -w json"));
-    store.ok("import f --dest-prefix /e");
+    store.fails("import f --dest-prefix /e", 3, "name it with --prefix");
+    store.ok("import f --prefix= --dest-prefix /e");
     assert_eq!(store.keys("/e/a/"), store.keys("/a/"));
 }
 
@@ -126,21 +127,21 @@ fn a_leased_key_stays_leased_unless_the_user_says_otherwise() {
     assert_eq!((store.lease_of("/l/a"), store.lease_of("/l/b")), (255, 255));
     assert!(store.ok("lease timetolive ff").contains("TTL(3600s)"));
     let (revision, without_ttl) = (store.revision(), store.ok("get --prefix /l/ -w json"));
-    assert!(store.ok("import f --dest-prefix /s --leases skip").contains("2 keys skipped: leased"));
-    assert!(store.ok("import f --dest-prefix /d --leases drop").contains("2 keys made permanent"));
+    assert!(store.ok("import f --prefix= --dest-prefix /s --leases skip").contains("2 keys skipped: leased"));
+    assert!(store.ok("import f --prefix= --dest-prefix /d --leases drop").contains("2 keys made permanent"));
     assert_eq!((store.keys("/s").len(), store.lease_of("/d/l/a")), (0, 0));
 
     // The same value without a lease is a change, in either direction.
-    store.fails("import f --dest-prefix /d", 1, "different value or lease");
+    store.fails("import f --prefix= --dest-prefix /d", 1, "different value or lease");
     store.file(line("/l/a", ""));
     store.fails("import f", 1, "different value or lease");
     assert!(store.ok("import f --overwrite").contains("1 key made permanent"));
 
     store.file(without_ttl.replace("\"version\"", "\"value\":\"dg==\",\"version\""));
-    store.ok("import f --dest-prefix /j");
+    store.ok("import f --prefix= --dest-prefix /j");
     assert_eq!(store.lease_of("/j/l/a"), 255);
     store.ok("lease revoke ff");
-    store.fails("import f --dest-prefix /j", 3, "--lease-ttl");
+    store.fails("import f --prefix= --dest-prefix /j", 3, "--lease-ttl");
     store.file(store.ok(&format!("export /l/ --rev {revision}")));
     assert!(store.ok("import f --dest-prefix /e/").contains("2 keys skipped: the lease has ended"));
     store.ok("import f --dest-prefix /e/ --lease-ttl 7200");

@@ -1,15 +1,13 @@
-//! The few fields that the API server does not store for a new object, but adds whenever it reads it.
+//! The few changes that the API server makes whenever it reads an object, even one that it has just stored.
 
-use crate::tree::Tree;
+use crate::{crd, tree::Tree};
 
 pub(crate) fn apply(object: &mut Tree) {
     match object.text_of("apiVersion").zip(object.text_of("kind")) {
         Some(("apps/v1", "StatefulSet")) => {
-            if let Some(Tree::List(claims)) = object.find(&["spec", "volumeClaimTemplates"]) {
-                for claim in claims {
-                    default(claim, &[], "apiVersion", Tree::text(b"v1"));
-                    default(claim, &[], "kind", Tree::text(b"PersistentVolumeClaim"));
-                }
+            for claim in object.items(&["spec", "volumeClaimTemplates"]) {
+                default(claim, &[], "apiVersion", Tree::text(b"v1"));
+                default(claim, &[], "kind", Tree::text(b"PersistentVolumeClaim"));
             }
         }
         Some(("batch/v1", "Job")) => {
@@ -20,6 +18,7 @@ pub(crate) fn apply(object: &mut Tree) {
         Some(("v1", "PersistentVolumeClaim")) => {
             default(object, &["status"], "phase", Tree::text(b"Pending"))
         }
+        Some(("apiextensions.k8s.io/v1beta1", "CustomResourceDefinition")) => crd::convert(object),
         _ => {}
     }
 }

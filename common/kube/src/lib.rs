@@ -5,6 +5,7 @@
 //! and the output has no control characters but tabs and line feeds.
 
 mod cbor;
+mod crd;
 mod defaults;
 mod error;
 mod json;

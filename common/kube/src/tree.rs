@@ -5,6 +5,8 @@ use base64::{Engine as _, engine::general_purpose::STANDARD};
 
 /// The deepest nesting, as in serde_json.
 const MAX_DEPTH: usize = 128;
+/// About the memory of a node, without its text.
+const NODE_BYTES: usize = 64;
 
 /// A value of JSON's data model.
 #[derive(Clone, Debug, PartialEq)]
@@ -73,6 +75,17 @@ impl Tree {
         }
     }
 
+    /// About the memory that it takes.
+    pub(crate) fn bytes(&self) -> usize {
+        NODE_BYTES
+            + match self {
+                Tree::Null | Tree::Bool(_) => 0,
+                Tree::Number(text) | Tree::Text(text) => text.len(),
+                Tree::List(items) => items.iter().map(Tree::bytes).sum(),
+                Tree::Map(entries) => entries.iter().map(|(name, value)| name.len() + value.bytes()).sum(),
+            }
+    }
+
     /// The entry `name` of a map, if it is text.
     pub(crate) fn text_of(&self, name: &str) -> Option<&str> {
         let Tree::Map(entries) = self else { return None };
@@ -88,6 +101,17 @@ impl Tree {
             Tree::Map(entries) => entries.iter_mut().find(|(key, _)| key == name).map(|(_, value)| value),
             _ => None,
         })
+    }
+
+    /// The items of the list at `path`, if there is one.
+    pub(crate) fn items(&mut self, path: &[&str]) -> &mut [Tree] {
+        if let Some(Tree::List(items)) = self.find(path) { items } else { &mut [] }
+    }
+
+    /// Removes an entry of a map.
+    pub(crate) fn take(&mut self, name: &str) -> Option<Tree> {
+        let Tree::Map(entries) = self else { return None };
+        Some(entries.remove(entries.iter().position(|(key, _)| key == name)?).1)
     }
 
     /// Adds or replaces an entry, if this is a map.
@@ -110,7 +134,7 @@ impl Budget {
 
     /// Accounts for one node.
     pub(crate) fn charge(&mut self, depth: usize) -> Result<(), Error> {
-        let left = self.0.checked_sub(64 + 2 * depth).filter(|_| depth <= MAX_DEPTH);
+        let left = self.0.checked_sub(NODE_BYTES + 2 * depth).filter(|_| depth <= MAX_DEPTH);
         self.0 = left.ok_or(Error::TooComplex)?;
         Ok(())
     }

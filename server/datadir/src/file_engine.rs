@@ -28,11 +28,10 @@ impl Engine for FileEngine {
     }
 
     fn get(&self, table: Table, key: &[u8]) -> Result<Option<bytes::Bytes>> {
-        let bucket = table.name().as_bytes();
-        if !self.0.has_bucket(bucket).map_err(failed)? {
-            return Ok(None);
+        match self.0.get(table.name().as_bytes(), key) {
+            Err(oxetcd_storage_bolt::Error::NoBucket(_)) => Ok(None),
+            found => Ok(found.map_err(failed)?.map(Into::into)),
         }
-        Ok(self.0.get(bucket, key).map_err(failed)?.map(Into::into))
     }
 
     fn scan(&self, table: Table, from: &[u8], to: Option<&[u8]>, visit: &mut Visit<'_>) -> Result<()> {

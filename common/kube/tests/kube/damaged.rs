@@ -37,6 +37,14 @@ fn small_input_cannot_become_large_output() {
 }
 
 #[test]
+fn a_schema_is_not_copied_to_countless_versions() {
+    let spec =
+        serde_json::json!({"validation": "a".repeat(1000), "versions": vec![serde_json::json!({}); 1000]});
+    let crd = serde_json::json!({"apiVersion": "apiextensions.k8s.io/v1beta1", "kind": "CustomResourceDefinition", "spec": spec});
+    assert_eq!(fields(&object(crd.to_string().as_bytes())), crd);
+}
+
+#[test]
 fn an_embedded_document_that_is_not_json_is_kept_in_base64() {
     let revision = object(&envelope("apps/v1", "ControllerRevision", &field(2, field(1, "{"))));
     assert_eq!(fields(&revision)["data"], "ew==");

@@ -136,3 +136,22 @@ spec:
   scope: Namespaced
   names: {kind: Thing, plural: things}
   versions: [{name: v1, served: true, storage: true, schema: {openAPIV3Schema: {type: object, x-kubernetes-preserve-unknown-fields: true}}}]
+---
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata: {name: gadgets.example.com}
+spec:
+  group: example.com
+  scope: Cluster
+  names: {kind: Gadget, plural: gadgets}
+  conversion: {strategy: Webhook, webhook: {conversionReviewVersions: [v1], clientConfig: {service: {namespace: a, name: a}}}}
+  versions:
+  - &version
+    name: v1
+    served: false
+    storage: true
+    schema: {openAPIV3Schema: {type: object, properties: {size: {type: string, default: small}}}}
+    subresources: {status: {}}
+    selectableFields: [{jsonPath: .size}]
+    additionalPrinterColumns: [{name: Size, type: string, jsonPath: .size}]
+  - {<<: *version, name: v2, storage: false, additionalPrinterColumns: [{name: Own, type: string, jsonPath: .size}]}

@@ -68,7 +68,7 @@ def create(dir, kubectl):
 
 
 def record(etcdctl, kubectl):
-    """Yields each stored object that the API serves, requested in the version in which it is stored."""
+    """Yields each stored object that the API serves, requested in its stored version if that is served."""
     resources = {}
     for line in run(*kubectl, "api-resources", "--verbs=list", "--no-headers").splitlines():
         name, *_, version, _, kind = line.split()
@@ -81,13 +81,14 @@ def record(etcdctl, kubectl):
         else:
             version, kind = ("example.com/v1", "Thing") if "things/" in key else map(json.loads(value).get, ["apiVersion", "kind"])
         group, _, version = version.rpartition("/")
-        if (group, kind) not in resources or kind == "CustomResourceDefinition":
-            print("not served as stored:", key, kind, version, file=sys.stderr)
+        if (group, kind) not in resources:
+            print("not served:", key, kind, version, file=sys.stderr)
             continue
+        is_crd = kind == "CustomResourceDefinition"
         if kind not in shown:
-            resource = f"{resources[group, kind]}.{version}.{group}"
+            resource = f"{resources[group, kind]}.{'v1' if is_crd else version}.{group}"
             shown[kind] = json.loads(run(*kubectl, "get", resource, "-A", "-o", "json", "--show-managed-fields"))["items"]
-        elif "--all" not in sys.argv:
+        elif "--all" not in sys.argv and not is_crd:
             continue
         for item in shown[kind]:
             if item["metadata"]["resourceVersion"] == str(kv["mod_revision"]):

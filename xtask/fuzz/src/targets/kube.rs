@@ -4,7 +4,7 @@ use crate::MemoryBound;
 use oxetcd_kube::{Decoded, is_printable};
 
 /// The heap limit. The constant covers the schemas.
-pub const MEMORY: MemoryBound = MemoryBound { factor: 256, constant_kib: 1024 };
+pub const MEMORY: MemoryBound = MemoryBound { factor: 1024, constant_kib: 1024 };
 
 /// Runs the target; true if the input was accepted.
 pub fn run(input: &[u8]) -> bool {

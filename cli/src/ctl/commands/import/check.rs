@@ -28,9 +28,7 @@ pub(super) async fn check(
     diff: Option<&Output>,
 ) -> Result<Summary, ImportError> {
     let client = planner.client;
-    // Some releases tell only administrators.
-    let checks_permissions =
-        !is_dry_run && !client.auth_status(AuthStatusRequest {}).await.is_ok_and(|auth| !auth.enabled);
+    let checks_permissions = !is_dry_run && may_have_auth(client).await?;
     let mut batches = Batches::new(spool)?;
     let bar = progress::phase("Checking", batches.total);
     let (mut summary, mut conflicts, mut largest) = (Summary::new(is_dry_run), Vec::new(), None::<Record>);
@@ -84,4 +82,13 @@ async fn rehearse(client: &Client, puts: Vec<PutRequest>) -> Result<(), Error> {
     let Some(first) = puts.first() else { return Ok(()) };
     let never = TxnRequest::when([Compare::mod_revision_eq(first.key.clone(), -1)]);
     client.txn(puts.into_iter().fold(never, TxnRequest::and_then)).await.map(drop)
+}
+
+async fn may_have_auth(client: &Client) -> Result<bool, Error> {
+    match client.auth_status(AuthStatusRequest {}).await {
+        Ok(auth) => Ok(auth.enabled),
+        Err(Error::DeadlineExceeded) => Err(Error::DeadlineExceeded),
+        // Some releases tell only administrators, and old ones lack the call.
+        Err(_) => Ok(true),
+    }
 }

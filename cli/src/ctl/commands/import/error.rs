@@ -2,7 +2,7 @@
 
 use crate::{
     args::Failure,
-    exit,
+    connectivity, exit,
     go::quote::quote,
     print::{counted, one_line, padded_hex},
     transfer::{InputError, Record},
@@ -48,7 +48,7 @@ impl ImportError {
             ImportError::UnknownTtl(_) => exit::INVALID_INPUT,
             _ => exit::ERROR,
         };
-        Failure::new(code, format!("{self}\n{state}"))
+        Failure::new(code, format!("{}\n{state}", connectivity::with_cause(self.to_string())))
     }
 }
 

@@ -25,8 +25,10 @@ pub(super) struct Prefixes {
 
 impl Prefixes {
     /// The key in the cluster; `None` if it is not selected. `exported` is the prefix in the file's header.
-    fn apply(&self, key: Bytes, exported: &Bytes) -> Result<Option<Bytes>, Problem> {
-        let prefix = self.source.as_ref().unwrap_or(exported);
+    fn apply(&self, key: Bytes, exported: Option<&Bytes>) -> Result<Option<Bytes>, Problem> {
+        let Some(prefix) = self.source.as_ref().or(exported) else {
+            return if self.destination.is_some() { Err(Problem::UnknownPrefix) } else { Ok(Some(key)) };
+        };
         match (key.strip_prefix(&prefix[..]), &self.destination) {
             (None, _) if self.source.is_some() => Ok(None),
             (_, None) => Ok(Some(key)),

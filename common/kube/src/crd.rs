@@ -1,0 +1,49 @@
+//! CustomResourceDefinitions are stored as `v1beta1`, which no API server serves any more. This converts them to `v1`.
+
+use crate::tree::Tree;
+
+/// Fields of `spec` that are the same for all versions, and their names in a version.
+const PER_VERSION: [(&str, &str); 4] = [
+    ("validation", "schema"),
+    ("subresources", "subresources"),
+    ("additionalPrinterColumns", "additionalPrinterColumns"),
+    ("selectableFields", "selectableFields"),
+];
+/// Each version gets a copy of those. Beyond these limits, the definition is left as it is stored.
+const MAX_VERSIONS: usize = 16;
+const MAX_COPIED_BYTES: usize = 16 << 20;
+
+pub(crate) fn convert(crd: &mut Tree) {
+    let versions = crd.items(&["spec", "versions"]).len();
+    let shared_bytes: usize =
+        PER_VERSION.iter().filter_map(|(old, _)| Some(crd.find(&["spec", old])?.bytes())).sum();
+    if !(1..=MAX_VERSIONS).contains(&versions) || (versions - 1) * shared_bytes > MAX_COPIED_BYTES {
+        return;
+    }
+    crd.set("apiVersion", Tree::text(b"apiextensions.k8s.io/v1"));
+    let Some(spec) = crd.find(&["spec"]) else { return };
+    spec.take("version");
+    if spec.find(&["preserveUnknownFields"]).is_some_and(|value| value.is_zero()) {
+        spec.take("preserveUnknownFields");
+    }
+    if let Some(conversion) = spec.find(&["conversion"]) {
+        let moved = [
+            ("webhookClientConfig", "clientConfig"),
+            ("conversionReviewVersions", "conversionReviewVersions"),
+        ];
+        let webhook: Vec<_> =
+            moved.iter().filter_map(|(old, new)| Some(((*new).to_owned(), conversion.take(old)?))).collect();
+        if !webhook.is_empty() {
+            conversion.set("webhook", Tree::map(webhook));
+        }
+    }
+    let shared: Vec<_> = PER_VERSION.iter().filter_map(|(old, new)| Some((*new, spec.take(old)?))).collect();
+    for version in spec.items(&["versions"]) {
+        shared.iter().for_each(|(name, value)| version.set(name, value.clone()));
+        for column in version.items(&["additionalPrinterColumns"]) {
+            if let Some(path) = column.take("JSONPath") {
+                column.set("jsonPath", path);
+            }
+        }
+    }
+}
