@@ -4,7 +4,7 @@
 
 use crate::{
     intervals::{End, Intervals},
-    range::{Filters, is_default_order},
+    query::{Filters, is_default_order},
 };
 use oxetcd_api::etcdserverpb::{
     DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest,

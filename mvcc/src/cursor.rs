@@ -6,7 +6,7 @@ use crate::{
     index::{Index, Walk},
     leaf::KeyRef,
     part::{self, Part},
-    range::{self, Filters, Shape},
+    query::{self, Filters, Shape},
     span::{Span, Target},
     work::Work,
 };
@@ -43,7 +43,7 @@ impl Cursor {
             descending,
             filters: Filters::new(request),
             keys_only: Shape::of(request) == Shape::Meta,
-            left: range::limit(request),
+            left: query::limit(request),
             more: None,
         }
     }

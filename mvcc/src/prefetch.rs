@@ -5,7 +5,7 @@
 use crate::{
     Ranges, Result, Store, compare,
     index::{WALK_KEYS, Walk},
-    range::Shape,
+    query::Shape,
     shared::Shared,
     span::Target,
     view::View,

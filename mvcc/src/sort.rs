@@ -10,7 +10,7 @@ use crate::{
     history::KeyVersion,
     leaf::KeyRef,
     part::RECORDS_MAX,
-    range::Shape,
+    query::Shape,
     record,
     shared::Shared,
     work::{self, Work},

@@ -3,8 +3,8 @@
 use crate::{
     Error, Pin, RangeResult, Result,
     encoded::Encoder,
-    range::{self, Filters, Shape},
-    read, record,
+    query::{Filters, Shape},
+    range, read, record,
     shared::Shared,
     span::Target,
     work::{self, Work},
