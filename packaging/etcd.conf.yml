@@ -212,6 +212,24 @@
 # Number of requests sampled per million.
 #distributed-tracing-sampling-rate: 0
 
+# Where to upload continuous backups: s3://BUCKET/PREFIX, gs://, az:// or file:///FOLDER. Not a flag of etcd.
+#archive-url: ''
+
+# Maximum time that a change waits for its upload. Not a flag of etcd.
+#archive-interval: 5000000000 # 5s
+
+# How far back restores must reach; older backups are deleted. 0 keeps all. Not a flag of etcd.
+#archive-retention: 0
+
+# Maximum time between base snapshots while the data changes. Not a flag of etcd.
+#archive-base-interval: 86400000000000 # 24h0m0s
+
+# Comma-separated age public keys to encrypt backups to. Not a flag of etcd.
+#archive-recipients: []
+
+# File of age public keys, one per line. Not a flag of etcd.
+#archive-recipients-file: ''
+
 # Interval of the corruption check, which compares the members' hashes; 0s (etcd's default) disables it.
 #corrupt-check-time: 14400000000000 # 4h0m0s
 

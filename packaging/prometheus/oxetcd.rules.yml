@@ -38,6 +38,12 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The apply loop is blocked by the storage engine on {{ $labels.instance }}."
+      - alert: OxetcdArchiveBehind
+        expr: oxetcd_archive_age_seconds > 300
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Changes on {{ $labels.instance }} have not been archived for {{ $value | humanizeDuration }}."
       - alert: OxetcdFewFilesLeft
         expr: process_open_fds / process_max_fds > 0.8
         for: 10m

@@ -1,13 +1,13 @@
 //! `etcd check-config`: whether a member could start with these settings. Not a command of etcd's.
 //!
 //! The settings are parsed as at startup; then the listeners, certificates, keys, directories, log files, storage engine
-//! and initial cluster are checked. Nothing is written and no socket is opened, so a running member is not disturbed, and a systemd unit can run it
-//! before each start.
+//! and initial cluster are checked. Only the archive's store is contacted and written to, so a running member is not disturbed. With
+//! `--offline` not even that, so that a systemd unit can run it before each start.
 
 use oxetcd_config::{Config, Exit, UNKNOWN_KEY};
 use oxetcd_datadir::{EngineHome, EngineOptions};
 use oxetcd_logging::{Level, Notice, Output};
-use oxetcd_node::{check_auth_tokens, check_initial_cluster, check_tls};
+use oxetcd_node::{check_archive, check_auth_tokens, check_initial_cluster, check_tls, probe_archive};
 use oxetcd_transport::server::BindError;
 use rustix::{
     fs::{Access, access},
@@ -24,8 +24,8 @@ Usage:
   etcd check-config FILE
   etcd check-config [flags]
     Checks whether a member could start with these settings (flags, ETCD_* variables or a file), and reports
-    every problem. Reads files and directories, and writes nothing. Exits with 1 if a member could not start,
-    or if the file has unknown keys.
+    every problem. Reads files and directories, and changes none. With --archive-url it tries the store,
+    unless --offline is given. Exits with 1 if a member could not start or archive, or if the file has unknown keys.
 ";
 
 /// The results of the checks.
@@ -35,6 +35,8 @@ struct Findings {
     warnings: Vec<String>,
     /// How many of the errors are unknown keys, which do not stop a start.
     unknown_keys: usize,
+    /// Whether one of the errors is the archive's store, which does not stop a start either.
+    cannot_archive: bool,
 }
 
 /// Checks the configuration given by `args` (those after `check-config`) and the environment.
@@ -42,16 +44,20 @@ pub fn run(args: &[String], env: &[(String, String)]) -> Exit {
     if args.iter().any(|arg| matches!(arg.trim_start_matches('-'), "h" | "help") && arg.starts_with('-')) {
         return Exit { code: 0, stdout: USAGE.to_owned(), stderr: String::new() };
     }
+    let (offline, args): (Vec<_>, Vec<_>) = args.iter().cloned().partition(|arg| arg == "--offline");
     let mut command = vec!["etcd".to_owned()];
     let (file, flags) = match args.split_first() {
         Some((file, flags)) if !file.starts_with('-') => (Some(file), flags),
-        _ => (None, args),
+        _ => (None, &args[..]),
     };
     command.extend(file.map(|file| format!("--config-file={file}")));
     command.extend(flags.iter().cloned());
     let (mut findings, mut notices) = (Findings::default(), Vec::new());
     match Config::parse(&command, env, &mut notices).map(|(config, _)| config) {
-        Ok(config) => findings.look(&config),
+        Ok(config) => {
+            findings.look(&config);
+            findings.try_archive(&config, offline.is_empty());
+        }
         Err(error) => match error.usage_exit() {
             Some(exit) => return exit,
             None => findings.errors.push(error.to_string()),
@@ -115,6 +121,16 @@ impl Findings {
         self.note(check_initial_cluster(config));
     }
 
+    fn try_archive(&mut self, config: &Config, is_online: bool) {
+        let checked = check_archive(config);
+        if checked.is_ok() && is_online {
+            let probed = probe_archive(config);
+            self.cannot_archive = probed.is_err();
+            self.note(probed);
+        }
+        self.note(checked);
+    }
+
     fn note(&mut self, found: Result<(), impl Display>) {
         self.errors.extend(found.err().map(|error| error.to_string()));
     }
@@ -130,6 +146,9 @@ impl Findings {
             (0, _) => "a member can start with this configuration; see the warnings\n",
             (errors, _) if errors == self.unknown_keys => {
                 "a member can start, but would ignore the unknown keys\n"
+            }
+            (errors, _) if self.cannot_archive && errors == self.unknown_keys + 1 => {
+                "a member can start, but could not upload to its archive\n"
             }
             _ => "a member cannot start with this configuration\n",
         });

@@ -59,6 +59,8 @@ enum Task {
     Cluster(cluster::Options),
     /// Benchmark servers with the same load, and print the results side by side.
     Bench(bench::Options),
+    /// Measure what archiving costs, and the speed and memory of a replay.
+    BenchArchive(bench::archive::Options),
     /// Run members of the official etcd and ours in one cluster, under load.
     Mixed(mixed::Options),
     /// Generate valid and invalid certificates for testing TLS.
@@ -96,6 +98,7 @@ fn main() -> ExitCode {
         Task::Contend => checks::contend(),
         Task::Cluster(options) => cluster::run(&options),
         Task::Bench(options) => bench::run(&options),
+        Task::BenchArchive(options) => bench::archive::run(&options),
         Task::Mixed(options) => mixed::run(&options),
         Task::Certs(options) => certs::run(&options),
         Task::Dist(options) => dist::run(&options),

@@ -1,5 +1,6 @@
 //! etcdutl: its command tree. The commands work on the files of stopped members.
 
+mod archive;
 mod completion;
 mod convert;
 mod defrag;
@@ -30,6 +31,7 @@ pub static ETCDUTL: Command = Command {
         &migrate::MIGRATE,
         &convert::CONVERT,
         &recover::RECOVER,
+        &archive::ARCHIVE,
         &migrate_v2::MIGRATE_V2,
         &export::EXPORT,
         &help::HELP,

@@ -26,6 +26,12 @@ pub enum ConfigError {
     /// The command line has `--version`.
     #[error("--version does not start a member")]
     Version,
+    /// An archive flag is set without `--archive-url`.
+    #[error("--{0} is set, but nothing is archived without --archive-url")]
+    ArchiveWithoutUrl(&'static str),
+    /// A duration of the archive is too short or negative.
+    #[error("--{0} must be at least 1ms; write it with a unit, as in 5s or 168h")]
+    ArchiveDuration(&'static str),
     /// An argument such as `---name` or `-=x`.
     #[error("bad flag syntax: {0}")]
     BadFlagSyntax(String),

@@ -126,6 +126,7 @@ pub struct FeatureGates {
     /// The gates that were set by name, not by their stage.
     named: BTreeSet<&'static str>,
     pub(super) datastore: crate::datastore::DatastoreConfig,
+    archive: Option<Box<crate::ArchiveConfig>>,
     console_disabled: bool,
     stop_export_timeout: Option<Duration>,
 }
@@ -193,6 +194,15 @@ impl FeatureGates {
     /// Whether the browser console is served beside the JSON gateway (`--enable-console`).
     pub fn console(&self) -> bool {
         !self.console_disabled
+    }
+
+    /// The settings of continuous backups; `None` without `--archive-url`.
+    pub fn archive(&self) -> Option<&crate::ArchiveConfig> {
+        self.archive.as_deref()
+    }
+
+    pub(super) fn with_archive(self, archive: Option<crate::ArchiveConfig>) -> Self {
+        FeatureGates { archive: archive.map(Box::new), ..self }
     }
 
     /// The same gates, with the browser console on or off.

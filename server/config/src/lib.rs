@@ -9,6 +9,7 @@
 //! Precedence follows etcd: a file excludes flags and environment variables, and setting both a flag and its variable
 //! is an error. Messages are etcd's wherever a script might match them.
 
+mod archive;
 mod arguments;
 mod checks;
 mod cluster;
@@ -48,6 +49,7 @@ mod url;
 mod value;
 mod yaml;
 
+pub use archive::ArchiveConfig;
 pub use cluster::{ClusterConfig, ClusterState, Discovery};
 pub use cluster_error::{ClusterError, UrlMismatch};
 pub use datastore::{DatastoreConfig, DatastoreEndpoint};
@@ -269,6 +271,7 @@ impl Config {
                     ["corrupt-check-time", "compact-hash-check-time"]
                         .map(|flag| settings.duration(flag).wait()),
                 )
+                .with_archive(ArchiveConfig::of(settings)?)
                 .with_console(settings.bool("enable-console"))
                 .with_stop_export_timeout(settings.duration("stop-export-timeout").wait()),
             notices: Vec::new(),

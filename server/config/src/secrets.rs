@@ -9,6 +9,9 @@ pub(super) fn redacted<'a>(name: &str, value: &'a str) -> Cow<'a, str> {
     let name = name.trim_start_matches('-').to_ascii_lowercase().replace('_', "-");
     match value.split_once(':') {
         _ if name.contains("password") && !name.ends_with("password-file") => HIDDEN.into(),
+        // Both are refused, but only after the command line was logged.
+        _ if value.contains("AGE-SECRET-KEY-") => HIDDEN.into(),
+        _ if name.ends_with("archive-url") && value.contains(['@', '?']) => HIDDEN.into(),
         // The value may be `name:password`.
         Some((user, _)) if name.ends_with("discovery-user") => format!("{user}:{HIDDEN}").into(),
         _ if name.contains("datastore") || is_database_url(value) => redacted_url(value).into(),

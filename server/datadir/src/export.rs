@@ -42,6 +42,11 @@ impl Export {
         Ok(Export { checkpoint, notes })
     }
 
+    /// The last entry that the checkpoint covers.
+    pub fn applied(&self) -> meta::Applied {
+        self.notes.applied
+    }
+
     /// The storage version; empty when none is recorded.
     pub fn storage_version(&self) -> &str {
         self.notes.storage_version.as_deref().unwrap_or_default()

@@ -10,6 +10,7 @@
 
 mod absent;
 mod appends;
+mod archive;
 mod deprecated;
 mod disk;
 mod grpc;
@@ -36,6 +37,7 @@ mod traces_error;
 
 pub use absent::ABSENT;
 pub use appends::{AppendStats, Rate};
+pub use archive::ArchiveMetrics;
 pub use disk::DiskMetrics;
 pub use grpc::{GrpcMethod, GrpcMetrics};
 pub use health::HealthMetrics;
@@ -86,6 +88,8 @@ pub struct Metrics {
     pub traces: Traces,
     /// Queues and back-pressure; etcd lacks these metrics.
     pub queues: QueueMetrics,
+    /// Continuous backups.
+    pub archive: ArchiveMetrics,
     /// Append statistics, for the v2 API only.
     pub appends: AppendStats,
     /// Requests dropped from the audit log.
@@ -129,6 +133,7 @@ impl Metrics {
             health: HealthMetrics::new(&registrar),
             grpc: GrpcMetrics::new(&registrar, level),
             queues: QueueMetrics::new(&registrar),
+            archive: ArchiveMetrics::new(&registrar),
             traces: Traces::default(),
             appends: AppendStats::default(),
             audit_dropped: registrar.counter(

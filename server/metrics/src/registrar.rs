@@ -33,7 +33,6 @@ impl Registrar<'_> {
     }
 
     /// A floating-point gauge, also for values beyond 63 bits.
-    #[cfg_attr(not(target_os = "linux"), expect(dead_code, reason = "only the process metrics use it"))]
     pub(super) fn float_gauge(&self, name: &str, help: &str) -> Gauge {
         self.add(Gauge::new(name, help))
     }

@@ -59,7 +59,8 @@ pub(crate) async fn inspect(connection: &mut Connection, name: &str) -> Result<F
     if schema.get::<Option<bool>>(privileges, 0)? == Some(false) {
         return Err(missing("USAGE on"));
     }
-    let rows = connection.query(LIST_TABLES, &[(&name, Type::TEXT), (&&TABLES[..], Type::TEXT_ARRAY)]).await?;
+    let rows =
+        connection.query(LIST_TABLES, &[(&name, Type::TEXT), (&&TABLES[..], Type::TEXT_ARRAY)]).await?;
     if rows.is_empty() {
         let may_create: Option<bool> = schema.get(privileges, 1)?;
         return match may_create {

@@ -4,6 +4,7 @@
 //! The report shows medians over the rounds, with the first server as baseline. CPU time and memory come from `/proc`
 //! and exclude the preparation.
 
+pub(crate) mod archive;
 mod drive;
 mod page;
 mod report;

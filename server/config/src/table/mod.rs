@@ -1,5 +1,6 @@
 //! Every flag, once, by group. The order is that of `--help`.
 
+mod archive;
 mod clustering;
 mod datastore;
 mod features;
@@ -39,6 +40,7 @@ pub const GROUPS: &[Group] = &[
     group("Profiling and Monitoring", monitoring::MONITORING),
     group("Logging", monitoring::LOGGING),
     group("Distributed tracing", monitoring::TRACING),
+    group("Archive", archive::ARCHIVE),
     group("Features", features::FEATURES),
     group("Unsafe feature", features::UNSAFE),
     Group { title: None, flags: unlisted::UNLISTED },

@@ -122,6 +122,12 @@ fn there_are_no_flags_beyond_those_of_etcd_but_a_few() {
             "datastore-member-timeout",
             "metrics-prefixes",
             "audit-log",
+            "archive-url",
+            "archive-interval",
+            "archive-retention",
+            "archive-base-interval",
+            "archive-recipients",
+            "archive-recipients-file",
             "auto-disarm-nospace",
             "stop-export-timeout",
             "raise-cluster-version"

@@ -31,6 +31,7 @@ function parse(text) {
     events: total("etcd_debugging_mvcc_events_total"),
     memory: total("process_resident_memory_bytes"),
     keys: total("etcd_debugging_mvcc_keys_total"),
+    archiveAge: total("oxetcd_archive_enabled") ? total("oxetcd_archive_age_seconds") : NaN,
     latency: sums("etcd_server_request_duration_seconds_bucket", "le"),
     fsync: sums("etcd_disk_wal_fsync_duration_seconds_bucket", "le"),
     peers: sums("etcd_network_active_peers", "Remote"),

@@ -38,6 +38,9 @@ async function overview() {
     "In use": size(status.dbSizeInUse),
     "On disk": size(status.dbSize),
     Quota: size(status.dbSizeQuota),
+    ...(metrics.archiveAge >= 0 && {
+      Archive: metrics.archiveAge ? `${number(Math.ceil(metrics.archiveAge))} s behind` : "up to date",
+    }),
     Term: number(status.raftTerm),
     "To apply": `${number(Math.max(0, Number(status.raftIndex) - Number(status.raftAppliedIndex)))} entries`,
   });

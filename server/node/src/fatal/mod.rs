@@ -125,9 +125,18 @@ pub enum SettingError {
     /// A JWT key cannot be read.
     #[error(transparent)]
     KeyFile(#[from] KeyFileError),
+    /// The archive's URL or keys are unusable, or its store failed a check.
+    #[error(transparent)]
+    Archive(Box<oxetcd_archive::Error>),
     /// Tracing cannot be enabled.
     #[error(transparent)]
     Traces(#[from] oxetcd_metrics::TracesError),
+}
+
+impl From<oxetcd_archive::Error> for SettingError {
+    fn from(error: oxetcd_archive::Error) -> Self {
+        SettingError::Archive(Box::new(error))
+    }
 }
 
 /// A key file that cannot be read.

@@ -1,6 +1,9 @@
-//! Startup checks that write nothing and open no socket, for `etcd check-config`.
+//! Startup checks for `etcd check-config`. Only [`probe_archive`] writes or opens a socket.
 
-use crate::{DatastoreError, FatalError, authn::Logins, coordination::join::has_log, tls::Secure};
+use crate::{
+    DatastoreError, FatalError, SettingError, authn::Logins, coordination::join::has_log, tls::Secure,
+    workers::archiving,
+};
 use oxetcd_config::{ClusterState, Config};
 
 /// Loads the certificates and keys, except those that auto TLS would generate.
@@ -28,6 +31,25 @@ pub fn check_tls(config: &Config) -> Result<(), FatalError> {
 /// When the options or the keys are unusable.
 pub fn check_auth_tokens(config: &Config) -> Result<(), FatalError> {
     Logins::from_config(config).map(drop)
+}
+
+/// Parses `--archive-url` and loads the recipients.
+///
+/// # Errors
+/// When they are unusable.
+pub fn check_archive(config: &Config) -> Result<(), FatalError> {
+    Ok(archiving::settings(config).map(drop)?)
+}
+
+/// Lists the archive's store, and writes and deletes an empty object there.
+///
+/// # Errors
+/// As [`check_archive`], and when the store refuses or does not answer.
+pub fn probe_archive(config: &Config) -> Result<(), FatalError> {
+    let Some((store, _)) = archiving::settings(config)? else { return Ok(()) };
+    // The store blocks, which a caller's async runtime would not allow.
+    let probe = std::thread::Builder::new().name("probe".into()).spawn(move || store.probe())?;
+    Ok(probe.join().map_err(|_| FatalError::Panic("probe".into()))?.map_err(SettingError::from)?)
 }
 
 /// Checks `--initial-cluster`, unless an existing log, a database or discovery makes it irrelevant.

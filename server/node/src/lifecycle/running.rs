@@ -15,7 +15,7 @@ use crate::{
     },
     shared::Shared,
     startup::Started,
-    workers::{Watching, finish_downgrade_snapshot, write_leases_down},
+    workers::{Watching, archiving, finish_downgrade_snapshot, write_leases_down},
 };
 use oxetcd_config::Config;
 use std::{
@@ -97,10 +97,10 @@ impl RunningNode {
         }
         tokio::spawn(contact::watch(shared.clone()));
         tokio::spawn(downgrade::watch(shared.clone(), config.cluster.downgrade_check_time));
-        match check {
-            Some(check) => check.confirm().await,
-            None => Ok(()),
+        if let Some(check) = check {
+            check.confirm().await?;
         }
+        archiving::start(shared).await
     }
 
     /// Whether this member was removed from the cluster.
@@ -145,6 +145,7 @@ impl RunningNode {
         let threads = self.threads.clone();
         self.panic =
             spawn_blocking(move || threads.join()).await.unwrap_or_else(|error| Err(error.into())).err();
+        archiving::finish(shared).await;
         let metrics = shared.metrics.clone();
         // It may wait for the collector.
         let _ = spawn_blocking(move || metrics.traces.stop()).await;

@@ -125,6 +125,7 @@ fn share(
     let compacted = machine.store().compacted();
     let logins = Logins::from_config(config)?;
     logins.replaced(machine.auth().revision());
+    let archiver = crate::workers::archiving::open(config, &metrics)?;
     let shared = Arc::new_cyclic(|weak| Shared {
         peers: with_raft::transport(
             config,
@@ -148,6 +149,7 @@ fn share(
         peer_client: PeerClient::new(dialer.clone()),
         shutdown: Shutdown::default(),
         logins,
+        archiver,
         hub: Default::default(),
         checkpoints_leases: config.features.lease_checkpoints(),
         admission: Default::default(),

@@ -136,6 +136,7 @@ impl ApplyLoop {
         let mut last = done;
         let machine = shared.machine.load();
         let mut turn = machine.begin(shared.clock.now_ms());
+        let mut archived = shared.archiver.as_ref().map(|archiver| archiver.batch(&machine));
         let mut meter = ApplyMeter::new(&shared.metrics, shared.limits.warn_apply);
         for entry in entries {
             let at = Applied { index: entry.index, term: entry.term };
@@ -149,6 +150,9 @@ impl ApplyLoop {
                 Payload::Change(decided) => {
                     let DecidedChange { id, verdict, conf_state } = *decided;
                     let refusal = verdict.as_ref().err().copied();
+                    if let Some(batch) = &mut archived {
+                        batch.conf_change(at, verdict.as_ref().ok(), &conf_state);
+                    }
                     turn.apply_conf_change(at, verdict.ok(), conf_state);
                     let outcome = match refusal {
                         Some(refusal) => Err(ApplyError::Member(refusal)),
@@ -164,6 +168,9 @@ impl ApplyLoop {
             let awaited = |id| shared.waiters.has(id);
             let applied = turn.apply(at, data.clone(), &awaited);
             let (id, outcome, effects) = applied?;
+            if let Some(batch) = &mut archived {
+                batch.entry(at, &data, id, &outcome, &effects);
+            }
             let op = meter.note(&data, &outcome, &effects);
             self.apply_effects(&machine, effects, &mut events);
             if id != 0 {
@@ -176,6 +183,9 @@ impl ApplyLoop {
         #[cfg(feature = "failpoints")]
         oxetcd_failpoints::hit("commitAfterPreCommitHook");
         drop(meter);
+        if let Some(batch) = archived {
+            batch.finish();
+        }
         #[cfg(feature = "failpoints")]
         oxetcd_failpoints::hit("beforeWritebackBuf");
         shared.position.applied.store(last, Ordering::Release);

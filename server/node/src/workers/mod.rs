@@ -12,6 +12,7 @@
 
 mod apply_loop;
 mod apply_meter;
+pub(crate) mod archiving;
 mod auto_compact;
 mod auto_disarm;
 mod commit_loop;

@@ -1,0 +1,203 @@
+//! Replays log segments on a base snapshot, through the state machine that members run.
+//!
+//! The base becomes a database on disk, so memory holds only the key index, a few objects and two write batches.
+
+use super::{
+    fetch::{self, Object},
+    plan::{Plan, Target, is_before},
+};
+use crate::{
+    error::{Damage, Error},
+    format::{Identities, Mark, Moment, Record},
+    store::Store,
+};
+use bytes::Bytes;
+use oxetcd_datadir::Export;
+use oxetcd_lease::LeaseConfig;
+use oxetcd_machine::{Machine, meta::Applied};
+use oxetcd_mvcc::{Compaction, Progress};
+use oxetcd_storage::{Buffer, Durability, Pending};
+use oxetcd_storage_bolt::{Bolt, TRAILER_BYTES};
+use sha2::{Digest, Sha256};
+use std::{
+    fs::{self, File},
+    io::{self, BufWriter, Write},
+    os::unix::fs::OpenOptionsExt,
+    path::Path,
+    sync::Arc,
+    thread::{self, JoinHandle},
+};
+
+/// The write buffer is committed when it holds this much.
+const BATCH_BYTES: usize = 4 << 20;
+const BATCH_OPS: usize = 64 << 10;
+/// Entries per turn. A commit starts between two turns.
+const TURN_ENTRIES: u64 = 512;
+/// Records per batch of a compaction.
+const COMPACTION_RECORDS: usize = 10_000;
+
+/// Carries out `plan`, and replaces `output` by the result.
+pub(super) fn restore(
+    store: &Store,
+    identities: &Identities,
+    plan: &Plan,
+    output: &Path,
+    progress: &mut dyn FnMut(u64, u64),
+) -> Result<Moment, Error> {
+    if fs::symlink_metadata(output).is_ok_and(|found| !found.is_file()) {
+        return Err(Error::NotAFile(output.to_owned()));
+    }
+    let failed = |source| Error::File { path: output.to_owned(), source };
+    let folder = output.parent().filter(|folder| *folder != Path::new("")).unwrap_or(Path::new("."));
+    let work = tempfile::Builder::new().prefix(".etcdutl-restore-").tempdir_in(folder).map_err(failed)?;
+    let (database, snapshot) = (work.path().join("db"), work.path().join("snapshot"));
+    let (mut done, total) = (0, plan.parts.iter().chain(&plan.segments).map(|object| object.bytes).sum());
+    let mut read = |objects: &[Object], visit: &mut dyn FnMut(&Object, Bytes) -> Result<(), Error>| {
+        let decode = |object: &Object, stored: &[u8]| object.decode(stored, identities);
+        fetch::each(store, objects, decode, |object, plain| {
+            visit(object, plain?)?;
+            done += object.bytes;
+            progress(done, total);
+            Ok(())
+        })
+    };
+    let mut file = create(&database).map_err(failed)?;
+    read(&plan.parts, &mut |_, plain| file.write_all(&plain).map_err(failed))?;
+    let trim = |file: File| file.set_len(file.metadata()?.len().saturating_sub(TRAILER_BYTES));
+    trim(file).map_err(failed)?;
+    let mut replay = Replay::open(&database, plan)?;
+    read(&plan.segments, &mut |segment, plain| replay.apply(segment, plain))?;
+    replay.commits.wait()?;
+    let (reached, export) = (replay.mark.moment(), Export::new(replay.machine.buffer().checkpoint()?)?);
+    let file = BufWriter::with_capacity(1 << 20, create(&snapshot).map_err(failed)?);
+    let written = export.write(export.plan()?, Hashing { file, sha: Sha256::new(), store });
+    store.check_cancelled()?;
+    let Hashing { mut file, sha, .. } = written?;
+    file.write_all(&sha.finalize()).and_then(|()| file.flush()).map_err(failed)?;
+    file.get_ref().sync_all().and_then(|()| fs::rename(&snapshot, output)).map_err(failed)?;
+    File::open(folder).and_then(|folder| folder.sync_all()).map_err(failed)?;
+    Ok(reached)
+}
+
+/// Creates a file that only its owner can read.
+fn create(path: &Path) -> io::Result<File> {
+    File::options().write(true).create_new(true).mode(0o600).open(path)
+}
+
+struct Replay {
+    machine: Machine,
+    commits: Commits,
+    target: Target,
+    /// The last entry applied.
+    mark: Mark,
+    is_done: bool,
+}
+
+impl Replay {
+    fn open(database: &Path, plan: &Plan) -> Result<Replay, Error> {
+        let buffer = Arc::new(Buffer::new(Arc::new(Bolt::open(database)?)));
+        // The records hold the TTLs that were granted.
+        let commits = Commits { buffer: buffer.clone(), running: None };
+        let (machine, compaction) =
+            Machine::open(buffer, LeaseConfig { min_ttl_s: 0, ..LeaseConfig::default() })?;
+        let Mark { index, revision, .. } = plan.base;
+        if (machine.applied()?.index, machine.store().revision()) != (index, revision) {
+            return Err(Damage::Diverged { name: plan.parts[0].name.clone(), index }.into());
+        }
+        let mut replay = Replay { machine, commits, target: plan.target, mark: plan.base, is_done: false };
+        compaction.into_iter().try_for_each(|compaction| replay.commits.compact(compaction))?;
+        Ok(replay)
+    }
+
+    fn apply(&mut self, segment: &Object, plain: Bytes) -> Result<(), Error> {
+        let diverged = |index| Error::from(Damage::Diverged { name: segment.name.clone(), index });
+        // The segment may start before the base, but must pass through it.
+        let is_astray = |mark: Mark, at: Mark| mark.index == at.index && mark.anchor != at.anchor;
+        if segment.after.is_some_and(|after| is_astray(after, self.mark)) {
+            return Err(diverged(self.mark.index));
+        }
+        let (machine, mut turn) = (&self.machine, None);
+        let (mut at, mut is_done) = (self.mark, self.is_done);
+        segment.records(plain, |record, mark| {
+            if mark.index <= at.index {
+                return if is_astray(mark, at) { Err(diverged(mark.index)) } else { Ok(()) };
+            }
+            is_done |= is_before(self.target, mark) || self.target == Target::Revision(at.revision);
+            if is_done {
+                return Ok(());
+            }
+            let Record { index, term, data, change, .. } = record;
+            let (open, applied) = (turn.get_or_insert_with(|| machine.begin(0)), Applied { index, term });
+            if let Some(change) = change {
+                open.apply_conf_change(applied, change.accepted(), change.conf_state);
+            } else if let Some(compaction) = open.apply(applied, data, &|_| false)?.2.compaction {
+                turn = None;
+                self.commits.compact(compaction)?;
+            }
+            if index % TURN_ENTRIES == 0 {
+                turn = None;
+                self.commits.start_if_full()?;
+            }
+            at = mark;
+            if machine.store().revision() == mark.revision { Ok(()) } else { Err(diverged(index)) }
+        })?;
+        drop(turn);
+        (self.mark, self.is_done) = (at, is_done);
+        self.commits.start_if_full()
+    }
+}
+
+/// Commits the write buffer on another thread, one batch at a time.
+struct Commits {
+    buffer: Arc<Buffer>,
+    /// The commit in progress, with its size.
+    running: Option<(JoinHandle<oxetcd_storage::Result<bool>>, Pending)>,
+}
+
+impl Commits {
+    fn compact(&mut self, mut compaction: Compaction) -> Result<(), Error> {
+        while compaction.run_batch(COMPACTION_RECORDS)? != Progress::Done {
+            self.start_if_full()?;
+        }
+        Ok(())
+    }
+
+    /// Call it outside a turn.
+    fn start_if_full(&mut self) -> Result<(), Error> {
+        let running = self.running.as_ref().filter(|(thread, _)| !thread.is_finished());
+        let (leaving, pending) = (running.map(|(_, size)| *size).unwrap_or_default(), self.buffer.pending());
+        if pending.bytes >= leaving.bytes + BATCH_BYTES || pending.ops >= leaving.ops + BATCH_OPS {
+            self.wait()?;
+            let (buffer, size) = (self.buffer.clone(), self.buffer.pending());
+            let thread = thread::Builder::new().name("commit".into());
+            self.running = Some((thread.spawn(move || buffer.commit(Durability::Buffered))?, size));
+        }
+        Ok(())
+    }
+
+    fn wait(&mut self) -> Result<(), Error> {
+        if let Some((thread, _)) = self.running.take() {
+            thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))?;
+        }
+        Ok(())
+    }
+}
+
+/// Computes the checksum that ends a snapshot file.
+struct Hashing<'a> {
+    file: BufWriter<File>,
+    sha: Sha256,
+    store: &'a Store,
+}
+
+impl Write for Hashing<'_> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.store.check_cancelled().map_err(io::Error::other)?;
+        self.sha.update(bytes);
+        self.file.write_all(bytes).map(|()| bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.file.flush()
+    }
+}

@@ -1,0 +1,98 @@
+//! Records the entries of one turn of the apply loop.
+
+use super::{Context, tail::Held};
+use crate::format::{Change, Record};
+use bytes::{Bytes, BytesMut};
+use oxetcd_api::etcdserverpb::{InternalRaftRequest, alarm_request::AlarmAction};
+use oxetcd_machine::{Effects, Kind, Machine, MemberChange, Outcome, Response, meta::Applied};
+use prost::Message;
+use std::time::Instant;
+
+/// Applied entries on their way to the archive.
+pub struct Batch<'a> {
+    context: &'a Context,
+    machine: &'a Machine,
+    /// The index of the v2 tree, which every change of the tree advances.
+    v2_index: u64,
+    /// Each with whether it changed the state.
+    records: Vec<(Record, bool)>,
+}
+
+impl<'a> Batch<'a> {
+    pub(super) fn new(context: &'a Context, machine: &'a Machine) -> Self {
+        let v2_index = machine.v2().lock().index();
+        Batch { context, machine, v2_index, records: Vec::new() }
+    }
+
+    /// Adds the entry that was just applied, with the results of `Turn::apply`.
+    pub fn entry(&mut self, at: Applied, data: &Bytes, id: u64, outcome: &Outcome, effects: &Effects) {
+        let is_change = self.is_change(data, outcome, effects);
+        let data = match outcome {
+            Ok(Response::LeaseGrant(granted)) => with_ttl(data, granted.ttl),
+            _ => data.clone(),
+        };
+        self.push(at, Record { id, data, ..Record::default() }, is_change);
+    }
+
+    /// Adds a membership change, with the arguments of `Turn::apply_conf_change`.
+    pub fn conf_change(&mut self, at: Applied, change: Option<&MemberChange>, conf_state: &[u8]) {
+        let record = Record { change: Some(Box::new(Change::new(change, conf_state))), ..Record::default() };
+        self.push(at, record, change.is_some());
+    }
+
+    fn push(&mut self, Applied { index, term }: Applied, record: Record, is_change: bool) {
+        let revision = self.machine.store().revision();
+        self.records.push((Record { index, term, revision, ..record }, is_change));
+    }
+
+    /// Whether an entry needs an upload. The others, which an idle cluster logs too, go with the next change.
+    fn is_change(&mut self, data: &Bytes, outcome: &Outcome, effects: &Effects) -> bool {
+        match effects.kind {
+            // A v2 request, or a leader's empty entry.
+            Kind::Other => {
+                let index = self.machine.v2().lock().index();
+                std::mem::replace(&mut self.v2_index, index) != index
+            }
+            _ if outcome.is_err() => false,
+            Kind::Put | Kind::Txn | Kind::DeleteRange => effects.events.is_some(),
+            Kind::Alarm => InternalRaftRequest::decode(data.clone()).is_ok_and(|request| {
+                request.alarm.is_some_and(|alarm| alarm.action != AlarmAction::Get as i32)
+            }),
+            Kind::Range
+            | Kind::LeaseCheckpoint
+            | Kind::Authenticate
+            | Kind::AuthStatus
+            | Kind::AuthUserGet
+            | Kind::AuthUserList
+            | Kind::AuthRoleGet
+            | Kind::AuthRoleList => false,
+            _ => true,
+        }
+    }
+
+    /// Stamps the entries and hands them over. Call it before their clients get responses, so that a restore to a later
+    /// time includes them.
+    pub fn finish(self) {
+        let (time_us, applied) = (self.context.clock.now_us(), Instant::now());
+        // A copy, because an entry may be a slice of a much larger network buffer.
+        let mut copy =
+            BytesMut::with_capacity(self.records.iter().map(|(record, _)| record.data.len()).sum());
+        self.records.iter().for_each(|(record, _)| copy.extend_from_slice(&record.data));
+        let mut copy = copy.freeze();
+        let mut tail = self.context.tail.lock();
+        for (record, is_change) in self.records {
+            let record = Record { time_us, data: copy.split_to(record.data.len()), ..record };
+            tail.push(Held::new(record, is_change.then_some(applied)));
+        }
+    }
+}
+
+/// A lease grant with the TTL that it got. The minimum follows from the member's election timeout, which a replay lacks.
+fn with_ttl(data: &Bytes, ttl: i64) -> Bytes {
+    let Ok(mut request) = InternalRaftRequest::decode(data.clone()) else { return data.clone() };
+    match &mut request.lease_grant {
+        Some(grant) if grant.ttl != ttl => grant.ttl = ttl,
+        _ => return data.clone(),
+    }
+    request.encode_to_vec().into()
+}

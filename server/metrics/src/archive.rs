@@ -1,0 +1,35 @@
+//! Continuous backups.
+
+use crate::registrar::Registrar;
+use prometheus::{Gauge, IntCounter, IntGauge};
+
+/// Handles of `oxetcd_archive_*`.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct ArchiveMetrics {
+    /// 1 if the member has an archive.
+    pub enabled: IntGauge,
+    /// The age of the oldest change that is not archived.
+    pub age: Gauge,
+    /// The newest archived revision.
+    pub revision: IntGauge,
+    /// Failed attempts to update the archive.
+    pub failures: IntCounter,
+}
+
+impl ArchiveMetrics {
+    pub(super) fn new(to: &Registrar<'_>) -> Self {
+        ArchiveMetrics {
+            enabled: to.gauge("oxetcd_archive_enabled", "1 if the member has an archive, else 0."),
+            age: to.float_gauge(
+                "oxetcd_archive_age_seconds",
+                "Age of the oldest change that this member has not seen in the archive; 0 if there is none.",
+            ),
+            revision: to.gauge(
+                "oxetcd_archive_revision",
+                "Newest revision that this member has seen in the archive.",
+            ),
+            failures: to.counter("oxetcd_archive_failures_total", "Failed attempts to update the archive."),
+        }
+    }
+}

@@ -1,0 +1,108 @@
+//! Connects the member to its archiver, which the apply loop feeds.
+
+use crate::{
+    FatalError, SettingError,
+    overload::background,
+    shared::{OpenView, Shared},
+};
+use futures::{FutureExt, future::BoxFuture};
+use oxetcd_archive::{Archiver, Options, Recipients, Source, Store, View};
+use oxetcd_config::Config;
+use oxetcd_machine::Machine;
+use oxetcd_metrics::Metrics;
+use parking_lot::Mutex;
+use std::{io, sync::Arc};
+use tokio::task::spawn_blocking;
+
+/// The store and options that the configuration names, if any. Sends no request.
+pub(crate) fn settings(config: &Config) -> Result<Option<(Store, Options)>, SettingError> {
+    let Some(archive) = config.features.archive() else { return Ok(None) };
+    let mut options = Options::default();
+    options.interval = archive.interval;
+    options.base_interval = archive.base_interval;
+    options.retention = archive.retention;
+    options.recipients = Recipients::load(&archive.recipients, archive.recipients_file.as_deref())?;
+    options.is_forced = config.member.force_new_cluster;
+    Ok(Some((Store::open(&archive.url)?, options)))
+}
+
+/// The member's archiver, with its metrics.
+pub(crate) fn open(config: &Config, metrics: &Metrics) -> Result<Option<Arc<Archiver>>, SettingError> {
+    let Some((store, options)) = settings(config)? else { return Ok(None) };
+    let archiver = Arc::new(Archiver::new(store, options));
+    let sampled = Mutex::new(Arc::downgrade(&archiver));
+    metrics.archive.enabled.set(1);
+    metrics.on_scrape(move |Metrics { archive, .. }| {
+        // The lock keeps two scrapes from counting the same failures.
+        let sampled = sampled.lock();
+        let Some(status) = sampled.upgrade().map(|archiver| archiver.status()) else { return };
+        archive.age.set(status.age.as_secs_f64());
+        archive.revision.set(status.revision);
+        archive.failures.inc_by(status.failures.saturating_sub(archive.failures.get()));
+    });
+    Ok(Some(archiver))
+}
+
+/// Starts uploading, until the member stops.
+pub(crate) async fn start(shared: &Arc<Shared>) -> Result<(), FatalError> {
+    let Some(archiver) = shared.archiver.clone() else { return Ok(()) };
+    let (abort, member) = (AbortOnDrop(archiver.clone()), Arc::new(Member(shared.clone())));
+    spawn_blocking(move || archiver.start(member)).await?.map_err(SettingError::from)?;
+    let over = shared.shutdown.token().cancelled_owned();
+    tokio::spawn(over.map(|()| drop(abort)));
+    Ok(())
+}
+
+/// Uploads the rest, after the apply loop has ended.
+pub(crate) async fn finish(shared: &Shared) {
+    if let Some(archiver) = shared.archiver.clone() {
+        let _ = spawn_blocking(move || archiver.finish()).await;
+    }
+}
+
+/// Ends the uploader, which holds the member's state, also if the runtime is dropped first.
+struct AbortOnDrop(Arc<Archiver>);
+
+impl Drop for AbortOnDrop {
+    fn drop(&mut self) {
+        self.0.abort();
+    }
+}
+
+struct Member(Arc<Shared>);
+
+impl Source for Member {
+    fn cluster_id(&self) -> u64 {
+        self.0.cluster_id
+    }
+
+    fn is_leader(&self) -> bool {
+        self.0.leadership.seen().leader == self.0.member_id
+    }
+
+    fn catch_up(&self) -> BoxFuture<'static, Option<u64>> {
+        let shared = self.0.clone();
+        // A sole member of raft is never behind, which also holds after its log has stopped.
+        let is_sole = !shared.has_datastore()
+            && shared.machine().members().list().iter().all(|member| member.id == shared.member_id);
+        async move {
+            if !is_sole {
+                shared.read_barrier().await.ok()?;
+            }
+            Some(shared.progress().applied)
+        }
+        .boxed()
+    }
+
+    fn machine(&self) -> Arc<Machine> {
+        self.0.machine.load_full()
+    }
+
+    fn view(&self) -> oxetcd_storage::Result<View> {
+        Ok(Box::new(OpenView::paced(&self.0)?))
+    }
+
+    fn spawn_background(&self, work: Box<dyn FnOnce() + Send>) -> io::Result<()> {
+        background::with_low_priority("archive-job", work)
+    }
+}

@@ -1,0 +1,100 @@
+//! Objects that are missing, cut or altered; and retention.
+
+use super::{AGE, Archive, metric, put, stop, until};
+use std::fs;
+
+#[tokio::test]
+async fn every_unusable_object_is_named_with_the_last_reachable_revision() {
+    let archive = Archive::new();
+    let server = archive.start("data", &["--archive-interval=1ms"]);
+    // A base of two parts would need megabytes, so `s3` has that.
+    for value in ["2", "3", "4"] {
+        until("all is archived", || metric(&server, AGE) == 0.0).await;
+        put(&server.url(), value).await;
+    }
+    stop(server);
+    let objects = [archive.objects("/base/"), archive.objects("/log/")].concat();
+    assert_eq!(objects.len(), 4, "{objects:?}");
+    for (reachable, name) in (0..).zip(objects) {
+        let path = archive.path("objects").join(&name);
+        let content = fs::read(&path).expect("an object");
+        let mut altered = content.clone();
+        altered[content.len() / 2] ^= 1;
+        for damaged in [None, Some(&content[..content.len() - 1]), Some(&altered[..]), Some(&[])] {
+            damaged.map_or_else(|| fs::remove_file(&path), |bytes| fs::write(&path, bytes)).expect("damaged");
+            // Only the index is known of an object that is gone.
+            let named =
+                if damaged.is_some() { &name[..] } else { &name[..name.rfind('/').expect("a folder") + 21] };
+            let limit = match reachable {
+                0 => "no earlier revision can be reached".to_owned(),
+                _ => format!("the last revision that can be reached is {reachable}"),
+            };
+            for failure in [archive.run("verify", &[]).map(drop), archive.restore(&[]).map(drop)] {
+                let failure = failure.expect_err(&name);
+                assert!(failure.contains(named) && failure.contains(&limit), "{name}, {limit}: {failure}");
+            }
+            if reachable > 0 {
+                let restored = archive.restore(&[&format!("--to-revision={reachable}")]);
+                assert_eq!(restored.map(|(revision, _)| revision), Ok(reachable));
+            }
+        }
+        fs::write(&path, content).expect("repaired");
+    }
+    assert_eq!(archive.value(&[]).as_deref(), Ok("4"));
+    assert!(
+        fs::read_dir(archive.dir.path())
+            .expect("a folder")
+            .flatten()
+            .all(|entry| !entry.file_name().to_string_lossy().starts_with('.'))
+    );
+}
+
+#[tokio::test]
+async fn a_damaged_base_is_bypassed_through_the_one_before() {
+    let archive = Archive::new();
+    let server = archive.start("data", &["--archive-base-interval=1ms"]);
+    archive.reaches(1).await;
+    put(&server.url(), "first").await;
+    until("there is a second base", || {
+        archive.objects("/base/").iter().filter(|name| !name.contains('#')).count() > 1
+    })
+    .await;
+    put(&server.url(), "second").await;
+    stop(server);
+    for name in &archive.objects("/base/")[1..] {
+        fs::write(archive.path("objects").join(name), "damaged").expect("written");
+    }
+    assert_eq!(archive.value(&[]).as_deref(), Ok("second"));
+    assert!(archive.run("verify", &[]).unwrap_err().contains("truncated or altered"));
+}
+
+#[tokio::test]
+async fn retention_deletes_only_what_its_own_history_no_longer_needs() {
+    let archive = Archive::new();
+    let stranger = archive.start("stranger", &[]);
+    put(&stranger.url(), "stranger").await;
+    stop(stranger);
+    let (strangers, stranger) = (archive.objects(""), archive.histories().remove(0).0);
+
+    let server = archive.start("data", &["--archive-retention=1000h", "--archive-base-interval=1ms"]);
+    for value in ["2", "3", "4"] {
+        archive.reaches(put(&server.url(), value).await).await;
+    }
+    stop(server);
+    let (own, spans) = archive.histories().remove(1);
+    assert_eq!(spans, [(1, 4)]);
+    let foreign = [format!("v1/{own}/log/00000000000000000001-notes.txt"), "README".to_owned()];
+    foreign.iter().for_each(|name| fs::write(archive.path("objects").join(name), "").expect("written"));
+
+    // After a restart, the member has to recognize its history.
+    let server = archive.start("data", &["--archive-retention=1ms"]);
+    until("old revisions have expired", || archive.spans().last() == Some(&vec![(4, 4)])).await;
+    put(&server.url(), "5").await;
+    stop(server);
+    let left = archive.objects("");
+    assert!(strangers.iter().chain(&foreign).all(|name| left.contains(name)), "{left:?}");
+    assert_eq!(archive.histories().len(), 2);
+    archive.run("verify", &[]).expect("nothing is missing");
+    assert_eq!(archive.value(&[]).as_deref(), Ok("5"));
+    assert_eq!(archive.value(&["--history", &stranger]).as_deref(), Ok("stranger"));
+}

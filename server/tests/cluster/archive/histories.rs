@@ -1,0 +1,139 @@
+//! Restarts, restored clusters and strangers at one URL, all with the same cluster id.
+
+use super::{AGE, Archive, FAILURES, metric, put, stop, until};
+use crate::harness::{ask, cluster::copy_dir, recovery::etcdutl};
+use oxetcd_testkit::server_program;
+use std::{fs, process::Command};
+
+#[tokio::test]
+async fn other_lives_of_a_cluster_get_histories_of_their_own() {
+    let archive = Archive::new();
+    let live = async |name: &str, flags: &[&str], values: &[&str]| {
+        let server = archive.start(name, flags);
+        for value in values {
+            put(&server.url(), value).await;
+        }
+        stop(server);
+        archive.histories().pop().expect("a history").0
+    };
+    let first = live("data", &[], &["a2", "a3"]).await;
+    copy_dir(&archive.path("data"), &archive.path("rolled-back"));
+    assert_eq!(live("data", &[], &["a4", "a5"]).await, first, "a restart continues the history");
+    let objects = archive.objects("");
+
+    archive.restore(&["--to-revision=3"]).expect("restored");
+    let file = archive.path("restored.db").display().to_string();
+    etcdutl(server_program(), &["snapshot", "restore", &file], &archive.path("restored"));
+    let restored = live("restored", &[], &["b4"]).await;
+    assert_eq!(archive.value(&["--to-revision=3"]).as_deref(), Ok("a3"));
+    assert!(archive.value(&["--to-revision=4"]).unwrap_err().contains("choose one with --history"));
+    let rolled_back = live("rolled-back", &[], &["c4"]).await;
+    let stranger = live("stranger", &[], &["d2", "d3", "d4"]).await;
+    assert_eq!(archive.value(&[]).as_deref(), Ok("d4"));
+    let forced = live("data", &["--force-new-cluster"], &["e6"]).await;
+
+    assert_eq!(archive.spans(), [[(1, 5)], [(3, 4)], [(3, 4)], [(1, 4)], [(5, 6)]]);
+    for (history, value) in
+        [(first, "a5"), (restored, "b4"), (rolled_back, "c4"), (stranger, "d4"), (forced, "e6")]
+    {
+        assert_eq!(archive.value(&["--history", &history]).as_deref(), Ok(value));
+    }
+    let now = archive.objects("");
+    assert!(objects.iter().all(|name| now.contains(name)));
+    archive.run("verify", &[]).expect("all objects are intact");
+}
+
+#[tokio::test]
+async fn an_outage_is_caught_up_unless_the_member_crashes_during_it() {
+    let archive = Archive::new();
+    let server = archive.start("data", &[]);
+    archive.reaches(put(&server.url(), "2").await).await;
+    let outage = async |values: &[&str]| {
+        until("all is archived", || metric(&server, AGE) == 0.0).await;
+        let failures = metric(&server, FAILURES);
+        archive.set_available(false);
+        for value in values {
+            put(&server.url(), value).await;
+        }
+        until("uploads fail", || metric(&server, FAILURES) > failures && metric(&server, AGE) > 0.1).await;
+    };
+    outage(&["3", "4"]).await;
+    archive.set_available(true);
+    archive.reaches(4).await;
+    outage(&["5", "6", "7"]).await;
+    let during = jiff::Timestamp::now();
+    server.kill();
+
+    // A member also starts without its store.
+    let server = archive.start("data", &[]);
+    until("uploads fail", || metric(&server, FAILURES) > 0.0).await;
+    archive.set_available(true);
+    archive.reaches(7).await;
+    put(&server.url(), "8").await;
+    stop(server);
+    assert_eq!(archive.spans(), [[(1, 4), (7, 8)]]);
+    for target in ["--to-revision=6".to_owned(), format!("--to-time={during}")] {
+        let refusal = archive.value(&[&target]).unwrap_err();
+        assert!(refusal.contains("before it is 4; the first revision after it is 7"), "{refusal}");
+    }
+    archive.run("verify", &[]).expect("a gap is no damage");
+}
+
+#[tokio::test]
+async fn a_long_outage_leaves_a_gap_instead_of_filling_memory() {
+    let archive = Archive::new();
+    let server = archive.start("data", &[]);
+    archive.reaches(put(&server.url(), "2").await).await;
+    until("all is archived", || metric(&server, AGE) == 0.0).await;
+    archive.set_available(false);
+    let large = "v".repeat(1400 << 10);
+    for _ in 0..100 {
+        ask::put(&server.url(), "k", &large).await.expect("written");
+    }
+    put(&server.url(), "103").await;
+    ask::compact(&server.url()).await.expect("compacted");
+    archive.set_available(true);
+    archive.reaches(103).await;
+    until("all is archived", || metric(&server, AGE) == 0.0).await;
+    assert_eq!(archive.spans(), [[(1, 2), (103, 103)]]);
+    assert_eq!(archive.value(&[]).as_deref(), Ok("103"));
+}
+
+#[tokio::test]
+async fn an_emptied_store_gets_a_new_base() {
+    let archive = Archive::new();
+    let server = archive.start("data", &[]);
+    archive.reaches(put(&server.url(), "2").await).await;
+    until("all is archived", || metric(&server, AGE) == 0.0).await;
+    fs::rename(archive.path("objects/v1"), archive.path("lost")).expect("moved");
+    archive.reaches(put(&server.url(), "3").await).await;
+    assert_eq!(archive.value(&[]).as_deref(), Ok("3"));
+}
+
+/// The exit code and output of `etcd check-config`.
+pub(super) fn check_config(archive: &Archive, more: &[&str]) -> (Option<i32>, String) {
+    let mut command = Command::new(server_program());
+    command.arg("check-config").arg("--data-dir").arg(archive.path("data")).args(archive.flags(more));
+    let output = command.envs(archive.env.clone()).output().expect("etcd starts");
+    (output.status.code(), String::from_utf8_lossy(&output.stdout).into_owned())
+}
+
+#[test]
+fn check_config_tries_the_store() {
+    let archive = Archive::new();
+    assert_eq!(check_config(&archive, &[]).0, Some(0));
+    assert_eq!(archive.objects(""), [""; 0]);
+    archive.set_available(false);
+    assert_eq!(check_config(&archive, &["--offline"]).0, Some(0));
+    for (flag, expected) in [
+        ("--name=default", "could not upload to its archive"),
+        ("--archive-url=file://backups/prod", "takes an absolute path"),
+        ("--archive-url=ftp://127.0.0.1/prod", "expected s3://"),
+        ("--archive-url=", "without --archive-url"),
+        ("--archive-retention=168ns", "with a unit"),
+        ("--archive-recipients=age1", "recipient 1 is not an age recipient"),
+    ] {
+        let (code, output) = check_config(&archive, &[flag]);
+        assert!(code == Some(1) && output.contains(expected), "{flag}: {output}");
+    }
+}

@@ -1,0 +1,92 @@
+//! Which member uploads.
+
+use super::{AGE, Archive, put, until};
+use crate::harness::{
+    cluster::{Cluster, program},
+    network::Fault,
+};
+
+pub(super) fn words(flags: &[String]) -> Vec<&str> {
+    flags.iter().map(String::as_str).collect()
+}
+
+/// Waits until every member has seen all its entries in the archive, and so could continue it.
+async fn settle(cluster: &mut Cluster) {
+    for index in cluster.indices() {
+        until("a member has seen all in the archive", || cluster.member(index).metric(AGE, "") == 0.0).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn leader_changes_leave_no_gap() {
+    let archive = Archive::new();
+    let mut cluster = Cluster::start_with(&program(), 3, &words(&archive.flags(&[]))).await;
+    let first = put(&cluster.member(0).url(), "first").await;
+    archive.reaches(first).await;
+    let mut written = Vec::new();
+    for fault in ["kill", "isolate", "stop"] {
+        settle(&mut cluster).await;
+        // The leader has entries that it could not upload.
+        archive.set_available(false);
+        let leader = cluster.leader().await;
+        written.push((put(&cluster.member(leader).url(), "before").await, "before"));
+        match fault {
+            "kill" => cluster.kill(leader),
+            "isolate" => cluster.isolate(leader, Fault::Silent),
+            _ => cluster.member(leader).terminate().await,
+        }
+        let successor = cluster.leader_among(&cluster.others(&[leader])).await;
+        archive.set_available(true);
+        let revision = put(&cluster.member(successor).url(), fault).await;
+        written.push((revision, fault));
+        archive.reaches(revision).await;
+        match fault {
+            "isolate" => cluster.heal(),
+            _ => cluster.restart(leader).await,
+        }
+        cluster.assert_everywhere("k", Some(fault)).await;
+    }
+    // All members and disks are lost.
+    drop(cluster);
+    let (history, spans) = archive.histories().pop().expect("a history");
+    assert!(matches!(spans[..], [(start, _)] if start <= first), "{spans:?}");
+    for (revision, value) in written {
+        let restored = archive.value(&["--history", &history, &format!("--to-revision={revision}")]);
+        assert_eq!(restored.as_deref(), Ok(value));
+    }
+}
+
+/// As when the leader is an official member.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_follower_uploads_if_the_leader_does_not() {
+    let archive = Archive::new();
+    let flags = archive.flags(&[]);
+    let mut cluster = Cluster::start_each(&program(), &[&[], &words(&flags), &[]]).await;
+    cluster.move_leader(0).await;
+    for value in ["first", "second"] {
+        archive.reaches(put(&cluster.member(0).url(), value).await).await;
+        assert_eq!(archive.value(&[]).as_deref(), Ok(value));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn members_on_postgres_archive_too() {
+    let Some(database) = tokio::task::block_in_place(oxetcd_testkit::Postgres::any) else { return };
+    let archive = Archive::new();
+    let (mut cluster, _route) = Cluster::start_on(&database.url(), 2, &words(&archive.flags(&[]))).await;
+    let first = put(&cluster.member(0).url(), "first").await;
+    archive.reaches(first).await;
+    settle(&mut cluster).await;
+    let leader = cluster.leader().await;
+    let survivor = cluster.others(&[leader])[0];
+    let second = put(&cluster.member(leader).url(), "second").await;
+    cluster.kill(leader);
+    archive.reaches(put(&cluster.member(survivor).url(), "third").await).await;
+    drop(cluster);
+    let (history, _) = archive.histories().pop().expect("a history");
+    for (revision, value) in [(first, "first"), (second, "second")] {
+        let restored = archive.value(&["--history", &history, &format!("--to-revision={revision}")]);
+        assert_eq!(restored.as_deref(), Ok(value));
+    }
+    assert_eq!(archive.value(&[]).as_deref(), Ok("third"));
+}
