@@ -2,6 +2,8 @@
 //!
 //! hyper either drops the request at the end of the input, or ignores that end; then a lock or a watch would outlive its
 //! client. So the end is held back for a moment if a request is unanswered.
+//!
+//! HTTP/1 reads are also capped here: hyper doubles its buffer whenever a read fills it, and an idle connection keeps it.
 
 use std::{
     io,
@@ -15,6 +17,8 @@ use tokio::{
 };
 
 const GRACE: Duration = Duration::from_secs(1);
+/// Just below a size of hyper's read buffer, which therefore grows no further.
+const HTTP1_READ_BYTES: usize = (64 << 10) - 1;
 
 pub(super) struct HalfClose<S> {
     stream: S,
@@ -38,7 +42,14 @@ impl<S: AsyncRead + Unpin> AsyncRead for HalfClose<S> {
     ) -> Poll<io::Result<()>> {
         if self.grace.is_none() {
             let before = buffer.filled().len();
-            ready!(Pin::new(&mut self.stream).poll_read(context, buffer))?;
+            if self.is_http1 == Some(true) && buffer.remaining() > HTTP1_READ_BYTES {
+                let mut part = ReadBuf::new(buffer.initialize_unfilled_to(HTTP1_READ_BYTES));
+                ready!(Pin::new(&mut self.stream).poll_read(context, &mut part))?;
+                let read_bytes = part.filled().len();
+                buffer.advance(read_bytes);
+            } else {
+                ready!(Pin::new(&mut self.stream).poll_read(context, buffer))?;
+            }
             let read = &buffer.filled()[before..];
             if !read.is_empty() {
                 self.is_unanswered = *self.is_http1.get_or_insert_with(|| !read.starts_with(b"PRI "));
@@ -79,5 +90,22 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for HalfClose<S> {
 
     fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         Pin::new(&mut self.stream).poll_shutdown(context)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use tokio::io::AsyncReadExt;
+
+    #[tokio::test]
+    async fn only_reads_of_http1_are_capped() -> io::Result<()> {
+        for (start, expected) in [(b"POST", HTTP1_READ_BYTES), (b"PRI ", 1 << 20)] {
+            let (input, mut buffer) = ([&start[..], &vec![0; 1 << 20]].concat(), vec![0; 1 << 20]);
+            let mut stream = HalfClose::new(&input[..]);
+            stream.read_exact(&mut buffer[..4]).await?;
+            assert_eq!(stream.read(&mut buffer).await?, expected);
+        }
+        Ok(())
     }
 }
