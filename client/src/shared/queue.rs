@@ -9,6 +9,8 @@ use tokio::sync::mpsc;
 
 /// The queue size at which a watch is paused.
 const FULL_BYTES: usize = 8 << 20;
+/// The same for a watch with backpressure.
+const BACKPRESSURE_BYTES: usize = 256 << 10;
 /// The estimated overhead of an update or an event.
 const ENVELOPE_BYTES: usize = 64;
 
@@ -16,15 +18,20 @@ const ENVELOPE_BYTES: usize = 64;
 type Queued = Box<(usize, WatchUpdate)>;
 
 /// Creates a queue.
-pub(crate) fn queue() -> (Sender, Receiver) {
+pub(crate) fn queue(has_backpressure: bool) -> (Sender, Receiver) {
     let (sender, receiver) = mpsc::unbounded_channel();
-    let level = Arc::new(Mutex::new(Level::default()));
-    (Sender { updates: sender, level: level.clone() }, Receiver { updates: receiver, level })
+    let full_bytes = if has_backpressure { BACKPRESSURE_BYTES } else { FULL_BYTES };
+    let level = Arc::new(Mutex::new(Level { full_bytes, ..Level::default() }));
+    (
+        Sender { updates: sender, level: level.clone(), has_backpressure },
+        Receiver { updates: receiver, level },
+    )
 }
 
 #[derive(Debug, Default)]
 struct Level {
     bytes: usize,
+    full_bytes: usize,
     /// The watch is paused, and its resumption has not been requested yet.
     paused: bool,
 }
@@ -34,6 +41,8 @@ struct Level {
 pub(crate) struct Sender {
     updates: mpsc::UnboundedSender<Queued>,
     level: Arc<Mutex<Level>>,
+    /// Whether the stream waits for the reader of a full queue before it pauses the watch.
+    pub(crate) has_backpressure: bool,
 }
 
 impl Sender {
@@ -43,7 +52,7 @@ impl Sender {
         let full = {
             let mut level = lock(&self.level);
             level.bytes += bytes;
-            let full = level.bytes >= FULL_BYTES && !level.paused;
+            let full = level.bytes >= level.full_bytes && !level.paused;
             level.paused |= full;
             full
         };
@@ -77,7 +86,7 @@ impl Receiver {
     fn took(&self, (bytes, update): (usize, WatchUpdate)) -> (WatchUpdate, bool) {
         let mut level = lock(&self.level);
         level.bytes -= bytes;
-        let resumes = level.paused && level.bytes <= FULL_BYTES / 2;
+        let resumes = level.paused && level.bytes <= level.full_bytes / 2;
         level.paused &= !resumes;
         (update, resumes)
     }
@@ -105,7 +114,7 @@ mod tests {
 
     #[test]
     fn a_full_queue_pauses_once_and_resumes_once() {
-        let (sender, mut receiver) = queue();
+        let (sender, mut receiver) = queue(false);
         let value = vec![0; FULL_BYTES / 4].into();
         let event = Event { kv: Some(KeyValue { value, ..Default::default() }), ..Default::default() };
         let response = WatchResponse { events: vec![event], ..Default::default() };

@@ -25,6 +25,9 @@ const FIRST_BACKOFF: Duration = Duration::from_millis(1);
 /// The longest backoff.
 const MAX_BACKOFF: Duration = Duration::from_millis(100);
 
+/// How long a stream waits for the reader of a full queue. Not forever: unread streams use up the connection's window.
+const MAX_STALL: Duration = Duration::from_secs(1);
+
 /// Starts the task that serves a stream. It exits when all senders are dropped.
 pub(super) fn start(client: Client) -> mpsc::UnboundedSender<Command> {
     let (commands, receiver) = mpsc::unbounded_channel();
@@ -33,7 +36,8 @@ pub(super) fn start(client: Client) -> mpsc::UnboundedSender<Command> {
 }
 
 async fn run(client: Client, commands: mpsc::UnboundedReceiver<Command>) {
-    let mut driver = Driver { client, commands, session: Session::default(), handles: HashMap::new() };
+    let mut driver =
+        Driver { client, commands, session: Session::default(), handles: HashMap::new(), stalled: None };
     // No stream is opened before the first command.
     while let Some(first) = driver.commands.recv().await {
         let waiting = driver.apply(first);
@@ -57,6 +61,8 @@ struct Driver {
     commands: mpsc::UnboundedReceiver<Command>,
     session: Session,
     handles: HashMap<u64, Handle>,
+    /// The watch whose full queue keeps the stream from being read, and until when.
+    stalled: Option<(u64, Instant)>,
 }
 
 /// The channels to a watch's handle.
@@ -132,8 +138,15 @@ impl Driver {
         // The connect timeout applies only to the first connection; established watches wait indefinitely to fail over.
         self.client.options.connect_timeout = None;
         loop {
+            let stalled_until = self.stalled.map(|(_, until)| until);
+            let stall =
+                async move { tokio::time::sleep_until(stalled_until.unwrap_or_else(Instant::now)).await };
             tokio::select! {
-                message = stream.message() => match message {
+                () = stall, if stalled_until.is_some() => {
+                    let pause = self.stalled.take().and_then(|(key, _)| self.session.pause(key));
+                    self.perform(pause.into_iter().collect(), requests);
+                }
+                message = stream.message(), if stalled_until.is_none() => match message {
                     Ok(Some(response)) => {
                         if let Some(error) = self.retryable_rejection(&response) {
                             return Ended::Broken(error);
@@ -175,6 +188,9 @@ impl Driver {
     }
 
     fn apply(&mut self, command: Command) -> Vec<Action> {
+        if let Command::Cancel { key } | Command::Resume { key } = &command {
+            self.stalled.take_if(|(stalled, _)| stalled == key);
+        }
         match command {
             Command::Create { key, request, sender, outcome } => {
                 self.handles.insert(key, Handle { sender, outcome });
@@ -205,9 +221,12 @@ impl Driver {
                     if let Some(error) = &update.error {
                         handle.confirm(Err(error.clone()));
                     }
-                    if handle.sender.put(update)
-                        && let Some(Action::Send(request)) = self.session.pause(key)
-                    {
+                    if !handle.sender.put(update) {
+                        continue;
+                    }
+                    if handle.sender.has_backpressure && self.stalled.is_none() {
+                        self.stalled = Some((key, Instant::now() + MAX_STALL));
+                    } else if let Some(Action::Send(request)) = self.session.pause(key) {
                         let _ = requests.send(request);
                     }
                 }

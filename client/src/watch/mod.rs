@@ -38,6 +38,7 @@ pub struct Watcher {
     /// Prepended to every watched key.
     prefix: Prefix,
     pending_watches: Arc<PendingWatches>,
+    has_backpressure: bool,
 }
 
 /// One watch. Dropping it cancels it.
@@ -58,8 +59,12 @@ impl Client {
     /// Creates a dedicated watch stream: a [request for progress](Watcher::request_progress) is about its watches only.
     /// Nothing is sent before the first watch.
     pub fn watcher(&self) -> Watcher {
-        let commands = driver::start(self.clone());
-        Watcher { commands, prefix: Prefix::default(), pending_watches: self.inner.pending_watches.clone() }
+        self.watcher_on(driver::start(self.clone()))
+    }
+
+    fn watcher_on(&self, commands: mpsc::UnboundedSender<Command>) -> Watcher {
+        let pending_watches = self.inner.pending_watches.clone();
+        Watcher { commands, prefix: Prefix::default(), pending_watches, has_backpressure: false }
     }
 
     /// Watches keys, on a stream that the client's watches share. (Those of a client with a time limit have streams of their
@@ -97,8 +102,7 @@ impl Client {
     /// The stream that watches of this client share.
     pub(crate) fn shared_watcher(&self) -> Watcher {
         let Some(kind) = self.stream_kind() else { return self.watcher() };
-        let commands = self.inner.watch_streams.find(kind, || driver::start(self.clone()));
-        Watcher { commands, prefix: Prefix::default(), pending_watches: self.inner.pending_watches.clone() }
+        self.watcher_on(self.inner.watch_streams.find(kind, || driver::start(self.clone())))
     }
 }
 
@@ -108,10 +112,17 @@ impl Watcher {
         Watcher { prefix, ..self }
     }
 
+    /// For watches that have one consumer: each queues only 256 KiB, and a full queue holds back the whole stream for up to
+    /// a second before its watch is paused.
+    #[must_use]
+    pub fn with_backpressure(self) -> Self {
+        Watcher { has_backpressure: true, ..self }
+    }
+
     /// Starts a watch, as [`Client::watch`] does. `watch_id` of the request is chosen by the server.
     pub fn watch(&self, request: WatchCreateRequest) -> Watch {
         let key = NEXT_KEY.fetch_add(1, Ordering::Relaxed);
-        let (sender, updates) = queue::queue();
+        let (sender, updates) = queue::queue(self.has_backpressure);
         let (outcome, confirmation) = watch::channel(None);
         if request.start_revision == 0 {
             self.pending_watches.add(confirmation.clone());

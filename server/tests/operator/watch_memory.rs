@@ -1,6 +1,9 @@
 //! The memory that idle and slow watchers hold, on a member and on the gRPC proxy.
 
-use crate::{proxies::proxy, support::Server};
+use crate::{
+    proxies::proxy,
+    support::{Server, http_get},
+};
 use etcd_client::{Client, WatchOptions, WatchStream};
 use futures::{SinkExt, StreamExt};
 use tokio::{
@@ -77,6 +80,35 @@ async fn idle_streams_keep_no_buffer_of_a_large_event() -> Outcome {
         Ok(socket)
     })
     .await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_watcher_that_is_stuck_in_the_history_is_paused_and_resumed_by_the_proxy() -> Outcome {
+    let dir = tempfile::tempdir()?;
+    let server = Server::start(dir.path(), &[]);
+    let proxy = proxy(&server, &[]);
+    let mut writer = Client::connect([server.url()], None).await?;
+    for _ in 0..16 {
+        writer.put("k", vec![0; VALUE_BYTES], None).await?;
+    }
+    let mut stream =
+        proxy.client().await?.watch("k", Some(WatchOptions::new().with_start_revision(2))).await?;
+    assert!(stream.message().await?.ok_or("ended")?.created());
+    // The group's watch and the dedicated one have been created, and the latter was cancelled.
+    let received = r#"grpc_server_msg_received_total{grpc_method="Watch","#;
+    let paused = server.process().wait_until(|| {
+        let metrics = http_get(server.endpoint(), "/metrics").1;
+        let line = metrics.lines().find(|line| line.starts_with(received))?;
+        line.rsplit(' ').next()?.parse::<u64>().ok().filter(|requests| *requests >= 3)
+    });
+    assert!(paused.is_ok());
+    let mut revisions = Vec::new();
+    while revisions.len() < 16 {
+        let response = stream.message().await?.ok_or("ended")?;
+        revisions.extend(response.events().iter().filter_map(|event| Some(event.kv()?.mod_revision())));
+    }
+    assert_eq!(revisions, (2..18).collect::<Vec<_>>());
+    Ok(())
 }
 
 /// More than the proxy keeps, so they leave their group, catch up from the member, and return.

@@ -20,6 +20,8 @@ use std::{
 const MAX_ENTRIES: usize = 2048;
 /// The size of all cached responses. A larger one is not cached.
 const MAX_BYTES: usize = 64 << 20;
+/// A larger response is cached only for a serializable read, and a smaller one is copied out of its read buffer.
+const SMALL_BYTES: usize = 16 << 10;
 /// The lifetime of an entry.
 pub(crate) const MAX_AGE: Duration = Duration::from_secs(1);
 
@@ -83,16 +85,23 @@ impl Cache {
         now: Instant,
     ) {
         let size_bytes = response.encoded_len() + size_of_val(&response.kvs[..]);
+        let response = match size_bytes {
+            ..=SMALL_BYTES => RangeResponse::decode(Bytes::from(response.encode_to_vec())).ok(),
+            _ => (request.serializable && size_bytes <= MAX_BYTES).then(|| response.clone()),
+        };
         let mut state = self.0.lock();
-        if state.generation != generation || size_bytes > MAX_BYTES {
+        let Some(mut response) = response.filter(|_| state.generation == generation) else {
+            // The client must not get an older response next.
+            state.entries.remove(&cache_key);
             return;
-        }
+        };
+        response.kvs.shrink_to_fit();
         state.size_bytes += size_bytes;
         state.evict(now);
         // Slices of the request would keep its whole read buffer alive.
         let keys =
             KeyRange::new(Bytes::copy_from_slice(&request.key), Bytes::copy_from_slice(&request.range_end));
-        let entry = Entry { response: response.clone(), keys, revision: request.revision, since: now };
+        let entry = Entry { response, keys, revision: request.revision, since: now };
         state.entries.insert(cache_key.clone(), entry);
         state.order.push_back((now, cache_key, size_bytes));
     }
@@ -184,10 +193,13 @@ mod tests {
         let record = oxetcd_api::mvccpb::KeyValue { value: vec![0; 10 << 20].into(), ..Default::default() };
         let large = RangeResponse { kvs: vec![record], ..Default::default() };
         for number in 0..20 {
-            let request = read(&number.to_string(), "");
+            let request = RangeRequest { serializable: true, ..read(&number.to_string(), "") };
             cache.add(CacheKey::new(None, &request), &request, &large, cache.generation(), now);
         }
         assert_eq!(cache.len(), 6);
+        let linearizable = read("19", "");
+        cache.add(CacheKey::new(None, &linearizable), &linearizable, &large, cache.generation(), now);
+        assert_eq!(cache.len(), 5, "it displaces the older response, and is not kept");
         cache.expire(now + MAX_AGE);
         assert_eq!(cache.len(), 0);
     }

@@ -75,7 +75,7 @@ impl DedicatedStream {
     }
 
     fn open(&self) -> &UpstreamStream {
-        self.stream.get_or_init(|| self.keys.watcher())
+        self.stream.get_or_init(|| self.keys.watcher().with_backpressure())
     }
 }
 
