@@ -22,6 +22,8 @@ const CALL_RECORDS: usize = 16_384;
 const LOOKUP_WORK: usize = 4096;
 /// Changes of one key per lookup.
 const LOOKUP_CHANGES: usize = 1000;
+/// Changes per round trip to a remote engine.
+const PREFETCH_CHANGES: usize = 128;
 
 /// How much of history one call may return.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -73,11 +75,18 @@ impl Store {
         let _pin = self.shared.pins.pin_from(from).ok_or(Error::Compacted)?;
         let Some((changes, end)) = self.changes(range, from, current + 1) else { return Ok(None) };
         let mut found = Found { range, limit, batches: Vec::new(), bytes: 0, looked_at: 0, next: None };
+        let mut rest = &changes[..];
         for revision in changes.chunk_by(|a, b| a.main == b.main) {
             if found.is_full() {
                 return Ok(Some((found.batches, revision[0].main)));
             }
-            revision.iter().try_for_each(|change| self.read_change(change, &mut found))?;
+            for change in revision {
+                if (changes.len() - rest.len()) % PREFETCH_CHANGES == 0 {
+                    self.prefetch_changes(&rest[..rest.len().min(PREFETCH_CHANGES)])?;
+                }
+                rest = &rest[1..];
+                self.read_change(change, &mut found)?;
+            }
         }
         Ok(Some((found.batches, end)))
     }

@@ -5,6 +5,7 @@
 use crate::{
     Ranges, Result, Store, compare,
     index::{WALK_KEYS, Walk},
+    log::Entry,
     query::Shape,
     shared::Shared,
     span::Target,
@@ -49,6 +50,12 @@ impl Store {
         for event in events.filter(|event| !event.created).take(RECORDS_MAX) {
             prefetch.add(&event.key, &[], event.revision.main - 1, 1);
         }
+        prefetch.run()
+    }
+
+    pub(crate) fn prefetch_changes(&self, changes: &[Entry]) -> Result<()> {
+        let Some(mut prefetch) = self.prefetch() else { return Ok(()) };
+        prefetch.revisions.extend(changes.iter().map(Entry::revision));
         prefetch.run()
     }
 }

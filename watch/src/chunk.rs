@@ -127,7 +127,12 @@ impl EventSet {
 
     /// The events, and the encoded previous record of each if the watcher wants it and it was looked up.
     pub fn iter(&self) -> impl ExactSizeIterator<Item = (&Event, Option<&Bytes>)> {
-        (0..self.len()).map(|at| self.get(at))
+        self.iter_from(0)
+    }
+
+    /// As [`EventSet::iter`], without the first `start` events.
+    pub fn iter_from(&self, start: usize) -> impl ExactSizeIterator<Item = (&Event, Option<&Bytes>)> {
+        (start..self.len()).map(|at| self.get(at))
     }
 
     pub(crate) fn get(&self, at: usize) -> (&Event, Option<&Bytes>) {

@@ -342,6 +342,8 @@ impl From<StoreError> for Error {
             StoreError::FutureRevision => Error::FutureRevision,
             StoreError::KeyNotFound => Error::KeyNotFound,
             StoreError::LeaseNotFound => Error::LeaseNotFound,
+            // The engine logs an outage once.
+            StoreError::Storage(ref cause) if cause.is_unavailable() => Error::Storage(error),
             StoreError::Storage(_) | StoreError::Corrupt(_) => {
                 tracing::error!(%error, "storage failed");
                 Error::Storage(error)

@@ -1,6 +1,6 @@
 //! Gives the watch hub access to the store's history.
 
-use crate::shared::damage::is_store_damage;
+use crate::shared::damage::{is_store_damage, is_unavailable};
 use bytes::Bytes;
 use oxetcd_api::{Event, EventBatch, KeyRange};
 use oxetcd_machine::Machine;
@@ -84,8 +84,11 @@ impl History for StoreHistory {
     }
 
     fn previous(&self, key: &[u8], mod_rev: i64) -> Option<Bytes> {
-        match (self.machine)().store().previous(key, mod_rev) {
+        // The stream has prefetched it. If it was evicted since, the event must still not go out without it.
+        match oxetcd_storage::retrying(|| (self.machine)().store().previous(key, mod_rev)) {
             Ok(previous) => previous,
+            // The member is stopping.
+            Err(error) if is_unavailable(&error) => None,
             Err(error) => {
                 (self.fail)(error);
                 None

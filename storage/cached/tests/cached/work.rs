@@ -124,6 +124,16 @@ fn a_batch_of_events_fetches_its_previous_values_at_once() {
 }
 
 #[test]
+fn the_history_of_a_narrow_range_is_fetched_at_once() {
+    let member = cold(&MemoryStore::default());
+    let range = KeyRange::Between(key(100).into(), key(120).into());
+    let limit = HistoryLimit { revisions: 100, bytes: usize::MAX };
+    let (batches, _) =
+        member.machine.store().indexed_events(&range, 2, limit).expect("read").expect("narrow");
+    assert_eq!((batches.len(), member.store.take_counts().fetches), (20, 1));
+}
+
+#[test]
 fn the_tables_stay_flat_under_updates_with_compaction() {
     let database = MemoryStore::default();
     let (mut leader, mut follower) = (Member::leader(&database, &[]), Member::start(&database, 2));
