@@ -70,16 +70,18 @@ impl Leader {
 
     /// Does a piece of each kind of work. `is_new`: `status` has just been read.
     pub(crate) fn step(&mut self, status: &Status, is_new: bool) -> Result<Outcome, StoreError> {
-        let mut outcome = Outcome::Idle;
+        let mut results = Vec::new();
         if is_new {
             self.inserted_bytes = 0;
-            outcome = self.expire(&status.readers)?.max(self.delete_log(status)?);
+            results.extend([self.expire(&status.readers), self.delete_log(status)]);
         }
-        // Deleting goes first, because it may free a full disk, and twice, so that it outpaces inserting.
-        for _ in 0..2 {
-            outcome = outcome.max(self.delete_records(&status.readers)?);
-        }
-        Ok(outcome.max(self.flush(is_new)?))
+        // One kind that keeps failing must not stop the others. Two deletions outpace one insert.
+        results.push(self.delete_records(&status.readers).and_then(|first| match first {
+            Outcome::Busy => Ok(first.max(self.delete_records(&status.readers)?)),
+            Outcome::Idle | Outcome::Rejected => Ok(first),
+        }));
+        results.push(self.flush(is_new));
+        results.into_iter().try_fold(Outcome::Idle, |outcome, result| Ok(outcome.max(result?)))
     }
 
     /// Inserts the next piece of records, or after the last one stores the state.

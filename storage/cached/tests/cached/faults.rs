@@ -192,6 +192,25 @@ fn an_outage_expires_nobody() {
 }
 
 #[test]
+fn a_list_that_a_deletion_overtook_shows_no_compacted_record() {
+    let database = MemoryStore::default();
+    let leader = with_pending_deletions(&database);
+    let expected = digest(&*leader.checkpoint());
+    let (tables, may_delete) = (database.connect(), AtomicBool::new(false));
+    // The session is checked after the first page was listed.
+    leader.store.set_faults(move |call| {
+        if call == "session" && !may_delete.swap(true, SeqCst) {
+            eventually("the deletions", || tables.with_tables(|tables| tables.progress.compacted > 0));
+            let beat = || tables.with_tables(|tables| tables.readers[&1].beat);
+            let before = beat();
+            eventually("a heartbeat", || beat() > before);
+        }
+        (call == "delete_records" && !may_delete.load(SeqCst)).then_some(Fault::Fail(Severity::Refused))
+    });
+    assert_eq!(digest(&*leader.checkpoint()), expected);
+}
+
+#[test]
 fn a_checkpoint_keeps_its_records() {
     let database = MemoryStore::default();
     let mut member = Member::leader(&database, &puts(0..KEYS));
@@ -212,11 +231,16 @@ fn with_pending_deletions(database: &MemoryStore) -> Member {
         [puts(0..6000), vec![entry(|request| request.delete_range = Some(all))], puts(0..1)].concat();
     let mut leader = Member::leader(database, &entries);
     fail(&leader.store, Severity::Refused, |call| call == "delete_records");
-    leader.apply(&[compaction(6003)]);
-    leader.commit();
+    leader.run(&[compaction(6003)]);
     leader.await_flush();
-    leader.run(&[]);
     leader
+}
+
+#[test]
+fn a_failing_deletion_does_not_stop_flushes() {
+    let mut leader = with_pending_deletions(&MemoryStore::default());
+    leader.run(&puts(0..10));
+    leader.await_flush();
 }
 
 #[test]
