@@ -124,10 +124,6 @@ impl Compaction {
         self.mark_finished()?;
         #[cfg(feature = "failpoints")]
         oxetcd_failpoints::hit("compactAfterSetFinishedCompact");
-        if is_remote {
-            // The engine attributes all deletions up to this commit to this compaction.
-            shared.buffer.commit(Durability::Buffered)?;
-        }
         if let Some(hasher) = self.hasher.as_ref().filter(|_| self.hash_counts) {
             shared.hashes.add(hasher.finish());
         }
@@ -168,7 +164,8 @@ impl Compaction {
     fn remove_by_index(&mut self, limit: usize) -> Result<bool> {
         let shared = &*self.shared;
         if self.next_key.is_empty() {
-            // Other members may still need a record. In the buffer its deletion would replace it.
+            // Other members may still need a record that its deletion would replace in the buffer. This also
+            // separates the deletions from those of the previous compaction.
             shared.buffer.commit(Durability::Buffered)?;
         }
         let mut keys_left = limit.max(1).saturating_mul(KEYS_PER_RECORD);

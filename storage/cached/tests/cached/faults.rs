@@ -237,6 +237,18 @@ fn with_pending_deletions(database: &MemoryStore) -> Member {
 }
 
 #[test]
+fn records_stay_until_their_compaction_is_flushed() {
+    let database = MemoryStore::default();
+    let mut leader = Member::leader(&database, &[puts(0..10), puts(0..10)].concat());
+    fail(&leader.store, Severity::Refused, |call| call == "flush");
+    leader.run(&[compaction(21)]);
+    leader.await_heartbeats(5);
+    assert_eq!(database.with_tables(|tables| tables.records.len()), 20);
+    leader.store.set_unreachable(false);
+    eventually("the deletions", || database.with_tables(|tables| tables.records.len() == 10));
+}
+
+#[test]
 fn a_failing_deletion_does_not_stop_flushes() {
     let mut leader = with_pending_deletions(&MemoryStore::default());
     leader.run(&puts(0..10));
