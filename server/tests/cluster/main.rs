@@ -29,6 +29,8 @@ mod partitions;
 #[cfg(feature = "postgres")]
 mod postgres;
 #[cfg(feature = "postgres")]
+mod postgres_cache;
+#[cfg(feature = "postgres")]
 mod postgres_chaos;
 mod replaced_dir;
 mod restarts;

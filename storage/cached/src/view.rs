@@ -70,8 +70,11 @@ impl View {
         with_values: bool,
         visit: &mut VisitMetadata<'_>,
     ) -> Result<()> {
+        // A caller that sets an end has fitted it to the density of the records.
+        let window =
+            if last_main == i64::MAX { PAGE_RECORDS as i64 } else { (last_main - next.main).max(0) + 1 };
         let last_main = last_main.min(self.newest_main);
-        let mut cursor = Cursor { next, last_main, window: PAGE_RECORDS as i64, with_values };
+        let mut cursor = Cursor { next, last_main, window, with_values };
         let mut visit = |revision: Revision, data: &Data, len| {
             let key = revision.to_tombstone_bytes();
             visit(&key[..key.len() - usize::from(!data.tombstone)], &data.bytes, len)
