@@ -98,14 +98,15 @@ impl Member {
         announce(&config);
         let prepared = PreparedNode::new(config).await?;
         let config = prepared.config().clone();
-        let sockets = Sockets::bind(&prepared).await?;
+        let sockets = Sockets::bind(&prepared, &runtime.control).await?;
         let open_audit = |path| Audit::append_to(path, prepared.metrics().audit_dropped.clone());
         let audit = config.observe.audit_log.as_deref().map(open_audit).transpose()?;
         let opened = prepared.open(factory).await?;
         if config.storage.memory_mlock {
             lock_memory()?;
         }
-        let mut member = Member::new(opened.run()?, sockets.addresses(), runtime);
+        let running = runtime::within(runtime.control.clone(), async { opened.run() }).await?;
+        let mut member = Member::new(running, sockets.addresses(), runtime);
         // Peers are served first: joining needs a leader.
         let Sockets { client, client_http, metrics, peer } = sockets;
         member.serve_peers(&config, peer);
@@ -146,7 +147,7 @@ impl Member {
             if speaks != Speaks::Grpc {
                 apis.announce_console(&listener);
             }
-            let port = Arc::new(Port { apis: apis.clone(), speaks });
+            let port = Arc::new(Port { apis: apis.clone(), speaks, budget: self.node.budget().clone() });
             self.servers.spawn(serve(listener, port, limits, self.closing.clone()));
         }
         // Scripts wait for both lines: see docs/operations.md.
@@ -158,9 +159,9 @@ impl Member {
         for listener in listeners {
             tracing::info!(address = listener.address(), traffic = "peer", "serving peers");
             let http = Http::new(config, &self.node, Role::Peer);
-            let handler = Arc::new(PeerHttp(Arc::new(http)));
+            let handler = Arc::new(PeerHttp { http: Arc::new(http), workers: self.runtime.handle.clone() });
             let serving = serve(listener, handler, net_limits(config), self.leaving.clone());
-            self.peer_servers.spawn(serving);
+            self.peer_servers.spawn_on(serving, &self.runtime.control);
         }
     }
 
@@ -220,5 +221,31 @@ fn net_limits(config: &Config) -> ConnectionLimits {
         max_concurrent_streams: config.listen.max_concurrent_streams,
         keepalive_interval: config.listen.keepalive.interval,
         keepalive_timeout: config.listen.keepalive.timeout,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::sync::mpsc;
+
+    #[tokio::test]
+    async fn peers_are_answered_while_every_client_worker_is_busy() -> Result<(), Box<dyn std::error::Error>>
+    {
+        let dir = tempfile::tempdir()?;
+        let config = Config::parse_flags([
+            format!("--data-dir={}", dir.path().join("data").display()),
+            "--listen-client-urls=http://127.0.0.1:0".to_owned(),
+            "--advertise-client-urls=http://127.0.0.1:0".to_owned(),
+            "--listen-peer-urls=http://127.0.0.1:0".to_owned(),
+        ])?;
+        let member = Member::launch_in(MemberRuntime::new(Some(1))?, config, None).await?;
+        let ((occupied, is_occupied), (release, released)) = (mpsc::channel(), mpsc::channel::<()>());
+        member.runtime.handle.spawn(async move { occupied.send(()).map(|()| released.recv()) });
+        is_occupied.recv()?;
+        let peer = member.addresses().peer[0].to_string();
+        assert_eq!(oxetcd_testkit::http::http_get(&peer, "/raft/probing").0, 200);
+        drop(release);
+        Ok(member.shutdown().await?)
     }
 }

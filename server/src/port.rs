@@ -3,7 +3,7 @@
 use crate::{apis::Apis, http::Text};
 use http::{StatusCode, header::CONTENT_TYPE};
 use hyper::{Request, body::Incoming};
-use oxetcd_transport::server::{Handler, Remote, ResponseFuture, boxed};
+use oxetcd_transport::server::{Budget, Handler, Remote, ResponseFuture, boxed};
 use std::sync::Arc;
 
 /// The protocols that a port serves.
@@ -29,6 +29,7 @@ impl Speaks {
 pub(crate) struct Port {
     pub(crate) apis: Arc<Apis>,
     pub(crate) speaks: Speaks,
+    pub(crate) budget: Arc<Budget>,
 }
 
 impl Handler for Port {
@@ -44,5 +45,9 @@ impl Handler for Port {
                 Text::error(StatusCode::UNSUPPORTED_MEDIA_TYPE, text).into_response()
             }),
         }
+    }
+
+    fn budget(&self) -> Option<Arc<Budget>> {
+        Some(self.budget.clone())
     }
 }

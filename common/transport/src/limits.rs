@@ -50,10 +50,32 @@ pub(crate) mod server {
     const _: () =
         assert!(STREAM_WINDOW_BYTES as usize / 5 * SMALL_FRAME_BYTES < CONNECTION_WINDOW_BYTES as usize / 2);
 
+    /// The stream window under a small memory budget: the protocol's default.
+    pub(crate) const MIN_STREAM_WINDOW_BYTES: u32 = (64 << 10) - 1;
+
+    /// Smaller messages and frames are not charged to the memory budget.
+    pub(crate) const CHARGED_BYTES: usize = 2 << 10;
+    /// Beyond this many open calls on a connection, all its requests are charged.
+    pub(crate) const UNCHARGED_CALLS: usize = 2048;
+    /// The memory of an open call, without its messages.
+    pub(crate) const CALL_BYTES: usize = 4 << 10;
+    /// What a connection may reserve even when the budget is exhausted.
+    pub(crate) const ALLOWANCE_BYTES: usize = 64 << 10;
+    /// What the waiting calls of one connection may hold. Their unread data must not fill its window, or none could proceed.
+    pub(crate) const WAITING_BYTES: usize = CONNECTION_WINDOW_BYTES as usize / 4 * 3;
+    /// How often an exhausted budget looks for stalled connections.
+    pub(crate) const RECLAIM_INTERVAL: Duration = Duration::from_millis(100);
+    /// A transfer is stalled after this many such intervals without progress.
+    pub(crate) const STALL_TICKS: u32 = 20;
+    /// The same for a response, while demand exceeds twice the budget.
+    pub(crate) const HASTY_STALL_TICKS: u32 = 5;
+    /// The least that counts as progress.
+    pub(crate) const PROGRESS_BYTES: usize = 32 << 10;
+
     /// Reading pauses after this many frames until their requests have started.
-    pub(crate) const FRAMES_PER_BATCH: usize = 1024;
+    pub(crate) const FRAMES_PER_BATCH: usize = 256;
     /// Streams that were reset before hyper accepted them (`too_many_resets`). A batch and one more read hold far fewer.
-    pub(crate) const PENDING_RESETS: usize = 16 * FRAMES_PER_BATCH;
+    pub(crate) const PENDING_RESETS: usize = 16 << 10;
     /// Reading pauses when this many more frames were read than written while the client was not reading.
     pub(crate) const UNANSWERED_FRAMES: usize = 1 << 16;
 

@@ -15,6 +15,8 @@ pub(super) struct LogCache {
     base_index: u64,
     base_term: u64,
     entries: VecDeque<Entry>,
+    /// The size of their data.
+    bytes: usize,
     /// The snapshot for followers whose next entry is compacted.
     snapshot: Option<Snapshot>,
     snapshot_wanted: Cell<bool>,
@@ -32,6 +34,7 @@ impl LogCache {
             initial: RaftState::new(hard_state, conf_state),
             base_index,
             base_term,
+            bytes: data_bytes(&entries),
             entries,
             snapshot: None,
             snapshot_wanted: Cell::new(false),
@@ -49,7 +52,9 @@ impl LogCache {
     /// Appends entries, first truncating the log at the index of the first.
     pub(super) fn append(&mut self, entries: Vec<Entry>) {
         let Some(first) = entries.first() else { return };
-        self.entries.truncate(first.index.saturating_sub(self.first()) as usize);
+        let kept = self.entries.len().min(first.index.saturating_sub(self.first()) as usize);
+        self.bytes = self.bytes - data_bytes(self.entries.range(kept..)) + data_bytes(&entries);
+        self.entries.truncate(kept);
         self.entries.extend(entries);
     }
 
@@ -58,6 +63,7 @@ impl LogCache {
         self.base_index = snapshot.get_metadata().index;
         self.base_term = snapshot.get_metadata().term;
         self.entries.clear();
+        self.bytes = 0;
         self.offer(snapshot);
     }
 
@@ -66,7 +72,9 @@ impl LogCache {
         if index <= self.base_index || index > self.last() {
             return;
         }
-        let dropped = self.entries.drain(..(index - self.base_index) as usize);
+        let count = (index - self.base_index) as usize;
+        self.bytes -= data_bytes(self.entries.range(..count));
+        let dropped = self.entries.drain(..count);
         if let Some(last) = dropped.last() {
             self.base_term = last.term;
         }
@@ -77,6 +85,22 @@ impl LogCache {
         }
     }
 
+    pub(super) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// Discards the oldest entries, but none after `index`, until the rest has at most `kept_bytes`.
+    pub(super) fn shrink(&mut self, index: u64, kept_bytes: usize) {
+        let (mut last, mut bytes) = (self.base_index, self.bytes);
+        for entry in &self.entries {
+            if bytes <= kept_bytes || entry.index > index {
+                break;
+            }
+            (last, bytes) = (entry.index, bytes - entry.data.len());
+        }
+        self.compact(last);
+    }
+
     pub(super) fn offer(&mut self, snapshot: Snapshot) {
         self.snapshot = Some(snapshot);
         self.snapshot_wanted.set(false);
@@ -85,6 +109,10 @@ impl LogCache {
     pub(super) fn snapshot_wanted(&self) -> bool {
         self.snapshot_wanted.get()
     }
+}
+
+fn data_bytes<'a>(entries: impl IntoIterator<Item = &'a Entry>) -> usize {
+    entries.into_iter().map(|entry| entry.data.len()).sum()
 }
 
 impl Storage for LogCache {

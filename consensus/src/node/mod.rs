@@ -367,6 +367,12 @@ impl Node {
         self.raw.mut_store().compact(index);
     }
 
+    /// As [`Node::compact`], but stops once the entries in memory have at most `kept_bytes`.
+    pub(crate) fn shrink(&mut self, index: u64, kept_bytes: usize) {
+        let index = index.min(self.raw.raft.raft_log.applied);
+        self.raw.mut_store().shrink(index, kept_bytes);
+    }
+
     /// The term of the entry at `index`, if it is not compacted (the last compacted one's is still known).
     pub fn term_at(&self, index: u64) -> Option<u64> {
         self.raw.raft.raft_log.term(index).ok().filter(|&term| term > 0)

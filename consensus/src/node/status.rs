@@ -48,6 +48,11 @@ pub struct Status {
 }
 
 impl Node {
+    /// The size of the entries in memory, in bytes.
+    pub fn log_bytes(&self) -> usize {
+        self.raw.store().bytes()
+    }
+
     /// This member's state.
     pub fn status(&self) -> Status {
         let raft = &self.raw.raft;

@@ -1,9 +1,29 @@
 //! Retention of in-memory log entries for lagging members.
 
-use crate::node::{Role, Status};
+use crate::node::{Node, Role, Status};
 
 /// An active follower may lag by this multiple of the catch-up entries.
 const MAX_LAG_FACTOR: u64 = 4;
+/// A smaller log is not worth a check of its size.
+const UNCHECKED_BYTES: usize = 1 << 20;
+
+/// Discards applied entries beyond `limit_bytes`. Those that a follower lacks may take [`MAX_LAG_FACTOR`] times as much.
+pub(super) fn limit_size(node: &mut Node, applied: u64, limit_bytes: usize) {
+    if node.log_bytes() <= limit_bytes.min(UNCHECKED_BYTES) {
+        return;
+    }
+    let status = node.status();
+    let others = || status.progress.iter().filter(|peer| peer.id != status.id);
+    if status.role == Role::Leader && others().next().is_none() {
+        return node.compact(applied);
+    }
+    if others().any(|peer| peer.snapshot_pending) {
+        return;
+    }
+    let slowest = others().map(|peer| peer.matched).min();
+    node.shrink(slowest.unwrap_or(applied).min(applied), limit_bytes);
+    node.shrink(applied, limit_bytes.saturating_mul(MAX_LAG_FACTOR as usize));
+}
 
 /// The index up to which entries can be discarded, once `applied` is applied locally.
 ///

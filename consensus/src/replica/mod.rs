@@ -68,6 +68,7 @@ pub struct Replica<R> {
     local_reads: bool,
     /// Index of the newest snapshot record in the log.
     snapshot_index: u64,
+    log_limit_bytes: Option<usize>,
     #[cfg(feature = "sabotage")]
     sabotage: Option<Sabotage>,
 }
@@ -84,11 +85,19 @@ impl<R> Replica<R> {
             proposals: Proposals::default(),
             leader: 0,
             local_reads: false,
+            log_limit_bytes: None,
             node,
             config,
             #[cfg(feature = "sabotage")]
             sabotage: None,
         }
+    }
+
+    /// Keeps at most `limit_bytes` of applied entries in memory, or four times as much for a follower that lags. One that lags
+    /// further gets a snapshot, during which all entries are kept.
+    #[must_use]
+    pub fn with_log_limit(self, limit_bytes: usize) -> Self {
+        Replica { log_limit_bytes: Some(limit_bytes), ..self }
     }
 
     /// The raft state.
@@ -190,6 +199,9 @@ impl<R> Replica<R> {
 
     fn begin_round(&mut self, now: Duration, host: &dyn Host<R>) -> Result<(), NodeError> {
         self.phase = Phase::Working;
+        if let Some(limit_bytes) = self.log_limit_bytes {
+            log_keeping::limit_size(&mut self.node, host.applied(), limit_bytes);
+        }
         let awaited = |id| host.is_awaited(id);
         if self.timer.is_late(now) {
             // After a stall, the retries of clients should not queue behind their own first attempts.

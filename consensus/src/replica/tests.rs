@@ -154,3 +154,18 @@ fn a_proposal_that_was_given_up_during_a_stall_stays_out_of_the_log() {
             .any(|work| matches!(work, Work::Apply(all) if all.len() == 1 && all[0].data() == b"retried"))
     );
 }
+
+#[test]
+fn the_log_in_memory_is_bounded_by_size() {
+    const LIMIT_BYTES: usize = 2 << 20;
+    let data = Bytes::from(vec![0; 1 << 20]);
+    // A sole member keeps nothing, and one with a learner that never answers four times the limit.
+    for (learners, kept_bytes) in [(&[][..], 0), (&[2], 4 * LIMIT_BYTES)] {
+        let mut replica = start(&[1], learners).0.with_log_limit(LIMIT_BYTES);
+        for id in 1..=20 {
+            round(&mut replica, 0, [Input::Propose { id, data: data.clone(), term: None }]);
+        }
+        round(&mut replica, 0, []);
+        assert_eq!(replica.node().log_bytes(), kept_bytes);
+    }
+}

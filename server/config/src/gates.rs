@@ -127,6 +127,7 @@ pub struct FeatureGates {
     named: BTreeSet<&'static str>,
     pub(super) datastore: crate::datastore::DatastoreConfig,
     archive: Option<Box<crate::ArchiveConfig>>,
+    memory_budget_bytes: u64,
     console_disabled: bool,
     stop_export_timeout: Option<Duration>,
 }
@@ -189,6 +190,17 @@ impl FeatureGates {
             self.gates.entry("InitialCorruptCheck").or_insert(false);
         }
         self
+    }
+
+    /// The memory for work in flight (`--memory-budget-bytes`); `None` for a share of the available memory.
+    pub fn memory_budget_bytes(&self) -> Option<u64> {
+        Some(self.memory_budget_bytes).filter(|bytes| *bytes > 0)
+    }
+
+    /// The same gates, with another [`memory_budget_bytes`](FeatureGates::memory_budget_bytes); 0 for the default.
+    #[must_use]
+    pub fn with_memory_budget_bytes(self, memory_budget_bytes: u64) -> Self {
+        FeatureGates { memory_budget_bytes, ..self }
     }
 
     /// Whether the browser console is served beside the JSON gateway (`--enable-console`).

@@ -272,6 +272,7 @@ impl Config {
                         .map(|flag| settings.duration(flag).wait()),
                 )
                 .with_archive(ArchiveConfig::of(settings)?)
+                .with_memory_budget_bytes(settings.uint("memory-budget-bytes"))
                 .with_console(settings.bool("enable-console"))
                 .with_stop_export_timeout(settings.duration("stop-export-timeout").wait()),
             notices: Vec::new(),

@@ -55,7 +55,7 @@ impl Machine {
         &self.store
     }
 
-    /// Leases. The applying thread holds the lock for a whole turn.
+    /// Leases. The applying thread holds the lock for one operation at a time.
     pub fn leases(&self) -> &Mutex<LeaseBook> {
         &self.leases
     }

@@ -28,51 +28,46 @@ use oxetcd_auth::AuthError;
 use oxetcd_lease::{LeaseBook, LeaseError};
 use oxetcd_mvcc::{LeaseBinding, Ranges};
 use oxetcd_storage::Step;
-use parking_lot::MutexGuard;
+use parking_lot::Mutex;
 use prost::Message;
 
 /// A batch of entries whose changes reach the engine atomically. Dropping it stores the applied index.
 pub struct Turn<'a> {
     machine: &'a Machine,
     step: Step<'a>,
-    leases: MutexGuard<'a, LeaseBook>,
+    /// Locked for single operations only, so that renewals never wait for a turn.
+    leases: &'a Mutex<LeaseBook>,
     now_ms: u64,
     /// The last completely applied entry.
     applied: Option<Applied>,
 }
 
 /// Forwards the store's lease attachments to the lease book.
-struct Bindings<'a>(&'a mut LeaseBook);
+struct Bindings<'a>(&'a Mutex<LeaseBook>);
 
 impl LeaseBinding for Bindings<'_> {
     fn exists(&self, id: LeaseId) -> bool {
-        self.0.contains(id)
+        self.0.lock().contains(id)
     }
 
     fn lease_of(&self, key: &[u8]) -> Option<LeaseId> {
-        Some(self.0.lease_of(key).unwrap_or(0))
+        Some(self.0.lock().lease_of(key).unwrap_or(0))
     }
 
     fn attach(&mut self, id: LeaseId, key: &[u8]) {
         // The store has checked that the lease exists.
-        let _ = self.0.attach(id, key);
+        let _ = self.0.lock().attach(id, key);
     }
 
     fn detach(&mut self, _: LeaseId, key: &[u8]) {
-        self.0.detach(key);
+        self.0.lock().detach(key);
     }
 }
 
 impl Machine {
     /// Begins a turn at `now_ms` of the member's clock. Blocks while another turn is open.
     pub fn begin(&self, now_ms: u64) -> Turn<'_> {
-        Turn {
-            machine: self,
-            step: self.buffer().begin(),
-            leases: self.leases().lock(),
-            now_ms,
-            applied: None,
-        }
+        Turn { machine: self, step: self.buffer().begin(), leases: self.leases(), now_ms, applied: None }
     }
 }
 
@@ -173,11 +168,11 @@ impl Turn<'_> {
     /// Checks the user's permissions on a request's keys.
     fn permit(&self, request: Request<'_>, permissions: &Permissions<'_>) -> Result<(), AuthError> {
         match request {
-            Request::Put(put) => permissions.put(put, &self.leases),
-            Request::Txn(txn) => permissions.txn(txn, &self.leases),
+            Request::Put(put) => permissions.put(put, &self.leases.lock()),
+            Request::Txn(txn) => permissions.txn(txn, &self.leases.lock()),
             Request::DeleteRange(delete) => permissions.delete_range(delete),
             Request::Range(range) => permissions.range(range),
-            Request::LeaseRevoke(revoke) => permissions.end_lease(revoke.id, &self.leases),
+            Request::LeaseRevoke(revoke) => permissions.end_lease(revoke.id, &self.leases.lock()),
             // Other requests come only from members, or are checked by `auth` or by the receiving member.
             _ => Ok(()),
         }
@@ -188,7 +183,7 @@ impl Turn<'_> {
         let (response, events) = self
             .machine
             .store()
-            .apply_put(&self.step, put, &mut Bindings(&mut self.leases))
+            .apply_put(&self.step, put, &mut Bindings(self.leases))
             .map_err(ApplyError::Store)?;
         effects.events = events;
         Ok(Response::Put(response))
@@ -202,7 +197,7 @@ impl Turn<'_> {
         let (response, events) = self
             .machine
             .store()
-            .apply_txn(&self.step, txn, &mut Bindings(&mut self.leases), ranges)
+            .apply_txn(&self.step, txn, &mut Bindings(self.leases), ranges)
             .map_err(ApplyError::Store)?;
         effects.events = events;
         Ok(Response::Txn(response))
@@ -213,7 +208,7 @@ impl Turn<'_> {
         let (response, events) = self
             .machine
             .store()
-            .apply_delete_range(&self.step, delete, &mut Bindings(&mut self.leases))
+            .apply_delete_range(&self.step, delete, &mut Bindings(self.leases))
             .map_err(ApplyError::Store)?;
         effects.events = events;
         Ok(Response::DeleteRange(response))
@@ -229,7 +224,7 @@ impl Turn<'_> {
 
     fn grant(&mut self, grant: &LeaseGrantRequest) -> Outcome {
         self.may_grow()?;
-        let ttl = self.leases.grant(&self.step, self.now_ms, grant.id, grant.ttl).map_err(refusal)?;
+        let ttl = self.leases.lock().grant(&self.step, self.now_ms, grant.id, grant.ttl).map_err(refusal)?;
         let header = self.header();
         Ok(Response::LeaseGrant(LeaseGrantResponse { header, id: grant.id, ttl, error: String::new() }))
     }
@@ -237,21 +232,29 @@ impl Turn<'_> {
     /// Revokes a lease, deleting all its keys in one revision.
     fn revoke(&mut self, revoke: &LeaseRevokeRequest, effects: &mut Effects) -> Outcome {
         self.may_write()?;
-        let keys = self.leases.revoke(&self.step, revoke.id).map_err(refusal)?;
-        if !keys.is_empty() {
-            let mut bindings = Bindings(&mut self.leases);
-            let mut txn = self.machine.store().begin(&self.step, &mut bindings);
-            for key in keys {
-                txn.delete_range(&key, &[]).map_err(ApplyError::Store)?;
-            }
-            effects.events = txn.end();
+        let keys: Vec<Box<[u8]>> = self
+            .leases
+            .lock()
+            .keys(revoke.id)
+            .ok_or(ApplyError::LeaseNotFound)?
+            .into_iter()
+            .map(Box::from)
+            .collect();
+        let mut bindings = Bindings(self.leases);
+        let mut txn = self.machine.store().begin(&self.step, &mut bindings);
+        for key in keys {
+            txn.delete_range(&key, &[]).map_err(ApplyError::Store)?;
         }
+        // Locked across both, so that the lease and its keys disappear at once.
+        let mut leases = self.leases.lock();
+        effects.events = txn.end();
+        leases.revoke(&self.step, revoke.id).map_err(refusal)?;
         Ok(Response::LeaseRevoke(LeaseRevokeResponse { header: self.header() }))
     }
 
     fn checkpoint(&mut self, request: &LeaseCheckpointRequest) -> Outcome {
         for checkpoint in &request.checkpoints {
-            self.leases.apply_checkpoint(&self.step, checkpoint.id, checkpoint.remaining_ttl);
+            self.leases.lock().apply_checkpoint(&self.step, checkpoint.id, checkpoint.remaining_ttl);
         }
         Ok(Response::Done)
     }

@@ -3,7 +3,10 @@
 //! A member is a pipeline of queues: requests wait for the WAL, entries to be applied, changes for the storage engine,
 //! and events for watch connections. A long queue shows which stage is the bottleneck.
 
-use crate::registrar::{Buckets, Registrar};
+use crate::{
+    OverloadMetrics,
+    registrar::{Buckets, Registrar},
+};
 use prometheus::{Histogram, IntCounter, IntCounterVec, IntGauge, IntGaugeVec};
 
 /// Handles of `oxetcd_*`.
@@ -35,6 +38,8 @@ pub struct QueueMetrics {
     pub jwt_key_reloads: IntCounter,
     /// Failed reloads of JWT keys.
     pub jwt_key_reload_failures: IntCounter,
+    /// The memory budget and fair shares.
+    pub overload: OverloadMetrics,
     engine: IntGaugeVec,
     refused: IntCounterVec,
     transport_refused: IntCounterVec,
@@ -87,6 +92,7 @@ impl QueueMetrics {
             jwt_key_reloads: to.counter("oxetcd_jwt_key_reloads_total", "Successful reloads of JWT keys."),
             jwt_key_reload_failures: to
                 .counter("oxetcd_jwt_key_reload_failures_total", "Failed reloads of JWT keys."),
+            overload: OverloadMetrics::new(to),
             engine: to.gauges("oxetcd_engine_info", "1, with the storage engine in the label.", &["engine"]),
             refused: to.counters(
                 "oxetcd_requests_refused_total",

@@ -10,7 +10,7 @@ use crate::{
     authn::passwords::Passwords,
     authz::Credentials,
     coordination::data_loss::Returning,
-    overload::{Admission, Permit},
+    overload::{Admission, Client, ClientId, Permit},
     peer::PeerClient,
     shared::{ReadBarrier, Shared, Shutdown},
     tls::Secure,
@@ -241,8 +241,8 @@ impl Passwords {
 impl Admission {
     #[deprecated(note = "use `Keys::range`, which takes turns")]
     #[doc(hidden)]
-    pub async fn turn(&self, client: net::Remote) -> Permit<oxetcd_transport::server::Remote> {
-        self.acquire(client.into()).await
+    pub async fn turn(&self, client: net::Remote) -> Permit<ClientId> {
+        self.acquire(Client::new(None, client.into()).id()).await
     }
 }
 

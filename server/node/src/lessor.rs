@@ -210,7 +210,7 @@ async fn confirm_leadership(shared: &Shared) -> Result<(), LessorError> {
         return Ok(());
     }
     let asked = Instant::now();
-    let answered = tokio::time::timeout(shared.limits().request_timeout, shared.read_barrier());
+    let answered = tokio::time::timeout(shared.limits().request_timeout, shared.leader_confirmed());
     if !matches!(answered.await, Ok(Ok(()))) {
         return Err(LessorError::Failed(Error::NotPrimary));
     }

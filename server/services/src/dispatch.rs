@@ -2,7 +2,7 @@
 
 use crate::{
     audit::{Audit, Record},
-    call::{Audited, Call, Direction, Ended, Metered, Until},
+    call::{Audited, Call, CallMemory, Direction, Ended, Metered, Until},
     service::{
         AuthService, ClusterService, ElectionService, HealthService, KvService, LeaseService, LocalKv,
         LockService, MaintenanceService, Reflection, WatchService, encode_range, encode_txn, gate,
@@ -21,7 +21,7 @@ use oxetcd_grpc::{
 };
 use oxetcd_node::{Context, Credentials, Node, UserSlot};
 use oxetcd_transport::server::{
-    Handler, Remote, ResponseFuture, boxed, inflated, is_compressed, timeout,
+    Account, Budget, Handler, Remote, ResponseFuture, boxed, inflated, is_compressed, timeout,
     unary::{self, Reply},
 };
 use parking_lot::Mutex;
@@ -30,9 +30,16 @@ use tokio_util::sync::CancellationToken;
 use tonic::{Code, Status, body::Body};
 use tower::Service;
 
+const KEEP_ALIVE: &str = "/etcdserverpb.Lease/LeaseKeepAlive";
 /// Streams that stay open until the client or the server ends them.
-const LONG_LIVED: [&str; 3] =
-    ["/etcdserverpb.Watch/Watch", "/etcdserverpb.Lease/LeaseKeepAlive", "/v3electionpb.Election/Observe"];
+const LONG_LIVED: [&str; 3] = ["/etcdserverpb.Watch/Watch", KEEP_ALIVE, "/v3electionpb.Election/Observe"];
+
+/// Whether a unary request only reads.
+type IsRead = fn(&Bytes) -> bool;
+
+fn is_read_only_txn(message: &Bytes) -> bool {
+    unary::decode(message.clone()).is_ok_and(|txn| oxetcd_mvcc::check::is_read_only(&txn))
+}
 
 /// All gRPC services of a member.
 pub struct Dispatch {
@@ -90,10 +97,10 @@ impl Dispatch {
     /// Serves a frequent unary call without tonic's streaming machinery; see [`unary`].
     fn unary<B, F>(
         self: &Arc<Self>,
-        path: &'static str,
-        request: Request<B>,
+        (path, is_read): (&'static str, IsRead),
+        mut request: Request<B>,
         remote: Remote,
-        serve: impl FnOnce(Node, Context, Bytes) -> F + Send + 'static,
+        serve: impl Fn(Node, Context, Bytes) -> F + Send + Sync + 'static,
     ) -> ResponseFuture
     where
         B: http_body::Body<Data = Bytes, Error: Display> + Send + Unpin + 'static,
@@ -106,14 +113,15 @@ impl Dispatch {
             let admitted = gate::admit(&this.node, path, request.headers());
             let (context, user) = this.context(&request, remote, &call);
             let deadline = timeout::deadline(request.headers());
-            let (message, outcome) = match unary::read(request.into_body(), limits.max_message_bytes()).await
+            let mut memory = CallMemory::take(request.extensions_mut());
+            let (message, outcome) = match memory.read(request.into_body(), limits.max_message_bytes()).await
             {
                 Ok(message) => {
                     call.received(1, message.len());
                     let outcome = match admitted.and(deadline) {
                         Ok(deadline) => {
-                            timeout::within(deadline, serve(this.node.clone(), context, message.clone()))
-                                .await
+                            let serve = || serve(this.node.clone(), context.clone(), message.clone());
+                            timeout::within(deadline, memory.serve(&message, is_read, serve)).await
                         }
                         Err(status) => Err(status),
                     };
@@ -132,7 +140,7 @@ impl Dispatch {
                 audit.record(Record { ended, remote, user, path: path.into(), code, took }, &message);
             }
             Ended { path, request: message, response_bytes, remote, took }.log(limits.warn_request);
-            outcome.map_or_else(Status::into_http, Reply::into_response)
+            outcome.map_or_else(Status::into_http, |reply| memory.respond(reply))
         })
     }
 
@@ -143,6 +151,9 @@ impl Dispatch {
             let path = request.uri().path().to_owned();
             let mut call = Call::begin(this.node.metrics(), &path, request.headers());
             let is_stream = call.is_stream();
+            // Renewals never wait for memory.
+            let account =
+                request.extensions_mut().remove::<Account>().filter(|_| is_stream && path != KEEP_ALIVE);
             let interrupted = LONG_LIVED
                 .contains(&&*path)
                 .then(|| gate::end_of_stream(&this.node, request.headers(), this.closing.clone()));
@@ -181,6 +192,10 @@ impl Dispatch {
                 ended.log(this.node.limits().warn_request);
             }
             Ok(response.map(|body| {
+                let body = match account {
+                    Some(account) => account.pausing(body),
+                    None => body,
+                };
                 let body = match end {
                     Some(end) => Body::new(Until::new(body, end)),
                     None => body,
@@ -223,7 +238,7 @@ impl Dispatch {
     {
         macro_rules! keys {
             ($path:literal, $method:ident) => {
-                self.unary($path, request, remote, |node, context, message| async move {
+                self.unary(($path, |_| false), request, remote, |node, context, message| async move {
                     let response = node.keys().$method(&context, unary::decode(message)?).await;
                     Ok(Reply::of(&response.map_err(status::of)?))
                 })
@@ -236,26 +251,33 @@ impl Dispatch {
         self.node.record_call();
         match request.uri().path() {
             "/etcdserverpb.KV/Put" => keys!("/etcdserverpb.KV/Put", put),
-            "/etcdserverpb.KV/Txn" => {
-                self.unary("/etcdserverpb.KV/Txn", request, remote, |node, context, message| async move {
+            "/etcdserverpb.KV/Txn" => self.unary(
+                ("/etcdserverpb.KV/Txn", is_read_only_txn),
+                request,
+                remote,
+                |node, context, message| async move {
                     let request = unary::decode(message)?;
                     encode_txn(node.keys().txn_encoded(&context, request).await.map_err(status::of)?)
-                })
-            }
+                },
+            ),
             "/etcdserverpb.KV/DeleteRange" => keys!("/etcdserverpb.KV/DeleteRange", delete_range),
-            "/etcdserverpb.KV/Range" => {
-                self.unary("/etcdserverpb.KV/Range", request, remote, |node, context, message| async move {
+            "/etcdserverpb.KV/Range" => self.unary(
+                ("/etcdserverpb.KV/Range", |_| true),
+                request,
+                remote,
+                |node, context, message| async move {
                     let request = unary::decode(message)?;
                     encode_range(node.keys().range_encoded(&context, &request).await.map_err(status::of)?)
-                })
-            }
-            "/grpc.health.v1.Health/Check" => {
-                self.unary("/grpc.health.v1.Health/Check", request, remote, |_, _, message| async move {
-                    HealthService::check(message)
-                })
-            }
+                },
+            ),
+            "/grpc.health.v1.Health/Check" => self.unary(
+                ("/grpc.health.v1.Health/Check", |_| true),
+                request,
+                remote,
+                |_, _, message| async move { HealthService::check(message) },
+            ),
             "/grpc.health.v1.Health/List" => {
-                self.unary("/grpc.health.v1.Health/List", request, remote, |_, _, _| async {
+                self.unary(("/grpc.health.v1.Health/List", |_| true), request, remote, |_, _, _| async {
                     Ok(HealthService::list())
                 })
             }
@@ -267,5 +289,9 @@ impl Dispatch {
 impl Handler for Dispatch {
     fn handle(self: &Arc<Self>, request: Request<Incoming>, remote: Remote) -> ResponseFuture {
         self.rpc(request, remote)
+    }
+
+    fn budget(&self) -> Option<Arc<Budget>> {
+        Some(self.node.budget().clone())
     }
 }

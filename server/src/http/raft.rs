@@ -1,23 +1,40 @@
 //! The listener for peers: raft's own paths go to the transport, the rest to plain HTTP.
 
-use super::Http;
+use super::{Http, internal};
 use hyper::{Request, body::Incoming};
+use oxetcd_node::peer_routes::LEASE_RENEW;
 use oxetcd_transport::server::{Handler, Remote, ResponseFuture, boxed};
 use std::sync::Arc;
+use tokio::{runtime::Handle, task::JoinSet};
 
 /// Serves other members.
-pub(crate) struct PeerHttp(pub(crate) Arc<Http>);
+pub(crate) struct PeerHttp {
+    pub(crate) http: Arc<Http>,
+    /// Runs everything but raft's messages and lease renewals, which must not wait behind it.
+    pub(crate) workers: Handle,
+}
 
 impl Handler for PeerHttp {
     fn handle(self: &Arc<Self>, request: Request<Incoming>, remote: Remote) -> ResponseFuture {
         let path = request.uri().path();
         let is_raft = path == "/raft" || path.starts_with("/raft/");
         // The same CA often signs the certificates of both members and browsers.
-        if !is_raft || self.0.access.borrows_certificate(&request) {
-            return self.0.handle(request, remote);
+        if is_raft && !self.http.access.borrows_certificate(&request) {
+            let peers = self.http.member.cluster().transport().clone();
+            return boxed(async move { peers.handle(request).await.map(tonic::body::Body::new) });
         }
-        let peers = self.0.member.cluster().transport().clone();
-        boxed(async move { peers.handle(request).await.map(tonic::body::Body::new) })
+        if path == LEASE_RENEW {
+            return self.http.handle(request, remote);
+        }
+        // Dropping the set cancels the request.
+        let mut task = JoinSet::new();
+        task.spawn_on(self.http.handle(request, remote), &self.workers);
+        boxed(async move {
+            match task.join_next().await {
+                Some(Ok(Ok(response))) => response,
+                _ => internal(oxetcd_node::Error::Stopped).into_response(),
+            }
+        })
     }
 
     fn audience(&self) -> &'static str {

@@ -2,6 +2,9 @@
 //!
 //! Many tasks hold the member's state, and through it the engine. They all run on a runtime of the member's own, so that
 //! shutting it down releases files and sockets, even while the caller's runtime is blocked in `drop`.
+//!
+//! A second runtime, `control`, carries the peers' connections and the member's own tasks, such as lease expiry. No client's
+//! request runs on it, so heartbeats and votes never queue behind one.
 
 use crate::Error;
 use oxetcd_node::Closer;
@@ -10,11 +13,14 @@ use tokio::runtime::{Builder, Handle, Runtime};
 
 /// How long closing waits for work that cannot be cancelled, such as a defragmentation or a hung disk.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(10);
+/// One for each other member of a cluster of five.
+const MAX_CONTROL_WORKERS: usize = 4;
 
 /// Stops the member's threads and tasks when it is dropped.
 pub(crate) struct MemberRuntime {
     pub(super) handle: Handle,
-    runtime: Option<Runtime>,
+    pub(super) control: Handle,
+    runtimes: Option<[Runtime; 2]>,
     /// Set once the member's threads run.
     pub(super) closer: Option<Closer>,
 }
@@ -27,7 +33,24 @@ impl MemberRuntime {
             builder.worker_threads(workers);
         }
         let runtime = builder.enable_all().build().map_err(Error::Runtime)?;
-        Ok(MemberRuntime { handle: runtime.handle().clone(), runtime: Some(runtime), closer: None })
+        let control = Builder::new_multi_thread()
+            .worker_threads((runtime.metrics().num_workers() / 4).clamp(1, MAX_CONTROL_WORKERS))
+            .thread_name("control")
+            .enable_all()
+            .build();
+        let control = match control {
+            Ok(control) => control,
+            Err(error) => {
+                runtime.shutdown_background();
+                return Err(Error::Runtime(error));
+            }
+        };
+        Ok(MemberRuntime {
+            handle: runtime.handle().clone(),
+            control: control.handle().clone(),
+            runtimes: Some([runtime, control]),
+            closer: None,
+        })
     }
 }
 
@@ -43,17 +66,17 @@ pub(super) async fn within<T>(runtime: Handle, work: impl Future<Output = T>) ->
 
 impl Drop for MemberRuntime {
     fn drop(&mut self) {
-        let Some(runtime) = self.runtime.take() else { return };
+        let Some(runtimes) = self.runtimes.take() else { return };
         let closer = self.closer.take();
         if let Some(closer) = &closer {
             closer.request_stop();
         }
         // Tokio does not allow waiting for a runtime inside a task.
         let ((give, take), (done, closed)) = (mpsc::channel(), mpsc::channel());
-        let body = move || take.recv().map(|runtime| done.send(close(runtime, closer)));
+        let body = move || take.recv().map(|runtimes| done.send(close(runtimes, closer)));
         match thread::Builder::new().name("close".into()).spawn(body) {
-            Ok(_) => drop(give.send(runtime)),
-            Err(_) => runtime.shutdown_background(),
+            Ok(_) => drop(give.send(runtimes)),
+            Err(_) => runtimes.into_iter().for_each(Runtime::shutdown_background),
         }
         if closed.recv_timeout(CLOSE_TIMEOUT) != Ok(true) {
             tracing::warn!("the member has stopped, but unfinished work may still hold its files");
@@ -62,6 +85,6 @@ impl Drop for MemberRuntime {
 }
 
 /// Returns whether the engine was released.
-fn close(runtime: Runtime, closer: Option<Closer>) -> bool {
-    closer.is_none_or(|closer| closer.close(|| drop(runtime), CLOSE_TIMEOUT))
+fn close(runtimes: [Runtime; 2], closer: Option<Closer>) -> bool {
+    closer.is_none_or(|closer| closer.close(|| drop(runtimes), CLOSE_TIMEOUT))
 }

@@ -1,10 +1,12 @@
 //! Binds a member's listeners.
 
+use super::runtime::within;
 use crate::Error;
 use oxetcd_config::Url;
 use oxetcd_node::PreparedNode;
 use oxetcd_transport::server::{Listener, bind_all, connection_permits};
 use std::net::SocketAddr;
+use tokio::runtime::Handle;
 
 /// The TCP addresses that a member has bound. Where its configuration says port 0, these name the real port; the URLs
 /// that it advertises stay as configured.
@@ -30,7 +32,8 @@ pub(super) struct Sockets {
 }
 
 impl Sockets {
-    pub(super) async fn bind(node: &PreparedNode) -> Result<Sockets, Error> {
+    /// The peer sockets belong to the runtime `control`.
+    pub(super) async fn bind(node: &PreparedNode, control: &Handle) -> Result<Sockets, Error> {
         let listen = &node.config().listen;
         let bind = async |urls: &[Url], tls| {
             bind_all(urls.iter().map(Url::as_str), listen.socket.reuse_port, tls).await
@@ -40,7 +43,7 @@ impl Sockets {
             client: bind(&listen.client, client_tls.as_ref()).await?,
             client_http: bind(&listen.client_http, client_tls.as_ref()).await?,
             metrics: bind(&listen.metrics, metrics_tls.as_ref()).await?,
-            peer: bind(&listen.peer, peer_tls.as_ref()).await?,
+            peer: within(control.clone(), bind(&listen.peer, peer_tls.as_ref())).await?,
         };
         let permits = connection_permits()?;
         for listener in sockets.client.iter_mut().chain(&mut sockets.client_http) {

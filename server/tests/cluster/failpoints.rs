@@ -4,7 +4,9 @@ use crate::harness::{
     ask,
     cluster::{Cluster, program, require_ours},
 };
-use oxetcd_api::etcdserverpb::{LeaseKeepAliveRequest, LeaseTimeToLiveRequest, RangeRequest};
+use oxetcd_api::etcdserverpb::{
+    LeaseGrantRequest, LeaseKeepAliveRequest, LeaseTimeToLiveRequest, RangeRequest,
+};
 use oxetcd_grpc::etcdserverpb::{kv_client::KvClient, lease_client::LeaseClient};
 use std::io::Write;
 
@@ -73,6 +75,45 @@ async fn the_points_of_starts_streams_and_forwarded_calls_are_passed() {
     for point in POINTS {
         assert!(controls.iter().any(|control| hits(control, point) > 0), "{point}");
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn leases_are_renewed_while_the_apply_loop_hangs() {
+    const POINT: &str = "beforeApplyOneEntryNormal";
+    if !require_ours() {
+        return;
+    }
+    let mut cluster = Cluster::start_with(&program(), 1, &[]).await;
+    let control = format!("127.0.0.1:{}", oxetcd_testkit::free_port());
+    cluster.kill(0);
+    cluster.member(0).env = vec![("GOFAIL_HTTP", control.clone())];
+    cluster.restart(0).await;
+    let url = cluster.member(0).url();
+    let mut leases = LeaseClient::new(ask::connect(&url).await.unwrap());
+    let id = leases.lease_grant(LeaseGrantRequest::new(3600)).await.unwrap().into_inner().id;
+    let mut renew = async || {
+        let request = tokio_stream::once(LeaseKeepAliveRequest { id });
+        let mut renewals = ask::within(ask::ANSWER_LIMIT, leases.lease_keep_alive(request)).await.unwrap();
+        tokio::time::timeout(ask::ANSWER_LIMIT, renewals.message()).await.unwrap().unwrap().unwrap().ttl
+    };
+    assert_eq!(renew().await, 3600);
+    // With a learner, a read barrier waits for the apply loop.
+    let learner = oxetcd_api::etcdserverpb::MemberAddRequest {
+        peer_ur_ls: vec![format!("http://127.0.0.1:{}", oxetcd_testkit::free_port())],
+        is_learner: true,
+    };
+    ask::cluster(&url).await.unwrap().member_add(learner).await.unwrap();
+    oxetcd_testkit::http::http(&control, "PUT", &format!("/{POINT}"), r#"sleep("1h")"#);
+    tokio::spawn(async move { ask::put(&url, "hangs", "").await });
+    while hits(&control, POINT) == 0 {
+        tokio::task::yield_now().await;
+    }
+    // Long enough for the leader's confirmation to expire.
+    let end = std::time::Instant::now() + std::time::Duration::from_secs(1);
+    while std::time::Instant::now() < end {
+        assert_eq!(renew().await, 3600);
+    }
+    cluster.kill(0);
 }
 
 fn hits(control: &str, point: &str) -> u64 {

@@ -21,6 +21,7 @@ mod members;
 mod metrics;
 mod mistakes;
 mod mutations;
+mod overload;
 mod peers;
 mod probes;
 mod proxies;

@@ -3,7 +3,7 @@
 //! Shutdown is graceful: connections finish their requests in flight, long-lived streams are ended by their owners,
 //! and connections still open after a grace period are closed.
 
-use super::{Remote, Server, connection::Connection, listener::Listener};
+use super::{Budget, Remote, Server, connection::Connection, listener::Listener};
 use futures::{FutureExt, future::BoxFuture};
 use hyper::{Request, Response, body::Incoming};
 use hyper_util::server::graceful::GracefulShutdown;
@@ -28,6 +28,11 @@ pub trait Handler: Send + Sync + 'static {
     /// The paths of requests that only wait, and so need no task of their own. By default a member's puts and deletes.
     fn inline_paths(&self) -> &'static [&'static str] {
         &["/etcdserverpb.KV/Put", "/etcdserverpb.KV/DeleteRange"]
+    }
+
+    /// The memory budget of the listener's connections, if there is one.
+    fn budget(&self) -> Option<Arc<Budget>> {
+        None
     }
 }
 
@@ -55,11 +60,12 @@ pub fn serve<H: Handler>(
     // etcd ignores the interval unless there is a timeout.
     let interval =
         if limits.keepalive_timeout.is_zero() { Duration::ZERO } else { limits.keepalive_interval };
-    let inline_paths = handler.inline_paths();
+    let (inline_paths, budget) = (handler.inline_paths(), handler.budget());
     let server = Server::new(handler.audience(), move |request, remote| handler.handle(request, remote))
         .with_max_concurrent_streams(limits.max_concurrent_streams)
         .with_keepalive(interval, limits.keepalive_timeout)
-        .with_inline_paths(inline_paths);
+        .with_inline_paths(inline_paths)
+        .with_budget(budget);
     serve_erased(listener, Arc::new(server), stop)
 }
 

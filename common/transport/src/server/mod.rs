@@ -7,6 +7,7 @@
 mod accept;
 mod batch;
 mod bind_error;
+mod budget;
 mod burst;
 mod coalesce;
 mod connection;
@@ -27,6 +28,7 @@ pub use crate::limits::DEFAULT_PING_TIMEOUT;
 pub use crate::messages::message_too_large;
 pub use accept::{ConnectionLimits, Handler, ResponseFuture, boxed, serve};
 pub use bind_error::BindError;
+pub use budget::{Account, Budget, Charge, Exhausted, Shortage};
 pub use burst::Burst;
 pub use connection::Connection;
 pub use descriptors::{FileLimitError, connection_permits, raise_limit};
@@ -37,6 +39,7 @@ pub use remote::Remote;
 
 use crate::limits::{self, server::*};
 use batch::Batch;
+use budget::Outgoing;
 use coalesce::OpenRequests;
 use executor::Executor;
 use futures::{FutureExt, TryFutureExt};
@@ -54,7 +57,9 @@ use oxetcd_tls::{Identity, Rejected, ServerTls};
 use refusals::{Refusal, RefusalLog};
 use socket::Filtered;
 use std::{
+    future::poll_fn,
     sync::Arc,
+    task::Poll,
     time::{Duration, SystemTime},
 };
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -70,6 +75,7 @@ pub struct Server {
     ping_interval: Option<Duration>,
     ping_timeout: Duration,
     inline_paths: &'static [&'static str],
+    budget: Option<Arc<Budget>>,
 }
 
 impl Server {
@@ -87,6 +93,7 @@ impl Server {
             ping_interval: None,
             ping_timeout: Duration::ZERO,
             inline_paths: &[],
+            budget: None,
         }
     }
 
@@ -108,6 +115,12 @@ impl Server {
     #[must_use]
     fn with_inline_paths(self, inline_paths: &'static [&'static str]) -> Self {
         Server { inline_paths, ..self }
+    }
+
+    /// Charges responses to `budget`, and gives each request its connection's [`Account`].
+    #[must_use]
+    pub fn with_budget(self, budget: Option<Arc<Budget>>) -> Self {
+        Server { budget, ..self }
     }
 
     /// Does the TLS handshake. A failure is logged and counted, and gives `None`.
@@ -134,21 +147,33 @@ impl Server {
         let (identity, open, batch) = (identity.map(Arc::new), OpenRequests::default(), Batch::default());
         let executor = Executor::new(batch.clone());
         let (server, counter, arrivals) = (self.clone(), open.clone(), executor.clone());
+        let account = self.budget.as_ref().map(|budget| budget.open(remote));
+        let evicted = account.clone();
         let service = hyper::service::service_fn(move |mut request: Request<Incoming>| {
             if let Some(identity) = &identity {
                 request.extensions_mut().insert(identity.clone());
             }
             arrivals.expect(server.inline_paths.contains(&request.uri().path()));
-            counter.count((server.handler)(request, remote).map_ok(dated))
+            let account = account.clone();
+            if let Some(account) = &account {
+                request.extensions_mut().insert(account.clone());
+            }
+            let charged = |response| dated(response).map(|body| Outgoing { body, account });
+            counter.count((server.handler)(request, remote).map_ok(charged))
         });
         let stream = HalfClose::new(Filtered::new(stream, remote, self.log.clone(), batch.clone()));
         let builder = self.builder(executor.clone());
         let connection = builder.serve_connection_with_upgrades(TokioIo::new(stream), service);
-        let connection = match shutdown {
+        let mut connection = match shutdown {
             Some(shutdown) => shutdown.watch(connection).boxed(),
             None => connection.boxed(),
         };
-        let Err(error) = open.drive(batch.drive(executor.drive(connection).boxed()).boxed()).await else {
+        let connection = poll_fn(|context| match &evicted {
+            Some(account) if account.poll_evicted(context).is_ready() => Poll::Ready(Ok(())),
+            _ => connection.poll_unpin(context),
+        });
+        let Err(error) = open.drive(batch.drive(executor.drive(connection.boxed()).boxed()).boxed()).await
+        else {
             return;
         };
         match error.downcast_ref::<hyper::Error>() {
@@ -170,7 +195,9 @@ impl Server {
             .max_frame_size(FRAME_BYTES as u32)
             .max_header_list_size(HEADER_LIST_BYTES)
             .max_send_buf_size(SEND_BUFFER_BYTES)
-            .initial_stream_window_size(STREAM_WINDOW_BYTES)
+            .initial_stream_window_size(
+                self.budget.as_deref().map_or(STREAM_WINDOW_BYTES, Budget::stream_window_bytes),
+            )
             .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
             .keep_alive_interval(self.ping_interval)
             .keep_alive_timeout(limits::ping_timeout(self.ping_timeout))

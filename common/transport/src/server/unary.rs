@@ -4,7 +4,7 @@
 //! same form with the status in trailers. That is read and written here directly; a response may be several
 //! buffers, so that a large one never exists twice.
 
-use super::{Burst, message_too_large};
+use super::{Account, Burst, Charge, message_too_large};
 use bytes::{BufMut, Bytes, BytesMut};
 use http_body_util::BodyExt;
 use prost::Message;
@@ -30,15 +30,37 @@ pub fn decode<T: Message + Default>(message: Bytes) -> Result<T, Status> {
 ///
 /// # Errors
 /// When it is longer than `limit_bytes`, compressed, or not the only one.
-pub async fn read<B>(mut body: B, limit_bytes: usize) -> Result<Bytes, Status>
+pub async fn read<B>(body: B, limit_bytes: usize) -> Result<Bytes, Status>
 where
     B: http_body::Body<Data = Bytes, Error: std::fmt::Display> + Unpin,
 {
+    Ok(read_charged(body, limit_bytes, None).await?.0)
+}
+
+/// As [`read`], but once the length is known it waits for a reservation in `account`. Flow control stops the client meanwhile.
+///
+/// # Errors
+/// As [`read`], and when too many requests wait.
+pub async fn read_charged<B>(
+    mut body: B,
+    limit_bytes: usize,
+    account: Option<&Account>,
+) -> Result<(Bytes, Option<Charge>), Status>
+where
+    B: http_body::Body<Data = Bytes, Error: std::fmt::Display> + Unpin,
+{
+    /// The message, and the log entry that is made of it.
+    const COPIES: usize = 2;
+    let mut charge: Option<Charge> = None;
     let mut first = Bytes::new();
     let mut all = BytesMut::new();
-    while let Some(frame) = body.frame().await {
-        let frame = frame.map_err(|error| Status::internal(error.to_string()))?;
+    let failed = |error: B::Error| Status::internal(error.to_string());
+    loop {
+        let Some(frame) = body.frame().await.transpose().map_err(failed)? else { break };
         let Ok(data) = frame.into_data() else { continue };
+        if let Some(charge) = &charge {
+            charge.progress(data.len());
+        }
         if first.is_empty() {
             first = data;
         } else {
@@ -54,8 +76,23 @@ where
         if first.len().max(all.len()) > limit_bytes.saturating_add(PREFIX_BYTES) {
             return Err(Status::internal("grpc: the request is not one message"));
         }
+        if let (None, Some(account), Some(length)) = (&charge, account, declared)
+            && account.counts(length)
+        {
+            // Boxed to keep the future of every call small.
+            charge = Some(Box::pin(account.reserve_request(length, COPIES)).await?);
+            if first.len() < PREFIX_BYTES + length {
+                all.reserve((PREFIX_BYTES + length).saturating_sub(all.len()));
+            }
+        }
+        if let (Some(_), Some(length)) = (&charge, declared)
+            && all.len() > PREFIX_BYTES + length
+        {
+            return Err(Status::internal("grpc: the request is not one message"));
+        }
     }
-    unframe(if all.is_empty() { first } else { all.freeze() })
+    charge.iter().for_each(Charge::received);
+    Ok((unframe(if all.is_empty() { first } else { all.freeze() })?, charge))
 }
 
 /// Strips the prefix from a complete request body.
@@ -109,6 +146,26 @@ impl Reply {
     /// Size of the message, in bytes.
     pub fn message_bytes(&self) -> usize {
         declared_length(&self.first).unwrap_or(0)
+    }
+
+    /// The memory that it holds now, and in addition for as long as it produces more buffers.
+    fn memory_bytes(&self) -> (usize, usize) {
+        /// One part that is being sent, and one that waits.
+        const LATER_BYTES: usize = 2 << 20;
+        let buffered_bytes = self.first.len() + self.rest.iter().map(Bytes::len).sum::<usize>();
+        (buffered_bytes, if self.later.is_some() { LATER_BYTES } else { 0 })
+    }
+
+    /// The memory to charge for it, in bytes.
+    pub fn charged_bytes(&self) -> usize {
+        let (buffered_bytes, later_bytes) = self.memory_bytes();
+        buffered_bytes + later_bytes
+    }
+
+    /// As [`Reply::into_response`]; `charge` follows the buffers that are left.
+    pub fn into_charged_response(self, charge: Charge) -> http::Response<Body> {
+        let (buffered_bytes, later_bytes) = self.memory_bytes();
+        self.into_response().map(|body| charge.sending(body, buffered_bytes, later_bytes))
     }
 
     /// The HTTP response, with status OK.

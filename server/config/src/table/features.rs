@@ -45,6 +45,13 @@ pub(super) const FEATURES: &[Flag] = &[
         "Timeout for exporting the data of an engine other than bolt to member/snap/db at shutdown, so \
          that the official etcd can start on it; 0s disables the export. Not a flag of etcd.",
     ),
+    flag(
+        "memory-budget-bytes",
+        Uint,
+        "0",
+        "Memory for requests, responses, events and writes in flight; 0 is a quarter of the cgroup's limit, or of \
+         physical memory. Not a flag of etcd.",
+    ),
     flag("max-learners", Int, "1", "Maximum number of learners in the cluster."),
     flag(
         "raise-cluster-version",

@@ -130,6 +130,7 @@ fn there_are_no_flags_beyond_those_of_etcd_but_a_few() {
             "archive-recipients-file",
             "auto-disarm-nospace",
             "stop-export-timeout",
+            "memory-budget-bytes",
             "raise-cluster-version"
         ]
     );

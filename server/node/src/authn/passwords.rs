@@ -1,11 +1,14 @@
 //! Password verification, which is slow by design, without delaying other requests.
 //!
-//! bcrypt runs on dedicated low-priority threads, a few at a time: a waiting login blocks no other request, and when
-//! too many wait, the next is rejected. A verified password is cached as a digest under a per-process key, with the
+//! bcrypt runs on dedicated low-priority threads, a few at a time: a waiting login blocks no other request. Users take
+//! turns, and when too many logins wait, those of a user who has one waiting are rejected. A verified password is cached as a digest under a per-process key, with the
 //! hash it matched; so the next login costs microseconds, and a password change invalidates the entry. Logins queued
 //! with the same password find the cached result when their turn comes.
 
-use crate::{Error, overload::background::with_low_priority};
+use crate::{
+    Error,
+    overload::{ClientId, Permit, Permits, background::with_low_priority},
+};
 use oxetcd_auth::password;
 use parking_lot::Mutex;
 use sha2::{Digest, Sha256};
@@ -16,7 +19,7 @@ use std::{
         atomic::{AtomicUsize, Ordering},
     },
 };
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
+use tokio::sync::oneshot;
 
 /// Capacity of the cache of verified passwords, in users.
 const CACHE_CAPACITY: usize = 16 << 10;
@@ -32,7 +35,7 @@ pub struct Passwords {
     /// By user: the stored hash, and the digest of the password that matched it.
     verified: Mutex<HashMap<String, (Vec<u8>, Mac)>>,
     /// Limits the number of concurrent bcrypt threads.
-    threads: Arc<Semaphore>,
+    threads: Arc<Permits<ClientId>>,
     waiting: AtomicUsize,
 }
 
@@ -49,7 +52,7 @@ impl Passwords {
     pub(crate) fn new(cost: u32) -> Self {
         let threads = std::thread::available_parallelism().map_or(1, |count| count.get() / 2).max(1);
         let (key, verified, waiting) = (rand::random(), Mutex::default(), AtomicUsize::new(0));
-        Passwords { cost, key, verified, threads: Arc::new(Semaphore::new(threads)), waiting }
+        Passwords { cost, key, verified, threads: Arc::new(Permits::new(threads, threads)), waiting }
     }
 
     fn digest(&self, password: &str) -> Mac {
@@ -66,7 +69,7 @@ impl Passwords {
         if self.is_cached(user, &hash, &digest) {
             return Ok(true);
         }
-        let permit = self.acquire().await?;
+        let permit = self.acquire(user).await?;
         if self.is_cached(user, &hash, &digest) {
             return Ok(true);
         }
@@ -94,24 +97,25 @@ impl Passwords {
     /// # Errors
     /// If the password is too long, the member is stopping or the queue is full.
     pub(crate) async fn hash_new(&self, password: String) -> Result<String, Error> {
-        let (cost, permit) = (self.cost, self.acquire().await?);
+        let (cost, permit) = (self.cost, self.acquire("").await?);
         let hashed = run_bcrypt(permit, move || password::hash(&password, cost)).await?;
         Ok(hashed?)
     }
 
-    async fn acquire(&self) -> Result<OwnedSemaphorePermit, Error> {
-        if self.waiting.fetch_add(1, Ordering::Relaxed) >= MAX_QUEUED {
+    async fn acquire(&self, user: &str) -> Result<Permit<ClientId>, Error> {
+        let user = ClientId::of(user);
+        if self.waiting.fetch_add(1, Ordering::Relaxed) >= MAX_QUEUED && self.threads.is_waiting(user) {
             self.waiting.fetch_sub(1, Ordering::Relaxed);
             return Err(Error::TooManyRequests);
         }
         let _waiting = Waiting(&self.waiting);
-        self.threads.clone().acquire_owned().await.map_err(|_| Error::Stopped)
+        Ok(self.threads.take(user).await)
     }
 }
 
 /// Runs `work` on its own thread. The permit is held until it finishes, even if the caller is gone.
 async fn run_bcrypt<T: Send + 'static>(
-    permit: OwnedSemaphorePermit,
+    permit: Permit<ClientId>,
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, Error> {
     let (sender, done) = oneshot::channel();

@@ -35,7 +35,7 @@ impl Context {
         Context { credentials: None, client: Remote::Unix, span: None }
     }
 
-    /// Sets the client's address. Clients take turns at large reads.
+    /// Sets the client's address. It identifies a client without a user, for fair shares.
     #[must_use]
     pub fn with_client(self, client: Remote) -> Self {
         Context { client, ..self }

@@ -7,7 +7,7 @@ use super::{
     txn::{self, EncodedTxn, Form},
     write::{entry, response, write},
 };
-use crate::{Error, authz::Context, observe::spans, shared::Shared, space::quota};
+use crate::{Error, authz::Context, observe::spans, overload::Client, shared::Shared, space::quota};
 use oxetcd_api::etcdserverpb::{
     CompactionRequest, CompactionResponse, DeleteRangeRequest, DeleteRangeResponse, PutRequest, PutResponse,
     RangeRequest, RangeResponse, TxnRequest, TxnResponse,
@@ -35,7 +35,7 @@ impl Keys<'_> {
     ) -> Result<EncodedRange, Error> {
         check::range(request)?;
         let _span = spans::range(context.span.as_ref(), request);
-        let execute = || range::execute(self.0, request, context.client);
+        let execute = |client| range::execute(self.0, request, client);
         Ok(read(self.0, context, Query::Range(request), execute).await?.0)
     }
 
@@ -43,11 +43,12 @@ impl Keys<'_> {
     pub async fn range_stream(self, context: &Context, request: &RangeRequest) -> Result<RangePages, Error> {
         check::range_stream(request)?;
         let span = spans::range_stream(context.span.as_ref(), request);
-        let open = || async {
+        let open = |_| async {
             self.0.machine().store().range_stream(request.clone()).map_err(|error| self.0.read_failed(error))
         };
         let (stream, caller) = read(self.0, context, Query::Stream(request), open).await?;
-        Ok(range_stream::pages(self.0.clone(), context.client, caller, stream, span))
+        let client = Client::new(caller.as_ref(), context.client).id();
+        Ok(range_stream::pages(self.0.clone(), client, caller, stream, span))
     }
 
     /// Writes a key.
@@ -92,7 +93,7 @@ impl Keys<'_> {
         let read_only = check::is_read_only(&request);
         let mut span = spans::txn(context.span.as_ref(), &request, read_only);
         if read_only {
-            let execute = || txn::read(self.0, &request, context.client, form);
+            let execute = |client| txn::read(self.0, &request, client, form);
             let (mut response, _) = read(self.0, context, Query::Txn(&request), execute).await?;
             response.head.header = self.0.complete_header(response.head.header);
             return Ok(response);
@@ -106,7 +107,12 @@ impl Keys<'_> {
             for_each_executed_range(&request, &response, &mut |range| prefixes.read(&range.key));
         }
         match deferred {
-            Some(deferred) => Box::pin(deferred.complete(self.0, response, context.client, form)).await,
+            Some(deferred) => {
+                // The write has happened, so a token that has expired since must not fail it.
+                let caller = Box::pin(context.caller(self.0)).await.ok().flatten();
+                let client = Client::new(caller.as_ref(), context.client).id();
+                Box::pin(deferred.complete(self.0, response, client, form)).await
+            }
             None => Ok(EncodedTxn::whole(response)),
         }
     }

@@ -4,11 +4,10 @@
 //! hold back a compaction or keep replaced files open: in that case the rest is read into memory after all.
 
 use super::read;
-use crate::{Error, shared::Shared};
+use crate::{Error, overload::ClientId, shared::Shared};
 use bytes::Bytes;
 use oxetcd_machine::Machine;
 use oxetcd_mvcc::{Error as StoreError, RangeReader};
-use oxetcd_transport::server::Remote;
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 use tokio::sync::mpsc;
 
@@ -30,7 +29,7 @@ pub(super) enum Segment {
 
 struct Cursor {
     shared: Arc<Shared>,
-    client: Remote,
+    client: ClientId,
     machine: Arc<Machine>,
     segments: VecDeque<Segment>,
 }
@@ -38,7 +37,7 @@ struct Cursor {
 /// Reads the beginning of `segments`, which are of `machine`'s store. Blocks.
 pub(super) fn begin(
     shared: &Arc<Shared>,
-    client: Remote,
+    client: ClientId,
     machine: Arc<Machine>,
     segments: Vec<Segment>,
     pause: &dyn Fn(),

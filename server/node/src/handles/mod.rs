@@ -36,6 +36,7 @@ pub use watches::{WatchStream, Watches};
 
 use crate::shared::{Progress, RequestLimits, Shared};
 use oxetcd_metrics::Metrics;
+use oxetcd_transport::server::Budget;
 use std::{sync::Arc, time::Instant};
 
 /// A running member. Clones refer to the same member; after it has stopped, requests fail.
@@ -111,6 +112,11 @@ impl Node {
     /// The limits on requests.
     pub fn limits(&self) -> &RequestLimits {
         self.0.limits()
+    }
+
+    /// The memory that client connections may hold.
+    pub fn budget(&self) -> &Arc<Budget> {
+        &self.0.admission.connections
     }
 
     /// This member's metrics.

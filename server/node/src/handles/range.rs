@@ -4,11 +4,10 @@ use super::{
     large_range::{self, RangeRemainder, Segment},
     read::{self, INLINE, Outcome},
 };
-use crate::{Error, shared::Shared};
+use crate::{Error, overload::ClientId, shared::Shared};
 use bytes::Bytes;
 use oxetcd_api::etcdserverpb::{RangeRequest, RangeResponse, ResponseHeader};
 use oxetcd_mvcc::{Budget, PageEnd, RangeResult};
-use oxetcd_transport::server::Remote;
 use prost::Message;
 use std::sync::Arc;
 
@@ -51,7 +50,7 @@ impl EncodedRange {
 pub(super) async fn execute(
     shared: &Arc<Shared>,
     request: &RangeRequest,
-    client: Remote,
+    client: ClientId,
 ) -> Result<EncodedRange, Error> {
     // One record is no larger than the request that wrote it.
     let budget = if request.range_end.is_empty() { Budget::of_records(usize::MAX) } else { INLINE };

@@ -7,12 +7,11 @@
 //! or roles, the stream fails and must be requested again.
 
 use super::read::{self, INLINE, Outcome};
-use crate::{Error, authz, observe::spans::Traced, shared::Shared};
+use crate::{Error, authz, observe::spans::Traced, overload::ClientId, shared::Shared};
 use futures::{StreamExt, stream::BoxStream};
 use oxetcd_api::etcdserverpb::{RangeResponse, RangeStreamResponse, ResponseHeader};
 use oxetcd_auth::Caller;
 use oxetcd_mvcc::{RangePage, RangeStream};
-use oxetcd_transport::server::Remote;
 use std::{sync::Arc, time::Instant};
 
 const FIRST_PAGE_KEYS: usize = 10;
@@ -24,7 +23,7 @@ impl Outcome for RangeStream {}
 
 struct Pager {
     shared: Arc<Shared>,
-    client: Remote,
+    client: ClientId,
     caller: Option<Caller>,
     stream: RangeStream,
     /// The number of keys in the next page.
@@ -35,7 +34,7 @@ struct Pager {
 /// Pages through `stream`, which `caller` is authorized to read.
 pub(super) fn pages(
     shared: Arc<Shared>,
-    client: Remote,
+    client: ClientId,
     caller: Option<Caller>,
     stream: RangeStream,
     span: Traced,

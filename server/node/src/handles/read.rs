@@ -7,7 +7,7 @@ use crate::{
     Error,
     authz::{self, Context},
     observe::describe,
-    overload::{Pacer, background},
+    overload::{Client, ClientId, Pacer, background},
     shared::Shared,
 };
 use oxetcd_api::etcdserverpb::{
@@ -16,7 +16,6 @@ use oxetcd_api::etcdserverpb::{
 use oxetcd_auth::Caller;
 use oxetcd_metrics::Op;
 use oxetcd_mvcc::{Budget, check};
-use oxetcd_transport::server::Remote;
 use prost::Message;
 use std::{
     sync::Arc,
@@ -46,7 +45,7 @@ pub(super) trait Outcome {
 /// Runs `work` on a background thread when it is `client`'s turn. `work` gets the function to call between its batches.
 pub(super) async fn in_background<T: Send + 'static>(
     shared: &Arc<Shared>,
-    client: Remote,
+    client: ClientId,
     work: impl FnOnce(&Arc<Shared>, &dyn Fn()) -> oxetcd_mvcc::Result<T> + Send + 'static,
 ) -> Result<T, Error> {
     let (permit, shared) = (shared.admission().acquire(client).await, shared.clone());
@@ -62,7 +61,7 @@ pub(super) async fn read<T: Outcome, F: Future<Output = Result<T, Error>>>(
     shared: &Shared,
     context: &Context,
     query: Query<'_>,
-    execute: impl FnOnce() -> F,
+    execute: impl FnOnce(ClientId) -> F,
 ) -> Result<(T, Option<Caller>), Error> {
     let began = Instant::now();
     let result = async {
@@ -75,7 +74,8 @@ pub(super) async fn read<T: Outcome, F: Future<Output = Result<T, Error>>>(
         let caller = context.caller(shared).await?;
         query.authorize(shared, caller.clone())?;
         let executing = Instant::now();
-        let result = execute().await;
+        let result =
+            shared.admission().read_in_turn(Client::new(caller.as_ref(), context.client), execute).await;
         authz::check_unchanged(&shared.machine(), caller.as_ref())?;
         query.count(shared, result.as_ref().ok(), executing);
         Ok((result?, caller))

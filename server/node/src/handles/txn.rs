@@ -5,11 +5,10 @@ use super::{
     large_range::{self, RangeRemainder, Segment},
     read::{self, INLINE, Outcome},
 };
-use crate::{Error, shared::Shared};
+use crate::{Error, overload::ClientId, shared::Shared};
 use oxetcd_api::etcdserverpb::{RangeResponse, ResponseHeader, TxnRequest, TxnResponse};
 use oxetcd_machine::Machine;
 use oxetcd_mvcc::{DeferredRanges, Error as StoreError, PageEnd, RangeReader, TxnReader};
-use oxetcd_transport::server::Remote;
 use prost::{
     Message,
     encoding::{WireType, encode_key, encode_varint, encoded_len_varint, key_len},
@@ -56,7 +55,7 @@ pub(super) enum Form {
 pub(super) async fn read(
     shared: &Arc<Shared>,
     request: &TxnRequest,
-    client: Remote,
+    client: ClientId,
     form: Form,
 ) -> Result<EncodedTxn, Error> {
     let response = shared.machine().store().try_read_txn(request, INLINE);
@@ -119,7 +118,7 @@ impl Deferred {
         mut self: Box<Self>,
         shared: &Arc<Shared>,
         mut response: TxnResponse,
-        client: Remote,
+        client: ClientId,
         form: Form,
     ) -> Result<EncodedTxn, Error> {
         if self.machine.store().revision() < response.header.as_ref().map_or(0, |header| header.revision) {

@@ -1,9 +1,10 @@
-//! The write path: quota, caller, proposal, response.
+//! The write path: quota, caller, turn, proposal, response.
 
 use crate::{
     Error,
     authz::{AsUser, Context},
     observe::spans::Traced,
+    overload::{Client, is_vital},
     shared::Shared,
     space::quota,
 };
@@ -23,10 +24,29 @@ pub(super) async fn write(
 ) -> Result<Response, Error> {
     quota::check(shared, cost_bytes).await?;
     let caller = context.caller(shared).await?;
-    let proposal = shared.submit(entry().by(caller))?;
+    let client = Client::new(caller.as_ref(), context.client);
+    let id = client.id();
+    let ticket = shared.admission().begin_write(id, cost_bytes);
+    let proposal = if ticket.is_queued() {
+        let entry = Box::new(entry());
+        if !is_vital(&entry) {
+            let turn =
+                Box::pin(tokio::time::timeout(shared.limits().request_timeout, ticket.admitted(client)));
+            let is_led = || shared.progress().leader != 0;
+            turn.await.map_err(|_| if is_led() { Error::TooManyRequests } else { Error::Timeout })?;
+        }
+        // Again, because users may have changed during the wait.
+        let caller = Box::pin(context.caller(shared)).await?;
+        shared.submit_for(&mut (*entry).by(caller), Some(id))?
+    } else {
+        shared.submit_for(&mut entry().by(caller), Some(id))?
+    };
     let mut event = |name| span.iter_mut().for_each(|span| span.event(name));
     event("Send raft proposal");
     let response = proposal.await;
+    if response.is_ok() {
+        ticket.applied();
+    }
     event("Receive raft result");
     response
 }

@@ -113,7 +113,8 @@ enum Data {
 }
 
 impl OpenedNode {
-    /// Starts the member's threads, and its tasks on the current tokio runtime.
+    /// Starts the member's threads, and its tasks on the current tokio runtime. They carry heartbeats and votes, so clients are
+    /// best served on another one.
     ///
     /// # Errors
     /// When the token settings are unusable, or a thread cannot be started.

@@ -48,6 +48,11 @@ pub(crate) trait Log: Any + Send + Sync {
     /// call. Drops it if no such index can be confirmed within the request timeout.
     fn read_barrier(&self, waiter: ReadWaiter);
 
+    /// As [`Log::read_barrier`], but may release `waiter` as soon as the leader is confirmed, before any entry is applied.
+    fn confirm_leader(&self, waiter: ReadWaiter) {
+        self.read_barrier(waiter);
+    }
+
     /// Starts to transfer leadership. Success shows as an [`Event::Leader`]; a failure is not reported.
     fn transfer_leadership(&self, to: u64);
 

@@ -1,24 +1,35 @@
 //! Admission control: keeps one client from slowing down all others.
 //!
-//! Three mechanisms, each testable without a clock or network:
+//! Each mechanism is testable without a clock or network:
 //!
+//! * **Shares** (`shares`, `turns`): a client that reads or writes much waits for its turn while a lighter one is active.
 //! * **Permits** (`Permits`): large responses are built on dedicated threads, a few at a time. No client
 //!   holds all permits, so an occasional request does not wait behind a busy client.
 //! * **Pacing** ([`Pacer`]): such a response is built in slices of 250 µs. While other clients are active,
 //!   the thread sleeps as long as the slice took; on an idle member it never sleeps.
+//! * **Memory** (`memory`): one budget bounds the work in flight.
 //! * **Vital requests** (`is_vital`) are never rejected: those that free space or end what has expired. Rejecting
 //!   them under overload would prolong the overload.
 
 pub(crate) mod background;
+mod client;
+mod memory;
 mod pace;
 mod permits;
+mod shares;
+mod turns;
 
+pub(crate) use client::{Client, ClientId};
+pub(crate) use memory::MemoryBudget;
 pub use pace::Pacer;
 pub(crate) use permits::{Permit, Permits};
 
+use client::Reporter;
 use oxetcd_api::etcdserverpb::InternalRaftRequest;
-use oxetcd_transport::server::Remote;
+use oxetcd_metrics::Metrics;
+use oxetcd_transport::server::{Budget, Shortage};
 use parking_lot::Mutex;
+use shares::Shares;
 use std::{
     sync::{
         Arc,
@@ -34,7 +45,12 @@ const PERMITS_PER_CLIENT: usize = 1;
 
 /// A member's admission control state.
 pub struct Admission {
-    permits: Arc<Permits<Remote>>,
+    permits: Arc<Permits<ClientId>>,
+    shares: Mutex<Shares>,
+    pub(crate) memory: MemoryBudget,
+    /// The part of `memory` for client connections.
+    pub(crate) connections: Arc<Budget>,
+    reporter: Option<Arc<Reporter>>,
     calls: AtomicU64,
     /// The origin of the pacers' clock.
     began: Instant,
@@ -44,16 +60,43 @@ pub struct Admission {
 
 impl Default for Admission {
     fn default() -> Self {
+        Admission::with_reporter(MemoryBudget::new(None), None)
+    }
+}
+
+impl Admission {
+    pub(crate) fn new(memory: MemoryBudget, metrics: &Arc<Metrics>) -> Self {
+        metrics.queues.overload.budget_bytes.set(memory.total_bytes as i64);
+        Admission::with_reporter(memory, Some(Arc::new(Reporter::new(metrics.clone()))))
+    }
+
+    fn with_reporter(memory: MemoryBudget, reporter: Option<Arc<Reporter>>) -> Self {
+        let of_connections = reporter.clone();
+        let report = move |remote, shortage| {
+            let reason = match shortage {
+                Shortage::Refused => "memory_refused",
+                Shortage::Disconnected => "stalled",
+                _ => "memory",
+            };
+            of_connections.iter().for_each(|reporter| reporter.held_back(Client::new(None, remote), reason));
+        };
+        let cores = std::thread::available_parallelism().map_or(1, usize::from);
         Admission {
+            shares: Mutex::new(Shares::new((cores / 2).max(1))),
+            memory,
+            connections: Budget::new(memory.connections_bytes(), report),
+            reporter,
             permits: Arc::new(Permits::new(PERMITS, PERMITS_PER_CLIENT)),
             calls: AtomicU64::new(0),
             began: Instant::now(),
             calls_seen: Mutex::default(),
         }
     }
-}
 
-impl Admission {
+    fn held_back(&self, client: Client<'_>, reason: &'static str) {
+        self.reporter.iter().for_each(|reporter| reporter.held_back(client, reason));
+    }
+
     /// Counts an incoming call.
     pub fn called(&self) {
         self.calls.fetch_add(1, Ordering::Relaxed);
@@ -65,7 +108,7 @@ impl Admission {
     }
 
     /// Waits for a permit to build a large response for `client`.
-    pub(crate) async fn acquire(&self, client: Remote) -> Permit<Remote> {
+    pub(crate) async fn acquire(&self, client: ClientId) -> Permit<ClientId> {
         self.permits.take(client).await
     }
 }

@@ -59,6 +59,11 @@ impl<C: Copy + Eq + Hash> Permits<C> {
         }
     }
 
+    /// Whether a request of `client` waits.
+    pub(crate) fn is_waiting(&self, client: C) -> bool {
+        self.state.lock().waiting.contains_key(&client)
+    }
+
     fn enqueue(self: &Arc<Self>, client: C) -> oneshot::Receiver<Permit<C>> {
         let (sender, receiver) = oneshot::channel();
         {

@@ -1,7 +1,10 @@
 //! Proposing: changes of the state go through the replicated log.
 
 use super::{Shared, waiters::Settled};
-use crate::{Error, overload::is_vital};
+use crate::{
+    Error,
+    overload::{ClientId, is_vital},
+};
 use bytes::Bytes;
 use oxetcd_api::etcdserverpb::{InternalRaftRequest, Request, RequestHeader};
 use oxetcd_machine::{MemberChange, Response};
@@ -45,7 +48,19 @@ impl Shared {
     /// # Errors
     /// When the request is too large, the apply backlog is too long, or the member is stopping.
     pub(crate) fn submit(&self, mut request: InternalRaftRequest) -> Result<Proposal, Error> {
-        self.enqueue(Class::of(&request), || self.encode(&mut request), None)
+        self.submit_for(&mut request, None)
+    }
+
+    /// As [`Shared::submit`]; `client` is charged if the entry is slow to apply.
+    ///
+    /// # Errors
+    /// Those of [`Shared::submit`].
+    pub(crate) fn submit_for(
+        &self,
+        request: &mut InternalRaftRequest,
+        client: Option<ClientId>,
+    ) -> Result<Proposal, Error> {
+        self.enqueue(Class::of(request), || self.encode(request), None, client)
     }
 
     /// As [`Shared::submit`], for a leader's own decisions: the proposal fails unless this member still leads in `term`
@@ -58,7 +73,7 @@ impl Shared {
         mut request: InternalRaftRequest,
         term: u64,
     ) -> Result<Proposal, Error> {
-        self.enqueue(Class::of(&request), || self.encode(&mut request), Some(term))
+        self.enqueue(Class::of(&request), || self.encode(&mut request), Some(term), None)
     }
 
     /// Proposes a v2 request, with `term` as in [`Shared::submit_in_term`].
@@ -71,7 +86,7 @@ impl Shared {
             request.id = Some(id);
             (id, request.encode_to_vec())
         };
-        self.enqueue(Class::Other, encode, term)
+        self.enqueue(Class::Other, encode, term, None)
     }
 
     /// Proposes a membership change. The proposal resolves when this member has applied it.
@@ -83,7 +98,7 @@ impl Shared {
             return Err(Error::Stopped);
         }
         let id = self.ids.next();
-        let answer = self.waiters.register(id, false);
+        let answer = self.waiters.register(id, false, None);
         if self.log.propose_change(id, change).is_err() {
             self.waiters.forget(id);
             return Err(Error::Stopped);
@@ -109,6 +124,7 @@ impl Shared {
         class: Class,
         encode: impl FnOnce() -> (u64, Vec<u8>),
         term: Option<u64>,
+        client: Option<ClientId>,
     ) -> Result<Proposal, Error> {
         if self.shutdown.is_over() || self.shutdown.is_removed() {
             return Err(Error::Stopped);
@@ -127,7 +143,7 @@ impl Shared {
             self.metrics.queues.refuse(Refused::Size);
             return Err(Error::RequestTooLarge);
         }
-        let answer = self.waiters.register(id, class == Class::Write);
+        let answer = self.waiters.register(id, class == Class::Write, client);
         if self.log.propose(id, Bytes::from(data), term).is_err() {
             self.waiters.forget(id);
             self.metrics.server.proposals_failed.inc();

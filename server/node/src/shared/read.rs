@@ -49,6 +49,16 @@ impl Shared {
         ReadBarrier::Waiting(receiver)
     }
 
+    /// Resolves once a quorum has confirmed the leader. Unlike a read barrier, it does not wait for the apply loop.
+    pub(crate) fn leader_confirmed(&self) -> ReadBarrier {
+        if self.position.sole_leader.load(Ordering::Acquire) {
+            return self.read_barrier();
+        }
+        let (sender, receiver) = oneshot::channel();
+        self.log.confirm_leader(sender);
+        ReadBarrier::Waiting(receiver)
+    }
+
     /// Resolves when the data of a compaction up to `revision` is gone from this member's disk.
     pub(crate) fn compaction_finished(&self, revision: i64) -> BoxFuture<'static, Result<(), Error>> {
         let mut compacted = self.compacted.subscribe();

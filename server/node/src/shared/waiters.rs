@@ -3,7 +3,7 @@
 //! A proposal goes to the log under its request id; the apply loop completes the waiter with that id. Proposals that
 //! are never applied (an entry lost in a leader change) are failed by [`Waiters::expire`].
 
-use crate::leader::Lost;
+use crate::{leader::Lost, overload::ClientId};
 use oxetcd_machine::Outcome;
 use parking_lot::Mutex;
 use std::{
@@ -18,7 +18,7 @@ pub(crate) type Settled = Result<Outcome, Lost>;
 
 /// Request ids are counters: they are their own hash.
 #[derive(Default)]
-struct IdHasher(u64);
+pub(crate) struct IdHasher(u64);
 
 impl Hasher for IdHasher {
     fn finish(&self) -> u64 {
@@ -39,6 +39,7 @@ struct Waiter {
     since: Instant,
     /// A client's write, which need not enter the log once the client has gone.
     is_cancellable: bool,
+    client: Option<ClientId>,
     answer: oneshot::Sender<Settled>,
 }
 
@@ -48,10 +49,20 @@ pub(crate) struct Waiters(Mutex<HashMap<u64, Waiter, BuildHasherDefault<IdHasher
 
 impl Waiters {
     /// Waits for the outcome of request `id`.
-    pub(crate) fn register(&self, id: u64, is_cancellable: bool) -> oneshot::Receiver<Settled> {
+    pub(crate) fn register(
+        &self,
+        id: u64,
+        is_cancellable: bool,
+        client: Option<ClientId>,
+    ) -> oneshot::Receiver<Settled> {
         let (answer, receiver) = oneshot::channel();
-        self.0.lock().insert(id, Waiter { since: Instant::now(), is_cancellable, answer });
+        self.0.lock().insert(id, Waiter { since: Instant::now(), is_cancellable, client, answer });
         receiver
+    }
+
+    /// The client that waits for request `id`.
+    pub(crate) fn client(&self, id: u64) -> Option<ClientId> {
+        self.0.lock().get(&id)?.client
     }
 
     /// Completes request `id` if it has a local waiter, and returns when the wait began.

@@ -18,6 +18,7 @@ use crate::{
         Committed, Log, Sink,
         raft::{Inbox, MemberHost},
     },
+    overload::{Admission, MemoryBudget},
     peer::{Dialer, PeerClient},
     shared::{Clock, RequestIds, RequestLimits, Shared, Shutdown},
     workers::{
@@ -152,7 +153,10 @@ fn share(
         archiver,
         hub: Default::default(),
         checkpoints_leases: config.features.lease_checkpoints(),
-        admission: Default::default(),
+        admission: Arc::new(Admission::new(
+            MemoryBudget::new(config.features.memory_budget_bytes()),
+            &metrics,
+        )),
         downgrade_saved: Default::default(),
         metrics,
         size: Mutex::new(Size::default()),
@@ -195,6 +199,7 @@ fn start(
         compactions.run(&shared.machine.load(), compaction);
     }
     let hub = watching.hub().clone();
+    hub.set_memory_limit(shared.admission.memory.events_bytes());
     shared.hub.get_or_init(|| Arc::downgrade(&hub));
     sample(&shared, &hub);
     let notified = shared.progress().applied;
@@ -218,6 +223,8 @@ fn spawn_tasks(config: &Config, shared: &Arc<Shared>) {
     let leases = LeaseLoop { shared: shared.clone(), extend_ms: config.raft.election_ms };
     tokio::spawn(leases.run());
     tokio::spawn(watch_leader(shared.clone()));
+    let (budget, over) = (shared.admission.connections.clone(), shared.shutdown.token());
+    tokio::spawn(async move { over.run_until_cancelled(budget.reclaim()).await });
     tokio::spawn(maintain_logins(shared.clone()));
     let check_compacted = config.features.enabled("CompactHashCheck");
     let check = CorruptionCheck {

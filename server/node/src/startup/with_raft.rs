@@ -4,10 +4,7 @@ use super::{Parts, Running, Started, WrapHost, lease_config, start};
 use crate::{
     FatalError,
     bootstrap::Booted,
-    log::{
-        ReadWaiter,
-        raft::{Inbox, MemberHost, RaftLog, RaftLoop, Snapshotter},
-    },
+    log::raft::{Inbox, MemberHost, RaftLog, RaftLoop, Read, Snapshotter},
     peer::Dialer,
     shared::Shared,
     workers::SnapshotInstall,
@@ -105,7 +102,7 @@ pub(super) fn transport(
     Peers::new(options, wrap_host(host), tokio::runtime::Handle::current())
 }
 
-fn replica(config: &Config, node: Node, start: Start, shared: &Shared) -> Replica<ReadWaiter> {
+fn replica(config: &Config, node: Node, start: Start, shared: &Shared) -> Replica<Read> {
     let raft = &config.raft;
     let config = ReplicaConfig {
         tick: Duration::from_millis(raft.heartbeat_ms),
@@ -115,5 +112,5 @@ fn replica(config: &Config, node: Node, start: Start, shared: &Shared) -> Replic
         first_read_id: shared.ids.next(),
         catchup_entries: raft.snapshot_catchup_entries,
     };
-    Replica::new(node, config)
+    Replica::new(node, config).with_log_limit(shared.admission.memory.log_bytes())
 }

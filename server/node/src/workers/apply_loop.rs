@@ -19,15 +19,15 @@ use oxetcd_storage::Durability;
 use oxetcd_watch::Hub;
 use std::{
     sync::{Arc, atomic::Ordering},
-    time::Instant,
+    time::{Duration, Instant},
 };
 
-/// The most entries per turn. A turn blocks the commit loop and access to the leases.
+/// The most entries per turn. A turn blocks the commit loop.
 const TURN_LIMIT: usize = 512;
-/// The engine may lag this far behind, in bytes, before applying waits for it.
-const PENDING_LIMIT_BYTES: usize = 256 << 20;
-/// The same for a remote engine, which has a backlog of its own.
+/// A remote engine has a backlog of its own, so applying waits for it at this many bytes at the latest.
 const REMOTE_PENDING_LIMIT_BYTES: usize = 64 << 20;
+/// An entry that takes longer to apply counts against its client's share.
+const SLOW_ENTRY: Duration = Duration::from_micros(200);
 /// The log is notified after this many applied entries, so that it can free them.
 const NOTIFY_AFTER: u64 = 256;
 
@@ -172,6 +172,12 @@ impl ApplyLoop {
                 batch.entry(at, &data, id, &outcome, &effects);
             }
             let op = meter.note(&data, &outcome, &effects);
+            if meter.took > SLOW_ENTRY
+                && matches!(op, Op::Txn | Op::DeleteRange)
+                && let Some(client) = shared.waiters.client(id)
+            {
+                shared.admission.applied_slowly(client, meter.took);
+            }
             self.apply_effects(&machine, effects, &mut events);
             if id != 0 {
                 answers.push((id, op, outcome));
@@ -237,7 +243,8 @@ impl ApplyLoop {
         let pending = machine.buffer().pending();
         self.commits.look(pending.ops);
         let is_remote = machine.buffer().engine().remote().is_some();
-        if pending.bytes > if is_remote { REMOTE_PENDING_LIMIT_BYTES } else { PENDING_LIMIT_BYTES } {
+        let limit_bytes = self.shared.admission.memory.write_buffer_bytes();
+        if pending.bytes > if is_remote { limit_bytes.min(REMOTE_PENDING_LIMIT_BYTES) } else { limit_bytes } {
             self.shared.metrics.queues.apply_held_back.inc();
             machine.buffer().commit(Durability::Synced)?;
         }

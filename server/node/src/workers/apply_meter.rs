@@ -17,6 +17,8 @@ pub(crate) struct ApplyMeter<'a> {
     warn_after: Duration,
     /// When the previous entry finished.
     last: Instant,
+    /// How long it took.
+    pub(crate) took: Duration,
     counted: Counted,
 }
 
@@ -33,7 +35,13 @@ struct Counted {
 impl<'a> ApplyMeter<'a> {
     /// The meter of a turn that begins now.
     pub(crate) fn new(metrics: &'a Metrics, warn_after: Duration) -> Self {
-        ApplyMeter { metrics, warn_after, last: Instant::now(), counted: Counted::default() }
+        ApplyMeter {
+            metrics,
+            warn_after,
+            last: Instant::now(),
+            took: Duration::ZERO,
+            counted: Counted::default(),
+        }
     }
 
     /// Records the entry that was just applied, given its encoded request and its outcome. Returns its metrics label.
@@ -45,6 +53,7 @@ impl<'a> ApplyMeter<'a> {
         }
         let now = Instant::now();
         let took = now - std::mem::replace(&mut self.last, now);
+        self.took = took;
         let success = match outcome {
             Ok(_) | Err(ApplyError::Store(oxetcd_mvcc::Error::Compacted)) => true,
             Err(error) => {

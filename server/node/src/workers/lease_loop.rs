@@ -83,10 +83,10 @@ impl LeaseLoop {
             done = self.shared.read_barrier() => done.is_ok(),
         };
         let leads = caught_up && self.leads_in(self.shared.leadership.seen(), seen.term);
-        if leads {
-            self.shared.machine.load().leases().lock().promote(self.shared.clock.now_ms(), self.extend_ms);
-        }
-        leads
+        let (shared, extend_ms) = (self.shared.clone(), self.extend_ms);
+        // It sorts all leases, which heartbeats must not wait for.
+        let promote = move || shared.machine.load().leases().lock().promote(shared.clock.now_ms(), extend_ms);
+        leads && tokio::task::spawn_blocking(promote).await.is_ok()
     }
 
     /// The time until the next lease may expire. A lease granted later lives longer than the interval.

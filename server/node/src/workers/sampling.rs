@@ -98,6 +98,7 @@ fn sample_queues(metrics: &Metrics, member: &Shared) {
     let (queues, machine) = (&metrics.queues, member.machine.load());
     let Progress { committed, applied, .. } = member.progress();
     let pending = machine.buffer().pending();
+    queues.overload.connection_bytes.set(member.admission.connections.used_bytes() as i64);
     queues.raft_inbox.set(member.log.queue_len() as i64);
     queues.apply_backlog.set(committed.saturating_sub(applied) as i64);
     queues.engine_pending_ops.set(pending.ops as i64);

@@ -4,11 +4,13 @@
 //! bodies wrapped ([`Metered`]), which also sees when a stream ends, however it ends.
 
 mod audited;
+mod memory;
 mod metered;
 mod proxy_meter;
 mod until;
 
 pub(crate) use audited::Audited;
+pub(crate) use memory::CallMemory;
 pub(crate) use metered::{Direction, Metered};
 pub use proxy_meter::ProxyMeter;
 pub(crate) use until::Until;

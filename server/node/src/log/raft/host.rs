@@ -1,6 +1,7 @@
 //! Answers the replica's questions from the sink and the transport.
 
-use crate::log::{ReadWaiter, Sink};
+use super::Read;
+use crate::log::Sink;
 use oxetcd_consensus::replica::Host;
 use oxetcd_peer::Peers;
 
@@ -9,7 +10,7 @@ pub(super) struct ReplicaHost<'a> {
     pub(super) peers: &'a Peers,
 }
 
-impl Host<ReadWaiter> for ReplicaHost<'_> {
+impl Host<Read> for ReplicaHost<'_> {
     fn applied(&self) -> u64 {
         self.sink.applied()
     }
@@ -18,8 +19,8 @@ impl Host<ReadWaiter> for ReplicaHost<'_> {
         self.sink.is_awaited(id)
     }
 
-    fn is_abandoned(&self, read: &ReadWaiter) -> bool {
-        read.is_closed()
+    fn is_abandoned(&self, read: &Read) -> bool {
+        read.waiter.is_closed()
     }
 
     fn is_connected(&self, id: u64) -> bool {

@@ -1,11 +1,23 @@
-//! The raft loop's one channel.
+//! The raft loop's one channel, on which heartbeats, votes and acknowledgements overtake entries.
 
 use crate::log::ReadWaiter;
 use crossbeam_channel::{Receiver, Sender, unbounded};
-use oxetcd_consensus::{node::Status, replica};
+use oxetcd_consensus::{node::Status, raftpb::MessageType, replica};
+use std::{collections::VecDeque, time::Instant};
+
+/// The most entries in a round, and their size. It bounds the time for which the loop is deaf.
+const ROUND_ENTRIES: usize = 4096;
+const ROUND_BYTES: usize = 4 << 20;
+
+/// A request for a quorum's confirmation of the leader.
+pub(crate) struct Read {
+    pub(crate) waiter: ReadWaiter,
+    /// Whether it also waits until the committed entries are applied.
+    pub(crate) needs_state: bool,
+}
 
 /// An event for the replica.
-pub(crate) type Input = replica::Input<ReadWaiter>;
+pub(crate) type Input = replica::Input<Read>;
 
 /// An event for the raft loop.
 pub(crate) enum Mail {
@@ -22,15 +34,30 @@ impl From<Input> for Mail {
     }
 }
 
+impl Mail {
+    /// The number and size of its entries, if it must keep its order with other entries.
+    fn load(&self) -> Option<(usize, usize)> {
+        use MessageType::{MsgApp, MsgProp, MsgSnap};
+        match self {
+            Mail::Input(Input::Propose { data, .. }) => Some((1, data.len())),
+            Mail::Input(Input::Step(message)) if matches!(message.r#type(), MsgApp | MsgProp | MsgSnap) => {
+                Some((message.entries.len(), message.entries.iter().map(|entry| entry.data().len()).sum()))
+            }
+            Mail::Input(Input::ConfChange(_)) | Mail::Stop => Some((0, 0)),
+            _ => None,
+        }
+    }
+}
+
 /// Sends events to the raft loop.
 #[derive(Clone)]
 pub(crate) struct Inbox(Sender<Mail>);
 
 impl Inbox {
     /// Creates the channel.
-    pub(crate) fn new() -> (Inbox, Receiver<Mail>) {
+    pub(crate) fn new() -> (Inbox, Rounds) {
         let (sender, receiver) = unbounded();
-        (Inbox(sender), receiver)
+        (Inbox(sender), Rounds { receiver, backlog: VecDeque::new() })
     }
 
     /// The number of queued events.
@@ -41,5 +68,70 @@ impl Inbox {
     /// Sends an event; `false` when the loop has ended.
     pub(crate) fn send(&self, mail: impl Into<Mail>) -> bool {
         self.0.send(mail.into()).is_ok()
+    }
+}
+
+/// Receives events for the raft loop.
+pub(crate) struct Rounds {
+    receiver: Receiver<Mail>,
+    /// Entries that did not fit into their round.
+    backlog: VecDeque<Mail>,
+}
+
+impl Rounds {
+    /// Waits for events until `deadline`, and appends those of the next round: entries up to a limit, and all others.
+    pub(crate) fn next(&mut self, deadline: Instant, round: &mut Vec<Mail>) {
+        let (mut entries, mut bytes) = (0, 0);
+        let mut fits = |load: Option<(usize, usize)>| {
+            let fits = entries < ROUND_ENTRIES && bytes < ROUND_BYTES;
+            let (more_entries, more_bytes) = load.unwrap_or_default();
+            (entries, bytes) = (entries + more_entries, bytes + more_bytes);
+            fits
+        };
+        let first = if self.backlog.is_empty() { self.receiver.recv_deadline(deadline).ok() } else { None };
+        while self.backlog.front().is_some_and(|mail| fits(mail.load())) {
+            round.extend(self.backlog.pop_front());
+        }
+        // Bounded, or senders could keep the round from ever starting.
+        for mail in first.into_iter().chain(self.receiver.try_iter().take(self.receiver.len())) {
+            match mail.load() {
+                load @ Some(_) if !fits(load) => self.backlog.push_back(mail),
+                _ => round.push(mail),
+            }
+        }
+        if self.backlog.is_empty() {
+            self.backlog.shrink_to(0);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use oxetcd_consensus::raftpb::Message;
+
+    #[test]
+    fn a_heartbeat_overtakes_proposals_which_keep_their_order() {
+        const HEARTBEAT: u64 = 1000;
+        let ((inbox, mut rounds), data) = (Inbox::new(), bytes::Bytes::from(vec![0; ROUND_BYTES / 2]));
+        for id in 0..5 {
+            inbox.send(Input::Propose { id, data: data.clone(), term: None });
+        }
+        inbox.send(Mail::Stop);
+        let heartbeat = Message { r#type: Some(MessageType::MsgHeartbeat.into()), ..Message::default() };
+        inbox.send(Input::Step(Box::new(heartbeat)));
+        let mut next = || {
+            let mut round = Vec::new();
+            rounds.next(Instant::now(), &mut round);
+            let id = |mail: &Mail| match mail {
+                Mail::Input(Input::Propose { id, .. }) => Some(*id),
+                Mail::Stop => None,
+                _ => Some(HEARTBEAT),
+            };
+            round.iter().map(id).collect::<Vec<_>>()
+        };
+        assert_eq!(next(), [Some(0), Some(1), Some(HEARTBEAT)]);
+        assert_eq!(next(), [Some(2), Some(3)]);
+        assert_eq!(next(), [Some(4), None]);
     }
 }

@@ -12,7 +12,7 @@ mod raft_loop;
 mod send_snapshot;
 mod snapshots;
 
-pub(crate) use inbox::Inbox;
+pub(crate) use inbox::{Inbox, Read};
 pub(crate) use peer_host::MemberHost;
 pub(crate) use raft_loop::RaftLoop;
 pub(crate) use snapshots::Snapshotter;
@@ -50,7 +50,11 @@ impl Log for RaftLog {
     }
 
     fn read_barrier(&self, waiter: ReadWaiter) {
-        self.inbox.send(Input::Read(waiter));
+        self.inbox.send(Input::Read(Read { waiter, needs_state: true }));
+    }
+
+    fn confirm_leader(&self, waiter: ReadWaiter) {
+        self.inbox.send(Input::Read(Read { waiter, needs_state: false }));
     }
 
     fn transfer_leadership(&self, to: u64) {

@@ -1,15 +1,18 @@
 //! The raft loop: the thread that hosts the [`Replica`] and owns the write-ahead log.
 //!
-//! It processes all queued input as one batch: one append, one `fdatasync`. Input that arrives during the sync forms the
+//! It processes the queued input as one batch: one append, one `fdatasync`. Input that arrives during the sync forms the
 //! next batch, which is group commit without a timer.
 
-use super::{conf_change, host::ReplicaHost, inbox::Mail};
+use super::{
+    conf_change,
+    host::ReplicaHost,
+    inbox::{Mail, Read, Rounds},
+};
 use crate::{
     DataLoss, Divergence, FatalError, MembershipError,
-    log::{Committed, Entry, Event, Payload, ReadWaiter, Sink, Snapshot},
+    log::{Committed, Entry, Event, Payload, Sink, Snapshot},
     overload::background,
 };
-use crossbeam_channel::Receiver;
 use oxetcd_consensus::{
     Node, Replica, SnapStore, Transport, Wal,
     disk::DiskFile,
@@ -29,11 +32,11 @@ use std::{
 
 /// See the module's header.
 pub(crate) struct RaftLoop {
-    pub(crate) replica: Replica<ReadWaiter>,
+    pub(crate) replica: Replica<Read>,
     pub(crate) wal: Wal,
     pub(crate) snapshots: Arc<SnapStore>,
     pub(crate) peers: Peers,
-    pub(crate) inbox: Receiver<Mail>,
+    pub(crate) inbox: Rounds,
     pub(crate) sink: Arc<dyn Sink>,
     /// Asks the [`Snapshotter`](super::Snapshotter) for a snapshot.
     pub(crate) snapshot_wanted: Arc<AtomicBool>,
@@ -62,7 +65,7 @@ impl RaftLoop {
         super::failpoints::sabotage(&mut self.replica);
         let peers = self.peers.clone();
         let host = ReplicaHost { sink, peers: &peers };
-        let (started, mut stop) = (Instant::now(), false);
+        let (started, mut stop, mut round) = (Instant::now(), false, Vec::new());
         loop {
             while let Some(work) = self.replica.work(started.elapsed(), &host)? {
                 self.carry_out(work, sink)?;
@@ -70,20 +73,19 @@ impl RaftLoop {
             if stop {
                 return Ok(());
             }
-            let mut next = self.inbox.recv_deadline(started + self.replica.deadline()).ok();
+            self.inbox.next(started + self.replica.deadline(), &mut round);
             let now = started.elapsed();
-            while let Some(mail) = next {
+            for mail in round.drain(..) {
                 match mail {
                     Mail::Input(input) => self.replica.input(input, now, &host)?,
                     Mail::Status(reply) => reply(self.replica.node().status()),
                     Mail::Stop => stop = true,
                 }
-                next = if self.replica.is_full() { None } else { self.inbox.try_recv().ok() };
             }
         }
     }
 
-    fn carry_out(&mut self, work: Work<ReadWaiter>, sink: &dyn Sink) -> Result<(), FatalError> {
+    fn carry_out(&mut self, work: Work<Read>, sink: &dyn Sink) -> Result<(), FatalError> {
         #[cfg(feature = "failpoints")]
         let _after = super::failpoints::around(&work, self.replica.node());
         match work {
@@ -127,7 +129,15 @@ impl RaftLoop {
                 }]))?;
             }
             Work::OfferSnapshot => self.snapshot_wanted.store(true, Ordering::Relaxed),
-            Work::ServeReads { index, reads } => sink.release_reads(index, reads),
+            Work::ServeReads { index, reads } => {
+                let waiting =
+                    reads.into_iter().filter_map(|Read { waiter, needs_state }| match needs_state {
+                        true => Some(waiter),
+                        // The waiter may be gone.
+                        false => waiter.send(()).ok().and(None),
+                    });
+                sink.release_reads(index, waiting.collect());
+            }
             // Dropping a waiter fails its read.
             Work::FailReads(_) => self.metrics.server.read_indexes_failed.inc(),
             Work::FailProposal(id) => sink.proposal_failed(id),

@@ -1,0 +1,174 @@
+//! Bodies that keep their charges up to date.
+
+use super::{Account, Budget, Charge, ledger::Awaits};
+use crate::limits::server::CHARGED_BYTES;
+use bytes::{Buf, Bytes};
+use http_body::{Body as HttpBody, Frame, SizeHint};
+use std::{
+    pin::Pin,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    task::{Context, Poll, ready},
+};
+use tonic::{Status, body::Body};
+
+type Polled<T> = Poll<Option<Result<Frame<T>, Status>>>;
+
+/// Any response, as hyper gets it. Each frame is charged until it has been written to the socket.
+pub(in crate::server) struct Outgoing {
+    pub(in crate::server) body: Body,
+    pub(in crate::server) account: Option<Account>,
+}
+
+/// The data of a frame.
+pub(in crate::server) struct Unsent {
+    data: Bytes,
+    charge: Option<Charge>,
+}
+
+impl Buf for Unsent {
+    fn remaining(&self) -> usize {
+        self.data.len()
+    }
+
+    fn chunk(&self) -> &[u8] {
+        &self.data
+    }
+
+    fn advance(&mut self, bytes: usize) {
+        self.data.advance(bytes);
+        if let Some(charge) = self.charge.as_ref().filter(|_| !self.data.is_empty()) {
+            charge.progress(bytes);
+        }
+    }
+}
+
+impl HttpBody for Outgoing {
+    type Data = Unsent;
+    type Error = Status;
+
+    fn poll_frame(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Polled<Unsent> {
+        let frame = ready!(Pin::new(&mut self.body).poll_frame(context));
+        let unsent = |data: Bytes| {
+            let account = self.account.as_ref().filter(|_| data.len() >= CHARGED_BYTES);
+            Unsent { charge: account.map(|account| account.charge_for(data.len(), Awaits::Download)), data }
+        };
+        Poll::Ready(frame.map(|frame| frame.map(|frame| frame.map_data(unsent))))
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.body.is_end_stream()
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        self.body.size_hint()
+    }
+}
+
+impl Charge {
+    /// Wraps the body of the request that this charge was reserved for.
+    pub fn receiving(self, body: Body) -> Body {
+        Body::new(Receiving { body, charge: self })
+    }
+
+    /// Wraps a response that holds `buffered_bytes` now, and up to `working_bytes` for as long as it produces more.
+    pub(in crate::server) fn sending(self, body: Body, buffered_bytes: usize, working_bytes: usize) -> Body {
+        let sending = Sending { body, charge: self, buffered_bytes, working_bytes };
+        sending.update(0, Awaits::Download);
+        Body::new(sending)
+    }
+}
+
+impl Account {
+    /// Wraps a stream of responses, which then produces nothing while the budget is overdrawn by half.
+    pub fn pausing(&self, body: Body) -> Body {
+        let budget = self.0.0.clone();
+        let mut ledger = self.0.0.ledger.lock();
+        Body::new(Pausing { body, budget, id: ledger.next_id(), overdrawn: ledger.overdrawn.clone() })
+    }
+}
+
+struct Receiving {
+    body: Body,
+    charge: Charge,
+}
+
+impl HttpBody for Receiving {
+    type Data = Bytes;
+    type Error = Status;
+
+    fn poll_frame(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Polled<Bytes> {
+        let frame = ready!(Pin::new(&mut self.body).poll_frame(context));
+        match frame.as_ref().and_then(|frame| frame.as_ref().ok()?.data_ref()) {
+            Some(data) if !self.body.is_end_stream() => self.charge.progress(data.len()),
+            _ => self.charge.received(),
+        }
+        Poll::Ready(frame)
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.body.is_end_stream()
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        self.body.size_hint()
+    }
+}
+
+struct Sending {
+    body: Body,
+    charge: Charge,
+    buffered_bytes: usize,
+    working_bytes: usize,
+}
+
+impl Sending {
+    fn update(&self, sent_bytes: usize, awaits: Awaits) {
+        let (mut ledger, id) = (self.charge.0.budget.ledger.lock(), self.charge.0.id);
+        ledger.progress(id, sent_bytes);
+        ledger.set_awaits(id, awaits);
+        // The frame just sent is charged by `Outgoing` only after this, so it is kept here for one more poll.
+        ledger.resize(id, self.buffered_bytes + self.working_bytes);
+    }
+}
+
+impl HttpBody for Sending {
+    type Data = Bytes;
+    type Error = Status;
+
+    fn poll_frame(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Polled<Bytes> {
+        let frame = Pin::new(&mut self.body).poll_frame(context);
+        let sent_bytes = match &frame {
+            Poll::Ready(Some(Ok(frame))) => frame.data_ref().map_or(0, Bytes::len),
+            _ => 0,
+        };
+        self.update(sent_bytes, if frame.is_pending() { Awaits::Member } else { Awaits::Download });
+        self.buffered_bytes = self.buffered_bytes.saturating_sub(sent_bytes);
+        frame
+    }
+}
+
+struct Pausing {
+    body: Body,
+    budget: Arc<Budget>,
+    id: u64,
+    overdrawn: Arc<AtomicBool>,
+}
+
+impl HttpBody for Pausing {
+    type Data = Bytes;
+    type Error = Status;
+
+    fn poll_frame(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Polled<Bytes> {
+        if self.overdrawn.load(Ordering::Relaxed) {
+            ready!(self.budget.ledger.lock().poll_solvent(self.id, context.waker()));
+        }
+        Pin::new(&mut self.body).poll_frame(context)
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.body.is_end_stream()
+    }
+}

@@ -1,0 +1,289 @@
+//! The bookkeeping of a budget: charges, the queue of reservations, and stalled connections. It reads no clock.
+//!
+//! The queue is ordered by self-clocked fair queueing: a reservation's tag is its size plus the later of its connection's
+//! previous tag and the tag served last. Connections thus get equal bytes, however many calls each has queued.
+
+use super::Connection;
+use crate::limits::server::{ALLOWANCE_BYTES, HASTY_STALL_TICKS, PROGRESS_BYTES, STALL_TICKS, WAITING_BYTES};
+use std::{
+    cmp::Reverse,
+    collections::{BTreeMap, HashMap},
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    task::{Poll, Waker},
+};
+
+/// Whose progress releases a charge.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Awaits {
+    Member,
+    /// The client must send its request.
+    Upload,
+    /// The client must read its response.
+    Download,
+}
+
+pub(super) struct Ledger {
+    limit_bytes: usize,
+    used_bytes: usize,
+    /// The sum of the queued reservations.
+    wanted_bytes: usize,
+    /// What their calls hold while they wait.
+    idle_bytes: usize,
+    next_id: u64,
+    entries: HashMap<u64, Entry>,
+    /// By connection; only those with entries.
+    balances: HashMap<u64, Balance>,
+    /// By tag and id.
+    queue: BTreeMap<(u64, u64), Waiter>,
+    served_tag: u64,
+    /// Streams that wait for the end of an overdraft, by the id that each chose.
+    paused: HashMap<u64, Waker>,
+    /// Lets streams check for an overdraft without the lock.
+    pub(super) overdrawn: Arc<AtomicBool>,
+}
+
+struct Entry {
+    connection: u64,
+    bytes: usize,
+    /// Set while it is queued.
+    tag: Option<u64>,
+    awaits: Awaits,
+    moved_bytes: usize,
+    stalled_ticks: u32,
+}
+
+struct Balance {
+    connection: Arc<Connection>,
+    entries: usize,
+    /// What its waiting calls hold; 0 if none waits.
+    idle_bytes: usize,
+    used_bytes: usize,
+    last_tag: u64,
+}
+
+struct Waiter {
+    idle_bytes: usize,
+    waker: Option<Waker>,
+}
+
+impl Ledger {
+    pub(super) fn new(limit_bytes: usize) -> Self {
+        Ledger {
+            limit_bytes,
+            used_bytes: 0,
+            wanted_bytes: 0,
+            idle_bytes: 0,
+            next_id: 0,
+            entries: HashMap::new(),
+            balances: HashMap::new(),
+            queue: BTreeMap::new(),
+            served_tag: 0,
+            paused: HashMap::new(),
+            overdrawn: Arc::default(),
+        }
+    }
+
+    pub(super) fn used_bytes(&self) -> usize {
+        self.used_bytes
+    }
+
+    pub(super) fn is_exhausted(&self) -> bool {
+        !self.queue.is_empty() || self.used_bytes > self.limit_bytes
+    }
+
+    /// A reservation above half the limit needs only that half, or it might never be granted.
+    fn fits(&self, bytes: usize) -> bool {
+        self.used_bytes + bytes.min(self.limit_bytes / 2) <= self.limit_bytes
+    }
+
+    fn is_overdrawn(&self) -> bool {
+        self.used_bytes.saturating_sub(self.limit_bytes) > self.limit_bytes / 2
+    }
+
+    pub(super) fn next_id(&mut self) -> u64 {
+        self.next_id += 1;
+        self.next_id
+    }
+
+    fn insert(
+        &mut self,
+        connection: &Arc<Connection>,
+        bytes: usize,
+        tag: Option<u64>,
+        awaits: Awaits,
+    ) -> u64 {
+        let id = self.next_id();
+        let entry = Entry { connection: connection.id, bytes, tag, awaits, moved_bytes: 0, stalled_ticks: 0 };
+        self.entries.insert(id, entry);
+        let balance = self.balances.entry(connection.id).or_insert_with(|| Balance {
+            connection: connection.clone(),
+            entries: 0,
+            idle_bytes: 0,
+            used_bytes: 0,
+            last_tag: 0,
+        });
+        balance.entries += 1;
+        match tag {
+            Some(tag) => balance.last_tag = tag,
+            None => balance.used_bytes += bytes,
+        }
+        id
+    }
+
+    pub(super) fn charge(&mut self, connection: &Arc<Connection>, bytes: usize, awaits: Awaits) -> u64 {
+        self.used_bytes += bytes;
+        self.publish_overdraft();
+        self.insert(connection, bytes, None, awaits)
+    }
+
+    pub(super) fn try_reserve(&mut self, connection: &Arc<Connection>, bytes: usize) -> Option<u64> {
+        let held_bytes = || self.balances.get(&connection.id).map_or(0, |balance| balance.used_bytes);
+        let is_granted =
+            (self.queue.is_empty() && self.fits(bytes)) || held_bytes() + bytes <= ALLOWANCE_BYTES;
+        is_granted.then(|| self.charge(connection, bytes, Awaits::Member))
+    }
+
+    /// `None` if the waiting calls hold too much. The last eighth is left to connections without a waiting call.
+    pub(super) fn enqueue(
+        &mut self,
+        connection: &Arc<Connection>,
+        bytes: usize,
+        idle_bytes: usize,
+    ) -> Option<u64> {
+        let (own_bytes, last_tag) = self
+            .balances
+            .get(&connection.id)
+            .map_or((0, 0), |balance| (balance.idle_bytes, balance.last_tag));
+        let room_bytes = if own_bytes == 0 { self.limit_bytes } else { self.limit_bytes / 8 * 7 };
+        let is_full = self.idle_bytes + idle_bytes > room_bytes || own_bytes + idle_bytes > WAITING_BYTES;
+        if is_full && !self.queue.is_empty() {
+            return None;
+        }
+        let start = if own_bytes == 0 { self.served_tag } else { self.served_tag.max(last_tag) };
+        let tag = start + bytes as u64;
+        let id = self.insert(connection, bytes, Some(tag), Awaits::Member);
+        self.queue.insert((tag, id), Waiter { idle_bytes, waker: None });
+        self.wanted_bytes += bytes;
+        self.idle_bytes += idle_bytes;
+        self.balances.entry(connection.id).and_modify(|balance| balance.idle_bytes += idle_bytes);
+        self.serve();
+        Some(id)
+    }
+
+    pub(super) fn poll_granted(&mut self, id: u64, waker: &Waker) -> Poll<()> {
+        let tag = self.entries.get(&id).and_then(|entry| entry.tag);
+        let Some(waiter) = tag.and_then(|tag| self.queue.get_mut(&(tag, id))) else { return Poll::Ready(()) };
+        waiter.waker = Some(waker.clone());
+        Poll::Pending
+    }
+
+    /// Is pending while the budget is overdrawn by half.
+    pub(super) fn poll_solvent(&mut self, stream: u64, waker: &Waker) -> Poll<()> {
+        if !self.is_overdrawn() {
+            return Poll::Ready(());
+        }
+        self.paused.insert(stream, waker.clone());
+        Poll::Pending
+    }
+
+    /// Releases a charge, or cancels a reservation.
+    pub(super) fn remove(&mut self, id: u64) {
+        let Some(entry) = self.entries.remove(&id) else { return };
+        let Some(balance) = self.balances.get_mut(&entry.connection) else { return };
+        balance.entries -= 1;
+        if let Some(waiter) = entry.tag.and_then(|tag| self.queue.remove(&(tag, id))) {
+            balance.idle_bytes -= waiter.idle_bytes;
+            self.wanted_bytes -= entry.bytes;
+            self.idle_bytes -= waiter.idle_bytes;
+        } else {
+            balance.used_bytes -= entry.bytes;
+            self.used_bytes -= entry.bytes;
+        }
+        if balance.entries == 0 {
+            self.balances.remove(&entry.connection);
+        }
+        self.serve();
+    }
+
+    /// Changes the size of a charge that was granted.
+    pub(super) fn resize(&mut self, id: u64, bytes: usize) {
+        let Some(entry) = self.entries.get_mut(&id) else { return };
+        let before = std::mem::replace(&mut entry.bytes, bytes);
+        self.used_bytes = self.used_bytes - before + bytes;
+        if let Some(balance) = self.balances.get_mut(&entry.connection) {
+            balance.used_bytes = balance.used_bytes - before + bytes;
+        }
+        self.serve();
+    }
+
+    pub(super) fn set_awaits(&mut self, id: u64, awaits: Awaits) {
+        if let Some(entry) = self.entries.get_mut(&id) {
+            entry.awaits = awaits;
+        }
+    }
+
+    /// Only progress in proportion to the charge counts, or a client could hold it for hours by trickling.
+    pub(super) fn progress(&mut self, id: u64, bytes: usize) {
+        let Some(entry) = self.entries.get_mut(&id) else { return };
+        entry.moved_bytes += bytes;
+        if entry.moved_bytes >= PROGRESS_BYTES.max(entry.bytes / 32) {
+            (entry.moved_bytes, entry.stalled_ticks) = (0, 0);
+        }
+    }
+
+    /// Grants the reservations that fit, and resumes paused streams.
+    fn serve(&mut self) {
+        while let Some(&(tag, id)) = self.queue.keys().next()
+            && self.entries.get(&id).is_some_and(|entry| self.fits(entry.bytes))
+            && let (Some(waiter), Some(entry)) = (self.queue.remove(&(tag, id)), self.entries.get_mut(&id))
+        {
+            (entry.tag, self.served_tag) = (None, tag);
+            self.used_bytes += entry.bytes;
+            self.wanted_bytes -= entry.bytes;
+            self.idle_bytes -= waiter.idle_bytes;
+            if let Some(balance) = self.balances.get_mut(&entry.connection) {
+                balance.idle_bytes -= waiter.idle_bytes;
+                balance.used_bytes += entry.bytes;
+            }
+            waiter.waker.into_iter().for_each(Waker::wake);
+        }
+        self.publish_overdraft();
+    }
+
+    fn publish_overdraft(&mut self) {
+        if self.overdrawn.load(Ordering::Relaxed) != self.is_overdrawn() {
+            self.overdrawn.store(self.is_overdrawn(), Ordering::Relaxed);
+            std::mem::take(&mut self.paused).into_values().for_each(Waker::wake);
+        }
+    }
+
+    /// Counts an interval of exhaustion. Returns the stalled connections that must close: the largest, and only as many as needed.
+    pub(super) fn tick(&mut self) -> Vec<Arc<Connection>> {
+        let mut missing_bytes = (self.used_bytes + self.wanted_bytes).saturating_sub(self.limit_bytes);
+        // With a long queue, patience with each wave of stuck readers would add up.
+        let download_ticks = if missing_bytes > self.limit_bytes { HASTY_STALL_TICKS } else { STALL_TICKS };
+        let mut stalled = Vec::new();
+        for entry in self.entries.values_mut() {
+            let limit_ticks = match entry.awaits {
+                Awaits::Member => continue,
+                Awaits::Upload => STALL_TICKS,
+                Awaits::Download => download_ticks,
+            };
+            entry.stalled_ticks += 1;
+            if entry.stalled_ticks >= limit_ticks {
+                stalled.extend(self.balances.get(&entry.connection));
+            }
+        }
+        stalled.sort_unstable_by_key(|balance| (Reverse(balance.used_bytes), balance.connection.id));
+        stalled.dedup_by_key(|balance| balance.connection.id);
+        let is_needed = |balance: &&Balance| {
+            let is_needed = missing_bytes > 0;
+            missing_bytes = missing_bytes.saturating_sub(balance.used_bytes);
+            is_needed
+        };
+        stalled.into_iter().take_while(is_needed).map(|balance| balance.connection.clone()).collect()
+    }
+}

@@ -1,0 +1,94 @@
+//! The budget without sockets.
+
+use super::*;
+use crate::limits::server::{ALLOWANCE_BYTES, STALL_TICKS, WAITING_BYTES};
+use futures::{FutureExt, future::BoxFuture};
+use http_body_util::BodyExt;
+use tonic::body::Body;
+
+const MIB: usize = 1 << 20;
+
+type Reservation = BoxFuture<'static, Result<Charge, Exhausted>>;
+
+fn accounts<const N: usize>(limit_bytes: usize) -> (Arc<Budget>, [Account; N]) {
+    let budget = Budget::new(limit_bytes, |_, _| {});
+    let accounts = std::array::from_fn(|_| budget.open(Remote::Unix));
+    (budget, accounts)
+}
+
+fn queue(account: &Account, bytes: usize, idle_bytes: usize) -> Reservation {
+    let account = account.clone();
+    let mut reservation = async move { account.reserve(bytes, idle_bytes).await }.boxed();
+    assert!((&mut reservation).now_or_never().is_none(), "it waits");
+    reservation
+}
+
+#[test]
+fn connections_take_turns_and_small_calls_never_wait() {
+    let (budget, [greedy, polite]) = accounts(4 * MIB);
+    let mut held: Vec<_> = (0..4).map(|_| greedy.charge(MIB)).collect();
+    let mut flood: Vec<_> = (0..100).map(|_| queue(&greedy, MIB, 0)).collect();
+    assert!(polite.try_reserve(ALLOWANCE_BYTES).is_some());
+    let mut modest = queue(&polite, MIB, 0);
+    held.truncate(2);
+    let granted: Vec<_> = flood.iter_mut().filter_map(FutureExt::now_or_never).collect();
+    assert_eq!(granted.len(), 1);
+    assert!((&mut modest).now_or_never().is_some());
+    drop((held, granted, flood, modest));
+    assert_eq!(budget.used_bytes(), 0);
+    assert!(!budget.ledger.lock().is_exhausted());
+}
+
+#[test]
+fn a_reservation_above_the_limit_is_granted_when_half_is_free() {
+    let (_, [account]) = accounts(4 * MIB);
+    let held = account.charge(3 * MIB);
+    let mut huge = queue(&account, 100 * MIB, 0);
+    drop(held);
+    assert!((&mut huge).now_or_never().is_some());
+}
+
+#[test]
+fn a_full_queue_refuses_the_connection_that_filled_it_first() {
+    let (_, [greedy, polite]) = accounts(8 * MIB);
+    let _held = greedy.charge(8 * MIB);
+    let _flood: Vec<_> = (0..7).map(|_| queue(&greedy, MIB, MIB - CALL_BYTES)).collect();
+    assert!(matches!(greedy.reserve(MIB, 0).now_or_never(), Some(Err(Exhausted))));
+    queue(&polite, MIB, 0).now_or_never();
+}
+
+#[test]
+fn waiting_calls_never_fill_the_window_of_their_connection() {
+    let (_, [account]) = accounts(1024 * MIB);
+    let _held = account.charge(1024 * MIB);
+    let _flood: Vec<_> = (0..WAITING_BYTES / MIB).map(|_| queue(&account, MIB, MIB - CALL_BYTES)).collect();
+    assert!(matches!(account.reserve(MIB, 0).now_or_never(), Some(Err(Exhausted))));
+}
+
+#[test]
+fn only_stalled_connections_are_evicted_and_no_more_than_needed() {
+    let (budget, [large, small, trickling, moving, working, waiting]) = accounts(10 * MIB);
+    let download = |account: &Account, mib| account.charge_for(mib * MIB, Awaits::Download);
+    let _stuck = (download(&large, 3), download(&small, 1));
+    let (trickle, flow, _work) = (download(&trickling, 2), download(&moving, 2), working.charge(2 * MIB));
+    let _wanted = queue(&waiting, 4 * MIB, 0);
+    let mut evicted = Vec::new();
+    for _ in 0..STALL_TICKS {
+        assert!(evicted.is_empty());
+        trickle.progress(100);
+        flow.progress(MIB / 8);
+        evicted = budget.ledger.lock().tick();
+    }
+    let ids: Vec<_> = evicted.iter().map(|connection| connection.id).collect();
+    assert_eq!(ids, [large.0.1.id, trickling.0.1.id]);
+}
+
+#[test]
+fn streams_pause_during_an_overdraft() {
+    let (_, [account]) = accounts(2 * MIB);
+    let mut stream = account.pausing(Body::new("event".to_owned()));
+    let overdraft = account.charge(4 * MIB);
+    assert!(stream.frame().now_or_never().is_none());
+    drop(overdraft);
+    assert!(stream.frame().now_or_never().is_some());
+}

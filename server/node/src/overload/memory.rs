@@ -1,0 +1,129 @@
+//! The memory budget: its default, and how it is divided.
+//!
+//! The parts are fixed, so that none can starve another: a full write buffer never keeps a response from leaving.
+
+use std::path::{Path, PathBuf};
+
+/// The default is this fraction of the available memory. The rest is for the key index, caches and the allocator's slack.
+const DEFAULT_DIVISOR: u64 = 4;
+/// The default where the available memory is unknown.
+const FALLBACK_BYTES: u64 = 1 << 30;
+/// A smaller budget is raised to this.
+const MIN_BYTES: u64 = 16 << 20;
+/// A larger write buffer or event queue only adds delay.
+const MAX_QUEUE_BYTES: usize = 256 << 20;
+
+/// The memory for work in flight.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct MemoryBudget {
+    pub(crate) total_bytes: usize,
+}
+
+impl MemoryBudget {
+    /// A budget of `given_bytes`, or else a share of what this process may use.
+    pub(crate) fn new(given_bytes: Option<u64>) -> Self {
+        let available = || available_bytes(&|path| std::fs::read_to_string(path).ok());
+        let bytes = given_bytes.or_else(|| Some(available()? / DEFAULT_DIVISOR)).unwrap_or(FALLBACK_BYTES);
+        // Sums of a few parts must not overflow.
+        let bytes = bytes.clamp(MIN_BYTES, (usize::MAX / 4) as u64);
+        MemoryBudget { total_bytes: bytes as usize }
+    }
+
+    /// For requests until they are answered, and responses until they have left.
+    pub(crate) fn connections_bytes(self) -> usize {
+        self.total_bytes / 2
+    }
+
+    /// For applied changes that the engine does not have yet.
+    pub(crate) fn write_buffer_bytes(self) -> usize {
+        (self.total_bytes / 4).min(MAX_QUEUE_BYTES)
+    }
+
+    /// For events that watch streams have not sent yet.
+    pub(crate) fn events_bytes(self) -> usize {
+        (self.total_bytes / 8).min(MAX_QUEUE_BYTES)
+    }
+
+    /// For applied entries that followers may need.
+    pub(crate) fn log_bytes(self) -> usize {
+        self.total_bytes / 8
+    }
+}
+
+/// The least of physical memory and the limits of this process's cgroup and its ancestors.
+fn available_bytes(read: &dyn Fn(&Path) -> Option<String>) -> Option<u64> {
+    let text = |path: &str| read(Path::new(path)).unwrap_or_default();
+    let physical = text("/proc/meminfo").lines().find_map(|line| {
+        let kib: u64 = line.strip_prefix("MemTotal:")?.split_whitespace().next()?.parse().ok()?;
+        kib.checked_mul(1024)
+    });
+    let files = limit_files(&text("/proc/self/cgroup"), &text("/proc/self/mountinfo"));
+    // No limit reads `max` in version 2, and is a huge number in version 1.
+    files.iter().filter_map(|file| read(file)?.trim().parse().ok()).chain(physical).min()
+}
+
+/// The files that may hold a limit, from the process's cgroup up to each mount point.
+fn limit_files(cgroups: &str, mounts: &str) -> Vec<PathBuf> {
+    let has_memory = |list: &str| list.split(',').any(|name| name == "memory");
+    let mut files = Vec::new();
+    for (mount, filesystem) in mounts.lines().filter_map(|line| line.split_once(" - ")) {
+        let (mount, filesystem): (Vec<_>, Vec<_>) =
+            (mount.split(' ').collect(), filesystem.split(' ').collect());
+        let ([_, _, _, root, point, ..], [kind, _, options]) = (&mount[..], &filesystem[..]) else {
+            continue;
+        };
+        let (is_v2, names): (bool, &[&str]) = match *kind {
+            "cgroup2" => (true, &["memory.max", "memory.high"]),
+            "cgroup" if has_memory(options) => (false, &["memory.limit_in_bytes"]),
+            _ => continue,
+        };
+        let own = cgroups.lines().find_map(|line| {
+            let (controllers, path) = line.split_once(':')?.1.split_once(':')?;
+            (if is_v2 { controllers.is_empty() } else { has_memory(controllers) }).then_some(path)
+        });
+        // A container's mount begins at its own cgroup.
+        let below = own.and_then(|own| Path::new(own).strip_prefix(root).ok()).unwrap_or(Path::new(""));
+        for cgroup in below.ancestors() {
+            files.extend(names.iter().map(|name| Path::new(point).join(cgroup).join(name)));
+        }
+    }
+    files
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn available(cgroup: &str, mount: &str, limits: &[(&str, &str)]) -> Option<u64> {
+        let proc = [
+            ("/proc/meminfo", "MemTotal:   8 kB\n"),
+            ("/proc/self/cgroup", cgroup),
+            ("/proc/self/mountinfo", mount),
+        ];
+        available_bytes(&|path| {
+            proc.iter()
+                .chain(limits)
+                .find(|(name, _)| Path::new(name) == path)
+                .map(|(_, text)| (*text).to_owned())
+        })
+    }
+
+    #[test]
+    fn the_lowest_limit_of_any_ancestor_counts() {
+        let v2 = "30 20 0:26 / /cg rw shared:4 - cgroup2 cgroup2 rw,nsdelegate";
+        let nested = [("/cg/pod/app/memory.max", "max\n"), ("/cg/pod/memory.max", "5000\n")];
+        assert_eq!(available("0::/pod/app", v2, &nested), Some(5000));
+        assert_eq!(
+            available("0::/", v2, &[("/cg/memory.max", "7000"), ("/cg/memory.high", "600")]),
+            Some(600)
+        );
+        assert_eq!(available("0::/other", v2, &nested), Some(8192));
+
+        let v1 = "40 36 0:36 /docker/a /cg/memory rw - cgroup cgroup rw,memory";
+        let own = "5:cpu:/\n4:memory:/docker/a/b\n0::/";
+        let unlimited = ("/cg/memory/b/memory.limit_in_bytes", "9223372036854771712");
+        assert_eq!(available(own, v1, &[unlimited]), Some(8192));
+        assert_eq!(available(own, v1, &[unlimited, ("/cg/memory/memory.limit_in_bytes", "300")]), Some(300));
+        assert_eq!(available_bytes(&|_| None), None);
+    }
+}

@@ -1,0 +1,112 @@
+//! The memory budget and fair shares, with greedy and stuck clients.
+
+use crate::support::{Server, http_get};
+use bytes::Bytes;
+use futures::future::join_all;
+use http_body_util::Full;
+use oxetcd_api::etcdserverpb::{PutRequest, RangeRequest};
+use oxetcd_grpc::etcdserverpb::kv_client::KvClient;
+use oxetcd_testkit::usage;
+use prost::Message;
+use std::time::Duration;
+use tonic::{Status, body::Body, transport::Channel};
+use tower::ServiceExt;
+
+const PATIENCE: Duration = Duration::from_secs(120);
+
+static MEGABYTE: [u8; 1 << 20] = [7; 1 << 20];
+
+async fn connect(server: &Server) -> Channel {
+    Channel::from_shared(server.url()).unwrap().initial_stream_window_size(1 << 16).connect().await.unwrap()
+}
+
+/// Retries as clients do: on a busy machine, even a willing one can be too slow for an exhausted budget.
+async fn persist<T>(server: &Server, call: impl AsyncFn(KvClient<Channel>) -> Result<T, Status>) -> T {
+    let retries = async {
+        loop {
+            if let Ok(response) = call(KvClient::new(connect(server).await)).await {
+                return response;
+            }
+        }
+    };
+    tokio::time::timeout(PATIENCE, retries).await.expect("served in the end")
+}
+
+/// Asks for all large values, and never reads them.
+async fn get_stuck(server: &Server) -> Option<http::Response<Body>> {
+    let message = RangeRequest::prefix("large").encode_to_vec();
+    let framed = Bytes::from([&[0, 0, 0, 0, message.len() as u8], &message[..]].concat());
+    let request = http::Request::post("/etcdserverpb.KV/Range").header("content-type", "application/grpc");
+    connect(server).await.oneshot(request.body(Body::new(Full::new(framed))).unwrap()).await.ok()
+}
+
+fn metric(server: &Server, series: &str) -> Option<u64> {
+    let text = http_get(server.endpoint(), "/metrics").1;
+    text.lines().find_map(|line| line.strip_prefix(series)?.trim().parse().ok())
+}
+
+fn held_back(server: &Server, client: &str, reason: &str) -> Option<u64> {
+    metric(server, &format!(r#"oxetcd_held_back_total{{client="{client}",reason="{reason}"}}"#))
+}
+
+#[tokio::test]
+async fn stuck_readers_and_large_writers_stay_within_the_budget_and_starve_nobody() {
+    const CLIENTS: usize = 100;
+    let dir = tempfile::tempdir().unwrap();
+    let server = Server::start(dir.path(), &["--memory-budget-bytes=67108864", "--unsafe-no-fsync"]);
+    let put = async |key: String| {
+        let request = PutRequest::new(key, Bytes::from_static(&MEGABYTE));
+        persist(&server, async |mut kv| kv.put(request.clone()).await).await;
+    };
+    join_all((0..3).map(|number| put(format!("large{number}")))).await;
+    let before_mib = usage::peak_resident_kib(server.pid()).unwrap() >> 10;
+
+    let stuck = join_all((0..CLIENTS).map(|_| get_stuck(&server)));
+    let writers = join_all((0..CLIENTS).map(|_| put("written".to_owned())));
+    let (stuck, _) = tokio::time::timeout(PATIENCE, async { tokio::join!(stuck, writers) }).await.unwrap();
+    let found = persist(&server, async |mut kv| kv.range(RangeRequest::prefix("large")).await).await;
+    assert_eq!(found.into_inner().kvs.len(), 3);
+
+    let grown_mib = (usage::peak_resident_kib(server.pid()).unwrap() >> 10).saturating_sub(before_mib);
+    println!("grew by {grown_mib} MiB");
+    assert!(grown_mib < 256, "400 MiB of requests and responses took {grown_mib} MiB");
+    assert!(held_back(&server, "127.0.0.1", "stalled").is_some());
+    drop(stuck);
+    let released = async {
+        while metric(&server, "oxetcd_memory_connections_bytes") != Some(0) {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+    };
+    tokio::time::timeout(PATIENCE, released).await.expect("every charge is released");
+}
+
+#[tokio::test]
+async fn a_greedy_user_is_held_back_across_connections_and_named() -> Result<(), etcd_client::Error> {
+    use etcd_client::{Client, ConnectOptions};
+    let dir = tempfile::tempdir()?;
+    let server = Server::start(dir.path(), &["--bcrypt-cost=4", "--memory-budget-bytes=1073741824"]);
+    let mut admin = Client::connect([server.url()], None).await?;
+    admin.role_add("root").await?;
+    for user in ["root", "greedy"] {
+        admin.user_add(user, "secret", None).await?;
+        admin.user_grant_role(user, "root").await?;
+    }
+    admin.auth_enable().await?;
+    let log_in =
+        |user| Client::connect([server.url()], Some(ConnectOptions::new().with_user(user, "secret")));
+    let mut polite = log_in("root").await?;
+    let greedy = futures::future::try_join_all((0..40).map(|_| log_in("greedy"))).await?;
+    let floods = async {
+        while held_back(&server, "greedy", "writes").is_none() {
+            polite.put("polite", "", None).await?;
+            // More than the two largest windows together.
+            let put = async |client: &Client| client.kv_client().put("greedy", &MEGABYTE[..], None).await;
+            futures::future::join_all(greedy.iter().map(put)).await;
+        }
+        Ok::<_, etcd_client::Error>(())
+    };
+    tokio::time::timeout(PATIENCE, floods).await.expect("held back")?;
+    assert_eq!(held_back(&server, "root", "writes"), None);
+    assert!(server.wait_for_log("held back a client").contains(r#""user":"greedy""#));
+    Ok(())
+}
