@@ -1,19 +1,29 @@
 //! A server under load.
 
 use crate::{
-    command,
+    certs, command,
     process::{self, Addresses, Plan, Server},
 };
 use anyhow::{Context, Result, bail};
+use futures::future::BoxFuture;
+use hyper_util::rt::TokioIo;
 use oxetcd_api::etcdserverpb::{MemberAddRequest, MemberRemoveRequest, StatusRequest};
 use oxetcd_grpc::etcdserverpb::{cluster_client::ClusterClient, maintenance_client::MaintenanceClient};
+use oxetcd_tls::{ClientStream, ClientTls, Protocol, TlsOptions};
 use std::{
+    io,
     path::{Path, PathBuf},
     process::Command,
+    sync::Arc,
+    task::{self, Poll},
     time::{Duration, Instant},
 };
 use tempfile::TempDir;
-use tonic::transport::{Channel, Endpoint};
+use tokio::net::TcpStream;
+use tonic::{
+    codegen::Service,
+    transport::{Channel, Endpoint, Uri},
+};
 
 /// Responses of whole ranges exceed a client's default limit.
 pub(crate) const MAX_ANSWER_BYTES: usize = 2 << 30;
@@ -51,6 +61,34 @@ pub(crate) struct Target {
     foreign_pid: Option<u32>,
     servers: Vec<Server>,
     dir: Option<TempDir>,
+    /// How clients connect if they use TLS, and the folder of the certificates.
+    tls: Option<(TlsConnector, TempDir)>,
+}
+
+/// Dials a server's port for TLS.
+#[derive(Clone)]
+struct TlsConnector {
+    port: u16,
+    tls: Arc<ClientTls>,
+}
+
+impl Service<Uri> for TlsConnector {
+    type Response = TokioIo<ClientStream<TcpStream>>;
+    type Error = io::Error;
+    type Future = BoxFuture<'static, io::Result<Self::Response>>;
+
+    fn poll_ready(&mut self, _: &mut task::Context<'_>) -> Poll<io::Result<()>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn call(&mut self, _: Uri) -> Self::Future {
+        let TlsConnector { port, tls } = self.clone();
+        Box::pin(async move {
+            let stream = TcpStream::connect(("127.0.0.1", port)).await?;
+            stream.set_nodelay(true)?;
+            tls.connect(stream, "127.0.0.1").await.map(TokioIo::new)
+        })
+    }
 }
 
 impl Target {
@@ -59,13 +97,42 @@ impl Target {
         Target::cluster(source, dir, 1)
     }
 
+    /// The same, and [`Target::connect`] uses TLS.
+    pub(crate) fn with_tls(source: &Source, dir: Option<&Path>) -> Result<Target> {
+        let (certificates, port) = (TempDir::with_prefix("certs-")?, oxetcd_testkit::free_port());
+        certs::run(&certs::Options::usual(certificates.path()))?;
+        let file = |name: &str| certificates.path().join(name);
+        let flags = |at: &Addresses| {
+            // The last of two equal flags counts.
+            vec![
+                format!("--listen-client-urls=http://{},https://127.0.0.1:{port}", at.client),
+                format!("--cert-file={}", file("server.crt").display()),
+                format!("--key-file={}", file("server.key").display()),
+            ]
+        };
+        let mut target = Target::start(source, dir, 1, &flags)?;
+        let options = TlsOptions { trusted_ca_file: Some(file("ca.crt")), ..TlsOptions::default() };
+        let tls = Arc::new(ClientTls::new(options, Protocol::Grpc)?);
+        target.tls = Some((TlsConnector { port, tls }, certificates));
+        Ok(target)
+    }
+
     /// The same with several members. Requests go to the leader, so that the election does not decide the result.
     pub(crate) fn cluster(source: &Source, dir: Option<&Path>, members: usize) -> Result<Target> {
+        Target::start(source, dir, members, &|_| Vec::new())
+    }
+
+    fn start(
+        source: &Source,
+        dir: Option<&Path>,
+        members: usize,
+        flags: &dyn Fn(&Addresses) -> Vec<String>,
+    ) -> Result<Target> {
         let program = match &source.kind {
             Kind::Program(program) => program,
             Kind::Endpoint { address, pid } => {
                 let uri = format!("http://{address}");
-                return Ok(Target { uri, foreign_pid: *pid, servers: Vec::new(), dir: None });
+                return Ok(Target { uri, foreign_pid: *pid, servers: Vec::new(), dir: None, tls: None });
             }
         };
         let dir = match dir {
@@ -79,6 +146,7 @@ impl Target {
         let initial: Vec<_> = all.iter().map(|(name, at)| format!("{name}=http://{}", at.peer)).collect();
         let mut servers = Vec::new();
         for (name, at) in &all {
+            let extra = [&extra[..], &flags(at)].concat();
             let plan = Plan { program, name, dir: dir.path(), extra: &extra };
             servers.push(Server::spawn(&plan, *at, &initial.join(","))?);
         }
@@ -93,12 +161,20 @@ impl Target {
             foreign_pid: None,
             servers,
             dir: Some(dir),
+            tls: None,
         })
     }
 
     /// A new connection.
     pub(crate) async fn connect(&self) -> Result<Channel> {
-        connect(&self.uri).await
+        let Some((connector, _)) = &self.tls else { return connect(&self.uri).await };
+        let endpoint = Endpoint::from_shared(self.uri.clone())?.connect_timeout(CONNECT_LIMIT);
+        endpoint.connect_with_connector(connector.clone()).await.context("cannot connect over TLS")
+    }
+
+    /// Where clients connect without TLS.
+    pub(crate) fn uri(&self) -> &str {
+        &self.uri
     }
 
     /// Where a server that was started here listens.

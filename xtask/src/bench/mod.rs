@@ -48,6 +48,9 @@ pub(crate) struct Options {
     /// Members of each cluster. Clients call the leader.
     #[arg(long, default_value = "1", conflicts_with_all = ["page", "endpoint"])]
     members: NonZeroUsize,
+    /// Clients connect over TLS.
+    #[arg(long, conflicts_with_all = ["page", "endpoint", "members"])]
+    tls: bool,
     /// Also prints the CPU time per request of each member's threads.
     #[arg(long, conflicts_with = "page")]
     by_thread: bool,
@@ -60,11 +63,14 @@ pub(crate) struct Options {
     /// Also writes the results to this file, tab-separated.
     #[arg(long)]
     out: Option<PathBuf>,
-    /// Measures one and three members, maintenance and a restart, and rewrites the figures and plots of this page.
+    /// Measures all parts of this page, and rewrites their figures and plots.
     /// Without `--server`: the current official release, and ours with bolt and with LMDB.
     #[arg(long, value_name = "FILE", num_args = 0..=1, default_missing_value = "docs/performance.md")]
     #[arg(conflicts_with_all = ["endpoint", "scenario", "out"])]
     page: Option<PathBuf>,
+    /// Measures and rewrites only this part of the page.
+    #[arg(long, requires = "page")]
+    part: Option<page::Part>,
     /// Omits request rates from the page.
     #[arg(long, requires = "page")]
     maintenance_only: bool,
@@ -101,7 +107,10 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     let mut report = Report::new(sources.iter().map(|source| source.name.clone()).collect());
     for round in 1..=options.rounds.max(1) {
         for source in &sources {
-            let target = Target::cluster(source, options.dir.as_deref(), options.members.get())?;
+            let target = match options.tls {
+                true => Target::with_tls(source, options.dir.as_deref())?,
+                false => Target::cluster(source, options.dir.as_deref(), options.members.get())?,
+            };
             for scenario in scenarios {
                 let before = options.by_thread.then(|| threads::Times::of(&target)).transpose()?;
                 let sample = scenario

@@ -2,6 +2,7 @@
 
 pub(super) mod growth;
 mod plot;
+mod realistic;
 mod table;
 
 use super::{Options, scenario::Scenario};
@@ -20,8 +21,6 @@ use std::{
 };
 use table::{Figure, Table};
 
-const BEGIN: &str = "<!-- measured: begin -->\n";
-const END: &str = "<!-- measured: end -->";
 const KEYS: f64 = 1_000_000.0;
 /// The measuring time for open-ended work.
 const PART_S: f64 = 8.0;
@@ -31,7 +30,6 @@ const ONE_MEMBER: &[(Scenario, &str)] = &[
     (Scenario::Put1000, "Put, 1,000 clients"),
     (Scenario::Txn8, "8-put transaction, 100 clients"),
     (Scenario::RangeLin, "Get, 1,000 clients"),
-    (Scenario::Range1000, "1,000-key range, 10 clients"),
 ];
 const THREE_MEMBERS: &[(Scenario, &str)] = &[
     (Scenario::Put1, "3 members: put, 1 client"),
@@ -44,52 +42,91 @@ const PLOTS: [(Figure, &str, &str); 3] = [
     (Figure::Longest, "pauses", "Longest put in ms (less is better)"),
 ];
 
-/// Measures all servers and replaces the text between the page's markers. An error leaves the page
-/// unchanged.
+/// A measured part of the page.
+#[derive(Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+pub(super) enum Part {
+    /// An aged store, Kubernetes' requests, TLS, and a polite client beside greedy ones.
+    Realistic,
+    /// Uniform requests on one and three members, maintenance and a restart.
+    Overview,
+}
+
+/// Measures all servers and replaces the text between the page's markers. An error leaves that part unchanged.
 pub(super) fn write(path: &Path, sources: &[Source], options: &Options) -> Result<()> {
-    let page = fs::read_to_string(path).with_context(|| format!("cannot read {}", path.display()))?;
-    let unmarked = || format!("{} needs the lines {} and {END}", path.display(), BEGIN.trim());
-    let (before, rest) = page.split_once(BEGIN).with_context(unmarked)?;
-    let (_, after) = rest.split_once(END).with_context(unmarked)?;
+    for (part, marker) in [(Part::Realistic, "realistic"), (Part::Overview, "measured")] {
+        if options.part.is_some_and(|only| only != part)
+            || (options.maintenance_only && part != Part::Overview)
+        {
+            continue;
+        }
+        let (begin, end) = (format!("<!-- {marker}: begin -->\n"), format!("<!-- {marker}: end -->"));
+        let page = fs::read_to_string(path).with_context(|| format!("cannot read {}", path.display()))?;
+        let unmarked = || format!("{} needs the lines {} and {end}", path.display(), begin.trim());
+        let (before, rest) = page.split_once(&begin).with_context(unmarked)?;
+        let (_, after) = rest.split_once(&end).with_context(unmarked)?;
+        let text = text(part, path, sources, options)?;
+        fs::write(path, format!("{before}{begin}{text}\n{end}{after}"))
+            .with_context(|| format!("cannot write {}", path.display()))?;
+    }
+    Ok(())
+}
+
+/// Measures one part, and writes its plots beside `path`.
+fn text(part: Part, path: &Path, sources: &[Source], options: &Options) -> Result<String> {
     let mut text = conditions(options)?;
     let mut table = Table::new(sources.iter().map(|source| source.name.clone()).collect());
     for _ in 0..options.rounds.max(1) {
         for (column, source) in sources.iter().enumerate() {
             let mut record = |load: &str, figure, value| table.add(load, figure, column, value);
-            if !options.maintenance_only {
-                requests(source, options, &mut record)?;
+            if part == Part::Realistic {
+                realistic::run(source, options, &mut record)?;
+                continue;
+            }
+            for (members, scenarios) in [(1, ONE_MEMBER), (3, THREE_MEMBERS)] {
+                if !options.maintenance_only {
+                    let target = Target::cluster(source, options.dir.as_deref(), members)?;
+                    measure(source, &target, scenarios, options, &mut record)?;
+                }
             }
             maintenance(source, options, &mut record)?;
         }
     }
-    for (figure, name, title) in PLOTS {
-        let file = format!("performance-{name}.svg");
-        fs::write(path.with_file_name(&file), plot::bars(title, &table, figure))
-            .with_context(|| format!("cannot write {file}"))?;
-        text += &format!("![{title}]({file})\n\n");
+    if part == Part::Realistic {
+        text += &realistic::description();
+    } else {
+        text += &description(options);
+        for (figure, name, title) in PLOTS {
+            let file = format!("performance-{name}.svg");
+            fs::write(path.with_file_name(&file), plot::bars(title, &table, figure))
+                .with_context(|| format!("cannot write {file}"))?;
+            text += &format!("![{title}]({file})\n\n");
+        }
     }
-    print!("{table}");
-    fs::write(path, format!("{before}{BEGIN}{text}{table}\n{END}{after}"))
-        .with_context(|| format!("cannot write {}", path.display()))
+    let figures = format!("{}{table}", table.worst_rows());
+    print!("{figures}");
+    Ok(text + &figures)
 }
 
-fn requests(source: &Source, options: &Options, record: &mut impl FnMut(&str, Figure, f64)) -> Result<()> {
-    for (members, scenarios) in [(1, ONE_MEMBER), (3, THREE_MEMBERS)] {
-        let target = Target::cluster(source, options.dir.as_deref(), members)?;
-        for (scenario, load) in scenarios {
-            let sample = scenario
-                .run(&target, options.threads.max(1), options.scale())
-                .with_context(|| format!("{load} on {}{}", source.name, target.log_tail()))?;
-            eprintln!("{:<12} {load:<32} {sample}", source.name);
-            if let Some(error) = &sample.first_error {
-                bail!("{load} on {}: {error}", source.name);
-            }
-            record(load, Figure::Rate, sample.rate());
-            record(load, Figure::P99, sample.quantile_us(0.99) / 1e3);
-            record(load, Figure::Cpu, sample.cpu_per_request_us());
-            if *scenario == Scenario::Put1000 {
-                record(load, Figure::Memory, sample.rss_mib());
-            }
+fn measure(
+    source: &Source,
+    target: &Target,
+    scenarios: &[(Scenario, &str)],
+    options: &Options,
+    record: &mut impl FnMut(&str, Figure, f64),
+) -> Result<()> {
+    for (scenario, load) in scenarios {
+        let sample = scenario
+            .run(target, options.threads.max(1), options.scale())
+            .with_context(|| format!("{load} on {}{}", source.name, target.log_tail()))?;
+        eprintln!("{:<12} {load:<42} {sample}", source.name);
+        if let Some(error) = &sample.first_error {
+            bail!("{load} on {}: {error}", source.name);
+        }
+        record(load, Figure::Rate, sample.rate());
+        record(load, Figure::P99, sample.quantile_us(0.99) / 1e3);
+        record(load, Figure::Cpu, sample.cpu_per_request_us());
+        if matches!(scenario, Scenario::Put1000 | Scenario::AgedList) {
+            record(load, Figure::Memory, sample.rss_mib());
         }
     }
     Ok(())
@@ -139,12 +176,7 @@ fn conditions(options: &Options) -> Result<String> {
     let arguments: Vec<String> = env::args().skip(1).collect();
     Ok(format!(
         "Measured on {date} at commit `{commit}`, on {cores} cores ({model}; load average {load} beforehand), {rounds}:\n\n\
-         ```sh\ncargo xtask {arguments}\n```\n\n\
-         Values are 256 bytes. Gets are linearizable and ranges serializable. The range figure holds for keys that were\n\
-         written in key order; scattered keys cost more page reads. With three members, clients call the leader, and CPU\n\
-         and memory are summed over the members.\n\n\
-         The maintenance and restart rows use {keys} keys, a quarter of them deleted, under {puts} puts a second. Each\n\
-         put is timed from its scheduled start. The reader of a snapshot or scan, and the new member, run at idle priority.\n\n",
+         ```sh\ncargo xtask {arguments}\n```\n\n",
         date = date.trim(),
         commit = commit.trim(),
         cores = thread::available_parallelism()?,
@@ -152,7 +184,16 @@ fn conditions(options: &Options) -> Result<String> {
         load = pauses::machine_load(),
         rounds = if options.rounds > 1 { "as medians of all rounds" } else { "in one round" },
         arguments = shlex::try_join(arguments.iter().map(String::as_str))?,
+    ))
+}
+
+fn description(options: &Options) -> String {
+    format!(
+        "The store is new, values are 256 bytes, and gets are linearizable. With three members, clients call the leader, and\n\
+         CPU and memory are summed over the members.\n\n\
+         The maintenance and restart rows use {keys} keys, a quarter of them deleted, under {puts} puts a second. Each\n\
+         put is timed from its scheduled start. The reader of a snapshot or scan, and the new member, run at idle priority.\n\n",
         keys = table::number(keys(options) as f64),
         puts = table::number(survey::PUTS_PER_S.into()),
-    ))
+    )
 }

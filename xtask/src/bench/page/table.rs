@@ -12,6 +12,8 @@ pub(super) enum Figure {
     AddedMemory,
     UntilHealthy,
     Seconds,
+    Slowdown,
+    Failed,
 }
 
 impl Figure {
@@ -23,6 +25,8 @@ impl Figure {
             Figure::Cpu => "CPU, µs/request",
             Figure::Memory => "peak memory, MiB",
             Figure::AddedMemory => "added memory, MiB",
+            Figure::Slowdown => "times its p99 alone",
+            Figure::Failed => "failed requests",
             Figure::Seconds => "time, s",
             Figure::UntilHealthy => "until healthy, s",
         }
@@ -38,7 +42,9 @@ pub(super) struct Row {
 
 impl Row {
     pub(super) fn medians(&self) -> impl Iterator<Item = f64> {
-        self.rounds.iter().map(|values| values.get(values.len() / 2).copied().unwrap_or(f64::NAN))
+        // Failures are recorded only where there are some.
+        let none = if self.figure == Figure::Failed { 0.0 } else { f64::NAN };
+        self.rounds.iter().map(move |values| values.get(values.len() / 2).copied().unwrap_or(none))
     }
 }
 
@@ -65,6 +71,26 @@ impl Table {
         let values = &mut self.rows[at].rounds[column];
         values.push(value);
         values.sort_by(f64::total_cmp);
+    }
+
+    /// A paragraph for each server that names the row in which it compares worst with the first.
+    pub(super) fn worst_rows(&self) -> String {
+        let mut text = String::new();
+        for (column, server) in self.servers.iter().enumerate().skip(1) {
+            let compared = self.rows.iter().filter(|row| row.figure != Figure::Slowdown).filter_map(|row| {
+                let (base, own) = (row.medians().next()?, row.medians().nth(column)?);
+                let handicap = if row.figure == Figure::Rate { base / own } else { own / base };
+                (!handicap.is_nan()).then_some((handicap, row, base, own))
+            });
+            if let Some((_, row, base, own)) = compared.max_by(|a, b| a.0.total_cmp(&b.0)) {
+                let (load, figure, first) = (&row.load, row.figure.label(), &self.servers[0]);
+                let (own, base) = (number(own), number(base));
+                text += &format!(
+                    "**Worst row of {server}:** {load} ({figure}): {own}, where {first} has {base}.\n\n"
+                );
+            }
+        }
+        text
     }
 }
 
@@ -110,5 +136,11 @@ mod tests {
             table.add("put", Figure::Rate, 1, b);
         }
         assert_eq!(table.to_string().lines().last(), Some("| put | requests/s | 1,234,567 | 0.25 |"));
+        table.add("put", Figure::Cpu, 0, 1.0);
+        table.add("put", Figure::Cpu, 1, 2.0);
+        assert_eq!(
+            table.worst_rows(),
+            "**Worst row of b:** put (requests/s): 0.25, where a has 1,234,567.\n\n"
+        );
     }
 }

@@ -17,7 +17,7 @@ use tonic::{Request, Status, transport::Channel};
 
 /// Users that log in.
 const USERS: usize = 50;
-const PASSWORD: &str = "a password of usual length";
+pub(super) const PASSWORD: &str = "a password of usual length";
 const CONNECTIONS: usize = 20;
 const PUTS_PER_S: u32 = 500;
 const LOGINS_PER_S: u32 = 1_000;
@@ -30,7 +30,7 @@ pub(super) enum Mix {
     Logins,
 }
 
-fn name(user: usize) -> String {
+pub(super) fn name(user: usize) -> String {
     if user == 0 { "root".to_owned() } else { format!("user{user}") }
 }
 
@@ -46,18 +46,18 @@ fn by<T>(token: &str, message: T) -> Result<Request<T>> {
 }
 
 /// Creates the users, the first as administrator, and enables auth. Returns the administrator's token.
-async fn prepare(channel: &Channel) -> Result<String> {
+pub(super) async fn prepare(channel: &Channel, users: usize) -> Result<String> {
     let mut auth = AuthClient::new(channel.clone());
     // An earlier scenario may have created them.
     let _ = auth.role_add(AuthRoleAddRequest { name: "root".to_owned() }).await;
-    for user in 0..USERS {
+    for user in 0..users {
         let (name, password) = (name(user), PASSWORD.to_owned());
         let _ = auth.user_add(AuthUserAddRequest { name, password, ..Default::default() }).await;
     }
     let grant = AuthUserGrantRoleRequest { user: "root".to_owned(), role: "root".to_owned() };
     auth.user_grant_role(grant).await?;
     auth.auth_enable(AuthEnableRequest {}).await?;
-    for user in 0..USERS {
+    for user in 0..users {
         log_in(channel, user).await?;
     }
     Ok(log_in(channel, 0).await?)
@@ -92,7 +92,7 @@ pub(super) fn run(target: &Target, mix: Mix, seconds: f64) -> Result<Sample> {
         for _ in 0..CONNECTIONS {
             channels.push(target.connect().await?);
         }
-        let token = prepare(&channels[0]).await?;
+        let token = prepare(&channels[0], USERS).await?;
         let of = |per_s: u32| (f64::from(per_s) * seconds).max(1.0) as usize;
         let meter = Meter::start(target);
         let times = match mix {

@@ -1,5 +1,7 @@
 //! The scenarios, one file per kind of request.
 
+mod aged;
+mod beside;
 mod data;
 mod keep_alive;
 mod logins;
@@ -8,18 +10,25 @@ mod range;
 mod txn;
 mod watch;
 
+pub(super) use aged::KEYS as AGED_KEYS;
+pub(super) use beside::POLITE_PER_S;
+
 use super::{
     drive::{self, Client, Load},
     sample::Sample,
 };
 use crate::target::Target;
+use aged::Kind;
 use anyhow::Result;
+use beside::Greed;
 use clap::ValueEnum;
 use logins::Mix;
 use std::fmt;
 
 /// Seconds for which load at a fixed pace is measured.
 const PACED_S: f64 = 10.0;
+/// The same beside a greedy client.
+const BESIDE_S: f64 = 4.0;
 
 /// A scenario; its name on the command line is its name in lower case.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -60,6 +69,34 @@ pub(crate) enum Scenario {
     /// The same during 1,000 logins a second; measures the puts.
     #[value(name = "put-logins")]
     PutLogins,
+    /// 200 clients read random keys of an aged store.
+    AgedGet,
+    /// Ten clients read pages of 500 keys of it.
+    AgedList,
+    /// Two clients read its ten newest keys, which sorts all.
+    AgedSort,
+    /// 200 clients update keys of it as kube-apiserver does.
+    KubeUpdate,
+    /// 200 clients create keys as kube-apiserver does.
+    KubeCreate,
+    /// A polite client puts, gets and renews a lease, 500 times a second.
+    BesideNobody,
+    /// The same beside a client with 1,000 concurrent gets.
+    BesideGets,
+    /// The same beside 50 concurrent pages of 500 keys.
+    BesideRanges,
+    /// The same beside 1,000 watchers of its key.
+    BesideWatchers,
+    /// The same beside 50 concurrent logins, a tenth with a wrong password.
+    BesideLogins,
+    /// The same beside 1,000 concurrent puts.
+    BesidePuts,
+    /// The same beside 50 concurrent transactions of 128 puts.
+    BesideTxns,
+    /// The same beside 50 concurrent sorts.
+    BesideSorts,
+    /// The same beside 50 concurrent puts of 1 MiB.
+    BesideBigPuts,
 }
 
 impl Scenario {
@@ -74,6 +111,7 @@ impl Scenario {
             let total = (total as f64 * scale).max(1.0) as usize;
             Load { clients, connections, total }
         };
+        let beside = |greed| beside::run(target, greed, BESIDE_S * scale);
         match self {
             Scenario::Put1 => put::run(target, threads, load(1, 1, 2_000)),
             Scenario::Put1000 => put::run(target, threads, load(1_000, 100, 100_000)),
@@ -87,6 +125,20 @@ impl Scenario {
             Scenario::Logins => logins::run(target, Mix::Logins, PACED_S * scale),
             Scenario::PutPaced => logins::run(target, Mix::Puts, PACED_S * scale),
             Scenario::PutLogins => logins::run(target, Mix::PutsBesideLogins, PACED_S * scale),
+            Scenario::AgedGet => aged::run(target, threads, load(200, 4, 60_000), Kind::Get),
+            Scenario::AgedList => aged::run(target, threads, load(10, 4, 1_000), Kind::List),
+            Scenario::AgedSort => aged::run(target, threads, load(2, 2, 30), Kind::Sort),
+            Scenario::KubeUpdate => aged::run(target, threads, load(200, 4, 40_000), Kind::Update),
+            Scenario::KubeCreate => aged::run(target, threads, load(200, 4, 40_000), Kind::Create),
+            Scenario::BesideNobody => beside(Greed::Nothing),
+            Scenario::BesideGets => beside(Greed::Gets),
+            Scenario::BesideRanges => beside(Greed::Ranges),
+            Scenario::BesideWatchers => beside(Greed::Watchers),
+            Scenario::BesideLogins => beside(Greed::Logins),
+            Scenario::BesidePuts => beside(Greed::Puts),
+            Scenario::BesideTxns => beside(Greed::Txns),
+            Scenario::BesideSorts => beside(Greed::Sorts),
+            Scenario::BesideBigPuts => beside(Greed::BigPuts),
         }
     }
 }
