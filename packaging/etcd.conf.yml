@@ -257,6 +257,9 @@
 # Timeout for exporting the data of an engine other than bolt to member/snap/db at shutdown, so that the official etcd can start on it; 0s disables the export. Not a flag of etcd.
 #stop-export-timeout: 60000000000 # 1m0s
 
+# Memory for requests, responses, events and writes in flight; 0 is a quarter of the cgroup's limit, or of physical memory. Not a flag of etcd.
+#memory-budget-bytes: 0
+
 # Maximum number of learners in the cluster.
 #max-learners: 1
 

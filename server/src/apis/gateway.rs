@@ -54,7 +54,7 @@ impl Route {
     }
 
     pub(super) fn serve_call(&self, request: Request<Incoming>, remote: Remote) -> ResponseFuture {
-        self.0.clone().handle_call(request.map(Body::new), remote)
+        self.gateway.clone().handle_call(request.map(Body::new), remote)
     }
 }
 

@@ -6,7 +6,7 @@ use oxetcd_transport::server::Remote;
 use parking_lot::Mutex;
 use std::{
     collections::HashMap,
-    hash::{BuildHasher, BuildHasherDefault, DefaultHasher},
+    hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hasher},
     sync::Arc,
     time::{Duration, Instant},
 };
@@ -38,6 +38,25 @@ impl<'a> Client<'a> {
 impl ClientId {
     pub(crate) fn of(name: impl std::hash::Hash) -> Self {
         ClientId(BuildHasherDefault::<DefaultHasher>::default().hash_one(name))
+    }
+}
+
+/// Hashes ids that clients cannot choose: counters, and hashes.
+#[derive(Default)]
+pub(crate) struct IdHasher(u64);
+
+impl Hasher for IdHasher {
+    fn finish(&self) -> u64 {
+        self.0
+    }
+    fn write(&mut self, bytes: &[u8]) {
+        for byte in bytes {
+            self.0 = self.0.rotate_left(8) ^ u64::from(*byte);
+        }
+    }
+    fn write_u64(&mut self, id: u64) {
+        // The table uses the top bits too.
+        self.0 = id.wrapping_mul(0x9e37_79b9_7f4a_7c15);
     }
 }
 

@@ -19,7 +19,7 @@ mod permits;
 mod shares;
 mod turns;
 
-pub(crate) use client::{Client, ClientId};
+pub(crate) use client::{Client, ClientId, IdHasher};
 pub(crate) use memory::MemoryBudget;
 pub use pace::Pacer;
 pub(crate) use permits::{Permit, Permits};

@@ -11,8 +11,7 @@
 //! **Reads.** A client's share is a quarter of a core, as a leaky bucket. Beyond it, its reads run a few at a time, and let the
 //! other tasks go first after every slice.
 
-use super::ClientId;
-use crate::shared::IdHasher;
+use super::{ClientId, IdHasher};
 use std::{
     collections::{BTreeMap, HashMap},
     hash::BuildHasherDefault,

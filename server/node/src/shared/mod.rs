@@ -23,4 +23,3 @@ pub(crate) use request_ids::RequestIds;
 pub use shutdown::Shutdown;
 pub use state::Shared;
 pub use view::OpenView;
-pub(crate) use waiters::IdHasher;

@@ -3,37 +3,17 @@
 //! A proposal goes to the log under its request id; the apply loop completes the waiter with that id. Proposals that
 //! are never applied (an entry lost in a leader change) are failed by [`Waiters::expire`].
 
-use crate::{leader::Lost, overload::ClientId};
+use crate::{
+    leader::Lost,
+    overload::{ClientId, IdHasher},
+};
 use oxetcd_machine::Outcome;
 use parking_lot::Mutex;
-use std::{
-    collections::HashMap,
-    hash::{BuildHasherDefault, Hasher},
-    time::Instant,
-};
+use std::{collections::HashMap, hash::BuildHasherDefault, time::Instant};
 use tokio::sync::oneshot;
 
 /// A proposal's result.
 pub(crate) type Settled = Result<Outcome, Lost>;
-
-/// Request ids are counters: they are their own hash.
-#[derive(Default)]
-pub(crate) struct IdHasher(u64);
-
-impl Hasher for IdHasher {
-    fn finish(&self) -> u64 {
-        self.0
-    }
-    fn write(&mut self, bytes: &[u8]) {
-        for byte in bytes {
-            self.0 = self.0.rotate_left(8) ^ u64::from(*byte);
-        }
-    }
-    fn write_u64(&mut self, id: u64) {
-        // The table uses the top bits too.
-        self.0 = id.wrapping_mul(0x9e37_79b9_7f4a_7c15);
-    }
-}
 
 struct Waiter {
     since: Instant,

@@ -172,12 +172,7 @@ impl ApplyLoop {
                 batch.entry(at, &data, id, &outcome, &effects);
             }
             let op = meter.note(&data, &outcome, &effects);
-            if meter.took > SLOW_ENTRY
-                && matches!(op, Op::Txn | Op::DeleteRange)
-                && let Some(client) = shared.waiters.client(id)
-            {
-                shared.admission.applied_slowly(client, meter.took);
-            }
+            self.charge(id, op, meter.took);
             self.apply_effects(&machine, effects, &mut events);
             if id != 0 {
                 answers.push((id, op, outcome));
@@ -208,6 +203,16 @@ impl ApplyLoop {
         self.respond(answers);
         self.notify_log(last);
         Ok(())
+    }
+
+    /// Charges a slow entry to its client, unless its size already tells its cost.
+    fn charge(&self, id: u64, op: Op, took: Duration) {
+        if took > SLOW_ENTRY
+            && matches!(op, Op::Txn | Op::DeleteRange)
+            && let Some(client) = self.shared.waiters.client(id)
+        {
+            self.shared.admission.applied_slowly(client, took);
+        }
     }
 
     fn respond(&self, answers: Vec<(u64, Op, Outcome)>) {
