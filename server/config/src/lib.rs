@@ -10,6 +10,7 @@
 //! is an error. Messages are etcd's wherever a script might match them.
 
 mod archive;
+mod archive_flags;
 mod arguments;
 mod checks;
 mod cluster;

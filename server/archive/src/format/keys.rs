@@ -15,7 +15,7 @@ impl Recipients {
     ///
     /// # Errors
     /// When one is invalid, or the file is unreadable or holds none.
-    #[allow(deprecated, reason = "X25519 is the kind of key that age-keygen makes by default")]
+    #[expect(deprecated, reason = "X25519 is the kind of key that age-keygen makes by default")]
     pub fn load(keys: &[String], file: Option<&Path>) -> Result<Recipients, Error> {
         let given = (1..).zip(keys).map(|(at, key)| (format!("recipient {at}"), key.trim().to_owned()));
         let mut recipients = Recipients::default();

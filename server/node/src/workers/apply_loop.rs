@@ -192,6 +192,15 @@ impl ApplyLoop {
         shared.position.applied.store(last, Ordering::Release);
         #[cfg(feature = "failpoints")]
         oxetcd_failpoints::hit("afterWritebackBuf");
+        self.announce(last, changed, events);
+        self.respond(answers);
+        self.notify_log(last);
+        Ok(())
+    }
+
+    /// Notifies the proposers of membership changes, then readers and watchers.
+    fn announce(&self, last: u64, changed: Vec<(u64, Outcome)>, events: Vec<EventBatch>) {
+        let shared = &self.shared;
         // Before waiters are woken: a removed member then fails every pending proposal.
         for (id, outcome) in changed {
             shared.waiters.answer(id, outcome);
@@ -200,9 +209,6 @@ impl ApplyLoop {
         if !events.is_empty() {
             self.hub.publish(events);
         }
-        self.respond(answers);
-        self.notify_log(last);
-        Ok(())
     }
 
     /// Charges a slow entry to its client, unless its size already tells its cost.

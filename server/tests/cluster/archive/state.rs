@@ -123,7 +123,7 @@ async fn entries_that_change_nothing_cause_no_upload() -> Outcome {
 }
 
 #[tokio::test]
-#[allow(deprecated, reason = "X25519 is the kind of key that age-keygen makes by default")]
+#[expect(deprecated, reason = "X25519 is the kind of key that age-keygen makes by default")]
 async fn only_the_secret_key_reads_an_encrypted_archive() -> Outcome {
     use age::{secrecy::ExposeSecret, x25519::Identity};
     let (archive, key) = (Archive::new(), Identity::generate());
