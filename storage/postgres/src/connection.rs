@@ -73,7 +73,17 @@ impl Connection {
 
     /// Runs one statement, in one round trip.
     pub(crate) async fn query(&mut self, sql: &str, parameters: Parameters<'_>) -> Result<Vec<Row>> {
-        self.driver.run(self.client.query_typed(sql, parameters), SILENCE_TIMEOUT).await
+        self.query_within(SILENCE_TIMEOUT, sql, parameters).await
+    }
+
+    /// [`Connection::query`], during which the server may be silent for `limit`.
+    pub(crate) async fn query_within(
+        &mut self,
+        limit: Duration,
+        sql: &str,
+        parameters: Parameters<'_>,
+    ) -> Result<Vec<Row>> {
+        self.driver.run(self.client.query_typed(sql, parameters), limit).await
     }
 
     /// Runs two statements in order, in one round trip.

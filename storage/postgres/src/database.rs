@@ -74,7 +74,8 @@ impl Database {
         self.schema.cluster_id
     }
 
-    /// A new handle on the log. It connects on first use and does its I/O in the calling task, so call it from one tokio runtime only.
+    /// A new handle on the log. It connects on first use and does its I/O in the calling task, so call it from one
+    /// tokio runtime only.
     pub fn log(&self) -> Arc<dyn LogStore> {
         Arc::new(Log::new(self.hosts.clone(), self.schema.clone()))
     }

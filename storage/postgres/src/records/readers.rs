@@ -68,6 +68,7 @@ impl Records {
     pub(super) async fn expire_reader(&self, fence: Fence, reader: Reader) -> Result<bool> {
         let [id, session, beat] = [reader.id, reader.session, reader.beat].map(u64::cast_signed);
         let sql = "DELETE FROM {s}.readers WHERE id = $1 AND session = $2 AND beat = $3";
-        self.fenced(fence, sql, &[(&id, Type::INT8), (&session, Type::INT8), (&beat, Type::INT8)]).await
+        self.delete_fenced(fence, sql, &[(&id, Type::INT8), (&session, Type::INT8), (&beat, Type::INT8)])
+            .await
     }
 }

@@ -7,6 +7,7 @@ use crate::{
     schema::{Schema, WRITE_SETTINGS},
 };
 use oxetcd_storage_cached::Fence;
+use std::time::Duration;
 use tokio_postgres::{Row, types::Type};
 
 const FENCE: &str = "UPDATE {s}.progress SET term = $1 WHERE term <= $1 AND restore = $2 RETURNING flushed_index, flushed_revision";
@@ -15,6 +16,7 @@ const FENCE: &str = "UPDATE {s}.progress SET term = $1 WHERE term <= $1 AND rest
 pub(super) struct Transaction<'a> {
     connection: Pooled<'a>,
     schema: &'a Schema,
+    silence: Duration,
 }
 
 /// The flushed position, as of the fence's lock.
@@ -35,12 +37,17 @@ impl<'a> Transaction<'a> {
         let (_, rows) =
             connection.query_pair(("BEGIN ISOLATION LEVEL READ COMMITTED", &[]), (&guard, &[])).await?;
         schema.verify(&rows)?;
-        Ok(Transaction { connection, schema })
+        Ok(Transaction { connection, schema, silence: SILENCE_TIMEOUT })
+    }
+
+    /// Allows the later statements the time to delete gigabytes. If they timed out, so would every retry.
+    pub(super) fn expect_bulk_deletion(&mut self) {
+        self.silence = Duration::from_secs(300);
     }
 
     /// Runs a statement, in which `{s}` is the schema.
     pub(super) async fn query(&mut self, template: &str, parameters: Parameters<'_>) -> Result<Vec<Row>> {
-        let result = self.connection.query(&self.schema.sql(template), parameters).await;
+        let result = self.connection.query_within(self.silence, &self.schema.sql(template), parameters).await;
         if let Err(error) = &result
             && !error.suggests_failover()
             && self.connection.execute("ROLLBACK", SILENCE_TIMEOUT).await.is_ok()

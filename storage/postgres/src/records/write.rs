@@ -44,8 +44,8 @@ impl Records {
         Transaction::begin(self.pool.get().await?, &self.schema).await
     }
 
-    /// Runs one statement behind the fence.
-    pub(super) async fn fenced(
+    /// Runs one `DELETE` behind the fence.
+    pub(super) async fn delete_fenced(
         &self,
         fence: Fence,
         template: &str,
@@ -55,6 +55,7 @@ impl Records {
         if transaction.fence(fence).await?.is_none() {
             return transaction.commit(false).await;
         }
+        transaction.expect_bulk_deletion();
         transaction.query(template, parameters).await?;
         transaction.commit(true).await
     }
@@ -127,6 +128,7 @@ impl Records {
             return transaction.commit(true).await;
         }
         let keys = revision::encode_all(revisions.iter().copied());
+        transaction.expect_bulk_deletion();
         let rows = transaction.query(DELETE, &[(&revision::split(&keys), Type::BYTEA_ARRAY)]).await?;
         if let Some(bytes) = self.schema.get::<Option<i64>>(self.schema.only(&rows)?, 0)? {
             let sql = "UPDATE {s}.progress SET record_bytes = record_bytes - $1, last_deleted = $2";
@@ -137,7 +139,7 @@ impl Records {
 
     pub(super) async fn trim_log(&self, fence: Fence, through: u64) -> Result<bool> {
         let through = i64::try_from(through).unwrap_or(i64::MAX);
-        self.fenced(fence, DELETE_LOG, &[(&through, Type::INT8)]).await
+        self.delete_fenced(fence, DELETE_LOG, &[(&through, Type::INT8)]).await
     }
 
     pub(super) async fn start_restore(&self, token: u64) -> Result<bool> {
@@ -148,6 +150,7 @@ impl Records {
         }
         let sql = "UPDATE {s}.progress SET restore = $1, record_bytes = 0";
         transaction.query(sql, &[(&token.cast_signed(), Type::INT8)]).await?;
+        transaction.expect_bulk_deletion();
         transaction.query("TRUNCATE {s}.records", &[]).await?;
         transaction.commit(true).await
     }
