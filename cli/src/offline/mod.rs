@@ -2,6 +2,8 @@
 
 pub(crate) mod defrag;
 pub(crate) mod restore;
+#[cfg(feature = "postgres")]
+mod restore_datastore;
 pub(crate) mod status;
 
 use crate::{

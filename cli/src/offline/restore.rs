@@ -2,7 +2,7 @@
 
 use super::failed;
 use crate::{
-    args::{Command, Failure, Flag, Invocation, Kind},
+    args::{Command, Failure, Flag, Invocation, Kind, Matches},
     exit,
     go::{os_error, quote::quote},
     progress,
@@ -51,6 +51,12 @@ static BACKEND: Flag = Flag::text(
     "",
     "storage engine to restore into: bolt (the default, which etcd can open), lmdb, rocksdb or sled",
 );
+static DATASTORE: Flag = Flag::text(
+    "datastore-endpoint",
+    "",
+    "URL of a PostgreSQL database to restore into, instead of a data directory",
+);
+static PASSWORD_FILE: Flag = Flag::text("datastore-password-file", "", "file with the database password");
 
 pub(crate) static RESTORE: Command = Command {
     usage: "<filename> --data-dir {output dir} [options]",
@@ -58,6 +64,8 @@ pub(crate) static RESTORE: Command = Command {
         &BACKEND,
         &BUMP_REVISION,
         &DATA_DIR,
+        &DATASTORE,
+        &PASSWORD_FILE,
         &PEER_URLS,
         &INITIAL_CLUSTER,
         &INITIAL_CLUSTER_TOKEN,
@@ -80,6 +88,9 @@ pub(crate) async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
     let bump_revision = matches.uint(&BUMP_REVISION);
     if matches.bool(&MARK_COMPACTED) != (bump_revision > 0) {
         return Err(bad_args("--mark-compacted required if --revision-bump > 0"));
+    }
+    if matches.is_set(&DATASTORE) || matches.is_set(&PASSWORD_FILE) {
+        return to_datastore(matches).await;
     }
     let (name, token) = (matches.text(&NAME), matches.text(&INITIAL_CLUSTER_TOKEN));
     let cluster = InitialCluster::parse(&matches.text(&INITIAL_CLUSTER)).map_err(failed)?;
@@ -115,6 +126,32 @@ pub(crate) async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
     }
     log_step("restored snapshot", &restore);
     Ok(())
+}
+
+async fn to_datastore(matches: &Matches) -> Result<(), Failure> {
+    let url = matches.text(&DATASTORE);
+    if url.is_empty() {
+        return Err(Failure::new(exit::BAD_ARGS, "--datastore-endpoint needs a URL"));
+    }
+    let local = [&DATA_DIR, &WAL_DIR, &BACKEND, &NAME, &INITIAL_CLUSTER, &INITIAL_CLUSTER_TOKEN, &PEER_URLS];
+    if let Some(flag) = local.into_iter().find(|flag| matches.is_set(flag)) {
+        let message = format!(
+            "--{} cannot be used with --datastore-endpoint: restore once, and members join by starting",
+            flag.name
+        );
+        return Err(Failure::new(exit::BAD_ARGS, message));
+    }
+    #[cfg(not(feature = "postgres"))]
+    return Err(Failure::new(exit::BAD_FEATURE, "this program was built without the feature postgres"));
+    #[cfg(feature = "postgres")]
+    super::restore_datastore::run(
+        matches.arg(0).as_ref(),
+        &url,
+        matches.path(&PASSWORD_FILE).as_deref(),
+        matches.bool(&SKIP_HASH_CHECK),
+        matches.uint(&BUMP_REVISION),
+    )
+    .await
 }
 
 fn log_step(what: &str, restore: &Restore) {

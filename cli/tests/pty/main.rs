@@ -5,6 +5,8 @@
 
 mod browsing;
 mod coordination;
+#[cfg(feature = "postgres")]
+mod datastore;
 mod discovery;
 mod elsewhere;
 mod export;

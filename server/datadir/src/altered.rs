@@ -88,6 +88,29 @@ impl<'a> Altered<'a> {
         Ok(())
     }
 
+    /// Visits all records, table by table and in key order, until the visitor breaks.
+    ///
+    /// # Errors
+    /// When the file is damaged.
+    pub fn visit<B>(
+        &self,
+        progress: &mut Progress<'_>,
+        mut visit: impl FnMut(Table, &[u8], &[u8]) -> ControlFlow<B>,
+    ) -> Result<ControlFlow<B>, DatadirError> {
+        for table in Table::ALL {
+            let name = table.name().as_bytes();
+            let Some(at) = self.buckets.iter().position(|bucket| bucket == name) else { continue };
+            let mut broken = None;
+            self.scan(at, progress, &mut |key, value| {
+                visit(table, key, value).map_break(|b| broken = Some(b))
+            })?;
+            if let Some(broken) = broken {
+                return Ok(ControlFlow::Break(broken));
+            }
+        }
+        Ok(ControlFlow::Continue(()))
+    }
+
     fn scan(&self, at: usize, progress: &mut Progress<'_>, visit: &mut Visit<'_>) -> Result<(), Error> {
         let bucket = &self.buckets[at];
         let changed = std::str::from_utf8(bucket).ok().and_then(|name| self.tables.get(name));

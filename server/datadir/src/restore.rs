@@ -91,7 +91,7 @@ impl Restore {
         let mut altered = Altered::new(reader).map_err(damaged)?;
         alter(&mut altered, &cluster).map_err(damaged)?;
         if self.bump_revision > 0 {
-            self.bump(reader, &mut altered)?;
+            bump(&self.snapshot, reader, &mut altered, self.bump_revision)?;
         }
         match self.backend.as_deref().filter(|name| *name != crate::engine::BOLT) {
             None => altered.write_to(&snap_dir.join("db"), progress)?,
@@ -107,29 +107,33 @@ impl Restore {
         let tree = v2_tree(&mut altered)?;
         cluster.write(&disk, &self.wal_dir, snap_dir, &tree)
     }
+}
 
-    /// Appends an empty record at the bumped revision, and schedules a compaction up to it.
-    fn bump(&self, reader: &Reader, altered: &mut Altered<'_>) -> Result<(), DatadirError> {
-        let damaged = DatadirError::in_database(&self.snapshot);
-        // A compaction may have removed the newest records.
-        let meta = altered.table(Table::Meta).map_err(damaged)?;
-        let marks = [SCHEDULED, FINISHED].into_iter().filter_map(|key| Revision::from_bytes(meta.get(key)?));
-        let mut newest = marks.map(|(revision, _)| revision.main).fold(0, i64::max);
-        let visit = |key: &[u8], _: &[u8]| {
-            newest = Revision::from_bytes(key).map_or(newest, |(revision, _)| newest.max(revision.main));
-            ControlFlow::Continue(())
-        };
-        reader.scan(Table::Key.name().as_bytes(), b"", visit).map_err(damaged)?;
-        let amount = i64::try_from(self.bump_revision).ok();
-        let bumped = amount.and_then(|amount| newest.checked_add(amount)).filter(|main| *main < i64::MAX / 2);
-        let bumped =
-            bumped.ok_or(DatadirError::RevisionOverflow { revision: newest, bump: self.bump_revision })?;
-        // etcd counts from 0 in a store without records, although that is at revision 1.
-        let key = Revision::new(bumped.max(2), 0).to_bytes().to_vec();
-        altered.add_key(key.clone(), Vec::new());
-        altered.table(Table::Meta).map_err(damaged)?.insert(SCHEDULED.to_vec(), key);
-        Ok(())
-    }
+/// Appends an empty record at the bumped revision, and schedules a compaction up to it.
+pub(crate) fn bump(
+    snapshot: &Path,
+    reader: &Reader,
+    altered: &mut Altered<'_>,
+    revisions: u64,
+) -> Result<(), DatadirError> {
+    let damaged = DatadirError::in_database(snapshot);
+    // A compaction may have removed the newest records.
+    let meta = altered.table(Table::Meta).map_err(damaged)?;
+    let marks = [SCHEDULED, FINISHED].into_iter().filter_map(|key| Revision::from_bytes(meta.get(key)?));
+    let mut newest = marks.map(|(revision, _)| revision.main).fold(0, i64::max);
+    let visit = |key: &[u8], _: &[u8]| {
+        newest = Revision::from_bytes(key).map_or(newest, |(revision, _)| newest.max(revision.main));
+        ControlFlow::Continue(())
+    };
+    reader.scan(Table::Key.name().as_bytes(), b"", visit).map_err(damaged)?;
+    let amount = i64::try_from(revisions).ok();
+    let bumped = amount.and_then(|amount| newest.checked_add(amount)).filter(|main| *main < i64::MAX / 2);
+    let bumped = bumped.ok_or(DatadirError::RevisionOverflow { revision: newest, bump: revisions })?;
+    // etcd counts from 0 in a store without records, although that is at revision 1.
+    let key = Revision::new(bumped.max(2), 0).to_bytes().to_vec();
+    altered.add_key(key.clone(), Vec::new());
+    altered.table(Table::Meta).map_err(damaged)?.insert(SCHEDULED.to_vec(), key);
+    Ok(())
 }
 
 fn is_lost_and_found(entry: &fs::DirEntry) -> bool {

@@ -1,0 +1,48 @@
+//! A snapshot as the source of a restore into something other than a data directory.
+
+use crate::{Altered, DatadirError, altered::Progress, checksum::check_hash, restore::bump};
+use oxetcd_storage::Table;
+use oxetcd_storage_bolt::Reader;
+use std::path::{Path, PathBuf};
+
+/// Key of the raft configuration.
+const CONF_STATE: &[u8] = b"confState";
+
+/// An open snapshot whose checksum was verified.
+pub struct RestoreSource {
+    path: PathBuf,
+    reader: Reader,
+}
+
+impl RestoreSource {
+    /// Verifies and opens a snapshot. `progress` receives the bytes that were hashed.
+    ///
+    /// # Errors
+    /// When it cannot be read, or is damaged.
+    pub fn open(
+        path: &Path,
+        skip_hash_check: bool,
+        progress: &mut Progress<'_>,
+    ) -> Result<Self, DatadirError> {
+        check_hash(path, skip_hash_check, progress)?;
+        let reader =
+            Reader::open(path).map_err(|source| DatadirError::OpenDatabase { path: path.into(), source })?;
+        Ok(RestoreSource { path: path.into(), reader })
+    }
+
+    /// Its tables without any member, and with `bump_revision` revisions skipped and compacted.
+    ///
+    /// # Errors
+    /// When it is damaged, or the revision overflows.
+    pub fn contents(&self, bump_revision: u64) -> Result<Altered<'_>, DatadirError> {
+        let damaged = DatadirError::in_database(&self.path);
+        let mut altered = Altered::new(&self.reader).map_err(damaged)?;
+        altered.table(Table::Members).map_err(damaged)?.clear();
+        altered.table(Table::MembersRemoved).map_err(damaged)?.clear();
+        altered.table(Table::Meta).map_err(damaged)?.remove(CONF_STATE);
+        if bump_revision > 0 {
+            bump(&self.path, &self.reader, &mut altered, bump_revision)?;
+        }
+        Ok(altered)
+    }
+}
