@@ -8,7 +8,12 @@ use crate::{
     progress,
     transfer::Writer,
 };
-use oxetcd_api::{LeaseId, etcdserverpb::RangeRequest, leasepb::Lease};
+use oxetcd_api::{
+    LeaseId,
+    etcdserverpb::{InternalRaftRequest, RangeRequest},
+    leasepb::Lease,
+};
+use oxetcd_datadir::{DatadirError, Survivor, read_applied_index};
 use oxetcd_mvcc::{Error, Store};
 use oxetcd_storage::Table;
 use prost::Message as _;
@@ -48,7 +53,41 @@ async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
         open_store(path, wait(invocation))
     });
     clock.finish_and_clear();
-    export(&opened.map_err(failed)?, prefix, matches.int(&REV), &invocation.out).map_err(failed)
+    let (store, revision) = (opened.map_err(failed)?, matches.int(&REV));
+    export(&store, prefix, revision, &invocation.out).map_err(failed)?;
+    // A revision that the database has is complete.
+    if let Some(data_dir) = data_dir_of(path).filter(|_| revision == 0) {
+        match lags_its_wal(&store, data_dir) {
+            Ok(false) => {}
+            Ok(true) => eprintln!(
+                "Warning: the export may lack the member's last writes: its WAL has entries that are not in the database. \
+                 The member applies them when it starts and has a quorum."
+            ),
+            Err(error) => {
+                eprintln!("Warning: cannot tell whether the export has the member's last writes: {error}")
+            }
+        }
+    }
+    Ok(())
+}
+
+/// The data directory that `path` is, or whose database file it is; `None` for a snapshot.
+fn data_dir_of(path: &Path) -> Option<&Path> {
+    if path.ends_with("member/snap/db") { path.ancestors().nth(3) } else { path.is_dir().then_some(path) }
+}
+
+/// Whether the WAL has writes that the database lacks, as after a crash.
+fn lags_its_wal(store: &Store, data_dir: &Path) -> Result<bool, DatadirError> {
+    let (applied, wal) = (read_applied_index(store.buffer())?, Survivor::from_wal(data_dir, None)?);
+    let unapplied = wal.entries.iter().filter(|entry| entry.index() > applied);
+    let has_writes =
+        unapplied.filter_map(|entry| InternalRaftRequest::decode(entry.data()).ok()).any(|request| {
+            request.put.is_some()
+                || request.delete_range.is_some()
+                || request.txn.is_some()
+                || request.lease_revoke.is_some()
+        });
+    Ok(has_writes || wal.snapshot_index > applied)
 }
 
 fn export(store: &Store, prefix: &[u8], revision: i64, out: &Output) -> Result<(), ReadError> {

@@ -102,6 +102,28 @@ fn a_deleted_folder_comes_back_from_history_or_a_snapshot() {
 }
 
 #[test]
+fn a_database_that_lags_its_wal_gets_a_warning() {
+    let mut store = Store::start(&["--backend=bolt"]);
+    let first = store.put("a", "1");
+    assert!(store.command("snapshot save s.db").output().expect("it starts").status.success());
+    store.put("ab", "2");
+    store.server.stop();
+    let (_, whole) = utl(&store, "export data a");
+    assert!(whole.ends_with("\"count\":2}\n"), "{whole}");
+
+    // As after a crash before the second put was flushed.
+    let dir = store.server.dir.path();
+    std::fs::copy(dir.join("s.db"), dir.join("data/member/snap/db")).expect("a copy");
+    for path in ["data", "data/member/snap/db"] {
+        let (succeeded, text) = utl(&store, &format!("export {path} a"));
+        assert!(succeeded && text.contains("\"count\":1}\nWarning: the export may lack"), "{text}");
+    }
+    assert!(utl(&store, &format!("export data a --rev {first}")).1.ends_with("\"count\":1}\n"));
+    std::fs::rename(dir.join("data/member/wal"), dir.join("wal")).expect("a rename");
+    assert!(utl(&store, "export data a").1.contains("Warning: cannot tell"));
+}
+
+#[test]
 fn a_terminal_shows_progress() {
     let store = Store::start(&[]);
     store.file(line("a", "b"));
