@@ -89,6 +89,12 @@ async fn other_formats_are_read_and_bad_files_change_nothing() -> Outcome {
         .await?;
     page.submit(&[]).await?;
     page.sees("dialog .problem", "Line 2: the file is cut off").await?;
+    page.upload("File", b"{\n\"key\": \"a\",\n\"value\": \"\"\n}\n{\n\"key\": \"b\"\n").await?;
+    page.submit(&[]).await?;
+    page.sees("dialog .problem", "Line 5: ").await?;
+    page.upload("File", b"\r\n").await?;
+    page.submit(&[]).await?;
+    page.sees("dialog .problem", "The file is empty").await?;
     page.click("Cancel").await?;
     preview_import(&page, format!("{good}\n{{\"key\":\"z\",\"value\":\"{:2000}\"}}", "").as_bytes()).await?;
     page.submit(&[]).await?;
@@ -106,6 +112,31 @@ async fn other_formats_are_read_and_bad_files_change_nothing() -> Outcome {
     }
     assert_eq!((member.get("e").await?, member.get("c").await?), (Some("1".into()), Some("2".into())));
     assert_eq!(member.lease_of("e").await?, Some(9_007_199_254_740_993));
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_lease_on_one_side_is_a_difference() -> Outcome {
+    let Some(page) = Browser::start().await? else { return Ok(()) };
+    let member = Member::start(&[]).await?;
+    member.put_leased("config", "v", 7).await?;
+    member.put("lock", "v").await?;
+    member.put_leased("moved", "v", 8).await?;
+    page.open(&member.url, "keys?folder=").await?;
+    let leased = |key| serde_json::json!({"key": key, "value": "v", "lease": "7", "ttl": 9000});
+    // Partly indented, and ended as by `copy` on Windows.
+    let file =
+        format!("{{\"key\":\"config\",\"value\":\"v\"}}\n{:#}\n{}\n\x1a", leased("lock"), leased("moved"));
+    preview_import(&page, file.as_bytes()).await?;
+    page.sees("dialog", "New 0 Different 2 Unchanged 1").await?;
+    page.sees("dialog", "Only the lease differs").await?;
+    page.click("Replace them").await?;
+    page.sees("dialog", "1 key with a lease will become permanent").await?;
+    page.submit(&[]).await?;
+    page.sees(".detail", "Imported 2 keys.").await?;
+    for (key, lease) in [("config", 0), ("lock", 7), ("moved", 8)] {
+        assert_eq!(member.lease_of(key).await?, Some(lease), "{key}");
+    }
     Ok(())
 }
 

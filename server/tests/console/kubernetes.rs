@@ -64,3 +64,27 @@ async fn objects_are_yaml_and_secrets_are_hidden_until_asked() -> Outcome {
     assert_eq!(page.eval("document.querySelectorAll('textarea').length").await?, 0);
     Ok(())
 }
+
+#[tokio::test]
+async fn a_custom_resource_in_json_is_an_object_too() -> Outcome {
+    let Some(page) = Browser::start().await? else { return Ok(()) };
+    let member = Member::start(&[]).await?;
+    page.open(&member.url, "live").await?;
+    page.sees("main", "Watching").await?;
+    for size in [1, 2] {
+        let thing = format!(r#"{{"apiVersion":"a/v1","kind":"Thing","metadata":{{}},"size":{size}}}"#);
+        member.put("thing", thing).await?;
+    }
+    page.sees(".feed", "rev 3").await?;
+    page.click("Thing, 59 B").await?;
+    page.sees(".feed .value", "size: 2").await?;
+    page.click("thing").await?;
+    page.sees(".detail .value", "kind: Thing").await?;
+    page.click("History").await?;
+    page.sees("del, ins", "size: 1 size: 2").await?;
+    page.click("Rename").await?;
+    page.sees("dialog", "hold their own name").await?;
+    page.click("Cancel").await?;
+    page.click("Edit").await?;
+    page.sees("dialog", "Use kubectl edit").await
+}

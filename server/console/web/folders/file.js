@@ -106,6 +106,21 @@ function recordOf(fields) {
   return { key: bytesIn(fields, "key"), value: bytesIn(fields, "value"), lease: id, ttl };
 }
 
+/** The text of each object, by its line. An indented one has its braces on lines of their own. @param {string} text */
+function objectsIn(text) {
+  /** @type {{number: number, source: string}[]} */
+  const objects = [];
+  let open = false;
+  for (const [index, raw] of text.split("\n").entries()) {
+    // This also removes the byte-order marks of concatenated files.
+    const source = raw.trim();
+    if (open) objects[objects.length - 1].source += `\n${source}`;
+    else if (source) objects.push({ number: index + 1, source });
+    open = source === "{" || (open && source !== "}");
+  }
+  return objects;
+}
+
 /** @param {string} text @returns {Contents} */
 function readLines(text) {
   /** @type {Contents} */
@@ -116,11 +131,9 @@ function readLines(text) {
   /** @type {Set<Bytes>} */
   const prefixes = new Set();
   let place = "";
-  for (const [index, source] of text.split("\n").entries()) {
-    if (!source.trim()) continue;
-    at((place = `Line ${index + 1}`), () => {
-      // Concatenated files have a byte-order mark each.
-      const fields = objectOf(JSON.parse(source.trim()));
+  for (const object of objectsIn(text)) {
+    at((place = `Line ${object.number}`), () => {
+      const fields = objectOf(JSON.parse(object.source));
       if ("format" in fields) {
         if (before !== undefined) throw new Error("the export before this one is cut off.");
         if (fields.format !== FORMAT || fields.version !== 1)
@@ -200,7 +213,11 @@ function readRange(text) {
 
 /** @param {Uint8Array} bytes */
 export function readFile(bytes) {
-  const text = textOfFile(bytes);
+  const whole = textOfFile(bytes);
+  // Ctrl+Z, which `copy` appends on Windows.
+  const text = whole.endsWith("\x1a") ? whole.slice(0, -1) : whole;
+  // An export that fails at once leaves such a file.
+  if (!text.trim()) throw new Error("The file is empty.");
   const read = /^\s*\[/.test(text)
     ? readConsul
     : /^\s*\{\s*"(header|kvs|count|more)"/.test(text)

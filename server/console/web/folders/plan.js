@@ -15,6 +15,13 @@ import { messageOf } from "../ui/dom.js";
 /** @typedef {Incoming & {stored?: Entry, state: "new" | "different" | "unchanged", ended: boolean}} Step `ended`: its lease does not exist. */
 /** @typedef {{replace: boolean, ended: "renew" | "skip" | "drop"}} Choices */
 
+/**
+ * Any lease will do for another, since an owner may move its key to a new one; but not in a rename, which removes the original.
+ * @param {Entry} stored @param {Incoming} record
+ */
+const hasLeaseOf = (stored, { lease, source }) =>
+  source ? stored.lease === lease : (stored.lease === NO_LEASE) === (lease === NO_LEASE);
+
 /** @param {Incoming[]} records @param {AbortSignal} signal @returns {Promise<Step[]>} */
 export async function plan(records, signal) {
   const forbidden = records.find(({ key }) => !mayWrite(keySpan(key)));
@@ -28,8 +35,7 @@ export async function plan(records, signal) {
     const { responses = [] } = await call("kv/txn", { success });
     for (const [at, record] of batch.entries()) {
       const stored = responses[at].response_range?.kvs?.map(entryOf)[0];
-      // A rename removes the original, so its lease must be there too.
-      const same = stored?.value === record.value && (!record.source || stored.lease === record.lease);
+      const same = stored?.value === record.value && hasLeaseOf(stored, record);
       const state = same ? "unchanged" : stored ? "different" : "new";
       steps.push({ ...record, stored, state, ended: !same && (times.get(record.lease) ?? 0) < 0 });
     }

@@ -70,6 +70,7 @@ export const sample = (headings, rows, total) => [
 /** @param {import("./plan.js").Step} step */
 function valueCell({ value, stored, state }) {
   if (state !== "different" || !stored) return code(summary(value, 60));
+  if (stored.value === value) return note("Only the lease differs.");
   const element = h("details", {}, h("summary", {}, "Differences"));
   element.addEventListener(
     "toggle",
@@ -103,7 +104,7 @@ export async function previewOfWrites(records, signal, { past, moved, remark }) 
     steps.filter(({ state }) => state === name),
   );
   const ended = steps.filter((step) => step.ended);
-  const replace = choice(`${keys(different.length)} stored with another value`, [
+  const replace = choice(`${keys(different.length)} stored with another value or lease`, [
     "Leave them as they are",
     "Replace them",
   ]);

@@ -20,6 +20,13 @@ function kindOf(value) {
   return value.slice(at, at + value.charCodeAt(at - 1));
 }
 
+/** The kind of an object in JSON, as custom resources are stored. @param {Bytes} value @returns {Bytes | undefined} */
+function kindOfJson(value) {
+  if (!value.includes('"apiVersion"') || !isJson(value)) return undefined;
+  const { apiVersion, kind, metadata } = JSON.parse(value);
+  return typeof apiVersion === "string" && typeof kind === "string" && metadata ? kind : undefined;
+}
+
 /** In protobuf, CBOR or JSON. @param {Bytes} value */
 export const isSecret = (value) =>
   kindOf(value) === "Secret" ||
@@ -28,13 +35,15 @@ export const isSecret = (value) =>
 
 /** @param {Bytes} value */
 export const isKubernetes = (value) =>
-  ["k8s\0", ENCRYPTED, CBOR].some((magic) => value.startsWith(magic)) || isSecret(value);
+  ["k8s\0", ENCRYPTED, CBOR].some((magic) => value.startsWith(magic)) ||
+  Boolean(kindOfJson(value)) ||
+  isSecret(value);
 
 /** One line about a value, without a Secret's data. @param {Bytes} value */
 export function summary(value, limit = 120) {
   if (!isKubernetes(value)) return brief(value, limit);
   const kind = value.startsWith(ENCRYPTED) ? "Encrypted" : isSecret(value) ? "Secret" : kindOf(value);
-  return `${brief(kind || "Kubernetes object", 60)}, ${size(value.length)}`;
+  return `${brief(kind || kindOfJson(value) || "Kubernetes object", 60)}, ${size(value.length)}`;
 }
 
 /** @param {Bytes} value @returns {Promise<Wire.Decoded>} */
