@@ -79,10 +79,12 @@ pub(crate) fn simulation() -> Result<()> {
 
 /// Fifty clients contend for one lock and one election: a minute in which clients fail, and another in which connections
 /// and members fail too. `cargo test` runs the latter for a few seconds.
-pub(crate) fn contend() -> Result<()> {
+pub(crate) fn contend(postgres: bool, seconds: u64) -> Result<()> {
+    let (test, seconds) =
+        (if postgres { "contend::on_postgres" } else { "contend::contend" }, seconds.to_string());
     for faults in ["clients", "all"] {
-        let minute = [("OXETCD_CONTEND_S", "60"), ("OXETCD_CONTEND_FAULTS", faults)];
-        command::run(build::test("client")?.args(["contend", "--nocapture"]).envs(minute))?;
+        let settings = [("OXETCD_CONTEND_S", seconds.as_str()), ("OXETCD_CONTEND_FAULTS", faults)];
+        command::run(build::test("client")?.args([test, "--nocapture"]).envs(settings))?;
     }
     Ok(())
 }

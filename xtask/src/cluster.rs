@@ -6,7 +6,7 @@
 mod watch;
 
 use crate::{
-    build,
+    build, postgres,
     process::{Addresses, Plan, Server},
 };
 use anyhow::{Context, Result, ensure};
@@ -41,6 +41,9 @@ pub(crate) struct Options {
     /// folder by default.
     #[arg(long)]
     dir: Option<PathBuf>,
+    /// Store the data in a temporary PostgreSQL server, or in `OXETCD_TEST_POSTGRES_URL`, until Ctrl-C.
+    #[arg(long)]
+    postgres: bool,
     /// Extra flags for every member.
     #[arg(last = true)]
     extra: Vec<String>,
@@ -65,6 +68,7 @@ impl Teller {
 
 pub(crate) fn run(options: &Options) -> Result<()> {
     ensure!((1..=MOST_MEMBERS).contains(&options.members), "a cluster has 1 to {MOST_MEMBERS} members");
+    let database = options.postgres.then(postgres::start).transpose()?;
     let program = match &options.server {
         Some(program) => program.clone(),
         None => build::release()?.join("etcd"),
@@ -74,7 +78,15 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     std::fs::create_dir_all(dir).with_context(|| format!("cannot make {}", dir.display()))?;
     let interrupted = interrupted()?;
     let teller = Teller(Instant::now());
-    let mut members = start(options, &program, dir, &teller)?;
+    let mut extra = options.extra.clone();
+    if let Some(database) = &database {
+        let flag = format!("--datastore-endpoint={}", database.url());
+        if database.is_temporary() {
+            teller.say("postgres", &format!("ready; more members join with '{flag}'"));
+        }
+        extra.push(flag);
+    }
+    let mut members = start(options.members, &extra, &program, dir, &teller)?;
     teller.say("cluster", &format!("data and logs in {}; Ctrl-C stops all", dir.display()));
     let mut watch = Watch::new()?;
     let mut announced = false;
@@ -102,14 +114,14 @@ pub(crate) fn run(options: &Options) -> Result<()> {
 }
 
 /// Starts all members without waiting: none serves before there is a quorum.
-fn start(options: &Options, program: &Path, dir: &Path, teller: &Teller) -> Result<Vec<Member>> {
-    let names: Vec<String> = (1..=options.members).map(|number| format!("m{number}")).collect();
-    let addresses: Vec<Addresses> = addresses(options.members);
+fn start(count: u16, extra: &[String], program: &Path, dir: &Path, teller: &Teller) -> Result<Vec<Member>> {
+    let names: Vec<String> = (1..=count).map(|number| format!("m{number}")).collect();
+    let addresses: Vec<Addresses> = addresses(count);
     let initial: Vec<String> =
         names.iter().zip(&addresses).map(|(name, at)| format!("{name}=http://{}", at.peer)).collect();
     let mut members = Vec::new();
     for (name, at) in names.into_iter().zip(addresses) {
-        let plan = Plan { program, name: &name, dir, extra: &options.extra };
+        let plan = Plan { program, name: &name, dir, extra };
         let server = Server::spawn(&plan, at, &initial.join(","))?;
         teller.say(&name, &format!("started, pid {}, peers at {}", server.pid(), at.peer));
         members.push(Member { name, server, ready: false, ended: false });

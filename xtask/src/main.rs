@@ -21,6 +21,7 @@ mod paced;
 mod packages;
 mod paths;
 mod pauses;
+mod postgres;
 mod process;
 mod scrape;
 mod secured;
@@ -54,7 +55,14 @@ enum Task {
     /// Check the schemas of Kubernetes' kinds against their Go sources, and decode Kubernetes' own samples.
     Kube(kube::Options),
     /// Let fifty clients contend for a lock and an election for a minute, with random kills.
-    Contend,
+    Contend {
+        /// Run the members on PostgreSQL: a temporary server, or `OXETCD_TEST_POSTGRES_URL`.
+        #[arg(long)]
+        postgres: bool,
+        /// Duration of each of the two runs: one in which only clients fail, and one in which all do.
+        #[arg(long, default_value_t = 60)]
+        seconds: u64,
+    },
     /// Run a local cluster until Ctrl-C, and print its events.
     Cluster(cluster::Options),
     /// Benchmark servers with the same load, and print the results side by side.
@@ -95,7 +103,7 @@ fn main() -> ExitCode {
         Task::Tidy(options) => tidy::run(&options),
         Task::Chains(options) => chains::run(&options),
         Task::Kube(options) => kube::run(&options),
-        Task::Contend => checks::contend(),
+        Task::Contend { postgres, seconds } => checks::contend(postgres, seconds),
         Task::Cluster(options) => cluster::run(&options),
         Task::Bench(options) => bench::run(&options),
         Task::BenchArchive(options) => bench::archive::run(&options),

@@ -111,13 +111,24 @@ impl World {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn contend() {
+    run(&[]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn on_postgres() {
+    let Some(postgres) = oxetcd_testkit::Postgres::any() else { return };
+    run(&["--datastore-endpoint", &postgres.url()]).await;
+}
+
+/// `flags` are for the members.
+async fn run(flags: &[&str]) {
     let wanted = Duration::from_secs(setting("OXETCD_CONTEND_S").unwrap_or(DEFAULT_S));
     let seed = setting("OXETCD_SEED").unwrap_or(1);
     let only_clients = setting::<String>("OXETCD_CONTEND_FAULTS").is_some_and(|faults| faults == "clients");
     println!("OXETCD_SEED={seed}{}", if only_clients { ", only clients die" } else { "" });
     let kinds = if only_clients { OF_CLIENTS } else { ALL };
     let mut random = StdRng::seed_from_u64(seed);
-    let members = Members::start(MEMBERS).await;
+    let members = Members::start_with(MEMBERS, flags).await;
     let direct = members.endpoints();
     let relays =
         [Relay::start("grpc-proxy", &direct, &[]).await, Relay::start("gateway", &direct, &[]).await];

@@ -37,7 +37,7 @@ pub(crate) struct Members {
 struct Member {
     name: String,
     data_dir: PathBuf,
-    flags: &'static [&'static str],
+    flags: Vec<String>,
     front: Proxy,
     back: Proxy,
 }
@@ -49,12 +49,13 @@ impl Members {
     }
 
     /// [`Members::start`] with additional flags.
-    pub(crate) async fn start_with(count: usize, flags: &'static [&'static str]) -> Members {
+    pub(crate) async fn start_with(count: usize, flags: &[&str]) -> Members {
         let dir = TempDir::with_prefix("client-").expect("a folder can be made");
         let mut list = Vec::new();
         for number in 0..count {
             let name = format!("m{number}");
             let (front, back) = (Proxy::start(None).await, Proxy::start(None).await);
+            let flags = flags.iter().map(|flag| (*flag).to_owned()).collect();
             list.push(Member { data_dir: dir.path().join(&name), name, flags, front, back });
         }
         let peers: Vec<_> = list.iter().map(|m| format!("{}=http://{}", m.name, m.back.address())).collect();
@@ -107,7 +108,7 @@ impl Member {
             .args(["--listen-peer-urls", &format!("http://{peer}")])
             .args(["--initial-advertise-peer-urls", &url(&self.back)])
             .args(["--initial-cluster", initial_cluster])
-            .args(self.flags);
+            .args(&self.flags);
         Process::spawn(command)
     }
 

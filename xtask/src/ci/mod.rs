@@ -97,7 +97,7 @@ const BACKGROUND: [&[Step]; 2] = [
 /// has a single member and no elections.
 const FOREGROUND: [&[Step]; 2] = [
     &[
-        normal("contend", checks::contend),
+        normal("contend", || checks::contend(false, 60)),
         comparison("mixed", || mixed::run_all(&compat::official()?)),
         comparison("life", || life::run_briefly(&current()?)),
     ],

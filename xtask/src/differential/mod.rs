@@ -12,11 +12,11 @@ mod side;
 mod step;
 mod watches;
 
-use crate::{build, official};
+use crate::{build, official, postgres};
 use anyhow::{Context, Result, bail, ensure};
 use clap::Args;
 use generate::Generator;
-use pair::{Difference, Pair};
+use pair::{Difference, Pair, Programs};
 use std::{
     path::{Path, PathBuf},
     time::{Duration, Instant},
@@ -45,11 +45,14 @@ pub(crate) struct Options {
     /// Our server; built by default.
     #[arg(long)]
     server: Option<PathBuf>,
+    /// Run ours on PostgreSQL: a temporary server, or `OXETCD_TEST_POSTGRES_URL`.
+    #[arg(long)]
+    postgres: bool,
 }
 
 /// For a minute at most, with what is built. The seeds are fixed, so that a failure points to the change under test.
 pub(crate) fn run_briefly(official: &Path) -> Result<()> {
-    run(&Options {
+    let on_raft = Options {
         // The same sequences on every machine.
         minutes: 20.0,
         seed: Some(1),
@@ -58,7 +61,10 @@ pub(crate) fn run_briefly(official: &Path) -> Result<()> {
         keep_going: false,
         official: Some(official.to_owned()),
         server: None,
-    })
+        postgres: false,
+    };
+    run(&on_raft)?;
+    run(&Options { postgres: true, sequences: Some(2), ..on_raft })
 }
 
 pub(crate) fn run(options: &Options) -> Result<()> {
@@ -66,10 +72,14 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         options.official.clone().map_or_else(|| official::release(official::CURRENT), Ok)?.join("etcd");
     let ours = options.server.clone().map_or_else(|| Ok(build::debug()?.join("etcd")), anyhow::Ok)?;
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
-    runtime.block_on(compare(options, &official, &ours))
+    let database = options.postgres.then(postgres::start).transpose()?;
+    runtime.block_on(compare(
+        options,
+        Programs { official: &official, ours: &ours, database: database.as_ref() },
+    ))
 }
 
-async fn compare(options: &Options, official: &Path, ours: &Path) -> Result<()> {
+async fn compare(options: &Options, programs: Programs<'_>) -> Result<()> {
     let pool = call::descriptors()?;
     let end = Instant::now() + Duration::from_secs_f64(options.minutes * 60.0);
     let first = options.seed.unwrap_or_else(|| u64::from(rand::random::<u32>()));
@@ -77,7 +87,7 @@ async fn compare(options: &Options, official: &Path, ours: &Path) -> Result<()> 
     let (mut seed, mut taken, mut failed) = (first, 0, Vec::new());
     while Instant::now() < end && options.sequences.is_none_or(|most| seed - first < most) {
         let steps = Generator::new(pool.clone(), seed).steps(options.steps)?;
-        let pair = Pair::start((official, ours)).await?;
+        let pair = Pair::start(programs).await?;
         match pair.run(&steps).await {
             Ok(None) => {}
             Ok(Some(difference)) if options.keep_going => {
@@ -87,7 +97,7 @@ async fn compare(options: &Options, official: &Path, ours: &Path) -> Result<()> 
             }
             Ok(Some(difference)) => {
                 println!("seed {seed} shows a difference; looking for a shorter sequence");
-                show(&shrink::shrink((official, ours), steps, difference).await?);
+                show(&shrink::shrink(programs, steps, difference).await?);
                 bail!("the servers differ: --seed {seed}");
             }
             Err(error) if options.keep_going => {

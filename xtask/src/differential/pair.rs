@@ -8,6 +8,7 @@ use super::{
     watches::Told,
 };
 use anyhow::Result;
+use oxetcd_testkit::Postgres;
 use prost_reflect::{DynamicMessage, Value};
 use std::path::Path;
 
@@ -20,7 +21,13 @@ pub(super) struct Difference {
 }
 
 /// The official server and ours.
-pub(super) type Programs<'a> = (&'a Path, &'a Path);
+#[derive(Clone, Copy)]
+pub(super) struct Programs<'a> {
+    pub(super) official: &'a Path,
+    pub(super) ours: &'a Path,
+    /// Where ours stores its data, if not in its directory.
+    pub(super) database: Option<&'a Postgres>,
+}
 
 /// The furthest ahead of the current revision that a watch may start.
 const FARTHEST_START: usize = 2;
@@ -31,13 +38,16 @@ pub(super) struct Pair<'a> {
     /// The highest revision seen in a response.
     revision: i64,
     last_write: Call,
+    /// On a database, ours refuses to defragment.
+    can_defragment: bool,
 }
 
 impl<'a> Pair<'a> {
-    pub(super) async fn start((official, ours): Programs<'a>) -> Result<Pair<'a>> {
-        let (official, ours) = (Side::start(official).await?, Side::start(ours).await?);
+    pub(super) async fn start(programs: Programs<'a>) -> Result<Pair<'a>> {
+        let official = Side::start(programs.official, None).await?;
+        let ours = Side::start(programs.ours, programs.database.map(Postgres::url)).await?;
         let last_write = Call::new("KV", "Put", r#"{"key": "bGFzdA=="}"#)?;
-        Ok(Pair { official, ours, revision: 1, last_write })
+        Ok(Pair { official, ours, revision: 1, last_write, can_defragment: programs.database.is_none() })
     }
 
     /// Takes one step after the other until the servers differ.
@@ -56,6 +66,9 @@ impl<'a> Pair<'a> {
 
     /// Both servers' results, if they differ.
     async fn take(&mut self, step: &mut Step) -> Result<Option<(String, String)>> {
+        if !self.can_defragment && matches!(step, Step::Call(_, call) if call.method.name() == "Defragment") {
+            return Ok(None);
+        }
         // Otherwise a watch's progress before a compaction or cancellation would depend on timing.
         let ends_watches = match step {
             Step::Call(_, call) => call.method.name() == "Compact",

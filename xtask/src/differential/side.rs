@@ -17,6 +17,8 @@ const PASSWORD: &str = "one";
 
 pub(super) struct Side<'a> {
     program: &'a Path,
+    /// The URL of its database, if it has one.
+    datastore: Option<String>,
     // Declared before the directory, so that the server stops before its data is removed.
     server: Option<Server>,
     dir: TempDir,
@@ -27,13 +29,13 @@ pub(super) struct Side<'a> {
 
 impl<'a> Side<'a> {
     /// A fresh member.
-    pub(super) async fn start(program: &'a Path) -> Result<Side<'a>> {
+    pub(super) async fn start(program: &'a Path, datastore: Option<String>) -> Result<Side<'a>> {
         let dir = TempDir::with_prefix("differential-")?;
         let addresses = Addresses::free();
-        let server = start(program, dir.path(), addresses)?;
+        let server = start(program, datastore.as_deref(), dir.path(), addresses)?;
         let channel = connect(addresses).await?;
         let watches = Watches::open(&channel, None).await?;
-        Ok(Side { program, server: Some(server), dir, addresses, channel, watches })
+        Ok(Side { program, datastore, server: Some(server), dir, addresses, channel, watches })
     }
 
     /// Stops the member and starts it on its data. Watches end with their connection.
@@ -42,7 +44,7 @@ impl<'a> Side<'a> {
             server.kill();
         }
         self.server = None;
-        self.server = Some(start(self.program, self.dir.path(), self.addresses)?);
+        self.server = Some(start(self.program, self.datastore.as_deref(), self.dir.path(), self.addresses)?);
         self.channel = connect(self.addresses).await?;
         self.reopen_watches().await
     }
@@ -77,11 +79,13 @@ impl<'a> Side<'a> {
     }
 }
 
-fn start(program: &Path, dir: &Path, addresses: Addresses) -> Result<Server> {
+fn start(program: &Path, datastore: Option<&str>, dir: &Path, addresses: Addresses) -> Result<Server> {
     // Password hashes and elections are quick, snapshots are frequent, and nothing is compacted unless it is asked for.
-    let extra =
+    let mut extra =
         ["--bcrypt-cost=4", "--snapshot-count=100", "--heartbeat-interval=20", "--election-timeout=200"]
-            .map(str::to_owned);
+            .map(str::to_owned)
+            .to_vec();
+    extra.extend(datastore.map(|url| format!("--datastore-endpoint={url}")));
     Server::start_at(&Plan { program, name: "member", dir, extra: &extra }, addresses)
 }
 

@@ -7,7 +7,7 @@ use programs::{command, give, output, run};
 use std::{
     env, fs,
     hash::{BuildHasher, RandomState},
-    os::unix::fs::PermissionsExt,
+    os::unix::{fs::PermissionsExt, process::CommandExt},
     path::{Path, PathBuf},
     process::Command,
     sync::{Mutex, PoisonError},
@@ -76,9 +76,16 @@ impl Postgres {
         let port = free_port();
         let mut server = command("postgres");
         server.arg("-D").arg(dir.path().join("data")).arg("-k").arg(dir.path()).arg(format!("--port={port}"));
+        // Ctrl-C in a terminal must not stop it before its clients.
+        server.process_group(0);
         let local = Local { process: Mutex::new(Process::spawn(server)), port, dir };
         local.wait_until_ready();
         Postgres(Kind::Local(local))
+    }
+
+    /// Whether this process has started the server.
+    pub fn is_temporary(&self) -> bool {
+        matches!(self.0, Kind::Local(_))
     }
 
     fn local(&self) -> &Local {
