@@ -16,6 +16,7 @@ mod checks;
 mod cluster;
 mod cluster_error;
 mod datastore;
+mod datastore_flags;
 #[doc(hidden)]
 mod deprecated;
 mod duration;
