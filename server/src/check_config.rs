@@ -1,13 +1,15 @@
 //! `etcd check-config`: whether a member could start with these settings. Not a command of etcd's.
 //!
 //! The settings are parsed as at startup; then the listeners, certificates, keys, directories, log files, storage engine
-//! and initial cluster are checked. Only the archive's store is contacted and written to, so a running member is not disturbed. With
+//! and initial cluster are checked. Only the archive's store and the external database are contacted, so a running member is not disturbed. With
 //! `--offline` not even that, so that a systemd unit can run it before each start.
 
 use oxetcd_config::{Config, Exit, UNKNOWN_KEY};
 use oxetcd_datadir::{EngineHome, EngineOptions};
 use oxetcd_logging::{Level, Notice, Output};
-use oxetcd_node::{check_archive, check_auth_tokens, check_initial_cluster, check_tls, probe_archive};
+use oxetcd_node::{
+    check_archive, check_auth_tokens, check_datastore, check_initial_cluster, check_tls, probe_archive,
+};
 use oxetcd_transport::server::BindError;
 use rustix::{
     fs::{Access, access},
@@ -24,8 +26,9 @@ Usage:
   etcd check-config FILE
   etcd check-config [flags]
     Checks whether a member could start with these settings (flags, ETCD_* variables or a file), and reports
-    every problem. Reads files and directories, and changes none. With --archive-url it tries the store,
-    unless --offline is given. Exits with 1 if a member could not start or archive, or if the file has unknown keys.
+    every problem. Reads files and directories, and changes none. It tries the --archive-url and the
+    --datastore-endpoint, unless --offline is given. Exits with 1 if a member could not start or archive, or if the file
+    has unknown keys.
 ";
 
 /// The results of the checks.
@@ -57,6 +60,9 @@ pub fn run(args: &[String], env: &[(String, String)]) -> Exit {
         Ok(config) => {
             findings.look(&config);
             findings.try_archive(&config, offline.is_empty());
+            let checked = check_datastore(&config, offline.is_empty());
+            findings.warnings.extend(checked.iter().flatten().map(ToString::to_string));
+            findings.note(checked.map(drop));
         }
         Err(error) => match error.usage_exit() {
             Some(exit) => return exit,
@@ -107,7 +113,9 @@ impl Findings {
             });
         }
         self.errors.extend(check_auth_tokens(config).err().map(|error| format!("--auth-token: {error}")));
-        self.note(check_dir("--data-dir", &config.member.data_dir));
+        if config.datastore().endpoint.is_none() {
+            self.note(check_dir("--data-dir", &config.member.data_dir));
+        }
         if let Some(dir) = &config.member.wal_dir {
             self.note(check_dir("--wal-dir", dir));
         }

@@ -239,7 +239,7 @@ impl Config {
             let notice = Notice::new(Level::Info, "detected default host for advertise");
             notices.push(notice.with("host", host));
         }
-        if settings.path("data-dir").is_none() {
+        if settings.path("data-dir").is_none() && settings.text("datastore-endpoint").is_empty() {
             let notice = Notice::new(Level::Warn, "'data-dir' was empty; using default");
             notices.push(notice.with("data-dir", config.member.data_dir.display().to_string()));
         }

@@ -47,8 +47,8 @@ pub use handles::{
     SnapshotStream, Users, V2, WatchStream, Watches,
 };
 pub use lifecycle::{
-    Closer, OpenedNode, PreparedNode, RunningNode, check_archive, check_auth_tokens, check_initial_cluster,
-    check_tls, probe_archive,
+    Closer, OpenedNode, PreparedNode, RunningNode, check_archive, check_auth_tokens, check_datastore,
+    check_initial_cluster, check_tls, probe_archive,
 };
 pub use log::{MemberProgress, Replication};
 pub use observe::describe::request as describe_request;

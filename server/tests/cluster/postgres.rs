@@ -171,3 +171,23 @@ fn raft_data_are_not_ignored() {
         Server::try_start(dir.path(), &["--datastore-endpoint=postgres://etcd@127.0.0.1:1/etcd"]).err();
     assert!(format!("{exited:?}").contains("holds the data of a raft member"), "{exited:?}");
 }
+
+#[test]
+fn check_config_tries_the_database_and_creates_nothing() {
+    let Some(database) = own_database() else { return };
+    let check = |url: &str, flags: &[&str]| {
+        let mut command = std::process::Command::new(crate::harness::cluster::program());
+        let output =
+            command.args(["check-config", "--datastore-endpoint", url]).args(flags).output().unwrap();
+        (output.status.success(), String::from_utf8_lossy(&output.stdout).into_owned())
+    };
+    let url = database.url();
+    assert!(check(&url, &[]).0);
+    let schemas =
+        format!("SELECT count(*) FROM pg_namespace WHERE nspname = '{}'", Postgres::schema_of(&url));
+    assert_eq!(database.sql(&schemas).trim(), "0");
+    let wrong = url.replace(Postgres::PASSWORD, "hunter2");
+    let (passes, report) = check(&wrong, &[]);
+    assert!(!passes && report.contains("password") && !report.contains("hunter2"), "{report}");
+    assert!(check(&wrong, &["--offline"]).0);
+}

@@ -53,7 +53,7 @@ impl Leader {
     pub(crate) fn new(shared: Arc<Shared>, term: u64) -> Self {
         Leader {
             shared,
-            fence: Fence { term, restore: 0 },
+            fence: Fence { term, ..Fence::default() },
             flush: None,
             next_record: Revision::default(),
             inserted_bytes: 0,
@@ -100,18 +100,18 @@ impl Leader {
             fits && revision.main <= flush.revision
         });
         let piece: Vec<_> = piece.map(|(revision, data)| (revision, data.clone())).collect();
-        let known = local.flushed;
+        let (known, fence) = (local.flushed, Fence { index: flush.index, ..self.fence });
         drop(local);
         let records: Vec<Record> =
             piece.into_iter().map(|(revision, data)| data.into_record(revision)).collect();
         if let Some(last) = records.last() {
-            if !shared.store.insert(self.fence, &records)? {
+            if !shared.store.insert(fence, &records)? {
                 return Ok(Outcome::Rejected);
             }
             self.next_record = format::successor(last.revision);
             self.inserted_bytes += records.iter().map(|record| record.data.len() as u64).sum::<u64>();
         } else {
-            if !shared.store.flush(self.fence, flush)? {
+            if !shared.store.flush(fence, flush)? {
                 return Ok(Outcome::Rejected);
             }
             shared.advance(Progress {

@@ -292,7 +292,7 @@ impl RecordStore for MemoryStore {
                 && tables.state.is_empty()
                 && tables.readers.is_empty();
             if is_empty {
-                *tables = Tables { fence: Fence { term: 0, restore: token }, ..Tables::default() };
+                *tables = Tables { fence: Fence { term: 0, restore: token, index: 0 }, ..Tables::default() };
             }
             is_empty
         })

@@ -30,7 +30,7 @@ impl<'a> Restore<'a> {
     /// # Errors
     /// [`Error::NotEmpty`] and [`Error::Store`].
     pub fn begin(store: &'a dyn RecordStore) -> Result<Self, Error> {
-        let fence = Fence { term: 0, restore: fastrand::u64(1..) };
+        let fence = Fence { term: 0, restore: fastrand::u64(1..), index: 0 };
         if !store.begin_restore(fence.restore)? {
             return Err(Error::NotEmpty);
         }

@@ -5,7 +5,7 @@
 //! | `records` | One immutable row per [`Record`], with the primary key (`main`, `sub`). It may be sharded by `main`, so no statement joins it with another table. |
 //! | `state` | One row per key of the nine tables other than [`Table::Key`]. Keys can be megabytes long, so the primary key is the table and a SHA-256 of the key. |
 //! | `readers` | One row per [`Reader`], by id. |
-//! | `progress` | One row: [`Progress`], the two fields of [`Fence`], and [`Stored::last_deleted`]. In a new database all numbers are 0 and the list is empty. |
+//! | `progress` | One row: [`Progress`], the term and restore token of a [`Fence`], and [`Stored::last_deleted`]. In a new database all numbers are 0 and the list is empty. |
 
 use bytes::Bytes;
 use oxetcd_api::Revision;
@@ -19,7 +19,8 @@ use oxetcd_storage::{Op, Table};
 ///   seconds. A slow write must not make reads wait for its connection.
 /// * A write succeeds only once it is durable, on synchronous standbys too, and visible on every shard. After an error
 ///   it may or may not have taken effect, and may still do so later. Every write can be repeated.
-/// * A **fenced** call first runs `UPDATE progress SET term = $term WHERE term <= $term AND restore = $restore`. If that
+/// * A **fenced** call first runs `UPDATE progress SET term = $term WHERE term <= $term AND restore = $restore`, on the
+///   further condition that the log reaches [`Fence::index`]. If that
 ///   matches no row, it changes nothing and returns `false`. The row stays locked until the commit, and the later
 ///   statements see all that was committed before the lock was granted (`READ COMMITTED`).
 /// * Ids, sessions and tokens use all 64 bits, and are only compared for equality. Other numbers are below 2^63.
@@ -98,6 +99,9 @@ pub struct Fence {
     pub term: u64,
     /// The token of the restore that writes; 0 for a leader.
     pub restore: u64,
+    /// The last log entry whose changes are being written, or 0. A database whose log ends before it has lost commits,
+    /// and must not receive their effects.
+    pub index: u64,
 }
 
 /// How far the tables have followed the log.

@@ -103,12 +103,29 @@ async fn newest_members(log: &dyn LogStore, machine: &Machine) -> Result<Members
 }
 
 #[cfg(feature = "postgres")]
+fn settings(config: &Config) -> Result<oxetcd_postgres::Settings, DatastoreError> {
+    let datastore = config.datastore();
+    let url = datastore.endpoint.as_ref().map_or("", |endpoint| endpoint.expose());
+    let settings = oxetcd_postgres::Settings::parse(url, datastore.password_file.as_deref());
+    Ok(settings.map_err(|error| StoreError::new(Severity::Refused, error))?)
+}
+
+/// Checks the URL and, if `is_online`, the database, without writing. Returns warnings about its settings.
+#[cfg(feature = "postgres")]
+pub(crate) async fn check(config: &Config, is_online: bool) -> Result<Vec<&'static str>, DatastoreError> {
+    let settings = settings(config)?;
+    Ok(if is_online { oxetcd_postgres::Database::check(&settings).await? } else { Vec::new() })
+}
+
+#[cfg(not(feature = "postgres"))]
+pub(crate) async fn check(_: &Config, _: bool) -> Result<Vec<&'static str>, DatastoreError> {
+    Err(DatastoreError::NotBuilt)
+}
+
+#[cfg(feature = "postgres")]
 async fn connect(config: &Config) -> Result<Connected, FatalError> {
-    use oxetcd_postgres::{Database, Settings};
-    let url = config.datastore().endpoint.as_ref().map_or("", |endpoint| endpoint.expose());
-    let settings = Settings::parse(url, config.datastore().password_file.as_deref())
-        .map_err(|error| DatastoreError::Store(StoreError::new(Severity::Refused, error)))?;
-    let database = retry(|| Database::open(&settings)).await?;
+    let settings = settings(config)?;
+    let database = retry(|| oxetcd_postgres::Database::open(&settings)).await?;
     Ok(Connected {
         cluster_id: database.cluster_id(),
         logs: [database.log(), database.log()],

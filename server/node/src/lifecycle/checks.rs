@@ -1,4 +1,4 @@
-//! Startup checks for `etcd check-config`. Only [`probe_archive`] writes or opens a socket.
+//! Startup checks for `etcd check-config`. Only [`probe_archive`] writes, and only it and [`check_datastore`] open a socket.
 
 use crate::{
     DatastoreError, FatalError, SettingError, authn::Logins, coordination::join::has_log, tls::Secure,
@@ -50,6 +50,24 @@ pub fn probe_archive(config: &Config) -> Result<(), FatalError> {
     // The store blocks, which a caller's async runtime would not allow.
     let probe = std::thread::Builder::new().name("probe".into()).spawn(move || store.probe())?;
     Ok(probe.join().map_err(|_| FatalError::Panic("probe".into()))?.map_err(SettingError::from)?)
+}
+
+/// Parses `--datastore-endpoint`, if it is set. If `is_online`, also checks the connection, the privileges and the schema.
+/// Returns warnings about the database's settings.
+///
+/// # Errors
+/// When the URL is invalid, or the database is unreachable or would refuse a member.
+pub fn check_datastore(config: &Config, is_online: bool) -> Result<Vec<&'static str>, FatalError> {
+    if config.datastore().endpoint.is_none() {
+        return Ok(Vec::new());
+    }
+    let config = config.clone();
+    // On a thread of its own, because the caller may be inside a runtime.
+    let check = std::thread::Builder::new().name("probe".into()).spawn(move || {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        Ok(runtime.block_on(crate::bootstrap::datastore::check(&config, is_online))?)
+    })?;
+    check.join().map_err(|_| FatalError::Panic("probe".into()))?
 }
 
 /// Checks `--initial-cluster`, unless an existing log, a database or discovery makes it irrelevant.

@@ -14,7 +14,9 @@ mod closer;
 mod running;
 mod starting;
 
-pub use checks::{check_archive, check_auth_tokens, check_initial_cluster, check_tls, probe_archive};
+pub use checks::{
+    check_archive, check_auth_tokens, check_datastore, check_initial_cluster, check_tls, probe_archive,
+};
 pub use closer::Closer;
 pub use running::RunningNode;
 pub use starting::{OpenedNode, PreparedNode};

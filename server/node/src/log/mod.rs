@@ -18,6 +18,25 @@ use tokio::sync::oneshot;
 /// A linearizable read. Sending on it lets the read proceed; dropping it fails the read.
 pub(crate) type ReadWaiter = oneshot::Sender<()>;
 
+/// A request for a confirmation of the leader.
+pub(crate) struct Read {
+    pub(crate) waiter: ReadWaiter,
+    /// Whether it also waits until the committed entries are applied.
+    pub(crate) needs_state: bool,
+}
+
+impl Read {
+    /// Releases confirmed reads: at once, or when the entry at `index` is applied.
+    pub(crate) fn release(reads: Vec<Read>, index: u64, sink: &dyn Sink) {
+        let waiting = reads.into_iter().filter_map(|Read { waiter, needs_state }| match needs_state {
+            true => Some(waiter),
+            // The waiter may be gone.
+            false => waiter.send(()).ok().and(None),
+        });
+        sink.release_reads(index, waiting.collect());
+    }
+}
+
 /// The log has stopped, and did not accept the proposal.
 #[derive(Debug)]
 pub(crate) struct Stopped;

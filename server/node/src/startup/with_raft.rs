@@ -4,7 +4,10 @@ use super::{Parts, Running, Started, WrapHost, lease_config, start};
 use crate::{
     FatalError,
     bootstrap::Booted,
-    log::raft::{Inbox, MemberHost, RaftLog, RaftLoop, Read, Snapshotter},
+    log::{
+        Read,
+        raft::{Inbox, MemberHost, RaftLog, RaftLoop, Snapshotter},
+    },
     peer::Dialer,
     shared::Shared,
     workers::SnapshotInstall,

@@ -36,7 +36,7 @@ pub fn run(new: impl Fn() -> std::sync::Arc<dyn RecordStore>) {
 }
 
 fn term(term: u64) -> Fence {
-    Fence { term, restore: 0 }
+    Fence { term, restore: 0, index: 0 }
 }
 
 fn record(main: i64, sub: i64, len: usize) -> Record {

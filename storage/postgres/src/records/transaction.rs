@@ -10,7 +10,8 @@ use oxetcd_storage_cached::Fence;
 use std::time::Duration;
 use tokio_postgres::{Row, types::Type};
 
-const FENCE: &str = "UPDATE {s}.progress SET term = $1 WHERE term <= $1 AND restore = $2 RETURNING flushed_index, flushed_revision";
+const FENCE: &str = "UPDATE {s}.progress SET term = $1 WHERE term <= $1 AND restore = $2 \
+    AND (SELECT last_index FROM {s}.head) >= $3 RETURNING flushed_index, flushed_revision";
 
 /// Dropping it closes the connection, and so rolls back.
 pub(super) struct Transaction<'a> {
@@ -59,8 +60,9 @@ impl<'a> Transaction<'a> {
 
     /// Locks the row of `progress`; `None` if `fence` has no right to write.
     pub(super) async fn fence(&mut self, fence: Fence) -> Result<Option<Flushed>> {
-        let [term, restore] = [fence.term, fence.restore].map(u64::cast_signed);
-        let rows = self.query(FENCE, &[(&term, Type::INT8), (&restore, Type::INT8)]).await?;
+        let [term, restore, index] = [fence.term, fence.restore, fence.index].map(u64::cast_signed);
+        let rows =
+            self.query(FENCE, &[(&term, Type::INT8), (&restore, Type::INT8), (&index, Type::INT8)]).await?;
         let Some(row) = rows.first() else { return Ok(None) };
         Ok(Some(Flushed { index: self.schema.unsigned(row, 0)?, revision: self.schema.get(row, 1)? }))
     }

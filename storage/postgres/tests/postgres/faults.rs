@@ -136,7 +136,7 @@ async fn a_leader_that_is_paused_in_mid_statement_loses_its_locks() {
         "SELECT count(*) = 1 FROM pg_stat_activity \
          WHERE state = 'active' AND wait_event = 'ClientRead' AND query LIKE 'WITH inserted%'",
     );
-    assert!(retry(async || new.insert(Fence { term: 2, restore: 0 }, &[record(1, 5)])).await);
+    assert!(retry(async || new.insert(Fence { term: 2, restore: 0, index: 0 }, &[record(1, 5)])).await);
     assert_eq!(paused.join().unwrap().unwrap_err().severity, Transient);
     assert_eq!(new.load().unwrap().progress.record_bytes, 5);
 }

@@ -13,7 +13,7 @@ use oxetcd_postgres::{Database, Settings};
 use oxetcd_storage_cached::{Fence, Record};
 use std::fmt::Debug;
 
-const FIRST_TERM: Fence = Fence { term: 1, restore: 0 };
+const FIRST_TERM: Fence = Fence { term: 1, restore: 0, index: 0 };
 
 /// Settings that do not depend on the environment of the tests.
 fn settings(url: &str) -> Settings {

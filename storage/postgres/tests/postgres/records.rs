@@ -1,9 +1,9 @@
 //! The contract of `RecordStore`, and the tables' layout. The blocking calls are made from a runtime's only thread.
 
-use crate::{FIRST_TERM, open, record};
+use crate::{FIRST_TERM, batch, lead, open, record};
 use oxetcd_api::Revision;
 use oxetcd_storage::{Op, Table};
-use oxetcd_storage_cached::{Flush, contract::CASES};
+use oxetcd_storage_cached::{Fence, Flush, contract::CASES};
 use oxetcd_testkit::Postgres;
 
 pub(crate) async fn contract(url: impl Fn() -> String) {
@@ -48,4 +48,17 @@ async fn large_flushes_are_stored_whole_uncompressed_and_sharded_on_citus() {
             .unwrap()
     );
     assert_eq!(store.load().unwrap().state.len(), 4);
+}
+
+#[tokio::test]
+async fn the_effects_of_entries_that_the_log_has_lost_are_not_stored() {
+    let Some(postgres) = Postgres::any() else { return };
+    let database = open(&postgres.url()).await;
+    let (store, log, fence) = (database.records(), database.log(), Fence { index: 1, ..FIRST_TERM });
+    let flush = Flush { index: 1, revision: 2, changes: Vec::new() };
+    assert!(!store.insert(fence, &[record(2, 5)]).unwrap() && !store.flush(fence, &flush).unwrap());
+    assert_eq!(store.load().unwrap().progress, Default::default());
+    lead(&*log).await;
+    log.append(batch(1, 5)).await.unwrap().expect("the leader");
+    assert!(store.insert(fence, &[record(2, 5)]).unwrap() && store.flush(fence, &flush).unwrap());
 }

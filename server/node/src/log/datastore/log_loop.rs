@@ -6,7 +6,7 @@
 use super::{Calls, Inbox, Mail, Membership, membership, peer_host::wrap, reader_id};
 use crate::{
     DatastoreError, FatalError,
-    log::{Committed, Entry, Event, MemberProgress, Payload, ReadWaiter, Replication, Sink},
+    log::{Committed, Entry, Event, MemberProgress, Payload, Read, Replication, Sink},
 };
 use oxetcd_datastore::{self as datastore, FollowerStatus, Leader, Output, Replica, Stop};
 use oxetcd_machine::MemberChange;
@@ -24,7 +24,7 @@ const EVICTION_INTERVAL: Duration = Duration::from_secs(1);
 /// The log loop; see the module's header.
 pub(crate) struct LogLoop {
     pub(crate) id: u64,
-    pub(crate) replica: Replica<ReadWaiter>,
+    pub(crate) replica: Replica<Read>,
     pub(crate) membership: Membership,
     pub(crate) calls: Calls,
     pub(crate) engine: Arc<CachedEngine>,
@@ -103,7 +103,7 @@ impl Worker {
         let replica = &mut self.parts.replica;
         match mail {
             Mail::Propose { id, entry, term } => replica.propose(now, id, entry, term),
-            Mail::Read(waiter) => replica.read(now, waiter),
+            Mail::Read(read) => replica.read(now, read),
             Mail::Step { from, message } => replica.step(now, from, message),
             Mail::Undelivered(message) => replica.undelivered(now, message),
             Mail::Transfer(to) => replica.transfer(to),
@@ -136,7 +136,7 @@ impl Worker {
                     self.parts.peers.send(std::mem::take(&mut messages));
                     self.deliver(first_index, term, entries)?;
                 }
-                Output::Release(index, reads) => self.parts.sink.release_reads(index, reads),
+                Output::Release(index, reads) => Read::release(reads, index, &*self.parts.sink),
                 Output::Leader { id, term } => self.leader_changed(id, term),
                 Output::Rejected(id) => self.parts.sink.proposal_failed(id),
                 Output::Stop(stop) => return Err(DatastoreError::from(stop).into()),

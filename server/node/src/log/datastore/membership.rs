@@ -76,17 +76,16 @@ impl Membership {
     }
 
     fn make(&mut self, change: MemberChange) {
-        let entry = self.members.entry(change.id());
-        match change {
-            MemberChange::Add(member) => drop(entry.or_insert(member)),
-            MemberChange::Promote(_) => drop(entry.and_modify(|member| member.is_learner = false)),
-            MemberChange::Update { peer_urls, .. } => {
-                drop(entry.and_modify(|member| member.peer_urls = peer_urls))
-            }
-            MemberChange::Remove(id) => {
+        let id = change.id();
+        match (change, self.members.get_mut(&id)) {
+            (MemberChange::Add(member), _) => _ = self.members.insert(id, member),
+            (MemberChange::Promote(_), Some(member)) => member.is_learner = false,
+            (MemberChange::Update { peer_urls, .. }, Some(member)) => member.peer_urls = peer_urls,
+            (MemberChange::Remove(_), Some(_)) => {
                 self.members.remove(&id);
                 self.removed.insert(id);
             }
+            (_, None) => {}
         }
     }
 }

@@ -12,7 +12,7 @@ pub(crate) use log_loop::LogLoop;
 pub(crate) use membership::{Membership, reader_id};
 pub(crate) use peer_host::DatastoreHost;
 
-use super::{Log, ReadWaiter, Replication, Sink, Stopped};
+use super::{Log, Read, ReadWaiter, Replication, Sink, Stopped};
 use crate::FatalError;
 use bytes::Bytes;
 use oxetcd_datastore::{Entry, Message};
@@ -30,7 +30,7 @@ enum Mail {
         entry: Entry,
         term: Option<u64>,
     },
-    Read(ReadWaiter),
+    Read(Read),
     Step {
         from: u64,
         message: Message,
@@ -78,7 +78,7 @@ impl Inbox {
     async fn receive(&mut self, mail: &mut Vec<Mail>) {
         match self.receiver.recv_many(mail, 4096).await {
             0 => mail.push(Mail::Stop),
-            count => drop(self.len.fetch_sub(count, Ordering::Relaxed)),
+            count => _ = self.len.fetch_sub(count, Ordering::Relaxed),
         }
     }
 }
@@ -103,7 +103,11 @@ impl Log for DatastoreLog {
     }
 
     fn read_barrier(&self, waiter: ReadWaiter) {
-        let _ = self.mailbox.send(Mail::Read(waiter));
+        let _ = self.mailbox.send(Mail::Read(Read { waiter, needs_state: true }));
+    }
+
+    fn confirm_leader(&self, waiter: ReadWaiter) {
+        let _ = self.mailbox.send(Mail::Read(Read { waiter, needs_state: false }));
     }
 
     fn transfer_leadership(&self, to: u64) {

@@ -1,6 +1,6 @@
 //! Answers the replica's questions from the sink and the transport.
 
-use super::Read;
+use crate::log::Read;
 use crate::log::Sink;
 use oxetcd_consensus::replica::Host;
 use oxetcd_peer::Peers;

@@ -1,6 +1,6 @@
 //! The raft loop's one channel, on which heartbeats, votes and acknowledgements overtake entries.
 
-use crate::log::ReadWaiter;
+use crate::log::Read;
 use crossbeam_channel::{Receiver, Sender, unbounded};
 use oxetcd_consensus::{node::Status, raftpb::MessageType, replica};
 use std::{collections::VecDeque, time::Instant};
@@ -8,13 +8,6 @@ use std::{collections::VecDeque, time::Instant};
 /// The most entries in a round, and their size. It bounds the time for which the loop is deaf.
 const ROUND_ENTRIES: usize = 4096;
 const ROUND_BYTES: usize = 4 << 20;
-
-/// A request for a quorum's confirmation of the leader.
-pub(crate) struct Read {
-    pub(crate) waiter: ReadWaiter,
-    /// Whether it also waits until the committed entries are applied.
-    pub(crate) needs_state: bool,
-}
 
 /// An event for the replica.
 pub(crate) type Input = replica::Input<Read>;

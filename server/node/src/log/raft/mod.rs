@@ -12,12 +12,12 @@ mod raft_loop;
 mod send_snapshot;
 mod snapshots;
 
-pub(crate) use inbox::{Inbox, Read};
+pub(crate) use inbox::Inbox;
 pub(crate) use peer_host::MemberHost;
 pub(crate) use raft_loop::RaftLoop;
 pub(crate) use snapshots::Snapshotter;
 
-use super::{Log, MemberProgress, ReadWaiter, Replication, Sink, Stopped};
+use super::{Log, MemberProgress, Read, ReadWaiter, Replication, Sink, Stopped};
 use crate::FatalError;
 use bytes::Bytes;
 use inbox::{Input, Mail};

@@ -6,11 +6,11 @@
 use super::{
     conf_change,
     host::ReplicaHost,
-    inbox::{Mail, Read, Rounds},
+    inbox::{Mail, Rounds},
 };
 use crate::{
     DataLoss, Divergence, FatalError, MembershipError,
-    log::{Committed, Entry, Event, Payload, Sink, Snapshot},
+    log::{Committed, Entry, Event, Payload, Read, Sink, Snapshot},
     overload::background,
 };
 use oxetcd_consensus::{
@@ -129,15 +129,7 @@ impl RaftLoop {
                 }]))?;
             }
             Work::OfferSnapshot => self.snapshot_wanted.store(true, Ordering::Relaxed),
-            Work::ServeReads { index, reads } => {
-                let waiting =
-                    reads.into_iter().filter_map(|Read { waiter, needs_state }| match needs_state {
-                        true => Some(waiter),
-                        // The waiter may be gone.
-                        false => waiter.send(()).ok().and(None),
-                    });
-                sink.release_reads(index, waiting.collect());
-            }
+            Work::ServeReads { index, reads } => Read::release(reads, index, sink),
             // Dropping a waiter fails its read.
             Work::FailReads(_) => self.metrics.server.read_indexes_failed.inc(),
             Work::FailProposal(id) => sink.proposal_failed(id),
