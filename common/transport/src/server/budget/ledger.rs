@@ -260,12 +260,16 @@ impl Ledger {
         }
     }
 
-    /// Counts an interval of exhaustion. Returns the stalled connections that must close: the largest, and only as many as needed.
+    /// Counts an interval of exhaustion. Returns the connections that must close: those with the most stalled bytes, and only
+    /// as many as needed.
+    ///
+    /// A quarter of the limit may stay stalled, since every reservation fits beside it. So a slow stream does not end the
+    /// other calls of its connection.
     pub(super) fn tick(&mut self) -> Vec<Arc<Connection>> {
-        let mut missing_bytes = (self.used_bytes + self.wanted_bytes).saturating_sub(self.limit_bytes);
+        let missing_bytes = (self.used_bytes + self.wanted_bytes).saturating_sub(self.limit_bytes);
         // With a long queue, patience with each wave of stuck readers would add up.
         let download_ticks = if missing_bytes > self.limit_bytes { HASTY_STALL_TICKS } else { STALL_TICKS };
-        let mut stalled = Vec::new();
+        let mut stalled: HashMap<u64, usize> = HashMap::new();
         for entry in self.entries.values_mut() {
             let limit_ticks = match entry.awaits {
                 Awaits::Member => continue,
@@ -274,16 +278,21 @@ impl Ledger {
             };
             entry.stalled_ticks += 1;
             if entry.stalled_ticks >= limit_ticks {
-                stalled.extend(self.balances.get(&entry.connection));
+                *stalled.entry(entry.connection).or_default() += entry.bytes;
             }
         }
-        stalled.sort_unstable_by_key(|balance| (Reverse(balance.used_bytes), balance.connection.id));
-        stalled.dedup_by_key(|balance| balance.connection.id);
-        let is_needed = |balance: &&Balance| {
-            let is_needed = missing_bytes > 0;
-            missing_bytes = missing_bytes.saturating_sub(balance.used_bytes);
-            is_needed
-        };
-        stalled.into_iter().take_while(is_needed).map(|balance| balance.connection.clone()).collect()
+        let stalled_bytes: usize = stalled.values().sum();
+        let mut excess_bytes = missing_bytes.min(stalled_bytes.saturating_sub(self.limit_bytes / 4));
+        let mut stalled: Vec<(u64, usize)> = stalled.into_iter().collect();
+        stalled.sort_unstable_by_key(|&(id, bytes)| (Reverse(bytes), id));
+        let mut evicted = Vec::new();
+        for (id, bytes) in stalled {
+            if excess_bytes == 0 {
+                break;
+            }
+            excess_bytes = excess_bytes.saturating_sub(bytes);
+            evicted.extend(self.balances.get(&id).map(|balance| balance.connection.clone()));
+        }
+        evicted
     }
 }

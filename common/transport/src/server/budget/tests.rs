@@ -84,6 +84,21 @@ fn only_stalled_connections_are_evicted_and_no_more_than_needed() {
 }
 
 #[test]
+fn a_slow_stream_does_not_close_a_busy_connection() {
+    let (budget, [busy, stuck]) = accounts(16 * MIB);
+    let _held = (busy.charge_for(MIB / 8, Awaits::Download), busy.charge(15 * MIB));
+    let _lists: Vec<_> = (0..10).map(|_| queue(&busy, 4 * MIB, 0)).collect();
+    let evicted_ids = || -> Vec<u64> {
+        let ticks = (0..STALL_TICKS).map(|_| budget.ledger.lock().tick());
+        let last = ticks.fold(Vec::new(), |_, evicted| evicted);
+        last.iter().map(|connection| connection.id).collect()
+    };
+    assert!(evicted_ids().is_empty());
+    let _unread = stuck.charge_for(5 * MIB, Awaits::Download);
+    assert_eq!(evicted_ids(), [stuck.0.1.id]);
+}
+
+#[test]
 fn streams_pause_during_an_overdraft() {
     let (_, [account]) = accounts(2 * MIB);
     let mut stream = account.pausing(Body::new("event".to_owned()));
