@@ -158,7 +158,7 @@ impl Server {
             if let Some(account) = &account {
                 request.extensions_mut().insert(account.clone());
             }
-            let charged = |response| dated(response).map(|body| Outgoing { body, account });
+            let charged = |response| Outgoing::wrap(dated(response), account);
             counter.count((server.handler)(request, remote).map_ok(charged))
         });
         let stream = HalfClose::new(Filtered::new(stream, remote, self.log.clone(), batch.clone()));

@@ -165,7 +165,7 @@ impl Reply {
     /// As [`Reply::into_response`]; `charge` follows the buffers that are left.
     pub fn into_charged_response(self, charge: Charge) -> http::Response<Body> {
         let (buffered_bytes, later_bytes) = self.memory_bytes();
-        self.into_response().map(|body| charge.sending(body, buffered_bytes, later_bytes))
+        charge.sending(self.into_response(), buffered_bytes, later_bytes)
     }
 
     /// The HTTP response, with status OK.

@@ -3,6 +3,7 @@
 use super::{Account, Budget, Charge, ledger::Awaits};
 use crate::limits::server::CHARGED_BYTES;
 use bytes::{Buf, Bytes};
+use http::Response;
 use http_body::{Body as HttpBody, Frame, SizeHint};
 use std::{
     pin::Pin,
@@ -18,14 +19,28 @@ type Polled<T> = Poll<Option<Result<Frame<T>, Status>>>;
 
 /// Any response, as hyper gets it. Each frame is charged until it has been written to the socket.
 pub(in crate::server) struct Outgoing {
-    pub(in crate::server) body: Body,
-    pub(in crate::server) account: Option<Account>,
+    body: Body,
+    account: Option<Account>,
+    source: Option<Source>,
+}
+
+/// A response's extension: the id of the charge for its remaining buffers. Writing a frame is progress for that charge too,
+/// because the next frame is taken only afterwards.
+#[derive(Clone, Copy)]
+struct Source(u64);
+
+impl Outgoing {
+    pub(in crate::server) fn wrap(response: Response<Body>, account: Option<Account>) -> Response<Self> {
+        let source = response.extensions().get::<Source>().copied();
+        response.map(|body| Outgoing { body, account, source })
+    }
 }
 
 /// The data of a frame.
 pub(in crate::server) struct Unsent {
     data: Bytes,
     charge: Option<Charge>,
+    source: Option<Source>,
 }
 
 impl Buf for Unsent {
@@ -40,7 +55,11 @@ impl Buf for Unsent {
     fn advance(&mut self, bytes: usize) {
         self.data.advance(bytes);
         if let Some(charge) = self.charge.as_ref().filter(|_| !self.data.is_empty()) {
-            charge.progress(bytes);
+            let mut ledger = charge.0.budget.ledger.lock();
+            ledger.progress(charge.0.id, bytes);
+            if let Some(Source(id)) = self.source {
+                ledger.progress(id, bytes);
+            }
         }
     }
 }
@@ -53,7 +72,8 @@ impl HttpBody for Outgoing {
         let frame = ready!(Pin::new(&mut self.body).poll_frame(context));
         let unsent = |data: Bytes| {
             let account = self.account.as_ref().filter(|_| data.len() >= CHARGED_BYTES);
-            Unsent { charge: account.map(|account| account.charge_for(data.len(), Awaits::Download)), data }
+            let charge = account.map(|account| account.charge_for(data.len(), Awaits::Download));
+            Unsent { data, charge, source: self.source }
         };
         Poll::Ready(frame.map(|frame| frame.map(|frame| frame.map_data(unsent))))
     }
@@ -74,10 +94,18 @@ impl Charge {
     }
 
     /// Wraps a response that holds `buffered_bytes` now, and up to `working_bytes` for as long as it produces more.
-    pub(in crate::server) fn sending(self, body: Body, buffered_bytes: usize, working_bytes: usize) -> Body {
-        let sending = Sending { body, charge: self, buffered_bytes, working_bytes };
-        sending.update(0, Awaits::Download);
-        Body::new(sending)
+    pub(in crate::server) fn sending(
+        self,
+        mut response: Response<Body>,
+        buffered_bytes: usize,
+        working_bytes: usize,
+    ) -> Response<Body> {
+        response.extensions_mut().insert(Source(self.0.id));
+        response.map(|body| {
+            let sending = Sending { body, charge: self, buffered_bytes, working_bytes };
+            sending.update(0, Awaits::Download);
+            Body::new(sending)
+        })
     }
 }
 

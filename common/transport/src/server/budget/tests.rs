@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::limits::server::{ALLOWANCE_BYTES, STALL_TICKS, WAITING_BYTES};
+use bytes::Buf;
 use futures::{FutureExt, future::BoxFuture};
 use http_body_util::BodyExt;
 use tonic::body::Body;
@@ -96,6 +97,20 @@ fn a_slow_stream_does_not_close_a_busy_connection() {
     assert!(evicted_ids().is_empty());
     let _unread = stuck.charge_for(5 * MIB, Awaits::Download);
     assert_eq!(evicted_ids(), [stuck.0.1.id]);
+}
+
+#[test]
+fn reading_a_large_frame_is_progress_for_its_whole_response() {
+    let (budget, [account]) = accounts(4 * MIB);
+    let response = http::Response::new(Body::new("x".repeat(4 * MIB)));
+    let response = account.charge(4 * MIB).sending(response, 4 * MIB, 0);
+    let mut body = Outgoing::wrap(response, Some(account.clone())).into_body();
+    let frame = body.frame().now_or_never().flatten().and_then(Result::ok);
+    let mut data = frame.and_then(|frame| frame.into_data().ok()).expect("a frame");
+    for _ in 0..STALL_TICKS {
+        data.advance(MIB / 8);
+        assert!(budget.ledger.lock().tick().is_empty());
+    }
 }
 
 #[test]
