@@ -44,6 +44,27 @@ async fn other_lives_of_a_cluster_get_histories_of_their_own() {
 }
 
 #[tokio::test]
+async fn a_stranger_with_the_same_keys_and_a_longer_log_gets_its_own_history() {
+    let archive = Archive::new();
+    let server = archive.start("data", &[]);
+    for value in ["a2", "a3"] {
+        put(&server.url(), value).await;
+    }
+    stop(server);
+    archive.set_available(false);
+    let server = archive.start("stranger", &[]);
+    for value in ["b2", "b3", "b4", "b5", "b6"] {
+        put(&server.url(), value).await;
+    }
+    server.kill();
+    archive.set_available(true);
+    let server = archive.start("stranger", &[]);
+    archive.reaches(6).await;
+    stop(server);
+    assert_eq!(archive.spans(), [[(1, 3)], [(6, 6)]]);
+}
+
+#[tokio::test]
 async fn an_outage_is_caught_up_unless_the_member_crashes_during_it() {
     let archive = Archive::new();
     let server = archive.start("data", &[]);

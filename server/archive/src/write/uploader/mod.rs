@@ -224,7 +224,7 @@ impl Uploader {
         let ancestor = lineage::ancestor(heads, start, self.head.map(|head| head.history), &machine);
         let new = HistoryId { cluster_id: self.source.cluster_id(), nonce: fastrand::u32(..) };
         let history = ancestor.unwrap_or(new);
-        let witness = lineage::witness(&machine, mark.revision)?;
+        let witness = lineage::witness(&machine, mark.revision, self.context.options.recipients.is_empty())?;
         let chain = fastrand::u32(..);
         let head = Segment { history, chain, after: mark, last: mark, base: 0, witness, sum: Sum::default() };
         let pending_since = self.context.tail.lock().pending_since();
@@ -246,7 +246,8 @@ impl Uploader {
         }
         let last = records.iter().fold(head.last, Mark::advance);
         drop(records);
-        let witness = lineage::witness(&self.source.machine(), last.revision)?;
+        let has_value = self.context.options.recipients.is_empty();
+        let witness = lineage::witness(&self.source.machine(), last.revision, has_value)?;
         let segment = Segment { after: head.last, last, base: self.jobs.base_of(head), witness, ..head };
         let (sum, stored) = format::encode(&segment.stem(), &plain, &self.context.options.recipients)?;
         let (segment, bytes) = (Segment { sum, ..segment }, stored.len() as u64);
