@@ -89,6 +89,11 @@ async fn restore(invocation: &mut Invocation) -> Result<(), Failure> {
     for damage in &restored.bypassed {
         eprintln!("Warning: {damage}; restored without it");
     }
+    if restored.log_ends_early {
+        eprintln!(
+            "Warning: the archived log stops before that time; unless the cluster was idle or stopped, changes are missing"
+        );
+    }
     if histories > 1 {
         let id = &restored.history;
         eprintln!(

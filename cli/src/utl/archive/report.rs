@@ -138,6 +138,7 @@ impl Answer for Reached<'_> {
         json.object(|json| {
             json.name("history").string(&self.restored.history);
             moment_json(json, self.restored.reached);
+            json.name("log_ends_early").plain(self.restored.log_ends_early);
         });
         Ok(())
     }

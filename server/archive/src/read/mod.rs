@@ -74,6 +74,9 @@ pub struct Restored {
     pub reached: Moment,
     /// Damaged objects for which there was another route.
     pub bypassed: Vec<Damage>,
+    /// Whether the log ends, or is interrupted by a restart, before the time asked for. The archive cannot tell whether the
+    /// cluster was idle until then, or made changes that it did not upload.
+    pub log_ends_early: bool,
 }
 
 impl Archive {
@@ -166,7 +169,10 @@ impl Archive {
                 (plan, _) => plan?,
             };
             match replay::restore(&self.store, &self.identities, &plan, output, progress) {
-                Ok(reached) => return Ok(Restored { history: catalog.id.to_string(), reached, bypassed }),
+                Ok(reached) => {
+                    let (history, log_ends_early) = (catalog.id.to_string(), plan.ends_early(&catalog));
+                    return Ok(Restored { history, reached, bypassed, log_ends_early });
+                }
                 Err(Error::Damaged(damage)) => {
                     // Like a head marker, this records that the history got that far.
                     let lost = catalog.segments.iter().find(|segment| segment.object.name() == damage.name());

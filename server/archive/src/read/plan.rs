@@ -74,6 +74,14 @@ impl Plan {
         }
     }
 
+    /// Whether the target is a time after the last object, and no segment continues from there.
+    pub(super) fn ends_early(&self, catalog: &Catalog) -> bool {
+        let end = self.segments.last().map_or(self.base, |segment| segment.mark);
+        let mut log = catalog.segments.iter().map(|segment| segment.object);
+        matches!(self.target, Target::Time(time_us) if time_us > end.time_us)
+            && !log.any(|segment| segment.after.index <= end.index && end.index < segment.last.index)
+    }
+
     /// Prefers the log to a base at that revision, which may hold later changes of leases and users.
     fn to_revision(catalog: &Catalog, revision: i64) -> Option<Plan> {
         let target = Target::Revision(revision);

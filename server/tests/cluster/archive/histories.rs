@@ -101,6 +101,24 @@ async fn an_outage_is_caught_up_unless_the_member_crashes_during_it() {
 }
 
 #[tokio::test]
+async fn a_restore_reports_a_time_that_the_log_does_not_cover() {
+    let archive = Archive::new();
+    let server = archive.start("data", &[]);
+    archive.reaches(put(&server.url(), "2").await).await;
+    let covered = jiff::Timestamp::now();
+    put(&server.url(), "3").await;
+    stop(server);
+    let interrupted = jiff::Timestamp::now();
+    let server = archive.start("data", &[]);
+    put(&server.url(), "4").await;
+    stop(server);
+    for (time, expected) in [(covered, false), (interrupted, true), (jiff::Timestamp::now(), true)] {
+        let printed = archive.run("restore", &["--output=restored.db", &format!("--to-time={time}")]);
+        assert_eq!(printed.expect("restored")["log_ends_early"].as_bool(), Some(expected), "{time}");
+    }
+}
+
+#[tokio::test]
 async fn a_long_outage_leaves_a_gap_instead_of_filling_memory() {
     let archive = Archive::new();
     let server = archive.start("data", &[]);
