@@ -21,7 +21,7 @@ pub(super) fn continuable(heads: &[Segment], tail: &Tail) -> Option<Segment> {
 /// retention would delete the other cluster's objects.
 pub(super) fn ancestor(
     heads: &[Segment],
-    start: u64,
+    (start, start_revision): (u64, i64),
     known: Option<HistoryId>,
     machine: &Machine,
 ) -> Option<HistoryId> {
@@ -31,11 +31,12 @@ pub(super) fn ancestor(
     let revision = machine.store().revision();
     let is_ancestor = |head: &&Segment| {
         let at = head.last.revision;
-        // Encryption may have been turned on or off since.
         let matches = |has_value| witness(machine, at, has_value).is_ok_and(|own| own == head.witness);
         // Any cluster that has compacted that revision finds no key there.
         let is_telling = head.witness != 0 || at == revision || at <= 1;
-        head.last.index < start && at <= revision && is_telling && (matches(true) || matches(false))
+        // Without its value a key proves little, so it counts only if no revision is missing since.
+        let is_same = || matches(true) || at == start_revision && matches(false);
+        head.last.index < start && at <= revision && is_telling && is_same()
     };
     heads.iter().filter(is_ancestor).max_by_key(|head| head.last.time_us).map(|head| head.history)
 }

@@ -4,9 +4,10 @@ use super::{Context, clock};
 use crate::{
     catalog::{Base, Catalog},
     error::Error,
-    format::Segment,
+    format::{HEADS, Segment},
     store::Store,
 };
+use bytes::Bytes;
 
 /// Deletes expired objects. Returns whether `head` can still be restored, as far as the listing shows.
 pub(super) fn enforce(context: &Context, store: &Store, head: Segment) -> Result<bool, Error> {
@@ -17,7 +18,11 @@ pub(super) fn enforce(context: &Context, store: &Store, head: Segment) -> Result
     let is_intact = catalog.spans().iter().any(|(_, last)| index <= last.index);
     let retention_us = i64::try_from(context.options.retention.as_micros()).unwrap_or(i64::MAX);
     if retention_us > 0 {
-        let names = expired(&catalog, clock::wall_us() - retention_us);
+        let mut names = expired(&catalog, clock::wall_us() - retention_us);
+        if !names.is_empty() {
+            // A member whose clock is ahead must not shorten the retention.
+            names = expired(&catalog, clock::wall_us().min(store_time_us(store, head)?) - retention_us);
+        }
         let objects = names.len();
         store.delete(names)?;
         if objects > 0 {
@@ -25,6 +30,13 @@ pub(super) fn enforce(context: &Context, store: &Store, head: Segment) -> Result
         }
     }
     Ok(is_intact)
+}
+
+/// The time by the store's clock, which stamps the head when it is written again.
+fn store_time_us(store: &Store, head: Segment) -> Result<i64, Error> {
+    let name = head.head_name();
+    store.put(&name, Bytes::new())?;
+    Ok(store.list(HEADS)?.iter().find(|object| object.name == name).map_or(0, |object| object.modified_us))
 }
 
 /// The objects before the newest base that is older than `cutoff_us`. Every later moment replays from that base or a newer one.

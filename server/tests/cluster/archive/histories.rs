@@ -43,25 +43,32 @@ async fn other_lives_of_a_cluster_get_histories_of_their_own() {
     archive.run("verify", &[]).expect("all objects are intact");
 }
 
-#[tokio::test]
-async fn a_stranger_with_the_same_keys_and_a_longer_log_gets_its_own_history() {
+async fn stranger_with_the_same_keys(flags: &[&str]) {
     let archive = Archive::new();
-    let server = archive.start("data", &[]);
+    let server = archive.start("data", flags);
     for value in ["a2", "a3"] {
         put(&server.url(), value).await;
     }
     stop(server);
     archive.set_available(false);
-    let server = archive.start("stranger", &[]);
+    let server = archive.start("stranger", flags);
     for value in ["b2", "b3", "b4", "b5", "b6"] {
         put(&server.url(), value).await;
     }
     server.kill();
     archive.set_available(true);
-    let server = archive.start("stranger", &[]);
+    let server = archive.start("stranger", flags);
     archive.reaches(6).await;
     stop(server);
     assert_eq!(archive.spans(), [[(1, 3)], [(6, 6)]]);
+}
+
+#[tokio::test]
+#[expect(deprecated, reason = "X25519 is the kind of key that age-keygen makes by default")]
+async fn a_stranger_with_the_same_keys_and_a_longer_log_gets_its_own_history() {
+    stranger_with_the_same_keys(&[]).await;
+    let recipient = age::x25519::Identity::generate().to_public();
+    stranger_with_the_same_keys(&[&format!("--archive-recipients={recipient}")]).await;
 }
 
 #[tokio::test]

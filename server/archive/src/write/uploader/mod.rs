@@ -219,7 +219,7 @@ impl Uploader {
     /// Starts over from a new base, because the log cannot be continued.
     fn begin_chain(&mut self, heads: &[Segment]) -> Result<(), Error> {
         let (mark, view) = self.jobs.view(self.first_view.take())?;
-        let start = self.context.tail.lock().start().map_or(0, |start| start.index);
+        let start = self.context.tail.lock().start().map_or((0, 0), |start| (start.index, start.revision));
         let machine = self.source.machine();
         let ancestor = lineage::ancestor(heads, start, self.head.map(|head| head.history), &machine);
         let new = HistoryId { cluster_id: self.source.cluster_id(), nonce: fastrand::u32(..) };
