@@ -158,6 +158,9 @@ async fn a_database_that_went_back_in_time_halts_the_cluster() {
         "a supervisor's restart must not hide the loss"
     );
     assert!(cluster.member(0).log().contains("--force-new-cluster"), "{}", cluster.member(0).log());
+    let mut check = std::process::Command::new(crate::harness::cluster::program());
+    let report = check.args(["check-config", "--datastore-endpoint"]).arg(database.url()).output().unwrap();
+    assert!(String::from_utf8_lossy(&report.stdout).contains("the cluster is halted"), "{report:?}");
     cluster.member(0).flags.push("--force-new-cluster".into());
     cluster.restart(0).await;
     assert_eq!(value(&url, "key").await.as_deref(), Some("old"));

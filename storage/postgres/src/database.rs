@@ -13,6 +13,8 @@ use oxetcd_datastore::{LogStore, StoreError};
 use oxetcd_storage_cached::RecordStore;
 use std::{fmt, sync::Arc};
 
+const HALTED: &str = "the cluster is halted, because its database went back in time: no member starts without --force-new-cluster";
+
 /// The tables of one cluster.
 pub struct Database {
     schema: Schema,
@@ -54,18 +56,26 @@ impl Database {
         Ok(Database { schema, hosts, records })
     }
 
-    /// Makes the checks of [`Database::open`] without writing, and returns the warnings that it would log.
+    /// Makes the checks of [`Database::open`] without writing, and returns the warnings that it would log, and one
+    /// if the cluster is halted.
     ///
     /// # Errors
     /// As [`Database::open`].
     pub async fn check(settings: &Settings) -> Result<Vec<&'static str>, StoreError> {
-        let pool = Pool::new(Hosts::new(settings));
+        let hosts = Hosts::new(settings);
+        let pool = Pool::new(hosts.clone());
         let mut connection = pool.get().await?;
         match setup::inspect(&mut connection, &settings.schema).await? {
             Found::Cluster { schema, is_restoring: true } => {
                 Err(Error::UnfinishedRestore { schema: schema.quoted }.into())
             }
-            Found::Cluster { .. } | Found::Nothing { .. } => Ok(setup::warnings(&mut connection).await?),
+            Found::Cluster { schema, .. } => {
+                let mut warnings = setup::warnings(&mut connection).await?;
+                let head = Log::new(hosts, schema).head().await?;
+                warnings.extend(head.halted.map(|_| HALTED));
+                Ok(warnings)
+            }
+            Found::Nothing { .. } => Ok(setup::warnings(&mut connection).await?),
         }
     }
 
