@@ -19,9 +19,8 @@ const CONFLICTING: [(&str, &str); 4] = [
 ];
 
 /// Flags that an endpoint makes unnecessary.
-const IGNORED: [(&str, &str); 4] = [
+const IGNORED: [(&str, &str); 3] = [
     ("initial-cluster", NO_BOOTSTRAP),
-    ("initial-cluster-state", NO_BOOTSTRAP),
     ("initial-cluster-token", "the database schema identifies the cluster"),
     ("unsafe-no-fsync", "the database syncs its own files"),
 ];

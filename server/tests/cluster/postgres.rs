@@ -143,7 +143,8 @@ fn unknown(error: impl ToString) -> Status {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_database_that_went_back_in_time_halts_the_cluster() {
     let Some(database) = own_database() else { return };
-    let (mut cluster, _route) = Cluster::start_on(&database.url(), 1, &[]).await;
+    let endpoint = database.url();
+    let (mut cluster, _route) = Cluster::start_on(&endpoint, 1, &[]).await;
     let url = cluster.member(0).url();
     ask_until(|| ask::put(&url, "key", "old")).await;
     let backup = block_in_place(|| database.backup());
@@ -159,7 +160,7 @@ async fn a_database_that_went_back_in_time_halts_the_cluster() {
     );
     assert!(cluster.member(0).log().contains("--force-new-cluster"), "{}", cluster.member(0).log());
     let mut check = std::process::Command::new(crate::harness::cluster::program());
-    let report = check.args(["check-config", "--datastore-endpoint"]).arg(database.url()).output().unwrap();
+    let report = check.args(["check-config", "--datastore-endpoint"]).arg(&endpoint).output().unwrap();
     assert!(String::from_utf8_lossy(&report.stdout).contains("the cluster is halted"), "{report:?}");
     cluster.member(0).flags.push("--force-new-cluster".into());
     cluster.restart(0).await;
@@ -193,4 +194,15 @@ fn check_config_tries_the_database_and_creates_nothing() {
     let (passes, report) = check(&wrong, &[]);
     assert!(!passes && report.contains("password") && !report.contains("hunter2"), "{report}");
     assert!(check(&wrong, &["--offline"]).0);
+}
+
+#[test]
+fn a_member_of_an_existing_cluster_creates_no_empty_one() {
+    let (Some(database), dir) = (any_database(), tempfile::tempdir().unwrap()) else { return };
+    let endpoint = format!("--datastore-endpoint={}", database.url());
+    let existing = [&endpoint[..], "--initial-cluster-state=existing"];
+    let exited = Server::try_start(dir.path(), &existing).err();
+    assert!(format!("{exited:?}").contains("holds no cluster"), "{exited:?}");
+    Server::start(dir.path(), &[&endpoint]).terminate();
+    assert!(Server::start(dir.path(), &existing).terminate().success());
 }

@@ -33,6 +33,18 @@ impl Database {
         Database::open_with(settings, false).await
     }
 
+    /// Like [`Database::open`], but creates no tables.
+    ///
+    /// # Errors
+    /// As [`Database::open`], and when the schema holds no cluster.
+    pub async fn open_existing(settings: &Settings) -> Result<Database, StoreError> {
+        let pool = Pool::new(Hosts::new(settings));
+        if let Found::Nothing { .. } = setup::inspect(&mut *pool.get().await?, &settings.schema).await? {
+            return Err(Error::NoCluster { schema: Schema::named(&settings.schema).quoted }.into());
+        }
+        Database::open(settings).await
+    }
+
     /// Like [`Database::open`], but accepts an unfinished restore.
     ///
     /// # Errors

@@ -47,6 +47,8 @@ pub(crate) enum Error {
         "schema {schema} holds an unfinished restore; wait for `etcdutl snapshot restore`, or run it again"
     )]
     UnfinishedRestore { schema: String },
+    #[error("schema {schema} holds no cluster, and --initial-cluster-state=existing forbids creating one")]
+    NoCluster { schema: String },
     #[error("permission denied: the database role needs {0}")]
     MissingPrivilege(String),
 }
@@ -107,6 +109,7 @@ impl Error {
             }
             Error::Settings(_)
             | Error::ReadOnly
+            | Error::NoCluster { .. }
             | Error::UnfinishedRestore { .. }
             | Error::MissingPrivilege(_) => Severity::Refused,
             Error::Closed

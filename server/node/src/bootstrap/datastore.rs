@@ -125,7 +125,12 @@ pub(crate) async fn check(_: &Config, _: bool) -> Result<Vec<&'static str>, Data
 #[cfg(feature = "postgres")]
 async fn connect(config: &Config) -> Result<Connected, FatalError> {
     let settings = settings(config)?;
-    let database = retry(|| oxetcd_postgres::Database::open(&settings)).await?;
+    let database = match config.cluster.state {
+        oxetcd_config::ClusterState::New => retry(|| oxetcd_postgres::Database::open(&settings)).await?,
+        oxetcd_config::ClusterState::Existing => {
+            retry(|| oxetcd_postgres::Database::open_existing(&settings)).await?
+        }
+    };
     Ok(Connected {
         cluster_id: database.cluster_id(),
         logs: [database.log(), database.log()],

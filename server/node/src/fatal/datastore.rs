@@ -28,7 +28,7 @@ pub enum DatastoreError {
     Timeout(Duration),
     /// A member has halted the cluster, for this reason.
     #[error(
-        "the cluster is halted, because {0} To go on with the data as they are, start one member once with --force-new-cluster"
+        "the cluster is halted ({0}); to go on with the data as they are, start one member once with --force-new-cluster"
     )]
     Halted(String),
     /// The log contradicts what this member knows.

@@ -3,12 +3,12 @@
 //! It has a thread and a runtime of its own, which also drives its connections to the database. So clients' work cannot
 //! delay a heartbeat, and an append wakes no other thread.
 
-use super::{Calls, Inbox, Mail, Membership, membership, peer_host::wrap, reader_id};
+use super::{Calls, Inbox, Mail, Membership, halt, membership, peer_host::wrap, reader_id};
 use crate::{
     DatastoreError, FatalError,
     log::{Committed, Entry, Event, MemberProgress, Payload, Read, Replication, Sink},
 };
-use oxetcd_datastore::{self as datastore, FollowerStatus, Leader, Output, Replica, Stop};
+use oxetcd_datastore::{self as datastore, FollowerStatus, Leader, Output, Replica};
 use oxetcd_machine::MemberChange;
 use oxetcd_peer::Peers;
 use oxetcd_storage_cached::CachedEngine;
@@ -16,7 +16,7 @@ use std::{
     sync::Arc,
     time::{Duration, Instant},
 };
-use tokio::time::{sleep, sleep_until, timeout};
+use tokio::time::{sleep, sleep_until};
 
 /// The interval between searches for members that are gone.
 const EVICTION_INTERVAL: Duration = Duration::from_secs(1);
@@ -248,26 +248,14 @@ impl Worker {
     }
 
     /// Reports why the loop has ended, lets the member apply what was delivered, and closes the engine.
-    async fn finish(self, mut failure: Option<FatalError>) {
-        let limit = self.parts.election_timeout;
-        // The engine may have noticed a rollback first, as a missing row.
-        if let Ok(Ok(head)) = timeout(limit, self.parts.calls.store.head()).await
-            && let Some(stop @ Stop::RolledBack { .. }) = self.parts.replica.verify(&head)
-        {
-            failure = Some(DatastoreError::from(stop).into());
-        }
-        let LogLoop { calls, sink, engine, .. } = self.parts;
-        if let Some(FatalError::Datastore(DatastoreError::Protocol(stop @ Stop::RolledBack { .. }))) =
-            &failure
-        {
+    async fn finish(self, failure: Option<FatalError>) {
+        let LogLoop { calls, replica, sink, engine, election_timeout: limit, .. } = self.parts;
+        if failure.is_some() {
             engine.set_leader_term(None);
-            // Otherwise the member would be restarted, and serve the older state as if nothing were lost.
-            if !matches!(timeout(limit, calls.store.set_halted(Some(stop.to_string()))).await, Ok(Ok(()))) {
-                tracing::error!(
-                    "failed to halt the cluster: do not restart its members before you have checked the data"
-                );
-            }
+            sink.report(Event::Leader { leader: 0, term: self.term });
+            sink.report(Event::Available(false));
         }
+        let failure = halt::if_rolled_back(&*calls.store, &replica, failure, limit).await;
         let has_failed = failure.map(|error| sink.fail(error)).is_some();
         sink.close();
         let deadline = Instant::now() + limit;

@@ -3,6 +3,7 @@
 //! [`DatastoreLog`] passes each call to the [`LogLoop`], the thread that owns the protocol's replica and its connections.
 
 mod calls;
+mod halt;
 mod log_loop;
 mod membership;
 mod peer_host;
