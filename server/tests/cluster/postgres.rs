@@ -1,5 +1,10 @@
 //! Members on PostgreSQL: joining, leaving, and a database that is away or has lost data.
 
+#![expect(
+    clippy::disallowed_methods,
+    reason = "the database's programs block, and proxies share the runtime"
+)]
+
 use crate::harness::{
     ask,
     cluster::{Cluster, require_ours},

@@ -4,6 +4,11 @@
 //! `OXETCD_SEED` selects the faults, and `OXETCD_STEPS` says how many. `OXETCD_TEST_POSTGRES_URL` selects another
 //! database, which is neither restarted nor replaced.
 
+#![expect(
+    clippy::disallowed_methods,
+    reason = "the database's programs block, and proxies share the runtime"
+)]
+
 use crate::harness::{
     cluster::{Cluster, require_ours},
     database::{DATABASE, Route},

@@ -1,5 +1,10 @@
 //! Which member uploads.
 
+#![expect(
+    clippy::disallowed_methods,
+    reason = "the database's programs block, and proxies share the runtime"
+)]
+
 use super::{AGE, Archive, put, until};
 use crate::harness::{
     cluster::{Cluster, program},
