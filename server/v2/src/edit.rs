@@ -80,7 +80,7 @@ impl Tree {
         self.index += 1;
         let index = self.index;
         let content = match content {
-            Some(value) => Content::File(value.to_owned()),
+            Some(value) => Content::File(value.into()),
             None => Content::Dir(Default::default()),
         };
         self.make_dirs(dir);
@@ -137,7 +137,7 @@ impl Tree {
         let missing = self.error(Code::KeyNotFound, path);
         let node = self.find_mut(path).ok_or(missing)?;
         if !expiry.refresh {
-            node.content = Content::File(value.to_owned());
+            node.content = Content::File(value.into());
         }
         node.modified = index;
         node.expires = expiry.at;

@@ -4,13 +4,13 @@
 
 use crate::{NodeView, path, time};
 use oxetcd_api::limits;
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::Arc};
 
-/// What a node holds.
+/// What a node holds. It is copied on write, so a clone is a cheap snapshot of a subtree.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Content {
-    File(String),
-    Dir(BTreeMap<String, Node>),
+    File(Arc<str>),
+    Dir(Arc<BTreeMap<String, Node>>),
 }
 
 /// A file or a directory.
@@ -31,7 +31,7 @@ impl Node {
     }
 
     pub(crate) fn dir(id: u64, index: u64) -> Self {
-        Node::new(id, index, None, Content::Dir(BTreeMap::new()))
+        Node::new(id, index, None, Content::Dir(Arc::default()))
     }
 
     pub(crate) fn is_dir(&self) -> bool {
@@ -60,7 +60,7 @@ impl Node {
 
     pub(crate) fn children_mut(&mut self) -> Option<&mut BTreeMap<String, Node>> {
         match &mut self.content {
-            Content::Dir(children) => Some(children),
+            Content::Dir(children) => Some(Arc::make_mut(children)),
             Content::File(_) => None,
         }
     }
@@ -155,7 +155,8 @@ impl Node {
     }
 
     fn take_children(&mut self) -> Option<BTreeMap<String, Node>> {
-        self.children_mut().filter(|children| !children.is_empty()).map(std::mem::take)
+        let Content::Dir(children) = &mut self.content else { return None };
+        Arc::get_mut(children).filter(|children| !children.is_empty()).map(std::mem::take)
     }
 }
 

@@ -11,7 +11,7 @@ use crate::{
 };
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
-use std::{collections::BTreeMap, sync::Arc};
+use std::sync::Arc;
 
 /// The record of tree-wide state.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
@@ -47,7 +47,8 @@ impl Record {
     }
 
     fn into_node(self, id: u64) -> Node {
-        let content = self.value.map_or_else(|| Content::Dir(BTreeMap::new()), Content::File);
+        let content =
+            self.value.map_or_else(|| Content::Dir(Arc::default()), |value| Content::File(value.into()));
         let Record { created, modified, expires, .. } = self;
         Node { id, created, modified, expires, content }
     }
@@ -190,7 +191,7 @@ impl Tree {
             return Ok(());
         }
         self.last_id += 1;
-        let content = value.map_or_else(|| Content::Dir(BTreeMap::new()), Content::File);
+        let content = value.map_or_else(|| Content::Dir(Arc::default()), |value| Content::File(value.into()));
         self.place(&at, Node { id: self.last_id, created, modified, expires, content })
     }
 

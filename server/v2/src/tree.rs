@@ -4,14 +4,13 @@
 //! counter. The counting follows etcd's quirks (a write to the root counts as a success), because clients see it.
 
 use crate::{
-    Action, Change, Code, Event, Sink, Stats, V2Error, Watch, WatchId,
+    Action, Change, Code, Event, Sink, Stats, Subtree, V2Error, Watch, WatchId,
     history::History,
     hub::Hub,
     node::{Content, Node},
     path,
     stats::count,
 };
-use oxetcd_api::limits;
 use std::{collections::BTreeSet, sync::Arc};
 
 /// Directories that exist from the start and cannot be changed: the cluster's and the clients'.
@@ -61,7 +60,7 @@ impl Default for Tree {
     fn default() -> Self {
         let mut root = Node::dir(0, 0);
         let spaces = NAMESPACES.into_iter().zip(1..).map(|(name, id)| (name.to_owned(), Node::dir(id, 0)));
-        root.content = Content::Dir(spaces.collect());
+        root.content = Content::Dir(Arc::new(spaces.collect()));
         Tree {
             root,
             index: 0,
@@ -119,17 +118,24 @@ impl Tree {
     /// # Errors
     /// When it does not exist, or the result nests more than [`limits::V2_LEVELS`] directories.
     pub fn get(&mut self, path: &str, recursive: bool, now: i64) -> Result<Event, V2Error> {
-        let path = path::clean(path);
-        let event = self.find(&path).and_then(|node| {
-            let node = node.listing(&path, recursive, now).ok_or_else(|| {
-                let cause = format!("recursive: more than {} nested directories", limits::V2_LEVELS);
-                V2Error::new(Code::InvalidField, cause, self.index)
-            })?;
-            let event = Event::new(Action::Get, &path, 0, 0);
-            Ok(Event { node: Some(node), etcd_index: self.index, ..event })
-        });
+        let event = self.subtree(path).and_then(|subtree| subtree.get(recursive, now));
         count(event.is_ok(), &mut self.stats.gets_success, &mut self.stats.gets_fail);
         event
+    }
+
+    /// The first half of [`Tree::get`], whose cost does not depend on the size of the response.
+    ///
+    /// # Errors
+    /// When the node does not exist.
+    pub fn begin_get(&mut self, path: &str) -> Result<Subtree, V2Error> {
+        let subtree = self.subtree(path);
+        count(subtree.is_ok(), &mut self.stats.gets_success, &mut self.stats.gets_fail);
+        subtree
+    }
+
+    fn subtree(&self, path: &str) -> Result<Subtree, V2Error> {
+        let path = path::clean(path);
+        Ok(Subtree { node: self.find(&path)?.clone(), path, index: self.index })
     }
 
     /// Whether the response of [`Tree::get`] would be larger than about `limit_bytes`. The cost is bounded by that limit.

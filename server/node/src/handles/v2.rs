@@ -36,7 +36,7 @@ impl V2<'_> {
         encode: impl FnOnce(Event) -> T + Send + 'static,
     ) -> Result<T, Error> {
         let machine = Arc::clone(&self.0.machine());
-        // A tree that is locked may be locked by another large read.
+        // A tree that is locked may be locked by a large write.
         let small = machine.v2().try_lock_for(MAX_LOCK_WAIT).and_then(|mut tree| {
             (!tree.get_exceeds(path, recursive, INLINE_BYTES))
                 .then(|| tree.get(path, recursive, unix_nanos()))
@@ -46,8 +46,8 @@ impl V2<'_> {
             Some(read) => Some(read.map(encode)),
             None => {
                 background::run(move || {
-                    let read = machine.v2().lock().get(&path, recursive, unix_nanos());
-                    read.map(encode)
+                    let subtree = machine.v2().lock().begin_get(&path);
+                    subtree?.get(recursive, unix_nanos()).map(encode)
                 })
                 .await
             }
