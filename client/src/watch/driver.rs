@@ -144,6 +144,11 @@ impl Driver {
             tokio::select! {
                 () = stall, if stalled_until.is_some() => {
                     let pause = self.stalled.take().and_then(|(key, _)| self.session.pause(key));
+                    if pause.is_some() && self.handles.len() == 1 {
+                        // A new stream costs less than reading and dropping the megabytes that are in flight.
+                        let message = "the reader of its only watch has stalled".to_owned();
+                        return Ended::Broken(Error::Rpc { code: Code::Unavailable, message });
+                    }
                     self.perform(pause.into_iter().collect(), requests);
                 }
                 message = stream.message(), if stalled_until.is_none() => match message {

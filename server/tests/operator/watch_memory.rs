@@ -94,12 +94,12 @@ async fn a_watcher_that_is_stuck_in_the_history_is_paused_and_resumed_by_the_pro
     let mut stream =
         proxy.client().await?.watch("k", Some(WatchOptions::new().with_start_revision(2))).await?;
     assert!(stream.message().await?.ok_or("ended")?.created());
-    // The group's watch and the dedicated one have been created, and the latter was cancelled.
-    let received = r#"grpc_server_msg_received_total{grpc_method="Watch","#;
+    // The group's stream and the dedicated one have been opened, and the latter was replaced by an idle one.
+    let started = r#"grpc_server_started_total{grpc_method="Watch","#;
     let paused = server.process().wait_until(|| {
         let metrics = http_get(server.endpoint(), "/metrics").1;
-        let line = metrics.lines().find(|line| line.starts_with(received))?;
-        line.rsplit(' ').next()?.parse::<u64>().ok().filter(|requests| *requests >= 3)
+        let line = metrics.lines().find(|line| line.starts_with(started))?;
+        line.rsplit(' ').next()?.parse::<u64>().ok().filter(|streams| *streams >= 3)
     });
     assert!(paused.is_ok());
     let mut revisions = Vec::new();

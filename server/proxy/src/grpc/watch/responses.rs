@@ -50,6 +50,11 @@ impl Responses {
         self.queue.send(Ok(Box::new(Queued { response, length, step: 0, _room }))).is_ok()
     }
 
+    /// Waits until the queue is not full.
+    pub(super) async fn has_room(&self) {
+        drop(self.room.acquire().await);
+    }
+
     /// Ends the stream after the queued responses.
     pub(super) fn fail(&self, status: Status) {
         // An error means that the client has disconnected.

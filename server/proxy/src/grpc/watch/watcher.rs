@@ -155,6 +155,8 @@ impl Watcher {
         loop {
             if let Some(watch) = &mut source.dedicated {
                 if !source.subscription.covers(source.next) {
+                    // Taking an update makes the upstream watch read another, of up to a megabyte.
+                    self.sink.responses.has_room().await;
                     return watch.next().await.map(Arc::new);
                 }
                 source.dedicated = None;
