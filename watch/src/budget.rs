@@ -33,6 +33,10 @@ impl Budget {
         self.used_bytes.load(Ordering::Relaxed)
     }
 
+    pub(crate) fn is_overdrawn(&self) -> bool {
+        self.used_bytes() > self.limit_bytes.load(Ordering::Relaxed)
+    }
+
     pub(crate) fn charge(&self, bytes: usize) {
         self.used_bytes.fetch_add(bytes, Ordering::Relaxed);
     }

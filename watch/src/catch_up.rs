@@ -15,7 +15,7 @@ use crate::{
     cohort::{Member, Stage},
     sorter::Sorter,
 };
-use oxetcd_api::KeyRange;
+use oxetcd_api::{Event, KeyRange};
 use std::collections::HashMap;
 
 /// Limits of one read. The revision limit is etcd's per response; the byte limit keeps queued replies small.
@@ -39,12 +39,19 @@ impl Hub {
     /// Call it from one thread whenever the hub's waker was called, and again at once while it returns
     /// [`CatchUp::More`]. It may read from disk; the hub's lock is not held during the read.
     pub fn catch_up(&self, max_rounds: usize) -> CatchUp {
+        self.catch_up_with_pauses(max_rounds, &|_| {})
+    }
+
+    /// As [`Hub::catch_up`]. After each read that leaves the hub [overdrawn](Hub::is_overdrawn) it calls `pause` with the bytes
+    /// read, and with no lock held.
+    pub fn catch_up_with_pauses(&self, max_rounds: usize, pause: &dyn Fn(usize)) -> CatchUp {
         for _ in 0..max_rounds {
             let (mut members, to) = self.gather();
             if members.is_empty() {
                 break;
             }
-            let outcome = self.look_up(&mut members, to).and_then(|()| self.scan(&mut members, to));
+            let outcome =
+                self.look_up(&mut members, to, pause).and_then(|()| self.scan(&mut members, to, pause));
             for step in members.chunks(LOCK_STEP) {
                 self.locked(|state| step.iter().for_each(|member| state.release(member)));
             }
@@ -81,7 +88,7 @@ impl Hub {
     }
 
     /// Serves the members whose ranges the store can look up in its index.
-    fn look_up(&self, members: &mut [Member], to: i64) -> Result<(), HistoryError> {
+    fn look_up(&self, members: &mut [Member], to: i64, pause: &dyn Fn(usize)) -> Result<(), HistoryError> {
         let mut numbers: HashMap<KeyRange, usize> = HashMap::new();
         let mut groups: Vec<Vec<&mut Member>> = Vec::new();
         for member in members.iter_mut().filter(|member| !member.needs_scan) {
@@ -94,19 +101,25 @@ impl Hub {
             for step in group.chunks_mut(LOCK_STEP) {
                 self.locked(|state| step.iter_mut().for_each(|member| state.block_if_full(member)));
             }
-            self.serve(&mut group, to, Access::Index)?;
+            self.serve(&mut group, to, Access::Index, pause)?;
         }
         Ok(())
     }
 
     /// Serves the other members from scans.
-    fn scan(&self, members: &mut [Member], to: i64) -> Result<(), HistoryError> {
+    fn scan(&self, members: &mut [Member], to: i64, pause: &dyn Fn(usize)) -> Result<(), HistoryError> {
         let mut rest: Vec<&mut Member> = members.iter_mut().filter(|member| member.needs_scan).collect();
-        self.serve(&mut rest, to, Access::Scan)
+        self.serve(&mut rest, to, Access::Scan, pause)
     }
 
     /// Runs the passes of one round, from the three revisions that the module's documentation names.
-    fn serve(&self, members: &mut [&mut Member], to: i64, access: Access) -> Result<(), HistoryError> {
+    fn serve(
+        &self,
+        members: &mut [&mut Member],
+        to: i64,
+        access: Access,
+        pause: &dyn Fn(usize),
+    ) -> Result<(), HistoryError> {
         let near = to - CHUNK_LIMIT.revisions as i64;
         for turn in 0..3 {
             let mut waiting = members.iter().filter(|m| m.stage == Stage::Waiting).map(|m| m.next);
@@ -121,7 +134,7 @@ impl Hub {
                 .filter(|member| member.stage != Stage::Gone && (from..=to).contains(&member.next))
                 .map(|member| &mut **member)
                 .collect();
-            if !self.pass(&mut covered, from, to, access)? {
+            if !self.pass(&mut covered, from, to, access, pause)? {
                 members.iter_mut().for_each(|member| member.needs_scan = true);
                 break;
             }
@@ -137,6 +150,7 @@ impl Hub {
         mut from: i64,
         to: i64,
         access: Access,
+        pause: &dyn Fn(usize),
     ) -> Result<bool, HistoryError> {
         let mut sorter = Sorter::new(members);
         let (range, mut present) = (sorter.range().clone(), members.len());
@@ -144,7 +158,11 @@ impl Hub {
         for _ in 0..members.len().div_ceil(WATCHERS_PER_READ) {
             let share_bytes = self.budget().share_bytes().unwrap_or(usize::MAX);
             let limit = ReadLimit { size_bytes: CHUNK_LIMIT.size_bytes.min(share_bytes), ..CHUNK_LIMIT };
-            let take = &mut |event| sorter.take(event, from..=to);
+            let mut read_bytes = 0;
+            let take = &mut |event: Event| {
+                read_bytes += event.kv.len();
+                sorter.take(event, from..=to);
+            };
             let read = match access {
                 Access::Index => self.history().indexed_events(&range, from, to, limit, take),
                 Access::Scan => Some(self.history().events(&range, from, to, limit, take)),
@@ -161,6 +179,9 @@ impl Hub {
                         present -= usize::from(members[*at].stage == Stage::Gone);
                     }
                 });
+            }
+            if self.is_overdrawn() {
+                pause(read_bytes);
             }
             if from > to || present == 0 {
                 break;

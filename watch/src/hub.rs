@@ -60,6 +60,11 @@ impl Hub {
         self.budget.used_bytes()
     }
 
+    /// Whether that exceeds the limit, because many streams hold one large revision each.
+    pub fn is_overdrawn(&self) -> bool {
+        self.budget.is_overdrawn()
+    }
+
     /// Pushes the events of newly applied transactions to the watchers that match.
     ///
     /// Transactions must come in revision order, from one thread, and already be readable in the history. Their clients

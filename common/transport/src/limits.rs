@@ -61,6 +61,12 @@ pub(crate) mod server {
     pub(crate) const CALL_BYTES: usize = 4 << 10;
     /// What a connection may reserve even when the budget is exhausted.
     pub(crate) const ALLOWANCE_BYTES: usize = 64 << 10;
+    /// How much of a body without a declared length is read before it needs a reservation.
+    pub(crate) const UNDECLARED_BYTES: usize = ALLOWANCE_BYTES;
+    /// What the kernel holds for a client beyond the bytes in flight. By default it is megabytes, which count against a cgroup's
+    /// limit, and hide a slow reader's progress.
+    #[cfg(target_os = "linux")]
+    pub(crate) const UNSENT_BYTES: u32 = 128 << 10;
     /// What the waiting calls of one connection may hold. Their unread data must not fill its window, or none could proceed.
     pub(crate) const WAITING_BYTES: usize = CONNECTION_WINDOW_BYTES as usize / 4 * 3;
     /// How often an exhausted budget looks for stalled connections.

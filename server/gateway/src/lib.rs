@@ -25,7 +25,7 @@ pub use websocket::wanted as wants_websocket;
 use bytes::Bytes;
 use http::{HeaderValue, Method, Request, Response, StatusCode, Version, header};
 use http_body_util::{Full, StreamBody};
-use oxetcd_transport::server::{Remote, ResponseFuture, boxed, timeout::deadline_exceeded};
+use oxetcd_transport::server::{Charge, Remote, ResponseFuture, boxed, timeout::deadline_exceeded};
 use responses::Responses;
 use routes::Route;
 use std::{sync::Arc, time::Instant};
@@ -96,8 +96,14 @@ async fn respond(gateway: Arc<Gateway>, request: Request<Body>, remote: Remote) 
     let streams = route.method.is_server_streaming();
     let deadline = timeout.and_then(|timeout| Instant::now().checked_add(timeout));
     let response = async {
-        let responses = call(route, &gateway, request, remote, deadline).await?;
-        if streams { Ok(stream_response(responses).await) } else { unary_response(responses).await }
+        let mut inner = call(route, &gateway, request, remote, deadline).await?;
+        let extensions = std::mem::take(inner.extensions_mut());
+        let responses = Responses::new(inner, &route.method);
+        let mut response =
+            if streams { stream_response(responses).await } else { unary_response(responses).await? };
+        // They tell the connection whose progress it is when the client reads.
+        *response.extensions_mut() = extensions;
+        Ok(response)
     };
     let response = match deadline {
         Some(deadline) => until(deadline, response).await,
@@ -125,15 +131,15 @@ async fn call(
     request: Request<Body>,
     remote: Remote,
     deadline: Option<Instant>,
-) -> Result<Responses, Status> {
+) -> Result<Response<Body>, Status> {
     let limit_bytes = gateway.max_message_bytes.saturating_mul(MAX_JSON_FACTOR);
     let (head, body) = request.into_parts();
     let descriptor = route.method.input();
-    let body = if route.method.is_client_streaming() {
-        Body::new(StreamBody::new(requests::stream(body, descriptor, limit_bytes)))
+    let (body, charge) = if route.method.is_client_streaming() {
+        (Body::new(StreamBody::new(requests::stream(body, descriptor, limit_bytes))), None)
     } else {
-        let text = requests::collect(body, limit_bytes).await?;
-        Body::new(Full::new(json::to_grpc(descriptor, text).await?))
+        let (text, charge) = requests::collect(body, limit_bytes, head.extensions.get()).await?;
+        (Body::new(Full::new(json::to_grpc(descriptor, text).await?)), charge)
     };
     if deadline.is_some_and(has_passed) {
         // The deadline has passed before the request was dispatched.
@@ -148,11 +154,15 @@ async fn call(
     }
     // They include the client's TLS identity.
     *inner.extensions_mut() = head.extensions;
+    if let Some(charge) = &charge {
+        inner.extensions_mut().insert(charge.clone());
+    }
     let path = http::Uri::try_from(route.grpc_path.as_str());
     *inner.uri_mut() = path.map_err(|error| Status::internal(error.to_string()))?;
-    match (gateway.grpc)(inner, remote).await {
-        Ok(response) => Ok(Responses::new(response, &route.method)),
-    }
+    let Ok(response) = (gateway.grpc)(inner, remote).await;
+    // A stream may keep its extensions for as long as it is open.
+    charge.iter().for_each(Charge::release);
+    Ok(response)
 }
 
 /// The response of a unary method. A large one is sent while it is translated.

@@ -5,26 +5,27 @@ use bytes::{Bytes, BytesMut};
 use futures::Stream;
 use http_body::Frame;
 use http_body_util::BodyExt;
-use oxetcd_transport::server::message_too_large;
+use oxetcd_transport::server::{Account, BodyError, Charge, message_too_large, read_body};
 use prost_reflect::MessageDescriptor;
 use tonic::{Status, body::Body};
 
-/// Buffers the whole body.
+/// The copies of a request that exist at once: its JSON, the parsed values, the message and the log entry.
+const COPIES: usize = 4;
+
+/// Buffers the whole body, when `account` has the memory for it.
 ///
 /// # Errors
-/// When it is longer than `limit_bytes`, or cannot be read.
-pub(super) async fn collect(mut body: Body, limit_bytes: usize) -> Result<Bytes, Status> {
-    let mut text = BytesMut::new();
-    while let Some(frame) = body.frame().await {
-        let frame = frame.map_err(|error| Status::invalid_argument(error.to_string()))?;
-        if let Ok(data) = frame.into_data() {
-            text.extend_from_slice(&data);
-        }
-        if text.len() > limit_bytes {
-            return Err(message_too_large(text.len(), limit_bytes));
-        }
-    }
-    Ok(text.freeze())
+/// When it is longer than `limit_bytes` or cannot be read, or too many requests wait.
+pub(super) async fn collect(
+    body: Body,
+    limit_bytes: usize,
+    account: Option<&Account>,
+) -> Result<(Bytes, Option<Charge>), Status> {
+    read_body(body, limit_bytes, COPIES, account).await.map_err(|error| match error {
+        BodyError::TooLarge(length) => message_too_large(length, limit_bytes),
+        BodyError::Exhausted(error) => error.into(),
+        error => Status::invalid_argument(error.to_string()),
+    })
 }
 
 /// Converts a stream of JSON values to gRPC frames. It ends with the body or at invalid JSON, which half-closes the call:

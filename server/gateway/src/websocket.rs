@@ -11,7 +11,7 @@ use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, header
 use http_body::{Body as _, Frame};
 use http_body_util::{BodyExt, StreamBody};
 use hyper_util::rt::TokioIo;
-use oxetcd_transport::server::Remote;
+use oxetcd_transport::server::{Account, Remote};
 use std::sync::Arc;
 use tokio_tungstenite::{
     WebSocketStream,
@@ -70,6 +70,7 @@ pub(crate) fn open(gateway: Arc<Gateway>, mut request: Request<Body>, remote: Re
         out.insert(header::SEC_WEBSOCKET_PROTOCOL, HeaderValue::from_static(BEARER));
     }
     let upgrade = hyper::upgrade::on(&mut request);
+    let account = request.extensions().get::<Account>().cloned();
     tokio::spawn(async move {
         match upgrade.await {
             Ok(connection) => {
@@ -82,7 +83,11 @@ pub(crate) fn open(gateway: Arc<Gateway>, mut request: Request<Body>, remote: Re
                 let socket =
                     WebSocketStream::from_raw_socket(TokioIo::new(connection), Role::Server, Some(config))
                         .await;
-                serve(gateway, socket, request, token, remote).await;
+                let evicted = futures::future::OptionFuture::from(account.as_ref().map(Account::evicted));
+                tokio::select! {
+                    () = serve(gateway, socket, request, token, remote) => {}
+                    Some(()) = evicted => {}
+                }
             }
             Err(error) => tracing::debug!(%error, "WebSocket upgrade failed"),
         }

@@ -2,7 +2,7 @@
 
 use crate::{
     audit::{Audit, Record},
-    call::{Audited, Call, CallMemory, Direction, Ended, Metered, Until},
+    call::{Audited, Call, CallMemory, Direction, Encoded, Ended, Metered, StreamMemory, Until},
     service::{
         AuthService, ClusterService, ElectionService, HealthService, KvService, LeaseService, LocalKv,
         LockService, MaintenanceService, Reflection, WatchService, encode_range, encode_txn, gate,
@@ -10,7 +10,8 @@ use crate::{
     status,
 };
 use bytes::Bytes;
-use hyper::{Request, body::Incoming};
+use hyper::{Request, Response, body::Incoming};
+use oxetcd_api::etcdserverpb::LeaseLeasesRequest;
 use oxetcd_grpc::{
     etcdserverpb::{
         auth_server::AuthServer, cluster_server::ClusterServer, kv_server::KvServer,
@@ -31,6 +32,8 @@ use tonic::{Code, Status, body::Body};
 use tower::Service;
 
 const KEEP_ALIVE: &str = "/etcdserverpb.Lease/LeaseKeepAlive";
+const TIME_TO_LIVE: &str = "/etcdserverpb.Lease/LeaseTimeToLive";
+const LEASES: &str = "/etcdserverpb.Lease/LeaseLeases";
 /// Streams that stay open until the client or the server ends them.
 const LONG_LIVED: [&str; 3] = ["/etcdserverpb.Watch/Watch", KEEP_ALIVE, "/v3electionpb.Election/Observe"];
 
@@ -104,7 +107,7 @@ impl Dispatch {
     ) -> ResponseFuture
     where
         B: http_body::Body<Data = Bytes, Error: Display> + Send + Unpin + 'static,
-        F: Future<Output = Result<Reply, Status>> + Send,
+        F: Future<Output = Result<Encoded, Status>> + Send,
     {
         let this = self.clone();
         boxed(async move {
@@ -129,7 +132,7 @@ impl Dispatch {
                 }
                 Err(status) => (Bytes::new(), Err(status)),
             };
-            let response_bytes = outcome.as_ref().ok().map(Reply::message_bytes);
+            let response_bytes = outcome.as_ref().ok().map(|encoded| encoded.reply.message_bytes());
             if let Some(bytes) = response_bytes {
                 call.sent(1, bytes);
             }
@@ -153,7 +156,7 @@ impl Dispatch {
             let is_stream = call.is_stream();
             // Renewals never wait for memory.
             let account =
-                request.extensions_mut().remove::<Account>().filter(|_| is_stream && path != KEEP_ALIVE);
+                request.extensions().get::<Account>().filter(|_| is_stream && path != KEEP_ALIVE).cloned();
             let interrupted = LONG_LIVED
                 .contains(&&*path)
                 .then(|| gate::end_of_stream(&this.node, request.headers(), this.closing.clone()));
@@ -174,10 +177,7 @@ impl Dispatch {
             let call = Arc::new(Mutex::new(call));
             let request = request.map(|body| Metered::new(body, Direction::Requests, call.clone()));
             let served = match admitted.and(deadline) {
-                Ok(deadline) => {
-                    let response = async { this.route(request).await.map_err(|never| match never {}) };
-                    timeout::within(deadline, response).await
-                }
+                Ok(deadline) => timeout::within(deadline, this.route_charged(&path, request)).await,
                 Err(status) => Err(status),
             };
             let response = served.map_or_else(Status::into_http, status::as_grpc_go);
@@ -192,16 +192,30 @@ impl Dispatch {
                 ended.log(this.node.limits().warn_request);
             }
             Ok(response.map(|body| {
-                let body = match account {
-                    Some(account) => account.pausing(body),
-                    None => body,
-                };
                 let body = match end {
                     Some(end) => Body::new(Until::new(body, end)),
                     None => body,
                 };
+                // Outside `Until`, which takes a pause for the end of a message.
+                let body = match account {
+                    Some(account) => account.pausing(body),
+                    None => body,
+                };
                 Body::new(Metered::new(body, Direction::Responses, call))
             }))
+        })
+    }
+
+    async fn route_charged(
+        &self,
+        path: &str,
+        mut request: Request<Metered<Body>>,
+    ) -> Result<Response<Body>, Status> {
+        let memory = StreamMemory::reserve(path, request.extensions_mut()).await?;
+        let Ok(response) = self.route(request).await;
+        Ok(match memory {
+            Some(memory) => memory.respond(response),
+            None => response,
         })
     }
 
@@ -240,7 +254,7 @@ impl Dispatch {
             ($path:literal, $method:ident) => {
                 self.unary(($path, |_| false), request, remote, |node, context, message| async move {
                     let response = node.keys().$method(&context, unary::decode(message)?).await;
-                    Ok(Reply::of(&response.map_err(status::of)?))
+                    Ok(Reply::of(&response.map_err(status::of)?).into())
                 })
             };
         }
@@ -270,15 +284,36 @@ impl Dispatch {
                     encode_range(node.keys().range_encoded(&context, &request).await.map_err(status::of)?)
                 },
             ),
+            _ => self.rare(request, remote),
+        }
+    }
+
+    /// Serves the other calls. Reads whose response may be large take the path of the frequent ones, which waits for memory.
+    fn rare<B>(self: &Arc<Self>, request: Request<B>, remote: Remote) -> ResponseFuture
+    where
+        B: http_body::Body<Data = Bytes> + Send + Unpin + 'static,
+        B::Error: Display + Into<Box<dyn std::error::Error + Send + Sync>>,
+    {
+        match request.uri().path() {
+            TIME_TO_LIVE => {
+                self.unary((TIME_TO_LIVE, |_| true), request, remote, |node, context, message| async move {
+                    let response = node.leases().time_to_live(&context, unary::decode(message)?).await;
+                    Ok(Reply::of(&response.map_err(status::of)?).into())
+                })
+            }
+            LEASES => self.unary((LEASES, |_| true), request, remote, |node, context, message| async move {
+                let LeaseLeasesRequest {} = unary::decode(message)?;
+                Ok(Reply::of(&node.leases().list(&context).await.map_err(status::of)?).into())
+            }),
             "/grpc.health.v1.Health/Check" => self.unary(
                 ("/grpc.health.v1.Health/Check", |_| true),
                 request,
                 remote,
-                |_, _, message| async move { HealthService::check(message) },
+                |_, _, message| async move { HealthService::check(message).map(Encoded::from) },
             ),
             "/grpc.health.v1.Health/List" => {
                 self.unary(("/grpc.health.v1.Health/List", |_| true), request, remote, |_, _, _| async {
-                    Ok(HealthService::list())
+                    Ok(HealthService::list().into())
                 })
             }
             _ => self.streaming(request.map(Body::new), remote),

@@ -60,7 +60,7 @@ async fn it_takes_little_memory_and_a_stalled_client_holds_no_compaction_back() 
             .unwrap();
     }
     server.terminate();
-    let server = Server::start(dir.path(), &[]);
+    let server = Server::start(dir.path(), &["--memory-budget-bytes=1073741824"]);
     oxetcd_testkit::usage::reset_peak(server.pid()).unwrap();
     let before = peak_mib(&server);
     check(begin(&server, 0).await, KEYS).await;

@@ -18,6 +18,7 @@ mod large_range;
 mod limits;
 mod log;
 mod members;
+mod memory;
 mod metrics;
 mod mistakes;
 mod mutations;

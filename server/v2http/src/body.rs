@@ -1,33 +1,22 @@
 //! Bodies of requests, up to a limit.
 
-use http_body_util::{BodyExt, LengthLimitError, Limited};
 use hyper::body::Incoming;
+pub(super) use oxetcd_transport::server::BodyError;
+use oxetcd_transport::server::{Account, Charge, read_body};
+use tonic::body::Body;
 
 /// Body size limit, the same as for Go's forms.
 const LIMIT_BYTES: usize = 10 << 20;
-
-/// Why a request body could not be read.
-#[derive(Debug, thiserror::Error)]
-pub(super) enum BodyError {
-    #[error("http: POST too large")]
-    TooLarge,
-    /// The connection failed. `Limited` boxes hyper's error.
-    #[error(transparent)]
-    Transport(Box<dyn std::error::Error + Send + Sync>),
-}
+/// The copies of a value that exist at once: the body, its text, the form, the log entry, and two in the response.
+const COPIES: usize = 6;
 
 /// The result of reading a request body.
 pub(super) type Received = Result<bytes::Bytes, BodyError>;
 
-/// Reads a whole body.
-///
-/// # Errors
-/// If it exceeds the limit or the connection fails.
-pub(super) async fn read(body: Incoming) -> Received {
-    let read = Limited::new(body, LIMIT_BYTES).collect().await;
-    let read = read.map_err(|error| match error.is::<LengthLimitError>() {
-        true => BodyError::TooLarge,
-        false => BodyError::Transport(error),
-    })?;
-    Ok(read.to_bytes())
+/// Reads a whole body, when `account` has the memory for it. Keep the charge until the request is answered.
+pub(super) async fn read(body: Incoming, account: Option<&Account>) -> (Received, Option<Charge>) {
+    match read_body(Body::new(body), LIMIT_BYTES, COPIES, account).await {
+        Ok((body, charge)) => (Ok(body), charge),
+        Err(error) => (Err(error), None),
+    }
 }

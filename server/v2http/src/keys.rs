@@ -6,7 +6,8 @@ use crate::{
 };
 use http::{Method, header};
 use hyper::{Request, Response};
-use oxetcd_node::{Node, unix_nanos};
+use oxetcd_node::{Error, Node, unix_nanos};
+use oxetcd_transport::server::{Account, Charge};
 use oxetcd_v2::{Action, Code, Event, V2Error};
 use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
@@ -39,6 +40,7 @@ async fn answered(
 ) -> Result<Response<Body>, V2Error> {
     let method = request.method().clone();
     let caller = Caller::of(&request);
+    let account = request.extensions().get::<Account>().cloned();
 
     let query = request.uri().query().unwrap_or_default().to_owned();
     let body = body_form(request).map_err(invalid_form)?;
@@ -47,7 +49,7 @@ async fn answered(
     if !caller.may_use_key(member, key, request.recursive()).await {
         return Err(V2Error::request(Code::Unauthorized, DENIED));
     }
-    let response = match method {
+    let (response, charge) = match method {
         Method::GET | Method::HEAD => {
             let quorum = method == Method::GET && request.quorum();
             if request.wait() && !quorum {
@@ -57,17 +59,42 @@ async fn answered(
                 // A read barrier suffices; no log entry is needed.
                 member.v2().sync().await.map_err(to_v2)?;
             }
-            let encode = |event| event_response(event, false);
-            member.v2().get_encoded(request.path(), request.recursive(), encode).await.map_err(to_v2)?
+            read(member, request.path(), request.recursive(), account).await.map_err(to_v2)?
         }
-        _ => event_response(Arc::unwrap_or_clone(member.v2().write(request).await.map_err(to_v2)?), no_value),
+        _ => {
+            let event = member.v2().write(request).await.map_err(to_v2)?;
+            (event_response(Arc::unwrap_or_clone(event), no_value), None)
+        }
     };
-    let progress = member.progress();
-    Ok(response
+    let (progress, body_bytes) = (member.progress(), response.body_bytes());
+    let response = response
         .of_cluster(member.cluster_id())
         .with("x-raft-index", progress.committed)
         .with("x-raft-term", progress.term)
-        .into_response())
+        .into_response();
+    Ok(match charge {
+        Some(charge) => charge.sending(response, body_bytes, 0),
+        None => response,
+    })
+}
+
+/// Reads a node. If the budget has no room for the response, it drops that, waits for as much, and reads again.
+async fn read(
+    member: &Node,
+    path: &str,
+    recursive: bool,
+    account: Option<Account>,
+) -> Result<(V2Response, Option<Charge>), Error> {
+    let read = || member.v2().get_encoded(path, recursive, |event| event_response(event, false));
+    let response = read().await?;
+    let bytes = response.body_bytes();
+    let Some(account) = account.filter(|account| account.counts(bytes)) else { return Ok((response, None)) };
+    if let Some(charge) = account.try_reserve(bytes) {
+        return Ok((response, Some(charge)));
+    }
+    drop(response);
+    let charge = account.reserve(bytes, 0).await.map_err(|_| Error::TooManyRequests)?;
+    Ok((read().await?, Some(charge)))
 }
 
 /// A form in the body of a request that may have one; empty for any other body.

@@ -17,9 +17,10 @@ mod reply;
 mod stats;
 mod watch;
 
+use bytes::Bytes;
 use http::Method;
 use hyper::{Request, Response, body::Incoming};
-use oxetcd_node::Node;
+use oxetcd_node::{Error, Node};
 use oxetcd_transport::server::{ResponseFuture, boxed};
 use path::{Area, Route};
 use reply::V2Response;
@@ -50,12 +51,21 @@ impl V2Api {
         // Responding before the end of the body resets an HTTP/2 stream, and curl then discards the
         // response.
         let (head, incoming) = request.into_parts();
-        let request = Request::from_parts(head, body::read(incoming).await);
+        let (mut received, mut charge) = body::read(incoming, head.extensions.get()).await;
+        if let Err(body::BodyError::Exhausted(_)) = received {
+            return V2Response::refusal(&errors::to_v2(Error::TooManyRequests)).into_response();
+        }
+        // A read may wait for memory, so it must hold none. Its body is ignored.
+        let reads = [Method::GET, Method::HEAD].contains(&head.method);
+        if reads {
+            received = Ok(Bytes::new());
+            drop(charge.take());
+        }
+        let request = Request::from_parts(head, received);
         let route = match Route::of(request.uri().path(), request.uri().query()) {
             Ok(route) => route,
             Err(redirect) => return redirect.answer(request.method()).into_response(),
         };
-        let reads = [Method::GET, Method::HEAD].contains(request.method());
         if route.area == Area::Machines && reads && !auth::Caller::of(&request).may_use_members(member).await
         {
             return V2Response::message(401, DENIED).into_response();

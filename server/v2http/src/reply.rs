@@ -71,6 +71,11 @@ impl V2Response {
         self.with("x-etcd-cluster-id", format_args!("{id:x}"))
     }
 
+    /// The length of its body.
+    pub(super) fn body_bytes(&self) -> usize {
+        self.body.len()
+    }
+
     /// As an HTTP response.
     pub(super) fn into_response(self) -> Response<Body> {
         let mut response = Response::new(Body::new(Full::new(Bytes::from(self.body))));

@@ -86,6 +86,9 @@ async fn accept(listener: Listener, server: Arc<Server>, stop: CancellationToken
         let (tls, allows_plaintext, stop) = (listener.tls.clone(), listener.plain, stop.clone());
         tokio::spawn(async move {
             let remote = connection.remote();
+            if server.budget.is_some() {
+                connection.limit_unsent();
+            }
             let established = tokio::select! {
                 established = establish(&server, connection, tls, allows_plaintext) => established,
                 () = stop.cancelled() => return,

@@ -55,6 +55,15 @@ impl Connection {
         self.remote
     }
 
+    /// Bounds the unsent bytes in the kernel, where it can.
+    pub(super) fn limit_unsent(&self) {
+        #[cfg(target_os = "linux")]
+        if let Socket::Tcp(stream) = &self.socket {
+            // A failure only costs memory.
+            let _ = socket2::SockRef::from(stream).set_tcp_notsent_lowat(crate::limits::server::UNSENT_BYTES);
+        }
+    }
+
     /// Waits for the first byte, and returns whether it starts a TLS handshake.
     pub(super) async fn begins_with_tls(&self) -> io::Result<bool> {
         let mut first = [0];
@@ -114,5 +123,29 @@ impl AsyncWrite for Connection {
 
     fn poll_shutdown(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         with_socket!(self, socket => Pin::new(socket).poll_shutdown(context))
+    }
+}
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use super::*;
+    use futures::FutureExt;
+    use tokio::{io::AsyncWriteExt, net::TcpSocket};
+
+    #[tokio::test]
+    async fn the_kernel_takes_little_for_a_client_that_does_not_read() -> io::Result<()> {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await?;
+        let client = TcpSocket::new_v4()?;
+        client.set_recv_buffer_size(16 << 10)?;
+        let _client = client.connect(listener.local_addr()?).await?;
+        let mut connection = Connection::new(listener.accept().await?.0, Remote::Unix, None);
+        connection.limit_unsent();
+        let piece = vec![0; 32 << 10];
+        let mut taken_bytes = connection.write(&piece).await?;
+        while let Some(written) = connection.write(&piece).now_or_never() {
+            taken_bytes += written?;
+        }
+        assert!(taken_bytes < 512 << 10, "{taken_bytes} bytes");
+        Ok(())
     }
 }

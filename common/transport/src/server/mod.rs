@@ -28,7 +28,7 @@ pub use crate::limits::DEFAULT_PING_TIMEOUT;
 pub use crate::messages::message_too_large;
 pub use accept::{ConnectionLimits, Handler, ResponseFuture, boxed, serve};
 pub use bind_error::BindError;
-pub use budget::{Account, Budget, Charge, Exhausted, Shortage};
+pub use budget::{Account, BodyError, Budget, Charge, Exhausted, Shortage, read_body};
 pub use burst::Burst;
 pub use connection::Connection;
 pub use descriptors::{FileLimitError, connection_permits, raise_limit};

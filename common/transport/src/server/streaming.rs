@@ -3,7 +3,7 @@
 //! tonic encodes each message whole, into a buffer that never shrinks. Here a response is written in bounded pieces as
 //! the connection asks for them, and large shared bytes are sent without a copy.
 
-use super::unary;
+use super::{Charge, unary};
 use crate::messages::Messages;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use futures::{Stream, StreamExt, stream::BoxStream};
@@ -31,6 +31,11 @@ pub trait Outgoing: Send + 'static {
 
     /// Whether the whole message was written.
     fn is_done(&self) -> bool;
+
+    /// The charge for its memory, if it has one. Its client must then read it, or count as stalled.
+    fn charge(&self) -> Option<&Charge> {
+        None
+    }
 }
 
 /// The decoded messages of a request.
@@ -128,6 +133,9 @@ impl<M: Outgoing + Unpin> http_body::Body for Pieces<M> {
     ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
         let piece = self.next_piece(context);
         if !piece.is_empty() {
+            if let Some(charge) = self.current.as_ref().and_then(M::charge) {
+                charge.sent(piece.len());
+            }
             return Poll::Ready(Some(Ok(Frame::data(piece))));
         }
         if self.messages.is_some() {

@@ -18,6 +18,10 @@ use tonic::{Status, body::Body};
 
 pub use crate::messages::PREFIX_BYTES;
 
+/// The charge for [`Reply::later`]: one batch that is being sent, and one that waits. Its producer [adds](Charge::set_extra)
+/// whatever else it holds.
+pub const LATER_BYTES: usize = 2 << 20;
+
 /// Decodes a message.
 ///
 /// # Errors
@@ -150,8 +154,6 @@ impl Reply {
 
     /// The memory that it holds now, and in addition for as long as it produces more buffers.
     fn memory_bytes(&self) -> (usize, usize) {
-        /// One part that is being sent, and one that waits.
-        const LATER_BYTES: usize = 2 << 20;
         let buffered_bytes = self.first.len() + self.rest.iter().map(Bytes::len).sum::<usize>();
         (buffered_bytes, if self.later.is_some() { LATER_BYTES } else { 0 })
     }

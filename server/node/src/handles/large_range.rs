@@ -1,13 +1,15 @@
 //! A response that is too large to hold in memory: its beginning is kept, the rest is sent as it is read.
 //!
 //! gRPC needs a message's length first, which the index knows. The rest is read at a pinned revision. A slow client must not
-//! hold back a compaction or keep replaced files open: in that case the rest is read into memory after all.
+//! hold back a compaction or keep replaced files open: in that case the rest is read into memory if the budget has room for it.
+//! Otherwise the cleanup waits for as long as the client keeps reading.
 
 use super::read;
 use crate::{Error, overload::ClientId, shared::Shared};
 use bytes::Bytes;
 use oxetcd_machine::Machine;
 use oxetcd_mvcc::{Error as StoreError, RangeReader};
+use oxetcd_transport::server::Charge;
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 use tokio::sync::mpsc;
 
@@ -17,6 +19,8 @@ const WHOLE_BYTES: usize = 4 << 20;
 const PART_BYTES: usize = 1 << 20;
 /// How often a wait for the client is interrupted to check for a compaction.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
+/// After so many of these intervals in a row, a client that holds back a compaction loses its response.
+const STALL_CHECKS: u32 = 20;
 
 /// Records of a range that have been measured, but not yet read for sending.
 pub struct RangeRemainder(Box<Cursor>);
@@ -32,6 +36,7 @@ struct Cursor {
     client: ClientId,
     machine: Arc<Machine>,
     segments: VecDeque<Segment>,
+    charge: Option<Charge>,
 }
 
 /// Reads the beginning of `segments`, which are of `machine`'s store. Blocks.
@@ -47,6 +52,7 @@ pub(super) fn begin(
         client,
         machine,
         segments: segments.into(),
+        charge: None,
     }));
     let wanted_bytes = if all.encoded_len() <= WHOLE_BYTES { usize::MAX } else { PART_BYTES };
     all.read(wanted_bytes, pause)
@@ -74,6 +80,13 @@ impl RangeRemainder {
         self.0.segments.iter().map(len).sum()
     }
 
+    /// Adds the records that are read but not yet sent to `charge`, which is that of their response.
+    #[must_use]
+    pub fn charged_to(mut self, charge: Option<Charge>) -> Self {
+        self.0.charge = charge;
+        self
+    }
+
     /// Reads the records as fast as the receiver takes them, and appends `suffix`. An error ends the channel.
     pub fn send<E: Send + 'static>(
         self,
@@ -84,14 +97,30 @@ impl RangeRemainder {
         // Fills the channel, so that nothing more is read before the beginning has been sent.
         let _ = sender.try_send(Ok(Vec::new()));
         tokio::spawn(async move {
-            let (mut next, mut ready) = (Some(self), VecDeque::new());
+            let (charge, mut next, mut ready) = (self.0.charge.clone(), Some(self), VecDeque::new());
+            let ready_bytes = |ready: &VecDeque<Bytes>| ready.iter().map(Bytes::len).sum::<usize>();
             while let Some(remainder) = next.take() {
+                let mut checks = 0;
                 let wanted_bytes = loop {
                     match tokio::time::timeout(CHECK_INTERVAL, sender.reserve()).await {
                         Ok(Ok(_)) if ready.is_empty() => break PART_BYTES,
-                        Ok(Ok(room)) => room.send(Ok(take_part(&mut ready))),
+                        Ok(Ok(room)) => {
+                            room.send(Ok(take_part(&mut ready)));
+                            checks = 0;
+                        }
                         Ok(Err(_)) => return,
-                        Err(_) if remainder.holds_back_cleanup() => break usize::MAX,
+                        Err(_) if remainder.holds_back_cleanup() => {
+                            let all_bytes = ready_bytes(&ready) + remainder.encoded_len();
+                            if charge.as_ref().is_none_or(|charge| charge.try_set_extra(all_bytes)) {
+                                break usize::MAX;
+                            }
+                            checks += 1;
+                            if checks == STALL_CHECKS {
+                                drop((remainder, ready));
+                                charge.iter().for_each(|charge| charge.set_extra(0));
+                                return drop(sender.send(Err(convert(Error::TooManyRequests))).await);
+                            }
+                        }
                         Err(_) => {}
                     }
                 };
@@ -99,6 +128,8 @@ impl RangeRemainder {
                     Ok((buffers, remainder)) => {
                         ready.extend(buffers);
                         next = remainder;
+                        // Kept while the part drains, because the next one needs as much.
+                        charge.iter().for_each(|charge| charge.set_extra(ready_bytes(&ready)));
                     }
                     Err(error) => return drop(sender.send(Err(convert(error))).await),
                 }

@@ -126,11 +126,12 @@ impl Deferred {
             self.machine = shared.machine().clone();
             self.ranges.move_to(self.machine.store());
         }
-        match self.ranges.try_complete(&mut response, INLINE) {
-            Ok(true) => return Ok(EncodedTxn::whole(response)),
-            Ok(false) => {}
-            Err(error) => return Err(failed(shared, error)),
+        if !shared.admission().connections.is_overdrawn()
+            && self.ranges.try_complete(&mut response, INLINE).map_err(|error| failed(shared, error))?
+        {
+            return Ok(EncodedTxn::whole(response));
         }
+        let _turn = shared.admission().overdraft_turn(client, shared.limits().request_timeout).await;
         read::in_background(shared, client, move |shared, pause| {
             let completed = self.ranges.complete(&mut response, pause).map_err(|error| failed(shared, error));
             Ok(completed.map(|()| {

@@ -42,10 +42,14 @@ use std::{
 const PERMITS: usize = 2;
 /// The share of one client.
 const PERMITS_PER_CLIENT: usize = 1;
+/// How often a wait for the end of an overdraft checks for it.
+const OVERDRAFT_INTERVAL: Duration = Duration::from_millis(10);
 
 /// A member's admission control state.
 pub struct Admission {
     permits: Arc<Permits<ClientId>>,
+    /// For responses that may overdraw `connections`.
+    overdrafts: Arc<Permits<ClientId>>,
     shares: Mutex<Shares>,
     pub(crate) memory: MemoryBudget,
     /// The part of `memory` for client connections.
@@ -87,6 +91,7 @@ impl Admission {
             connections: Budget::new(memory.connections_bytes(), report),
             reporter,
             permits: Arc::new(Permits::new(PERMITS, PERMITS_PER_CLIENT)),
+            overdrafts: Arc::new(Permits::new(PERMITS, PERMITS_PER_CLIENT)),
             calls: AtomicU64::new(0),
             began: Instant::now(),
             calls_seen: Mutex::default(),
@@ -110,6 +115,16 @@ impl Admission {
     /// Waits for a permit to build a large response for `client`.
     pub(crate) async fn acquire(&self, client: ClientId) -> Permit<ClientId> {
         self.permits.take(client).await
+    }
+
+    /// Waits for a permit to build a large response that cannot be dropped and built again, and then for the end of any
+    /// overdraft. The caller holds the memory of its request, so `patience` bounds the second wait.
+    pub(crate) async fn overdraft_turn(&self, client: ClientId, patience: Duration) -> Permit<ClientId> {
+        let (permit, began) = (self.overdrafts.take(client).await, Instant::now());
+        while self.connections.is_overdrawn() && began.elapsed() < patience {
+            tokio::time::sleep(OVERDRAFT_INTERVAL).await;
+        }
+        permit
     }
 }
 

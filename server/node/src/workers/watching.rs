@@ -14,6 +14,8 @@ use std::{
 const ROUNDS: usize = 16;
 /// Pause after the history could not be read.
 const RETRY: Duration = Duration::from_millis(10);
+/// The rate of catching up while events exceed their memory limit. It leaves time to disconnect the clients that are stuck.
+const OVERDRAWN_BYTES_PER_S: f64 = 16e6;
 
 /// The watch hub and its thread.
 pub struct Watching {
@@ -57,8 +59,10 @@ impl Drop for Watching {
 }
 
 fn catch_up(hub: &Hub, wakes: &Receiver<()>, over: &AtomicBool) {
+    let throttle =
+        |bytes: usize| std::thread::sleep(Duration::from_secs_f64(bytes as f64 / OVERDRAWN_BYTES_PER_S));
     while !over.load(Ordering::Acquire) {
-        match hub.catch_up(ROUNDS) {
+        match hub.catch_up_with_pauses(ROUNDS, &throttle) {
             CatchUp::More => {}
             CatchUp::Failed => std::thread::sleep(RETRY),
             CatchUp::Idle => {

@@ -1,10 +1,12 @@
-//! The memory of a unary call, charged to its connection's account.
+//! The memory of a call, charged to its connection's account.
 //!
 //! The size of a response is known only when it exists. If the budget has no room for it then, a read drops it, waits for that
 //! much, and runs again. A write cannot be repeated, so its response overdraws the budget.
 
+use crate::status;
 use bytes::Bytes;
 use http::{Extensions, Response};
+use oxetcd_node::RangeRemainder;
 use oxetcd_transport::server::{
     Account, Charge,
     unary::{self, Reply},
@@ -12,6 +14,26 @@ use oxetcd_transport::server::{
 use std::fmt::Display;
 use tonic::{Status, body::Body};
 
+/// The response to a unary call.
+pub(crate) struct Encoded {
+    pub(crate) reply: Reply,
+    /// Records that are read while it is sent, and the bytes that follow them.
+    pub(crate) later: Option<Box<(RangeRemainder, Bytes)>>,
+}
+
+impl From<Reply> for Encoded {
+    fn from(reply: Reply) -> Self {
+        Encoded { reply, later: None }
+    }
+}
+
+impl Encoded {
+    fn charged_bytes(&self) -> usize {
+        self.reply.charged_bytes() + if self.later.is_some() { unary::LATER_BYTES } else { 0 }
+    }
+}
+
+/// The memory of a unary call.
 pub(crate) struct CallMemory {
     /// `None` for a call that did not come through a listener.
     account: Option<Account>,
@@ -37,12 +59,12 @@ impl CallMemory {
     }
 
     /// Runs `serve`, and charges its response instead of the request. `is_read` tells whether it may run twice.
-    pub(crate) async fn serve<F: Future<Output = Result<Reply, Status>>>(
+    pub(crate) async fn serve<F: Future<Output = Result<Encoded, Status>>>(
         &mut self,
         message: &Bytes,
         is_read: fn(&Bytes) -> bool,
         serve: impl Fn() -> F,
-    ) -> Result<Reply, Status> {
+    ) -> Result<Encoded, Status> {
         let mut is_reserved = false;
         loop {
             let reply = serve().await?;
@@ -67,10 +89,43 @@ impl CallMemory {
     }
 
     /// The HTTP response for the result of [`CallMemory::serve`].
-    pub(crate) fn respond(self, reply: Reply) -> Response<Body> {
+    pub(crate) fn respond(self, Encoded { mut reply, later }: Encoded) -> Response<Body> {
+        if let Some((remainder, tail)) = later.map(|later| *later) {
+            reply.later = Some(remainder.charged_to(self.charge.clone()).send(tail, status::of));
+        }
         match self.charge {
             Some(charge) => reply.into_charged_response(charge),
             None => reply.into_response(),
         }
+    }
+}
+
+/// The memory of a stream that sends much data at once. It is reserved before the stream opens.
+pub(crate) struct StreamMemory {
+    charge: Charge,
+    first_bytes: usize,
+    working_bytes: usize,
+}
+
+impl StreamMemory {
+    /// Waits for the memory of a call to `path`; `None` for any other method.
+    pub(crate) async fn reserve(path: &str, extensions: &mut Extensions) -> Result<Option<Self>, Status> {
+        let (first_bytes, working_bytes) = match path {
+            // The first page has ten keys of any size; later pages have about the size of a request.
+            "/etcdserverpb.KV/RangeStream" => (8 << 20, 4 << 20),
+            // Its thread, and the queue of chunks.
+            "/etcdserverpb.Maintenance/Snapshot" => (0, 2 << 20),
+            _ => return Ok(None),
+        };
+        // No call may wait for memory while it holds some.
+        extensions.remove::<Charge>().iter().for_each(Charge::release);
+        let Some(account) = extensions.get::<Account>() else { return Ok(None) };
+        let charge = account.reserve(first_bytes + working_bytes, 0).await?;
+        Ok(Some(StreamMemory { charge, first_bytes, working_bytes }))
+    }
+
+    /// Keeps the memory for as long as `response` lasts.
+    pub(crate) fn respond(self, response: Response<Body>) -> Response<Body> {
+        self.charge.streaming(response, self.first_bytes, self.working_bytes)
     }
 }

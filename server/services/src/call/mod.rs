@@ -10,7 +10,7 @@ mod proxy_meter;
 mod until;
 
 pub(crate) use audited::Audited;
-pub(crate) use memory::CallMemory;
+pub(crate) use memory::{CallMemory, Encoded, StreamMemory};
 pub(crate) use metered::{Direction, Metered};
 pub use proxy_meter::ProxyMeter;
 pub(crate) use until::Until;

@@ -1,7 +1,7 @@
 //! Frames the responses of `Range` and `Txn`: prefix, header, the records as they are stored, then `more` and `count`. Nothing is
 //! decoded, and a large response is never copied.
 
-use crate::status;
+use crate::call::Encoded;
 use bytes::Bytes;
 use oxetcd_api::etcdserverpb::RangeResponse;
 use oxetcd_node::{EncodedRange, EncodedTxn, RangeRemainder};
@@ -14,7 +14,7 @@ use tonic::Status;
 const SMALL_BYTES: usize = 16 << 10;
 
 /// Fails if the response exceeds gRPC's 4 GiB.
-pub(crate) fn encode_range(range: EncodedRange) -> Result<Reply, Status> {
+pub(crate) fn encode_range(range: EncodedRange) -> Result<Encoded, Status> {
     let EncodedRange { header, kvs, remainder, more, count, .. } = range;
     let head = RangeResponse { header: Some(header), ..Default::default() };
     let tail = RangeResponse { more, count, ..Default::default() };
@@ -22,7 +22,7 @@ pub(crate) fn encode_range(range: EncodedRange) -> Result<Reply, Status> {
 }
 
 /// As [`encode_range`].
-pub(crate) fn encode_txn(txn: EncodedTxn) -> Result<Reply, Status> {
+pub(crate) fn encode_txn(txn: EncodedTxn) -> Result<Encoded, Status> {
     frame(&txn.head, txn.rest, txn.remainder, &())
 }
 
@@ -31,7 +31,7 @@ fn frame(
     kvs: Vec<Bytes>,
     remainder: Option<RangeRemainder>,
     tail: &impl Message,
-) -> Result<Reply, Status> {
+) -> Result<Encoded, Status> {
     let (head_length, tail_length) = (head.encoded_len(), tail.encoded_len());
     let kvs_length =
         kvs.iter().map(Bytes::len).sum::<usize>() + remainder.as_ref().map_or(0, RangeRemainder::encoded_len);
@@ -46,12 +46,12 @@ fn frame(
     if is_small {
         kvs.iter().for_each(|chunk| first.extend_from_slice(chunk));
         let _ = tail.encode(&mut first);
-        return Ok(Reply { first: first.freeze(), rest: VecDeque::new(), later: None });
+        return Ok(Reply { first: first.freeze(), rest: VecDeque::new(), later: None }.into());
     }
     let (mut rest, tail) = (VecDeque::from(kvs), Bytes::from(tail.encode_to_vec()));
-    let later = remainder.map(|remainder| remainder.send(tail.clone(), status::of));
+    let later = remainder.map(|remainder| Box::new((remainder, tail.clone())));
     if later.is_none() && !tail.is_empty() {
         rest.push_back(tail);
     }
-    Ok(Reply { first: first.freeze(), rest, later })
+    Ok(Encoded { reply: Reply { first: first.freeze(), rest, later: None }, later })
 }

@@ -5,10 +5,16 @@ use bytes::{Bytes, BytesMut};
 use futures::{StreamExt, TryStreamExt};
 use http::{Request, Response};
 use oxetcd_node::Node;
-use oxetcd_transport::server::streaming::{self, Outgoing};
+use oxetcd_transport::server::{
+    Account, Charge,
+    streaming::{self, Outgoing},
+};
 use oxetcd_watch::FrameWriter;
 use tokio_util::sync::CancellationToken;
 use tonic::{Status, body::Body};
+
+/// A smaller message is hardly more than its pieces, which the connection charges anyway.
+const LARGE_BYTES: usize = 64 << 10;
 
 #[derive(Clone)]
 pub(crate) struct WatchService {
@@ -37,8 +43,17 @@ impl WatchService {
         });
         let context = head.extensions.remove().unwrap_or_default();
         let frames = self.node.watches().open(context, requests, self.closing).map_err(status::of)?;
-        let responses =
-            frames.map_ok(|frame| WatchFrame { length: frame.encoded_len(), writer: frame.into_writer() });
+        let (node, account) = (self.node, head.extensions.remove::<Account>().map(Account::detached));
+        let responses = frames.map_ok(move |frame| {
+            let length = frame.encoded_len();
+            // Events have a budget of their own. Beyond it they count as the connection's, which is closed if it stalls.
+            let account = account.as_ref().filter(|_| length >= LARGE_BYTES && node.watches().is_overdrawn());
+            WatchFrame {
+                length,
+                writer: frame.into_writer(),
+                charge: account.map(|account| account.charge(length)),
+            }
+        });
         Ok(streaming::respond(responses.map_err(status::of).boxed()))
     }
 }
@@ -46,6 +61,7 @@ impl WatchService {
 struct WatchFrame {
     length: usize,
     writer: FrameWriter,
+    charge: Option<Charge>,
 }
 
 impl Outgoing for WatchFrame {
@@ -59,5 +75,9 @@ impl Outgoing for WatchFrame {
 
     fn is_done(&self) -> bool {
         self.writer.is_done()
+    }
+
+    fn charge(&self) -> Option<&Charge> {
+        self.charge.as_ref()
     }
 }

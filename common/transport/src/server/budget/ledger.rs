@@ -7,7 +7,7 @@ use super::Connection;
 use crate::limits::server::{ALLOWANCE_BYTES, HASTY_STALL_TICKS, PROGRESS_BYTES, STALL_TICKS, WAITING_BYTES};
 use std::{
     cmp::Reverse,
-    collections::{BTreeMap, HashMap},
+    collections::{BTreeMap, HashMap, HashSet},
     sync::{
         Arc,
         atomic::{AtomicBool, Ordering},
@@ -23,6 +23,8 @@ pub(super) enum Awaits {
     Upload,
     /// The client must read its response.
     Download,
+    /// The same for a frame of a response that is produced as it is sent, and has no other charge.
+    Stream,
 }
 
 pub(super) struct Ledger {
@@ -39,15 +41,17 @@ pub(super) struct Ledger {
     /// By tag and id.
     queue: BTreeMap<(u64, u64), Waiter>,
     served_tag: u64,
-    /// Streams that wait for the end of an overdraft, by the id that each chose.
-    paused: HashMap<u64, Waker>,
-    /// Lets streams check for an overdraft without the lock.
-    pub(super) overdrawn: Arc<AtomicBool>,
+    /// The part of `used_bytes` that awaits [`Awaits::Stream`].
+    streamed_bytes: usize,
+    /// Whether that alone exceeds the limit. Streams check it without the lock.
+    pub(super) congested: Arc<AtomicBool>,
 }
 
 struct Entry {
     connection: u64,
     bytes: usize,
+    /// The part of `bytes` that the producer of a response has added.
+    extra_bytes: usize,
     /// Set while it is queued.
     tag: Option<u64>,
     awaits: Awaits,
@@ -62,6 +66,15 @@ struct Balance {
     idle_bytes: usize,
     used_bytes: usize,
     last_tag: u64,
+    streamed_bytes: usize,
+    /// Its paused streams, by the id that each chose.
+    paused: HashMap<u64, Waker>,
+}
+
+impl Balance {
+    fn resume(&mut self) {
+        std::mem::take(&mut self.paused).into_values().for_each(Waker::wake);
+    }
 }
 
 struct Waiter {
@@ -81,8 +94,8 @@ impl Ledger {
             balances: HashMap::new(),
             queue: BTreeMap::new(),
             served_tag: 0,
-            paused: HashMap::new(),
-            overdrawn: Arc::default(),
+            streamed_bytes: 0,
+            congested: Arc::default(),
         }
     }
 
@@ -91,7 +104,7 @@ impl Ledger {
     }
 
     pub(super) fn is_exhausted(&self) -> bool {
-        !self.queue.is_empty() || self.used_bytes > self.limit_bytes
+        !self.queue.is_empty() || self.is_overdrawn()
     }
 
     /// A reservation above half the limit needs only that half, or it might never be granted.
@@ -99,8 +112,8 @@ impl Ledger {
         self.used_bytes + bytes.min(self.limit_bytes / 2) <= self.limit_bytes
     }
 
-    fn is_overdrawn(&self) -> bool {
-        self.used_bytes.saturating_sub(self.limit_bytes) > self.limit_bytes / 2
+    pub(super) fn is_overdrawn(&self) -> bool {
+        self.used_bytes > self.limit_bytes
     }
 
     pub(super) fn next_id(&mut self) -> u64 {
@@ -116,7 +129,15 @@ impl Ledger {
         awaits: Awaits,
     ) -> u64 {
         let id = self.next_id();
-        let entry = Entry { connection: connection.id, bytes, tag, awaits, moved_bytes: 0, stalled_ticks: 0 };
+        let entry = Entry {
+            connection: connection.id,
+            bytes,
+            extra_bytes: 0,
+            tag,
+            awaits,
+            moved_bytes: 0,
+            stalled_ticks: 0,
+        };
         self.entries.insert(id, entry);
         let balance = self.balances.entry(connection.id).or_insert_with(|| Balance {
             connection: connection.clone(),
@@ -124,18 +145,24 @@ impl Ledger {
             idle_bytes: 0,
             used_bytes: 0,
             last_tag: 0,
+            streamed_bytes: 0,
+            paused: HashMap::new(),
         });
         balance.entries += 1;
         match tag {
             Some(tag) => balance.last_tag = tag,
             None => balance.used_bytes += bytes,
         }
+        if awaits == Awaits::Stream {
+            balance.streamed_bytes += bytes;
+            self.streamed_bytes += bytes;
+            self.publish_congestion();
+        }
         id
     }
 
     pub(super) fn charge(&mut self, connection: &Arc<Connection>, bytes: usize, awaits: Awaits) -> u64 {
         self.used_bytes += bytes;
-        self.publish_overdraft();
         self.insert(connection, bytes, None, awaits)
     }
 
@@ -180,12 +207,14 @@ impl Ledger {
         Poll::Pending
     }
 
-    /// Is pending while the budget is overdrawn by half.
-    pub(super) fn poll_solvent(&mut self, stream: u64, waker: &Waker) -> Poll<()> {
-        if !self.is_overdrawn() {
+    /// Is pending while streams alone exceed the limit, and `connection` has unsent frames of some.
+    pub(super) fn poll_resumed(&mut self, connection: u64, stream: u64, waker: &Waker) -> Poll<()> {
+        let is_congested = self.streamed_bytes > self.limit_bytes;
+        let balance = self.balances.get_mut(&connection);
+        let Some(balance) = balance.filter(|balance| is_congested && balance.streamed_bytes > 0) else {
             return Poll::Ready(());
-        }
-        self.paused.insert(stream, waker.clone());
+        };
+        balance.paused.insert(stream, waker.clone());
         Poll::Pending
     }
 
@@ -202,15 +231,36 @@ impl Ledger {
             balance.used_bytes -= entry.bytes;
             self.used_bytes -= entry.bytes;
         }
+        if entry.awaits == Awaits::Stream {
+            balance.streamed_bytes -= entry.bytes;
+            self.streamed_bytes -= entry.bytes;
+            if balance.streamed_bytes == 0 {
+                balance.resume();
+            }
+        }
         if balance.entries == 0 {
             self.balances.remove(&entry.connection);
         }
+        self.publish_congestion();
         self.serve();
     }
 
-    /// Changes the size of a charge that was granted.
+    /// The bytes that can be charged without an overdraft, and without overtaking a reservation.
+    pub(super) fn free_bytes(&self) -> usize {
+        if self.queue.is_empty() { self.limit_bytes.saturating_sub(self.used_bytes) } else { 0 }
+    }
+
+    /// Changes the extra bytes of a charge that was granted.
+    pub(super) fn set_extra(&mut self, id: u64, extra_bytes: usize) {
+        let Some(entry) = self.entries.get_mut(&id) else { return };
+        let bytes = entry.bytes - std::mem::replace(&mut entry.extra_bytes, extra_bytes);
+        self.resize(id, bytes);
+    }
+
+    /// Changes the size of a charge that was granted, apart from its extra bytes.
     pub(super) fn resize(&mut self, id: u64, bytes: usize) {
         let Some(entry) = self.entries.get_mut(&id) else { return };
+        let bytes = bytes + entry.extra_bytes;
         let before = std::mem::replace(&mut entry.bytes, bytes);
         self.used_bytes = self.used_bytes - before + bytes;
         if let Some(balance) = self.balances.get_mut(&entry.connection) {
@@ -234,7 +284,7 @@ impl Ledger {
         }
     }
 
-    /// Grants the reservations that fit, and resumes paused streams.
+    /// Grants the reservations that fit.
     fn serve(&mut self) {
         while let Some(&(tag, id)) = self.queue.keys().next()
             && self.entries.get(&id).is_some_and(|entry| self.fits(entry.bytes))
@@ -250,13 +300,13 @@ impl Ledger {
             }
             waiter.waker.into_iter().for_each(Waker::wake);
         }
-        self.publish_overdraft();
     }
 
-    fn publish_overdraft(&mut self) {
-        if self.overdrawn.load(Ordering::Relaxed) != self.is_overdrawn() {
-            self.overdrawn.store(self.is_overdrawn(), Ordering::Relaxed);
-            std::mem::take(&mut self.paused).into_values().for_each(Waker::wake);
+    fn publish_congestion(&mut self) {
+        let is_congested = self.streamed_bytes > self.limit_bytes;
+        if self.congested.load(Ordering::Relaxed) != is_congested {
+            self.congested.store(is_congested, Ordering::Relaxed);
+            self.balances.values_mut().for_each(Balance::resume);
         }
     }
 
@@ -274,7 +324,7 @@ impl Ledger {
             let limit_ticks = match entry.awaits {
                 Awaits::Member => continue,
                 Awaits::Upload => STALL_TICKS,
-                Awaits::Download => download_ticks,
+                Awaits::Download | Awaits::Stream => download_ticks,
             };
             entry.stalled_ticks += 1;
             if entry.stalled_ticks >= limit_ticks {
@@ -293,6 +343,27 @@ impl Ledger {
             excess_bytes = excess_bytes.saturating_sub(bytes);
             evicted.extend(self.balances.get(&id).map(|balance| balance.connection.clone()));
         }
+        self.promote_newest(evicted.len().div_ceil(2));
         evicted
+    }
+
+    /// Moves the newest reservation of `count` connections to the front of the queue.
+    ///
+    /// Stuck clients come in crowds, and each is recognized only after it has had its turn. So half of the memory that is
+    /// taken from them goes to clients that came after the crowd.
+    fn promote_newest(&mut self, count: usize) {
+        let mut keys: Vec<(u64, u64)> = self.queue.keys().copied().filter(|_| count > 0).collect();
+        keys.sort_unstable_by_key(|&(_, id)| Reverse(id));
+        let mut connections = HashSet::new();
+        for (tag, id) in keys {
+            if connections.len() < count
+                && let Some(entry) = self.entries.get_mut(&id)
+                && connections.insert(entry.connection)
+                && let Some(waiter) = self.queue.remove(&(tag, id))
+            {
+                entry.tag = Some(self.served_tag);
+                self.queue.insert((self.served_tag, id), waiter);
+            }
+        }
     }
 }

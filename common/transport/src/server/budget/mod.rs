@@ -14,8 +14,10 @@ mod body;
 mod ledger;
 #[cfg(test)]
 mod tests;
+mod upload;
 
 pub(super) use body::Outgoing;
+pub use upload::{BodyError, read_body};
 
 use super::Remote;
 use crate::limits::server::{
@@ -88,6 +90,11 @@ impl Budget {
         self.ledger.lock().used_bytes()
     }
 
+    /// Whether more than the limit is charged.
+    pub fn is_overdrawn(&self) -> bool {
+        self.ledger.lock().is_overdrawn()
+    }
+
     /// Closes stalled connections whenever the budget is exhausted. Never returns.
     pub async fn reclaim(&self) {
         loop {
@@ -134,6 +141,12 @@ impl Account {
     /// Whether a message is worth a charge. The smallest are, once the connection has very many open calls.
     pub fn counts(&self, message_bytes: usize) -> bool {
         message_bytes >= CHARGED_BYTES || Arc::strong_count(&self.0) > UNCHARGED_CALLS
+    }
+
+    /// The same account, whose clones do not count as open calls.
+    #[must_use]
+    pub fn detached(self) -> Account {
+        Account(Arc::new((*self.0).clone()))
     }
 
     /// Charges memory that is allocated already.
@@ -190,6 +203,11 @@ impl Account {
         Ok(charge)
     }
 
+    /// Resolves when the connection must close. For the task that has taken over an upgraded connection.
+    pub async fn evicted(&self) {
+        poll_fn(|context| self.poll_evicted(context)).await;
+    }
+
     /// Is ready when the connection must close.
     pub(super) fn poll_evicted(&self, context: &Context<'_>) -> Poll<()> {
         let connection = &self.0.1;
@@ -217,9 +235,39 @@ impl Charge {
         self.0.budget.ledger.lock().remove(self.0.id);
     }
 
+    /// Sets what the producer of a response holds in addition. It may overdraw the budget.
+    pub fn set_extra(&self, bytes: usize) {
+        self.change(|ledger, id| ledger.set_extra(id, bytes));
+    }
+
+    /// As [`Charge::set_extra`], but only if `bytes` are free.
+    pub fn try_set_extra(&self, bytes: usize) -> bool {
+        self.change(|ledger, id| {
+            (bytes <= ledger.free_bytes()).then(|| ledger.set_extra(id, bytes)).is_some()
+        })
+    }
+
+    /// Makes a change that may exhaust the budget.
+    fn change<T>(&self, change: impl FnOnce(&mut Ledger, u64) -> T) -> T {
+        let mut ledger = self.0.budget.ledger.lock();
+        let result = change(&mut ledger, self.0.id);
+        if ledger.is_exhausted() {
+            self.0.budget.exhausted.notify_one();
+        }
+        result
+    }
+
     /// The client has sent or received `bytes` more.
     pub(super) fn progress(&self, bytes: usize) {
         self.0.budget.ledger.lock().progress(self.0.id, bytes);
+    }
+
+    /// The connection has taken `bytes` more of the response, which the client is expected to read.
+    pub(super) fn sent(&self, bytes: usize) {
+        self.change(|ledger, id| {
+            ledger.progress(id, bytes);
+            ledger.set_awaits(id, Awaits::Download);
+        });
     }
 
     /// The request is complete: its client is no longer to blame for delays.

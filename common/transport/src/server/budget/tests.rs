@@ -114,11 +114,70 @@ fn reading_a_large_frame_is_progress_for_its_whole_response() {
 }
 
 #[test]
-fn streams_pause_during_an_overdraft() {
-    let (_, [account]) = accounts(2 * MIB);
-    let mut stream = account.pausing(Body::new("event".to_owned()));
-    let overdraft = account.charge(4 * MIB);
-    assert!(stream.frame().now_or_never().is_none());
-    drop(overdraft);
-    assert!(stream.frame().now_or_never().is_some());
+fn small_frames_are_progress_for_the_response_that_they_were_translated_from() {
+    let (budget, [account]) = accounts(2 * MIB);
+    let (head, _source) = account.charge(0).sending(http::Response::default(), 4 * MIB, 0).into_parts();
+    let piece = || Ok::<_, Status>(http_body::Frame::data(bytes::Bytes::from(vec![0; 32 << 10])));
+    let pieces = http_body_util::StreamBody::new(futures::stream::repeat_with(piece));
+    let mut body = Outgoing::wrap(http::Response::from_parts(head, Body::new(pieces)), Some(account));
+    for _ in 0..STALL_TICKS {
+        let frame = body.frame().now_or_never().flatten().and_then(Result::ok);
+        frame.and_then(|frame| frame.into_data().ok()).expect("a frame").advance(32 << 10);
+        assert!(budget.ledger.lock().tick().is_empty());
+    }
+}
+
+#[test]
+fn only_streams_of_connections_with_unsent_events_pause_and_only_for_other_streams() {
+    let (_, [stuck, reading]) = accounts(2 * MIB);
+    let stream = |account: &Account| account.pausing(Body::new("event".to_owned()));
+    let _huge = stuck.charge_for(100 * MIB, Awaits::Download);
+    let _event = stuck.charge_for(MIB, Awaits::Stream);
+    assert!(stream(&stuck).frame().now_or_never().is_some());
+    let events = stuck.charge_for(2 * MIB, Awaits::Stream);
+    let mut paused = stream(&stuck);
+    assert!(paused.frame().now_or_never().is_none());
+    assert!(stream(&reading).frame().now_or_never().is_some());
+    drop(events);
+    assert!(paused.frame().now_or_never().is_some());
+}
+
+#[test]
+fn a_newcomer_overtakes_a_crowd_of_stuck_clients() {
+    let (budget, [polite, first, crowd @ ..]) = accounts::<50>(4 * MIB);
+    let stuck = first.charge_for(4 * MIB, Awaits::Download);
+    let _crowd: Vec<_> = crowd.iter().map(|account| queue(account, 2 * MIB, 0)).collect();
+    let mut late = queue(&polite, 2 * MIB, 0);
+    while budget.ledger.lock().tick().is_empty() {}
+    drop(stuck);
+    assert!((&mut late).now_or_never().is_some());
+}
+
+#[test]
+fn a_producer_adds_to_the_charge_of_its_response() {
+    let (budget, [account]) = accounts(16 * MIB);
+    let charge = account.charge(0);
+    let mut response = charge.clone().sending(http::Response::default(), 0, 2 * MIB);
+    assert!(!charge.try_set_extra(15 * MIB) && charge.try_set_extra(14 * MIB));
+    response.frame().now_or_never();
+    assert_eq!(budget.used_bytes(), 16 * MIB);
+    charge.set_extra(MIB);
+    assert_eq!(budget.used_bytes(), 3 * MIB);
+}
+
+#[test]
+fn a_large_body_without_a_length_waits_and_a_small_one_does_not() {
+    let (budget, [account]) = accounts(4 * MIB);
+    let read = |chunks| {
+        let chunk = || Ok::<_, Status>(http_body::Frame::data(bytes::Bytes::from(vec![0; 4 << 10])));
+        let chunks = futures::stream::iter(std::iter::repeat_with(chunk).take(chunks));
+        read_body(Body::new(http_body_util::StreamBody::new(chunks)), 2 * MIB, 3, Some(&account)).boxed()
+    };
+    let held = account.charge(4 * MIB);
+    assert!(matches!(read(2).now_or_never(), Some(Ok(_))));
+    let mut large = read(256);
+    assert!((&mut large).now_or_never().is_none());
+    drop(held);
+    let (body, _charge) = large.now_or_never().expect("granted").expect("within the limit");
+    assert_eq!((body.len(), budget.used_bytes()), (MIB, 3 * MIB + CALL_BYTES));
 }

@@ -45,6 +45,11 @@ struct Session {
 }
 
 impl Watches<'_> {
+    /// Whether the events that streams hold exceed their part of the memory budget.
+    pub fn is_overdrawn(self) -> bool {
+        self.0.hub.get().and_then(Weak::upgrade).is_some_and(|hub| hub.is_overdrawn())
+    }
+
     /// Opens a stream that serves `requests`. Their end leaves the watchers running; an error in them ends the stream.
     /// When `closing` is cancelled, the stream ends with [`Error::Stopped`].
     pub fn open<E: 'static>(

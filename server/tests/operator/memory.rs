@@ -1,0 +1,182 @@
+//! Every API waits for the memory budget, and gives its memory back when its client is stuck.
+
+use crate::support::{Server, http_get};
+use bytes::Bytes;
+use futures::{SinkExt, future::join_all};
+use http_body_util::{BodyExt, Full};
+use oxetcd_api::etcdserverpb::{
+    CompactionRequest, LeaseGrantRequest, LeaseTimeToLiveRequest, PutRequest, RangeRequest, TxnRequest,
+    WatchCreateRequest, WatchRequest, watch_request::RequestUnion,
+};
+use oxetcd_grpc::etcdserverpb::{kv_client::KvClient, lease_client::LeaseClient};
+use prost::Message;
+use std::time::Duration;
+use tokio::{
+    io::{AsyncReadExt, AsyncWriteExt},
+    net::TcpStream,
+};
+use tokio_tungstenite::{client_async, tungstenite};
+use tonic::{body::Body, transport::Channel};
+use tower::ServiceExt;
+
+const MIB: usize = 1 << 20;
+const PATIENCE: Duration = Duration::from_secs(120);
+const DELAYED: &str = r#"oxetcd_held_back_total{client="127.0.0.1",reason="memory"}"#;
+const STALLED: &str = r#"oxetcd_held_back_total{client="127.0.0.1",reason="stalled"}"#;
+const CHARGED: &str = "oxetcd_memory_connections_bytes";
+/// All keys that begin with `k`.
+const JSON_RANGE: &str = r#"{"key":"aw==","range_end":"bA=="}"#;
+
+async fn connect(server: &Server) -> Channel {
+    Channel::from_shared(server.url()).unwrap().initial_stream_window_size(1 << 16).connect().await.unwrap()
+}
+
+/// A member with 8 MiB for its connections, and `mib` keys of 1 MiB under lease 1.
+async fn start(mib: usize) -> (tempfile::TempDir, Server) {
+    let dir = tempfile::tempdir().unwrap();
+    let server =
+        Server::start(dir.path(), &["--memory-budget-bytes=16777216", "--unsafe-no-fsync", "--enable-v2"]);
+    let channel = connect(&server).await;
+    LeaseClient::new(channel.clone()).lease_grant(LeaseGrantRequest { id: 1, ttl: 3600 }).await.unwrap();
+    for number in 0..mib {
+        let put = PutRequest { lease: 1, ..PutRequest::new(format!("k{number}{}", "k".repeat(MIB)), "") };
+        KvClient::new(channel.clone()).put(put).await.unwrap();
+    }
+    (dir, server)
+}
+
+fn metric(server: &Server, series: &str) -> usize {
+    let text = http_get(server.endpoint(), "/metrics").1;
+    text.lines().find_map(|line| line.strip_prefix(series)?.trim().parse().ok()).unwrap_or(0)
+}
+
+async fn until(what: &str, mut holds: impl FnMut() -> bool) {
+    let polls = async {
+        while !holds() {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+    };
+    tokio::time::timeout(PATIENCE, polls).await.expect(what);
+}
+
+/// Makes a call, and leaves the body of its response unread.
+async fn unread(server: &Server, method: &str, message: &[u8]) -> Option<Body> {
+    let framed = Bytes::from([&[0, 0, 0, 0, message.len() as u8], message].concat());
+    let request =
+        http::Request::post(format!("/etcdserverpb.{method}")).header("content-type", "application/grpc");
+    let response = connect(server).await.oneshot(request.body(Body::new(Full::new(framed))).unwrap()).await;
+    response.ok().map(http::Response::into_body)
+}
+
+/// Runs `clients`, and keeps their results, until `observer` is done.
+async fn beside<T>(clients: impl Future, observer: impl Future<Output = T>) -> T {
+    let clients = async {
+        let _kept = clients.await;
+        std::future::pending().await
+    };
+    tokio::select! { never = clients => never, seen = observer => seen }
+}
+
+/// Sends as much of `request` as the member takes.
+async fn send(server: &Server, request: &str) -> TcpStream {
+    let mut socket = TcpStream::connect(server.endpoint()).await.unwrap();
+    // It may be disconnected as stalled.
+    let _ = socket.write_all(request.as_bytes()).await;
+    socket
+}
+
+fn v2_put(key: usize, declared_bytes: usize, sent_bytes: usize) -> String {
+    let head =
+        format!("PUT /v2/keys/d/{key} HTTP/1.0\r\ncontent-type: application/x-www-form-urlencoded\r\n");
+    format!("{head}content-length: {declared_bytes}\r\n\r\nvalue={}", "v".repeat(sent_bytes - 6))
+}
+
+#[tokio::test]
+async fn large_responses_of_other_methods_wait() {
+    for (method, message) in [
+        ("Lease/LeaseTimeToLive", LeaseTimeToLiveRequest { id: 1, keys: true }.encode_to_vec()),
+        ("KV/RangeStream", RangeRequest::prefix("k").encode_to_vec()),
+        ("Maintenance/Snapshot", Vec::new()),
+    ] {
+        let (_dir, server) = start(3).await;
+        let clients = join_all((0..6).map(|_| unread(&server, method, &message)));
+        beside(clients, until(method, || metric(&server, DELAYED) > 0)).await;
+    }
+}
+
+#[tokio::test]
+async fn http_requests_and_v2_listings_wait() {
+    let chunk = format!("{MIB:x}\r\n{}", " ".repeat(MIB / 2));
+    let chunked =
+        format!("POST /v3/kv/put HTTP/1.1\r\nhost: localhost\r\ntransfer-encoding: chunked\r\n\r\n{chunk}");
+    for request in [chunked, v2_put(0, MIB, MIB / 2), "GET /v2/keys/d HTTP/1.0\r\n\r\n".to_owned()] {
+        let (_dir, server) = start(0).await;
+        for key in 0..6 {
+            let mut response = Vec::new();
+            send(&server, &v2_put(key, MIB / 2, MIB / 2)).await.read_to_end(&mut response).await.unwrap();
+        }
+        let clients = join_all((0..6).map(|_| send(&server, &request)));
+        beside(clients, until(&request[..16], || metric(&server, DELAYED) > 0)).await;
+    }
+}
+
+#[tokio::test]
+async fn the_ranges_of_writing_transactions_overdraw_the_budget_by_a_few_at_most() {
+    let (_dir, server) = start(3).await;
+    let txn = TxnRequest::default().and_then(PutRequest::new("a", "")).and_then(RangeRequest::prefix("k"));
+    let (message, mut peak_bytes) = (txn.encode_to_vec(), 0);
+    let clients = join_all((0..50).map(|_| unread(&server, "KV/Txn", &message)));
+    let observer = until("an eviction", || {
+        peak_bytes = peak_bytes.max(metric(&server, CHARGED));
+        metric(&server, STALLED) > 0
+    });
+    beside(clients, observer).await;
+    assert!(peak_bytes < 64 * MIB, "{peak_bytes} bytes were charged");
+}
+
+#[tokio::test]
+async fn stuck_websockets_are_closed_to_free_their_memory() {
+    let (_dir, server) = start(3).await;
+    let mut sockets = Vec::new();
+    for _ in 0..3 {
+        let url = format!("ws://{}/v3/kv/range", server.endpoint());
+        let (mut socket, _) =
+            client_async(url, TcpStream::connect(server.endpoint()).await.unwrap()).await.unwrap();
+        socket.send(tungstenite::Message::text(JSON_RANGE)).await.unwrap();
+        sockets.push(socket);
+    }
+    until("a full budget", || metric(&server, DELAYED) > 0).await;
+    // On a busy machine, even a willing client can be too slow for an exhausted budget.
+    let read = async {
+        while KvClient::new(connect(&server).await).range(RangeRequest::prefix("k")).await.is_err() {}
+    };
+    tokio::time::timeout(PATIENCE, read).await.expect("it is served");
+}
+
+#[tokio::test]
+async fn a_stalled_response_that_exceeds_the_budget_fails_instead_of_holding_back_a_compaction() {
+    let (_dir, server) = start(16).await;
+    let stalled = unread(&server, "KV/Range", &RangeRequest::prefix("k").encode_to_vec()).await.unwrap();
+    let mut kv = KvClient::new(connect(&server).await);
+    let revision = kv.put(PutRequest::new("a", "")).await.unwrap().into_inner().header.unwrap().revision;
+    kv.compact(CompactionRequest { revision, physical: true }).await.unwrap();
+    assert!(stalled.collect().await.is_err());
+}
+
+#[tokio::test]
+async fn watchers_that_are_stuck_in_different_large_events_are_disconnected() {
+    const WATCHERS: i64 = 20;
+    let (_dir, server) = start(WATCHERS as usize).await;
+    let mut stuck = Vec::new();
+    for start_revision in 2..2 + WATCHERS {
+        let create = WatchCreateRequest {
+            key: "k".into(),
+            range_end: "l".into(),
+            start_revision,
+            ..Default::default()
+        };
+        let request = WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) };
+        stuck.push(unread(&server, "Watch/Watch", &request.encode_to_vec()).await);
+    }
+    until("an eviction", || metric(&server, STALLED) > 0).await;
+}
