@@ -116,6 +116,44 @@ async fn leases_are_renewed_while_the_apply_loop_hangs() {
     cluster.kill(0);
 }
 
+#[cfg(target_os = "linux")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_follower_that_applies_slowly_keeps_to_its_budget_and_catches_up() {
+    const POINT: &str = "/beforeApplyOneEntryNormal";
+    const MEGABYTES: u64 = 120;
+    if !require_ours() {
+        return;
+    }
+    let mut cluster = Cluster::start_with(&program(), 3, &["--memory-budget-bytes=16777216"]).await;
+    let leader = cluster.leader().await;
+    let (slow, control) =
+        (cluster.others(&[leader])[0], format!("127.0.0.1:{}", oxetcd_testkit::free_port()));
+    cluster.kill(slow);
+    cluster.member(slow).env = vec![("GOFAIL_HTTP", control.clone())];
+    cluster.restart(slow).await;
+    let (url, slow_url) = (cluster.member(leader).url(), cluster.member(slow).url());
+    let follower = &*cluster.member(slow);
+    let held_mib = || (follower.metric("process_resident_memory_bytes", "") as u64) >> 20;
+    let (before, value) = (held_mib(), "v".repeat(1 << 20));
+    oxetcd_testkit::http::http(&control, "PUT", POINT, r#"sleep("1s")"#);
+    for _ in 0..MEGABYTES {
+        // An election on a busy machine may fail a put.
+        while ask::put(&url, "large", &value).await.is_err() {}
+    }
+    assert!(held_mib() < before + MEGABYTES / 2, "{before} MiB have grown to {}", held_mib());
+    assert!(follower.log().contains("dropping appends from the leader"));
+    oxetcd_testkit::http::http(&control, "DELETE", POINT, "");
+    let caught_up = async {
+        loop {
+            if let Ok(response) = ask::get(&slow_url, "large").await {
+                return response.kvs[0].version;
+            }
+        }
+    };
+    let version = tokio::time::timeout(std::time::Duration::from_secs(120), caught_up).await.unwrap();
+    assert!(version >= MEGABYTES as i64);
+}
+
 fn hits(control: &str, point: &str) -> u64 {
     let mut stream = std::net::TcpStream::connect(control).unwrap();
     write!(stream, "GET /{point}/count HTTP/1.1\r\nConnection: close\r\n\r\n").unwrap();

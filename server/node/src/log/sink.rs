@@ -31,6 +31,9 @@ pub(crate) trait Sink: Send + Sync {
     /// The index of the last applied entry.
     fn applied(&self) -> u64;
 
+    /// The size of the entries that wait to be applied.
+    fn unapplied_bytes(&self) -> usize;
+
     /// Blocks until the entry at `index` is applied. Fails if the apply loop has stopped.
     fn wait_applied(&self, index: u64) -> Result<(), FatalError>;
 
@@ -63,6 +66,14 @@ pub(crate) struct Entry {
     pub(crate) index: u64,
     pub(crate) term: u64,
     pub(crate) payload: Payload,
+}
+
+impl Entry {
+    /// The size of the data of `entries`.
+    pub(crate) fn total_bytes(entries: &[Entry]) -> usize {
+        let bytes = |entry: &Entry| if let Payload::Data(data) = &entry.payload { data.len() } else { 0 };
+        entries.iter().map(bytes).sum()
+    }
 }
 
 pub(crate) enum Payload {

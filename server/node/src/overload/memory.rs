@@ -34,6 +34,11 @@ impl MemoryBudget {
         self.total_bytes / 2
     }
 
+    /// For entries from the leader that are not applied yet. They take the place of the requests that the leader holds.
+    pub(crate) fn follower_backlog_bytes(self) -> usize {
+        self.connections_bytes()
+    }
+
     /// For applied changes that the engine does not have yet.
     pub(crate) fn write_buffer_bytes(self) -> usize {
         (self.total_bytes / 4).min(MAX_QUEUE_BYTES)

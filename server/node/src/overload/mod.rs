@@ -21,6 +21,7 @@ mod turns;
 
 pub(crate) use client::{Client, ClientId, IdHasher};
 pub(crate) use memory::MemoryBudget;
+pub(crate) use pace::OffCpu;
 pub use pace::Pacer;
 pub(crate) use permits::{Permit, Permits};
 

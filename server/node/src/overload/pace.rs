@@ -105,6 +105,28 @@ impl<'a> Pacer<'a> {
     }
 }
 
+/// Measures the time for which the current thread does not run.
+pub(crate) struct OffCpu {
+    began: Instant,
+    last: Moment,
+}
+
+impl OffCpu {
+    pub(crate) fn start() -> Self {
+        let began = Instant::now();
+        OffCpu { began, last: moment(began) }
+    }
+
+    /// That time since the start or the last call.
+    pub(crate) fn lap(&mut self) -> Duration {
+        let last = std::mem::replace(&mut self.last, moment(self.began));
+        self.last
+            .clock
+            .saturating_sub(last.clock)
+            .saturating_sub(self.last.cpu_time.saturating_sub(last.cpu_time))
+    }
+}
+
 /// The current thread's times, with the wall clock measured from `began`.
 fn moment(began: Instant) -> Moment {
     let clock = began.elapsed();

@@ -5,15 +5,16 @@
 //!
 //! **Writes.** The log is first in, first out, so the only way to keep a write from waiting is to keep the log short. A client's
 //! share is a *window* of writes in flight: as much work as the member does in the time that a single write takes, which keeps
-//! disk and network busy. All writes beyond their clients' windows share one more window, in the order of self-clocked fair
-//! queueing. Costs are in bytes; time is converted at [`BYTES_PER_US`].
+//! disk and network busy. What clients have in flight beyond their windows is their *excess*. All excess shares one more window, in
+//! the order of self-clocked fair queueing. A client's writes are admitted in order, so that none waits for its successors.
+//! Costs are in bytes; time is converted at [`BYTES_PER_US`].
 //!
 //! **Reads.** A client's share is a quarter of a core, as a leaky bucket. Beyond it, its reads run a few at a time, and let the
 //! other tasks go first after every slice.
 
 use super::{ClientId, IdHasher};
 use std::{
-    collections::{BTreeMap, HashMap},
+    collections::{BTreeMap, HashMap, VecDeque},
     hash::BuildHasherDefault,
     sync::Arc,
     task::{Poll, Waker},
@@ -26,12 +27,16 @@ const BYTES_PER_US: u64 = 512;
 /// The cost of a write without its data.
 const WRITE_COST: u64 = 2 << 10;
 const MIN_WINDOW: u64 = 64 << 10;
-/// Also the window of the heavy writes while no light client is active.
+/// Also the window of the excess while no light client is active.
 const MAX_WINDOW: u64 = 16 << 20;
 /// The latency of a single write, until one has been measured.
 const FIRST_LATENCY: Duration = Duration::from_micros(500);
 /// A write that is followed by more may have shared their batch, and is no sample.
 const MAX_COMPANIONS: u64 = 8;
+
+/// The shortest wait of a write after its admission, which is the timer's resolution, and the longest.
+const MIN_REST: Duration = Duration::from_millis(1);
+const MAX_REST: Duration = Duration::from_millis(50);
 
 /// A light client counts as active for this long after a request.
 const ACTIVE_FOR: Duration = Duration::from_secs(2);
@@ -58,28 +63,43 @@ pub(super) struct Shares {
     /// The mean latency of writes that had the log to themselves.
     latency: Duration,
     writes_in_flight: usize,
-    heavy_cost: u64,
-    /// Heavy writes that wait, by tag and serial number: their costs and tasks.
-    queue: BTreeMap<(u64, u64), (u64, Option<Waker>)>,
+    /// The sum of all clients' excess.
+    excess: u64,
+    queue: BTreeMap<Place, Queued>,
     served_tag: u64,
     serial: u64,
     /// The number of reads that a heavy client runs at once.
     read_lanes: usize,
 }
 
+/// A write's tag and serial number.
+type Place = (u64, u64);
+
+/// A write that waits.
+struct Queued {
+    client: ClientId,
+    cost: u64,
+    task: Option<Waker>,
+}
+
 #[derive(Default)]
 struct Account {
     seen_at: Duration,
     heavy_until: Duration,
-    /// Writes in flight or queued.
+    /// Writes in flight.
     writes: usize,
-    queued: usize,
-    light_cost: u64,
-    last_tag: u64,
+    /// Its queued writes, oldest first.
+    queued: VecDeque<Place>,
+    /// The cost of its writes in flight, without the surcharge.
+    cost: u64,
+    /// The part of its load beyond the window, as of its last change.
+    excess: u64,
     /// The last slow entry: when it was applied, and its cost.
     slow: Option<(Duration, u64)>,
-    /// Added to the cost of its writes, while they are slower than their size suggests.
+    /// Added to the cost of each of its writes, while they are slower than their size suggests. Every fast write halves it.
     surcharge: u64,
+    /// Its writes that were slow to apply, and have not ended yet.
+    slow_writes: usize,
     /// When its bucket of reads will be empty.
     reads_paid_at: Duration,
     unyielded: Duration,
@@ -90,9 +110,8 @@ struct Account {
 pub(super) struct Write {
     client: ClientId,
     cost: u64,
-    is_surcharged: bool,
-    /// Its place in the queue, if it is heavy.
-    place: Option<(u64, u64)>,
+    /// Its place in the queue, if it was queued.
+    place: Option<Place>,
     /// When it began and its serial number, if it found the log idle.
     sampled_at: Option<(Duration, u64)>,
 }
@@ -105,7 +124,7 @@ impl Shares {
             light: [None; 2],
             latency: FIRST_LATENCY,
             writes_in_flight: 0,
-            heavy_cost: 0,
+            excess: 0,
             queue: BTreeMap::new(),
             served_tag: 0,
             serial: 0,
@@ -125,7 +144,9 @@ impl Shares {
     fn account(&mut self, client: ClientId, now: Duration) -> &mut Account {
         if now >= self.swept_at + IDLE_AFTER {
             self.swept_at = now;
-            self.accounts.retain(|_, account| account.writes > 0 || now < account.seen_at + IDLE_AFTER);
+            self.accounts.retain(|_, account| {
+                account.writes + account.queued.len() > 0 || now < account.seen_at + IDLE_AFTER
+            });
             self.accounts.shrink_to_fit();
         }
         let account = self.accounts.entry(client).or_default();
@@ -142,35 +163,36 @@ impl Shares {
         }
     }
 
+    /// The limit of all excess.
+    fn shared_window(&self, now: Duration) -> u64 {
+        if self.is_contended(None, now) { self.window() } else { MAX_WINDOW }
+    }
+
     /// Admits or queues a write of `bytes`.
     pub(super) fn begin_write(&mut self, client: ClientId, bytes: u64, now: Duration) -> Write {
-        let (window, served_tag) = (self.window(), self.served_tag);
-        let is_contended = self.is_contended(Some(client), now);
-        let is_alone = self.writes_in_flight == 0;
+        let (window, cost, is_alone) = (self.window(), bytes + WRITE_COST, self.writes_in_flight == 0);
         self.writes_in_flight += 1;
-        let account = self.account(client, now);
-        let surcharge = if is_contended { account.surcharge } else { 0 };
-        let cost = bytes + WRITE_COST + surcharge;
-        account.writes += 1;
-        let mut tag = None;
-        if account.light_cost + cost <= window {
-            account.light_cost += cost;
-        } else {
-            account.last_tag =
-                cost + if account.queued == 0 { served_tag } else { served_tag.max(account.last_tag) };
-            (tag, account.heavy_until) = (Some(account.last_tag), now + HEAVY_FOR);
-            account.queued += 1;
-        }
-        let is_heavy = now < account.heavy_until;
-        self.classify(client, is_heavy, now);
         self.serial += 1;
-        let place = tag.map(|tag| (tag, self.serial));
-        if let Some(place) = place {
-            self.queue.insert(place, (cost, None));
+        let account = self.account(client, now);
+        let last_tag = account.queued.back().map(|(tag, _)| *tag);
+        let is_within = last_tag.is_none() && account.load_with(cost) <= window;
+        if !is_within {
+            account.heavy_until = now + HEAVY_FOR;
+        }
+        let (is_heavy, full_cost) = (now < account.heavy_until, cost + account.surcharge);
+        self.classify(client, is_heavy, now);
+        let sampled_at = (is_alone && full_cost < MIN_WINDOW).then_some((now, self.serial));
+        let mut write = Write { client, cost, place: None, sampled_at };
+        if is_within || self.queue.is_empty() && self.fits_excess(client, cost, self.shared_window(now)) {
+            self.change(client, |account| account.admit(cost));
+        } else {
+            let place = (self.served_tag.max(last_tag.unwrap_or(0)) + full_cost, self.serial);
+            self.account(client, now).queued.push_back(place);
+            self.queue.insert(place, Queued { client, cost, task: None });
+            write.place = Some(place);
             self.serve(now);
         }
-        let sampled_at = (is_alone && cost < MIN_WINDOW).then_some((now, self.serial));
-        Write { client, cost, is_surcharged: surcharge > 0, place, sampled_at }
+        write
     }
 
     pub(super) fn is_queued(&self, write: &Write) -> bool {
@@ -178,11 +200,20 @@ impl Shares {
     }
 
     pub(super) fn poll_admitted(&mut self, write: &Write, waker: &Waker) -> Poll<()> {
-        let Some((_, task)) = write.place.and_then(|place| self.queue.get_mut(&place)) else {
+        let Some(queued) = write.place.and_then(|place| self.queue.get_mut(&place)) else {
             return Poll::Ready(());
         };
-        *task = Some(waker.clone());
+        queued.task = Some(waker.clone());
         Poll::Pending
+    }
+
+    /// How long a write that was queued waits after its admission. One that exceeds a window cannot be kept short, so it
+    /// leaves the log and the disk to the light clients for as long as it will take them.
+    pub(super) fn rest(&self, write: &Write, now: Duration) -> Option<Duration> {
+        let cost = write.cost + self.accounts.get(&write.client)?.surcharge;
+        let is_due =
+            cost > self.window().max(cost_of(MIN_REST)) && self.is_contended(Some(write.client), now);
+        is_due.then(|| Duration::from_micros(cost / BYTES_PER_US).min(MAX_REST))
     }
 
     /// The write was answered or abandoned. `now` is evaluated only if it is needed.
@@ -195,46 +226,76 @@ impl Shares {
             // An election or a stall must not open the window.
             self.latency = (self.latency * 3 + now().saturating_sub(began).min(self.latency * 2)) / 4;
         }
-        if let Some(account) = self.accounts.get_mut(&write.client) {
-            account.writes -= 1;
-            match write.place {
-                Some(_) => account.queued -= 1,
-                None => account.light_cost -= write.cost,
-            }
-            if write.is_surcharged {
-                account.surcharge /= 2;
-            }
+        if write.place.and_then(|place| self.dequeue(place)).is_none() {
+            self.change(write.client, |account| account.end(write.cost));
         }
-        if let Some(place) = write.place {
-            if self.queue.remove(&place).is_none() {
-                self.heavy_cost -= write.cost;
+        if !self.queue.is_empty() {
+            while let Some(place) = self.next_within_window(write.client) {
+                self.admit(place);
             }
-            if !self.queue.is_empty() {
-                self.serve(now());
-            }
+            self.serve(now());
         }
     }
 
-    /// Admits the queued writes that fit. One always does.
+    /// The oldest queued write of `client`, if its own window has room for it.
+    fn next_within_window(&self, client: ClientId) -> Option<Place> {
+        let account = self.accounts.get(&client)?;
+        let place = *account.queued.front()?;
+        (account.load_with(self.queue.get(&place)?.cost) <= self.window()).then_some(place)
+    }
+
+    /// Whether all excess stays within `limit` if `client` adds `cost`. A single write always fits.
+    fn fits_excess(&self, client: ClientId, cost: u64, limit: u64) -> bool {
+        let (load, own) = self.accounts.get(&client).map_or((cost, 0), |it| (it.load_with(cost), it.excess));
+        self.excess == 0 || self.excess - own + load.saturating_sub(self.window()) <= limit
+    }
+
+    /// Changes the load of `client`, and with it the excess.
+    fn change(&mut self, client: ClientId, change: impl FnOnce(&mut Account)) {
+        let window = self.window();
+        if let Some(account) = self.accounts.get_mut(&client) {
+            change(account);
+            let excess = account.load().saturating_sub(window);
+            self.excess = self.excess - std::mem::replace(&mut account.excess, excess) + excess;
+        }
+    }
+
+    /// Admits the queued writes that fit the shared window.
     fn serve(&mut self, now: Duration) {
-        let window = if self.is_contended(None, now) { self.window() } else { MAX_WINDOW };
-        while let Some(next) = self.queue.first_entry()
-            && (self.heavy_cost == 0 || self.heavy_cost + next.get().0 <= window)
+        let limit = self.shared_window(now);
+        while let Some((&place, next)) = self.queue.first_key_value()
+            && self.fits_excess(next.client, next.cost, limit)
         {
-            let ((tag, _), (cost, task)) = next.remove_entry();
-            (self.served_tag, self.heavy_cost) = (tag, self.heavy_cost + cost);
+            self.served_tag = self.served_tag.max(place.0);
+            self.admit(place);
+        }
+    }
+
+    fn admit(&mut self, place: Place) {
+        if let Some(Queued { client, cost, task }) = self.dequeue(place) {
+            self.change(client, |account| account.admit(cost));
             task.into_iter().for_each(Waker::wake);
         }
     }
 
-    /// An entry of `client` took long to apply. A single one may be the scheduler's fault, so it takes two to raise its costs.
+    fn dequeue(&mut self, place: Place) -> Option<Queued> {
+        let queued = self.queue.remove(&place)?;
+        if let Some(account) = self.accounts.get_mut(&queued.client)
+            && let Ok(at) = account.queued.binary_search(&place)
+        {
+            account.queued.remove(at);
+        }
+        Some(queued)
+    }
+
+    /// An entry of `client` took long to apply. A single one may be chance, such as a page fault, so it takes two to raise its costs.
     pub(super) fn applied_slowly(&mut self, client: ClientId, took: Duration, now: Duration) {
         let account = self.account(client, now);
+        account.slow_writes = (account.slow_writes + 1).min(account.writes);
         if let Some((at, cost)) = account.slow.replace((now, cost_of(took)))
             && now < at + took + HEAVY_FOR
         {
-            // Doubled, because the end of this very write halves it.
-            account.surcharge = 2 * cost.min(cost_of(took));
+            self.change(client, |account| account.surcharge = cost.min(cost_of(took)));
         }
     }
 
@@ -274,6 +335,27 @@ impl Shares {
 }
 
 impl Account {
+    /// The cost of its writes in flight.
+    fn load(&self) -> u64 {
+        self.cost + self.writes as u64 * self.surcharge
+    }
+
+    fn load_with(&self, cost: u64) -> u64 {
+        self.load() + cost + self.surcharge
+    }
+
+    fn admit(&mut self, cost: u64) {
+        (self.writes, self.cost) = (self.writes + 1, self.cost + cost);
+    }
+
+    fn end(&mut self, cost: u64) {
+        (self.writes, self.cost) = (self.writes - 1, self.cost - cost);
+        match self.slow_writes.checked_sub(1) {
+            Some(left) => self.slow_writes = left,
+            None => self.surcharge /= 2,
+        }
+    }
+
     fn spend(&mut self, time: Duration, now: Duration) {
         let paid_at = self.reads_paid_at.max(now) + time * READ_SHARE_DIVISOR;
         self.reads_paid_at = paid_at.min(now + MAX_READ_DEBT * READ_SHARE_DIVISOR);

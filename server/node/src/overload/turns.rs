@@ -28,6 +28,10 @@ impl Ticket<'_> {
     pub(crate) async fn admitted(&self, client: Client<'_>) {
         self.admission.held_back(client, "writes");
         poll_fn(|context| self.admission.shares.lock().poll_admitted(&self.write, context.waker())).await;
+        let rest = self.admission.shares.lock().rest(&self.write, self.admission.began.elapsed());
+        if let Some(rest) = rest {
+            tokio::time::sleep(rest).await;
+        }
     }
 
     /// The write has passed through the log.

@@ -4,7 +4,7 @@ use super::{OpenView, Shared};
 use crate::{
     FatalError,
     leader::Lost,
-    log::{Committed, Event, Payload, ReadWaiter, Sink, View},
+    log::{Committed, Entry, Event, Payload, ReadWaiter, Sink, View},
 };
 use arc_swap::Guard;
 use oxetcd_machine::{Machine, MemberChange};
@@ -21,6 +21,7 @@ impl Sink for Shared {
         };
         // First: a removed member keeps its clients until it has applied what it knows to be committed.
         self.position.committed.store(last, Ordering::Relaxed);
+        self.position.unapplied_bytes.fetch_add(Entry::total_bytes(entries), Ordering::Relaxed);
         for entry in entries {
             if let Payload::Change(decided) = &entry.payload
                 && let Ok(change) = &decided.verdict
@@ -66,6 +67,10 @@ impl Sink for Shared {
 
     fn applied(&self) -> u64 {
         self.position.applied.load(Ordering::Acquire)
+    }
+
+    fn unapplied_bytes(&self) -> usize {
+        self.position.unapplied_bytes.load(Ordering::Relaxed)
     }
 
     fn wait_applied(&self, index: u64) -> Result<(), FatalError> {

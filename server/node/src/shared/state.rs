@@ -18,7 +18,7 @@ use oxetcd_watch::Hub;
 use parking_lot::Mutex;
 use std::sync::{
     Arc, OnceLock, Weak,
-    atomic::{AtomicBool, AtomicU64, Ordering},
+    atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering},
 };
 use tokio::sync::watch;
 
@@ -29,6 +29,8 @@ pub(crate) struct Position {
     pub(crate) leader: AtomicU64,
     pub(crate) committed: AtomicU64,
     pub(crate) applied: AtomicU64,
+    /// The size of the entries that are committed and not yet applied.
+    pub(crate) unapplied_bytes: AtomicUsize,
     /// Set while this member leads and is the only member: every acknowledged write has then been applied
     /// here, and a linearizable read has nothing to wait for.
     pub(crate) sole_leader: AtomicBool,

@@ -6,8 +6,9 @@ use crate::{
     bootstrap::Booted,
     log::{
         Read,
-        raft::{Inbox, MemberHost, RaftLog, RaftLoop, Snapshotter},
+        raft::{BacklogLimit, Inbox, MemberHost, RaftLog, RaftLoop, Snapshotter},
     },
+    overload::MemoryBudget,
     peer::Dialer,
     shared::Shared,
     workers::SnapshotInstall,
@@ -95,8 +96,16 @@ pub(super) fn transport(
 ) -> Peers {
     let urls = config.cluster.advertise_peer.iter().map(ToString::to_string).collect();
     let snap_dir = config.member.data_dir.join("member").join("snap");
-    let host =
-        MemberHost { sink: Weak::<Shared>::clone(shared), inbox, id, snap_dir, metrics: metrics.clone() };
+    let backlog =
+        BacklogLimit::new(MemoryBudget::new(config.features.memory_budget_bytes()).follower_backlog_bytes());
+    let host = MemberHost {
+        sink: Weak::<Shared>::clone(shared),
+        inbox,
+        id,
+        snap_dir,
+        metrics: metrics.clone(),
+        backlog,
+    };
     let mut options = PeerConfig::new(id, cluster_id, urls, oxetcd_config::VERSION);
     options.dial_timeout = Duration::from_secs(1) + config.raft.election_timeout();
     options.read_timeout = config.raft.read_timeout;

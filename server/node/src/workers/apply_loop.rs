@@ -8,6 +8,7 @@ use super::{CommitLoop, CompactLoop, apply_meter::ApplyMeter};
 use crate::{
     FatalError,
     log::{Committed, DecidedChange, Entry, Payload, Snapshot},
+    overload::OffCpu,
     shared::{Shared, damage::is_unavailable},
 };
 use crossbeam_channel::Receiver;
@@ -75,12 +76,13 @@ impl ApplyLoop {
     fn apply(&mut self, entries: Vec<Entry>) -> Result<(), FatalError> {
         // A follower is busy even if no client calls it.
         self.shared.admission.called();
-        let mut entries = entries.into_iter();
+        let (bytes, mut entries) = (Entry::total_bytes(&entries), entries.into_iter());
         while entries.len() > 0 {
             self.prefetch(&entries.as_slice()[..entries.len().min(TURN_LIMIT)])?;
             self.turn(entries.by_ref().take(TURN_LIMIT))?;
             self.throttle()?;
         }
+        self.shared.position.unapplied_bytes.fetch_sub(bytes, Ordering::Relaxed);
         Ok(())
     }
 
@@ -138,6 +140,7 @@ impl ApplyLoop {
         let mut turn = machine.begin(shared.clock.now_ms());
         let mut archived = shared.archiver.as_ref().map(|archiver| archiver.batch(&machine));
         let mut meter = ApplyMeter::new(&shared.metrics, shared.limits.warn_apply);
+        let mut off_cpu = OffCpu::start();
         for entry in entries {
             let at = Applied { index: entry.index, term: entry.term };
             // After a restart, entries that the engine already has are delivered again.
@@ -172,7 +175,7 @@ impl ApplyLoop {
                 batch.entry(at, &data, id, &outcome, &effects);
             }
             let op = meter.note(&data, &outcome, &effects);
-            self.charge(id, op, meter.took);
+            self.charge(id, op, meter.took, &mut off_cpu);
             self.apply_effects(&machine, effects, &mut events);
             if id != 0 {
                 answers.push((id, op, outcome));
@@ -211,8 +214,9 @@ impl ApplyLoop {
         }
     }
 
-    /// Charges a slow entry to its client, unless its size already tells its cost.
-    fn charge(&self, id: u64, op: Op, took: Duration) {
+    /// Charges a slow entry to its client, unless its size already tells its cost. Preemption is not the client's fault.
+    fn charge(&self, id: u64, op: Op, took: Duration, off_cpu: &mut OffCpu) {
+        let took = if took > SLOW_ENTRY { took.saturating_sub(off_cpu.lap()) } else { took };
         if took > SLOW_ENTRY
             && matches!(op, Op::Txn | Op::DeleteRange)
             && let Some(client) = self.shared.waiters.client(id)

@@ -3,7 +3,14 @@
 use crate::log::Read;
 use crossbeam_channel::{Receiver, Sender, unbounded};
 use oxetcd_consensus::{node::Status, raftpb::MessageType, replica};
-use std::{collections::VecDeque, time::Instant};
+use std::{
+    collections::VecDeque,
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering},
+    },
+    time::Instant,
+};
 
 /// The most entries in a round, and their size. It bounds the time for which the loop is deaf.
 const ROUND_ENTRIES: usize = 4096;
@@ -40,27 +47,47 @@ impl Mail {
             _ => None,
         }
     }
+
+    /// The size of its entries, if it is an append from a leader.
+    fn append_bytes(&self) -> Option<usize> {
+        let is_append =
+            matches!(self, Mail::Input(Input::Step(message)) if message.r#type() == MessageType::MsgApp);
+        is_append.then(|| self.load().map_or(0, |(_, bytes)| bytes))
+    }
 }
 
 /// Sends events to the raft loop.
 #[derive(Clone)]
-pub(crate) struct Inbox(Sender<Mail>);
+pub(crate) struct Inbox {
+    sender: Sender<Mail>,
+    append_bytes: Arc<AtomicUsize>,
+}
 
 impl Inbox {
     /// Creates the channel.
     pub(crate) fn new() -> (Inbox, Rounds) {
-        let (sender, receiver) = unbounded();
-        (Inbox(sender), Rounds { receiver, backlog: VecDeque::new() })
+        let ((sender, receiver), append_bytes) = (unbounded(), Arc::<AtomicUsize>::default());
+        let inbox = Inbox { sender, append_bytes: append_bytes.clone() };
+        (inbox, Rounds { receiver, backlog: VecDeque::new(), append_bytes })
     }
 
     /// The number of queued events.
     pub(crate) fn len(&self) -> usize {
-        self.0.len()
+        self.sender.len()
+    }
+
+    /// The size of the queued entries from a leader.
+    pub(crate) fn append_bytes(&self) -> usize {
+        self.append_bytes.load(Ordering::Relaxed)
     }
 
     /// Sends an event; `false` when the loop has ended.
     pub(crate) fn send(&self, mail: impl Into<Mail>) -> bool {
-        self.0.send(mail.into()).is_ok()
+        let mail = mail.into();
+        if let Some(bytes) = mail.append_bytes() {
+            self.append_bytes.fetch_add(bytes, Ordering::Relaxed);
+        }
+        self.sender.send(mail).is_ok()
     }
 }
 
@@ -69,12 +96,13 @@ pub(crate) struct Rounds {
     receiver: Receiver<Mail>,
     /// Entries that did not fit into their round.
     backlog: VecDeque<Mail>,
+    append_bytes: Arc<AtomicUsize>,
 }
 
 impl Rounds {
     /// Waits for events until `deadline`, and appends those of the next round: entries up to a limit, and all others.
     pub(crate) fn next(&mut self, deadline: Instant, round: &mut Vec<Mail>) {
-        let (mut entries, mut bytes) = (0, 0);
+        let (mut entries, mut bytes, before) = (0, 0, round.len());
         let mut fits = |load: Option<(usize, usize)>| {
             let fits = entries < ROUND_ENTRIES && bytes < ROUND_BYTES;
             let (more_entries, more_bytes) = load.unwrap_or_default();
@@ -92,6 +120,8 @@ impl Rounds {
                 _ => round.push(mail),
             }
         }
+        self.append_bytes
+            .fetch_sub(round[before..].iter().filter_map(Mail::append_bytes).sum(), Ordering::Relaxed);
         if self.backlog.is_empty() {
             self.backlog.shrink_to(0);
         }

@@ -13,7 +13,7 @@ mod send_snapshot;
 mod snapshots;
 
 pub(crate) use inbox::Inbox;
-pub(crate) use peer_host::MemberHost;
+pub(crate) use peer_host::{BacklogLimit, MemberHost};
 pub(crate) use raft_loop::RaftLoop;
 pub(crate) use snapshots::Snapshotter;
 

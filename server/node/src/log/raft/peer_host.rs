@@ -1,4 +1,4 @@
-//! Implements the peer transport's host interface for the member; glue only, no logic.
+//! Implements the peer transport's host interface for the member.
 
 use super::{
     inbox::{Inbox, Input},
@@ -10,12 +10,13 @@ use oxetcd_consensus::raftpb::{self, MessageType};
 use oxetcd_machine::v2_is_for_tree;
 use oxetcd_metrics::{Metrics, PeerMetrics};
 use oxetcd_peer::{OutgoingSnapshot, PeerHost, PeerObserver};
+use parking_lot::Mutex;
 use prost::Message as _;
 use std::{
     io,
     path::PathBuf,
     sync::{Arc, Weak},
-    time::Duration,
+    time::{Duration, Instant},
 };
 
 /// Connects the transport to the raft loop and the member. After the member has stopped, messages are dropped.
@@ -30,6 +31,43 @@ pub(crate) struct MemberHost {
     pub(crate) snap_dir: PathBuf,
     /// Where traffic is counted.
     pub(crate) metrics: Arc<Metrics>,
+    pub(crate) backlog: BacklogLimit,
+}
+
+/// Bounds the entries that a slow follower has received but not applied. Beyond it appends are dropped, and raft sends them again.
+pub(crate) struct BacklogLimit {
+    bytes: usize,
+    logged_at: Mutex<Option<Instant>>,
+}
+
+impl BacklogLimit {
+    const LOG_INTERVAL: Duration = Duration::from_secs(10);
+
+    pub(crate) fn new(bytes: usize) -> Self {
+        BacklogLimit { bytes, logged_at: Mutex::new(None) }
+    }
+
+    fn is_exceeded_by(&self, bytes: usize) -> bool {
+        if bytes <= self.bytes {
+            return false;
+        }
+        let mut logged_at = self.logged_at.lock();
+        if logged_at.is_none_or(|at| at.elapsed() >= Self::LOG_INTERVAL) {
+            *logged_at = Some(Instant::now());
+            tracing::warn!(
+                "backlog-bytes" = bytes,
+                "dropping appends from the leader until the backlog is applied"
+            );
+        }
+        true
+    }
+}
+
+impl MemberHost {
+    fn is_backlogged(&self) -> bool {
+        let unapplied_bytes = self.sink.upgrade().map_or(0, |sink| sink.unapplied_bytes());
+        self.backlog.is_exceeded_by(unapplied_bytes + self.inbox.append_bytes())
+    }
 }
 
 impl PeerHost for MemberHost {
@@ -37,6 +75,7 @@ impl PeerHost for MemberHost {
         match message.r#type() {
             #[cfg(feature = "failpoints")]
             MessageType::MsgHeartbeat if oxetcd_failpoints::returned("raftDropHeartbeat").is_some() => return,
+            MessageType::MsgApp if !message.entries.is_empty() && self.is_backlogged() => return,
             MessageType::MsgApp => self.metrics.appends.received(message.encoded_len() as u64),
             MessageType::MsgAppResp => self.metrics.appends.confirmed(message.from()),
             _ => {}

@@ -43,7 +43,7 @@ fn a_flood_keeps_two_windows_in_the_log_and_is_served_completely() {
         assert!(!shares.is_queued(&write));
         shares.end_write(&write, true, || NOW);
     }
-    assert_eq!((shares.heavy_cost, shares.writes_in_flight), (0, 0));
+    assert_eq!((shares.excess, shares.writes_in_flight), (0, 0));
     shares.begin_read(POLITE, NOW + IDLE_AFTER);
     assert_eq!(shares.accounts.len(), 1);
 }
@@ -57,7 +57,47 @@ fn large_writes_take_turns_and_abandoned_ones_leave_the_queue() {
     flood[..2].iter().for_each(|write| shares.end_write(write, true, || NOW));
     assert_eq!((admitted(&shares, &flood[2..]), admitted(&shares, &other)), (0, 1));
     flood[2..].iter().chain(&other).for_each(|write| shares.end_write(write, false, || NOW));
-    assert!(shares.queue.is_empty() && shares.heavy_cost == 0);
+    assert!(shares.queue.is_empty() && shares.excess == 0);
+}
+
+/// Each answered caller writes again at once, as the workers of an API server do.
+#[test]
+fn no_write_of_equal_clients_waits_much_longer_than_the_others() {
+    let (clients, callers) = (4, 200);
+    let mut shares = beside_a_polite_client();
+    let begin = |shares: &mut Shares, client, turn| (shares.begin_write(client, 1000, NOW), turn);
+    let mut waiting: Vec<_> =
+        (0..clients * callers).map(|caller| begin(&mut shares, ClientId(10 + caller % clients), 0)).collect();
+    let (mut log, mut longest) = (VecDeque::new(), 0);
+    for turn in 0..10 * clients * callers {
+        log.extend(waiting.extract_if(.., |(write, _)| !shares.is_queued(write)));
+        let (write, began) = log.pop_front().expect("the log is never idle");
+        shares.end_write(&write, true, || NOW);
+        longest = longest.max(turn - began);
+        waiting.push(begin(&mut shares, write.client, turn));
+    }
+    assert!(longest <= clients * callers * 5 / 4, "a write waited for {longest} others");
+}
+
+proptest::proptest! {
+    #[test]
+    fn queued_writes_always_have_one_in_flight_to_wait_for(
+        steps in proptest::collection::vec((0u64..4, 0u64..400_000, 0usize..100), 1..200),
+    ) {
+        let (mut shares, mut writes, mut now) = (beside_a_polite_client(), Vec::new(), NOW);
+        for (client, bytes, ended) in steps {
+            now += Duration::from_micros(bytes / 10);
+            if ended < writes.len() * 5 {
+                shares.end_write(&writes.remove(ended / 5), bytes % 2 == 0, || now);
+            } else {
+                writes.push(shares.begin_write(ClientId(client), bytes >> (ended % 8), now));
+            }
+            proptest::prop_assert!(writes.is_empty() || admitted(&shares, &writes) > 0);
+        }
+        writes.iter().for_each(|write| shares.end_write(write, false, || now));
+        proptest::prop_assert!(shares.queue.is_empty() && shares.excess == 0);
+        proptest::prop_assert!(shares.accounts.values().all(|it| it.cost == 0 && it.queued.is_empty()));
+    }
 }
 
 #[test]
@@ -78,6 +118,31 @@ fn small_writes_that_are_slow_to_apply_go_one_at_a_time() {
     shares.applied_slowly(GREEDY, took, NOW);
     let (slow, polite) = (begin(&mut shares, GREEDY, 10, 0), begin(&mut shares, POLITE, 10, 0));
     assert_eq!((admitted(&shares, &slow), admitted(&shares, &polite)), (1, 10));
+}
+
+#[test]
+fn queued_writes_follow_the_speed_of_those_before_them() {
+    let (mut shares, took) = (beside_a_polite_client(), Duration::from_millis(20));
+    let mut writes = begin(&mut shares, GREEDY, 1000, 0);
+    let mut answer_all = |shares: &mut Shares, is_slow: bool| {
+        let answered: Vec<_> = writes.extract_if(.., |write| !shares.is_queued(write)).collect();
+        answered.iter().filter(|_| is_slow).for_each(|_| shares.applied_slowly(GREEDY, took, NOW));
+        answered.iter().for_each(|write| shares.end_write(write, true, || NOW));
+        answered.len()
+    };
+    let full = answer_all(&mut shares, true);
+    assert!(full > 100 && (0..10).all(|_| answer_all(&mut shares, true) == 1));
+    assert!((0..20).any(|_| answer_all(&mut shares, false) == full));
+}
+
+#[test]
+fn only_a_large_write_rests_and_only_beside_a_light_client() {
+    let rests = |mut shares: Shares, bytes| {
+        let writes = begin(&mut shares, GREEDY, 1000, bytes);
+        shares.rest(&writes[999], NOW).is_some()
+    };
+    assert!(rests(beside_a_polite_client(), 1 << 20));
+    assert!(!rests(beside_a_polite_client(), 300 << 10) && !rests(Shares::new(1), 1 << 20));
 }
 
 #[test]
