@@ -39,6 +39,7 @@ impl Revision {
     }
 
     /// Parses a key of the `key` table into its revision and whether it is a tombstone. `None` if it is invalid.
+    #[inline]
     pub fn from_bytes(bytes: &[u8]) -> Option<(Revision, bool)> {
         let tombstone = match bytes.len() {
             ENCODED_LEN => false,

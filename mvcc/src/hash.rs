@@ -16,8 +16,9 @@ use oxetcd_api::Revision;
 use oxetcd_storage::{Buffer, Table};
 use std::ops::ControlFlow;
 
-/// Records hashed per engine scan.
-const HASH_RECORDS: usize = 1000;
+/// The most records, and about the most bytes, that are hashed per engine scan.
+const HASH_RECORDS: usize = 8192;
+const HASH_BYTES: usize = 1 << 20;
 /// Keys of the `meta` table that members may differ in.
 const META_IGNORED: [&[u8]; 3] = [b"term", b"consistent_index", b"storageVersion"];
 
@@ -32,11 +33,18 @@ struct Crc {
 }
 
 impl Crc {
+    #[inline]
     fn update(&mut self, bytes: &[u8]) {
-        if self.pending.len() + bytes.len() > CRC_BLOCK_BYTES {
-            self.value = self.finish();
-            self.pending.clear();
+        if self.pending.len() + bytes.len() <= CRC_BLOCK_BYTES {
+            self.pending.extend_from_slice(bytes);
+        } else {
+            self.start_block(bytes);
         }
+    }
+
+    fn start_block(&mut self, bytes: &[u8]) {
+        self.value = self.finish();
+        self.pending.clear();
         if bytes.len() > CRC_BLOCK_BYTES {
             self.value = crc32c::crc32c_append(self.value, bytes);
         } else {
@@ -103,7 +111,11 @@ impl Hasher {
             remains().map(|remains| (remains && self.bump.is_none(), remains))?
         };
         let append = |crc: &mut Crc| {
-            crc.update(scanned.rev_key);
+            // A fixed length is copied without a call.
+            match <&[u8; 17]>::try_from(scanned.rev_key) {
+                Ok(rev_key) => crc.update(rev_key),
+                Err(_) => crc.update(scanned.rev_key),
+            }
             crc.update(scanned.record);
         };
         if in_etcd {
@@ -187,14 +199,17 @@ impl Store {
         let mut hasher =
             Hasher::new(compacted, revision, counts_any, shared.bump_revision()).with_alternatives(shared);
         let mut scan = Scan::new(Revision::new(0, 0), revision);
+        let mut bytes = 0;
         while scan.next(&shared.buffer, HASH_RECORDS, &mut |scanned| {
             let kept = || {
                 let entry = shared.index.find(record::fields(scanned.record)?.key, &counted);
                 Ok(entry.is_some_and(|entry| entry.revision() == scanned.revision))
             };
             hasher.add(&scanned, &kept, &|| shared.keeps(&scanned, compacted))?;
-            Ok(ControlFlow::Continue(()))
+            bytes += scanned.record.len();
+            Ok(if bytes < HASH_BYTES { ControlFlow::Continue(()) } else { ControlFlow::Break(()) })
         })? {
+            bytes = 0;
             pause();
         }
         Ok((hasher.finish(), current))

@@ -61,6 +61,7 @@ impl Header {
 }
 
 /// The number at `at`; the caller has checked the bounds.
+#[inline]
 pub(crate) fn u32_at(data: &[u8], at: usize) -> u32 {
     let mut bytes = [0; 4];
     bytes.copy_from_slice(&data[at..at + 4]);
@@ -68,6 +69,7 @@ pub(crate) fn u32_at(data: &[u8], at: usize) -> u32 {
 }
 
 /// The number at `at`; the caller has checked the bounds.
+#[inline]
 pub(crate) fn u64_at(data: &[u8], at: usize) -> u64 {
     let mut bytes = [0; 8];
     bytes.copy_from_slice(&data[at..at + 8]);
@@ -78,4 +80,13 @@ pub(crate) fn u64_at(data: &[u8], at: usize) -> u64 {
 pub(crate) fn fnv1a(data: &[u8]) -> u64 {
     data.iter()
         .fold(0xcbf2_9ce4_8422_2325, |hash, byte| (hash ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3))
+}
+
+/// Whether `a < b`. Most revisions differ in their first eight bytes, which saves a call of `memcmp`.
+#[inline]
+pub(crate) fn precedes(a: &[u8], b: &[u8]) -> bool {
+    match (a.first_chunk(), b.first_chunk()) {
+        (Some(a), Some(b)) if a != b => u64::from_be_bytes(*a) < u64::from_be_bytes(*b),
+        _ => a < b,
+    }
 }

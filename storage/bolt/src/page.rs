@@ -7,7 +7,7 @@ mod outline;
 
 use crate::{
     Error, ReadAt, Result,
-    format::{BRANCH, BUCKET_FLAG, ELEMENT_BYTES, HEADER_BYTES, Header, LEAF, u32_at, u64_at},
+    format::{BRANCH, BUCKET_FLAG, ELEMENT_BYTES, HEADER_BYTES, Header, LEAF, precedes, u32_at, u64_at},
 };
 use std::ops::Range;
 
@@ -139,7 +139,7 @@ impl Page {
         let Header { id, kind, count, overflow } = header;
         let page =
             Page { id, leaf: kind == LEAF, count: usize::from(count), overflow, is_outline: false, data };
-        if (1..page.count).any(|at| page.key(at - 1) >= page.key(at)) {
+        if (1..page.count).any(|at| !precedes(page.key(at - 1), page.key(at))) {
             return Err(page.damage("keys out of order"));
         }
         Ok(page)
@@ -178,6 +178,7 @@ impl Page {
     }
 
     /// Byte ranges of an element's key and value, which were validated at load.
+    #[inline]
     pub(crate) fn spans(&self, at: usize) -> (Range<usize>, Range<usize>) {
         let spans = spans(&self.data, self.leaf, at);
         let begin = spans.begin as usize;
@@ -185,17 +186,20 @@ impl Page {
         (begin..middle, middle..middle + spans.value_bytes as usize)
     }
 
+    #[inline]
     pub(crate) fn key(&self, at: usize) -> &[u8] {
         &self.data[self.spans(at).0]
     }
 
     /// Key and value of a leaf's element.
+    #[inline]
     pub(crate) fn record(&self, at: usize) -> (&[u8], &[u8]) {
         let (key, value) = self.spans(at);
         (&self.data[key], &self.data[value])
     }
 
     /// Whether a leaf's element is a bucket.
+    #[inline]
     pub(crate) fn is_bucket(&self, at: usize) -> bool {
         u32_at(&self.data, element(at)) == BUCKET_FLAG
     }
@@ -207,12 +211,12 @@ impl Page {
 
     /// Number of elements whose key is below `key`.
     pub(crate) fn below(&self, key: &[u8]) -> usize {
-        self.partition(|found| found < key)
+        self.partition(|found| precedes(found, key))
     }
 
     /// Number of elements whose key is `key` or below.
     pub(crate) fn up_to(&self, key: &[u8]) -> usize {
-        self.partition(|found| found <= key)
+        self.partition(|found| !precedes(key, found))
     }
 
     fn partition(&self, before: impl Fn(&[u8]) -> bool) -> usize {
@@ -250,9 +254,11 @@ struct Spans {
 }
 
 /// The position and lengths of element `at`, relative to the start of the page.
+#[inline]
 fn spans(data: &[u8], leaf: bool, at: usize) -> Spans {
     let begin = element(at);
-    let number = |at: usize| u64::from(u32_at(data, begin + at));
+    let fields = &data[begin..begin + ELEMENT_BYTES];
+    let number = |at: usize| u64::from(u32_at(fields, at));
     let (distance, key_bytes, value_bytes) =
         if leaf { (number(4), number(8), number(12)) } else { (number(0), number(4), 0) };
     Spans { begin: begin as u64 + distance, key_bytes, value_bytes }

@@ -197,6 +197,7 @@ pub(crate) fn bucket_root(page: &Page, at: usize) -> Result<Root> {
 }
 
 /// Key and value of an element that must not be a bucket.
+#[inline]
 pub(crate) fn plain_record<'a>(page: &'a Page, at: usize, bucket: &[u8]) -> Result<(&'a [u8], &'a [u8])> {
     if page.is_bucket(at) {
         return Err(Error::Nested(bucket.to_vec()));

@@ -18,7 +18,8 @@ const OUTLINE_BYTES: u64 = 16 << 20;
 /// The longest of those.
 const SHORT_BYTES: usize = 512;
 
-type Slot = Mutex<Option<Arc<Page>>>;
+/// A page with its id, so that a miss does not touch the page.
+type Slot = Mutex<Option<(u64, Arc<Page>)>>;
 
 /// A direct-mapped cache: each page id has one slot for each kind of page.
 pub(super) struct Cache {
@@ -43,7 +44,7 @@ impl Cache {
     pub(super) fn get(&self, id: u64) -> Option<Arc<Page>> {
         self.slots(id)
             .into_iter()
-            .find_map(|slot| slot.lock().as_ref().filter(|page| page.id() == id).cloned())
+            .find_map(|slot| slot.lock().as_ref().filter(|held| held.0 == id).map(|held| held.1.clone()))
     }
 
     /// Caches `page`, unless it is longer than one page, which would break the memory bound.
@@ -58,13 +59,13 @@ impl Cache {
             } else {
                 leaf
             };
-            *slot.lock() = Some(page.clone());
+            *slot.lock() = Some((page.id(), page.clone()));
         }
     }
 
     pub(super) fn evict(&self, id: u64) {
         for slot in self.slots(id) {
-            slot.lock().take_if(|page| page.id() == id);
+            slot.lock().take_if(|held| held.0 == id);
         }
     }
 

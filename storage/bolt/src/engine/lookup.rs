@@ -3,6 +3,7 @@
 use super::file::{DbFile, Holds};
 use crate::{
     Result,
+    format::precedes,
     page::{Bounds, Page},
     walk::{MAX_DEPTH, Root},
 };
@@ -28,7 +29,9 @@ impl<'a> Lookup<'a> {
 
     /// The leaf that holds `key`, and the key's index in it.
     pub(super) fn find(&mut self, key: &[u8]) -> Result<Option<(&Page, usize)>> {
-        let spans = |page: &Page| page.count() > 0 && page.key(0) <= key && key <= page.key(page.count() - 1);
+        let spans = |page: &Page| {
+            page.count() > 0 && !precedes(key, page.key(0)) && !precedes(page.key(page.count() - 1), key)
+        };
         let mut depth = self.path.iter().rposition(|page| spans(page)).unwrap_or(0);
         while !self.path[depth].is_leaf() {
             let branch = &self.path[depth];

@@ -20,7 +20,7 @@ mod space;
 mod store;
 mod view;
 
-use crate::{Error, LockedFile, MAX_KEY_BYTES, MAX_VALUE_BYTES, ReadAt, Reader};
+use crate::{Error, LockedFile, MAX_KEY_BYTES, MAX_VALUE_BYTES, ReadAt, Reader, format::precedes};
 use bytes::Bytes;
 use error::{NAME, failed};
 use name::Name;
@@ -222,7 +222,7 @@ impl Engine for Bolt {
 
     fn scan(&self, table: Table, from: &[u8], to: Option<&[u8]>, visit: &mut Visit<'_>) -> Result<()> {
         let visit = &mut |key: &[u8], value: &[u8]| {
-            if to.is_some_and(|to| key >= to) { ControlFlow::Break(()) } else { visit(key, value) }
+            if to.is_some_and(|to| !precedes(key, to)) { ControlFlow::Break(()) } else { visit(key, value) }
         };
         self.view().visit(table, from, visit).map_err(failed)
     }
