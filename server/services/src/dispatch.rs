@@ -5,7 +5,7 @@ use crate::{
     call::{Audited, Call, CallMemory, Direction, Encoded, Ended, Metered, StreamMemory, Until},
     service::{
         AuthService, ClusterService, ElectionService, HealthService, KvService, LeaseService, LocalKv,
-        LockService, MaintenanceService, Reflection, WatchService, encode_range, encode_txn, gate,
+        LockService, MaintenanceService, Reflection, WatchService, encode_range, encode_txn, gate, snapshot,
     },
     status,
 };
@@ -226,6 +226,9 @@ impl Dispatch {
             "etcdserverpb.Watch" if path.ends_with("/Watch") => boxed(self.watch.clone().serve(request)),
             "etcdserverpb.Lease" => self.lease.clone().call(request),
             "etcdserverpb.Cluster" => self.cluster.clone().call(request),
+            "etcdserverpb.Maintenance" if path == "/etcdserverpb.Maintenance/Snapshot" => {
+                boxed(snapshot::serve(self.node.clone(), request.map(Body::new)))
+            }
             "etcdserverpb.Maintenance" => self.maintenance.clone().call(request),
             "etcdserverpb.Auth" => self.auth.clone().call(request),
             "v3lockpb.Lock" => self.lock.clone().call(request),

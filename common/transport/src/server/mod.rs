@@ -1,7 +1,7 @@
 //! Listeners and their connections. One port speaks HTTP/1.1 and HTTP/2; the first bytes decide which.
 //!
 //! ```text
-//! Listener ── TLS ── Filtered (frame filter, backpressure, error log) ── HalfClose ── hyper ── Executor ── handler
+//! Listener ── TLS ── Filtered (frame filter, backpressure, error log, cork) ── HalfClose ── hyper ── Executor ── handler
 //! ```
 
 mod accept;
@@ -11,6 +11,7 @@ mod budget;
 mod burst;
 mod coalesce;
 mod connection;
+mod cork;
 mod descriptors;
 mod executor;
 mod half_close;
@@ -161,7 +162,8 @@ impl Server {
             let charged = |response| Outgoing::wrap(dated(response), account);
             counter.count((server.handler)(request, remote).map_ok(charged))
         });
-        let stream = HalfClose::new(Filtered::new(stream, remote, self.log.clone(), batch.clone()));
+        let stream = Filtered::new(stream, remote, self.log.clone(), batch.clone());
+        let (owed_flush, stream) = (stream.owed_flush(), HalfClose::new(stream));
         let builder = self.builder(executor.clone());
         let connection = builder.serve_connection_with_upgrades(TokioIo::new(stream), service);
         let mut connection = match shutdown {
@@ -170,7 +172,11 @@ impl Server {
         };
         let connection = poll_fn(|context| match &evicted {
             Some(account) if account.poll_evicted(context).is_ready() => Poll::Ready(Ok(())),
-            _ => connection.poll_unpin(context),
+            _ => {
+                let outcome = connection.poll_unpin(context);
+                owed_flush.wake_if_owed(context);
+                outcome
+            }
         });
         let Err(error) = open.drive(batch.drive(executor.drive(connection.boxed()).boxed()).boxed()).await
         else {

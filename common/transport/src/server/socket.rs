@@ -1,4 +1,4 @@
-//! The stream that hyper gets: input passes the [`Filter`], output the [`Monitor`].
+//! The stream that hyper gets: input passes the [`Filter`], output the [`Monitor`] and the [`Cork`].
 //!
 //! It also applies backpressure that h2 lacks. h2 goes on reading from a client that does not read, and queues a response
 //! or a reset for everything. Here reading pauses once too many frames are unanswered.
@@ -6,6 +6,7 @@
 use super::{
     Remote,
     batch::Batch,
+    cork::{Cork, OwedFlush},
     refusals::{Refusal, RefusalLog},
 };
 use crate::{
@@ -30,6 +31,7 @@ pub(super) struct Filtered<S> {
     pending: Vec<u8>,
     delivered: usize,
     monitor: Monitor,
+    cork: Cork,
     is_write_blocked: bool,
     /// Frames read while writes were blocked, less those written since.
     unanswered: usize,
@@ -47,10 +49,15 @@ impl<S> Filtered<S> {
             pending: Vec::new(),
             delivered: 0,
             monitor: Monitor::default(),
+            cork: Cork::default(),
             is_write_blocked: false,
             unanswered: 0,
             paused_reader: None,
         }
+    }
+
+    pub(super) fn owed_flush(&self) -> OwedFlush {
+        self.cork.owed_flush()
     }
 
     /// Accounts for an attempt to write `slices`.
@@ -114,14 +121,8 @@ impl<S: AsyncRead + Unpin> AsyncRead for Filtered<S> {
 }
 
 impl<S: AsyncWrite + Unpin> AsyncWrite for Filtered<S> {
-    fn poll_write(
-        mut self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-        bytes: &[u8],
-    ) -> Poll<io::Result<usize>> {
-        let outcome = Pin::new(&mut self.stream).poll_write(context, bytes);
-        self.wrote(&[IoSlice::new(bytes)], &outcome);
-        outcome
+    fn poll_write(self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+        self.poll_write_vectored(context, &[IoSlice::new(bytes)])
     }
 
     fn poll_write_vectored(
@@ -129,7 +130,11 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Filtered<S> {
         context: &mut Context<'_>,
         slices: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        let outcome = Pin::new(&mut self.stream).poll_write_vectored(context, slices);
+        let Filtered { cork, stream, filter, .. } = &mut *self;
+        let outcome = match filter.is_http2() {
+            true => cork.poll_write(stream, context, slices),
+            false => Pin::new(stream).poll_write_vectored(context, slices),
+        };
         self.wrote(slices, &outcome);
         outcome
     }
@@ -140,12 +145,15 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Filtered<S> {
 
     fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         // TLS buffers writes, so a flush can be the first call to block.
-        let outcome = Pin::new(&mut self.stream).poll_flush(context).map_ok(|()| 0);
+        let Filtered { cork, stream, .. } = &mut *self;
+        let outcome = cork.poll_flush(stream, context).map_ok(|()| 0);
         self.wrote(&[], &outcome);
         outcome.map_ok(drop)
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_shutdown(context)
+        let Filtered { cork, stream, .. } = &mut *self;
+        ready!(cork.poll_drain(stream, context))?;
+        Pin::new(stream).poll_shutdown(context)
     }
 }

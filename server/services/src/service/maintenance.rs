@@ -1,4 +1,4 @@
-//! The Maintenance service.
+//! The Maintenance service. The dispatcher serves `Snapshot` directly.
 
 use super::{Replies, Reply, reply, reply_stream, unpack};
 use oxetcd_api::etcdserverpb::{

@@ -12,6 +12,7 @@ mod lock;
 mod maintenance;
 mod range;
 mod reflection;
+pub(crate) mod snapshot;
 mod watch;
 
 pub(crate) use auth::AuthService;

@@ -1,0 +1,188 @@
+//! Fewer system calls for responses with long DATA frames.
+//!
+//! h2 writes and flushes each DATA frame of 256 bytes or more by itself, as two slices, and flushes again when it has nothing left
+//! to send. Here such frames are held until that second flush, or until they fill a buffer.
+
+use crate::limits::server::CORK_BYTES;
+use std::{
+    io::{self, IoSlice},
+    pin::Pin,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    task::{Context, Poll, ready},
+};
+use tokio::io::AsyncWrite;
+
+/// The held output of one connection.
+#[derive(Default)]
+pub(super) struct Cork {
+    held: Vec<u8>,
+    /// The last write was a long frame, so the next flush belongs to it.
+    skips_flush: bool,
+    flush: OwedFlush,
+}
+
+/// Whether a flush was skipped, and none has followed.
+#[derive(Clone, Default)]
+pub(super) struct OwedFlush(Arc<AtomicBool>);
+
+impl OwedFlush {
+    /// Call it after polling the connection. Every poll flushes, so held bytes never wait for another event.
+    pub(super) fn wake_if_owed(&self, context: &Context<'_>) {
+        if self.0.load(Ordering::Relaxed) {
+            self.0.store(false, Ordering::Relaxed);
+            context.waker().wake_by_ref();
+        }
+    }
+}
+
+impl Cork {
+    pub(super) fn owed_flush(&self) -> OwedFlush {
+        self.flush.clone()
+    }
+
+    /// Holds `slices`, or writes them after what is held.
+    pub(super) fn poll_write(
+        &mut self,
+        stream: &mut (impl AsyncWrite + Unpin),
+        context: &mut Context<'_>,
+        slices: &[IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        let bytes: usize = slices.iter().map(|slice| slice.len()).sum();
+        self.skips_flush = slices.len() > 1;
+        if self.skips_flush && self.held.len() + bytes <= CORK_BYTES {
+            // Growing would copy long frames again.
+            self.held.reserve(if bytes > CORK_BYTES / 8 { CORK_BYTES - self.held.len() } else { bytes });
+            slices.iter().for_each(|slice| self.held.extend_from_slice(slice));
+            return Poll::Ready(Ok(bytes));
+        }
+        while !self.held.is_empty() {
+            let written = ready!(self.poll_write_held(stream, context, slices))?;
+            if written > 0 {
+                return Poll::Ready(Ok(written));
+            }
+        }
+        Pin::new(stream).poll_write_vectored(context, slices)
+    }
+
+    /// Flushes, unless the last write was a long frame.
+    pub(super) fn poll_flush(
+        &mut self,
+        stream: &mut (impl AsyncWrite + Unpin),
+        context: &mut Context<'_>,
+    ) -> Poll<io::Result<()>> {
+        self.flush.0.store(self.skips_flush, Ordering::Relaxed);
+        if std::mem::take(&mut self.skips_flush) {
+            return Poll::Ready(Ok(()));
+        }
+        ready!(self.poll_drain(stream, context))?;
+        // An idle connection keeps no buffer.
+        self.held = Vec::new();
+        Pin::new(stream).poll_flush(context)
+    }
+
+    /// Writes all that is held.
+    pub(super) fn poll_drain(
+        &mut self,
+        stream: &mut (impl AsyncWrite + Unpin),
+        context: &mut Context<'_>,
+    ) -> Poll<io::Result<()>> {
+        while !self.held.is_empty() {
+            ready!(self.poll_write_held(stream, context, &[]))?;
+        }
+        Poll::Ready(Ok(()))
+    }
+
+    /// Writes once. Returns how much of `slices` followed the held bytes.
+    fn poll_write_held(
+        &mut self,
+        stream: &mut (impl AsyncWrite + Unpin),
+        context: &mut Context<'_>,
+        slices: &[IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        let slice = |at: usize| slices.get(at).copied().unwrap_or(IoSlice::new(&[]));
+        let all = [IoSlice::new(&self.held), slice(0), slice(1)];
+        let written = ready!(Pin::new(stream).poll_write_vectored(context, &all))?;
+        if written == 0 {
+            return Poll::Ready(Err(io::ErrorKind::WriteZero.into()));
+        }
+        let of_held = written.min(self.held.len());
+        self.held.drain(..of_held);
+        Poll::Ready(Ok(written - of_held))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use futures::task::noop_waker_ref;
+
+    /// Takes up to `limit` bytes per call, and blocks before every other one if `is_slow`.
+    struct Socket {
+        limit: usize,
+        is_slow: bool,
+        calls: usize,
+        sent: Vec<u8>,
+    }
+
+    impl AsyncWrite for Socket {
+        fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+            self.poll_write_vectored(cx, &[IoSlice::new(bytes)])
+        }
+
+        fn poll_write_vectored(
+            mut self: Pin<&mut Self>,
+            _: &mut Context<'_>,
+            slices: &[IoSlice<'_>],
+        ) -> Poll<io::Result<usize>> {
+            self.calls += 1;
+            if self.is_slow && self.calls % 2 == 1 {
+                return Poll::Pending;
+            }
+            let (before, limit) = (self.sent.len(), self.limit);
+            self.sent.extend(slices.iter().flat_map(|slice| slice.iter()).take(limit));
+            Poll::Ready(Ok(self.sent.len() - before))
+        }
+
+        fn poll_flush(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+            Poll::Ready(Ok(()))
+        }
+
+        fn poll_shutdown(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+            Poll::Ready(Ok(()))
+        }
+    }
+
+    /// Sends `data` in frames of `frame_bytes` as h2 does, and returns the number of system calls.
+    fn send(data: &[u8], frame_bytes: usize, limit: usize, is_slow: bool) -> usize {
+        let (mut cork, mut socket) = (Cork::default(), Socket { limit, is_slow, calls: 0, sent: Vec::new() });
+        let context = &mut Context::from_waker(noop_waker_ref());
+        for mut frame in data.chunks(frame_bytes) {
+            while !frame.is_empty() {
+                let (head, payload) = frame.split_at(frame.len().min(9));
+                let slices = [IoSlice::new(head), IoSlice::new(payload)];
+                if let Poll::Ready(written) = cork.poll_write(&mut socket, context, &slices) {
+                    frame = &frame[written.expect("written")..];
+                }
+                assert!(cork.held.len() <= CORK_BYTES);
+            }
+            while cork.poll_flush(&mut socket, context).is_pending() {}
+        }
+        while cork.poll_flush(&mut socket, context).is_pending() {}
+        assert!(socket.sent == data && cork.held.capacity() == 0 && !cork.flush.0.load(Ordering::Relaxed));
+        socket.calls
+    }
+
+    #[test]
+    fn frames_leave_together_and_in_order_whatever_the_socket_takes() {
+        let data: Vec<u8> = (0..1_000_000u32).map(|at| (at % 251) as u8).collect();
+        for frame_bytes in [300, 16_393, 100_000] {
+            assert!(send(&data, frame_bytes, usize::MAX, false) <= data.len().div_ceil(CORK_BYTES));
+            for limit in [1000, CORK_BYTES, CORK_BYTES + 5, usize::MAX] {
+                send(&data, frame_bytes, limit, true);
+            }
+        }
+    }
+}
