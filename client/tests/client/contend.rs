@@ -13,6 +13,7 @@
 //! | `OXETCD_CONTEND_CLIENTS` | how many clients contend |
 //! | `OXETCD_CONTEND_HOLD_MS` | how long a lock is held; faults slow down with it |
 //! | `OXETCD_CONTEND_FAULTS=clients` | that only clients fail |
+//! | `OXETCD_CONTEND_FAULTS=database` | that, on PostgreSQL, members also pause, lose their connections to it, and see it fail over |
 //! | `OXETCD_SEED` | which faults are drawn |
 //! | `OXETCD_SERVER_PROGRAM`, `OXETCD_PROXY_PROGRAM` | another `etcd` for the members, or for the proxies |
 
@@ -28,6 +29,7 @@ use crate::{
 };
 use board::{Board, Line};
 use contender::Contender;
+use oxetcd_testkit::{FaultyPostgres, Postgres};
 use rand::{Rng as _, SeedableRng as _, rngs::StdRng};
 use std::{
     sync::Arc,
@@ -55,12 +57,15 @@ fn hold_time() -> Duration {
 /// Of a hundred faults of all kinds the first so many are done to clients.
 const ALL: u32 = 100;
 const OF_CLIENTS: u32 = 55;
+/// With a database that fails, there are a few more.
+const WITH_DATABASE: u32 = 107;
 
 /// Everything that can fail.
 struct World {
     contenders: Vec<Contender>,
     relays: [Relay; 2],
     members: Members,
+    database: Option<FaultyPostgres>,
 }
 
 impl World {
@@ -101,32 +106,52 @@ impl World {
                 board.count("members restarted");
                 self.members.restart(member).await;
             }
-            _ => {
+            93..ALL => {
                 board.count("members killed");
                 self.members.kill_and_restart(member).await;
             }
+            ALL..103 => {
+                board.count("members paused");
+                self.members.pause(member, Duration::from_millis(random.random_range(0..2500))).await;
+            }
+            kind => self.fail_database(kind == WITH_DATABASE - 1, board),
+        }
+    }
+
+    /// Blocks the test's own thread, but none of its tasks.
+    fn fail_database(&mut self, fails_over: bool, board: &Board) {
+        let Some(database) = &mut self.database else { return };
+        if fails_over && database.fail_over() {
+            board.count("standbys promoted");
+        } else {
+            board.count("database connections cut");
+            database.cut_connections();
         }
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn contend() {
-    run(&[]).await;
+    run(&[], None).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn on_postgres() {
-    let Some(postgres) = oxetcd_testkit::Postgres::any() else { return };
-    run(&["--datastore-endpoint", &postgres.url()]).await;
+    let Some(postgres) = Postgres::any() else { return };
+    if setting::<String>("OXETCD_CONTEND_FAULTS").is_some_and(|faults| faults == "database") {
+        let database = FaultyPostgres::new(postgres);
+        return run(&["--datastore-endpoint", &database.url()], Some(database)).await;
+    }
+    run(&["--datastore-endpoint", &postgres.url()], None).await;
 }
 
 /// `flags` are for the members.
-async fn run(flags: &[&str]) {
+async fn run(flags: &[&str], database: Option<FaultyPostgres>) {
     let wanted = Duration::from_secs(setting("OXETCD_CONTEND_S").unwrap_or(DEFAULT_S));
     let seed = setting("OXETCD_SEED").unwrap_or(1);
     let only_clients = setting::<String>("OXETCD_CONTEND_FAULTS").is_some_and(|faults| faults == "clients");
     println!("OXETCD_SEED={seed}{}", if only_clients { ", only clients die" } else { "" });
-    let kinds = if only_clients { OF_CLIENTS } else { ALL };
+    let kinds = if only_clients { OF_CLIENTS } else { database.as_ref().map_or(ALL, |_| WITH_DATABASE) };
     let mut random = StdRng::seed_from_u64(seed);
     let members = Members::start_with(MEMBERS, flags).await;
     let direct = members.endpoints();
@@ -140,7 +165,7 @@ async fn run(flags: &[&str]) {
     let contenders = clients.map(|number| Contender::start(number, route(number), board.clone())).collect();
     let watchers: Vec<_> =
         (0..WATCHERS).map(|number| tokio::spawn(watcher::watch(route(number), board.clone()))).collect();
-    let mut world = World { contenders, relays, members };
+    let mut world = World { contenders, relays, members, database };
 
     let began = Instant::now();
     while began.elapsed() < wanted {

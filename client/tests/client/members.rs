@@ -88,6 +88,14 @@ impl Members {
         self.restart_after(Signal::KILL, number).await;
     }
 
+    /// Suspends a member's process for `time`.
+    pub(crate) async fn pause(&self, number: usize, time: Duration) {
+        let process = self.servers[number].process();
+        process.signal(Signal::STOP);
+        tokio::time::sleep(time).await;
+        process.signal(Signal::CONT);
+    }
+
     async fn restart_after(&mut self, signal: Signal, number: usize) {
         let (member, process) = (&self.list[number], self.servers[number].process());
         assert!(process.is_running(), "{} has exited by itself", member.name);

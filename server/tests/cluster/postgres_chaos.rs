@@ -1,8 +1,8 @@
 //! Members on PostgreSQL under faults in random order. One member always reaches the database, so clients must always
 //! make progress.
 //!
-//! `OXETCD_SEED` selects the faults, and `OXETCD_STEPS` says how many. `OXETCD_TEST_POSTGRES_URL` selects another
-//! database, which is neither restarted nor replaced.
+//! `OXETCD_SEED` selects the faults, and `OXETCD_STEPS` says how many, or `OXETCD_CHAOS_S` for how many seconds.
+//! `OXETCD_TEST_POSTGRES_URL` selects another database, which is neither restarted nor replaced.
 
 #![expect(
     clippy::disallowed_methods,
@@ -16,7 +16,7 @@ use crate::harness::{
 };
 use fastrand::Rng;
 use oxetcd_testkit::Postgres;
-use std::env;
+use std::{env, time::Instant};
 use tokio::task::block_in_place;
 
 const STEPS: u64 = 12;
@@ -70,7 +70,11 @@ async fn one_fault_after_another() {
     let mut rng = Rng::with_seed(number("OXETCD_SEED").unwrap_or(1));
     let (mut cluster, route) = Cluster::start_on(&primary.url(), 3, &FLAGS).await;
     let (mut load, mut steps) = (cluster.load(), Vec::new());
-    for _ in 0..number("OXETCD_STEPS").unwrap_or(STEPS) {
+    let (began, count) = (Instant::now(), number("OXETCD_STEPS").unwrap_or(STEPS));
+    let seconds = number("OXETCD_CHAOS_S");
+    for _ in
+        (0..).take_while(|done| seconds.map_or(*done < count, |seconds| began.elapsed().as_secs() < seconds))
+    {
         if steps.is_empty() {
             steps = ALL.to_vec();
             rng.shuffle(&mut steps);

@@ -5,6 +5,7 @@
 //! sequence is shrunk and printed, with requests as JSON that `curl` can send to the gateway.
 
 mod call;
+mod database;
 mod generate;
 mod pair;
 mod shrink;
@@ -15,6 +16,7 @@ mod watches;
 use crate::{build, official, postgres};
 use anyhow::{Context, Result, bail, ensure};
 use clap::Args;
+use database::Database;
 use generate::Generator;
 use pair::{Difference, Pair, Programs};
 use std::{
@@ -48,6 +50,9 @@ pub(crate) struct Options {
     /// Run ours on PostgreSQL: a temporary server, or `OXETCD_TEST_POSTGRES_URL`.
     #[arg(long)]
     postgres: bool,
+    /// Between steps, pause ours, cut its connections to the database, and promote a standby of a temporary server.
+    #[arg(long, requires = "postgres")]
+    faults: bool,
 }
 
 /// For a minute at most, with what is built. The seeds are fixed, so that a failure points to the change under test.
@@ -62,6 +67,7 @@ pub(crate) fn run_briefly(official: &Path) -> Result<()> {
         official: Some(official.to_owned()),
         server: None,
         postgres: false,
+        faults: false,
     };
     run(&on_raft)?;
     run(&Options { postgres: true, sequences: Some(2), ..on_raft })
@@ -73,6 +79,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     let ours = options.server.clone().map_or_else(|| Ok(build::debug()?.join("etcd")), anyhow::Ok)?;
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
     let database = options.postgres.then(postgres::start).transpose()?;
+    let database = database.map(|postgres| Database::new(postgres, options.faults));
     runtime.block_on(compare(
         options,
         Programs { official: &official, ours: &ours, database: database.as_ref() },
@@ -109,6 +116,7 @@ async fn compare(options: &Options, programs: Programs<'_>) -> Result<()> {
         taken += steps.len();
         seed += 1;
     }
+    programs.database.inspect(|database| database.report());
     ensure!(failed.is_empty(), "of {} sequences, those of these seeds failed: {failed:?}", seed - first);
     println!("{taken} steps in {} sequences: no difference", seed - first);
     Ok(())

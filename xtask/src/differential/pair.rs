@@ -2,13 +2,13 @@
 
 use super::{
     call::{Answer, Call},
+    database::Database,
     generate::resolve,
     side::Side,
     step::Step,
     watches::Told,
 };
 use anyhow::Result;
-use oxetcd_testkit::Postgres;
 use prost_reflect::{DynamicMessage, Value};
 use std::path::Path;
 
@@ -26,7 +26,7 @@ pub(super) struct Programs<'a> {
     pub(super) official: &'a Path,
     pub(super) ours: &'a Path,
     /// Where ours stores its data, if not in its directory.
-    pub(super) database: Option<&'a Postgres>,
+    pub(super) database: Option<&'a Database>,
 }
 
 /// The furthest ahead of the current revision that a watch may start.
@@ -38,22 +38,34 @@ pub(super) struct Pair<'a> {
     /// The highest revision seen in a response.
     revision: i64,
     last_write: Call,
+    /// The revisions of all compaction requests.
+    compactions: Vec<i64>,
     /// On a database, ours refuses to defragment.
-    can_defragment: bool,
+    database: Option<&'a Database>,
 }
 
 impl<'a> Pair<'a> {
     pub(super) async fn start(programs: Programs<'a>) -> Result<Pair<'a>> {
         let official = Side::start(programs.official, None).await?;
-        let ours = Side::start(programs.ours, programs.database.map(Postgres::url)).await?;
+        let ours = Side::start(programs.ours, programs.database.map(Database::url)).await?;
         let last_write = Call::new("KV", "Put", r#"{"key": "bGFzdA=="}"#)?;
-        Ok(Pair { official, ours, revision: 1, last_write, can_defragment: programs.database.is_none() })
+        Ok(Pair {
+            official,
+            ours,
+            revision: 1,
+            last_write,
+            compactions: Vec::new(),
+            database: programs.database,
+        })
     }
 
     /// Takes one step after the other until the servers differ.
     pub(super) async fn run(mut self, steps: &[Step]) -> Result<Option<Difference>> {
         let mut sent = Vec::with_capacity(steps.len());
-        for step in steps {
+        for (number, step) in steps.iter().enumerate() {
+            if let Some((database, server)) = self.database.zip(self.ours.server.as_ref()) {
+                database.before_step(number, server)?;
+            }
             let mut step = step.clone();
             let parted = self.take(&mut step).await?;
             sent.push(step);
@@ -66,7 +78,9 @@ impl<'a> Pair<'a> {
 
     /// Both servers' results, if they differ.
     async fn take(&mut self, step: &mut Step) -> Result<Option<(String, String)>> {
-        if !self.can_defragment && matches!(step, Step::Call(_, call) if call.method.name() == "Defragment") {
+        if self.database.is_some()
+            && matches!(step, Step::Call(_, call) if call.method.name() == "Defragment")
+        {
             return Ok(None);
         }
         // Otherwise a watch's progress before a compaction or cancellation would depend on timing.
@@ -83,15 +97,24 @@ impl<'a> Pair<'a> {
                 return Ok(parted);
             }
         }
-        let Pair { official, ours, revision, .. } = self;
+        let Pair { official, ours, revision, compactions, database, .. } = self;
         match step {
             Step::Call(user, call) => {
                 resolve(&mut call.request, *revision);
+                let named = call.request.get_field_by_name("revision").and_then(|named| named.as_i64());
+                // etcd caches the hash that a compaction computes. On a database ours computes none.
+                if call.method.name() == "HashKV"
+                    && database.is_some()
+                    && named.is_some_and(|named| compactions.contains(&named))
+                {
+                    return Ok(None);
+                }
                 if call.method.name() == "Compact" {
                     // It would make etcd's HashKV differ: see docs/differences.md.
                     if !call.request.has_field_by_name("revision") {
                         return Ok(None);
                     }
+                    compactions.extend(named);
                     // HashKV at this revision changes its response once the background compaction has finished.
                     call.request.set_field_by_name("physical", Value::Bool(true));
                 }

@@ -20,7 +20,7 @@ pub(super) struct Side<'a> {
     /// The URL of its database, if it has one.
     datastore: Option<String>,
     // Declared before the directory, so that the server stops before its data is removed.
-    server: Option<Server>,
+    pub(super) server: Option<Server>,
     dir: TempDir,
     addresses: Addresses,
     channel: Channel,

@@ -1,6 +1,9 @@
 //! A real PostgreSQL server in a temporary directory, or the database named by `OXETCD_TEST_POSTGRES_URL`.
 
+mod faulty;
 mod programs;
+
+pub use faulty::FaultyPostgres;
 
 use crate::{Process, Signal, free_port, skip};
 use programs::{command, give, output, run};
@@ -66,14 +69,13 @@ impl Postgres {
         let options = ["--no-sync", "--auth-local=trust", "--auth-host=scram-sha-256", "--wal-segsize=4"];
         run(command("initdb").args(options).args(["-U", "postgres", "-E", "UTF8", "--locale=C"]).arg(&data));
         fs::write(data.join("postgresql.conf"), SETTINGS).expect("the directory is writable");
-        let postgres = Postgres::serve(dir);
+        let postgres = Postgres::serve(dir, free_port());
         let role = format!("CREATE ROLE etcd LOGIN PASSWORD '{}'", Postgres::PASSWORD);
         run(postgres.local().psql("postgres", &role).args(["-c", "CREATE DATABASE etcd OWNER etcd"]));
         Some(postgres)
     }
 
-    fn serve(dir: TempDir) -> Postgres {
-        let port = free_port();
+    fn serve(dir: TempDir, port: u16) -> Postgres {
         let mut server = command("postgres");
         server.arg("-D").arg(dir.path().join("data")).arg("-k").arg(dir.path()).arg(format!("--port={port}"));
         // Ctrl-C in a terminal must not stop it before its clients.
@@ -178,12 +180,16 @@ impl Postgres {
 
     /// Starts a standby, and makes every commit of this server wait for it.
     pub fn synchronous_standby(&self) -> Postgres {
+        self.synchronous_standby_at(free_port())
+    }
+
+    fn synchronous_standby_at(&self, port: u16) -> Postgres {
         let dir = server_dir();
         let mut backup = command("pg_basebackup");
         backup.args(["--write-recovery-conf", "--no-sync", "--checkpoint=fast", "-U", "postgres", "-h"]);
         backup.arg(self.socket_dir()).args(["-p", &self.port().to_string(), "-D"]);
         run(backup.arg(dir.path().join("data")));
-        let standby = Postgres::serve(dir);
+        let standby = Postgres::serve(dir, port);
         self.sql("ALTER SYSTEM SET synchronous_standby_names = '*'");
         self.sql("SELECT pg_reload_conf()");
         self.wait_for("SELECT count(*) = 1 FROM pg_stat_replication WHERE sync_state = 'sync'");
