@@ -30,6 +30,8 @@ pub(crate) type Parameters<'a> = &'a [(&'a (dyn ToSql + Sync), Type)];
 pub(crate) struct Connection {
     client: Client,
     driver: Driver,
+    /// Whether its session was given a [`Prepared`](crate::prepared::Prepared) query.
+    pub(crate) has_prepared: bool,
 }
 
 struct Driver {
@@ -64,7 +66,8 @@ impl Connection {
         };
         match connected.map_err(|_| Error::Timeout(limit))? {
             Ok((client, socket)) => {
-                Ok(Connection { client, driver: Driver { socket, warnings: Vec::new(), is_suspect: false } })
+                let driver = Driver { socket, warnings: Vec::new(), is_suspect: false };
+                Ok(Connection { client, driver, has_prepared: false })
             }
             Err(error) if is_read_only(&error) => Err(Error::ReadOnly),
             Err(error) => Err(error.into()),

@@ -3,7 +3,8 @@
 //! [`Settings`] parses a libpq URL. [`Database`] opens a cluster's schema (`tables.sql`) and provides the two traits
 //! that a member needs: `LogStore` and `RecordStore`.
 //!
-//! * No statement is named and no setting outlives its transaction, so a pooler in transaction mode works.
+//! * No setting outlives its transaction, and the one prepared statement has a fallback, so a pooler in transaction mode
+//!   works.
 //! * Every call checks that the schema still holds the cluster that was opened.
 //! * A write succeeds only once the synchronous standbys have it, whatever the role's `synchronous_commit` is.
 //! * Keys and values are only ever parameters.
@@ -13,6 +14,7 @@ mod database;
 mod error;
 mod log;
 mod pool;
+mod prepared;
 mod records;
 mod schema;
 mod settings;

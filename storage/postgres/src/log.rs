@@ -7,6 +7,7 @@ use crate::{
     connection::Parameters,
     error::{Error, Result},
     pool::{Hosts, Pool},
+    prepared::Prepared,
     schema::{FORMAT, Schema, WRITE_SETTINGS},
 };
 use bytes::Bytes;
@@ -52,7 +53,8 @@ const READ: &str = "\
 pub(crate) struct Log {
     pool: Pool,
     schema: Schema,
-    head: String,
+    /// Every linearizable read waits for this query.
+    head: Prepared,
     claim: String,
     append: String,
     heartbeat: String,
@@ -73,8 +75,10 @@ impl Log {
         };
         let beat = ", (SELECT beat FROM moved) FROM guard";
         Log {
-            head: schema
-                .sql(&format!("SELECT oxetcd_format, id, {HEAD_COLUMNS} FROM {{s}}.cluster, {{s}}.head")),
+            head: Prepared::new(
+                schema
+                    .sql(&format!("SELECT oxetcd_format, id, {HEAD_COLUMNS} FROM {{s}}.cluster, {{s}}.head")),
+            ),
             claim: write(CLAIM, &format!(", {HEAD_COLUMNS} FROM guard LEFT JOIN claimed ON true")),
             append: write(&format!("{APPEND}, {INSERT_BATCH}"), beat),
             heartbeat: write(APPEND, beat),
@@ -146,7 +150,12 @@ impl Log {
 
 impl LogStore for Log {
     fn head(&self) -> StoreFuture<'_, Head> {
-        Box::pin(async move { Ok(self.head_of(&self.run(&self.head, &[]).await?[0])?) })
+        Box::pin(async move {
+            let mut connection = self.pool.get().await?;
+            let rows = self.head.query(&mut connection).await?;
+            connection.release();
+            Ok(self.head_of(self.schema.verify(&rows)?)?)
+        })
     }
 
     fn claim(&self, claim: Claim) -> StoreFuture<'_, Option<Head>> {

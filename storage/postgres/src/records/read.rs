@@ -17,10 +17,11 @@ const PROGRESS: &str = "\
     SELECT oxetcd_format, id, flushed_index, flushed_revision, compacted, record_bytes, last_deleted \
     FROM {s}.cluster, {s}.progress";
 
-/// With an upper bound, a table without statistics would be sorted for every page.
+/// The upper bound compares rows. Given a plain range, the planner expects a table without statistics to have few rows
+/// in it, and sorts all of them for every page.
 const LIST: &str = "\
     SELECT revision, tombstone, octet_length(data), meta FROM {s}.records \
-    WHERE revision >= $1 ORDER BY revision LIMIT $2";
+    WHERE revision >= $1 AND (revision, 0) <= ($2, 0) ORDER BY revision LIMIT $3";
 
 const FETCH: &str = "\
     SELECT revision, tombstone, octet_length(data), CASE WHEN octet_length(data) <= $2 THEN data END \
@@ -75,15 +76,19 @@ impl Records {
         last_main: i64,
         limit: usize,
     ) -> Result<Vec<Listed>> {
-        let (from, limit) = (revision::encode(from), i64::try_from(limit).unwrap_or(i64::MAX));
-        let rows = self.read(LIST, &[(&&from[..], Type::BYTEA), (&limit, Type::INT8)]).await?;
+        if last_main < from.main {
+            return Ok(Vec::new());
+        }
+        let [from, last] = [from, Revision::new(last_main, i64::MAX)].map(revision::encode);
+        let limit = i64::try_from(limit).unwrap_or(i64::MAX);
+        let rows = self
+            .read(LIST, &[(&&from[..], Type::BYTEA), (&&last[..], Type::BYTEA), (&limit, Type::INT8)])
+            .await?;
         let listed = |row: &Row| {
             let (revision, tombstone, len) = self.record(row)?;
             Ok(Listed { revision, tombstone, len, meta: self.bytes(row, 3)? })
         };
-        let mut page = rows.iter().map(listed).collect::<Result<Vec<_>>>()?;
-        page.retain(|listed| listed.revision.main <= last_main);
-        Ok(page)
+        rows.iter().map(listed).collect()
     }
 
     pub(super) async fn read_records(&self, revisions: &[Revision], len_max: usize) -> Result<Vec<Fetched>> {

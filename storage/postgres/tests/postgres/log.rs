@@ -79,6 +79,14 @@ async fn race(url: &str) {
 }
 
 #[tokio::test]
+async fn the_head_is_read_by_a_prepared_statement() {
+    let Some(postgres) = Postgres::start() else { return };
+    let log = open(&postgres.url()).await.log();
+    assert_eq!(log.head().await.unwrap(), log.head().await.unwrap());
+    assert_eq!(postgres.sql("SELECT count(*) FROM pg_stat_activity WHERE query LIKE 'EXECUTE %'"), "1");
+}
+
+#[tokio::test]
 async fn pgbouncer_and_a_serializable_default_change_nothing() {
     let Some(postgres) = Postgres::start() else { return };
     postgres.sql("ALTER ROLE etcd SET default_transaction_isolation = serializable");
