@@ -2,6 +2,7 @@
 
 use crate::{
     Error, Options, RecordStore,
+    audit::Audit,
     format::Data,
     local::NAME,
     open,
@@ -16,6 +17,7 @@ use oxetcd_storage::{
     Batch, Checkpoint, Durability, Engine, Remote, Result, Size, Table, Visit, VisitFound, VisitMetadata,
     retrying,
 };
+use parking_lot::Mutex;
 use std::{ops::ControlFlow, sync::Arc, time::Duration};
 
 /// How long closing waits for the last flush.
@@ -26,6 +28,8 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 /// No commit is durable when it returns: the log is, and is replayed from the flushed index after a restart.
 pub struct CachedEngine {
     shared: Arc<Shared>,
+    /// Taken by the first scan of the metadata.
+    audit: Mutex<Option<Audit>>,
 }
 
 impl CachedEngine {
@@ -34,9 +38,10 @@ impl CachedEngine {
     /// # Errors
     /// When the database refuses, stays unreachable for ten seconds, or holds an incomplete restore.
     pub fn open(store: Arc<dyn RecordStore>, options: Options) -> Result<Arc<CachedEngine>, Error> {
-        let shared = Arc::new(open::load(store, options)?);
+        let (shared, audit) = open::load(store, options)?;
+        let shared = Arc::new(shared);
         worker::start(shared.clone())?;
-        Ok(Arc::new(CachedEngine { shared }))
+        Ok(Arc::new(CachedEngine { shared, audit: Mutex::new(Some(audit)) }))
     }
 
     /// Sets the term in which this member leads. While it does, it flushes, deletes compacted records and old batches
@@ -162,7 +167,18 @@ impl Engine for CachedEngine {
 impl Remote for CachedEngine {
     fn scan_metadata(&self, visit: &mut VisitMetadata<'_>) -> Result<()> {
         // A start can take minutes, and should not begin again for one lost connection.
-        retrying(|| self.view().scan_metadata(visit))
+        retrying(|| {
+            let newest_main = self.shared.local.read().newest_main;
+            let mut audit = self.audit.lock().take().filter(|audit| audit.revision == newest_main);
+            let mut found_bytes = 0;
+            self.view().scan_metadata(&mut |key, record, len| {
+                found_bytes += len as u64;
+                let flow = visit(key, record, len);
+                audit.take_if(|_| flow.is_break());
+                flow
+            })?;
+            Ok(audit.map_or(Ok(()), |audit| audit.check(&self.shared, found_bytes))?)
+        })
     }
 
     fn prefetch(&self, keys: &[&[u8]]) -> Result<()> {

@@ -45,6 +45,15 @@ pub enum Error {
         /// [`Progress::index`](crate::Progress::index).
         flushed: u64,
     },
+    /// Records are gone that no compaction has removed.
+    #[error(
+        "{bytes} bytes of records are missing from the database: rows were deleted by hand, a restore of a dump is \
+         incomplete, or a shard has lost commits"
+    )]
+    MissingRecords {
+        /// Their total length.
+        bytes: u64,
+    },
     /// The database holds a part of a snapshot.
     #[error(
         "a snapshot restore into this database is running or was interrupted; let it finish, or run it again"
@@ -70,7 +79,9 @@ pub enum Error {
 impl From<Error> for oxetcd_storage::Error {
     fn from(error: Error) -> Self {
         match error {
-            Error::InvalidRevision(_) => oxetcd_storage::Error::Corrupt(error.to_string()),
+            Error::InvalidRevision(_) | Error::MissingRecords { .. } => {
+                oxetcd_storage::Error::Corrupt(error.to_string())
+            }
             // The engine reports fatal errors itself, with their cause.
             error => oxetcd_storage::Error::unavailable(error),
         }

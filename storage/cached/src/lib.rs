@@ -14,6 +14,7 @@
 //! * **Readers.** A member that stops reporting is expired by the leader. A read whose result a deletion could have
 //!   changed checks afterwards that the member is still registered.
 
+mod audit;
 mod cache;
 #[cfg(feature = "contract")]
 pub mod contract;

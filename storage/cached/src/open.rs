@@ -5,6 +5,7 @@
 
 use crate::{
     Error, Options, RecordStore, Stored,
+    audit::Audit,
     format::{self, APPLIED_INDEX, FINISHED_COMPACTION, SCHEDULED_COMPACTION},
     local::Local,
     shared::Shared,
@@ -20,19 +21,20 @@ use std::{
 /// How long each call is repeated while the database is unreachable.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(10);
 
-pub(crate) fn load(store: Arc<dyn RecordStore>, options: Options) -> Result<Shared, Error> {
+pub(crate) fn load(store: Arc<dyn RecordStore>, options: Options) -> Result<(Shared, Audit), Error> {
     let (session, pause) = (fastrand::u64(1..), options.retry_interval());
     if !retry(pause, || store.register(options.reader, session))? {
         return Err(Error::Restoring);
     }
     let local = retry(pause, || store.load()).map_err(Error::from).and_then(|stored| local(stored, &options));
     let local = local.inspect_err(|_| drop(store.unregister(options.reader, session)))?;
+    let audit = retry(pause, || Audit::new(&*store, local.flushed))?;
     let (holds, control, changed) = Default::default();
     let shared = Shared { store, options, session, local: local.into(), holds, control, changed };
     // Proves that what was loaded is durable.
     let status = retry(pause, || shared.store.heartbeat(shared.reader(1)))?;
     shared.accept(&status)?;
-    Ok(shared)
+    Ok((shared, audit))
 }
 
 /// Repeats `call` for a while after transient errors.

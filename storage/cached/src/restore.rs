@@ -7,6 +7,7 @@ use crate::{
     open::retry,
 };
 use bytes::Bytes;
+use oxetcd_api::Revision;
 use oxetcd_storage::{Op, Table};
 use std::{collections::BTreeMap, time::Duration};
 
@@ -21,6 +22,8 @@ pub struct Restore<'a> {
     piece: Vec<Record>,
     piece_bytes: usize,
     newest_main: i64,
+    /// The newest bump marker. It has compacted the older ones, which no index names, so no member would delete them.
+    marker: Option<Revision>,
     state: BTreeMap<(Table, Bytes), Bytes>,
 }
 
@@ -40,6 +43,7 @@ impl<'a> Restore<'a> {
             piece: Vec::new(),
             piece_bytes: 0,
             newest_main: 0,
+            marker: None,
             state: BTreeMap::new(),
         })
     }
@@ -55,6 +59,10 @@ impl<'a> Restore<'a> {
             (Table::Key, _) => {
                 let (revision, tombstone) = format::parse_key(key)?;
                 self.newest_main = self.newest_main.max(revision.main);
+                if bytes.is_empty() && !tombstone {
+                    self.marker = self.marker.max(Some(revision));
+                    return Ok(());
+                }
                 self.piece_bytes += bytes.len();
                 self.piece.push(Data { tombstone, bytes }.into_record(revision));
                 if self.piece.len() >= PIECE_RECORDS || self.piece_bytes >= PIECE_BYTES {
@@ -81,6 +89,8 @@ impl<'a> Restore<'a> {
     /// # Errors
     /// [`Error::RestoreReplaced`], and [`Error::Store`], after which the restore may be complete or not.
     pub fn finish(mut self) -> Result<(), Error> {
+        let empty = Data { tombstone: false, bytes: Bytes::new() };
+        self.piece.extend(self.marker.map(|revision| empty.into_record(revision)));
         self.send()?;
         let changes =
             self.state.into_iter().map(|((table, key), value)| Op { table, key, value: Some(value) });

@@ -7,12 +7,13 @@ use oxetcd_api::{
 };
 use oxetcd_datastore::Severity;
 use oxetcd_mvcc::HistoryLimit;
-use oxetcd_storage::retrying;
+use oxetcd_storage::{Remote, retrying};
 use oxetcd_storage_cached::{
-    Error,
+    CachedEngine, Error, Options,
     memory::{Fault, MemoryStore},
 };
 use std::{
+    ops::ControlFlow,
     sync::{
         Arc,
         atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst},
@@ -53,7 +54,9 @@ fn in_an_outage_reads_fail_and_applying_waits() {
             scope.spawn(move || machine.begin(1).apply(at, update, &|_| true).map(|done| done.1.is_ok()));
         eventually("retries", || failures.load(SeqCst) > 20);
         assert!(!applying.is_finished());
+        let can_renew = machine.leases().try_lock().is_some();
         store.set_unreachable(false);
+        assert!(can_renew, "the lease book is not locked meanwhile");
         assert!(applying.join().expect("no panic").expect("applied"));
     });
     member.index += 1;
@@ -290,6 +293,8 @@ fn a_deletion_that_one_shard_has_not_committed_resurrects_nothing() {
     database.with_tables(|tables| {
         tables.last_deleted =
             tables.records.range(..Revision::new(6003, 0)).map(|(revision, _)| *revision).collect();
+        let deleted = tables.last_deleted.iter().map(|revision| tables.records[revision].data.len() as u64);
+        tables.progress.record_bytes -= deleted.sum::<u64>();
         tables.records.retain(|_, record| !record.tombstone);
     });
     assert_eq!(Member::start(&database, 2).machine.store().live_keys(), 1);
@@ -320,4 +325,24 @@ fn a_miss_does_not_stall_an_async_worker() {
     });
     let read = runtime.block_on(runtime.spawn(async move { member.get(&key(0)) }));
     assert_eq!(read.expect("no panic").expect("read"), Some(put(0).value));
+}
+
+#[test]
+fn a_lost_record_fails_a_start_even_beside_an_unfinished_flush() {
+    let database = MemoryStore::default();
+    drop(Member::leader(&database, &puts(0..10)));
+    database.with_tables(|tables| {
+        let mut unflushed = tables.records[&Revision::new(2, 0)].clone();
+        unflushed.revision.main = 12;
+        tables.progress.record_bytes += unflushed.data.len() as u64;
+        tables.records.insert(unflushed.revision, unflushed);
+    });
+    drop(Member::start(&database, 1));
+    let lost = database.with_tables(|tables| tables.records.remove(&Revision::new(5, 0))).expect("flushed");
+    let engine = CachedEngine::open(database.connect(), Options::new(1)).expect("opened");
+    let error = engine.scan_metadata(&mut |_, _, _| ControlFlow::Continue(())).expect_err("a record is lost");
+    assert!(
+        error.to_string().contains(&format!("{} bytes of records are missing", lost.data.len())),
+        "{error}"
+    );
 }

@@ -185,3 +185,15 @@ fn a_restored_database_shows_its_snapshot() {
     );
     eventually("the deletions", || database.with_tables(|tables| tables.records.len() == 5100 - 49));
 }
+
+#[test]
+fn a_restore_keeps_only_the_newest_bump_marker() {
+    let database = MemoryStore::default();
+    let mut restore = Restore::begin(&database).expect("begun");
+    let markers = [100, 200].map(|main| oxetcd_api::Revision::new(main, 0));
+    for marker in markers {
+        restore.put(Table::Key, &marker.to_bytes(), &[]).expect("added");
+    }
+    restore.finish().expect("finished");
+    assert!(database.with_tables(|tables| tables.records.keys().eq(&markers[1..])));
+}

@@ -1,0 +1,51 @@
+//! Detects at a start that records were lost, by comparing their total length with [`Progress::record_bytes`].
+//!
+//! That sum includes the records of an unfinished flush, so those are measured and subtracted. A later insert can only
+//! hide a loss. No deletion runs, because this member is registered and has finished no compaction.
+
+use crate::{Error, Progress, RecordStore, format, shared::Shared};
+use oxetcd_api::Revision;
+use oxetcd_datastore::StoreError;
+
+const PAGE_RECORDS: usize = 4096;
+/// A commit over several shards becomes visible shard by shard, so a shortfall must last for this many retry intervals.
+const SETTLE_INTERVALS: u32 = 10;
+
+/// What the first scan must find.
+pub(crate) struct Audit {
+    /// The flushed revision at the start.
+    pub(crate) revision: i64,
+    /// The least total length of the records up to it.
+    bytes: u64,
+}
+
+impl Audit {
+    /// `progress` must have been read before this call.
+    pub(crate) fn new(store: &dyn RecordStore, progress: Progress) -> Result<Audit, StoreError> {
+        let (mut from, mut bytes) = (Revision::new(progress.revision + 1, 0), progress.record_bytes);
+        loop {
+            let page = store.list(from, i64::MAX, PAGE_RECORDS)?;
+            bytes = bytes.saturating_sub(page.iter().map(|record| record.len as u64).sum());
+            match page.last() {
+                Some(last) if page.len() >= PAGE_RECORDS => from = format::successor(last.revision),
+                _ => return Ok(Audit { revision: progress.revision, bytes }),
+            }
+        }
+    }
+
+    /// Fails if a scan up to the audit's revision has found too few bytes.
+    pub(crate) fn check(self, shared: &Shared, found_bytes: u64) -> Result<(), Error> {
+        if found_bytes >= self.bytes {
+            return Ok(());
+        }
+        std::thread::sleep(SETTLE_INTERVALS * shared.options.retry_interval());
+        let again = shared.call(|store| {
+            Audit::new(store, Progress { revision: self.revision, ..store.load()?.progress })
+        })?;
+        shared.check_registered()?;
+        match again.bytes.saturating_sub(found_bytes) {
+            0 => Ok(()),
+            bytes => Err(Error::MissingRecords { bytes }),
+        }
+    }
+}
