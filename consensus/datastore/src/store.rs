@@ -108,7 +108,21 @@ impl StoreError {
     pub fn new(severity: Severity, source: impl Into<Box<dyn Error + Send + Sync>>) -> Self {
         StoreError { severity, source: source.into() }
     }
+
+    /// The fatal error of tables that are absent or empty, as they are while a dump is being restored.
+    pub fn missing_tables(source: impl Into<Box<dyn Error + Send + Sync>>) -> Self {
+        StoreError::new(Severity::Fatal, MissingTables(source.into()))
+    }
+
+    /// Whether it was made by [`StoreError::missing_tables`].
+    pub fn is_missing_tables(&self) -> bool {
+        self.source.is::<MissingTables>()
+    }
 }
+
+#[derive(Debug, thiserror::Error)]
+#[error(transparent)]
+struct MissingTables(Box<dyn Error + Send + Sync>);
 
 /// How a [`StoreError`] is handled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -93,6 +93,7 @@ async fn stopped_members_leave_the_list_and_removed_ones_can_return() {
     })
     .await;
     assert!(cluster.member(1).end().await.success());
+    assert!(!cluster.member(1).log().contains("data-dir used by this member"));
     members_become(&url, &["m0"]).await;
 
     cluster.restart(1).await;
@@ -170,6 +171,31 @@ async fn a_database_that_went_back_in_time_halts_the_cluster() {
     cluster.member(0).flags.push("--force-new-cluster".into());
     cluster.restart(0).await;
     assert_eq!(value(&url, "key").await.as_deref(), Some("old"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn members_wait_for_dropped_tables_and_halt_an_older_dump() {
+    const WAITS: &str = "exits when the tables are back";
+    let Some(database) = own_database() else { return };
+    let endpoint = database.url();
+    let sql =
+        |sql: &str| block_in_place(|| database.sql(&sql.replace("{s}", Postgres::schema_of(&endpoint))));
+    let (mut cluster, _route) = Cluster::start_on(&endpoint, 2, &[]).await;
+    let url = cluster.member(0).url();
+    sql("CREATE TABLE dump AS TABLE {s}.head");
+    ask_until(|| ask::put(&url, "key", "new")).await;
+    sql("ALTER SCHEMA {s} RENAME TO away");
+    for index in cluster.indices() {
+        cluster.member(index).logs(WAITS, 1).await;
+    }
+    assert_eq!(ask::put(&url, "key", "newer").await.unwrap_err().code(), Code::Unavailable);
+    cluster.member(1).process().signal(oxetcd_testkit::Signal::TERM);
+    assert!(!cluster.member(1).end().await.success());
+
+    sql("DELETE FROM away.head; ALTER SCHEMA away RENAME TO {s}");
+    sql("INSERT INTO {s}.head TABLE dump");
+    assert!(!cluster.member(0).end().await.success());
+    assert!(sql("SELECT halted FROM {s}.head").contains("went back in time"));
 }
 
 #[test]

@@ -41,6 +41,8 @@ pub(crate) enum Error {
     Format { schema: String, found: i32, supported: i32 },
     #[error("schema {schema} is damaged: {problem}")]
     Damaged { schema: String, problem: String },
+    #[error("schema {schema} is damaged: a table that must have one row has none")]
+    EmptyTable { schema: String },
     #[error("schema {schema} now holds cluster {found:x} instead of {expected:x}")]
     OtherCluster { schema: String, found: u64, expected: u64 },
     #[error(
@@ -117,6 +119,7 @@ impl Error {
             | Error::ForeignTables { .. }
             | Error::Format { .. }
             | Error::Damaged { .. }
+            | Error::EmptyTable { .. }
             | Error::OtherCluster { .. } => Severity::Fatal,
         }
     }
@@ -168,6 +171,12 @@ fn join(failures: &[(String, Error)]) -> String {
 
 impl From<Error> for StoreError {
     fn from(error: Error) -> StoreError {
-        StoreError::new(error.severity(), error)
+        let is_missing = matches!(error, Error::EmptyTable { .. })
+            || error.is(&SqlState::UNDEFINED_TABLE)
+            || error.is(&SqlState::UNDEFINED_SCHEMA);
+        match error.severity() {
+            Severity::Fatal if is_missing => StoreError::missing_tables(error),
+            severity => StoreError::new(severity, error),
+        }
     }
 }

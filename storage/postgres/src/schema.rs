@@ -53,6 +53,7 @@ impl Schema {
     pub(crate) fn only<'a>(&self, rows: &'a [Row]) -> Result<&'a Row> {
         match rows {
             [row] => Ok(row),
+            [] => Err(Error::EmptyTable { schema: self.quoted.clone() }),
             _ => Err(self.damaged(format!("a table that must have one row has {}", rows.len()))),
         }
     }

@@ -29,10 +29,12 @@ impl Shutdown {
 
     /// Marks this member as removed from the cluster, which is not a failure. It keeps running briefly, so that its peers
     /// learn that the removal is committed.
-    pub(crate) fn remove(&self) {
+    pub(crate) fn remove(&self, has_data_dir: bool) {
         if !self.removed.is_cancelled() {
             tracing::warn!("the member has been permanently removed from the cluster");
-            tracing::warn!("data-dir used by this member must be removed");
+            if has_data_dir {
+                tracing::warn!("data-dir used by this member must be removed");
+            }
             self.removed.cancel();
         }
     }

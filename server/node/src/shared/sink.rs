@@ -45,7 +45,7 @@ impl Sink for Shared {
             }
             Event::LocalReads(on) => self.position.sole_leader.store(on, Ordering::Release),
             Event::Available(is_available) => self.set_available(is_available),
-            Event::Removed => self.shutdown.remove(),
+            Event::Removed => self.shutdown.remove(!self.has_datastore()),
         }
     }
 
@@ -115,7 +115,7 @@ impl Shared {
         match change {
             MemberChange::Add(member) => self.peers.add(member.id, &member.peer_urls),
             MemberChange::Update { id, peer_urls } => self.peers.update(*id, peer_urls),
-            MemberChange::Remove(id) if *id == self.member_id => self.shutdown.remove(),
+            MemberChange::Remove(id) if *id == self.member_id => self.shutdown.remove(!self.has_datastore()),
             MemberChange::Remove(id) => self.peers.remove(*id),
             MemberChange::Promote(_) => {}
         }

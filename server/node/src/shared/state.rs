@@ -101,7 +101,7 @@ impl Shared {
     pub(crate) fn sync_peers(&self) {
         let machine = self.machine.load();
         if machine.members().is_removed(self.member_id) {
-            self.shutdown.remove();
+            self.shutdown.remove(!self.has_datastore());
         }
         let members = machine.members().list();
         for id in self.peers.ids() {

@@ -208,7 +208,7 @@ impl Member {
         self.process.as_ref().map(Process::log).unwrap_or_default()
     }
 
-    fn process(&self) -> &Process {
+    pub(crate) fn process(&self) -> &Process {
         self.process.as_ref().expect("the member was launched")
     }
 }

@@ -67,8 +67,7 @@ impl LogLoop {
             stop_by: None,
         };
         let failure = worker.serve(&mut inbox).await.err();
-        drop(inbox);
-        worker.finish(failure).await;
+        worker.finish(failure, inbox).await;
     }
 }
 
@@ -248,14 +247,19 @@ impl Worker {
     }
 
     /// Reports why the loop has ended, lets the member apply what was delivered, and closes the engine.
-    async fn finish(self, failure: Option<FatalError>) {
+    async fn finish(self, failure: Option<FatalError>, inbox: Inbox) {
         let LogLoop { calls, replica, sink, engine, election_timeout: limit, .. } = self.parts;
         if failure.is_some() {
             engine.set_leader_term(None);
             sink.report(Event::Leader { leader: 0, term: self.term });
             sink.report(Event::Available(false));
         }
-        let failure = halt::if_rolled_back(&*calls.store, &replica, failure, limit).await;
+        let stopped = async move {
+            if self.stop_by.is_none() {
+                inbox.discard_until_stop().await;
+            }
+        };
+        let failure = halt::if_rolled_back(&*calls.store, &replica, failure, limit, stopped).await;
         let has_failed = failure.map(|error| sink.fail(error)).is_some();
         sink.close();
         let deadline = Instant::now() + limit;

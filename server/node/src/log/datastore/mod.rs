@@ -82,6 +82,14 @@ impl Inbox {
             count => _ = self.len.fetch_sub(count, Ordering::Relaxed),
         }
     }
+
+    /// Drops all events, until the member is told to stop.
+    async fn discard_until_stop(mut self) {
+        let mut mail = Vec::new();
+        while !mail.drain(..).any(|mail| matches!(mail, Mail::Stop)) {
+            self.receive(&mut mail).await;
+        }
+    }
 }
 
 /// The [`Log`] of a member on an external database.
