@@ -59,7 +59,7 @@ impl Database {
         *counts.entry(kind).or_default() += 1;
         let probe = |_| {
             sleep(PROBE_INTERVAL);
-            is_healthy(server.client(), "/readyz/linearizable_read")
+            is_healthy(server.client(), "/health?exclude=NOSPACE&exclude=CORRUPT")
         };
         Ok(server.process().wait_until(|| (0..PROBES).all(probe).then_some(()))?)
     }

@@ -102,11 +102,7 @@ impl<'a> Pair<'a> {
             Step::Call(user, call) => {
                 resolve(&mut call.request, *revision);
                 let named = call.request.get_field_by_name("revision").and_then(|named| named.as_i64());
-                // etcd caches the hash that a compaction computes. On a database ours computes none.
-                if call.method.name() == "HashKV"
-                    && database.is_some()
-                    && named.is_some_and(|named| compactions.contains(&named))
-                {
+                if database.is_some() && is_cached_hash(call, named, compactions) {
                     return Ok(None);
                 }
                 if call.method.name() == "Compact" {
@@ -184,6 +180,11 @@ impl<'a> Pair<'a> {
             (show(official), show(ours))
         }))
     }
+}
+
+/// Whether etcd answers from the hash that a compaction has computed. On a database ours computes none.
+fn is_cached_hash(call: &Call, revision: Option<i64>, compactions: &[i64]) -> bool {
+    call.method.name() == "HashKV" && revision.is_some_and(|revision| compactions.contains(&revision))
 }
 
 fn revision_of(message: &DynamicMessage) -> Option<i64> {
