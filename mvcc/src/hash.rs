@@ -34,6 +34,16 @@ struct Crc {
 
 impl Crc {
     #[inline]
+    fn append(&mut self, scanned: &Scanned<'_>) {
+        // A fixed length is copied without a call.
+        match <&[u8; 17]>::try_from(scanned.rev_key) {
+            Ok(rev_key) => self.update(rev_key),
+            Err(_) => self.update(scanned.rev_key),
+        }
+        self.update(scanned.record);
+    }
+
+    #[inline(always)]
     fn update(&mut self, bytes: &[u8]) {
         if self.pending.len() + bytes.len() <= CRC_BLOCK_BYTES {
             self.pending.extend_from_slice(bytes);
@@ -89,7 +99,21 @@ impl Hasher {
     }
 
     /// Adds a record. `kept`: it is visible at the requested revision. `remains`: the last compaction keeps it.
+    #[inline]
     pub(crate) fn add(
+        &mut self,
+        scanned: &Scanned<'_>,
+        kept: &dyn Fn() -> Result<bool>,
+        remains: &dyn Fn() -> Result<bool>,
+    ) -> Result<()> {
+        if scanned.revision.main > self.compact_revision && self.twin.is_none() && self.bump.is_none() {
+            self.crc.append(scanned);
+            return Ok(());
+        }
+        self.add_if_counted(scanned, kept, remains)
+    }
+
+    fn add_if_counted(
         &mut self,
         scanned: &Scanned<'_>,
         kept: &dyn Fn() -> Result<bool>,
@@ -110,19 +134,11 @@ impl Hasher {
         } else {
             remains().map(|remains| (remains && self.bump.is_none(), remains))?
         };
-        let append = |crc: &mut Crc| {
-            // A fixed length is copied without a call.
-            match <&[u8; 17]>::try_from(scanned.rev_key) {
-                Ok(rev_key) => crc.update(rev_key),
-                Err(_) => crc.update(scanned.rev_key),
-            }
-            crc.update(scanned.record);
-        };
         if in_etcd {
-            append(&mut self.crc);
+            self.crc.append(scanned);
         }
         if in_legacy && self.bump.is_some() {
-            append(&mut self.legacy_crc);
+            self.legacy_crc.append(scanned);
         }
         Ok(())
     }

@@ -11,8 +11,8 @@ use crate::{
 
 /// Keys of a full leaf.
 pub(crate) const LEAF_KEYS: usize = 128;
-/// A leaf with more bytes of keys than this is full too.
-const LEAF_BYTES: usize = 1 << 24;
+/// A leaf with more bytes of keys than this is full too: an insert moves half of them.
+const LEAF_BYTES: usize = 64 << 10;
 /// Capacity grows by this many keys: doubling would leave a third of the index empty.
 const GROWTH_KEYS: usize = 16;
 
@@ -160,9 +160,10 @@ impl Leaf {
         self.ends.insert(at, start as u32);
         self.histories.insert(at, history);
         self.ends[at..].iter_mut().for_each(|end| *end += suffix.len() as u32);
-        let tail_len = self.suffixes.len() - start;
-        self.suffixes.extend_from_slice(suffix);
-        self.suffixes[start..].rotate_left(tail_len);
+        let end = self.suffixes.len();
+        self.suffixes.resize(end + suffix.len(), 0);
+        self.suffixes.copy_within(start..end, start + suffix.len());
+        self.suffixes[start..][..suffix.len()].copy_from_slice(suffix);
     }
 
     /// Removes a key.

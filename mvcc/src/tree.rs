@@ -209,6 +209,21 @@ mod tests {
     }
 
     #[test]
+    fn long_keys_get_short_leaves() {
+        let (mut tree, mut model) = (Tree::default(), BTreeMap::new());
+        for number in (0..300).map(|at| at * 7 % 300) {
+            let key = format!("{number:03}{}", "k".repeat(10_000)).into_bytes();
+            tree.insert(&key, history(number + 1));
+            model.insert(key, number + 1);
+        }
+        check(&tree, &model);
+        assert!(tree.leaves.values().all(|leaf| leaf.len() < 10));
+        model.iter().filter(|(_, main)| *main % 3 != 0).for_each(|(key, _)| tree.remove(key));
+        model.retain(|_, main| *main % 3 == 0);
+        check(&tree, &model);
+    }
+
+    #[test]
     fn ascending_keys_fill_their_leaves_and_removal_joins_them() {
         let mut tree = Tree::default();
         let key = |number: usize| format!("key/{number:08}").into_bytes();
