@@ -76,7 +76,8 @@ pub(crate) async fn put(url: &str, key: &str, value: &str) -> Result<(), Status>
 }
 
 pub(crate) async fn hash_kv(url: &str, revision: i64) -> Result<HashKvResponse, Status> {
-    within(ANSWER_LIMIT, maintenance(url).await?.hash_kv(HashKvRequest { revision })).await
+    // It reads the whole history, which takes long after a long run on a sharded database.
+    within(super::member::LIMIT, maintenance(url).await?.hash_kv(HashKvRequest { revision })).await
 }
 
 /// All changes from the first to that of revision `until`.
