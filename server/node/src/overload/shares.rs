@@ -34,9 +34,11 @@ const FIRST_LATENCY: Duration = Duration::from_micros(500);
 /// A write that is followed by more may have shared their batch, and is no sample.
 const MAX_COMPANIONS: u64 = 8;
 
-/// The shortest wait of a write after its admission, which is the timer's resolution, and the longest.
-const MIN_REST: Duration = Duration::from_millis(1);
+/// A write that costs more than this waits after its admission, for at most [`MAX_REST`].
+const LARGE_WRITE: Duration = Duration::from_millis(1);
 const MAX_REST: Duration = Duration::from_millis(50);
+/// That wait, as a multiple of the write's cost. With less, the syncs of a light client often queue behind large writes.
+const REST_FACTOR: u64 = 4;
 
 /// A light client counts as active for this long after a request.
 const ACTIVE_FOR: Duration = Duration::from_secs(2);
@@ -208,12 +210,12 @@ impl Shares {
     }
 
     /// How long a write that was queued waits after its admission. One that exceeds a window cannot be kept short, so it
-    /// leaves the log and the disk to the light clients for as long as it will take them.
+    /// leaves the log and the disk to the light clients for a multiple of the time that it will take them.
     pub(super) fn rest(&self, write: &Write, now: Duration) -> Option<Duration> {
         let cost = write.cost + self.accounts.get(&write.client)?.surcharge;
         let is_due =
-            cost > self.window().max(cost_of(MIN_REST)) && self.is_contended(Some(write.client), now);
-        is_due.then(|| Duration::from_micros(cost / BYTES_PER_US).min(MAX_REST))
+            cost > self.window().max(cost_of(LARGE_WRITE)) && self.is_contended(Some(write.client), now);
+        is_due.then(|| Duration::from_micros(cost / BYTES_PER_US * REST_FACTOR).min(MAX_REST))
     }
 
     /// The write was answered or abandoned. `now` is evaluated only if it is needed.

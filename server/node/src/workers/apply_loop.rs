@@ -133,8 +133,7 @@ impl ApplyLoop {
         let shared = self.shared.clone();
         let done = shared.position.applied.load(Ordering::Relaxed);
         let mut answers: Vec<(u64, Op, Outcome)> = Vec::with_capacity(entries.len());
-        let mut changed = Vec::new();
-        let mut events = Vec::new();
+        let (mut changed, mut events) = (Vec::new(), Vec::new());
         let mut last = done;
         let machine = shared.machine.load();
         let mut turn = machine.begin(shared.clock.now_ms());
