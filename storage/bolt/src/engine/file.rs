@@ -52,20 +52,14 @@ impl DbFile {
         Ok(page)
     }
 
-    /// Writes pages by id, coalescing adjacent ones. `wrote` gets the length of each write but the last.
-    pub(super) fn write(
-        &self,
-        page_bytes: u64,
-        pages: &BTreeMap<u64, Vec<u8>>,
-        mut wrote: impl FnMut(usize) -> io::Result<()>,
-    ) -> io::Result<()> {
+    /// Writes pages by id, coalescing adjacent ones.
+    pub(super) fn write(&self, page_bytes: u64, pages: &BTreeMap<u64, Vec<u8>>) -> io::Result<()> {
         let (mut begin, mut waiting) = (0, Vec::new());
         for (&id, page) in pages {
             self.cache.evict(id);
             let offset = id * page_bytes;
             if begin + waiting.len() as u64 != offset || waiting.len() >= WRITE_BYTES {
                 self.locked.file().write_all_at(&waiting, begin)?;
-                wrote(waiting.len())?;
                 waiting.clear();
                 begin = offset;
             }

@@ -21,12 +21,8 @@ use crate::{
     page_set::PageSet, walk::Root,
 };
 use bytes::Bytes;
-use oxetcd_pace::SyncPace;
 use oxetcd_storage::Table;
 use std::{collections::BTreeMap, io, sync::Arc};
-
-/// A larger commit is synced in pieces, so that the write-ahead log's syncs do not queue behind all of it.
-const UNPACED_BYTES: usize = 2 << 20;
 
 /// Changes by bucket, each in order of keys.
 pub(super) type Edits = BTreeMap<&'static str, Vec<Edit>>;
@@ -40,7 +36,6 @@ pub(super) struct Store {
     free: FreePages,
     replaced: Reclaimer,
     space: Space,
-    pace: SyncPace,
     /// A write or sync has failed, so the state on disk is unknown.
     pub(super) is_failed: bool,
 }
@@ -69,7 +64,6 @@ impl Store {
             free,
             replaced,
             space,
-            pace: SyncPace::default(),
             is_failed: false,
         })
     }
@@ -105,14 +99,7 @@ impl Store {
         let mut change = Change::new(&self.file.locked, reader.bounds(), &mut self.free);
         let written = change_buckets(&reader, &mut change, edits).and_then(|root| {
             self.space.take(self.file.locked.file(), change.high_water * page_bytes, frees_space)?;
-            let is_paced = change.pages.values().map(Vec::len).sum::<usize>() > UNPACED_BYTES;
-            self.file.write(page_bytes, &change.pages, |bytes| {
-                if is_paced {
-                    self.pace
-                        .sync_if_due(bytes, || self.file.sync().inspect_err(|_| self.is_failed = true))?;
-                }
-                Ok(())
-            })?;
+            self.file.write(page_bytes, &change.pages)?;
             Ok(root)
         });
         let root = match written {
@@ -133,7 +120,7 @@ impl Store {
     }
 
     pub(super) fn write_meta(&self, meta: Meta) -> io::Result<()> {
-        self.file.write(meta.page_bytes, &[meta.signed_page()].into(), |_| Ok(()))
+        self.file.write(meta.page_bytes, &[meta.signed_page()].into())
     }
 
     /// Makes everything durable.
