@@ -96,10 +96,12 @@ impl Stream {
     /// Adds a watcher; `None` if its id is in use.
     fn admit(&self, state: &mut State, wanted_id: i64, options: WatchOptions) -> Option<i64> {
         let id = self.choose_id(state, wanted_id)?;
-        self.reply(state, id, ReplyBody::Created);
+        // Read once: the store advances without this lock, and clients resume after the revision in the reply.
+        let revision = self.store_revision(state);
+        self.sink.send_control(WatchReply::new(id, revision, ReplyBody::Created));
         let start = options.start;
         // Start revision 0 means after everything applied, even if publishing lags behind.
-        let next = if start == 0 { self.store_revision(state) + 1 } else { start };
+        let next = if start == 0 { revision + 1 } else { start };
         let key = state.add(self.key, id, options, next);
         state.compacted = state.compacted.max(self.hub.history().compacted_revision());
         if next <= state.current && next < state.compacted {
