@@ -8,7 +8,7 @@ use bytes::Bytes;
 use hyper::{Method, Request, Response, body::Incoming};
 use oxetcd_config::Config;
 use oxetcd_node::Node;
-use oxetcd_transport::server::{Handler, Listener, Remote, ResponseFuture, boxed};
+use oxetcd_transport::server::{Drained, Handler, Listener, Remote, ResponseFuture, boxed};
 use std::{net::Ipv4Addr, sync::Arc};
 use tokio_util::sync::CancellationToken;
 use tonic::{Status, body::Body};
@@ -64,6 +64,7 @@ impl Apis {
     /// Serves a gRPC call.
     pub(crate) fn rpc(&self, request: Request<Incoming>, remote: Remote) -> ResponseFuture {
         if self.http.access.borrows_certificate(&request) {
+            drop(Drained::wrap(request));
             return boxed(async { Status::permission_denied(Access::UNLISTED_ORIGIN).into_http() });
         }
         if self.console
@@ -71,14 +72,14 @@ impl Apis {
             && let Some(gateway) = &self.gateway
         {
             let adapt = browser::adapter(&request);
-            let answer = gateway.serve_call(request, remote);
+            let answer = gateway.serve_call(Drained::wrap(request), remote);
             return boxed(async { adapt(response_of(answer).await) });
         }
         self.grpc.handle(request, remote)
     }
 
     /// Serves a request that is not gRPC.
-    pub(crate) async fn plain(self: Arc<Self>, request: Request<Incoming>, remote: Remote) -> Response<Body> {
+    pub(crate) async fn plain(self: Arc<Self>, request: Request<Drained>, remote: Remote) -> Response<Body> {
         let (path, access) = (request.uri().path(), &self.http.access);
         let refusal = access.refusal(&request).or_else(|| access.certificate_refusal(&request));
         if let Some(refusal) = refusal.or_else(|| access.foreign_write(&request)) {
@@ -106,7 +107,7 @@ impl Apis {
         } else if let Some(gateway) = gateway {
             response_of(gateway.serve(request, remote)).await
         } else if let Some(v2) = self.v2.as_ref().filter(|v2| v2.serves(path)) {
-            response_of(v2.serve(request)).await
+            response_of(v2.serve(request.map(Drained::into_inner))).await
         } else {
             self.http.answer(request).await
         };

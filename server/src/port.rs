@@ -3,7 +3,7 @@
 use crate::{apis::Apis, http::Text};
 use http::{StatusCode, header::CONTENT_TYPE};
 use hyper::{Request, body::Incoming};
-use oxetcd_transport::server::{Budget, Handler, Remote, ResponseFuture, boxed};
+use oxetcd_transport::server::{Budget, Drained, Handler, Remote, ResponseFuture, boxed};
 use std::sync::Arc;
 
 /// The protocols that a port serves.
@@ -38,8 +38,11 @@ impl Handler for Port {
         let is_grpc = content_type.is_some_and(|kind| kind.as_bytes().starts_with(b"application/grpc"));
         match (self.speaks, is_grpc) {
             (Speaks::Everything | Speaks::Grpc, true) => self.apis.rpc(request, remote),
-            (Speaks::Everything | Speaks::Http, _) => boxed(self.apis.clone().plain(request, remote)),
+            (Speaks::Everything | Speaks::Http, _) => {
+                boxed(self.apis.clone().plain(Drained::wrap(request), remote))
+            }
             (Speaks::Grpc, false) => boxed(async {
+                drop(Drained::wrap(request));
                 let text =
                     "only gRPC is spoken here: HTTP has addresses of its own (--listen-client-http-urls)";
                 Text::error(StatusCode::UNSUPPORTED_MEDIA_TYPE, text).into_response()

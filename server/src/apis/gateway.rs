@@ -1,10 +1,10 @@
 //! The route to the JSON gateway.
 
 use super::grpc::Services;
-use hyper::{Request, body::Incoming};
+use hyper::Request;
 use oxetcd_gateway::Gateway;
 use oxetcd_node::Node;
-use oxetcd_transport::server::{Remote, ResponseFuture};
+use oxetcd_transport::server::{Drained, Remote, ResponseFuture};
 use std::sync::Arc;
 use tonic::body::Body;
 
@@ -24,11 +24,11 @@ impl Route {
         oxetcd_gateway::serves(path)
     }
 
-    pub(super) fn serve(&self, request: Request<Incoming>, remote: Remote) -> ResponseFuture {
+    pub(super) fn serve(&self, request: Request<Drained>, remote: Remote) -> ResponseFuture {
         self.gateway.clone().handle(request.map(Body::new), remote)
     }
 
-    pub(super) fn serve_call(&self, request: Request<Incoming>, remote: Remote) -> ResponseFuture {
+    pub(super) fn serve_call(&self, request: Request<Drained>, remote: Remote) -> ResponseFuture {
         self.gateway.clone().handle_call(request.map(Body::new), remote)
     }
 }

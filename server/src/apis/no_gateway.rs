@@ -1,9 +1,9 @@
 //! A build without the JSON gateway has no route to it.
 
 use super::grpc::Services;
-use hyper::{Request, body::Incoming};
+use hyper::Request;
 use oxetcd_node::Node;
-use oxetcd_transport::server::{Remote, ResponseFuture};
+use oxetcd_transport::server::{Drained, Remote, ResponseFuture};
 
 pub(super) enum Route {}
 
@@ -17,11 +17,11 @@ impl Route {
         match *self {}
     }
 
-    pub(super) fn serve_call(&self, _: Request<Incoming>, _: Remote) -> ResponseFuture {
+    pub(super) fn serve_call(&self, _: Request<Drained>, _: Remote) -> ResponseFuture {
         match *self {}
     }
 
-    pub(super) fn serve(&self, _: Request<Incoming>, _: Remote) -> ResponseFuture {
+    pub(super) fn serve(&self, _: Request<Drained>, _: Remote) -> ResponseFuture {
         match *self {}
     }
 }

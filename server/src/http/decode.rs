@@ -5,8 +5,8 @@
 use super::{Text, internal};
 use http::{Method, Request, StatusCode};
 use http_body_util::{BodyExt, LengthLimitError, Limited};
-use hyper::body::Incoming;
 use oxetcd_kube::Decoded;
+use oxetcd_transport::server::Drained;
 use serde_json::{Value, json};
 use std::sync::Arc;
 use tokio::sync::Semaphore;
@@ -26,7 +26,7 @@ impl Decode {
     }
 
     /// Handles the request.
-    pub(crate) async fn answer(&self, request: Request<Incoming>) -> Text {
+    pub(crate) async fn answer(&self, request: Request<Drained>) -> Text {
         if request.method() != Method::POST {
             return Text::method_not_allowed("POST");
         }

@@ -5,7 +5,7 @@ use super::Text;
 use bytes::Bytes;
 use http::{Method, StatusCode};
 use http_body_util::{BodyExt, LengthLimitError, Limited};
-use hyper::{Request, body::Incoming};
+use hyper::Request;
 use oxetcd_api::{
     etcdserverpb::{LeaseKeepAliveRequest, LeaseKeepAliveResponse},
     leasepb::{LeaseInternalRequest, LeaseInternalResponse},
@@ -14,6 +14,7 @@ use oxetcd_node::{
     Error, Node,
     peer_routes::{LEASE_RENEW, PROTOBUF},
 };
+use oxetcd_transport::server::Drained;
 use prost::Message;
 use std::time::Duration;
 
@@ -23,7 +24,7 @@ const BODY_LIMIT_BYTES: usize = 64 << 10;
 const TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Handles one forwarded request.
-pub(crate) async fn answer(member: &Node, request: Request<Incoming>) -> Text {
+pub(crate) async fn answer(member: &Node, request: Request<Drained>) -> Text {
     if request.method() != Method::POST {
         return Text::error(StatusCode::METHOD_NOT_ALLOWED, "Method Not Allowed");
     }

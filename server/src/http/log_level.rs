@@ -6,9 +6,9 @@
 use super::{Text, context};
 use http::{Method, Request, StatusCode};
 use http_body_util::{BodyExt, Limited};
-use hyper::body::Incoming;
 use oxetcd_logging::Level;
 use oxetcd_node::Node;
+use oxetcd_transport::server::Drained;
 use serde::Deserialize;
 
 /// The route's path.
@@ -23,7 +23,7 @@ struct LevelRequest {
 }
 
 /// Handles the request.
-pub(super) async fn answer(member: &Node, request: Request<Incoming>) -> Text {
+pub(super) async fn answer(member: &Node, request: Request<Drained>) -> Text {
     if request.method() != Method::PUT {
         return Text::method_not_allowed("PUT");
     }

@@ -18,7 +18,7 @@ use http::{Method, StatusCode};
 use hyper::{Request, body::Incoming};
 use oxetcd_config::Config;
 use oxetcd_node::{Context, Credentials, Error, Node};
-use oxetcd_transport::server::{Handler, Remote, ResponseFuture, boxed};
+use oxetcd_transport::server::{Drained, Handler, Remote, ResponseFuture, boxed};
 use std::sync::Arc;
 
 pub(crate) use decode::Decode;
@@ -54,7 +54,7 @@ impl Http {
     }
 
     /// Handles one request.
-    pub(crate) async fn answer(&self, request: Request<Incoming>) -> http::Response<tonic::body::Body> {
+    pub(crate) async fn answer(&self, request: Request<Drained>) -> http::Response<tonic::body::Body> {
         match self.role {
             Role::Peer => peer::answer(&self.member, request).await.into_response(),
             Role::Metrics => {
@@ -75,7 +75,7 @@ impl Http {
     }
 
     /// Serves the health and metrics routes; `None` for other paths.
-    async fn monitoring_route(&self, request: &Request<Incoming>) -> Option<Text> {
+    async fn monitoring_route(&self, request: &Request<Drained>) -> Option<Text> {
         let (path, query) = (request.uri().path(), request.uri().query().unwrap_or(""));
         let get = request.method() == Method::GET;
         match path {
@@ -90,7 +90,7 @@ impl Http {
     }
 
     /// Raises the cluster's version.
-    async fn raise_version(&self, request: &Request<Incoming>) -> Text {
+    async fn raise_version(&self, request: &Request<Drained>) -> Text {
         if request.method() != Method::POST {
             return Text::method_not_allowed("POST");
         }
@@ -102,7 +102,7 @@ impl Http {
     }
 
     /// Serves the routes that only the client listener has.
-    async fn client_route(&self, request: &Request<Incoming>) -> Text {
+    async fn client_route(&self, request: &Request<Drained>) -> Text {
         let get = request.method() == Method::GET;
         match request.uri().path() {
             "/version" | "/debug/vars" if !get => Text::method_not_allowed("GET"),
@@ -142,6 +142,7 @@ fn internal(error: impl std::fmt::Display) -> Text {
 
 impl Handler for Http {
     fn handle(self: &Arc<Self>, request: Request<Incoming>, _: Remote) -> ResponseFuture {
+        let request = Drained::wrap(request);
         if let Some(refusal) = self.access.certificate_refusal(&request) {
             return boxed(async { refusal.into_response() });
         }

@@ -4,11 +4,12 @@
 use super::{Text, internal, leases, promote, version};
 use http::{Method, StatusCode};
 use http_body_util::{BodyExt, Limited};
-use hyper::{Request, body::Incoming};
+use hyper::Request;
 use oxetcd_node::{
     Error, Node,
     peer_routes::{LEASE_RENEW, LEASE_TIME_TO_LIVE, PROMOTABLE, PROMOTE, V2_SUPPORTED},
 };
+use oxetcd_transport::server::Drained;
 use serde::Serialize;
 use serde_json::{Map, Value};
 
@@ -17,7 +18,7 @@ const BODY_LIMIT_BYTES: usize = 64 << 10;
 const JSON: &str = "application/json";
 
 /// Handles one request on the peer listener.
-pub(crate) async fn answer(member: &Node, request: Request<Incoming>) -> Text {
+pub(crate) async fn answer(member: &Node, request: Request<Drained>) -> Text {
     let get = request.method() == Method::GET;
     match request.uri().path() {
         "/version" | "/members" | "/members/hashkv" | "/downgrade/enabled" if !get => {
@@ -87,7 +88,7 @@ fn is_zero<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }
 
-async fn hash_kv(member: &Node, request: Request<Incoming>) -> Result<Text, Text> {
+async fn hash_kv(member: &Node, request: Request<Drained>) -> Result<Text, Text> {
     let bad = |text: &str| Text::error(StatusCode::BAD_REQUEST, text);
     let id = member.cluster_id();
     if let Some(asked) = request.headers().get("x-etcd-cluster-id")

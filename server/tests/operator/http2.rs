@@ -98,6 +98,36 @@ fn a_replaced_authority_is_on_no_whitelist() {
     }
 }
 
+/// curl discards the response of a stream that is reset.
+#[test]
+fn a_response_that_precedes_the_requests_body_does_not_reset_the_stream() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let server = Server::start(dir.path(), &["--host-whitelist=localhost"]);
+    let mut connection = Connection::open(server.endpoint());
+    let requests = [
+        ("/v3/none", "localhost"),
+        ("/none", "localhost"),
+        ("/health", "localhost"),
+        ("/v3/kv/put", "other"),
+    ];
+    for (stream, (path, authority)) in (1..).step_by(2).zip(requests) {
+        let fields = [literal(":path", path.as_bytes()), literal(":authority", authority.as_bytes())];
+        connection.send(&frame(
+            HEADERS,
+            END_HEADERS,
+            stream,
+            &[b"\x83\x86".to_vec(), fields.concat()].concat(),
+        ));
+        connection.expect(DATA, stream);
+        for next in [Vec::new(), frame(DATA, END_STREAM, stream, b"{}")] {
+            connection.send(&[next, frame(PING, 0, 0, &[0; 8])].concat());
+            let before: Vec<_> =
+                std::iter::from_fn(|| Some(connection.next().0).filter(|kind| *kind != PING)).collect();
+            assert!(!before.contains(&RST_STREAM), "{path}");
+        }
+    }
+}
+
 #[test]
 fn a_hundred_thousand_renewals_at_once_are_answered() {
     const COUNT: usize = 100_000;

@@ -13,6 +13,7 @@ mod coalesce;
 mod connection;
 mod cork;
 mod descriptors;
+mod drained;
 mod executor;
 mod half_close;
 mod inflated;
@@ -33,6 +34,7 @@ pub use budget::{Account, BodyError, Budget, Charge, Exhausted, Shortage, read_b
 pub use burst::Burst;
 pub use connection::Connection;
 pub use descriptors::{FileLimitError, connection_permits, raise_limit};
+pub use drained::Drained;
 pub use inflated::{inflated, is_compressed};
 pub use listener::{Listener, bind_all};
 pub use refusals::refusal_counts;
