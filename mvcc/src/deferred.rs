@@ -11,6 +11,8 @@ use oxetcd_api::etcdserverpb::{
 
 /// A transaction with more reads of single keys than this defers those too.
 const SINGLE_READS: usize = 4;
+/// So does one whose single keys have more bytes than this.
+const SINGLE_BYTES: usize = 64 << 10;
 
 /// The reads of a transaction, to be completed after it has been applied. Holds back compactions until it is dropped.
 pub struct DeferredRanges {
@@ -36,12 +38,16 @@ impl Store {
     /// Makes the ranges of `request` that may be large `count_only`; `None` if there is none. Call it before the
     /// transaction is applied, and [`DeferredRanges::complete`] afterwards.
     pub fn defer_ranges(&self, request: &mut TxnRequest) -> Option<DeferredRanges> {
-        let (mut singles, mut spans, mut oldest) = (0, 0, i64::MAX);
+        let (mut singles, mut bytes, mut is_large, mut oldest) = (0, 0, false, i64::MAX);
         for_each_read(request, &mut |range| {
-            *(if range.range_end.is_empty() { &mut singles } else { &mut spans }) += 1;
+            if !is_large {
+                let revision = if range.revision > 0 { range.revision } else { self.revision() };
+                (singles, bytes) = (singles + 1, bytes + self.record_len_at(&range.key, revision));
+                is_large = !range.range_end.is_empty() || singles > SINGLE_READS || bytes > SINGLE_BYTES;
+            }
             oldest = if range.revision > 0 { oldest.min(range.revision) } else { oldest };
         });
-        if spans == 0 && singles <= SINGLE_READS {
+        if !is_large {
             return None;
         }
         let pin = loop {

@@ -38,6 +38,15 @@ impl Store {
         self.shared.index.live()
     }
 
+    /// Bytes of the current record of `key`; 0 if there is none. Reads only the index.
+    pub fn record_len(&self, key: &[u8]) -> usize {
+        self.record_len_at(key, self.revision())
+    }
+
+    pub(crate) fn record_len_at(&self, key: &[u8], revision: i64) -> usize {
+        self.shared.index.get(key, revision).map_or(0, |found| found.len as usize)
+    }
+
     /// Serves a range request from all finished writes, including those not yet committed to the engine. The result is
     /// consistent despite concurrent writes and compactions, and no other request is blocked.
     ///

@@ -121,17 +121,25 @@ async fn http_requests_and_v2_listings_wait() {
 }
 
 #[tokio::test]
-async fn the_ranges_of_writing_transactions_overdraw_the_budget_by_a_few_at_most() {
-    let (_dir, server) = start(3).await;
-    let txn = TxnRequest::default().and_then(PutRequest::new("a", "")).and_then(RangeRequest::prefix("k"));
-    let (message, mut peak_bytes) = (txn.encode_to_vec(), 0);
-    let clients = join_all((0..50).map(|_| unread(&server, "KV/Txn", &message)));
-    let observer = until("an eviction", || {
-        peak_bytes = peak_bytes.max(metric(&server, CHARGED));
-        metric(&server, STALLED) > 0
-    });
-    beside(clients, observer).await;
-    assert!(peak_bytes < 64 * MIB, "{peak_bytes} bytes were charged");
+async fn the_responses_of_writes_overdraw_the_budget_by_a_few_at_most() {
+    let writing = TxnRequest::default().and_then(PutRequest::new("a", ""));
+    let touch = PutRequest { prev_kv: true, ignore_value: true, ..PutRequest::new("v", "") };
+    for (name, method, message) in [
+        ("a range", "KV/Txn", writing.clone().and_then(RangeRequest::prefix("k")).encode_to_vec()),
+        ("a key", "KV/Txn", writing.and_then(RangeRequest::key("v")).encode_to_vec()),
+        ("a previous value", "KV/Put", touch.encode_to_vec()),
+        ("one in a transaction", "KV/Txn", TxnRequest::default().and_then(touch).encode_to_vec()),
+    ] {
+        let (_dir, server) = start(3).await;
+        KvClient::new(connect(&server).await).put(PutRequest::new("v", vec![0; MIB * 5 / 4])).await.unwrap();
+        let (clients, mut peak_bytes) = (join_all((0..100).map(|_| unread(&server, method, &message))), 0);
+        let observer = until("an eviction", || {
+            peak_bytes = peak_bytes.max(metric(&server, CHARGED));
+            metric(&server, STALLED) > 0
+        });
+        beside(clients, observer).await;
+        assert!(peak_bytes < 64 * MIB, "{name}: {peak_bytes} bytes were charged");
+    }
 }
 
 #[tokio::test]

@@ -10,6 +10,7 @@ mod keys;
 mod large_range;
 mod leases;
 mod maintenance;
+mod previous;
 mod range;
 mod range_stream;
 mod read;
