@@ -6,6 +6,7 @@
 use crate::{Error, Progress, RecordStore, format, shared::Shared};
 use oxetcd_api::Revision;
 use oxetcd_datastore::StoreError;
+use std::time::Instant;
 
 const PAGE_RECORDS: usize = 4096;
 /// A commit over several shards becomes visible shard by shard, so a shortfall must last for this many retry intervals.
@@ -38,14 +39,25 @@ impl Audit {
         if found_bytes >= self.bytes {
             return Ok(());
         }
-        std::thread::sleep(SETTLE_INTERVALS * shared.options.retry_interval());
-        let again = shared.call(|store| {
-            Audit::new(store, Progress { revision: self.revision, ..store.load()?.progress })
-        })?;
-        shared.check_registered()?;
-        match again.bytes.saturating_sub(found_bytes) {
-            0 => Ok(()),
-            bytes => Err(Error::MissingRecords { bytes }),
+        let (began, patience) = (Instant::now(), shared.call(|store| store.recovery_time())?);
+        if !patience.is_zero() {
+            tracing::warn!(
+                ?patience,
+                "records are missing; waiting for the database to recover its transactions"
+            );
+        }
+        loop {
+            std::thread::sleep(SETTLE_INTERVALS * shared.options.retry_interval());
+            let is_last = began.elapsed() >= patience;
+            let again = shared.call(|store| {
+                Audit::new(store, Progress { revision: self.revision, ..store.load()?.progress })
+            })?;
+            shared.check_registered()?;
+            match again.bytes.saturating_sub(found_bytes) {
+                0 => return Ok(()),
+                bytes if is_last => return Err(Error::MissingRecords { bytes }),
+                _ => {}
+            }
         }
     }
 }

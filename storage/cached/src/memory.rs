@@ -12,6 +12,7 @@ use std::{
         Arc,
         atomic::{AtomicBool, Ordering},
     },
+    time::Duration,
 };
 
 /// The content of a database. Tests may read and change it.
@@ -32,6 +33,8 @@ pub struct Tables {
     pub last_deleted: Vec<Revision>,
     /// The index up to which the log was deleted.
     pub log_deleted: u64,
+    /// See [`RecordStore::recovery_time`].
+    pub recovery_time: Duration,
 }
 
 /// What happens to a call.
@@ -296,6 +299,10 @@ impl RecordStore for MemoryStore {
             }
             is_empty
         })
+    }
+
+    fn recovery_time(&self) -> Result<Duration, StoreError> {
+        self.call("recovery_time", |tables| tables.recovery_time)
     }
 
     fn close(&self) {

@@ -11,6 +11,7 @@ use bytes::Bytes;
 use oxetcd_api::Revision;
 use oxetcd_datastore::StoreError;
 use oxetcd_storage::{Op, Table};
+use std::time::Duration;
 
 /// The tables of the records; see the module's header. Each call is one atomic statement or short transaction.
 ///
@@ -86,6 +87,11 @@ pub trait RecordStore: Send + Sync + 'static {
     /// `readers` or the log has a row, or if the log's head has a term. Otherwise sets `restore` to `token`, which is not
     /// 0, deletes the records that an interrupted restore left, and sets [`Progress::record_bytes`] to 0.
     fn begin_restore(&self, token: u64) -> Result<bool, StoreError>;
+
+    /// For how long after a crash of the database a commit may be visible in `progress`, but not yet on every shard. Only reads.
+    fn recovery_time(&self) -> Result<Duration, StoreError> {
+        Ok(Duration::ZERO)
+    }
 
     /// Makes the running calls of this trait, and all later ones, fail at once with
     /// [`Severity::Fatal`](oxetcd_datastore::Severity::Fatal). Does not block.

@@ -30,11 +30,14 @@ const PRIVILEGES: &str = "\
 
 const DURABILITY: &str = "\
     SELECT current_setting('fsync') = 'off', current_setting('autovacuum') = 'off', \
-        current_setting('synchronous_standby_names') = '' AND EXISTS (SELECT FROM pg_stat_replication)";
-const DURABILITY_WARNINGS: [&str; 3] = [
+        current_setting('synchronous_standby_names') = '' AND EXISTS (SELECT FROM pg_stat_replication), \
+        EXISTS (SELECT FROM pg_settings WHERE name = 'citus.recover_2pc_interval' AND setting::bigint NOT BETWEEN 1 AND 5000)";
+const DURABILITY_WARNINGS: [&str; 4] = [
     "the database runs with fsync=off: a power loss can destroy acknowledged writes",
     "the database runs with autovacuum=off: its tables grow until they are vacuumed",
     "the database replicates only asynchronously: a failover loses acknowledged writes; set synchronous_standby_names",
+    "Citus recovers interrupted commits slowly: after a failover, members cannot start until it has; \
+     set citus.recover_2pc_interval to 2s",
 ];
 
 /// What a schema holds.
@@ -166,7 +169,7 @@ fn creation(name: &str, schema_exists: bool, has_citus: bool) -> String {
     sql
 }
 
-/// Settings of the server that endanger the data.
+/// Settings of the server that endanger the data or its availability.
 pub(crate) async fn warnings(connection: &mut Connection) -> Result<Vec<&'static str>> {
     let rows = connection.query(DURABILITY, &[]).await?;
     let applies = |at: &usize| rows.first().is_some_and(|row| row.try_get(*at).unwrap_or(false));

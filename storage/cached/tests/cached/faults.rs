@@ -346,3 +346,26 @@ fn a_lost_record_fails_a_start_even_beside_an_unfinished_flush() {
         "{error}"
     );
 }
+
+#[test]
+fn a_start_waits_for_a_commit_that_a_shard_has_yet_to_recover() {
+    let database = MemoryStore::default();
+    drop(Member::leader(&database, &puts(0..10)));
+    let in_doubt = database.with_tables(|tables| {
+        let mut record = tables.records[&Revision::new(2, 0)].clone();
+        record.revision.main = 12;
+        tables.progress.record_bytes += record.data.len() as u64;
+        tables.recovery_time = Duration::from_secs(600);
+        record
+    });
+    let (store, shard, loads) = (database.connect(), database.connect(), AtomicUsize::new(0));
+    store.set_faults(move |call| {
+        // The first load is the start's own, and the second finds the record still missing.
+        if call == "load" && loads.fetch_add(1, SeqCst) == 2 {
+            shard.with_tables(|tables| tables.records.insert(in_doubt.revision, in_doubt.clone()));
+        }
+        None
+    });
+    let engine = CachedEngine::open(store, Options::new(1)).expect("opened");
+    engine.scan_metadata(&mut |_, _, _| ControlFlow::Continue(())).expect("no record is lost");
+}

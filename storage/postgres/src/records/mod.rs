@@ -17,7 +17,7 @@ use blocking::Executor;
 use oxetcd_api::Revision;
 use oxetcd_datastore::StoreError;
 use oxetcd_storage_cached::{Fence, Fetched, Flush, Listed, Reader, Record, RecordStore, Status, Stored};
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 use tokio::{sync::Semaphore, time::timeout};
 
 const MAX_READS: usize = 6;
@@ -111,6 +111,10 @@ impl RecordStore for Records {
 
     fn begin_restore(&self, token: u64) -> Result<bool, StoreError> {
         self.call(&self.writes, self.start_restore(token))
+    }
+
+    fn recovery_time(&self) -> Result<Duration, StoreError> {
+        self.call(&self.reads, self.read_recovery_time())
     }
 
     fn close(&self) {

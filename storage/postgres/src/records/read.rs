@@ -9,6 +9,7 @@ use bytes::Bytes;
 use oxetcd_api::Revision;
 use oxetcd_storage::Table;
 use oxetcd_storage_cached::{Fetched, Listed, Progress, Stored};
+use std::time::Duration;
 use tokio_postgres::{Row, types::Type};
 
 const CLUSTER: &str = "SELECT oxetcd_format, id FROM {s}.cluster";
@@ -27,6 +28,10 @@ const FETCH: &str = "\
     SELECT revision, tombstone, octet_length(data), CASE WHEN octet_length(data) <= $2 THEN data END \
     FROM {s}.records WHERE revision = ANY($1)";
 
+/// In milliseconds; -1 if it is turned off. Only Citus has the setting.
+const RECOVERY_INTERVAL: &str =
+    "SELECT setting::bigint FROM pg_settings WHERE name = 'citus.recover_2pc_interval'";
+
 impl Records {
     /// Runs a query, and in the same round trip checks that the schema still holds this cluster.
     async fn read(&self, template: &str, parameters: Parameters<'_>) -> Result<Vec<Row>> {
@@ -42,6 +47,13 @@ impl Records {
         let sql = "SELECT session FROM {s}.readers WHERE id = $1";
         let rows = self.read(sql, &[(&id.cast_signed(), Type::INT8)]).await?;
         rows.first().map(|row| self.schema.unsigned(row, 0)).transpose()
+    }
+
+    /// Two intervals, since the recovery that follows a crash may find a worker still unreachable.
+    pub(super) async fn read_recovery_time(&self) -> Result<Duration> {
+        let rows = self.read(RECOVERY_INTERVAL, &[]).await?;
+        let interval_ms: i64 = rows.first().map_or(Ok(0), |row| self.schema.get(row, 0))?;
+        Ok(2 * Duration::from_millis(interval_ms.max(0).unsigned_abs()))
     }
 
     pub(super) async fn read_state(&self) -> Result<Stored> {
