@@ -82,7 +82,7 @@ pub(crate) fn simulation() -> Result<()> {
 pub(crate) fn contend(postgres: bool, seconds: u64) -> Result<()> {
     let (test, seconds) =
         (if postgres { "contend::on_postgres" } else { "contend::contend" }, seconds.to_string());
-    for faults in ["clients", if postgres { "database" } else { "all" }] {
+    for faults in ["clients", "all"] {
         let settings = [("OXETCD_CONTEND_S", seconds.as_str()), ("OXETCD_CONTEND_FAULTS", faults)];
         command::run(build::test("client")?.args([test, "--nocapture"]).envs(settings))?;
     }

@@ -1,6 +1,6 @@
 //! Clients lock, campaign, watch and renew, while clients, connections, proxies and members fail. Half of their calls
 //! may be dropped at any moment, and the session goes on with the next one. A third of the clients call the members, a third
-//! `etcd grpc-proxy`, a third `etcd gateway`.
+//! `etcd grpc-proxy`, a third `etcd gateway`. On PostgreSQL, members also pause, lose their connections to it, and see it fail over.
 //!
 //! Each holder writes its fence, in a transaction that compares. Afterwards the store's history tells for each such write
 //! who was first in line at that revision: no other client may have written. Holders also note by the clock when they held
@@ -13,7 +13,6 @@
 //! | `OXETCD_CONTEND_CLIENTS` | how many clients contend |
 //! | `OXETCD_CONTEND_HOLD_MS` | how long a lock is held; faults slow down with it |
 //! | `OXETCD_CONTEND_FAULTS=clients` | that only clients fail |
-//! | `OXETCD_CONTEND_FAULTS=database` | that, on PostgreSQL, members also pause, lose their connections to it, and see it fail over |
 //! | `OXETCD_SEED` | which faults are drawn |
 //! | `OXETCD_SERVER_PROGRAM`, `OXETCD_PROXY_PROGRAM` | another `etcd` for the members, or for the proxies |
 
@@ -59,6 +58,8 @@ const ALL: u32 = 100;
 const OF_CLIENTS: u32 = 55;
 /// With a database that fails, there are a few more.
 const WITH_DATABASE: u32 = 107;
+/// Of those, even a short run has a pause, cut connections and a promotion.
+const CERTAIN: [u32; 3] = [ALL, WITH_DATABASE - 2, WITH_DATABASE - 1];
 
 /// Everything that can fail.
 struct World {
@@ -69,11 +70,11 @@ struct World {
 }
 
 impl World {
-    /// One fault of the first `kinds`.
-    async fn fault(&mut self, kinds: u32, random: &mut StdRng, board: &Board) {
+    /// The fault with the number `kind`.
+    async fn fault(&mut self, kind: u32, random: &mut StdRng, board: &Board) {
         let (client, member) =
             (random.random_range(0..self.contenders.len()), random.random_range(0..MEMBERS));
-        match random.random_range(0..kinds) {
+        match kind {
             0..40 => {
                 let holder = random.random_bool(0.5).then(|| board.holder()).flatten();
                 self.contenders[holder.unwrap_or(client)].crash(board);
@@ -138,11 +139,8 @@ async fn contend() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn on_postgres() {
     let Some(postgres) = Postgres::any() else { return };
-    if setting::<String>("OXETCD_CONTEND_FAULTS").is_some_and(|faults| faults == "database") {
-        let database = FaultyPostgres::new(postgres);
-        return run(&["--datastore-endpoint", &database.url()], Some(database)).await;
-    }
-    run(&["--datastore-endpoint", &postgres.url()], None).await;
+    let database = FaultyPostgres::new(postgres);
+    run(&["--datastore-endpoint", &database.url()], Some(database)).await;
 }
 
 /// `flags` are for the members.
@@ -167,9 +165,12 @@ async fn run(flags: &[&str], database: Option<FaultyPostgres>) {
         (0..WATCHERS).map(|number| tokio::spawn(watcher::watch(route(number), board.clone()))).collect();
     let mut world = World { contenders, relays, members, database };
 
-    let began = Instant::now();
-    while began.elapsed() < wanted {
-        world.fault(kinds, &mut random, &board).await;
+    let (began, mut certain) = (Instant::now(), CERTAIN.into_iter().filter(|kind| *kind < kinds));
+    while let Some(kind) = match began.elapsed() < wanted {
+        true => Some(random.random_range(0..kinds)),
+        false => certain.next(),
+    } {
+        world.fault(kind, &mut random, &board).await;
         board.assert_no_violation();
         tokio::time::sleep(Duration::from_millis(random.random_range(20..250)) + 5 * hold_time()).await;
     }

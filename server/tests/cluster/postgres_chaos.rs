@@ -2,7 +2,8 @@
 //! make progress.
 //!
 //! `OXETCD_SEED` selects the faults, and `OXETCD_STEPS` says how many, or `OXETCD_CHAOS_S` for how many seconds.
-//! `OXETCD_TEST_POSTGRES_URL` selects another database, which is neither restarted nor replaced.
+//! `OXETCD_TEST_POSTGRES_URL` selects another database, which is neither restarted nor replaced, and `OXETCD_TEST_CITUS` a
+//! temporary Citus cluster.
 
 #![expect(
     clippy::disallowed_methods,
@@ -52,13 +53,14 @@ const ALL: [Step; 10] = [
     Step::PromoteStandby,
 ];
 
-/// Replaces the primary by its synchronous standby, which gets a standby of its own.
+/// Replaces the primary by its synchronous standby, which gets a standby of its own. On Citus a worker follows.
 fn fail_over(primary: &mut Postgres, standby: &mut Postgres, route: &Route) {
     primary.kill();
     standby.promote();
     route.redirect(standby.port());
     let next = standby.synchronous_standby();
     *primary = std::mem::replace(standby, next);
+    primary.fail_over_worker();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -70,7 +70,7 @@ pub(crate) fn run_briefly(official: &Path) -> Result<()> {
         faults: false,
     };
     run(&on_raft)?;
-    run(&Options { postgres: true, sequences: Some(2), ..on_raft })
+    run(&Options { postgres: true, faults: true, sequences: Some(2), ..on_raft })
 }
 
 pub(crate) fn run(options: &Options) -> Result<()> {

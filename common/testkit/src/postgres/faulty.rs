@@ -34,14 +34,15 @@ impl FaultyPostgres {
         ));
     }
 
-    /// Kills the primary, promotes the standby, and starts a new standby on the free port. Returns `false` and does
-    /// nothing on an external database.
+    /// Kills the primary, promotes the standby, and starts a new standby on the free port. On Citus a worker
+    /// follows. Returns `false` and does nothing on an external database.
     pub fn fail_over(&mut self) -> bool {
         let Some(standby) = &mut self.standby else { return false };
         self.primary.kill();
         standby.promote();
         let next = standby.synchronous_standby_at(self.primary.port());
         self.primary = std::mem::replace(standby, next);
+        self.primary.fail_over_worker();
         true
     }
 }

@@ -1,11 +1,14 @@
 //! A real PostgreSQL server in a temporary directory, or the database named by `OXETCD_TEST_POSTGRES_URL`.
+//! With `OXETCD_TEST_CITUS=1`, the temporary server coordinates two workers; the extension must be installed.
 
+mod citus;
 mod faulty;
 mod programs;
 
 pub use faulty::FaultyPostgres;
 
 use crate::{Process, Signal, free_port, skip};
+use citus::Workers;
 use programs::{command, give, output, run};
 use std::{
     env, fs,
@@ -13,11 +16,12 @@ use std::{
     os::unix::{fs::PermissionsExt, process::CommandExt},
     path::{Path, PathBuf},
     process::Command,
-    sync::{Mutex, PoisonError},
+    sync::{Arc, Mutex, PoisonError},
 };
 use tempfile::TempDir;
 
 const EXTERNAL_URL: &str = "OXETCD_TEST_POSTGRES_URL";
+const WITH_CITUS: &str = "OXETCD_TEST_CITUS";
 const SETTINGS: &str = "listen_addresses = '127.0.0.1'\nshared_buffers = 32MB\nmax_connections = 200\n\
                         dynamic_shared_memory_type = mmap\nwal_retrieve_retry_interval = 100ms\n";
 
@@ -36,6 +40,8 @@ struct Local {
     process: Mutex<Process>,
     port: u16,
     dir: TempDir,
+    /// Those of a Citus coordinator, which shares them with its standbys.
+    workers: Arc<Workers>,
 }
 
 /// A copy of a server's files.
@@ -50,10 +56,16 @@ impl Postgres {
         programs::directory().is_some()
     }
 
-    /// The database of `OXETCD_TEST_POSTGRES_URL`, or else [`Postgres::start`].
+    /// The database of `OXETCD_TEST_POSTGRES_URL`, or else a temporary one: Citus with `OXETCD_TEST_CITUS`, and
+    /// otherwise [`Postgres::start`].
     pub fn any() -> Option<Postgres> {
         match env::var(EXTERNAL_URL) {
             Ok(url) if !url.is_empty() => Some(Postgres(Kind::External(url, Mutex::default()))),
+            _ if env::var_os(WITH_CITUS).is_some_and(|value| !value.is_empty()) => {
+                let coordinator = Postgres::init(citus::SETTINGS, "scram-sha-256");
+                let workers = Workers::start(&coordinator);
+                Some(coordinator.with_workers(Arc::new(workers)))
+            }
             _ => Postgres::start(),
         }
     }
@@ -64,15 +76,28 @@ impl Postgres {
             skip("needs PostgreSQL's server programs");
             return None;
         }
+        Some(Postgres::init("", "scram-sha-256"))
+    }
+
+    /// Starts a new server with more `settings`, whose TCP clients authenticate by `method`.
+    fn init(settings: &str, method: &str) -> Postgres {
         let dir = server_dir();
         let data = dir.path().join("data");
-        let options = ["--no-sync", "--auth-local=trust", "--auth-host=scram-sha-256", "--wal-segsize=4"];
+        let options = ["--no-sync", "--auth-local=trust", "--auth-host", method, "--wal-segsize=4"];
         run(command("initdb").args(options).args(["-U", "postgres", "-E", "UTF8", "--locale=C"]).arg(&data));
-        fs::write(data.join("postgresql.conf"), SETTINGS).expect("the directory is writable");
+        fs::write(data.join("postgresql.conf"), [SETTINGS, settings].concat())
+            .expect("the directory is writable");
         let postgres = Postgres::serve(dir, free_port());
         let role = format!("CREATE ROLE etcd LOGIN PASSWORD '{}'", Postgres::PASSWORD);
         run(postgres.local().psql("postgres", &role).args(["-c", "CREATE DATABASE etcd OWNER etcd"]));
-        Some(postgres)
+        postgres
+    }
+
+    fn with_workers(mut self, workers: Arc<Workers>) -> Postgres {
+        if let Kind::Local(local) = &mut self.0 {
+            local.workers = workers;
+        }
+        self
     }
 
     fn serve(dir: TempDir, port: u16) -> Postgres {
@@ -80,7 +105,7 @@ impl Postgres {
         server.arg("-D").arg(dir.path().join("data")).arg("-k").arg(dir.path()).arg(format!("--port={port}"));
         // Ctrl-C in a terminal must not stop it before its clients.
         server.process_group(0);
-        let local = Local { process: Mutex::new(Process::spawn(server)), port, dir };
+        let local = Local { process: Mutex::new(Process::spawn(server)), port, dir, workers: Arc::default() };
         local.wait_until_ready();
         Postgres(Kind::Local(local))
     }
@@ -189,7 +214,7 @@ impl Postgres {
         backup.args(["--write-recovery-conf", "--no-sync", "--checkpoint=fast", "-U", "postgres", "-h"]);
         backup.arg(self.socket_dir()).args(["-p", &self.port().to_string(), "-D"]);
         run(backup.arg(dir.path().join("data")));
-        let standby = Postgres::serve(dir, port);
+        let standby = Postgres::serve(dir, port).with_workers(self.local().workers.clone());
         self.sql("ALTER SYSTEM SET synchronous_standby_names = '*'");
         self.sql("SELECT pg_reload_conf()");
         self.wait_for("SELECT count(*) = 1 FROM pg_stat_replication WHERE sync_state = 'sync'");
@@ -199,6 +224,11 @@ impl Postgres {
     /// Makes this standby a primary. The old primary should be stopped first.
     pub fn promote(&self) {
         assert_eq!(self.sql("SELECT pg_promote(true, 150)"), "t");
+    }
+
+    /// Replaces one of this Citus coordinator's workers by its standby, a different one each time. Does nothing without workers.
+    pub fn fail_over_worker(&self) {
+        self.local().workers.fail_over(self);
     }
 
     /// Stops the server, copies its files, and starts it again.
