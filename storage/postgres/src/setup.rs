@@ -12,6 +12,9 @@ const TABLES: [&str; 7] = ["cluster", "head", "log", "progress", "readers", "rec
 /// Citus creates every shard in turn.
 const CREATE_TIMEOUT: Duration = Duration::from_secs(120);
 
+/// With `IF NOT EXISTS` it would need the privilege even if the schema exists.
+const CREATE_SCHEMA: &str = "CREATE SCHEMA {s};";
+
 /// Name, whether it is logged, whether the role may use it, and whether it marks the schema as ours.
 const LIST_TABLES: &str = "\
     SELECT relname::text, relpersistence = 'p', \
@@ -136,13 +139,19 @@ pub(crate) async fn ensure(connection: &mut Connection, name: &str) -> Result<(S
     ];
     let mut attempts = 0;
     loop {
-        let sql = match inspect(connection, name).await? {
+        let (sql, made) = match inspect(connection, name).await? {
             Found::Cluster { schema, is_restoring } => return Ok((schema, is_restoring)),
-            Found::Nothing { schema_exists, has_citus } => creation(name, schema_exists, has_citus),
+            // In the schema's own transaction, Citus would need a superuser to copy the role to the workers.
+            Found::Nothing { schema_exists: false, has_citus: true } => {
+                (format!("SELECT {WRITE_SETTINGS}; {}", Schema::named(name).sql(CREATE_SCHEMA)), "schema")
+            }
+            Found::Nothing { schema_exists, has_citus } => {
+                (creation(name, schema_exists, has_citus), "tables")
+            }
         };
         attempts += 1;
         match connection.execute(&sql, CREATE_TIMEOUT).await {
-            Ok(()) => tracing::info!(schema = name, "created the cluster's tables"),
+            Ok(()) => tracing::info!(schema = name, "created the cluster's {made}"),
             Err(error)
                 if attempts < 30
                     && (error.is_conflict() || lost_race.iter().any(|state| error.is(state))) => {}
@@ -156,8 +165,7 @@ fn creation(name: &str, schema_exists: bool, has_citus: bool) -> String {
     let schema = Schema::named(name);
     let mut sql = format!("SELECT {WRITE_SETTINGS};");
     if !schema_exists {
-        // With IF NOT EXISTS it would need the privilege even if the schema exists.
-        sql += &schema.sql("CREATE SCHEMA {s};");
+        sql += &schema.sql(CREATE_SCHEMA);
     }
     sql += &schema.sql(include_str!("tables.sql"));
     let id = rand::random_range(1..=u64::MAX).cast_signed();
