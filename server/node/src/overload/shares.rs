@@ -4,8 +4,8 @@
 //! light one is active too.
 //!
 //! **Writes.** The log is first in, first out, so the only way to keep a write from waiting is to keep the log short. A client's
-//! share is a *window* of writes in flight: as much work as the member does in the time that a single write takes, which keeps
-//! disk and network busy. What clients have in flight beyond their windows is their *excess*. All excess shares one more window, in
+//! share is a *window* of writes in flight: in proportion to the time that a single write takes, so that a slow
+//! disk or network does not lower its throughput. What clients have in flight beyond their windows is their *excess*. All excess shares one more window, in
 //! the order of self-clocked fair queueing. A client's writes are admitted in order, so that none waits for its successors.
 //! Costs are in bytes; time is converted at [`BYTES_PER_US`].
 //!
@@ -31,8 +31,13 @@ const MIN_WINDOW: u64 = 64 << 10;
 const MAX_WINDOW: u64 = 16 << 20;
 /// The latency of a single write, until one has been measured.
 const FIRST_LATENCY: Duration = Duration::from_micros(500);
-/// A write that is followed by more may have shared their batch, and is no sample.
-const MAX_COMPANIONS: u64 = 8;
+/// A window costs this fraction of that latency. The latency under load grows with the windows, so a larger one would run away.
+const WINDOW_DIVISOR: u64 = 8;
+/// Latency is sampled only while at most so many windows are in flight.
+const SAMPLED_WINDOWS: u64 = 3;
+/// The estimate moves by these fractions towards a shorter and a longer sample. So it follows the fastest writes.
+const FALL_DIVISOR: u32 = 2;
+const RISE_DIVISOR: u32 = 32;
 
 /// A write that costs more than this waits after its admission, for at most [`MAX_REST`].
 const LARGE_WRITE: Duration = Duration::from_millis(1);
@@ -62,9 +67,12 @@ pub(super) struct Shares {
     swept_at: Duration,
     /// The last two light clients, and when they called.
     light: [Option<(ClientId, Duration)>; 2],
-    /// The mean latency of writes that had the log to themselves.
+    /// The latency of a write that need not queue.
     latency: Duration,
-    writes_in_flight: usize,
+    /// The serial number of the write whose latency is being sampled, and when it was admitted.
+    sample: Option<(u64, Duration)>,
+    /// The sum of all clients' load.
+    load: u64,
     /// The sum of all clients' excess.
     excess: u64,
     queue: BTreeMap<Place, Queued>,
@@ -114,8 +122,7 @@ pub(super) struct Write {
     cost: u64,
     /// Its place in the queue, if it was queued.
     place: Option<Place>,
-    /// When it began and its serial number, if it found the log idle.
-    sampled_at: Option<(Duration, u64)>,
+    serial: u64,
 }
 
 impl Shares {
@@ -125,7 +132,8 @@ impl Shares {
             swept_at: Duration::ZERO,
             light: [None; 2],
             latency: FIRST_LATENCY,
-            writes_in_flight: 0,
+            sample: None,
+            load: 0,
             excess: 0,
             queue: BTreeMap::new(),
             served_tag: 0,
@@ -135,7 +143,7 @@ impl Shares {
     }
 
     fn window(&self) -> u64 {
-        cost_of(self.latency).clamp(MIN_WINDOW, MAX_WINDOW)
+        (cost_of(self.latency) / WINDOW_DIVISOR).clamp(MIN_WINDOW, MAX_WINDOW)
     }
 
     /// Whether a light client other than `except` is active.
@@ -172,8 +180,7 @@ impl Shares {
 
     /// Admits or queues a write of `bytes`.
     pub(super) fn begin_write(&mut self, client: ClientId, bytes: u64, now: Duration) -> Write {
-        let (window, cost, is_alone) = (self.window(), bytes + WRITE_COST, self.writes_in_flight == 0);
-        self.writes_in_flight += 1;
+        let (window, cost) = (self.window(), bytes + WRITE_COST);
         self.serial += 1;
         let account = self.account(client, now);
         let last_tag = account.queued.back().map(|(tag, _)| *tag);
@@ -183,10 +190,9 @@ impl Shares {
         }
         let (is_heavy, full_cost) = (now < account.heavy_until, cost + account.surcharge);
         self.classify(client, is_heavy, now);
-        let sampled_at = (is_alone && full_cost < MIN_WINDOW).then_some((now, self.serial));
-        let mut write = Write { client, cost, place: None, sampled_at };
+        let mut write = Write { client, cost, place: None, serial: self.serial };
         if is_within || self.queue.is_empty() && self.fits_excess(client, cost, self.shared_window(now)) {
-            self.change(client, |account| account.admit(cost));
+            self.start(client, cost, write.serial, now);
         } else {
             let place = (self.served_tag.max(last_tag.unwrap_or(0)) + full_cost, self.serial);
             self.account(client, now).queued.push_back(place);
@@ -220,23 +226,35 @@ impl Shares {
 
     /// The write was answered or abandoned. `now` is evaluated only if it is needed.
     pub(super) fn end_write(&mut self, write: &Write, is_applied: bool, now: impl Fn() -> Duration) {
-        self.writes_in_flight -= 1;
-        if let Some((began, serial)) = write.sampled_at
+        if let Some((_, began)) = self.sample.take_if(|(serial, _)| *serial == write.serial)
             && is_applied
-            && self.serial - serial <= MAX_COMPANIONS
+            && self.is_log_short(write.cost)
         {
-            // An election or a stall must not open the window.
-            self.latency = (self.latency * 3 + now().saturating_sub(began).min(self.latency * 2)) / 4;
+            self.update_latency(now().saturating_sub(began));
         }
         if write.place.and_then(|place| self.dequeue(place)).is_none() {
             self.change(write.client, |account| account.end(write.cost));
         }
         if !self.queue.is_empty() {
+            let now = now();
             while let Some(place) = self.next_within_window(write.client) {
-                self.admit(place);
+                self.admit(place, now);
             }
-            self.serve(now());
+            self.serve(now);
         }
+    }
+
+    /// Whether a write of `cost` that is in flight has few others to wait for.
+    fn is_log_short(&self, cost: u64) -> bool {
+        self.load <= cost + SAMPLED_WINDOWS * self.window()
+    }
+
+    fn update_latency(&mut self, sample: Duration) {
+        self.latency = match sample.checked_sub(self.latency) {
+            // An election or a stall must not open the window.
+            Some(more) => self.latency + more.min(self.latency.max(FIRST_LATENCY)) / RISE_DIVISOR,
+            None => self.latency - (self.latency - sample) / FALL_DIVISOR,
+        };
     }
 
     /// The oldest queued write of `client`, if its own window has room for it.
@@ -256,7 +274,9 @@ impl Shares {
     fn change(&mut self, client: ClientId, change: impl FnOnce(&mut Account)) {
         let window = self.window();
         if let Some(account) = self.accounts.get_mut(&client) {
+            let before = account.load();
             change(account);
+            self.load = self.load - before + account.load();
             let excess = account.load().saturating_sub(window);
             self.excess = self.excess - std::mem::replace(&mut account.excess, excess) + excess;
         }
@@ -269,14 +289,22 @@ impl Shares {
             && self.fits_excess(next.client, next.cost, limit)
         {
             self.served_tag = self.served_tag.max(place.0);
-            self.admit(place);
+            self.admit(place, now);
         }
     }
 
-    fn admit(&mut self, place: Place) {
+    fn admit(&mut self, place: Place, now: Duration) {
         if let Some(Queued { client, cost, task }) = self.dequeue(place) {
-            self.change(client, |account| account.admit(cost));
+            self.start(client, cost, place.1, now);
             task.into_iter().for_each(Waker::wake);
+        }
+    }
+
+    /// Counts a write as in flight.
+    fn start(&mut self, client: ClientId, cost: u64, serial: u64, now: Duration) {
+        self.change(client, |account| account.admit(cost));
+        if self.sample.is_none() && cost <= cost_of(LARGE_WRITE) && self.is_log_short(cost) {
+            self.sample = Some((serial, now));
         }
     }
 

@@ -43,7 +43,7 @@ fn a_flood_keeps_two_windows_in_the_log_and_is_served_completely() {
         assert!(!shares.is_queued(&write));
         shares.end_write(&write, true, || NOW);
     }
-    assert_eq!((shares.excess, shares.writes_in_flight), (0, 0));
+    assert_eq!((shares.excess, shares.load), (0, 0));
     shares.begin_read(POLITE, NOW + IDLE_AFTER);
     assert_eq!(shares.accounts.len(), 1);
 }
@@ -95,19 +95,39 @@ proptest::proptest! {
             proptest::prop_assert!(writes.is_empty() || admitted(&shares, &writes) > 0);
         }
         writes.iter().for_each(|write| shares.end_write(write, false, || now));
-        proptest::prop_assert!(shares.queue.is_empty() && shares.excess == 0);
+        proptest::prop_assert!(shares.queue.is_empty() && shares.excess == 0 && shares.load == 0);
+        proptest::prop_assert!(shares.sample.is_none());
         proptest::prop_assert!(shares.accounts.values().all(|it| it.cost == 0 && it.queued.is_empty()));
     }
 }
 
-#[test]
-fn the_window_follows_the_latency_of_a_single_write() {
-    let (mut shares, latency) = (Shares::new(1), Duration::from_millis(10));
-    for _ in 0..50 {
-        let write = shares.begin_write(POLITE, 0, NOW);
-        shares.end_write(&write, true, || NOW + latency);
+/// A flood of small writes beside a client that only reads. Each batch takes `sync`, and `each` for every write in it. Returns the
+/// size and the duration of the last batch.
+fn flood(sync: Duration, each: Duration) -> (usize, Duration) {
+    let (mut shares, mut now, mut last) = (beside_a_polite_client(), NOW, (0, Duration::ZERO));
+    let mut writes = begin(&mut shares, GREEDY, 2000, 256);
+    for _ in 0..300 {
+        let batch: Vec<_> = writes.extract_if(.., |write| !shares.is_queued(write)).collect();
+        last = (batch.len(), sync + each * batch.len() as u32);
+        now += last.1;
+        shares.begin_read(POLITE, now);
+        batch.iter().for_each(|write| shares.end_write(write, true, || now));
+        writes.extend(batch.iter().map(|_| shares.begin_write(GREEDY, 256, now)));
     }
-    assert!(shares.window() > cost_of(latency) / 10 * 9);
+    last
+}
+
+#[test]
+fn a_slow_disk_does_not_lower_the_throughput_of_a_flood() {
+    let (writes, took) = flood(Duration::from_millis(10), Duration::ZERO);
+    assert!(writes as f64 / took.as_secs_f64() > 40_000.0, "{writes} writes in {took:?}");
+}
+
+#[test]
+fn a_flood_does_not_open_its_own_window() {
+    let sync = Duration::from_micros(500);
+    let (writes, took) = flood(sync, Duration::from_micros(10));
+    assert!(took < 3 * sync, "{writes} writes in {took:?}");
 }
 
 #[test]
@@ -131,7 +151,9 @@ fn queued_writes_follow_the_speed_of_those_before_them() {
         answered.len()
     };
     let full = answer_all(&mut shares, true);
-    assert!(full > 100 && (0..10).all(|_| answer_all(&mut shares, true) == 1));
+    assert!(
+        full as u64 == 2 * MIN_WINDOW / WRITE_COST && (0..10).all(|_| answer_all(&mut shares, true) == 1)
+    );
     assert!((0..20).any(|_| answer_all(&mut shares, false) == full));
 }
 
