@@ -24,10 +24,10 @@ use tokio::{
     sync::mpsc::{self, error::SendTimeoutError},
 };
 
-/// The size of one message, which every client version accepts.
-const CHUNK_BYTES: usize = 32 << 10;
+/// The size of one message. gRPC's clients accept 4 MiB by default.
+const CHUNK_BYTES: usize = 128 << 10;
 /// Chunks that are queued together, which saves waking two threads for each.
-const BLOCK_CHUNKS: usize = 8;
+const BLOCK_CHUNKS: usize = 2;
 /// Send queue capacity, in chunks.
 const QUEUE_CHUNKS: usize = 2 * BLOCK_CHUNKS;
 
@@ -108,7 +108,8 @@ fn send(export: &OpenView, client: &Client) -> Result<(), ExportFailure> {
     let layout = export.plan()?;
     let (total, version) = (layout.bytes(), export.storage_version());
     tracing::info!("total-bytes" = total, "sending database snapshot to client");
-    let sending = Sending { client, version, left: total, sha: Sha256::new(), block: Vec::new() };
+    let sending =
+        Sending { client, version, left: total, sha: Sha256::new(), chunk: Vec::new(), block: Vec::new() };
     let mut out = export.write(layout, sending)?;
     let sha = Bytes::copy_from_slice(&out.sha.finalize());
     let last = SnapshotResponse { blob: sha, version: version.to_owned(), ..Default::default() };
@@ -124,25 +125,30 @@ struct Sending<'a> {
     version: &'a str,
     left: u64,
     sha: Sha256,
+    chunk: Vec<u8>,
     block: Vec<SnapshotResponse>,
 }
 
 impl io::Write for Sending<'_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let chunk = &bytes[..bytes.len().min(CHUNK_BYTES)];
-        self.sha.update(chunk);
-        self.left = self.left.saturating_sub(chunk.len() as u64);
-        let message = SnapshotResponse {
-            remaining_bytes: self.left,
-            blob: Bytes::copy_from_slice(chunk),
-            version: self.version.to_owned(),
-            ..Default::default()
-        };
-        self.block.push(message);
+        let room = CHUNK_BYTES - self.chunk.len();
+        let taken = &bytes[..bytes.len().min(room)];
+        self.sha.update(taken);
+        self.left = self.left.saturating_sub(taken.len() as u64);
+        self.chunk.reserve_exact(room);
+        self.chunk.extend_from_slice(taken);
+        if self.chunk.len() == CHUNK_BYTES || self.left == 0 {
+            self.block.push(SnapshotResponse {
+                remaining_bytes: self.left,
+                blob: std::mem::take(&mut self.chunk).into(),
+                version: self.version.to_owned(),
+                ..Default::default()
+            });
+        }
         if self.block.len() == BLOCK_CHUNKS {
             self.client.send(std::mem::take(&mut self.block))?;
         }
-        Ok(chunk.len())
+        Ok(taken.len())
     }
 
     fn flush(&mut self) -> io::Result<()> {
