@@ -109,19 +109,19 @@ impl Dispatch {
         B: http_body::Body<Data = Bytes, Error: Display> + Send + Unpin + 'static,
         F: Future<Output = Result<Encoded, Status>> + Send,
     {
-        let this = self.clone();
+        // Outside the future, which would otherwise have room for the request's head until the call ends.
+        let mut call = Call::begin(self.node.metrics(), path, request.headers());
+        let admitted =
+            gate::admit(&self.node, path, request.headers()).and(timeout::deadline(request.headers()));
+        let (context, user) = self.context(&request, remote, &call);
+        let mut memory = CallMemory::take(request.extensions_mut());
+        let (this, body) = (self.clone(), request.into_body());
         boxed(async move {
-            let mut call = Call::begin(this.node.metrics(), path, request.headers());
             let limits = this.node.limits();
-            let admitted = gate::admit(&this.node, path, request.headers());
-            let (context, user) = this.context(&request, remote, &call);
-            let deadline = timeout::deadline(request.headers());
-            let mut memory = CallMemory::take(request.extensions_mut());
-            let (message, outcome) = match memory.read(request.into_body(), limits.max_message_bytes()).await
-            {
+            let (message, outcome) = match memory.read(body, limits.max_message_bytes()).await {
                 Ok(message) => {
                     call.received(1, message.len());
-                    let outcome = match admitted.and(deadline) {
+                    let outcome = match admitted {
                         Ok(deadline) => {
                             let serve = || serve(this.node.clone(), context.clone(), message.clone());
                             timeout::within(deadline, memory.serve(&message, is_read, serve)).await

@@ -97,7 +97,8 @@ impl Keys<'_> {
         let mut span = spans::txn(context.span.as_ref(), &request, read_only);
         if read_only {
             let execute = |client| txn::read(self.0, &request, client, form);
-            let (mut response, _) = read(self.0, context, Query::Txn(&request), execute).await?;
+            // Boxed to keep the future of every transaction small.
+            let (mut response, _) = Box::pin(read(self.0, context, Query::Txn(&request), execute)).await?;
             response.head.header = self.0.complete_header(response.head.header);
             return Ok(response);
         }

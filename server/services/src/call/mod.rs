@@ -39,8 +39,8 @@ pub(crate) struct Call {
     ended: bool,
     /// The record for the audit log, if that is enabled.
     audited: Option<Box<Audited>>,
-    /// Set if the call is traced.
-    span: Option<Span>,
+    /// Set if the call is traced. Boxed, because it is most of a call otherwise.
+    span: Option<Box<Span>>,
 }
 
 /// A finished unary call, for the log.
@@ -66,13 +66,13 @@ impl Call {
             method.started();
             metrics.server.client_request(version, method.is_stream());
         }
-        let span = metrics.traces.begin(path, headers);
+        let span = metrics.traces.begin(path, headers).map(Box::new);
         Call { metrics: metrics.clone(), method, began: Instant::now(), ended: false, audited: None, span }
     }
 
     /// The parent of its child spans, if it is traced.
     pub(crate) fn parent_span(&self) -> Option<ParentSpan> {
-        self.span.as_ref().map(Span::as_parent)
+        self.span.as_deref().map(Span::as_parent)
     }
 
     /// Whether the method streams in either direction.
