@@ -89,6 +89,7 @@ pub(crate) fn drive<C: Client>(
         latencies_us: all.latencies_us,
         cpu_us,
         rss_kib: target.peak_rss_kib()?,
+        greedy_rate: None,
     })
 }
 

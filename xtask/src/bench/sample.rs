@@ -18,6 +18,8 @@ pub(crate) struct Sample {
     pub(crate) cpu_us: Option<u64>,
     /// Peak of the server's memory in KiB.
     pub(crate) rss_kib: Option<u64>,
+    /// Successful requests per second of a greedy client that ran meanwhile.
+    pub(crate) greedy_rate: Option<f64>,
 }
 
 impl Sample {
@@ -55,6 +57,9 @@ impl fmt::Display for Sample {
             self.cpu_per_request_us(),
             self.rss_mib()
         )?;
+        if let Some(rate) = self.greedy_rate {
+            write!(out, "  greedy {rate:.0} req/s")?;
+        }
         match &self.first_error {
             Some(error) => write!(out, "  {} ERRORS, first: {error}", self.errors),
             None => Ok(()),
@@ -76,6 +81,7 @@ mod tests {
             latencies_us: (1..=100).collect(),
             cpu_us: Some(500),
             rss_kib: None,
+            greedy_rate: None,
         };
         assert_eq!(
             (sample.quantile_us(0.5), sample.quantile_us(0.99), sample.quantile_us(1.0)),

@@ -55,6 +55,9 @@ pub(super) fn run(
             Some(alone_ms) => record(load, Figure::Slowdown, p99_ms / alone_ms),
             None => alone_ms = Some(p99_ms),
         }
+        if let Some(rate) = sample.greedy_rate {
+            record(load, Figure::GreedyRate, rate);
+        }
         if sample.errors > 0 {
             record(load, Figure::Failed, sample.errors as f64);
         }

@@ -5,6 +5,7 @@ use std::fmt;
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Figure {
     Rate,
+    GreedyRate,
     P99,
     Longest,
     Cpu,
@@ -20,6 +21,7 @@ impl Figure {
     fn label(self) -> &'static str {
         match self {
             Figure::Rate => "requests/s",
+            Figure::GreedyRate => "greedy client's requests/s",
             Figure::P99 => "p99, ms",
             Figure::Longest => "longest, ms",
             Figure::Cpu => "CPU, µs/request",
@@ -79,7 +81,11 @@ impl Table {
         for (column, server) in self.servers.iter().enumerate().skip(1) {
             let compared = self.rows.iter().filter(|row| row.figure != Figure::Slowdown).filter_map(|row| {
                 let (base, own) = (row.medians().next()?, row.medians().nth(column)?);
-                let handicap = if row.figure == Figure::Rate { base / own } else { own / base };
+                let handicap = if matches!(row.figure, Figure::Rate | Figure::GreedyRate) {
+                    base / own
+                } else {
+                    own / base
+                };
                 (!handicap.is_nan()).then_some((handicap, row, base, own))
             });
             if let Some((_, row, base, own)) = compared.max_by(|a, b| a.0.total_cmp(&b.0)) {

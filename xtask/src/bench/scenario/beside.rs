@@ -1,4 +1,4 @@
-//! A polite client beside a greedy one, on the aged store. Only the polite one is measured.
+//! A polite client beside a greedy one, on the aged store. Of the greedy one only the rate is measured.
 //!
 //! It puts, gets and renews a short lease in turn, at a fixed rate. The greedy one has one connection with many calls, and runs at
 //! idle priority: it stands for another machine.
@@ -19,7 +19,10 @@ use oxetcd_api::etcdserverpb::{
 use oxetcd_grpc::etcdserverpb::{
     auth_client::AuthClient, kv_client::KvClient, lease_client::LeaseClient, watch_client::WatchClient,
 };
-use std::time::Duration;
+use std::{
+    cell::Cell,
+    time::{Duration, Instant},
+};
 use tokio_util::sync::CancellationToken;
 use tonic::{Request, Status, metadata::AsciiMetadataValue, transport::Channel};
 
@@ -93,18 +96,22 @@ async fn watch(channel: Channel) -> Result<(), Status> {
     Ok(())
 }
 
-fn flood(uri: &str, greed: Greed, over: &CancellationToken) -> Result<()> {
+/// Returns the rate of its successful calls, if there were any.
+fn flood(uri: &str, greed: Greed, over: &CancellationToken) -> Result<Option<f64>> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     runtime.block_on(async {
         let (channel, width) = (connect(uri).await?, greed.width());
+        let (began, served) = (Instant::now(), Cell::new(0));
         let repeat = async |first: usize| {
             for ticket in (first..).step_by(width) {
                 // It may be refused.
-                let _ = greed.call(channel.clone(), ticket).await;
+                if greed.call(channel.clone(), ticket).await.is_ok() {
+                    served.set(served.get() + 1u32);
+                }
             }
         };
         over.run_until_cancelled(join_all((0..width).map(repeat))).await;
-        Ok(())
+        Ok((served.get() > 0).then(|| f64::from(served.get()) / began.elapsed().as_secs_f64()))
     })
 }
 
@@ -164,7 +171,7 @@ pub(super) fn run(target: &Target, greed: Greed, seconds: f64) -> Result<Sample>
             meter.stop().map(|times| (waits, times))
         };
         let (measured, flooded) = tokio::join!(measure, in_background(move || flood(&uri, greed, &over)));
-        flooded.context("the greedy client")?;
+        let greedy_rate = flooded.context("the greedy client")?;
         if polite.token.is_some() {
             AuthClient::new(polite.channel.clone())
                 .auth_disable(polite.request(AuthDisableRequest {}))
@@ -180,6 +187,7 @@ pub(super) fn run(target: &Target, greed: Greed, seconds: f64) -> Result<Sample>
             latencies_us,
             cpu_us,
             rss_kib,
+            greedy_rate,
         })
     })
 }

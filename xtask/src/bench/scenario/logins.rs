@@ -117,6 +117,7 @@ pub(super) fn run(target: &Target, mix: Mix, seconds: f64) -> Result<Sample> {
             wall,
             cpu_us,
             rss_kib: target.peak_rss_kib()?,
+            greedy_rate: None,
         })
     })
 }

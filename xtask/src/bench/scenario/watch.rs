@@ -41,7 +41,16 @@ pub(super) fn run(target: &Target, puts: usize) -> Result<Sample> {
         latencies_us.sort_unstable();
         let rss_kib = target.peak_rss_kib()?;
         let requests = latencies_us.len();
-        Ok(Sample { requests, errors: 0, first_error: None, wall, latencies_us, cpu_us, rss_kib })
+        Ok(Sample {
+            requests,
+            errors: 0,
+            first_error: None,
+            wall,
+            latencies_us,
+            cpu_us,
+            rss_kib,
+            greedy_rate: None,
+        })
     })
 }
 
