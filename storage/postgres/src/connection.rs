@@ -6,6 +6,7 @@ use crate::{
     tls::{Connector, Stream},
 };
 use std::{
+    collections::{HashMap, hash_map::Entry},
     error::Error as _,
     future::poll_fn,
     io,
@@ -15,7 +16,7 @@ use std::{
 };
 use tokio::time::{Instant, sleep, timeout};
 use tokio_postgres::{
-    AsyncMessage, Client, Config, Row, Socket,
+    AsyncMessage, Client, Config, Row, Socket, Statement,
     config::SslMode,
     error::{DbError, Severity, SqlState},
     types::{ToSql, Type},
@@ -30,8 +31,8 @@ pub(crate) type Parameters<'a> = &'a [(&'a (dyn ToSql + Sync), Type)];
 pub(crate) struct Connection {
     client: Client,
     driver: Driver,
-    /// Whether its session was given a [`Prepared`](crate::prepared::Prepared) query.
-    pub(crate) has_prepared: bool,
+    /// Its prepared statements, by the keys that their callers gave.
+    statements: HashMap<i64, Statement>,
 }
 
 struct Driver {
@@ -67,7 +68,7 @@ impl Connection {
         match connected.map_err(|_| Error::Timeout(limit))? {
             Ok((client, socket)) => {
                 let driver = Driver { socket, warnings: Vec::new(), is_suspect: false };
-                Ok(Connection { client, driver, has_prepared: false })
+                Ok(Connection { client, driver, statements: HashMap::new() })
             }
             Err(error) if is_read_only(&error) => Err(Error::ReadOnly),
             Err(error) => Err(error.into()),
@@ -87,6 +88,23 @@ impl Connection {
         parameters: Parameters<'_>,
     ) -> Result<Vec<Row>> {
         self.driver.run(self.client.query_typed(sql, parameters), limit).await
+    }
+
+    /// [`Connection::query`], but the first call with `key` prepares the statement. Use it through [`Prepared`](crate::prepared::Prepared).
+    pub(crate) async fn query_prepared(
+        &mut self,
+        key: i64,
+        sql: &str,
+        parameters: Parameters<'_>,
+    ) -> Result<Vec<Row>> {
+        let (values, types): (Vec<_>, Vec<_>) = parameters.iter().cloned().unzip();
+        let statement = match self.statements.entry(key) {
+            Entry::Occupied(known) => known.into_mut(),
+            Entry::Vacant(new) => {
+                new.insert(self.driver.run(self.client.prepare_typed(sql, &types), SILENCE_TIMEOUT).await?)
+            }
+        };
+        self.driver.run(self.client.query(&*statement, &values), SILENCE_TIMEOUT).await
     }
 
     /// Runs two statements in order, in one round trip.

@@ -53,13 +53,12 @@ const READ: &str = "\
 pub(crate) struct Log {
     pool: Pool,
     schema: Schema,
-    /// Every linearizable read waits for this query.
     head: Prepared,
-    claim: String,
-    append: String,
-    heartbeat: String,
-    resign: String,
-    set_halted: String,
+    claim: Prepared,
+    append: Prepared,
+    heartbeat: Prepared,
+    resign: Prepared,
+    set_halted: Prepared,
     read: String,
 }
 
@@ -67,23 +66,26 @@ impl Log {
     pub(crate) fn new(hosts: Arc<Hosts>, schema: Schema) -> Log {
         let id = schema.cluster_id.cast_signed();
         // The update depends on `guard`, so the settings are in force before it waits for a lock.
-        let write = |changes: &str, result: &str| {
-            schema.sql(&format!(
-                "WITH guard AS MATERIALIZED (SELECT oxetcd_format, id, oxetcd_format = {FORMAT} AND id = {id} AS ours, \
-                 {WRITE_SETTINGS} FROM {{s}}.cluster), {changes} SELECT oxetcd_format, id{result}"
-            ))
+        let write = |parameter_count, changes: &str, result: &str| {
+            Prepared::new(parameter_count, |is_meant| {
+                schema.sql(&format!(
+                    "WITH guard AS MATERIALIZED (SELECT oxetcd_format, id, oxetcd_format = {FORMAT} AND id = {id} AS ours, \
+                     {WRITE_SETTINGS} FROM {{s}}.cluster WHERE {is_meant}), {changes} SELECT oxetcd_format, id{result}"
+                ))
+            })
         };
         let beat = ", (SELECT beat FROM moved) FROM guard";
         Log {
-            head: Prepared::new(
-                schema
-                    .sql(&format!("SELECT oxetcd_format, id, {HEAD_COLUMNS} FROM {{s}}.cluster, {{s}}.head")),
-            ),
-            claim: write(CLAIM, &format!(", {HEAD_COLUMNS} FROM guard LEFT JOIN claimed ON true")),
-            append: write(&format!("{APPEND}, {INSERT_BATCH}"), beat),
-            heartbeat: write(APPEND, beat),
-            resign: write(RESIGN, " FROM guard"),
-            set_halted: write(SET_HALTED, " FROM guard"),
+            head: Prepared::new(0, |is_meant| {
+                schema.sql(&format!(
+                    "SELECT oxetcd_format, id, {HEAD_COLUMNS} FROM {{s}}.cluster, {{s}}.head WHERE {is_meant}"
+                ))
+            }),
+            claim: write(5, CLAIM, &format!(", {HEAD_COLUMNS} FROM guard LEFT JOIN claimed ON true")),
+            append: write(6, &format!("{APPEND}, {INSERT_BATCH}"), beat),
+            heartbeat: write(5, APPEND, beat),
+            resign: write(1, RESIGN, " FROM guard"),
+            set_halted: write(1, SET_HALTED, " FROM guard"),
             read: schema.sql(READ),
             pool: Pool::new(hosts),
             schema,
@@ -91,11 +93,11 @@ impl Log {
     }
 
     /// Runs a statement, and returns at least one row.
-    async fn run(&self, sql: &str, parameters: Parameters<'_>) -> Result<Vec<Row>> {
+    async fn run(&self, statement: &Prepared, parameters: Parameters<'_>) -> Result<Vec<Row>> {
         let mut connection = self.pool.get().await?;
         let mut attempts = 1;
         let rows = loop {
-            match connection.query(sql, parameters).await {
+            match statement.query(&mut connection, parameters).await {
                 Ok(rows) => break rows,
                 Err(error) if error.is_conflict() && attempts < MAX_ATTEMPTS => attempts += 1,
                 Err(error) => {
@@ -150,12 +152,7 @@ impl Log {
 
 impl LogStore for Log {
     fn head(&self) -> StoreFuture<'_, Head> {
-        Box::pin(async move {
-            let mut connection = self.pool.get().await?;
-            let rows = self.head.query(&mut connection).await?;
-            connection.release();
-            Ok(self.head_of(self.schema.verify(&rows)?)?)
-        })
+        Box::pin(async move { Ok(self.head_of(&self.run(&self.head, &[]).await?[0])?) })
     }
 
     fn claim(&self, claim: Claim) -> StoreFuture<'_, Option<Head>> {
@@ -203,8 +200,11 @@ impl LogStore for Log {
     fn read(&self, after: u64, through: u64) -> StoreFuture<'_, Vec<Batch>> {
         Box::pin(async move {
             let [after, through] = [after, through].map(|index| i64::try_from(index).unwrap_or(i64::MAX));
-            let rows = self.run(&self.read, &[(&after, Type::INT8), (&through, Type::INT8)]).await?;
-            if !self.is_found(&rows[0])? {
+            // Not prepared: a plan made for an empty log would scan a long one.
+            let mut connection = self.pool.get().await?;
+            let rows = connection.query(&self.read, &[(&after, Type::INT8), (&through, Type::INT8)]).await?;
+            connection.release();
+            if !self.is_found(self.schema.verify(&rows)?)? {
                 return Ok(Vec::new());
             }
             let mut batches = rows.iter().map(|row| self.batch_of(row)).collect::<Result<Vec<_>>>()?;

@@ -1,55 +1,80 @@
-//! A query without parameters that is planned once per session. Planning takes most of a small query's time.
+//! A statement that is planned once per session. Planning takes most of a small statement's time.
 //!
-//! The driver numbers its prepared statements, so behind a pooler one client could execute another's. This one has a random
-//! name, so any session that has the name has the right query. A session that lacks it reveals a pooler.
+//! The driver numbers its prepared statements, so behind a pooler a session may lack the name, or have it for another member's
+//! statement. Each therefore compares a parameter with a random token in its text, and does nothing if they differ.
 
-use crate::{connection::Connection, error::Result};
-use std::{
-    hash::{BuildHasher, RandomState},
-    sync::atomic::{AtomicBool, Ordering},
+use crate::{
+    connection::{Connection, Parameters},
+    error::Result,
 };
-use tokio_postgres::{Row, error::SqlState};
+use std::sync::atomic::{AtomicBool, Ordering};
+use tokio_postgres::{Row, types::Type};
 
 pub(crate) struct Prepared {
     sql: String,
-    prepare: String,
-    execute: String,
+    token: i64,
     /// Set for good once a connection has changed its session.
     is_pooled: AtomicBool,
 }
 
 impl Prepared {
-    pub(crate) fn new(sql: String) -> Prepared {
-        let name = format!("oxetcd_{:016x}", RandomState::new().hash_one(&sql));
-        Prepared {
-            prepare: format!("PREPARE {name} AS {sql}"),
-            execute: format!("EXECUTE {name}"),
-            sql,
-            is_pooled: AtomicBool::new(false),
-        }
+    /// `statement` gets a condition, without which it must change nothing and return no row. With it, it must return one.
+    pub(crate) fn new(parameter_count: usize, statement: impl FnOnce(&str) -> String) -> Prepared {
+        let token = rand::random_range(1..=i64::MAX);
+        let sql = statement(&format!("${} = {token}", parameter_count + 1));
+        Prepared { sql, token, is_pooled: AtomicBool::new(false) }
     }
 
-    /// Runs the query. A connection serves only one `Prepared`.
-    pub(crate) async fn query(&self, connection: &mut Connection) -> Result<Vec<Row>> {
+    /// Runs the statement.
+    pub(crate) async fn query(
+        &self,
+        connection: &mut Connection,
+        parameters: Parameters<'_>,
+    ) -> Result<Vec<Row>> {
+        let parameters = [parameters, &[(&self.token, Type::INT8)]].concat();
         if !self.is_pooled.load(Ordering::Relaxed) {
-            match self.execute(connection).await {
-                Err(error)
-                    if error.is(&SqlState::INVALID_SQL_STATEMENT_NAME)
-                        || error.is(&SqlState::DUPLICATE_PSTATEMENT) =>
-                {
-                    self.is_pooled.store(true, Ordering::Relaxed);
-                }
+            match connection.query_prepared(self.token, &self.sql, &parameters).await {
+                Ok(rows) if rows.is_empty() => {}
+                Err(error) if error.suggests_other_statement() => {}
                 result => return result,
             }
         }
-        connection.query(&self.sql, &[]).await
+        let rows = connection.query(&self.sql, &parameters).await?;
+        self.is_pooled.fetch_or(!rows.is_empty(), Ordering::Relaxed);
+        Ok(rows)
     }
+}
 
-    async fn execute(&self, connection: &mut Connection) -> Result<Vec<Row>> {
-        if !connection.has_prepared {
-            connection.query(&self.prepare, &[]).await?;
-            connection.has_prepared = true;
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{Settings, connection::SILENCE_TIMEOUT};
+    use oxetcd_testkit::Postgres;
+
+    #[tokio::test]
+    async fn a_statement_is_prepared_once_and_another_under_its_name_has_no_effect() -> Result<()> {
+        let Some(postgres) = Postgres::start() else { return Ok(()) };
+        let settings = Settings::parse_with_env(&postgres.url(), None, |_| None).expect("a valid URL");
+        let mut connection = Connection::open(&settings, &settings.hosts[0]).await?;
+        connection.execute("CREATE TABLE runs (name text)", SILENCE_TIMEOUT).await?;
+        let insert = |name: &str| {
+            Prepared::new(0, |guard| format!("INSERT INTO runs SELECT '{name}' WHERE {guard} RETURNING name"))
+        };
+        let (first, misled, forgotten) = (insert("first"), insert("misled"), insert("forgotten"));
+        for statement in [&first, &first, &forgotten] {
+            statement.query(&mut connection, &[]).await?;
         }
-        connection.query(&self.execute, &[]).await
+        assert_eq!(connection.query("SELECT FROM pg_prepared_statements", &[]).await?.len(), 2);
+
+        // What a pooler does when it changes the session.
+        connection.query_prepared(misled.token, &first.sql, &[(&0i64, Type::INT8)]).await?;
+        assert_eq!(misled.query(&mut connection, &[]).await?.len(), 1);
+        connection.execute("DEALLOCATE ALL", SILENCE_TIMEOUT).await?;
+        assert_eq!(forgotten.query(&mut connection, &[]).await?.len(), 1);
+        assert_eq!(
+            postgres.sql("SELECT string_agg(name, ' ') FROM runs"),
+            "first first forgotten misled forgotten"
+        );
+        Ok(())
     }
 }

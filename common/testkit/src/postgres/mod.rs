@@ -155,6 +155,11 @@ impl Postgres {
         self.local().process().pid()
     }
 
+    /// What the server has logged so far.
+    pub fn log(&self) -> String {
+        self.local().process().log()
+    }
+
     /// The directory of the Unix socket, on which every role is trusted.
     pub fn socket_dir(&self) -> &Path {
         self.local().dir.path()

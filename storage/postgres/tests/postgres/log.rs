@@ -79,11 +79,17 @@ async fn race(url: &str) {
 }
 
 #[tokio::test]
-async fn the_head_is_read_by_a_prepared_statement() {
+async fn the_head_is_read_and_moved_by_prepared_statements() {
     let Some(postgres) = Postgres::start() else { return };
+    postgres.sql("ALTER ROLE etcd SET log_statement = 'all'");
     let log = open(&postgres.url()).await.log();
-    assert_eq!(log.head().await.unwrap(), log.head().await.unwrap());
-    assert_eq!(postgres.sql("SELECT count(*) FROM pg_stat_activity WHERE query LIKE 'EXECUTE %'"), "1");
+    lead(&*log).await;
+    log.append(batch(1, 0)).await.unwrap();
+    log.head().await.unwrap();
+    let text = postgres.log();
+    let on_head: Vec<_> =
+        text.lines().filter(|line| line.contains(".head ") && line.contains("beat")).collect();
+    assert!(on_head.len() >= 3 && on_head.iter().all(|line| line.contains("execute s")), "{on_head:?}");
 }
 
 #[tokio::test]
