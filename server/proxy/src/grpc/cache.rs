@@ -12,7 +12,7 @@ use oxetcd_api::{
 use parking_lot::Mutex;
 use prost::Message;
 use std::{
-    collections::{HashMap, VecDeque},
+    collections::{BTreeMap, VecDeque},
     time::{Duration, Instant},
 };
 
@@ -26,8 +26,10 @@ const SMALL_BYTES: usize = 16 << 10;
 pub(crate) const MAX_AGE: Duration = Duration::from_secs(1);
 
 /// The caller's token, and the request with `serializable` set.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct CacheKey {
+    /// What all keys of the request begin with. It orders the entries, so that a write finds those that it may touch.
+    prefix: Bytes,
     token: Option<Bytes>,
     request: Bytes,
 }
@@ -36,7 +38,17 @@ impl CacheKey {
     pub(crate) fn new(token: Option<&[u8]>, request: &RangeRequest) -> Self {
         let mut request = request.clone();
         request.serializable = true;
-        CacheKey { token: token.map(Bytes::copy_from_slice), request: request.encode_to_vec().into() }
+        let prefix = match KeyRange::new(request.key.clone(), request.range_end.clone()) {
+            KeyRange::Single(key) => Bytes::copy_from_slice(&key),
+            KeyRange::Between(start, end) => Bytes::copy_from_slice(&start[..common_len(&start, &end)]),
+            KeyRange::From(_) => Bytes::new(),
+        };
+        CacheKey { prefix, token: token.map(Bytes::copy_from_slice), request: request.encode_to_vec().into() }
+    }
+
+    /// Sorts before all others with `prefix`.
+    fn first_with(prefix: &Bytes) -> Self {
+        CacheKey { prefix: prefix.clone(), token: None, request: Bytes::new() }
     }
 }
 
@@ -46,7 +58,7 @@ pub(crate) struct Cache(Mutex<State>);
 
 #[derive(Default)]
 struct State {
-    entries: HashMap<CacheKey, Entry>,
+    entries: BTreeMap<CacheKey, Entry>,
     /// Keys and response sizes in insertion order; their entries may have been removed or replaced since.
     order: VecDeque<(Instant, CacheKey, usize)>,
     /// Counts invalidations, so that a read that raced with a write is not cached.
@@ -116,7 +128,11 @@ impl Cache {
         let written = KeyRange::new(key.clone(), range_end.clone());
         let mut state = self.0.lock();
         state.generation += 1;
-        state.entries.retain(|_, entry| !overlap(&entry.keys, &written));
+        let mut stale = Vec::new();
+        state.visit_candidates(key, &written, |cache_key, entry| {
+            stale.extend(overlap(&entry.keys, &written).then(|| cache_key.clone()));
+        });
+        stale.iter().for_each(|cache_key| drop(state.entries.remove(cache_key)));
     }
 
     /// Removes the entries for compacted revisions.
@@ -132,6 +148,20 @@ impl Cache {
 }
 
 impl State {
+    /// Visits the entries that may overlap `written`: those whose prefix lies in it, or is a prefix of its `start`.
+    fn visit_candidates(&self, start: &Bytes, written: &KeyRange, mut visit: impl FnMut(&CacheKey, &Entry)) {
+        let mut visit_from = |first: &Bytes, is_wanted: &dyn Fn(&[u8]) -> bool| {
+            let entries = self.entries.range(CacheKey::first_with(first)..);
+            entries.take_while(|(key, _)| is_wanted(&key.prefix)).for_each(|(key, entry)| visit(key, entry));
+        };
+        visit_from(start, &|prefix| written.contains(prefix));
+        let mut shorter = start.clone();
+        while let Some((before, _)) = self.entries.range(..CacheKey::first_with(&shorter)).next_back() {
+            shorter.truncate(common_len(&shorter, &before.prefix));
+            visit_from(&shorter, &|prefix| shorter == prefix);
+        }
+    }
+
     /// Evicts expired entries, and the oldest ones while the cache is full.
     fn evict(&mut self, now: Instant) {
         while let Some((since, ..)) = self.order.front() {
@@ -149,6 +179,10 @@ impl State {
             }
         }
     }
+}
+
+fn common_len(one: &[u8], other: &[u8]) -> usize {
+    one.iter().zip(other).take_while(|(one, other)| one == other).count()
 }
 
 fn overlap(one: &KeyRange, other: &KeyRange) -> bool {
@@ -223,6 +257,39 @@ mod tests {
             Some(response(0)),
             "a read that raced with a write is not cached"
         );
+    }
+
+    fn filled(requests: &[RangeRequest], now: Instant) -> Cache {
+        let cache = Cache::default();
+        for request in requests {
+            cache.add(CacheKey::new(None, request), request, &response(1), cache.generation(), now);
+        }
+        cache
+    }
+
+    proptest::proptest! {
+        #[test]
+        fn a_write_removes_exactly_the_entries_that_it_overlaps(
+            reads in proptest::collection::vec(("[ab\0]{0,4}", "[ab\0]{0,4}"), 1..30),
+            (key, end) in ("[ab\0]{0,4}", "[ab\0]{0,3}"),
+        ) {
+            let (requests, now) = (Vec::from_iter(reads.iter().map(|(key, end)| read(key, end))), Instant::now());
+            let (cache, written) = (filled(&requests, now), KeyRange::new(bytes(&key), bytes(&end)));
+            cache.invalidate(&bytes(&key), &bytes(&end));
+            for request in requests {
+                let is_kept = cache.get(&CacheKey::new(None, &request), now).is_some();
+                proptest::prop_assert_eq!(is_kept, !overlap(&KeyRange::new(request.key, request.range_end), &written));
+            }
+        }
+    }
+
+    #[test]
+    fn a_write_examines_only_the_entries_near_its_key() {
+        let reads = |n| [read(&format!("/{n:04}/a"), ""), read(&format!("/{n:04}/"), &format!("/{n:04}0"))];
+        let cache = filled(&Vec::from_iter((0..1000).flat_map(reads)), Instant::now());
+        let (key, mut examined) = (bytes("/0500/a"), 0);
+        cache.0.lock().visit_candidates(&key, &KeyRange::Single(key.clone()), |_, _| examined += 1);
+        assert_eq!(examined, 2);
     }
 
     #[test]

@@ -44,7 +44,7 @@ impl Handler for Port {
         }
     }
 
-    /// None: a write scans the cache.
+    /// None: a write may search many of the cache's entries.
     fn inline_paths(&self) -> &'static [&'static str] {
         &[]
     }
