@@ -56,7 +56,7 @@ impl Keys<'_> {
     pub async fn put(self, context: &Context, request: PutRequest) -> Result<PutResponse, Error> {
         check::put(&request)?;
         let (cost_bytes, mut span) = (quota::of_put(&request), spans::put(context.span.as_ref(), &request));
-        let _turn = previous::turn(self.0, context, previous::of_put(self.0, &request)).await?;
+        let _turn = previous::turn(self.0, previous::of_put(self.0, &request)).await?;
         response!(self.0, Put, write(self.0, context, cost_bytes, &mut span, entry!(put: request)).await?)
     }
 
@@ -68,7 +68,7 @@ impl Keys<'_> {
     ) -> Result<DeleteRangeResponse, Error> {
         check::delete_range(&request)?;
         let mut span = spans::delete_range(context.span.as_ref(), &request);
-        let _turn = previous::turn(self.0, context, previous::of_delete(self.0, &request)).await?;
+        let _turn = previous::turn(self.0, previous::of_delete(self.0, &request)).await?;
         response!(
             self.0,
             DeleteRange,
@@ -103,11 +103,11 @@ impl Keys<'_> {
             return Ok(response);
         }
         let counted = self.0.metrics().prefixes.get().map(|prefixes| (prefixes, request.clone()));
-        let turn = previous::turn(self.0, context, previous::of_txn(self.0, &request)).await?;
+        let turn = previous::turn(self.0, previous::of_txn(self.0, &request)).await?;
         let deferred = txn::Deferred::take(self.0, &mut request);
         let applied =
             write(self.0, context, quota::of_txn(&request), &mut span, entry!(txn: request)).await?;
-        // Deferred reads take a turn of their own.
+        // Deferred reads wait for memory by themselves.
         drop(turn);
         let response = response!(self.0, Txn, applied)?;
         if let Some((prefixes, request)) = counted {

@@ -1,12 +1,8 @@
 //! Writes that return large previous values. Such a response cannot be dropped and built again, so the write waits for memory first.
 
-use crate::{
-    Error,
-    authz::Context,
-    overload::{Client, ClientId, Permit},
-    shared::Shared,
-};
+use crate::{Error, shared::Shared};
 use oxetcd_api::etcdserverpb::{DeleteRangeRequest, PutRequest, TxnRequest, request_op::Request};
+use tokio::sync::SemaphorePermit;
 
 /// Writes that return less do not wait.
 const LARGE_BYTES: usize = 256 << 10;
@@ -35,21 +31,13 @@ pub(super) fn of_txn(shared: &Shared, txn: &TxnRequest) -> usize {
 }
 
 /// Waits until a write may return `bytes`. Keep the permit until it has been applied.
-pub(super) async fn turn(
-    shared: &Shared,
-    context: &Context,
-    bytes: usize,
-) -> Result<Option<Permit<ClientId>>, Error> {
+pub(super) async fn turn(shared: &Shared, bytes: usize) -> Result<Option<SemaphorePermit<'_>>, Error> {
     if bytes < LARGE_BYTES {
         return Ok(None);
     }
+    // Nothing has been written yet, so it can be refused.
+    let room =
+        tokio::time::timeout(shared.limits().request_timeout, shared.admission().room_to_return(bytes));
     // Boxed to keep the future of every write small.
-    Box::pin(async {
-        let client = Client::new(context.caller(shared).await?.as_ref(), context.client).id();
-        let patience = shared.limits().request_timeout;
-        // Nothing has been written yet, so it can be refused.
-        let turn = tokio::time::timeout(patience, shared.admission().overdraft_turn(client, patience));
-        turn.await.map(Some).map_err(|_| Error::TooManyRequests)
-    })
-    .await
+    Box::pin(room).await.map_err(|_| Error::TooManyRequests)
 }

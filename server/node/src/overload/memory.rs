@@ -34,6 +34,11 @@ impl MemoryBudget {
         self.total_bytes / 2
     }
 
+    /// How far the responses of writes in flight may overdraw that, in KiB.
+    pub(crate) fn returning_kib(self) -> u32 {
+        (self.connections_bytes() >> 11).min(1 << 28) as u32
+    }
+
     /// For entries from the leader that are not applied yet. They take the place of the requests that the leader holds.
     pub(crate) fn follower_backlog_bytes(self) -> usize {
         self.connections_bytes()

@@ -38,6 +38,7 @@ use std::{
     },
     time::{Duration, Instant},
 };
+use tokio::sync::{Semaphore, SemaphorePermit};
 
 /// Maximum number of large responses built concurrently.
 const PERMITS: usize = 2;
@@ -51,6 +52,8 @@ pub struct Admission {
     permits: Arc<Permits<ClientId>>,
     /// For responses that may overdraw `connections`.
     overdrafts: Arc<Permits<ClientId>>,
+    /// For the previous values that writes in flight will return, in KiB.
+    returning: Semaphore,
     shares: Mutex<Shares>,
     pub(crate) memory: MemoryBudget,
     /// The part of `memory` for client connections.
@@ -93,6 +96,7 @@ impl Admission {
             reporter,
             permits: Arc::new(Permits::new(PERMITS, PERMITS_PER_CLIENT)),
             overdrafts: Arc::new(Permits::new(PERMITS, PERMITS_PER_CLIENT)),
+            returning: Semaphore::new(memory.returning_kib() as usize),
             calls: AtomicU64::new(0),
             began: Instant::now(),
             calls_seen: Mutex::default(),
@@ -121,11 +125,24 @@ impl Admission {
     /// Waits for a permit to build a large response that cannot be dropped and built again, and then for the end of any
     /// overdraft. The caller holds the memory of its request, so `patience` bounds the second wait.
     pub(crate) async fn overdraft_turn(&self, client: ClientId, patience: Duration) -> Permit<ClientId> {
-        let (permit, began) = (self.overdrafts.take(client).await, Instant::now());
-        while self.connections.is_overdrawn() && began.elapsed() < patience {
+        let permit = self.overdrafts.take(client).await;
+        let _ = tokio::time::timeout(patience, self.end_of_overdraft()).await;
+        permit
+    }
+
+    /// Waits until one more write in flight may return `bytes`, and then for the end of any overdraft.
+    pub(crate) async fn room_to_return(&self, bytes: usize) -> Option<SemaphorePermit<'_>> {
+        let kib = u32::try_from(bytes >> 10).unwrap_or(u32::MAX).min(self.memory.returning_kib());
+        // The semaphore is never closed.
+        let permit = self.returning.acquire_many(kib).await.ok();
+        self.end_of_overdraft().await;
+        permit
+    }
+
+    async fn end_of_overdraft(&self) {
+        while self.connections.is_overdrawn() {
             tokio::time::sleep(OVERDRAFT_INTERVAL).await;
         }
-        permit
     }
 }
 
@@ -141,10 +158,24 @@ pub(crate) fn is_vital(request: &InternalRaftRequest) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use futures::FutureExt;
     use oxetcd_api::etcdserverpb::{
         AlarmRequest, CompactionRequest, DeleteRangeRequest, LeaseCheckpointRequest, LeaseGrantRequest,
         LeaseRevokeRequest, PutRequest,
     };
+    use tokio::task::coop::unconstrained;
+
+    #[tokio::test]
+    async fn writes_that_return_much_wait_only_for_memory() {
+        let admission = Admission::with_reporter(MemoryBudget::new(Some(400 << 20)), None);
+        let _scans =
+            [1, 2].map(|client| admission.overdraft_turn(ClientId(client), Duration::ZERO).now_or_never());
+        let ask = |bytes| unconstrained(admission.room_to_return(bytes)).now_or_never();
+        let in_flight: Vec<_> = (0..1000).map_while(|_| ask(1 << 20)).collect();
+        assert_eq!(in_flight.len(), 100);
+        drop(in_flight);
+        assert!(ask(usize::MAX).is_some(), "one that exceeds the budget goes alone");
+    }
 
     #[test]
     fn what_makes_room_is_vital_and_what_takes_it_is_not() {
