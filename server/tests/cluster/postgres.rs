@@ -142,6 +142,25 @@ async fn an_outage_fails_calls_and_ends_no_lease() {
     .await;
 }
 
+/// As when a worker of Citus is down.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_start_waits_for_a_database_that_answers_only_in_part() {
+    let Some(database) = own_database() else { return };
+    let endpoint = database.url();
+    let (mut cluster, _route) = Cluster::start_on(&endpoint, 1, &[]).await;
+    cluster.member(0).terminate().await;
+    let fail = format!(
+        "CREATE FUNCTION fail() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RAISE connection_failure; END'; \
+         CREATE TRIGGER fail BEFORE INSERT ON {}.readers EXECUTE FUNCTION fail()",
+        Postgres::schema_of(&endpoint)
+    );
+    block_in_place(|| database.sql(&fail));
+    cluster.member(0).launch();
+    cluster.member(0).logs("waiting for the database", 1).await;
+    block_in_place(|| database.sql("DROP FUNCTION fail CASCADE"));
+    cluster.member(0).ready().await;
+}
+
 fn unknown(error: impl ToString) -> Status {
     Status::unknown(error.to_string())
 }

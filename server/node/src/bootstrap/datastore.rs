@@ -10,7 +10,7 @@ use oxetcd_lease::LeaseConfig;
 use oxetcd_machine::Machine;
 use oxetcd_mvcc::Compaction;
 use oxetcd_storage::Buffer;
-use oxetcd_storage_cached::{CachedEngine, Options, RecordStore};
+use oxetcd_storage_cached::{CachedEngine, Error as EngineError, Options, RecordStore};
 use std::{sync::Arc, time::Duration};
 
 /// The pause between two attempts, and the number of attempts between two warnings.
@@ -54,18 +54,13 @@ pub(crate) async fn load(config: &Config, leases: LeaseConfig) -> Result<Loaded,
         tracing::warn!(reason, "the cluster was halted, and goes on; now remove --force-new-cluster");
     }
     let ((mailbox, inbox), urls) = (Mailbox::new(), peer_urls(config));
-    let mut options = Options::new(reader_id(&urls));
-    options.cache_bytes = config.datastore().cache_bytes.try_into().unwrap_or(usize::MAX);
-    options.reader_timeout = config.datastore().member_timeout;
-    let failures = mailbox.clone();
-    options.on_fatal = Box::new(move |error| failures.fail(DatastoreError::from(error).into()));
-    let open = move || {
-        let engine = CachedEngine::open(records, options).map_err(DatastoreError::from)?;
-        let opened = Machine::open(Arc::new(Buffer::new(engine.clone())), leases);
-        Ok::<_, FatalError>((opened.inspect_err(|_| engine.close())?, engine))
-    };
-    let ((machine, compaction), engine) = tokio::task::spawn_blocking(open).await??;
-    let membership = newest_members(&*log, &machine).await.inspect_err(|_| engine.close())?;
+    let engine = open_engine(config, &records, &mailbox).await?;
+    let mut guard = CloseOnDrop(Some(&engine));
+    let buffer = Arc::new(Buffer::new(engine.clone()));
+    let (machine, compaction) = tokio::task::spawn_blocking(move || Machine::open(buffer, leases)).await??;
+    let membership = newest_members(&*log, &machine).await?;
+    guard.0 = None;
+    drop(guard);
     let member_id = membership.id_for(&urls, cluster_id);
     tracing::info!(
         "local-member-id" = format!("{member_id:x}"),
@@ -74,6 +69,37 @@ pub(crate) async fn load(config: &Config, leases: LeaseConfig) -> Result<Loaded,
         "loaded the state from the database"
     );
     Ok(Loaded { member_id, cluster_id, machine, compaction, engine, store, mailbox, inbox })
+}
+
+/// Waits while a shard is unreachable, or a commit in doubt holds its locks.
+async fn open_engine(
+    config: &Config,
+    records: &Arc<dyn RecordStore>,
+    mailbox: &Mailbox,
+) -> Result<Arc<CachedEngine>, FatalError> {
+    loop {
+        let mut options = Options::new(reader_id(&peer_urls(config)));
+        options.cache_bytes = config.datastore().cache_bytes.try_into().unwrap_or(usize::MAX);
+        options.reader_timeout = config.datastore().member_timeout;
+        let (failures, records) = (mailbox.clone(), records.clone());
+        options.on_fatal = Box::new(move |error| failures.fail(DatastoreError::from(error).into()));
+        // Each attempt retries for some seconds.
+        match tokio::task::spawn_blocking(move || CachedEngine::open(records, options)).await? {
+            Err(EngineError::Store(error)) if error.severity == Severity::Transient => {
+                tracing::warn!(%error, "waiting for the database");
+            }
+            opened => return Ok(opened.map_err(DatastoreError::from)?),
+        }
+    }
+}
+
+/// Ends the engine's waits if a start fails or is cancelled.
+struct CloseOnDrop<'a>(Option<&'a CachedEngine>);
+
+impl Drop for CloseOnDrop<'_> {
+    fn drop(&mut self) {
+        self.0.iter().for_each(|engine| engine.close());
+    }
 }
 
 /// The members at the end of the log. This member may have been added or removed since the last flush.
