@@ -96,7 +96,7 @@ async fn watch(channel: Channel) -> Result<(), Status> {
     Ok(())
 }
 
-/// Returns the rate of its successful calls, if there were any.
+/// Returns the rate of its successful calls, if it makes calls that end.
 fn flood(uri: &str, greed: Greed, over: &CancellationToken) -> Result<Option<f64>> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     runtime.block_on(async {
@@ -111,7 +111,8 @@ fn flood(uri: &str, greed: Greed, over: &CancellationToken) -> Result<Option<f64
             }
         };
         over.run_until_cancelled(join_all((0..width).map(repeat))).await;
-        Ok((served.get() > 0).then(|| f64::from(served.get()) / began.elapsed().as_secs_f64()))
+        let has_rate = !matches!(greed, Greed::Nothing | Greed::Watchers);
+        Ok(has_rate.then(|| f64::from(served.get()) / began.elapsed().as_secs_f64()))
     })
 }
 
