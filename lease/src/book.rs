@@ -1,12 +1,13 @@
 //! The replicated half of the book: the leases and their attached keys.
 
 use crate::{
-    LeaseConfig, LeaseError, MAX_TTL_S,
+    LeaseConfig, LeaseError, LeaseKeys, LeaseSnapshot, MAX_TTL_S,
     attached::Attached,
     lease::{FOREVER, Lease},
     schedule::{Schedule, UNSCHEDULED},
+    snapshot,
+    table::LeaseTable,
 };
-use hashbrown::HashMap;
 use oxetcd_api::{LeaseId, leasepb};
 use oxetcd_storage::{Buffer, Error, Step, Table};
 use prost::Message;
@@ -16,7 +17,7 @@ use std::ops::ControlFlow;
 #[derive(Debug)]
 pub struct LeaseBook {
     pub(crate) config: LeaseConfig,
-    pub(crate) leases: HashMap<LeaseId, Lease>,
+    pub(crate) leases: LeaseTable,
     pub(crate) primary: bool,
     pub(crate) expiry: Schedule,
     pub(crate) checkpoints: Schedule,
@@ -41,7 +42,7 @@ impl LeaseBook {
     /// # Errors
     /// When the table cannot be read, or holds an invalid record.
     pub fn open(buffer: &Buffer, config: LeaseConfig) -> oxetcd_storage::Result<Self> {
-        let mut leases = HashMap::new();
+        let mut leases = LeaseTable::default();
         let mut damaged = None;
         buffer.scan(Table::Lease, &[], None, &mut |key, value| match read(key, value) {
             Some((id, stored)) => {
@@ -79,7 +80,7 @@ impl LeaseBook {
         if ttl_s > MAX_TTL_S {
             return Err(LeaseError::TtlTooLarge);
         }
-        if self.leases.contains_key(&id) {
+        if self.contains(id) {
             return Err(LeaseError::Exists);
         }
         let lease = Lease::new(ttl_s.max(self.config.min_ttl_s).max(1), 0);
@@ -98,21 +99,31 @@ impl LeaseBook {
     /// # Errors
     /// [`LeaseError::NotFound`].
     pub fn revoke(&mut self, step: &Step<'_>, id: LeaseId) -> Result<Vec<Box<[u8]>>, LeaseError> {
-        let mut lease = self.leases.remove(&id).ok_or(LeaseError::NotFound)?;
+        let mut lease = self.leases.remove(id).ok_or(LeaseError::NotFound)?;
         step.delete(Table::Lease, id.to_be_bytes().to_vec());
         self.expiry.forget(&mut lease.expiry_slot);
         self.checkpoints.forget(&mut lease.checkpoint_slot);
         self.sweep();
-        let mut keys = self.attached.take(lease.keys);
-        keys.sort_unstable();
+        let keys =
+            snapshot::sorted(&self.attached.nodes, lease.keys, &|| {}).into_iter().map(Box::from).collect();
+        self.attached.remove_some(&mut lease.keys, usize::MAX);
+        self.attached.shrink();
         Ok(keys)
+    }
+
+    /// Detaches up to `limit` keys of a lease, and returns whether it has more. A caller that shares the book uses this before it
+    /// revokes a large lease, and releases its lock in between.
+    pub fn detach_some(&mut self, id: LeaseId, limit: usize) -> bool {
+        let Some(lease) = self.leases.get_mut(id) else { return false };
+        self.attached.remove_some(&mut lease.keys, limit);
+        lease.keys.len > 0
     }
 
     /// Stores a lease's remaining TTL from a checkpoint, in seconds of either sign (see [`LeaseBook::checkpoint_due`]);
     /// 0 clears the last checkpoint. The deadline is unchanged: the value takes effect at the next promotion. An
     /// unknown lease is ignored, since a revocation may have preceded the checkpoint.
     pub fn apply_checkpoint(&mut self, step: &Step<'_>, id: LeaseId, remaining_s: i64) {
-        if let Some(lease) = self.leases.get_mut(&id) {
+        if let Some(lease) = self.leases.get_mut(id) {
             lease.remaining_s = remaining_s;
             store(step, id, lease);
         }
@@ -123,7 +134,7 @@ impl LeaseBook {
     /// # Errors
     /// [`LeaseError::NotFound`]; the key's attachment is then unchanged.
     pub fn attach(&mut self, id: LeaseId, key: &[u8]) -> Result<(), LeaseError> {
-        if !self.leases.contains_key(&id) {
+        if !self.contains(id) {
             return Err(LeaseError::NotFound);
         }
         match self.attached.lease_of(key) {
@@ -133,7 +144,7 @@ impl LeaseBook {
             }
             None => {}
         }
-        if let Some(lease) = self.leases.get_mut(&id) {
+        if let Some(lease) = self.leases.get_mut(id) {
             self.attached.insert(&mut lease.keys, id, key);
         }
         Ok(())
@@ -142,7 +153,7 @@ impl LeaseBook {
     /// Detaches a key and returns its lease, if it had one.
     pub fn detach(&mut self, key: &[u8]) -> Option<LeaseId> {
         let id = self.attached.lease_of(key)?;
-        let lease = self.leases.get_mut(&id)?;
+        let lease = self.leases.get_mut(id)?;
         self.attached.remove(&mut lease.keys, key);
         Some(id)
     }
@@ -154,9 +165,17 @@ impl LeaseBook {
 
     /// The keys attached to a lease, sorted; `None` when there is no such lease.
     pub fn keys(&self, id: LeaseId) -> Option<Vec<&[u8]>> {
-        let mut keys: Vec<&[u8]> = self.attached.keys(self.leases.get(&id)?.keys).collect();
-        keys.sort_unstable();
-        Some(keys)
+        Some(snapshot::sorted(&self.attached.nodes, self.leases.get(id)?.keys, &|| {}))
+    }
+
+    /// A snapshot of a lease's keys, in constant time; `None` when there is no such lease.
+    pub fn keys_of(&self, id: LeaseId) -> Option<LeaseKeys> {
+        Some(LeaseKeys { list: self.leases.get(id)?.keys, nodes: self.attached.nodes.clone() })
+    }
+
+    /// A snapshot of all leases, in constant time. While it exists, changes and renewals copy the parts that they touch.
+    pub fn snapshot(&self) -> LeaseSnapshot {
+        LeaseSnapshot { leases: self.leases.clone(), nodes: self.attached.nodes.clone() }
     }
 
     /// A lease's remaining TTL, with its keys if `keys` is set.
@@ -167,7 +186,7 @@ impl LeaseBook {
         if !self.primary {
             return Err(LeaseError::NotPrimary);
         }
-        let lease = self.leases.get(&id).ok_or(LeaseError::NotFound)?;
+        let lease = self.leases.get(id).ok_or(LeaseError::NotFound)?;
         let remaining_s = lease.deadline_ms.saturating_sub(now_ms) / 1000;
         let keys = if keys { self.keys(id).unwrap_or_default() } else { Vec::new() };
         Ok(TimeToLive {
@@ -179,14 +198,12 @@ impl LeaseBook {
 
     /// Whether there is such a lease.
     pub fn contains(&self, id: LeaseId) -> bool {
-        self.leases.contains_key(&id)
+        self.leases.get(id).is_some()
     }
 
     /// All leases, ordered by deadline and then by id.
     pub fn list(&self) -> Vec<LeaseId> {
-        let mut order: Vec<(u64, LeaseId)> = self.leases.iter().map(|(id, l)| (l.deadline_ms, *id)).collect();
-        order.sort_unstable();
-        order.into_iter().map(|(_, id)| id).collect()
+        self.snapshot().ids(&|| {})
     }
 
     /// Number of leases.
@@ -196,7 +213,7 @@ impl LeaseBook {
 
     /// Whether there is no lease.
     pub fn is_empty(&self) -> bool {
-        self.leases.is_empty()
+        self.len() == 0
     }
 
     /// Number of attached keys.
@@ -212,7 +229,7 @@ impl LeaseBook {
     /// Removes stale schedule entries once they are the majority.
     pub(crate) fn sweep(&mut self) {
         let leases = &self.leases;
-        let slot = |pick: fn(&Lease) -> u64| move |id: LeaseId| leases.get(&id).map_or(UNSCHEDULED, pick);
+        let slot = |pick: fn(&Lease) -> u64| move |id: LeaseId| leases.get(id).map_or(UNSCHEDULED, pick);
         self.expiry.sweep(slot(|lease| lease.expiry_slot));
         self.checkpoints.sweep(slot(|lease| lease.checkpoint_slot));
     }

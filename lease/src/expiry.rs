@@ -45,7 +45,7 @@ impl LeaseBook {
         if !self.primary {
             return Err(LeaseError::NotPrimary);
         }
-        let lease = self.leases.get(&id).ok_or(LeaseError::NotFound)?;
+        let lease = self.leases.get(id).ok_or(LeaseError::NotFound)?;
         if lease.deadline_ms <= now_ms {
             return Err(LeaseError::Expired);
         }
@@ -58,7 +58,7 @@ impl LeaseBook {
     /// Reports that the checkpoint of 0 requested by the renewal at `renewed_ms` has been applied. Later renewals need
     /// not clear older checkpoints, which either preceded it in the log or will never commit.
     pub fn checkpoint_cleared(&mut self, renewed_ms: u64, id: LeaseId) {
-        if let Some(lease) = self.leases.get_mut(&id)
+        if let Some(lease) = self.leases.get_mut(id)
             && lease.asked_ms <= renewed_ms
         {
             lease.asked_ms = 0;
@@ -75,7 +75,7 @@ impl LeaseBook {
             if at_ms > now_ms {
                 break;
             }
-            let lease = self.leases.get_mut(&id);
+            let lease = self.leases.get_mut(id);
             let Some(lease) = lease.filter(|l| l.expiry_slot == at_ms) else {
                 self.expiry.take_first(None);
                 continue;
@@ -114,7 +114,7 @@ impl LeaseBook {
             if at_ms > now_ms {
                 break;
             }
-            let lease = self.leases.get_mut(&id);
+            let lease = self.leases.get_mut(id);
             let Some(lease) = lease.filter(|l| l.checkpoint_slot == at_ms) else {
                 self.checkpoints.take_first(None);
                 continue;
@@ -161,7 +161,7 @@ impl LeaseBook {
 
     /// Sets a lease's deadline to `span_ms` from now.
     pub(crate) fn refresh(&mut self, now_ms: u64, id: LeaseId, span_ms: u64) {
-        let Some(lease) = self.leases.get_mut(&id) else { return };
+        let Some(lease) = self.leases.get_mut(id) else { return };
         lease.deadline_ms = now_ms.saturating_add(span_ms);
         self.expiry.at_latest(&mut lease.expiry_slot, lease.deadline_ms, id);
         let interval_ms = self.config.checkpoint_ms;

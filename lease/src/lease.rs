@@ -7,7 +7,7 @@ use crate::schedule::UNSCHEDULED;
 pub(crate) const FOREVER: u64 = u64::MAX;
 
 /// A lease as the book holds it. Small on purpose: there may be a million of them.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Lease {
     /// Granted TTL in seconds.
     pub(crate) ttl_s: i64,

@@ -14,6 +14,9 @@
 //! polls [`LeaseBook::expired`] and proposes the revocations; a lease exists until its revocation is applied, and is
 //! reported again if that takes too long. So a deposed leader cannot end a lease.
 //!
+//! Callers that share the book behind a lock read many leases or keys from a snapshot ([`LeaseBook::snapshot`],
+//! [`LeaseBook::keys_of`]), so that renewals do not wait for them.
+//!
 //! # Across restarts
 //! Deadlines are lost with the process, but the remaining TTL must survive. [`LeaseBook::checkpoint_due`] periodically
 //! returns the leases that have aged since they were last stored, the caller replicates them, and
@@ -27,12 +30,16 @@ mod config;
 mod error;
 mod expiry;
 mod lease;
+mod nodes;
 mod schedule;
+mod snapshot;
+mod table;
 
 pub use book::{LeaseBook, TimeToLive};
 pub use config::LeaseConfig;
 pub use error::LeaseError;
 pub use expiry::Renewal;
+pub use snapshot::{LeaseKeys, LeaseSnapshot};
 
 /// The longest TTL that can be granted, in seconds.
 pub const MAX_TTL_S: i64 = 9_000_000_000;

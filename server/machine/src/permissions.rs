@@ -4,6 +4,7 @@
 //! the same. A transaction is checked as a whole before it runs: its comparisons, both branches and all nested
 //! transactions, whichever would execute.
 
+use bytes::Bytes;
 use oxetcd_api::{
     LeaseId,
     etcdserverpb::{
@@ -12,9 +13,11 @@ use oxetcd_api::{
     },
 };
 use oxetcd_auth::{AuthError, AuthStore, Caller};
-use oxetcd_lease::LeaseBook;
+use oxetcd_lease::LeaseKeys;
 
-type Verdict = Result<(), AuthError>;
+pub(crate) type Verdict = Result<(), AuthError>;
+/// Takes a snapshot of a lease's keys, so that the lease book is not locked while they are checked.
+pub(crate) type KeysOf<'a> = &'a dyn Fn(LeaseId) -> Option<LeaseKeys>;
 
 /// The permissions of one caller on keys and leases.
 pub struct Permissions<'a> {
@@ -64,12 +67,9 @@ impl<'a> Permissions<'a> {
     }
 
     /// Checks a put. Attaching a key to a lease requires write access to the lease's other keys, as revoking it does.
-    ///
-    /// # Errors
-    /// The reason why it is denied.
-    pub fn put(&self, put: &PutRequest, leases: &LeaseBook) -> Verdict {
+    pub(crate) fn put_with(&self, put: &PutRequest, keys_of: KeysOf<'_>) -> Verdict {
         self.store.may_write(&self.caller, &put.key, &[])?;
-        self.end_lease(put.lease, leases)?;
+        self.revoke(put.lease, keys_of)?;
         if put.prev_kv { self.read(&put.key, &[]) } else { Ok(()) }
     }
 
@@ -83,12 +83,9 @@ impl<'a> Permissions<'a> {
     }
 
     /// Checks a transaction, including nested ones.
-    ///
-    /// # Errors
-    /// The reason why it is denied.
-    pub fn txn(&self, txn: &TxnRequest, leases: &LeaseBook) -> Verdict {
+    pub(crate) fn txn_with(&self, txn: &TxnRequest, keys_of: KeysOf<'_>) -> Verdict {
         txn.compare.iter().try_for_each(|compare| self.read(&compare.key, &compare.range_end))?;
-        txn.success.iter().chain(&txn.failure).try_for_each(|operation| self.operation(operation, leases))
+        txn.success.iter().chain(&txn.failure).try_for_each(|operation| self.operation(operation, keys_of))
     }
 
     /// Checks a read-only transaction.
@@ -105,36 +102,38 @@ impl<'a> Permissions<'a> {
         })
     }
 
-    fn operation(&self, operation: &RequestOp, leases: &LeaseBook) -> Verdict {
+    fn operation(&self, operation: &RequestOp, keys_of: KeysOf<'_>) -> Verdict {
         match &operation.request {
             Some(Request::RequestRange(range)) => self.range(range),
-            Some(Request::RequestPut(put)) => self.put(put, leases),
+            Some(Request::RequestPut(put)) => self.put_with(put, keys_of),
             Some(Request::RequestDeleteRange(delete)) => self.delete_range(delete),
-            Some(Request::RequestTxn(txn)) => self.txn(txn, leases),
+            Some(Request::RequestTxn(txn)) => self.txn_with(txn, keys_of),
             None => Ok(()),
         }
     }
 
     /// Checks a lease's revocation, which deletes its keys.
-    ///
-    /// # Errors
-    /// The reason why it is denied.
-    pub fn end_lease(&self, id: LeaseId, leases: &LeaseBook) -> Verdict {
-        self.every_key(id, leases, |key| self.store.may_write(&self.caller, key, &[]))
-    }
-
-    /// Checks read access to the keys of a lease.
-    ///
-    /// # Errors
-    /// The reason why it is denied.
-    pub fn see_lease(&self, id: LeaseId, leases: &LeaseBook) -> Verdict {
-        self.every_key(id, leases, |key| self.read(key, &[]))
-    }
-
-    fn every_key(&self, id: LeaseId, leases: &LeaseBook, may: impl Fn(&[u8]) -> Verdict) -> Verdict {
+    pub(crate) fn revoke(&self, id: LeaseId, keys_of: KeysOf<'_>) -> Verdict {
         if id == 0 || self.admin().is_ok() {
             return Ok(());
         }
-        leases.keys(id).unwrap_or_default().into_iter().try_for_each(may)
+        keys_of(id).map_or(Ok(()), |keys| self.write_checks(&keys).collect())
     }
+
+    /// The checks of write access to the keys of a lease, made as the iterator advances. There are none if the caller may write
+    /// their common prefix.
+    pub fn write_checks(&self, keys: &LeaseKeys) -> impl Iterator<Item = Result<(), AuthError>> {
+        checks(keys, |key, range_end| self.store.may_write(&self.caller, key, range_end))
+    }
+
+    /// As [`Permissions::write_checks`], for read access.
+    pub fn read_checks(&self, keys: &LeaseKeys) -> impl Iterator<Item = Result<(), AuthError>> {
+        checks(keys, |key, range_end| self.read(key, range_end))
+    }
+}
+
+fn checks(keys: &LeaseKeys, may: impl Fn(&[u8], &[u8]) -> Verdict) -> impl Iterator<Item = Verdict> {
+    let all = RangeRequest::prefix(Bytes::copy_from_slice(keys.common_prefix()));
+    let unchecked = may(&all.key, &all.range_end).is_err().then(|| keys.iter());
+    unchecked.into_iter().flatten().map(move |key| may(key, &[]))
 }

@@ -64,6 +64,22 @@ impl LeaseBinding for Bindings<'_> {
     }
 }
 
+/// The bindings while a lease's keys are deleted. They are detached afterwards, in the book's own order, which is faster.
+struct Revoking(LeaseId);
+
+impl LeaseBinding for Revoking {
+    fn exists(&self, id: LeaseId) -> bool {
+        id == self.0
+    }
+
+    fn lease_of(&self, _: &[u8]) -> Option<LeaseId> {
+        Some(self.0)
+    }
+}
+
+/// Keys that a revocation detaches while it holds the lease book's lock.
+const DETACH_KEYS: usize = 512;
+
 impl Machine {
     /// Begins a turn at `now_ms` of the member's clock. Blocks while another turn is open.
     pub fn begin(&self, now_ms: u64) -> Turn<'_> {
@@ -167,12 +183,13 @@ impl Turn<'_> {
 
     /// Checks the user's permissions on a request's keys.
     fn permit(&self, request: Request<'_>, permissions: &Permissions<'_>) -> Result<(), AuthError> {
+        let keys_of = &|id| self.leases.lock().keys_of(id);
         match request {
-            Request::Put(put) => permissions.put(put, &self.leases.lock()),
-            Request::Txn(txn) => permissions.txn(txn, &self.leases.lock()),
+            Request::Put(put) => permissions.put_with(put, keys_of),
+            Request::Txn(txn) => permissions.txn_with(txn, keys_of),
             Request::DeleteRange(delete) => permissions.delete_range(delete),
             Request::Range(range) => permissions.range(range),
-            Request::LeaseRevoke(revoke) => permissions.end_lease(revoke.id, &self.leases.lock()),
+            Request::LeaseRevoke(revoke) => permissions.revoke(revoke.id, keys_of),
             // Other requests come only from members, or are checked by `auth` or by the receiving member.
             _ => Ok(()),
         }
@@ -232,19 +249,15 @@ impl Turn<'_> {
     /// Revokes a lease, deleting all its keys in one revision.
     fn revoke(&mut self, revoke: &LeaseRevokeRequest, effects: &mut Effects) -> Outcome {
         self.may_write()?;
-        let keys: Vec<Box<[u8]>> = self
-            .leases
-            .lock()
-            .keys(revoke.id)
-            .ok_or(ApplyError::LeaseNotFound)?
-            .into_iter()
-            .map(Box::from)
-            .collect();
-        let mut bindings = Bindings(self.leases);
+        let keys = self.leases.lock().keys_of(revoke.id).ok_or(ApplyError::LeaseNotFound)?;
+        let mut bindings = Revoking(revoke.id);
         let mut txn = self.machine.store().begin(&self.step, &mut bindings);
-        for key in keys {
-            txn.delete_range(&key, &[]).map_err(ApplyError::Store)?;
+        for key in keys.sorted(&|| {}) {
+            txn.delete_range(key, &[]).map_err(ApplyError::Store)?;
         }
+        // Otherwise detaching would copy the snapshot.
+        drop(keys);
+        while self.leases.lock().detach_some(revoke.id, DETACH_KEYS) {}
         // Locked across both, so that the lease and its keys disappear at once.
         let mut leases = self.leases.lock();
         effects.events = txn.end();

@@ -11,9 +11,9 @@ use oxetcd_api::{
         LeaseRevokeRequest, PutRequest, RequestHeader, RequestOp, TxnRequest, request_op::Request,
     },
 };
-use oxetcd_auth::AuthError;
+use oxetcd_auth::{AuthError, Caller};
 use oxetcd_lease::LeaseConfig;
-use oxetcd_machine::{ApplyError, Machine, Outcome, Response, meta::Applied};
+use oxetcd_machine::{ApplyError, Machine, Outcome, Permissions, Response, meta::Applied};
 use oxetcd_storage::{Buffer, Memory};
 use prost::Message;
 use std::sync::Arc;
@@ -193,4 +193,31 @@ fn a_login_whose_user_was_deleted_or_changed_between_check_and_apply() {
     world.done(delete);
     let refused = world.apply(login());
     assert!(matches!(refused, Err(ApplyError::Auth(AuthError::Failed))), "{refused:?}");
+}
+
+#[test]
+fn a_leases_keys_are_checked_one_by_one_only_if_no_permission_covers_them_all() {
+    let mut world = World::new();
+    for number in 0..100 {
+        world.done(world.by("alice", request(|all| all.put = Some(put(&format!("a{number}"), 7)))));
+    }
+    // The number of checks, and of denials.
+    let checks = |world: &World| {
+        let caller = Caller::new("alice", world.machine.auth().revision());
+        let keys = world.machine.leases().lock().keys_of(7).expect("granted");
+        let verdicts: Vec<_> =
+            Permissions::new(world.machine.auth(), Some(caller)).write_checks(&keys).collect();
+        (verdicts.len(), verdicts.iter().filter(|verdict| verdict.is_err()).count())
+    };
+    assert_eq!(checks(&world), (0, 0));
+    let attach = || request(|all| all.put = Some(put("a0", 7)));
+    world.done(world.by("root", request(|all| all.put = Some(put("b", 7)))));
+    assert_eq!(checks(&world), (102, 1));
+    assert!(matches!(
+        world.apply(world.by("alice", attach())),
+        Err(ApplyError::Auth(AuthError::PermissionDenied))
+    ));
+    world.done(world.by("root", request(|all| all.put = Some(put("b", 0)))));
+    assert_eq!(checks(&world).1, 0);
+    world.done(world.by("alice", attach()));
 }

@@ -508,14 +508,20 @@ pub mod lease_leader {
         member: &Shared,
         request: LeaseTimeToLiveRequest,
     ) -> Result<LeaseTimeToLiveResponse, Refusal> {
-        lessor::time_to_live(member, request).await.map_err(to_refusal)
+        lessor::time_to_live(member, request)
+            .await
+            .map(|found| found.into_response(&|| {}))
+            .map_err(to_refusal)
     }
 
     pub async fn time_to_live_here(
         member: &Shared,
         request: LeaseTimeToLiveRequest,
     ) -> Result<LeaseTimeToLiveResponse, Refusal> {
-        lessor::time_to_live_here(member, request).await.map_err(to_refusal)
+        lessor::time_to_live_here(member, request)
+            .await
+            .map(|found| found.into_response(&|| {}))
+            .map_err(to_refusal)
     }
 }
 

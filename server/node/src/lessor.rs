@@ -8,12 +8,14 @@
 
 use crate::{
     Error,
+    overload::background,
     peer::{
         AskError, PeerRequest, PeerResponse,
         routes::{LEASE_RENEW, LEASE_TIME_TO_LIVE, PROTOBUF},
     },
     shared::Shared,
 };
+use bytes::Bytes;
 use futures::{FutureExt, future::BoxFuture};
 use http::StatusCode;
 use oxetcd_api::{
@@ -24,12 +26,14 @@ use oxetcd_api::{
     },
     leasepb::{LeaseInternalRequest, LeaseInternalResponse},
 };
-use oxetcd_lease::LeaseError;
+use oxetcd_lease::{LeaseError, LeaseKeys};
 use prost::Message;
 use std::time::{Duration, Instant};
 
 /// Response size limit: a lease may have very many keys.
 const REPLY_LIMIT_BYTES: usize = 100 << 20;
+/// For estimating the number of keys in a response.
+const SHORT_KEY_BYTES: usize = 16;
 /// Delay before a retry, which may go to a new leader.
 const RETRY_DELAY: Duration = Duration::from_millis(50);
 
@@ -54,6 +58,33 @@ impl From<LessorError> for Error {
     }
 }
 
+/// The response to a TTL query, without a header.
+pub(crate) struct TimeToLive {
+    response: LeaseTimeToLiveResponse,
+    /// The keys, if they were requested and are not in the response yet.
+    keys: Option<LeaseKeys>,
+}
+
+impl TimeToLive {
+    pub(crate) fn keys_to_copy(&self) -> usize {
+        self.keys.as_ref().map_or(0, LeaseKeys::len)
+    }
+
+    /// Adds the keys in ascending order. `pause` is called between batches.
+    pub(crate) fn into_response(self, pause: &dyn Fn()) -> LeaseTimeToLiveResponse {
+        const KEYS_PER_BUFFER: usize = 512;
+        let TimeToLive { mut response, keys } = self;
+        let sorted = keys.as_ref().map_or_else(Vec::new, |keys| keys.sorted(pause));
+        response.keys.reserve_exact(sorted.len());
+        for some in sorted.chunks(KEYS_PER_BUFFER) {
+            let mut buffer = Bytes::from(some.concat());
+            response.keys.extend(some.iter().map(|key| buffer.split_to(key.len())));
+            pause();
+        }
+        response
+    }
+}
+
 /// Renews a lease at the leader. Returns its TTL in seconds.
 ///
 /// # Errors
@@ -71,18 +102,20 @@ pub(crate) async fn renew(shared: &Shared, id: LeaseId) -> Result<i64, LessorErr
     .await
 }
 
-/// Gets a lease's remaining TTL from the leader. The response has no header.
+/// Gets a lease's remaining TTL from the leader.
 ///
 /// # Errors
 /// [`LessorError::NotFound`] and [`LessorError::Failed`].
 pub(crate) async fn time_to_live(
     shared: &Shared,
     request: LeaseTimeToLiveRequest,
-) -> Result<LeaseTimeToLiveResponse, LessorError> {
+) -> Result<TimeToLive, LessorError> {
     let at_other = move |leader| async move {
         let request = LeaseInternalRequest { lease_time_to_live_request: Some(request) };
         let answer: LeaseInternalResponse = ask(shared, leader, LEASE_TIME_TO_LIVE, &request).await?;
-        answer.lease_time_to_live_response.ok_or(LessorError::Retry("sent an empty response"))
+        let response =
+            answer.lease_time_to_live_response.ok_or(LessorError::Retry("sent an empty response"))?;
+        Ok(TimeToLive { response, keys: None })
     };
     at_leader(shared, |leader| match leader {
         None => time_to_live_here(shared, request).boxed(),
@@ -119,7 +152,7 @@ async fn at_leader<'a, T>(
     })
 }
 
-async fn ask<A: Message + Default>(
+async fn ask<A: Message + Default + 'static>(
     shared: &Shared,
     leader: u64,
     path: &str,
@@ -129,7 +162,8 @@ async fn ask<A: Message + Default>(
     let peer_request = peer_request.within(shared.limits().request_timeout).at_most(REPLY_LIMIT_BYTES);
     match shared.ask(leader, peer_request).await {
         Ok(PeerResponse { status: StatusCode::OK, body, .. }) => {
-            A::decode(body).map_err(|_| LessorError::Retry("sent a malformed response"))
+            let decoded = background::unless_small(body.len() / SHORT_KEY_BYTES, || A::decode(body)).await;
+            decoded.map_err(LessorError::Failed)?.map_err(|_| LessorError::Retry("sent a malformed response"))
         }
         Ok(PeerResponse { status: StatusCode::NOT_FOUND, .. }) => Err(LessorError::NotFound),
         Ok(_) => Err(LessorError::Retry("refused")),
@@ -146,7 +180,7 @@ pub(crate) async fn renew_here(shared: &Shared, id: LeaseId) -> Result<i64, Less
     confirm_leadership(shared).await?;
     wait_for_grant(shared, id).await?;
     #[cfg(feature = "failpoints")]
-    crate::overload::background::failpoint("beforeCheckpointInLeaseRenew").await;
+    background::failpoint("beforeCheckpointInLeaseRenew").await;
     let term = shared.leadership().seen().term;
     let (renewed, renewed_ms) = {
         let machine = shared.machine();
@@ -171,28 +205,29 @@ pub(crate) async fn renew_here(shared: &Shared, id: LeaseId) -> Result<i64, Less
     Ok(renewal.ttl_s)
 }
 
-/// Gets a lease's remaining TTL from this member's lease book. The response has no header.
+/// Gets a lease's remaining TTL from this member's lease book.
 ///
 /// # Errors
 /// When this member does not lead, or there is no such lease.
 pub(crate) async fn time_to_live_here(
     shared: &Shared,
     request: LeaseTimeToLiveRequest,
-) -> Result<LeaseTimeToLiveResponse, LessorError> {
+) -> Result<TimeToLive, LessorError> {
     let LeaseTimeToLiveRequest { id, keys } = request;
     confirm_leadership(shared).await?;
     wait_for_grant(shared, id).await?;
     #[cfg(feature = "failpoints")]
-    crate::overload::background::failpoint("beforeLookupWhenLeaseTimeToLive").await;
-    let found = shared.machine().leases().lock().time_to_live(shared.now_ms(), id, keys);
-    let found = found.map_err(to_lessor_error)?;
-    Ok(LeaseTimeToLiveResponse {
-        header: None,
+    background::failpoint("beforeLookupWhenLeaseTimeToLive").await;
+    let machine = shared.machine();
+    let book = machine.leases().lock();
+    let found = book.time_to_live(shared.now_ms(), id, false).map_err(to_lessor_error)?;
+    let response = LeaseTimeToLiveResponse {
         id,
         ttl: found.remaining_s,
         granted_ttl: found.granted_s,
-        keys: found.keys.into_iter().map(bytes::Bytes::from).collect(),
-    })
+        ..Default::default()
+    };
+    Ok(TimeToLive { response, keys: keys.then(|| book.keys_of(id)).flatten() })
 }
 
 /// Confirms that this member is the leader; see the module's header.

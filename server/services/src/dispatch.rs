@@ -37,11 +37,24 @@ const LEASES: &str = "/etcdserverpb.Lease/LeaseLeases";
 /// Streams that stay open until the client or the server ends them.
 const LONG_LIVED: [&str; 3] = ["/etcdserverpb.Watch/Watch", KEEP_ALIVE, "/v3electionpb.Election/Observe"];
 
+/// Calls that wait for another client, who may need memory to release them. They give up theirs once the request has arrived.
+const BLOCKING: [&str; 2] = ["/v3lockpb.Lock/Lock", "/v3electionpb.Election/Campaign"];
+
 /// Whether a unary request only reads.
 type IsRead = fn(&Bytes) -> bool;
 
 fn is_read_only_txn(message: &Bytes) -> bool {
     unary::decode(message.clone()).is_ok_and(|txn| oxetcd_mvcc::check::is_read_only(&txn))
+}
+
+/// Encodes a response that may have very many `items`.
+async fn encode<M: prost::Message + 'static>(
+    response: Result<M, oxetcd_node::Error>,
+    items: fn(&M) -> usize,
+) -> Result<Encoded, Status> {
+    let response = response.map_err(status::of)?;
+    let reply = oxetcd_node::offload_unless_small(items(&response), move || Reply::of(&response)).await;
+    Ok(reply.map_err(status::of)?.into())
 }
 
 /// All gRPC services of a member.
@@ -153,7 +166,7 @@ impl Dispatch {
         Box::pin(async move {
             let path = request.uri().path().to_owned();
             let mut call = Call::begin(this.node.metrics(), &path, request.headers());
-            let is_stream = call.is_stream();
+            let (is_stream, is_unary) = (call.is_stream(), call.is_unary());
             // Renewals never wait for memory.
             let account =
                 request.extensions().get::<Account>().filter(|_| is_stream && path != KEEP_ALIVE).cloned();
@@ -175,9 +188,10 @@ impl Dispatch {
             }
             let admitted = gate::admit(&this.node, &path, request.headers());
             let call = Arc::new(Mutex::new(call));
-            let request = request.map(|body| Metered::new(body, Direction::Requests, call.clone()));
+            let request =
+                request.map(|body| Body::new(Metered::new(body, Direction::Requests, call.clone())));
             let served = match admitted.and(deadline) {
-                Ok(deadline) => timeout::within(deadline, this.route_charged(&path, request)).await,
+                Ok(deadline) => timeout::within(deadline, this.route_charged(&path, is_unary, request)).await,
                 Err(status) => Err(status),
             };
             let response = served.map_or_else(Status::into_http, status::as_grpc_go);
@@ -209,8 +223,16 @@ impl Dispatch {
     async fn route_charged(
         &self,
         path: &str,
-        mut request: Request<Metered<Body>>,
+        is_unary: bool,
+        mut request: Request<Body>,
     ) -> Result<Response<Body>, Status> {
+        if is_unary {
+            let mut memory = CallMemory::take(request.extensions_mut());
+            let request = memory.buffer(request, self.node.limits().max_message_bytes()).await?;
+            let _memory = (!BLOCKING.contains(&path)).then_some(memory);
+            let Ok(response) = self.route(request).await;
+            return Ok(response);
+        }
         let memory = StreamMemory::reserve(path, request.extensions_mut()).await?;
         let Ok(response) = self.route(request).await;
         Ok(match memory {
@@ -219,7 +241,7 @@ impl Dispatch {
         })
     }
 
-    fn route(&self, request: Request<Metered<Body>>) -> ResponseFuture {
+    fn route(&self, request: Request<Body>) -> ResponseFuture {
         let path = request.uri().path();
         match path.trim_start_matches('/').split_once('/').map_or(path, |(service, _)| service) {
             "etcdserverpb.KV" => self.kv.clone().call(request),
@@ -227,7 +249,7 @@ impl Dispatch {
             "etcdserverpb.Lease" => self.lease.clone().call(request),
             "etcdserverpb.Cluster" => self.cluster.clone().call(request),
             "etcdserverpb.Maintenance" if path == "/etcdserverpb.Maintenance/Snapshot" => {
-                boxed(snapshot::serve(self.node.clone(), request.map(Body::new)))
+                boxed(snapshot::serve(self.node.clone(), request))
             }
             "etcdserverpb.Maintenance" => self.maintenance.clone().call(request),
             "etcdserverpb.Auth" => self.auth.clone().call(request),
@@ -253,21 +275,21 @@ impl Dispatch {
         B: http_body::Body<Data = Bytes> + Send + Unpin + 'static,
         B::Error: Display + Into<Box<dyn std::error::Error + Send + Sync>>,
     {
-        macro_rules! keys {
-            ($path:literal, $method:ident) => {
-                self.unary(($path, |_| false), request, remote, |node, context, message| async move {
-                    let response = node.keys().$method(&context, unary::decode(message)?).await;
-                    Ok(Reply::of(&response.map_err(status::of)?).into())
-                })
-            };
-        }
         if is_compressed(request.headers()) {
             let limit_bytes = self.node.limits().max_message_bytes();
             return self.rpc(inflated(request, limit_bytes), remote);
         }
         self.node.record_call();
         match request.uri().path() {
-            "/etcdserverpb.KV/Put" => keys!("/etcdserverpb.KV/Put", put),
+            "/etcdserverpb.KV/Put" => self.unary(
+                ("/etcdserverpb.KV/Put", |_| false),
+                request,
+                remote,
+                |node, context, message| async move {
+                    let response = node.keys().put(&context, unary::decode(message)?).await;
+                    Ok(Reply::of(&response.map_err(status::of)?).into())
+                },
+            ),
             "/etcdserverpb.KV/Txn" => self.unary(
                 ("/etcdserverpb.KV/Txn", is_read_only_txn),
                 request,
@@ -277,7 +299,15 @@ impl Dispatch {
                     encode_txn(node.keys().txn_encoded(&context, request).await.map_err(status::of)?)
                 },
             ),
-            "/etcdserverpb.KV/DeleteRange" => keys!("/etcdserverpb.KV/DeleteRange", delete_range),
+            "/etcdserverpb.KV/DeleteRange" => self.unary(
+                ("/etcdserverpb.KV/DeleteRange", |_| false),
+                request,
+                remote,
+                |node, context, message| async move {
+                    let response = node.keys().delete_range(&context, unary::decode(message)?).await;
+                    encode(response, |response| response.prev_kvs.len()).await
+                },
+            ),
             "/etcdserverpb.KV/Range" => self.unary(
                 ("/etcdserverpb.KV/Range", |_| true),
                 request,
@@ -301,12 +331,12 @@ impl Dispatch {
             TIME_TO_LIVE => {
                 self.unary((TIME_TO_LIVE, |_| true), request, remote, |node, context, message| async move {
                     let response = node.leases().time_to_live(&context, unary::decode(message)?).await;
-                    Ok(Reply::of(&response.map_err(status::of)?).into())
+                    encode(response, |response| response.keys.len()).await
                 })
             }
             LEASES => self.unary((LEASES, |_| true), request, remote, |node, context, message| async move {
                 let LeaseLeasesRequest {} = unary::decode(message)?;
-                Ok(Reply::of(&node.leases().list(&context).await.map_err(status::of)?).into())
+                encode(node.leases().list(&context).await, |response| response.leases.len()).await
             }),
             "/grpc.health.v1.Health/Check" => self.unary(
                 ("/grpc.health.v1.Health/Check", |_| true),

@@ -2,8 +2,9 @@
 
 use crate::support::{Server, http_get};
 use bytes::Bytes;
-use futures::{SinkExt, future::join_all};
-use http_body_util::{BodyExt, Full};
+use futures::{SinkExt, StreamExt, future::join_all, stream};
+use http_body_util::{BodyExt, Full, StreamBody};
+use hyper::body::Frame;
 use oxetcd_api::etcdserverpb::{
     CompactionRequest, LeaseGrantRequest, LeaseTimeToLiveRequest, PutRequest, RangeRequest, TxnRequest,
     WatchCreateRequest, WatchRequest, watch_request::RequestUnion,
@@ -101,6 +102,20 @@ async fn large_responses_of_other_methods_wait() {
         let (_dir, server) = start(3).await;
         let clients = join_all((0..6).map(|_| unread(&server, method, &message)));
         beside(clients, until(method, || metric(&server, DELAYED) > 0)).await;
+    }
+}
+
+#[tokio::test]
+async fn large_requests_of_other_methods_wait() {
+    for method in ["/etcdserverpb.Auth/UserAdd", "/v3lockpb.Lock/Lock"] {
+        let (_dir, server) = start(0).await;
+        let send_half = async |_| {
+            let half = Bytes::from([&[0][..], &(MIB as u32).to_be_bytes(), &vec![0; MIB / 2]].concat());
+            let frames = stream::iter([Ok::<_, tonic::Status>(Frame::data(half))]).chain(stream::pending());
+            let request = http::Request::post(method).header("content-type", "application/grpc");
+            connect(&server).await.oneshot(request.body(Body::new(StreamBody::new(frames))).unwrap()).await
+        };
+        beside(join_all((0..6).map(send_half)), until(method, || metric(&server, DELAYED) > 0)).await;
     }
 }
 

@@ -1,11 +1,15 @@
 //! The handle for leases. Grants and revocations are replicated; renewals are served by the leader (see [`lessor`]).
 
-use super::write::{entry, response, write};
+use super::{
+    read,
+    write::{entry, response, write},
+};
 use crate::{
     Error,
     authz::{self, Context},
-    lessor::{self, LessorError},
+    lessor::{self, LessorError, TimeToLive},
     observe::spans,
+    overload::{Client, ClientId},
     shared::Shared,
     space::quota,
 };
@@ -17,11 +21,23 @@ use oxetcd_api::{
         LeaseTimeToLiveResponse,
     },
 };
-use oxetcd_auth::Caller;
+use oxetcd_auth::{AuthError, Caller};
+use std::sync::Arc;
+
+/// A read of more keys or leases than this runs in the background.
+const INLINE_ITEMS: usize = 1000;
+/// Keys whose permissions are checked before the task yields its worker.
+const CHECKS_PER_TURN: usize = 512;
 
 /// Grants, renews and revokes leases. With auth enabled, clients' requests need an authenticated user.
 #[derive(Clone, Copy)]
-pub struct Leases<'a>(pub(super) &'a Shared);
+pub struct Leases<'a>(pub(super) &'a Arc<Shared>);
+
+#[derive(Clone, Copy)]
+enum Access {
+    Read,
+    Write,
+}
 
 impl Leases<'_> {
     /// Grants a lease. An id of 0 is replaced by an unused one.
@@ -52,8 +68,7 @@ impl Leases<'_> {
     pub async fn keep_alive(self, context: &Context, id: LeaseId) -> Result<LeaseKeepAliveResponse, Error> {
         let _span = spans::lease_renew(context.span.as_ref(), id);
         if let Some(caller) = context.require_user(self.0).await? {
-            let machine = self.0.machine();
-            authz::permissions(&machine, Some(caller)).end_lease(id, &machine.leases().lock())?;
+            self.check_keys(caller, id, Access::Write).await?;
         }
         // Read first: the lease was alive at this revision, but may not be at a later one.
         let header = self.0.complete_header(None);
@@ -70,18 +85,23 @@ impl Leases<'_> {
         context: &Context,
         request: LeaseTimeToLiveRequest,
     ) -> Result<LeaseTimeToLiveResponse, Error> {
-        let caller = context.require_user(self.0).await?.filter(|_| request.keys);
+        let caller = context.require_user(self.0).await?;
         // Not the token's revision: as in etcd, an administrator's older token is accepted here.
         let checked_at = self.0.machine().auth().revision();
-        self.check_readable(caller.as_ref(), &[request.id])?;
+        if let Some(caller) = caller.as_ref().filter(|_| request.keys) {
+            self.check_keys(caller.clone(), request.id, Access::Read).await?;
+        }
         let header = self.0.complete_header(None);
         let response = match lessor::time_to_live(self.0, request).await {
             Err(LessorError::NotFound) => {
                 LeaseTimeToLiveResponse { id: request.id, ttl: -1, ..Default::default() }
             }
-            found => found?,
+            found => {
+                let (found, client) = (found?, Client::new(caller.as_ref(), context.client));
+                self.0.admission().read_in_turn(client, |client| self.with_keys(found, client)).await?
+            }
         };
-        let caller = caller.map(|caller| Caller { revision: checked_at, ..caller });
+        let caller = caller.filter(|_| request.keys).map(|caller| Caller { revision: checked_at, ..caller });
         authz::check_unchanged(&self.0.machine(), caller.as_ref())?;
         Ok(LeaseTimeToLiveResponse { header, ..response })
     }
@@ -89,9 +109,17 @@ impl Leases<'_> {
     /// Lists all leases. Needs read permission on their keys.
     pub async fn list(self, context: &Context) -> Result<LeaseLeasesResponse, Error> {
         let caller = context.require_user(self.0).await?;
-        let ids = self.0.machine().leases().lock().list();
-        self.check_readable(caller.as_ref(), &ids)?;
-        let leases = ids.into_iter().map(|id| LeaseStatus { id }).collect();
+        let list = async |client| {
+            let machine = self.0.machine();
+            let reader = caller.clone().filter(|caller| machine.auth().may_administer(caller).is_err());
+            let items = {
+                let book = machine.leases().lock();
+                book.len() + if reader.is_some() { book.attached_len() } else { 0 }
+            };
+            self.sized(client, items, move |shared, pause| readable_leases(shared, reader, pause)).await
+        };
+        let leases =
+            self.0.admission().read_in_turn(Client::new(caller.as_ref(), context.client), list).await??;
         Ok(LeaseLeasesResponse { header: self.0.complete_header(None), leases })
     }
 
@@ -105,15 +133,64 @@ impl Leases<'_> {
         self,
         request: LeaseTimeToLiveRequest,
     ) -> Result<LeaseTimeToLiveResponse, Error> {
-        Ok(lessor::time_to_live_here(self.0, request).await?)
+        self.with_keys(lessor::time_to_live_here(self.0, request).await?, ClientId::of("followers")).await
     }
 
-    /// Checks that `caller`, if there is one, may read the keys of these leases.
-    fn check_readable(self, caller: Option<&Caller>, ids: &[LeaseId]) -> Result<(), Error> {
-        let Some(caller) = caller else { return Ok(()) };
-        let machine = self.0.machine();
-        let (permissions, leases) =
-            (authz::permissions(&machine, Some(caller.clone())), machine.leases().lock());
-        Ok(ids.iter().try_for_each(|id| permissions.see_lease(*id, &leases))?)
+    /// Completes a response with its keys.
+    async fn with_keys(self, found: TimeToLive, client: ClientId) -> Result<LeaseTimeToLiveResponse, Error> {
+        self.sized(client, found.keys_to_copy(), |_, pause| found.into_response(pause)).await
     }
+
+    /// Runs `work` on `items` keys or leases: at once if they are few, and otherwise as a large read.
+    async fn sized<T: Send + 'static>(
+        self,
+        client: ClientId,
+        items: usize,
+        work: impl FnOnce(&Shared, &dyn Fn()) -> T + Send + 'static,
+    ) -> Result<T, Error> {
+        if items <= INLINE_ITEMS {
+            return Ok(work(self.0, &|| {}));
+        }
+        read::in_background(self.0, client, |shared, pause| Ok(work(shared, pause))).await
+    }
+
+    /// Checks the caller's access to the keys of a lease. It stays on the async worker, where a renewal waits for no other read.
+    async fn check_keys(self, caller: Caller, id: LeaseId, access: Access) -> Result<(), AuthError> {
+        let machine = self.0.machine();
+        let permissions = authz::permissions(&machine, Some(caller));
+        if permissions.admin().is_ok() {
+            return Ok(());
+        }
+        let Some(keys) = machine.leases().lock().keys_of(id) else { return Ok(()) };
+        let checks: &mut (dyn Iterator<Item = Result<(), AuthError>> + Send) = match access {
+            Access::Read => &mut permissions.read_checks(&keys),
+            Access::Write => &mut permissions.write_checks(&keys),
+        };
+        for (done, check) in (1..).zip(checks) {
+            check?;
+            if done % CHECKS_PER_TURN == 0 {
+                tokio::task::yield_now().await;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// All leases, if `reader` may read their keys. `None` is a caller that may read everything.
+fn readable_leases(
+    shared: &Shared,
+    reader: Option<Caller>,
+    pause: &dyn Fn(),
+) -> Result<Vec<LeaseStatus>, AuthError> {
+    let machine = shared.machine();
+    let leases = machine.leases().lock().snapshot();
+    let ids = leases.ids(pause);
+    if reader.is_some() {
+        let permissions = authz::permissions(&machine, reader);
+        for keys in ids.iter().filter_map(|id| leases.keys_of(*id)) {
+            pause();
+            permissions.read_checks(&keys).try_for_each(|check| check.map(|()| pause()))?;
+        }
+    }
+    Ok(ids.into_iter().map(|id| LeaseStatus { id }).collect())
 }

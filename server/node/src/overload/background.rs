@@ -3,6 +3,7 @@
 //! A scan of the whole store occupies a core for a second, which would block a runtime worker. So each such
 //! job gets a thread of a pool, and few run at a time.
 
+use crate::Error;
 use std::{
     panic::{AssertUnwindSafe, catch_unwind},
     sync::LazyLock,
@@ -15,6 +16,9 @@ use tokio::{
 
 /// Maximum number of concurrent background jobs.
 const JOBS: usize = 2;
+
+/// An async worker encodes or decodes a message with up to this many items itself.
+const SMALL_ITEMS: usize = 4096;
 
 /// Nice value for low-priority work.
 const NICE_LOW_PRIORITY: i32 = 10;
@@ -71,6 +75,17 @@ pub async fn on_thread<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'sta
     let pool = POOL.as_ref()?;
     // tokio panics if the system refuses a thread.
     catch_unwind(AssertUnwindSafe(|| pool.spawn_blocking(work))).ok()?.await.ok()
+}
+
+/// Encodes or decodes a message of `items` keys or leases: on another thread, unless they are few.
+///
+/// # Errors
+/// [`Error::Stopped`] if `work` panicked or no thread could be spawned.
+pub async fn unless_small<T: Send + 'static>(
+    items: usize,
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, Error> {
+    if items <= SMALL_ITEMS { Ok(work()) } else { Box::pin(on_thread(work)).await.ok_or(Error::Stopped) }
 }
 
 /// Evaluates a failpoint without blocking the runtime.

@@ -5,7 +5,9 @@
 
 use crate::status;
 use bytes::Bytes;
-use http::{Extensions, Response};
+use http::{Extensions, Request, Response};
+use http_body::Frame;
+use http_body_util::StreamBody;
 use oxetcd_node::RangeRemainder;
 use oxetcd_transport::server::{
     Account, Charge,
@@ -56,6 +58,18 @@ impl CallMemory {
         let (message, charge) = unary::read_charged(body, limit_bytes, account).await?;
         self.charge = self.charge.take().or(charge);
         Ok(message)
+    }
+
+    /// As [`CallMemory::read`], for a call that tonic serves: returns the request with its message buffered.
+    pub(crate) async fn buffer(
+        &mut self,
+        request: Request<Body>,
+        limit_bytes: usize,
+    ) -> Result<Request<Body>, Status> {
+        let (head, body) = request.into_parts();
+        let message = self.read(body, limit_bytes).await?;
+        let frames = [unary::begin(message.len(), 0).freeze(), message].map(Frame::data).map(Ok::<_, Status>);
+        Ok(Request::from_parts(head, Body::new(StreamBody::new(futures::stream::iter(frames)))))
     }
 
     /// Runs `serve`, and charges its response instead of the request. `is_read` tells whether it may run twice.

@@ -80,6 +80,11 @@ impl Call {
         self.method.as_ref().is_some_and(|method| method.is_stream())
     }
 
+    /// Whether the method exists, and streams in neither direction.
+    pub(crate) fn is_unary(&self) -> bool {
+        self.method.as_ref().is_some_and(|method| !method.is_stream())
+    }
+
     /// Counts received messages and their total size.
     pub(crate) fn received(&self, messages: u64, bytes: usize) {
         if let Some(method) = &self.method {
