@@ -5,8 +5,7 @@ use crate::{
     gather::{self, Location},
     history::KeyVersion,
     index::Walk,
-    part::RECORDS_MAX,
-    record,
+    part, record,
     span::{Span, Target},
     view::View,
     work,
@@ -68,7 +67,7 @@ fn holds(view: &View<'_>, compare: &Compare) -> Result<bool> {
                 if start.is_some() && !stored_meet(view, compare, std::mem::take(&mut wanted))? {
                     return Ok(false);
                 }
-                batch = (batch * 64).min(RECORDS_MAX);
+                batch = (batch * 64).min(part::records_max(view.shared.part_bytes()));
             }
         }
     }

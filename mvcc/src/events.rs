@@ -145,21 +145,6 @@ impl Store {
             None => Err(read::missing(revision)),
         }
     }
-
-    /// The record of `key` just before its change at `revision`. `None` if there was none, or if it was
-    /// compacted away.
-    ///
-    /// # Errors
-    /// [`Error::Storage`] and [`Error::Corrupt`].
-    pub fn previous(&self, key: &[u8], revision: i64) -> Result<Option<Bytes>> {
-        let before = revision.saturating_sub(1);
-        let Some(key_version) = self.shared.index.get(key, before) else { return Ok(None) };
-        let stored = self.shared.buffer.get(Table::Key, &key_version.revision.to_bytes())?;
-        if before < self.compacted() {
-            return Ok(None);
-        }
-        stored.map(Some).ok_or_else(|| read::missing(key_version.revision))
-    }
 }
 
 struct Found<'a> {

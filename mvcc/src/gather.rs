@@ -15,6 +15,10 @@ use oxetcd_storage::Buffer;
 
 /// Bytes of records between two pauses.
 const FETCH_BYTES: usize = 1 << 20;
+/// More records than this are distributed over buckets before they are sorted.
+const SORT_RECORDS: usize = 4096;
+/// Few enough that the ends of all buckets stay in the CPU's cache.
+const BUCKET_BITS: u32 = 10;
 
 /// The revision and the length of a record.
 #[derive(Clone, Copy, Debug)]
@@ -56,14 +60,14 @@ impl Location {
 /// As [`read::fetch`].
 pub(crate) fn visit<T: Copy>(
     buffer: &Buffer,
-    mut wanted: Vec<(Location, T)>,
+    wanted: Vec<(Location, T)>,
     work: &Work<'_>,
     mut visit: impl FnMut(T, &[u8]) -> Result<()>,
 ) -> Result<()> {
     if work.is_spent() {
         return Ok(());
     }
-    work.sort(&mut wanted, |a, b| a.0.order().cmp(&b.0.order()));
+    let wanted = in_revision_order(wanted, work);
     let (mut rest, mut revisions) = (&wanted[..], Vec::with_capacity(wanted.len().min(FETCH_RECORDS)));
     while !rest.is_empty() {
         let mut bytes = 0;
@@ -86,6 +90,40 @@ pub(crate) fn visit<T: Copy>(
         work.pause();
     }
     Ok(())
+}
+
+/// A bucket sort: each bucket covers an equal span of revisions, and is small enough to be sorted in the CPU's cache.
+fn in_revision_order<T: Copy>(mut wanted: Vec<(Location, T)>, work: &Work<'_>) -> Vec<(Location, T)> {
+    let order = |a: &(Location, T), b: &(Location, T)| a.0.order().cmp(&b.0.order());
+    if wanted.len() <= SORT_RECORDS {
+        work.sort(&mut wanted, order);
+        return wanted;
+    }
+    let batches = || wanted.chunks(SORT_RECORDS).inspect(|_| work.pause()).flatten();
+    let (oldest, newest) = batches().fold((i64::MAX, 0), |(oldest, newest), (location, _)| {
+        (oldest.min(location.main), newest.max(location.main))
+    });
+    let shift = (u64::BITS - newest.abs_diff(oldest).leading_zeros()).saturating_sub(BUCKET_BITS);
+    let bucket = |location: &Location| (location.main.abs_diff(oldest) >> shift) as usize;
+    let mut next = vec![0; 1 << BUCKET_BITS];
+    batches().for_each(|(location, _)| next[bucket(location)] += 1);
+    let mut start = 0;
+    for place in &mut next {
+        start += std::mem::replace(place, start);
+    }
+    let mut sorted = Vec::with_capacity(wanted.len());
+    sorted.extend(batches());
+    for item in batches() {
+        let place = &mut next[bucket(&item.0)];
+        sorted[*place] = *item;
+        *place += 1;
+    }
+    let mut start = 0;
+    for end in next {
+        work.sort(&mut sorted[std::mem::replace(&mut start, end)..end], order);
+        work.pause();
+    }
+    sorted
 }
 
 /// The records at `locations`, in that order.

@@ -91,6 +91,7 @@ mod open;
 mod part;
 mod pins;
 mod prefetch;
+mod previous;
 mod query;
 mod range;
 mod read;

@@ -16,16 +16,16 @@ use oxetcd_storage::Buffer;
 
 /// Size of a part whose records are long, or were written in order.
 const SMALL_BYTES: usize = 1 << 20;
-/// Size of any other part.
-const LARGE_BYTES: usize = 16 << 20;
-/// Bounds the memory that sorting a part takes.
-pub(crate) const RECORDS_MAX: usize = 1 << 18;
+/// Size of any other part, unless the store has another limit.
+pub(crate) const LARGE_BYTES: usize = 16 << 20;
+/// Bytes that selecting and sorting take for each record.
+const SORT_BYTES: usize = 64;
 /// A part stays small if the engine has to seek at most once per so many bytes.
 const BYTES_PER_SEEK: usize = 2 << 10;
 
 /// Collects records in response order: either stored ones, or ones made from the index.
-#[derive(Default)]
 pub(crate) struct Part {
+    large_bytes: usize,
     /// The exact number of records wanted, as far as memory allows.
     records: Option<usize>,
     locations: Vec<Location>,
@@ -35,10 +35,21 @@ pub(crate) struct Part {
     seeks: usize,
 }
 
+/// The most records that are read together, in parts of `large_bytes`.
+pub(crate) fn records_max(large_bytes: usize) -> usize {
+    large_bytes / SORT_BYTES
+}
+
 impl Part {
+    /// A part that grows up to `large_bytes` if its records are scattered.
+    pub(crate) fn new(large_bytes: usize) -> Self {
+        let (locations, metas) = Default::default();
+        Part { large_bytes, records: None, locations, metas, len: 0, bytes: 0, seeks: 0 }
+    }
+
     /// A part of `records` records, unless those are too large.
     pub(crate) fn of_records(records: usize) -> Self {
-        Part { records: Some(records.max(1)), ..Part::default() }
+        Part { records: Some(records.max(1)), ..Part::new(LARGE_BYTES) }
     }
 
     pub(crate) fn is_full(&self) -> bool {
@@ -46,7 +57,7 @@ impl Part {
             Some(records) => self.len >= records,
             None => self.bytes >= SMALL_BYTES && self.seeks <= self.bytes / BYTES_PER_SEEK,
         };
-        is_enough || self.bytes >= LARGE_BYTES || self.len >= RECORDS_MAX
+        is_enough || self.bytes >= self.large_bytes || self.len >= records_max(self.large_bytes)
     }
 
     /// Adds a stored record.

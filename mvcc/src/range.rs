@@ -109,7 +109,7 @@ impl Selection {
 
     /// Reads the next records.
     pub(crate) fn next_part(&mut self, shared: &Shared, work: &Work<'_>) -> Result<EncodedKvs> {
-        let mut part = Part::default();
+        let mut part = Part::new(shared.part_bytes());
         match self {
             Selection::InKeyOrder(cursor) => cursor.fill(&shared.index, &mut part, work),
             Selection::Sorted { locations, .. } => {

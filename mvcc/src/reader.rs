@@ -92,8 +92,8 @@ impl RangeReader {
         self.store.compacted() > self.pin.revision()
     }
 
-    /// The next records: about 1 MiB, or up to 16 MiB of short ones that are scattered over the engine's pages. `None`
-    /// after the last. `pause` is called between batches, with no lock held.
+    /// The next records: about 1 MiB, or [more](Store::set_part_bytes) of short ones that are scattered over the engine's pages.
+    /// `None` after the last. `pause` is called between batches, with no lock held.
     ///
     /// # Errors
     /// [`Error::Storage`] and [`Error::Corrupt`].

@@ -3,12 +3,13 @@
 use crate::{
     hashes::Hashes,
     index::Index,
+    part,
     pins::{Pin, Pins},
 };
 use oxetcd_storage::Buffer;
 use std::sync::{
     Arc, OnceLock,
-    atomic::{AtomicI64, Ordering},
+    atomic::{AtomicI64, AtomicUsize, Ordering},
 };
 
 /// State behind every handle.
@@ -21,6 +22,7 @@ pub(crate) struct Shared {
     pub(crate) bump: OnceLock<i64>,
     /// Revision of the last finished transaction.
     current: AtomicI64,
+    part_bytes: AtomicUsize,
 }
 
 impl Shared {
@@ -38,11 +40,21 @@ impl Shared {
             hashes: Hashes::default(),
             bump: bump.map(OnceLock::from).unwrap_or_default(),
             current: AtomicI64::new(current),
+            part_bytes: AtomicUsize::new(part::LARGE_BYTES),
         }
     }
 
     pub(crate) fn current(&self) -> i64 {
         self.current.load(Ordering::Acquire)
+    }
+
+    /// The size up to which scattered records are read together.
+    pub(crate) fn part_bytes(&self) -> usize {
+        self.part_bytes.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn set_part_bytes(&self, bytes: usize) {
+        self.part_bytes.store(bytes, Ordering::Relaxed);
     }
 
     /// Pins the current revision.

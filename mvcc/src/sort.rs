@@ -9,7 +9,7 @@ use crate::{
     gather::{self, Location},
     history::KeyVersion,
     leaf::KeyRef,
-    part::RECORDS_MAX,
+    part,
     query::Shape,
     record,
     shared::Shared,
@@ -175,10 +175,11 @@ impl Sort<'_> {
     pub(crate) fn values(mut self, shape: Shape) -> Result<(EncodedKvs, bool)> {
         let Sort { shared, work, descending, .. } = self;
         let (mut least, mut count) = (Least::<ByValue>::new(self.limit), 0);
+        let records_max = part::records_max(shared.part_bytes());
         while self.candidates.more().is_none() {
             let mut wanted = Vec::new();
             self.candidates.advance(&shared.index, work, |_, key_version| {
-                let has_room = wanted.len() < RECORDS_MAX;
+                let has_room = wanted.len() < records_max;
                 if has_room {
                     work.charge(work::record_steps(key_version.len));
                     wanted.push((Location::of(key_version), count));

@@ -33,6 +33,12 @@ impl Store {
         self.shared.pins.compacted()
     }
 
+    /// Sets how many bytes of short, scattered records a large read fetches in one pass over the engine: 16 MiB by default, and
+    /// at least 1 MiB. Sorting them takes up to as much again.
+    pub fn set_part_bytes(&self, bytes: usize) {
+        self.shared.set_part_bytes(bytes.max(1 << 20));
+    }
+
     /// Number of live keys.
     pub fn live_keys(&self) -> i64 {
         self.shared.index.live()

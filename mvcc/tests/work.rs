@@ -296,3 +296,33 @@ fn a_record_of_another_length_is_damage() -> Result<()> {
     assert!(matches!(filled.store.range(&all()), Err(Error::Corrupt(_))));
     Ok(())
 }
+
+#[test]
+fn the_previous_values_of_many_events_are_read_in_one_pass() -> Result<()> {
+    let mut filled = Filled::new(KEYS, 100)?;
+    let (store, before) = (filled.store.clone(), filled.store.range(&all())?);
+    let (_, created) =
+        store.apply_put(&store.buffer().begin(), &PutRequest::new("new", ""), &mut filled.leases)?;
+    let delete = DeleteRangeRequest::prefix("k/");
+    let (_, deleted) = store.apply_delete_range(&store.buffer().begin(), &delete, &mut filled.leases)?;
+    let events: Vec<_> = created.iter().chain(&deleted).flat_map(|batch| &batch.events).collect();
+    filled.lookups();
+    let expected = std::iter::once(None).chain(before.kvs.records().map(Some));
+    assert!(store.previous_of_all(&events, &|| {})?.into_iter().eq(expected));
+    filled.assert_one_pass();
+
+    store.compact(&store.buffer().begin(), store.revision())?;
+    assert_eq!(store.previous_of_all(&events, &|| {})?, vec![None; KEYS + 1]);
+    Ok(())
+}
+
+#[test]
+fn scattered_records_take_one_pass_per_part() -> Result<()> {
+    let filled = Filled::new(KEYS, 100)?;
+    for (part_bytes, expected) in [(1 << 20, 3), (4 << 20, 1)] {
+        filled.store.set_part_bytes(part_bytes);
+        filled.store.range(&all())?;
+        assert_eq!(filled.lookups().concat().chunk_by(|a, b| a < b).count(), expected);
+    }
+    Ok(())
+}

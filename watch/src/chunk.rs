@@ -7,6 +7,7 @@
 use crate::{History, budget::Budget};
 use bytes::Bytes;
 use oxetcd_api::{Event, EventKind};
+use parking_lot::Mutex;
 use std::{
     ops::Range,
     sync::{
@@ -24,6 +25,8 @@ pub(crate) struct Chunk {
     events: Vec<Event>,
     /// One cell per event, allocated when the first watcher wants previous values.
     previous: OnceLock<Box<[OnceLock<Option<Bytes>>]>>,
+    /// Held during a bulk lookup of previous values, so that watchers of the same events do not repeat it.
+    bulk_lookup: Mutex<()>,
     budget: Arc<Budget>,
     /// What it has charged to the budget.
     charged_bytes: AtomicUsize,
@@ -40,24 +43,35 @@ impl Chunk {
         let records_bytes: usize = events.iter().map(|event| event.kv.len()).sum();
         let size_bytes = size_of::<Chunk>() + events.capacity() * size_of::<Event>() + records_bytes;
         budget.charge(size_bytes);
-        Chunk { events, previous: OnceLock::new(), budget: budget.clone(), charged_bytes: size_bytes.into() }
+        Chunk {
+            events,
+            previous: OnceLock::new(),
+            bulk_lookup: Mutex::new(()),
+            budget: budget.clone(),
+            charged_bytes: size_bytes.into(),
+        }
     }
 
     pub(crate) fn events(&self) -> &[Event] {
         &self.events
     }
 
-    fn look_up_previous(&self, at: usize, history: &dyn History) {
+    /// Sets the previous value of an event to the result of `read`, unless it has one or needs none.
+    fn set_previous(&self, at: usize, read: impl FnOnce(&Event) -> Option<Bytes>) {
         let cells = self.previous.get_or_init(|| self.events.iter().map(|_| OnceLock::new()).collect());
         let event = &self.events[at];
         if !event.created {
             cells[at].get_or_init(|| {
-                let record = history.previous(&event.key, event.revision.main)?;
+                let record = read(event)?;
                 self.budget.charge(record.len());
                 self.charged_bytes.fetch_add(record.len(), Ordering::Relaxed);
                 Some(record)
             });
         }
+    }
+
+    fn lacks_previous(&self, at: usize) -> bool {
+        !self.events[at].created && self.previous.get().is_none_or(|cells| cells[at].get().is_none())
     }
 
     fn previous(&self, at: usize) -> Option<&Bytes> {
@@ -147,9 +161,31 @@ impl EventSet {
     pub(crate) fn look_up_previous(&self, history: &dyn History, part: Range<usize>) {
         if self.previous {
             for at in self.picks.as_slice().iter().take(part.end).skip(part.start) {
-                self.chunk.look_up_previous(*at as usize, history);
+                self.chunk
+                    .set_previous(*at as usize, |event| history.previous(&event.key, event.revision.main));
             }
         }
+    }
+
+    /// The numbers in the chunk of the events whose previous values are wanted, and not looked up yet.
+    pub(crate) fn lacking_previous(&self) -> impl Iterator<Item = usize> {
+        let picks = if self.previous { self.picks.as_slice() } else { &[] };
+        picks.iter().map(|at| *at as usize).filter(|at| self.chunk.lacks_previous(*at))
+    }
+
+    pub(crate) fn look_up_previous_with<E>(
+        &self,
+        read: impl FnOnce(&[&Event]) -> Result<Vec<Option<Bytes>>, E>,
+    ) -> Result<(), E> {
+        let _lookup = self.chunk.bulk_lookup.lock();
+        let lacking: Vec<usize> = self.lacking_previous().collect();
+        if !lacking.is_empty() {
+            let events: Vec<&Event> = lacking.iter().map(|at| &self.chunk.events[*at]).collect();
+            for (at, record) in lacking.into_iter().zip(read(&events)?) {
+                self.chunk.set_previous(at, |_| record);
+            }
+        }
+        Ok(())
     }
 }
 

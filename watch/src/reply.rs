@@ -1,6 +1,8 @@
 //! The replies sent to a stream.
 
 use crate::{EventSet, History};
+use bytes::Bytes;
+use oxetcd_api::Event;
 use std::{borrow::Cow, ops::Range};
 
 /// The watch id of replies that belong to no watcher: refused creations and requested progress.
@@ -77,7 +79,24 @@ impl WatchReply {
         }
     }
 
-    /// Whether [`WatchReply::look_up_previous`] has anything to do.
+    /// As [`WatchReply::look_up_previous`], in one call of `read`. That gets the events whose previous values are missing, and
+    /// returns those in the same order. It blocks while another watcher of the same events makes this call.
+    ///
+    /// # Errors
+    /// Those of `read`.
+    pub fn look_up_previous_with<E>(
+        &self,
+        read: impl FnOnce(&[&Event]) -> Result<Vec<Option<Bytes>>, E>,
+    ) -> Result<(), E> {
+        self.events().map_or(Ok(()), |events| events.look_up_previous_with(read))
+    }
+
+    /// Whether a wanted previous value has not been looked up yet, by any watcher.
+    pub fn lacks_previous(&self) -> bool {
+        self.events().is_some_and(|events| events.lacking_previous().next().is_some())
+    }
+
+    /// Whether the watcher of these events asked for previous values.
     pub fn wants_previous(&self) -> bool {
         self.events().is_some_and(EventSet::wants_previous)
     }

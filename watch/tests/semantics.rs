@@ -324,3 +324,29 @@ fn the_deprecated_create_still_asks_for_permission() {
     assert_eq!(client.stream.create(&request(("a", ""), 0), |_| Err("denied".to_owned())), None);
     assert_eq!(client.stream.create(&request(("a", ""), 0), |_| Ok(())), Some(0));
 }
+
+#[test]
+fn a_bulk_lookup_of_previous_values_serves_all_watchers_unless_it_fails() {
+    let world = World::new();
+    let client = world.client();
+    world.txn(&[Op::Put("a", "1"), Op::Put("c", "2")]);
+    for _ in 0..2 {
+        client.create(&WatchCreateRequest { prev_kv: true, ..request(("a", "z"), 0) });
+    }
+    world.txn(&[Op::Delete("a"), Op::Put("b", "3"), Op::Put("c", "4")]);
+    let mut replies = Vec::new();
+    client.queue.take(2, &mut replies);
+    assert_eq!(replies[0].look_up_previous_with(|_| Err("unreachable")), Err("unreachable"));
+    let mut asked = Vec::new();
+    for (number, reply) in replies.iter().enumerate() {
+        assert_eq!(reply.lacks_previous(), number == 0);
+        let read = reply.look_up_previous_with(|events| {
+            asked.extend(events.iter().map(|event| event.key.clone()));
+            Ok::<_, ()>(vec![None, Some("old c".into())])
+        });
+        let previous: Vec<_> =
+            reply.events().unwrap().iter().map(|(_, previous)| previous.cloned()).collect();
+        assert_eq!((read, previous), (Ok(()), vec![None, None, Some("old c".into())]));
+    }
+    assert_eq!(asked, ["a", "c"]);
+}

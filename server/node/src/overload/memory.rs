@@ -39,6 +39,11 @@ impl MemoryBudget {
         (self.connections_bytes() >> 11).min(1 << 28) as u32
     }
 
+    /// For the scattered records that one large read fetches together. Larger parts take fewer passes over the engine.
+    pub(crate) fn part_bytes(self) -> usize {
+        (self.total_bytes / 32).clamp(16 << 20, 64 << 20)
+    }
+
     /// For entries from the leader that are not applied yet. They take the place of the requests that the leader holds.
     pub(crate) fn follower_backlog_bytes(self) -> usize {
         self.connections_bytes()

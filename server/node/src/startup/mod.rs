@@ -127,12 +127,15 @@ fn share(
     let logins = Logins::from_config(config)?;
     logins.replaced(machine.auth().revision());
     let archiver = crate::workers::archiving::open(config, &metrics)?;
+    let memory = MemoryBudget::new(config.features.memory_budget_bytes());
+    machine.store().set_part_bytes(memory.part_bytes());
     let shared = Arc::new_cyclic(|weak| Shared {
         peers: with_raft::transport(
             config,
             (member_id, cluster_id),
             weak,
             (peer_inbox, peer_host),
+            memory,
             &metrics,
             &dialer,
         ),
@@ -153,10 +156,7 @@ fn share(
         archiver,
         hub: Default::default(),
         checkpoints_leases: config.features.lease_checkpoints(),
-        admission: Arc::new(Admission::new(
-            MemoryBudget::new(config.features.memory_budget_bytes()),
-            &metrics,
-        )),
+        admission: Arc::new(Admission::new(memory, &metrics)),
         downgrade_saved: Default::default(),
         metrics,
         size: Mutex::new(Size::default()),

@@ -91,13 +91,13 @@ pub(super) fn transport(
     (id, cluster_id): (u64, u64),
     shared: &Weak<Shared>,
     (inbox, wrap_host): (Inbox, WrapHost),
+    memory: MemoryBudget,
     metrics: &Arc<Metrics>,
     dialer: &Dialer,
 ) -> Peers {
     let urls = config.cluster.advertise_peer.iter().map(ToString::to_string).collect();
     let snap_dir = config.member.data_dir.join("member").join("snap");
-    let backlog =
-        BacklogLimit::new(MemoryBudget::new(config.features.memory_budget_bytes()).follower_backlog_bytes());
+    let backlog = BacklogLimit::new(memory.follower_backlog_bytes());
     let host = MemberHost {
         sink: Weak::<Shared>::clone(shared),
         inbox,

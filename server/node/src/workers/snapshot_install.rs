@@ -56,6 +56,7 @@ impl SnapshotInstall {
         let (machine, compaction) = Machine::open(buffer, self.leases)?;
         shared.meter(&machine);
         let machine = Arc::new(machine);
+        machine.store().set_part_bytes(shared.admission.memory.part_bytes());
         let old = shared.machine.swap(machine.clone());
         machine.v2().lock().adopt_watchers(&mut old.v2().lock());
         shared.update_role();

@@ -5,20 +5,22 @@
 
 mod meter;
 mod permissions;
+mod previous;
 mod receiver;
 
-use crate::{Error, authz::Context, shared::Shared};
+use crate::{Error, authz::Context, overload::Client, shared::Shared};
 use bytes::Bytes;
 use futures::{Stream, StreamExt, TryStreamExt};
 use meter::{Kind, WatchMeter};
 use oxetcd_api::etcdserverpb::{WatchRequest, WatchResponse};
 use oxetcd_watch::{Frame, Frames, Header, QueueLimit, ReplyQueue, WatchReply};
 use permissions::Permissions;
+use previous::Lookups;
 use prost::Message;
 use receiver::Receiver;
 use std::{
     collections::VecDeque,
-    pin::{Pin, pin},
+    pin::Pin,
     sync::{Arc, Weak},
     task::{self, Poll, ready},
 };
@@ -27,8 +29,6 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 
 /// The most replies taken from the queue at once.
 const BATCH: usize = 64;
-/// Previous values that a stream looks up before it yields its worker.
-const LOOKUPS_PER_TURN: usize = 128;
 
 /// Watches keys. Each watcher needs read permission on its range, and is cancelled when its user loses that.
 #[derive(Clone, Copy)]
@@ -63,18 +63,16 @@ impl Watches<'_> {
         let (stream, permissions) = (hub.open(queue.clone()), Permissions::new(self.0.clone()));
         let session = Arc::new(Session { queue, stream, permissions, taken: Notify::new(), closing });
         let done = CancellationToken::new();
+        let lookups = Lookups::new(self.0.clone(), Client::new(None, context.client).id());
         let receiver = Receiver::new(self.0.clone(), context, session.clone(), done.clone());
         tokio::spawn(receiver.run(requests.map_err(drop).boxed()));
         let (cluster_id, member_id) = (self.0.cluster_id, self.0.member_id);
         Ok(WatchStream {
-            shared: self.0.clone(),
             session,
             header: Header { cluster_id, member_id, raft_term: self.0.progress().term },
             limit_bytes: self.0.limits().max_message_bytes(),
             replies: VecDeque::new(),
-            looked_up: 0,
-            lookups_left: LOOKUPS_PER_TURN,
-            prefetched: 0,
+            lookups,
             frames: None,
             ended: false,
             meter: WatchMeter::new(self.0.metrics()),
@@ -85,17 +83,12 @@ impl Watches<'_> {
 
 /// The responses of a watch stream, each an encoded [`WatchResponse`]. Dropping it cancels its watchers.
 pub struct WatchStream {
-    shared: Arc<Shared>,
     session: Arc<Session>,
     header: Header,
     limit_bytes: usize,
     /// Taken from the queue, and permitted.
     replies: VecDeque<WatchReply>,
-    /// The events of the first reply whose previous values were looked up.
-    looked_up: usize,
-    lookups_left: usize,
-    /// How many of the next lookups were prefetched.
-    prefetched: usize,
+    lookups: Lookups,
     /// The remaining messages of the reply that is being sent.
     frames: Option<Frames>,
     ended: bool,
@@ -123,7 +116,7 @@ impl Stream for WatchStream {
                 return Poll::Ready(Some(Ok(frame)));
             }
             if !this.replies.is_empty() {
-                ready!(this.poll_previous(context))?;
+                ready!(this.lookups.poll_first(context, &this.replies, this.session.stream.history()))?;
                 let reply = this.replies.pop_front();
                 this.frames = reply.map(|reply| reply.into_frames(this.header, this.limit_bytes));
                 continue;
@@ -168,46 +161,8 @@ impl WatchStream {
             }
             allowed
         });
-        (self.replies, self.prefetched) = (batch.into(), 0);
-    }
-
-    /// Looks up the previous values of the first reply, and yields the worker in between. If the engine cannot
-    /// reach them, the stream fails, and the client resumes before this reply.
-    fn poll_previous(&mut self, context: &mut task::Context<'_>) -> Poll<Result<(), Error>> {
-        let Some(reply) = self.replies.front().filter(|reply| reply.wants_previous()) else {
-            return Poll::Ready(Ok(()));
-        };
-        while self.looked_up < reply.event_count() {
-            if self.lookups_left == 0 {
-                self.lookups_left = LOOKUPS_PER_TURN;
-                ready!(pin!(tokio::task::yield_now()).poll(context));
-            }
-            let part = self.looked_up..reply.event_count().min(self.looked_up + self.lookups_left);
-            if self.prefetched < part.len() {
-                self.prefetch()?;
-                self.prefetched = LOOKUPS_PER_TURN;
-            }
-            self.prefetched -= part.len();
-            (self.looked_up, self.lookups_left) = (part.end, self.lookups_left - part.len());
-            reply.look_up_previous_in(self.session.stream.history(), part);
-        }
-        self.looked_up = 0;
-        Poll::Ready(Ok(()))
-    }
-
-    /// Prepares the next [`LOOKUPS_PER_TURN`] lookups, across replies.
-    fn prefetch(&self) -> Result<(), Error> {
-        let wanted =
-            self.replies.iter().filter(|reply| reply.wants_previous()).filter_map(WatchReply::events);
-        let starts = std::iter::once(self.looked_up).chain(std::iter::repeat(0));
-        let next =
-            wanted.zip(starts).flat_map(|(events, start)| events.iter_from(start)).take(LOOKUPS_PER_TURN);
-        let mut missing = next.filter(|(_, previous)| previous.is_none()).map(|(event, _)| event);
-        self.shared
-            .machine()
-            .store()
-            .prefetch_previous(&mut missing)
-            .map_err(|error| self.shared.read_failed(error))
+        self.replies = batch.into();
+        self.lookups.begin_batch();
     }
 }
 
