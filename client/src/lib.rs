@@ -88,6 +88,7 @@ mod cluster;
 mod config;
 mod connect;
 mod coordination;
+mod encoded;
 mod error;
 mod forward;
 mod http;

@@ -5,10 +5,7 @@
 //! another user may lack the permission.
 
 use bytes::Bytes;
-use oxetcd_api::{
-    KeyRange,
-    etcdserverpb::{RangeRequest, RangeResponse},
-};
+use oxetcd_api::{KeyRange, etcdserverpb::RangeRequest};
 use parking_lot::Mutex;
 use prost::Message;
 use std::{
@@ -52,7 +49,7 @@ impl CacheKey {
     }
 }
 
-/// The cached responses.
+/// The cached responses, in wire format.
 #[derive(Default)]
 pub(crate) struct Cache(Mutex<State>);
 
@@ -68,7 +65,7 @@ struct State {
 }
 
 struct Entry {
-    response: RangeResponse,
+    response: Bytes,
     keys: KeyRange,
     revision: i64,
     since: Instant,
@@ -76,7 +73,7 @@ struct Entry {
 
 impl Cache {
     /// The cached response, unless it has expired at `now`.
-    pub(crate) fn get(&self, cache_key: &CacheKey, now: Instant) -> Option<RangeResponse> {
+    pub(crate) fn get(&self, cache_key: &CacheKey, now: Instant) -> Option<Bytes> {
         let state = self.0.lock();
         let entry = state.entries.get(cache_key)?;
         (now.duration_since(entry.since) < MAX_AGE).then(|| entry.response.clone())
@@ -92,22 +89,21 @@ impl Cache {
         &self,
         cache_key: CacheKey,
         request: &RangeRequest,
-        response: &RangeResponse,
+        response: &Bytes,
         generation: u64,
         now: Instant,
     ) {
-        let size_bytes = response.encoded_len() + size_of_val(&response.kvs[..]);
+        let size_bytes = response.len();
         let response = match size_bytes {
-            ..=SMALL_BYTES => RangeResponse::decode(Bytes::from(response.encode_to_vec())).ok(),
+            ..=SMALL_BYTES => Some(Bytes::copy_from_slice(response)),
             _ => (request.serializable && size_bytes <= MAX_BYTES).then(|| response.clone()),
         };
         let mut state = self.0.lock();
-        let Some(mut response) = response.filter(|_| state.generation == generation) else {
+        let Some(response) = response.filter(|_| state.generation == generation) else {
             // The client must not get an older response next.
             state.entries.remove(&cache_key);
             return;
         };
-        response.kvs.shrink_to_fit();
         state.size_bytes += size_bytes;
         state.evict(now);
         // Slices of the request would keep its whole read buffer alive.
@@ -201,8 +197,8 @@ mod tests {
         RangeRequest { key, range_end, ..Default::default() }
     }
 
-    fn response(count: i64) -> RangeResponse {
-        RangeResponse { count, ..Default::default() }
+    fn response(count: i64) -> Bytes {
+        count.to_string().into()
     }
 
     fn bytes(text: &str) -> Bytes {
@@ -224,8 +220,7 @@ mod tests {
     #[test]
     fn large_and_expired_responses_do_not_accumulate() {
         let (cache, now) = (Cache::default(), Instant::now());
-        let record = oxetcd_api::mvccpb::KeyValue { value: vec![0; 10 << 20].into(), ..Default::default() };
-        let large = RangeResponse { kvs: vec![record], ..Default::default() };
+        let large = Bytes::from(vec![0; 10 << 20]);
         for number in 0..20 {
             let request = RangeRequest { serializable: true, ..read(&number.to_string(), "") };
             cache.add(CacheKey::new(None, &request), &request, &large, cache.generation(), now);

@@ -1,20 +1,28 @@
 //! The KV service: forwards requests, and caches responses for serializable reads.
+//!
+//! Responses are returned in wire format. They are decoded only for a namespace, leasing or ordering.
 
 use super::{
     cache::{Cache, CacheKey},
     metrics::Metrics,
     upstream::{Upstream, status, token},
 };
-use bytes::Bytes;
-use futures::{Stream, StreamExt as _};
+use bytes::{Bytes, BytesMut};
+use futures::{StreamExt as _, TryStreamExt as _};
 use oxetcd_api::etcdserverpb::{
-    CompactionRequest, CompactionResponse, DeleteRangeRequest, DeleteRangeResponse, PutRequest, PutResponse,
-    RangeRequest, RangeResponse, RangeStreamResponse, RequestOp, TxnRequest, TxnResponse, request_op,
+    CompactionRequest, DeleteRangeRequest, PutRequest, RangeRequest, RangeStreamResponse, RequestOp,
+    TxnRequest, request_op,
 };
-use oxetcd_client::leasing::Leasing;
-use oxetcd_grpc::etcdserverpb::kv_server::Kv;
-use std::{pin::Pin, sync::Arc, time::Instant};
-use tonic::{Request, Response, Status, metadata::MetadataMap};
+use oxetcd_client::{Error, leasing::Leasing};
+use oxetcd_transport::server::streaming::{self, Outgoing};
+use prost::Message;
+use std::{sync::Arc, time::Instant};
+use tonic::{Status, body::Body, metadata::MetadataMap};
+
+pub(crate) const RANGE: &str = "/etcdserverpb.KV/Range";
+pub(crate) const PUT: &str = "/etcdserverpb.KV/Put";
+pub(crate) const DELETE_RANGE: &str = "/etcdserverpb.KV/DeleteRange";
+pub(crate) const TXN: &str = "/etcdserverpb.KV/Txn";
 
 /// The KV service.
 pub(crate) struct KvProxy {
@@ -24,16 +32,22 @@ pub(crate) struct KvProxy {
     pub(crate) metrics: Arc<Metrics>,
 }
 
-impl KvProxy {
-    fn leasing_for(&self, metadata: &MetadataMap) -> Option<Leasing> {
-        Some(self.leasing.as_ref()?.with_client(self.upstream.client_for(metadata)))
-    }
+/// Sends `$request` upstream, by `$method` of the layer that has to see its response, or else to `$path`.
+macro_rules! send {
+    ($proxy:ident, $metadata:ident, $method:ident, $path:ident, $request:expr) => {
+        match (&$proxy.leasing, $proxy.upstream.client_for(&$metadata)) {
+            (Some(leasing), client) => encoded(Box::pin(leasing.with_client(client).$method($request)).await),
+            (None, client) if $proxy.upstream.is_transparent() => {
+                client.call_encoded($path, $request, $path == RANGE).await
+            }
+            (None, _) => encoded(Box::pin($proxy.upstream.keys_for(&$metadata).$method($request)).await),
+        }
+        .map_err(|error| status(&error))
+    };
+}
 
-    /// Invalidates the cache for the written ranges. Called both before and after a write.
-    fn invalidate(&self, written: &[(Bytes, Bytes)]) {
-        written.iter().for_each(|(key, end)| self.cache.invalidate(key, end));
-        self.metrics.cache_keys.set(self.cache.len() as i64);
-    }
+fn encoded(response: Result<impl Message, Error>) -> Result<Bytes, Error> {
+    Ok(response?.encode_to_vec().into())
 }
 
 /// The keys that a transaction may write, in all its branches.
@@ -50,103 +64,92 @@ fn written(txn: &TxnRequest, keys: &mut Vec<(Bytes, Bytes)>) {
     }
 }
 
-#[tonic::async_trait]
-impl Kv for KvProxy {
-    async fn range(&self, request: Request<RangeRequest>) -> Result<Response<RangeResponse>, Status> {
-        let (metadata, _, range) = request.into_parts();
+impl KvProxy {
+    /// Invalidates the cache for the written ranges. Called both before and after a write.
+    fn invalidate(&self, written: &[(Bytes, Bytes)]) {
+        written.iter().for_each(|(key, end)| self.cache.invalidate(key, end));
+        self.metrics.cache_keys.set(self.cache.len() as i64);
+    }
+
+    pub(crate) async fn range(&self, metadata: MetadataMap, range: RangeRequest) -> Result<Bytes, Status> {
         let cache_key = CacheKey::new(token(&metadata).map(|token| token.as_bytes()), &range);
         if range.serializable {
             if let Some(response) = self.cache.get(&cache_key, Instant::now()) {
                 self.metrics.cache_hits.inc();
-                return Ok(Response::new(response));
+                return Ok(response);
             }
             self.metrics.cache_misses.inc();
         }
         let generation = self.cache.generation();
-        let response = match self.leasing_for(&metadata) {
-            Some(leasing) => Box::pin(leasing.range(range.clone())).await,
-            None => self.upstream.keys_for(&metadata).range(range.clone()).await,
-        };
-        let response = response.map_err(|error| status(&error))?;
+        let response = send!(self, metadata, range, RANGE, range.clone())?;
         self.cache.add(cache_key, &range, &response, generation, Instant::now());
         self.metrics.cache_keys.set(self.cache.len() as i64);
-        Ok(Response::new(response))
+        Ok(response)
     }
 
-    async fn put(&self, request: Request<PutRequest>) -> Result<Response<PutResponse>, Status> {
-        let (metadata, _, put) = request.into_parts();
+    pub(crate) async fn put(&self, metadata: MetadataMap, put: PutRequest) -> Result<Bytes, Status> {
         let written = [(put.key.clone(), Bytes::new())];
         self.invalidate(&written);
-        let response = match self.leasing_for(&metadata) {
-            Some(leasing) => Box::pin(leasing.put(put)).await,
-            None => self.upstream.keys_for(&metadata).put(put).await,
-        };
+        let response = send!(self, metadata, put, PUT, put);
         self.invalidate(&written);
-        response.map(Response::new).map_err(|error| status(&error))
+        response
     }
 
-    async fn delete_range(
+    pub(crate) async fn delete_range(
         &self,
-        request: Request<DeleteRangeRequest>,
-    ) -> Result<Response<DeleteRangeResponse>, Status> {
-        let (metadata, _, delete) = request.into_parts();
+        metadata: MetadataMap,
+        delete: DeleteRangeRequest,
+    ) -> Result<Bytes, Status> {
         let written = [(delete.key.clone(), delete.range_end.clone())];
         self.invalidate(&written);
-        let response = match self.leasing_for(&metadata) {
-            Some(leasing) => Box::pin(leasing.delete_range(delete)).await,
-            None => self.upstream.keys_for(&metadata).delete_range(delete).await,
-        };
+        let response = send!(self, metadata, delete_range, DELETE_RANGE, delete);
         self.invalidate(&written);
-        response.map(Response::new).map_err(|error| status(&error))
+        response
     }
 
-    async fn txn(&self, request: Request<TxnRequest>) -> Result<Response<TxnResponse>, Status> {
-        let (metadata, _, txn) = request.into_parts();
+    pub(crate) async fn txn(&self, metadata: MetadataMap, txn: TxnRequest) -> Result<Bytes, Status> {
         let mut keys = Vec::new();
         written(&txn, &mut keys);
         self.invalidate(&keys);
-        let response = match self.leasing_for(&metadata) {
-            Some(leasing) => Box::pin(leasing.txn(txn)).await,
-            None => self.upstream.keys_for(&metadata).txn(txn).await,
-        };
+        let response = send!(self, metadata, txn, TXN, txn);
         self.invalidate(&keys);
-        response.map(Response::new).map_err(|error| status(&error))
+        response
     }
 
-    async fn compact(
+    pub(crate) async fn compact(
         &self,
-        request: Request<CompactionRequest>,
-    ) -> Result<Response<CompactionResponse>, Status> {
-        let (metadata, _, compaction) = request.into_parts();
-        let response = self.upstream.client_for(&metadata).compact(compaction).await;
-        let response = response.map_err(|error| status(&error))?;
-        self.cache.compact(compaction.revision);
-        Ok(Response::new(response))
+        metadata: MetadataMap,
+        compaction: CompactionRequest,
+    ) -> Result<Bytes, Status> {
+        let response = encoded(self.upstream.client_for(&metadata).compact(compaction).await);
+        response.inspect(|_| self.cache.compact(compaction.revision)).map_err(|error| status(&error))
     }
 
-    type RangeStreamStream = Pin<Box<dyn Stream<Item = Result<RangeStreamResponse, Status>> + Send>>;
-
-    async fn range_stream(
+    pub(crate) async fn range_stream(
         &self,
-        request: Request<RangeRequest>,
-    ) -> Result<Response<Self::RangeStreamStream>, Status> {
-        let (metadata, _, range) = request.into_parts();
-        let stream = self.upstream.keys_for(&metadata).range_stream(range).await;
-        let stream = stream.map_err(|error| status(&error))?;
-        let chunks = futures::stream::unfold(stream, |mut stream| async move {
-            match stream.next().await {
-                Ok(Some(chunk)) => Some((Ok(RangeStreamResponse { range_response: Some(chunk) }), stream)),
-                Ok(None) => None,
-                Err(error) => Some((Err(status(&error)), stream)),
-            }
-        });
-        // The stream ends after the first error.
-        let mut failed = false;
-        let chunks = chunks.take_while(move |chunk| {
-            let go_on = !failed;
-            failed = chunk.is_err();
-            futures::future::ready(go_on)
-        });
-        Ok(Response::new(Box::pin(chunks)))
+        metadata: MetadataMap,
+        range: RangeRequest,
+    ) -> Result<http::Response<Body>, Status> {
+        let chunks =
+            self.upstream.keys_for(&metadata).range_stream(range).await.map_err(|error| status(&error))?;
+        let chunks = chunks.map_ok(|chunk| Chunk(Some(RangeStreamResponse { range_response: Some(chunk) })));
+        Ok(streaming::respond(chunks.map_err(|error| status(&error)).boxed()))
+    }
+}
+
+/// `None` once it is written.
+struct Chunk(Option<RangeStreamResponse>);
+
+impl Outgoing for Chunk {
+    fn encoded_len(&self) -> usize {
+        self.0.as_ref().map_or(0, Message::encoded_len)
+    }
+
+    fn write_next(&mut self, _: &mut BytesMut) -> Option<Bytes> {
+        self.0.take().map(|chunk| chunk.encode_to_vec().into())
+    }
+
+    fn is_done(&self) -> bool {
+        self.0.is_none()
     }
 }

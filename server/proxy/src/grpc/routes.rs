@@ -4,28 +4,30 @@ use super::{
     Options,
     cache::{self, Cache},
     forward::{forward, read},
-    kv::KvProxy,
+    kv::{self, KvProxy},
     members::Members,
     metrics::Metrics,
     pages,
     upstream::{Upstream, status},
     watch::WatchProxy,
 };
+use bytes::{BufMut, Bytes};
 use http::{Request, Response};
 use hyper::body::Incoming;
+use oxetcd_api::etcdserverpb::{LeaseTimeToLiveRequest, MemberListRequest};
 use oxetcd_client::leasing::Leasing;
-use oxetcd_grpc::etcdserverpb::kv_server::KvServer;
 use oxetcd_transport::server::{
-    Handler, Remote, ResponseFuture, boxed, inflated, is_compressed,
+    Drained, Handler, Remote, ResponseFuture, boxed, inflated, is_compressed,
     unary::{self, Reply},
 };
 use prost::Message;
 use std::{sync::Arc, time::Instant};
 use tonic::{Status, body::Body, metadata::MetadataMap};
-use tower::Service as _;
 
 /// The allowance for a request's encoding overhead.
 const ENVELOPE_BYTES: usize = 512 << 10;
+/// A response up to this size is copied behind its prefix, which saves a frame.
+const COPIED_BYTES: usize = 16 << 10;
 
 /// The handler of one listener.
 pub(crate) struct Port {
@@ -56,7 +58,7 @@ pub(crate) struct Routes {
     metrics: Arc<Metrics>,
     members: Members,
     cache: Arc<Cache>,
-    kv: KvServer<KvProxy>,
+    kv: KvProxy,
     watch: WatchProxy,
     limit_bytes: usize,
     log_calls: bool,
@@ -73,12 +75,11 @@ impl Routes {
         let cache = Arc::new(Cache::default());
         let kv =
             KvProxy { upstream: upstream.clone(), leasing, cache: cache.clone(), metrics: metrics.clone() };
-        let kv = KvServer::new(kv);
         let watch = WatchProxy::new(upstream.clone(), metrics.clone());
         let prefix = options.register.as_ref().map(|(prefix, _)| prefix.clone());
         Routes {
             members: Members { advertise: options.advertise.clone(), prefix },
-            kv: kv.max_decoding_message_size(limit_bytes).max_encoding_message_size(usize::MAX),
+            kv,
             watch,
             cache,
             limit_bytes,
@@ -120,10 +121,27 @@ impl Routes {
             "/etcdserverpb.Watch/Watch" => {
                 self.watch.open(request, self.limit_bytes).unwrap_or_else(Status::into_http)
             }
-            path if path.starts_with("/etcdserverpb.KV/") => infallible(self.kv.clone().call(request).await),
-            "/etcdserverpb.Cluster/MemberList" => respond(self.list_members(request).await),
+            kv::RANGE => self.unary(request, |metadata, range| self.kv.range(metadata, range)).await,
+            kv::PUT => self.unary(request, |metadata, put| self.kv.put(metadata, put)).await,
+            kv::DELETE_RANGE => {
+                self.unary(request, |metadata, delete| self.kv.delete_range(metadata, delete)).await
+            }
+            kv::TXN => self.unary(request, |metadata, txn| self.kv.txn(metadata, txn)).await,
+            "/etcdserverpb.KV/Compact" => {
+                self.unary(request, |metadata, compaction| self.kv.compact(metadata, compaction)).await
+            }
+            "/etcdserverpb.KV/RangeStream" => {
+                self.range_stream(request).await.unwrap_or_else(Status::into_http)
+            }
+            // An unknown method would bypass the namespace and the cache.
+            path if path.starts_with("/etcdserverpb.KV/") => {
+                Status::unimplemented(format!("unknown method {path}")).into_http()
+            }
+            "/etcdserverpb.Cluster/MemberList" => {
+                self.unary(request, |metadata, list| self.list_members(metadata, list)).await
+            }
             "/etcdserverpb.Lease/LeaseTimeToLive" if self.upstream.has_namespace() => {
-                respond(self.time_to_live(request).await)
+                self.unary(request, |metadata, query| self.time_to_live(metadata, query)).await
             }
             _ => forward(&self.upstream, request, self.limit_bytes).await,
         }
@@ -131,39 +149,61 @@ impl Routes {
 
     /// Handles a plain HTTP request.
     async fn page(&self, request: Request<Incoming>) -> Response<Body> {
+        let request = Drained::wrap(request);
         pages::page(request.uri().path(), &self.upstream, &self.metrics).await
     }
 
-    async fn message<M: Message + Default>(&self, body: Body) -> Result<M, Status> {
-        unary::decode(unary::unframe(read(body, self.limit_bytes).await?)?)
-    }
-
-    async fn list_members(
+    /// The metadata and the single message of a request.
+    async fn message<M: Message + Default>(
         &self,
         request: Request<Body>,
-    ) -> Result<oxetcd_api::etcdserverpb::MemberListResponse, Status> {
+    ) -> Result<(MetadataMap, M), Status> {
         let (head, body) = request.into_parts();
-        let message = self.message(body).await?;
-        self.members.list(&self.upstream, &MetadataMap::from_headers(head.headers), message).await
+        Ok((
+            MetadataMap::from_headers(head.headers),
+            unary::decode(unary::unframe(read(body, self.limit_bytes).await?)?)?,
+        ))
+    }
+
+    /// Serves a unary call; `serve` returns the response in wire format.
+    async fn unary<M: Message + Default, F: Future<Output = Result<Bytes, Status>>>(
+        &self,
+        request: Request<Body>,
+        serve: impl FnOnce(MetadataMap, M) -> F,
+    ) -> Response<Body> {
+        let response = match self.message(request).await {
+            // Boxed, or the future of every call would be as large as the largest.
+            Ok((metadata, message)) => Box::pin(serve(metadata, message)).await,
+            Err(status) => Err(status),
+        };
+        response.map_or_else(Status::into_http, respond)
+    }
+
+    async fn range_stream(&self, request: Request<Body>) -> Result<Response<Body>, Status> {
+        let (metadata, range) = self.message(request).await?;
+        Box::pin(self.kv.range_stream(metadata, range)).await
+    }
+
+    async fn list_members(&self, metadata: MetadataMap, request: MemberListRequest) -> Result<Bytes, Status> {
+        Ok(self.members.list(&self.upstream, &metadata, request).await?.encode_to_vec().into())
     }
 
     /// Returns only the lease's keys inside the namespace, without its prefix.
     async fn time_to_live(
         &self,
-        request: Request<Body>,
-    ) -> Result<oxetcd_api::etcdserverpb::LeaseTimeToLiveResponse, Status> {
-        let (head, body) = request.into_parts();
-        let message = self.message(body).await?;
-        let keys = self.upstream.keys_for(&MetadataMap::from_headers(head.headers));
-        keys.lease_time_to_live(message).await.map_err(|error| status(&error))
+        metadata: MetadataMap,
+        request: LeaseTimeToLiveRequest,
+    ) -> Result<Bytes, Status> {
+        let response = self.upstream.keys_for(&metadata).lease_time_to_live(request).await;
+        Ok(response.map_err(|error| status(&error))?.encode_to_vec().into())
     }
 }
 
-fn respond(result: Result<impl Message, Status>) -> Response<Body> {
-    result.map_or_else(Status::into_http, |message| Reply::of(&message).into_response())
-}
-
-fn infallible(result: Result<Response<Body>, std::convert::Infallible>) -> Response<Body> {
-    let Ok(response) = result;
-    response
+fn respond(mut message: Bytes) -> Response<Body> {
+    let len = message.len();
+    let copied = message.split_to(if len <= COPIED_BYTES { len } else { 0 });
+    let mut first = unary::begin(len, copied.len());
+    first.put(copied);
+    let rest = (!message.is_empty()).then_some(message).into_iter().collect();
+    Reply { first: first.freeze(), rest, later: None }.into_response()
 }

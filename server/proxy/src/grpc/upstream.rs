@@ -14,6 +14,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(30);
 pub(crate) struct Upstream {
     client: Client,
     namespace: Arc<str>,
+    is_ordered: bool,
 }
 
 impl Upstream {
@@ -38,7 +39,7 @@ impl Upstream {
         let client = Client::connect(config).await.map_err(StartError::Client)?;
         let client = if options.ordered { client.ordered() } else { client };
         let client = client.with_connect_timeout(CONNECT_TIMEOUT);
-        Ok(Upstream { client, namespace: options.namespace.as_str().into() })
+        Ok(Upstream { client, namespace: options.namespace.as_str().into(), is_ordered: options.ordered })
     }
 
     /// The client for the proxy's own requests.
@@ -68,6 +69,11 @@ impl Upstream {
     /// Whether clients are confined to a key prefix.
     pub(crate) fn has_namespace(&self) -> bool {
         !self.namespace.is_empty()
+    }
+
+    /// Whether responses pass through unexamined.
+    pub(crate) fn is_transparent(&self) -> bool {
+        !self.has_namespace() && !self.is_ordered
     }
 
     /// Refreshes the endpoints from the member list every `interval`, if there is one.
