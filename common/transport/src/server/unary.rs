@@ -184,9 +184,9 @@ impl Reply {
 
 fn respond(frames: Frames) -> http::Response<Body> {
     let mut response = http::Response::new(Body::new(frames));
-    let headers = response.headers_mut();
-    headers.reserve(1);
-    headers.insert(http::header::CONTENT_TYPE, http::HeaderValue::from_static("application/grpc"));
+    response
+        .headers_mut()
+        .insert(http::header::CONTENT_TYPE, http::HeaderValue::from_static("application/grpc"));
     response
 }
 

@@ -55,12 +55,12 @@ pub(crate) async fn load(config: &Config, leases: LeaseConfig) -> Result<Loaded,
     }
     let ((mailbox, inbox), urls) = (Mailbox::new(), peer_urls(config));
     let engine = open_engine(config, &records, &mailbox).await?;
-    let mut guard = CloseOnDrop(Some(&engine));
+    // Ends the engine's waits if the start fails or is cancelled.
+    let guard = scopeguard::guard(&engine, |engine| engine.close());
     let buffer = Arc::new(Buffer::new(engine.clone()));
     let (machine, compaction) = tokio::task::spawn_blocking(move || Machine::open(buffer, leases)).await??;
     let membership = newest_members(&*log, &machine).await?;
-    guard.0 = None;
-    drop(guard);
+    scopeguard::ScopeGuard::into_inner(guard);
     let member_id = membership.id_for(&urls, cluster_id);
     tracing::info!(
         "local-member-id" = format!("{member_id:x}"),
@@ -90,15 +90,6 @@ async fn open_engine(
             }
             opened => return Ok(opened.map_err(DatastoreError::from)?),
         }
-    }
-}
-
-/// Ends the engine's waits if a start fails or is cancelled.
-struct CloseOnDrop<'a>(Option<&'a CachedEngine>);
-
-impl Drop for CloseOnDrop<'_> {
-    fn drop(&mut self) {
-        self.0.iter().for_each(|engine| engine.close());
     }
 }
 
