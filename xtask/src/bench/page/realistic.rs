@@ -33,6 +33,7 @@ const BESIDE: &[(Scenario, &str)] = &[
     (Scenario::BesideTxns, "Beside 50 concurrent 128-put transactions"),
     (Scenario::BesideSorts, "Beside 50 concurrent sorts"),
     (Scenario::BesideBigPuts, "Beside 50 concurrent puts of 1 MiB"),
+    (Scenario::BesideLeaseKeys, "Beside 10 concurrent lists of a lease's 100,000 keys"),
 ];
 
 pub(super) fn run(

@@ -13,8 +13,9 @@ use anyhow::{Context, Result};
 use bytes::Bytes;
 use futures::{StreamExt, future::join_all, stream};
 use oxetcd_api::etcdserverpb::{
-    AuthDisableRequest, AuthenticateRequest, LeaseGrantRequest, LeaseKeepAliveRequest, PutRequest,
-    RangeRequest, TxnRequest, WatchCreateRequest, WatchRequest, watch_request::RequestUnion,
+    AuthDisableRequest, AuthenticateRequest, LeaseGrantRequest, LeaseKeepAliveRequest, LeaseRevokeRequest,
+    LeaseTimeToLiveRequest, PutRequest, RangeRequest, TxnRequest, WatchCreateRequest, WatchRequest,
+    watch_request::RequestUnion,
 };
 use oxetcd_grpc::etcdserverpb::{
     auth_client::AuthClient, kv_client::KvClient, lease_client::LeaseClient, watch_client::WatchClient,
@@ -28,6 +29,9 @@ use tonic::{Request, Status, metadata::AsciiMetadataValue, transport::Channel};
 
 pub(in crate::bench) const POLITE_PER_S: u32 = 500;
 const LEASE_TTL_S: i64 = 2;
+/// The lease whose keys a greedy client lists, and their number.
+const LARGE_LEASE: i64 = 1;
+const LEASED_KEYS: usize = 100_000;
 /// How long the greedy client runs before the measurement.
 const LEAD_IN: Duration = Duration::from_millis(500);
 
@@ -45,6 +49,7 @@ pub(super) enum Greed {
     Txns,
     Logins,
     Watchers,
+    LeaseKeys,
 }
 
 impl Greed {
@@ -54,7 +59,7 @@ impl Greed {
             Greed::Nothing => 0,
             Greed::Puts | Greed::Gets => 1000,
             Greed::BigPuts | Greed::Ranges | Greed::Sorts | Greed::Txns | Greed::Logins => 50,
-            Greed::Watchers => 10,
+            Greed::Watchers | Greed::LeaseKeys => 10,
         }
     }
 
@@ -82,8 +87,27 @@ impl Greed {
                     .map(drop)
             }
             Greed::Watchers => watch(channel).await,
+            Greed::LeaseKeys => {
+                let mut leases = LeaseClient::new(channel).max_decoding_message_size(MAX_ANSWER_BYTES);
+                leases
+                    .lease_time_to_live(LeaseTimeToLiveRequest { id: LARGE_LEASE, keys: true })
+                    .await
+                    .map(drop)
+            }
         }
     }
+}
+
+async fn grant_large_lease(channel: &Channel) -> Result<(), Status> {
+    const PUTS_PER_TXN: usize = 100;
+    LeaseClient::new(channel.clone()).lease_grant(LeaseGrantRequest { id: LARGE_LEASE, ttl: 3600 }).await?;
+    for first in (0..LEASED_KEYS).step_by(PUTS_PER_TXN) {
+        let put =
+            |number| PutRequest { lease: LARGE_LEASE, ..PutRequest::new(format!("/leased/{number}"), "") };
+        let txn = (first..first + PUTS_PER_TXN).map(put).fold(TxnRequest::default(), TxnRequest::and_then);
+        KvClient::new(channel.clone()).txn(txn).await?;
+    }
+    Ok(())
 }
 
 /// Follows the polite client's key with a hundred watchers.
@@ -158,6 +182,9 @@ pub(super) fn run(target: &Target, greed: Greed, seconds: f64) -> Result<Sample>
         if greed == Greed::Logins {
             polite.token = Some(logins::prepare(&polite.channel, 2).await?.parse()?);
         }
+        if greed == Greed::LeaseKeys {
+            grant_large_lease(&polite.channel).await?;
+        }
         let grant = polite.request(LeaseGrantRequest::new(LEASE_TTL_S));
         polite.lease = LeaseClient::new(polite.channel.clone()).lease_grant(grant).await?.into_inner().id;
         let (uri, over) = (target.uri().to_owned(), CancellationToken::new());
@@ -176,6 +203,11 @@ pub(super) fn run(target: &Target, greed: Greed, seconds: f64) -> Result<Sample>
         if polite.token.is_some() {
             AuthClient::new(polite.channel.clone())
                 .auth_disable(polite.request(AuthDisableRequest {}))
+                .await?;
+        }
+        if greed == Greed::LeaseKeys {
+            LeaseClient::new(polite.channel.clone())
+                .lease_revoke(LeaseRevokeRequest { id: LARGE_LEASE })
                 .await?;
         }
         let (waits, (wall, cpu_us)) = measured?;

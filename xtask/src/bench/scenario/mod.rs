@@ -97,6 +97,8 @@ pub(crate) enum Scenario {
     BesideSorts,
     /// The same beside 50 concurrent puts of 1 MiB.
     BesideBigPuts,
+    /// The same beside 10 concurrent lists of a lease's 100,000 keys.
+    BesideLeaseKeys,
 }
 
 impl Scenario {
@@ -139,6 +141,7 @@ impl Scenario {
             Scenario::BesideTxns => beside(Greed::Txns),
             Scenario::BesideSorts => beside(Greed::Sorts),
             Scenario::BesideBigPuts => beside(Greed::BigPuts),
+            Scenario::BesideLeaseKeys => beside(Greed::LeaseKeys),
         }
     }
 }
