@@ -7,7 +7,6 @@
 use crate::{History, budget::Budget};
 use bytes::Bytes;
 use oxetcd_api::{Event, EventKind};
-use parking_lot::Mutex;
 use std::{
     ops::Range,
     sync::{
@@ -25,8 +24,6 @@ pub(crate) struct Chunk {
     events: Vec<Event>,
     /// One cell per event, allocated when the first watcher wants previous values.
     previous: OnceLock<Box<[OnceLock<Option<Bytes>>]>>,
-    /// Held during a bulk lookup of previous values, so that watchers of the same events do not repeat it.
-    bulk_lookup: Mutex<()>,
     budget: Arc<Budget>,
     /// What it has charged to the budget.
     charged_bytes: AtomicUsize,
@@ -43,13 +40,7 @@ impl Chunk {
         let records_bytes: usize = events.iter().map(|event| event.kv.len()).sum();
         let size_bytes = size_of::<Chunk>() + events.capacity() * size_of::<Event>() + records_bytes;
         budget.charge(size_bytes);
-        Chunk {
-            events,
-            previous: OnceLock::new(),
-            bulk_lookup: Mutex::new(()),
-            budget: budget.clone(),
-            charged_bytes: size_bytes.into(),
-        }
+        Chunk { events, previous: OnceLock::new(), budget: budget.clone(), charged_bytes: size_bytes.into() }
     }
 
     pub(crate) fn events(&self) -> &[Event] {
@@ -177,7 +168,6 @@ impl EventSet {
         &self,
         read: impl FnOnce(&[&Event]) -> Result<Vec<Option<Bytes>>, E>,
     ) -> Result<(), E> {
-        let _lookup = self.chunk.bulk_lookup.lock();
         let lacking: Vec<usize> = self.lacking_previous().collect();
         if !lacking.is_empty() {
             let events: Vec<&Event> = lacking.iter().map(|at| &self.chunk.events[*at]).collect();

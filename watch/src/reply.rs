@@ -80,7 +80,7 @@ impl WatchReply {
     }
 
     /// As [`WatchReply::look_up_previous`], in one call of `read`. That gets the events whose previous values are missing, and
-    /// returns those in the same order. It blocks while another watcher of the same events makes this call.
+    /// returns those in the same order. Watchers of the same events that call it concurrently each read them.
     ///
     /// # Errors
     /// Those of `read`.

@@ -508,7 +508,7 @@ pub mod lease_leader {
         member: &Shared,
         request: LeaseTimeToLiveRequest,
     ) -> Result<LeaseTimeToLiveResponse, Refusal> {
-        lessor::time_to_live(member, request)
+        lessor::time_to_live(member, request, crate::overload::ClientId::of(()))
             .await
             .map(|found| found.into_response(&|| {}))
             .map_err(to_refusal)

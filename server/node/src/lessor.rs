@@ -8,7 +8,7 @@
 
 use crate::{
     Error,
-    overload::background,
+    overload::{ClientId, background},
     peer::{
         AskError, PeerRequest, PeerResponse,
         routes::{LEASE_RENEW, LEASE_TIME_TO_LIVE, PROTOBUF},
@@ -109,8 +109,12 @@ pub(crate) async fn renew(shared: &Shared, id: LeaseId) -> Result<i64, LessorErr
 pub(crate) async fn time_to_live(
     shared: &Shared,
     request: LeaseTimeToLiveRequest,
+    client: ClientId,
 ) -> Result<TimeToLive, LessorError> {
     let at_other = move |leader| async move {
+        // The leader cannot tell this member's clients apart, so none may fill its queue for the lease.
+        let _turn =
+            if request.keys { Some(shared.admission().exclusive((client, request.id)).await) } else { None };
         let request = LeaseInternalRequest { lease_time_to_live_request: Some(request) };
         let answer: LeaseInternalResponse = ask(shared, leader, LEASE_TIME_TO_LIVE, &request).await?;
         let response =

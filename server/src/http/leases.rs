@@ -36,32 +36,32 @@ pub(crate) async fn answer(member: &Node, request: Request<Drained>) -> Text {
         }
         Err(_) => return Text::error(StatusCode::BAD_REQUEST, "error reading body"),
     };
-    let answered =
-        async { if renewal { renewed(member, body).await } else { time_to_live(member, body).await } };
-    match tokio::time::timeout(TIMEOUT, answered).await {
-        Ok(Ok(answer)) => Text::ok_bytes(answer).with_type(PROTOBUF),
-        Ok(Err(refused)) => refused,
-        Err(_) => Text::error(
+    let answered = if renewal { renewed(member, body).await } else { time_to_live(member, body).await };
+    answered.map_or_else(|refused| refused, |answer| Text::ok_bytes(answer).with_type(PROTOBUF))
+}
+
+async fn within<T>(limit: Duration, answer: impl Future<Output = T>) -> Result<T, Text> {
+    tokio::time::timeout(limit, answer).await.map_err(|_| {
+        Text::error(
             StatusCode::REQUEST_TIMEOUT,
             "waiting for node to catch up its applied index has timed out",
-        ),
-    }
+        )
+    })
 }
 
 async fn renewed(member: &Node, body: Bytes) -> Result<Vec<u8>, Text> {
     let LeaseKeepAliveRequest { id } = decode(body)?;
-    let ttl = member
-        .leases()
-        .forwarded_keep_alive(id)
-        .await
-        .map_err(|error| refused(error, StatusCode::BAD_REQUEST))?;
+    let ttl = within(TIMEOUT, member.leases().forwarded_keep_alive(id)).await?;
+    let ttl = ttl.map_err(|error| refused(error, StatusCode::BAD_REQUEST))?;
     Ok(LeaseKeepAliveResponse { header: None, id, ttl }.encode_to_vec())
 }
 
 async fn time_to_live(member: &Node, body: Bytes) -> Result<Vec<u8>, Text> {
     let request: LeaseInternalRequest = decode(body)?;
     let request = request.lease_time_to_live_request.ok_or_else(unreadable)?;
-    let answer = member.leases().forwarded_time_to_live(request).await;
+    // Listing many keys can take longer, and a retry would begin again.
+    let limit = if request.keys { member.limits().request_timeout } else { TIMEOUT };
+    let answer = within(limit, member.leases().forwarded_time_to_live(request)).await?;
     let mut answer = answer.map_err(|error| refused(error, StatusCode::INTERNAL_SERVER_ERROR))?;
     answer.header = Some(Default::default());
     let (items, response) =

@@ -4,7 +4,10 @@ use crate::support::{Server, http_get};
 use bytes::Bytes;
 use futures::future::join_all;
 use http_body_util::Full;
-use oxetcd_api::etcdserverpb::{PutRequest, RangeRequest};
+use oxetcd_api::etcdserverpb::{
+    PutRequest, RangeRequest, TxnRequest,
+    range_request::{SortOrder, SortTarget},
+};
 use oxetcd_grpc::etcdserverpb::kv_client::KvClient;
 use oxetcd_testkit::usage;
 use prost::Message;
@@ -109,4 +112,32 @@ async fn a_greedy_user_is_held_back_across_connections_and_named() -> Result<(),
     assert_eq!(held_back(&server, "root", "writes"), None);
     assert!(server.wait_for_log("held back a client").contains(r#""user":"greedy""#));
     Ok(())
+}
+
+#[tokio::test]
+async fn short_large_reads_do_not_wait_for_the_end_of_long_ones() {
+    let dir = tempfile::tempdir().unwrap();
+    let server = Server::start(dir.path(), &["--unsafe-no-fsync"]);
+    let mut polite = KvClient::new(connect(&server).await);
+    for batch in 0..200 {
+        let puts = (0..100).map(|number| PutRequest::new(format!("k{batch}/{number}"), ""));
+        polite.txn(puts.fold(TxnRequest::default(), TxnRequest::and_then)).await.unwrap();
+    }
+    let sort = RangeRequest { sort_target: SortTarget::Value.into(), limit: 1, ..RangeRequest::prefix("k") };
+    let sort = RangeRequest { sort_order: SortOrder::Ascend.into(), ..sort };
+    let long = std::iter::repeat_n(sort, 128).fold(TxnRequest::default(), TxnRequest::and_then);
+    let greedy = [connect(&server).await, connect(&server).await, connect(&server).await];
+    let longs = greedy.map(|channel| Box::pin(async { KvClient::new(channel).txn(long.clone()).await }));
+    let shorts = async {
+        for _ in 0..10 {
+            let found =
+                polite.range(RangeRequest { limit: 1100, ..RangeRequest::prefix("k") }).await.unwrap();
+            assert_eq!(found.into_inner().kvs.len(), 1100);
+        }
+    };
+    tokio::select! {
+        biased;
+        (ended, ..) = futures::future::select_all(longs) => panic!("200 times the work ended first: {:?}", ended.err()),
+        () = shorts => {}
+    }
 }

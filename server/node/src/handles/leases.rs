@@ -92,12 +92,13 @@ impl Leases<'_> {
             self.check_keys(caller.clone(), request.id, Access::Read).await?;
         }
         let header = self.0.complete_header(None);
-        let response = match lessor::time_to_live(self.0, request).await {
+        let client = Client::new(caller.as_ref(), context.client);
+        let response = match lessor::time_to_live(self.0, request, client.id()).await {
             Err(LessorError::NotFound) => {
                 LeaseTimeToLiveResponse { id: request.id, ttl: -1, ..Default::default() }
             }
             found => {
-                let (found, client) = (found?, Client::new(caller.as_ref(), context.client));
+                let found = found?;
                 self.0.admission().read_in_turn(client, |client| self.with_keys(found, client)).await?
             }
         };
@@ -133,7 +134,8 @@ impl Leases<'_> {
         self,
         request: LeaseTimeToLiveRequest,
     ) -> Result<LeaseTimeToLiveResponse, Error> {
-        self.with_keys(lessor::time_to_live_here(self.0, request).await?, ClientId::of("followers")).await
+        self.with_keys(lessor::time_to_live_here(self.0, request).await?, ClientId::of(("lease", request.id)))
+            .await
     }
 
     /// Completes a response with its keys.

@@ -42,7 +42,8 @@ pub(super) trait Outcome {
     }
 }
 
-/// Runs `work` on a background thread when it is `client`'s turn. `work` gets the function to call between its batches.
+/// Runs `work` on a background thread when it is `client`'s turn. `work` gets the function to call between its batches,
+/// and must hold no lock then: other reads run meanwhile.
 pub(super) async fn in_background<T: Send + 'static>(
     shared: &Arc<Shared>,
     client: ClientId,
@@ -50,7 +51,7 @@ pub(super) async fn in_background<T: Send + 'static>(
 ) -> Result<T, Error> {
     let (permit, shared) = (shared.admission().acquire(client).await, shared.clone());
     let done = background::on_thread(move || {
-        let (_permit, pacer) = (permit, Pacer::begin(shared.admission()));
+        let (_permit, pacer) = (permit, Pacer::for_read(shared.admission(), client));
         work(&shared, &|| pacer.pause()).map_err(|error| shared.read_failed(error))
     });
     done.await.ok_or(Error::Stopped)?

@@ -44,6 +44,11 @@ impl MemoryBudget {
         (self.total_bytes / 32).clamp(16 << 20, 64 << 20)
     }
 
+    /// The number of large reads that may be in progress, each with a part and the space to sort it.
+    pub(crate) fn large_reads(self) -> usize {
+        (self.total_bytes / (4 * self.part_bytes())).clamp(4, 32)
+    }
+
     /// For entries from the leader that are not applied yet. They take the place of the requests that the leader holds.
     pub(crate) fn follower_backlog_bytes(self) -> usize {
         self.connections_bytes()

@@ -4,7 +4,7 @@
 //!
 //! * **Shares** (`shares`, `turns`): a client that reads or writes much waits for its turn while a lighter one is active.
 //! * **Permits** (`Permits`): large responses are built on dedicated threads, a few at a time. No client
-//!   holds all permits, so an occasional request does not wait behind a busy client.
+//!   holds all permits, so an occasional request does not wait behind a busy client. Those threads take turns on two cores (`cores`).
 //! * **Pacing** ([`Pacer`]): such a response is built in slices of 250 µs. While other clients are active,
 //!   the thread sleeps as long as the slice took; on an idle member it never sleeps.
 //! * **Memory** (`memory`): one budget bounds the work in flight.
@@ -13,6 +13,7 @@
 
 pub(crate) mod background;
 mod client;
+mod cores;
 mod memory;
 mod pace;
 mod permits;
@@ -26,6 +27,7 @@ pub use pace::Pacer;
 pub(crate) use permits::{Permit, Permits};
 
 use client::Reporter;
+use cores::Cores;
 use oxetcd_api::etcdserverpb::InternalRaftRequest;
 use oxetcd_metrics::Metrics;
 use oxetcd_transport::server::{Budget, Shortage};
@@ -40,16 +42,19 @@ use std::{
 };
 use tokio::sync::{Semaphore, SemaphorePermit};
 
-/// Maximum number of large responses built concurrently.
-const PERMITS: usize = 2;
-/// The share of one client.
-const PERMITS_PER_CLIENT: usize = 1;
+/// The cores that large reads may use.
+const CORES: usize = 2;
+/// Maximum number of large responses of writes that are built concurrently; one per client.
+const OVERDRAFTS: usize = 2;
 /// How often a wait for the end of an overdraft checks for it.
 const OVERDRAFT_INTERVAL: Duration = Duration::from_millis(10);
 
 /// A member's admission control state.
 pub struct Admission {
     permits: Arc<Permits<ClientId>>,
+    cores: Cores,
+    /// One permit per key, without a total.
+    exclusive: Arc<Permits<ClientId>>,
     /// For responses that may overdraw `connections`.
     overdrafts: Arc<Permits<ClientId>>,
     /// For the previous values that writes in flight will return, in KiB.
@@ -94,8 +99,10 @@ impl Admission {
             memory,
             connections: Budget::new(memory.connections_bytes(), report),
             reporter,
-            permits: Arc::new(Permits::new(PERMITS, PERMITS_PER_CLIENT)),
-            overdrafts: Arc::new(Permits::new(PERMITS, PERMITS_PER_CLIENT)),
+            permits: Arc::new(Permits::new(memory.large_reads(), (memory.large_reads() / 4).min(2))),
+            cores: Cores::new(CORES),
+            exclusive: Arc::new(Permits::new(usize::MAX, 1)),
+            overdrafts: Arc::new(Permits::new(OVERDRAFTS, 1)),
             returning: Semaphore::new(memory.returning_kib() as usize),
             calls: AtomicU64::new(0),
             began: Instant::now(),
@@ -120,6 +127,11 @@ impl Admission {
     /// Waits for a permit to build a large response for `client`.
     pub(crate) async fn acquire(&self, client: ClientId) -> Permit<ClientId> {
         self.permits.take(client).await
+    }
+
+    /// Waits until no other task holds a permit for `key`.
+    pub(crate) async fn exclusive(&self, key: impl std::hash::Hash) -> Permit<ClientId> {
+        self.exclusive.take(ClientId::of(key)).await
     }
 
     /// Waits for a permit to build a large response that cannot be dropped and built again, and then for the end of any

@@ -10,7 +10,7 @@
 //! Other clients count as active for a while after their last call: at a thousand calls per second most slices see
 //! none, yet the next call would be delayed if the work did not pause.
 
-use super::Admission;
+use super::{Admission, ClientId, cores::Scheduled};
 use std::{
     cell::{Cell, RefCell},
     time::{Duration, Instant},
@@ -18,6 +18,8 @@ use std::{
 
 /// The length of a slice, in CPU time.
 const SLICE: Duration = Duration::from_micros(250);
+/// How long a large read keeps its core while others wait for one, in wall clock time.
+const QUANTUM: Duration = Duration::from_millis(4);
 /// The least time between two readings of the CPU time.
 const CHECK_INTERVAL: Duration = Duration::from_micros(50);
 /// Other clients count as active for this long after a call.
@@ -78,6 +80,8 @@ pub struct Pacer<'a> {
     admission: &'a Admission,
     pace: RefCell<Pace>,
     next_check: Cell<Duration>,
+    /// For a large read: its place in the run queue, and when its quantum ends.
+    core: Option<(Scheduled<'a>, Cell<Duration>)>,
 }
 
 impl<'a> Pacer<'a> {
@@ -86,7 +90,14 @@ impl<'a> Pacer<'a> {
         // Otherwise each part of a multi-part job would start as if the member were idle.
         let called = *admission.calls_seen.lock();
         let pace = RefCell::new(Pace { called, ..Pace::begin(moment(admission.began), admission.calls()) });
-        Pacer { admission, pace, next_check: Cell::default() }
+        Pacer { admission, pace, next_check: Cell::default(), core: None }
+    }
+
+    /// As [`Pacer::begin`], for a large read of `client`: it also takes turns on the cores. Blocks until the first one.
+    pub(crate) fn for_read(admission: &'a Admission, client: ClientId) -> Self {
+        let scheduled = admission.cores.enter(client);
+        let core = Some((scheduled, Cell::new(admission.began.elapsed() + QUANTUM)));
+        Pacer { core, ..Pacer::begin(admission) }
     }
 
     /// Sleeps if a pause is due. Call it at least every few dozen microseconds of work.
@@ -101,6 +112,10 @@ impl<'a> Pacer<'a> {
         if let Some(rest) = rest {
             *self.admission.calls_seen.lock() = self.pace.borrow().called;
             std::thread::sleep(rest);
+        }
+        if let Some((scheduled, quantum_end)) = self.core.as_ref().filter(|(_, end)| clock >= end.get()) {
+            scheduled.yield_core();
+            quantum_end.set(self.admission.began.elapsed() + QUANTUM);
         }
     }
 }

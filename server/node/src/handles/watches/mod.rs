@@ -8,7 +8,7 @@ mod permissions;
 mod previous;
 mod receiver;
 
-use crate::{Error, authz::Context, overload::Client, shared::Shared};
+use crate::{Error, authz::Context, shared::Shared};
 use bytes::Bytes;
 use futures::{Stream, StreamExt, TryStreamExt};
 use meter::{Kind, WatchMeter};
@@ -63,7 +63,7 @@ impl Watches<'_> {
         let (stream, permissions) = (hub.open(queue.clone()), Permissions::new(self.0.clone()));
         let session = Arc::new(Session { queue, stream, permissions, taken: Notify::new(), closing });
         let done = CancellationToken::new();
-        let lookups = Lookups::new(self.0.clone(), Client::new(None, context.client).id());
+        let lookups = Lookups::new(self.0.clone(), context.client);
         let receiver = Receiver::new(self.0.clone(), context, session.clone(), done.clone());
         tokio::spawn(receiver.run(requests.map_err(drop).boxed()));
         let (cluster_id, member_id) = (self.0.cluster_id, self.0.member_id);

@@ -5,6 +5,7 @@
 
 use crate::{Error, handles::read, overload::ClientId, shared::Shared};
 use futures::future::BoxFuture;
+use oxetcd_transport::server::Remote;
 use oxetcd_watch::{History, WatchReply};
 use std::{
     collections::VecDeque,
@@ -31,7 +32,9 @@ pub(super) struct Lookups {
 }
 
 impl Lookups {
-    pub(super) fn new(shared: Arc<Shared>, client: ClientId) -> Self {
+    pub(super) fn new(shared: Arc<Shared>, remote: Remote) -> Self {
+        // A client of its own, so that events do not wait for the connection's reads.
+        let client = ClientId::of(("watch", remote));
         Lookups {
             shared,
             client,
@@ -83,6 +86,12 @@ impl Lookups {
         let lookup = self.in_background.get_or_insert_with(|| {
             let (shared, client, reply) = (self.shared.clone(), self.client, reply.clone());
             Box::pin(async move {
+                // Watchers of the same events wait for the first one's lookup.
+                let first = reply
+                    .events()
+                    .and_then(|events| events.iter().next())
+                    .map(|(event, _)| event.revision.main);
+                let _lookup = shared.admission().exclusive(("previous", first)).await;
                 if !reply.lacks_previous() {
                     return Ok(());
                 }
