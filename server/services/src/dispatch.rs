@@ -2,7 +2,9 @@
 
 use crate::{
     audit::{Audit, Record},
-    call::{Audited, Call, CallMemory, Direction, Encoded, Ended, Metered, StreamMemory, Until},
+    call::{
+        Audited, Call, CallMemory, Direction, Encoded, Ended, Metered, StreamMemory, Until, serve_buffered,
+    },
     service::{
         AuthService, ClusterService, ElectionService, HealthService, KvService, LeaseService, LocalKv,
         LockService, MaintenanceService, Reflection, WatchService, encode_range, encode_txn, gate, snapshot,
@@ -36,9 +38,6 @@ const TIME_TO_LIVE: &str = "/etcdserverpb.Lease/LeaseTimeToLive";
 const LEASES: &str = "/etcdserverpb.Lease/LeaseLeases";
 /// Streams that stay open until the client or the server ends them.
 const LONG_LIVED: [&str; 3] = ["/etcdserverpb.Watch/Watch", KEEP_ALIVE, "/v3electionpb.Election/Observe"];
-
-/// Calls that wait for another client, who may need memory to release them. They give up theirs once the request has arrived.
-const BLOCKING: [&str; 2] = ["/v3lockpb.Lock/Lock", "/v3electionpb.Election/Campaign"];
 
 /// Whether a unary request only reads.
 type IsRead = fn(&Bytes) -> bool;
@@ -227,11 +226,10 @@ impl Dispatch {
         mut request: Request<Body>,
     ) -> Result<Response<Body>, Status> {
         if is_unary {
-            let mut memory = CallMemory::take(request.extensions_mut());
-            let request = memory.buffer(request, self.node.limits().max_message_bytes()).await?;
-            let _memory = (!BLOCKING.contains(&path)).then_some(memory);
-            let Ok(response) = self.route(request).await;
-            return Ok(response);
+            return serve_buffered(request, self.node.limits().max_message_bytes(), |request| {
+                self.route(request)
+            })
+            .await;
         }
         let memory = StreamMemory::reserve(path, request.extensions_mut()).await?;
         let Ok(response) = self.route(request).await;

@@ -62,9 +62,9 @@ async fn until(what: &str, mut holds: impl FnMut() -> bool) {
 
 /// Makes a call, and leaves the body of its response unread.
 async fn unread(server: &Server, method: &str, message: &[u8]) -> Option<Body> {
+    let path = if method.contains('.') { format!("/{method}") } else { format!("/etcdserverpb.{method}") };
     let framed = Bytes::from([&[0, 0, 0, 0, message.len() as u8], message].concat());
-    let request =
-        http::Request::post(format!("/etcdserverpb.{method}")).header("content-type", "application/grpc");
+    let request = http::Request::post(path).header("content-type", "application/grpc");
     let response = connect(server).await.oneshot(request.body(Body::new(Full::new(framed))).unwrap()).await;
     response.ok().map(http::Response::into_body)
 }
@@ -103,6 +103,15 @@ async fn large_responses_of_other_methods_wait() {
         let clients = join_all((0..6).map(|_| unread(&server, method, &message)));
         beside(clients, until(method, || metric(&server, DELAYED) > 0)).await;
     }
+}
+
+#[tokio::test]
+async fn large_responses_that_tonic_encodes_wait() {
+    let (_dir, server) = start(0).await;
+    KvClient::new(connect(&server).await).put(PutRequest::new("e/1", vec![0; MIB])).await.unwrap();
+    let message = oxetcd_api::v3electionpb::LeaderRequest { name: "e".into() }.encode_to_vec();
+    let clients = join_all((0..30).map(|_| unread(&server, "v3electionpb.Election/Leader", &message)));
+    beside(clients, until("a delay", || metric(&server, DELAYED) > 0)).await;
 }
 
 #[tokio::test]

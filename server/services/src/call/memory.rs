@@ -5,9 +5,7 @@
 
 use crate::status;
 use bytes::Bytes;
-use http::{Extensions, Request, Response};
-use http_body::Frame;
-use http_body_util::StreamBody;
+use http::{Extensions, Response};
 use oxetcd_node::RangeRemainder;
 use oxetcd_transport::server::{
     Account, Charge,
@@ -60,16 +58,9 @@ impl CallMemory {
         Ok(message)
     }
 
-    /// As [`CallMemory::read`], for a call that tonic serves: returns the request with its message buffered.
-    pub(crate) async fn buffer(
-        &mut self,
-        request: Request<Body>,
-        limit_bytes: usize,
-    ) -> Result<Request<Body>, Status> {
-        let (head, body) = request.into_parts();
-        let message = self.read(body, limit_bytes).await?;
-        let frames = [unary::begin(message.len(), 0).freeze(), message].map(Frame::data).map(Ok::<_, Status>);
-        Ok(Request::from_parts(head, Body::new(StreamBody::new(futures::stream::iter(frames)))))
+    /// Releases the request's memory early.
+    pub(crate) fn release(&mut self) {
+        self.charge.take().iter().for_each(Charge::release);
     }
 
     /// Runs `serve`, and charges its response instead of the request. `is_read` tells whether it may run twice.
@@ -86,7 +77,7 @@ impl CallMemory {
                 return Ok(reply);
             }
             // No call may wait for memory while it holds some.
-            self.charge.take().iter().for_each(Charge::release);
+            self.release();
             let bytes = reply.charged_bytes();
             let Some(account) = self.account.as_ref().filter(|account| account.counts(bytes)) else {
                 return Ok(reply);

@@ -4,12 +4,14 @@
 //! bodies wrapped ([`Metered`]), which also sees when a stream ends, however it ends.
 
 mod audited;
+mod buffered;
 mod memory;
 mod metered;
 mod proxy_meter;
 mod until;
 
 pub(crate) use audited::Audited;
+pub(crate) use buffered::serve_buffered;
 pub(crate) use memory::{CallMemory, Encoded, StreamMemory};
 pub(crate) use metered::{Direction, Metered};
 pub use proxy_meter::ProxyMeter;
