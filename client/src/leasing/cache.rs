@@ -26,6 +26,8 @@ pub(super) struct Cache(Mutex<State>);
 #[derive(Debug, Default)]
 struct State {
     session: Option<Session<Client>>,
+    /// The lease of the current session, or else of the last one.
+    last_lease: Option<LeaseId>,
     entries: HashMap<Bytes, Entry>,
     tickets: u64,
     closed: bool,
@@ -57,6 +59,7 @@ impl Cache {
     pub(super) fn reset(&self, session: Option<Session<Client>>) {
         let mut state = self.state();
         state.entries.clear();
+        state.last_lease = session.as_ref().map(Session::lease).or(state.last_lease);
         state.session = session.filter(|_| !state.closed);
     }
 
@@ -66,6 +69,11 @@ impl Cache {
         state.closed = true;
         state.entries.clear();
         state.session.take()
+    }
+
+    /// Whether markers with this lease are this cache's own.
+    pub(super) fn is_own(&self, lease: LeaseId) -> bool {
+        self.state().last_lease == Some(lease)
     }
 
     pub(super) fn owns(&self, key: &[u8]) -> bool {

@@ -20,6 +20,7 @@
 //! ```
 
 mod cache;
+mod markers;
 mod owner;
 mod write;
 

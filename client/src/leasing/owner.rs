@@ -11,11 +11,8 @@ use crate::{
     Client, Error, Namespace,
     concurrency::{self, Kv as _, Leases as _, Session},
 };
-use oxetcd_api::{
-    etcdserverpb::{Compare, DeleteRangeRequest, TxnRequest, WatchCreateRequest},
-    mvccpb::event::EventType,
-};
-use std::{convert::Infallible, sync::Arc, time::Duration};
+use oxetcd_api::{etcdserverpb::WatchCreateRequest, mvccpb::event::EventType};
+use std::{collections::BTreeMap, convert::Infallible, sync::Arc, time::Duration};
 use tokio::task::AbortHandle;
 
 const FIRST_PAUSE: Duration = Duration::from_millis(250);
@@ -108,14 +105,18 @@ async fn serve(
         if let Some(error) = update.error {
             return Err(error.into());
         }
-        for event in update.response.events {
+        // By key: a marker may have been revoked twice.
+        let mut revoked = BTreeMap::new();
+        for event in &update.response.events {
             let deleted = event.r#type() == EventType::Delete;
-            let Some(marker) = event.kv.filter(|marker| deleted || marker.value == REVOKE) else { continue };
+            let Some(marker) = event.kv.as_ref().filter(|marker| deleted || marker.value == REVOKE) else {
+                continue;
+            };
             cache.evict(&marker.key);
             if !deleted && marker.lease == session.lease() {
-                let same = Compare::create_revision_eq(marker.key.clone(), marker.create_revision);
-                markers.txn(TxnRequest::when([same]).and_then(DeleteRangeRequest::key(marker.key))).await?;
+                revoked.insert(&marker.key, marker);
             }
         }
+        super::markers::delete(&markers, &Vec::from_iter(revoked.into_values())).await?;
     }
 }

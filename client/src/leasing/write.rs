@@ -1,6 +1,6 @@
 //! Writes that wait until their keys have no owner.
 
-use super::{Leasing, REVOKE, malformed, reads};
+use super::{Leasing, REVOKE, malformed, markers, reads};
 use crate::{Error, Namespace};
 use bytes::Bytes;
 use oxetcd_api::{
@@ -11,7 +11,7 @@ use oxetcd_api::{
     },
     mvccpb::KeyValue,
 };
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 type Written = (Option<ResponseHeader>, Response);
 
@@ -61,30 +61,42 @@ impl Leasing {
             guarded.failure.push(markers.into());
         }
         let keys = self.keys_with_deadline();
-        let writing = commit(&keys, guarded.and_then(operation));
+        let writing = self.commit(&keys, guarded.and_then(operation));
         match keys.client().options.deadline() {
             Some(at) => tokio::time::timeout_at(at, writing).await.map_err(|_| Error::DeadlineExceeded)?,
             None => writing.await,
         }
     }
-}
 
-/// Retries the transaction until no marker blocks it.
-async fn commit(keys: &Namespace, guarded: TxnRequest) -> Result<Written, Error> {
-    loop {
-        let mut done = keys.txn(guarded.clone()).await?;
-        if done.succeeded {
-            return Ok((done.header, done.responses.pop().and_then(|op| op.response).ok_or_else(malformed)?));
+    /// Retries the transaction until no marker blocks it.
+    async fn commit(&self, keys: &Namespace, guarded: TxnRequest) -> Result<Written, Error> {
+        loop {
+            let mut done = keys.txn(guarded.clone()).await?;
+            if done.succeeded {
+                return Ok((
+                    done.header,
+                    done.responses.pop().and_then(|op| op.response).ok_or_else(malformed)?,
+                ));
+            }
+            // By key, because the written ranges may overlap.
+            let found =
+                reads(done.responses).flat_map(|read| read.kvs).map(|marker| (marker.key.clone(), marker));
+            let found: BTreeMap<_, _> = found.collect();
+            let header = done.header.filter(|_| !found.is_empty()).ok_or_else(malformed)?;
+            markers::revoke(keys, &Vec::from_iter(found.values().filter(|marker| marker.value != REVOKE)))
+                .await?;
+            // The writer releases this cache's own keys: the owner's task lacks credentials if auth was enabled meanwhile.
+            let cache = &self.owner.cache;
+            let (own, others): (Vec<_>, Vec<_>) =
+                found.values().partition(|marker| cache.is_own(marker.lease));
+            let prefix_len = self.markers.key(&[]).len();
+            own.iter().for_each(|marker| cache.evict(marker.key.get(prefix_len..).unwrap_or_default()));
+            markers::delete(keys, &own).await?;
+            // The next iteration handles any marker that is still there.
+            if let Some(last) = others.last() {
+                deleted(keys, last, header.revision).await?;
+            }
         }
-        let markers: Vec<_> = reads(done.responses).flat_map(|read| read.kvs).collect();
-        for marker in markers.iter().filter(|marker| marker.value != REVOKE) {
-            let same = Compare::create_revision_eq(marker.key.clone(), marker.create_revision);
-            let revoke = PutRequest { ignore_lease: true, ..PutRequest::new(marker.key.clone(), REVOKE) };
-            keys.txn(TxnRequest::when([same]).and_then(revoke)).await?;
-        }
-        // The next iteration handles any marker that is still there.
-        let (last, header) = markers.last().zip(done.header).ok_or_else(malformed)?;
-        deleted(keys, last, header.revision).await?;
     }
 }
 

@@ -160,3 +160,22 @@ async fn a_proxy_and_a_client_take_keys_from_each_other() {
     soon(proxied.put(PutRequest::new("theirs", "new"))).await.expect("a write");
     assert_eq!(get(&other, "theirs").await.as_deref(), Some("new"));
 }
+
+#[tokio::test]
+async fn a_deleted_prefix_releases_all_its_keys_whatever_the_limit_of_operations() {
+    for flags in [&[][..], &["--max-txn-ops=8"]] {
+        let members = Members::start_with(1, flags).await;
+        let (owner, writer) = (leasing(&members, LONG_TTL_S).await, leasing(&members, LONG_TTL_S).await);
+        let keys: Vec<_> = (0..70).map(|number| format!("k{number}")).collect();
+        for (number, key) in keys.iter().enumerate() {
+            writer.put(PutRequest::new(key.clone(), "v")).await.expect("a write");
+            own(if number < 3 { &writer } else { &owner }, key).await;
+        }
+        // The ranges overlap.
+        let txn = TxnRequest::default().and_then(DeleteRangeRequest::prefix("k"));
+        soon(writer.txn(txn.and_then(DeleteRangeRequest::prefix("k1")))).await.expect("a write");
+        for key in &keys {
+            assert_eq!((get(&owner, key).await, get(&writer, key).await), (None, None));
+        }
+    }
+}

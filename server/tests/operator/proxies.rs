@@ -300,3 +300,34 @@ async fn a_proxy_shows_each_client_what_it_may_see() -> Outcome {
     assert!(refused.contains("permission denied") || refused.contains("ermission"), "{refused}");
     Ok(())
 }
+
+#[tokio::test]
+async fn what_a_proxy_holds_from_before_auth_is_neither_shown_nor_in_the_way() -> Outcome {
+    let dir = tempfile::tempdir()?;
+    let server = Server::start(dir.path(), &["--bcrypt-cost=4"]);
+    let proxy = proxy(&server, &["--experimental-leasing-prefix=owners/", "--namespace=n/"]);
+    let (mut direct, mut anonymous) = (Client::connect([server.url()], None).await?, proxy.client().await?);
+    direct.user_add("root", "p", None).await?;
+    direct.role_add("root").await?;
+    direct.user_grant_role("root", "root").await?;
+    let everything = anonymous.delete("", Some(etcd_client::DeleteOptions::new().with_range("z"))).await;
+    assert!(everything.is_err_and(|error| error.to_string().contains("key is not provided")));
+    let owned = async {
+        while direct.get("n/owners/key", None).await?.count() == 0 {
+            anonymous.get("key", None).await?;
+        }
+        Outcome::Ok(())
+    };
+    tokio::time::timeout(PATIENCE, owned).await??;
+    let serializable = || Some(GetOptions::new().with_serializable().with_prefix());
+    anonymous.get("other", serializable()).await?;
+    anonymous.auth_enable().await?;
+    assert!(anonymous.get("other", serializable()).await.is_err());
+
+    let login = etcd_client::ConnectOptions::new().with_user("root", "p");
+    let mut root = Client::connect([format!("http://{}", proxy.address)], Some(login)).await?;
+    let lease = root.leases().await?.leases()[0].id();
+    root.put("key", "value", None).await?;
+    assert!(root.lease_time_to_live(lease, None).await?.ttl() > 0, "the write waited for the owner's lease");
+    Ok(())
+}

@@ -138,6 +138,12 @@ impl Cache {
         state.entries.retain(|_, entry| entry.revision == 0 || entry.revision >= revision);
     }
 
+    /// Removes all entries.
+    pub(crate) fn clear(&self) {
+        let mut state = self.0.lock();
+        *state = State { generation: state.generation + 1, ..State::default() };
+    }
+
     pub(crate) fn len(&self) -> usize {
         self.0.lock().entries.len()
     }

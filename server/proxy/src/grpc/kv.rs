@@ -46,6 +46,11 @@ macro_rules! send {
     };
 }
 
+/// A namespace would turn an empty key into a valid one.
+fn require_key(key: &Bytes) -> Result<(), Status> {
+    if key.is_empty() { Err(Status::invalid_argument("etcdserver: key is not provided")) } else { Ok(()) }
+}
+
 fn encoded(response: Result<impl Message, Error>) -> Result<Bytes, Error> {
     Ok(response?.encode_to_vec().into())
 }
@@ -72,6 +77,7 @@ impl KvProxy {
     }
 
     pub(crate) async fn range(&self, metadata: MetadataMap, range: RangeRequest) -> Result<Bytes, Status> {
+        require_key(&range.key)?;
         let cache_key = CacheKey::new(token(&metadata).map(|token| token.as_bytes()), &range);
         if range.serializable {
             if let Some(response) = self.cache.get(&cache_key, Instant::now()) {
@@ -100,6 +106,7 @@ impl KvProxy {
         metadata: MetadataMap,
         delete: DeleteRangeRequest,
     ) -> Result<Bytes, Status> {
+        require_key(&delete.key)?;
         let written = [(delete.key.clone(), delete.range_end.clone())];
         self.invalidate(&written);
         let response = send!(self, metadata, delete_range, DELETE_RANGE, delete);

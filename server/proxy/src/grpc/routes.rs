@@ -28,6 +28,16 @@ use tonic::{Status, body::Body, metadata::MetadataMap};
 const ENVELOPE_BYTES: usize = 512 << 10;
 /// A response up to this size is copied behind its prefix, which saves a frame.
 const COPIED_BYTES: usize = 16 << 10;
+/// Calls after which a client may no longer see what is cached for it.
+const RESTRICTING: [&str; 7] = [
+    "/etcdserverpb.Auth/AuthEnable",
+    "/etcdserverpb.Auth/UserDelete",
+    "/etcdserverpb.Auth/UserChangePassword",
+    "/etcdserverpb.Auth/UserRevokeRole",
+    "/etcdserverpb.Auth/RoleDelete",
+    "/etcdserverpb.Auth/RoleGrantPermission",
+    "/etcdserverpb.Auth/RoleRevokePermission",
+];
 
 /// The handler of one listener.
 pub(crate) struct Port {
@@ -142,6 +152,11 @@ impl Routes {
             }
             "/etcdserverpb.Lease/LeaseTimeToLive" if self.upstream.has_namespace() => {
                 self.unary(request, |metadata, query| self.time_to_live(metadata, query)).await
+            }
+            path if RESTRICTING.contains(&path) => {
+                let response = forward(&self.upstream, request, self.limit_bytes).await;
+                self.cache.clear();
+                response
             }
             _ => forward(&self.upstream, request, self.limit_bytes).await,
         }
