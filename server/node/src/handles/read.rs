@@ -43,16 +43,20 @@ pub(super) trait Outcome {
 }
 
 /// Runs `work` on a background thread when it is `client`'s turn. `work` gets the function to call between its batches,
-/// and must hold no lock then: other reads run meanwhile.
+/// and must hold no lock then: other reads run meanwhile, and it ends there if the caller has gone.
 pub(super) async fn in_background<T: Send + 'static>(
     shared: &Arc<Shared>,
     client: ClientId,
     work: impl FnOnce(&Arc<Shared>, &dyn Fn()) -> oxetcd_mvcc::Result<T> + Send + 'static,
 ) -> Result<T, Error> {
     let (permit, shared) = (shared.admission().acquire(client).await, shared.clone());
-    let done = background::on_thread(move || {
+    let done = background::cancellable(move |end_if_cancelled| {
         let (_permit, pacer) = (permit, Pacer::for_read(shared.admission(), client));
-        work(&shared, &|| pacer.pause()).map_err(|error| shared.read_failed(error))
+        let pause = || {
+            end_if_cancelled();
+            pacer.pause();
+        };
+        work(&shared, &pause).map_err(|error| shared.read_failed(error))
     });
     done.await.ok_or(Error::Stopped)?
 }

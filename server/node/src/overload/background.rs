@@ -5,8 +5,8 @@
 
 use crate::Error;
 use std::{
-    panic::{AssertUnwindSafe, catch_unwind},
-    sync::LazyLock,
+    panic::{AssertUnwindSafe, catch_unwind, resume_unwind},
+    sync::{Arc, LazyLock},
     time::Duration,
 };
 use tokio::{
@@ -77,6 +77,22 @@ pub async fn on_thread<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'sta
     catch_unwind(AssertUnwindSafe(|| pool.spawn_blocking(work))).ok()?.await.ok()
 }
 
+/// As [`on_thread`], but `work` ends early when this future is dropped: the function that it gets then unwinds the thread. It
+/// must call that only where it holds no lock and has changed no shared state.
+pub(crate) async fn cancellable<T: Send + 'static>(
+    work: impl FnOnce(&dyn Fn()) -> T + Send + 'static,
+) -> Option<T> {
+    let caller = Arc::new(());
+    let watched = Arc::downgrade(&caller);
+    let end_if_cancelled = move || {
+        if cfg!(panic = "unwind") && watched.strong_count() == 0 {
+            // Unlike a panic, it is not reported.
+            resume_unwind(Box::new(()));
+        }
+    };
+    on_thread(move || work(&end_if_cancelled)).await
+}
+
 /// Encodes or decodes a message of `items` keys or leases: on another thread, unless they are few.
 ///
 /// # Errors
@@ -93,5 +109,30 @@ pub async fn unless_small<T: Send + 'static>(
 pub async fn failpoint(name: &'static str) {
     if oxetcd_failpoints::is_set(name) {
         on_thread(move || oxetcd_failpoints::hit(name)).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use tokio::sync::mpsc;
+
+    #[tokio::test]
+    async fn cancellable_work_ends_with_its_caller_and_not_before() {
+        let (sender, mut steps) = mpsc::channel(1);
+        let mut endless = Box::pin(cancellable(move |end_if_cancelled| {
+            while sender.blocking_send(()).is_ok() {
+                end_if_cancelled();
+            }
+        }));
+        for _ in 0..10 {
+            tokio::select! { _ = &mut endless => panic!("it has ended"), Some(()) = steps.recv() => {} }
+        }
+        drop(endless);
+        let mut late_steps = 0;
+        while steps.recv().await.is_some() {
+            late_steps += 1;
+            assert!(late_steps <= 2);
+        }
     }
 }
