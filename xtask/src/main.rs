@@ -10,6 +10,7 @@ mod cluster;
 mod command;
 mod compat;
 mod cuts;
+mod dial;
 mod differential;
 mod dist;
 mod kube;

@@ -2,32 +2,24 @@
 
 use crate::{
     certs, command,
+    dial::{connect, connect_with},
     process::{self, Addresses, Plan, Server},
 };
 use anyhow::{Context, Result, bail};
-use futures::future::BoxFuture;
-use hyper_util::rt::TokioIo;
 use oxetcd_api::etcdserverpb::{MemberAddRequest, MemberRemoveRequest, StatusRequest};
 use oxetcd_grpc::etcdserverpb::{cluster_client::ClusterClient, maintenance_client::MaintenanceClient};
-use oxetcd_tls::{ClientStream, ClientTls, Protocol, TlsOptions};
+use oxetcd_tls::{ClientTls, Protocol, TlsOptions};
 use std::{
-    io,
     path::{Path, PathBuf},
     process::Command,
     sync::Arc,
-    task::{self, Poll},
     time::{Duration, Instant},
 };
 use tempfile::TempDir;
-use tokio::net::TcpStream;
-use tonic::{
-    codegen::Service,
-    transport::{Channel, Endpoint, Uri},
-};
+use tonic::transport::Channel;
 
 /// Responses of whole ranges exceed a client's default limit.
 pub(crate) const MAX_ANSWER_BYTES: usize = 2 << 30;
-const CONNECT_LIMIT: Duration = Duration::from_secs(10);
 
 /// Where a server comes from.
 pub(crate) struct Source {
@@ -61,34 +53,14 @@ pub(crate) struct Target {
     foreign_pid: Option<u32>,
     servers: Vec<Server>,
     dir: Option<TempDir>,
-    /// How clients connect if they use TLS, and the folder of the certificates.
-    tls: Option<(TlsConnector, TempDir)>,
+    tls: Option<Tls>,
 }
 
-/// Dials a server's port for TLS.
-#[derive(Clone)]
-struct TlsConnector {
+/// How clients connect if they use TLS.
+struct Tls {
     port: u16,
-    tls: Arc<ClientTls>,
-}
-
-impl Service<Uri> for TlsConnector {
-    type Response = TokioIo<ClientStream<TcpStream>>;
-    type Error = io::Error;
-    type Future = BoxFuture<'static, io::Result<Self::Response>>;
-
-    fn poll_ready(&mut self, _: &mut task::Context<'_>) -> Poll<io::Result<()>> {
-        Poll::Ready(Ok(()))
-    }
-
-    fn call(&mut self, _: Uri) -> Self::Future {
-        let TlsConnector { port, tls } = self.clone();
-        Box::pin(async move {
-            let stream = TcpStream::connect(("127.0.0.1", port)).await?;
-            stream.set_nodelay(true)?;
-            tls.connect(stream, "127.0.0.1").await.map(TokioIo::new)
-        })
-    }
+    client: Arc<ClientTls>,
+    _certificates: TempDir,
 }
 
 impl Target {
@@ -112,8 +84,8 @@ impl Target {
         };
         let mut target = Target::start(source, dir, 1, &flags)?;
         let options = TlsOptions { trusted_ca_file: Some(file("ca.crt")), ..TlsOptions::default() };
-        let tls = Arc::new(ClientTls::new(options, Protocol::Grpc)?);
-        target.tls = Some((TlsConnector { port, tls }, certificates));
+        let client = Arc::new(ClientTls::new(options, Protocol::Grpc)?);
+        target.tls = Some(Tls { port, client, _certificates: certificates });
         Ok(target)
     }
 
@@ -167,9 +139,12 @@ impl Target {
 
     /// A new connection.
     pub(crate) async fn connect(&self) -> Result<Channel> {
-        let Some((connector, _)) = &self.tls else { return connect(&self.uri).await };
-        let endpoint = Endpoint::from_shared(self.uri.clone())?.connect_timeout(CONNECT_LIMIT);
-        endpoint.connect_with_connector(connector.clone()).await.context("cannot connect over TLS")
+        match &self.tls {
+            Some(tls) => {
+                connect_with(&format!("http://127.0.0.1:{}", tls.port), Some(tls.client.clone())).await
+            }
+            None => connect(&self.uri).await,
+        }
     }
 
     /// Where clients connect without TLS.
@@ -273,11 +248,6 @@ pub(crate) async fn in_background<T: Send + 'static>(
         let _ = done.send(idle.and_then(|_| work()));
     })?;
     result.await?
-}
-
-pub(crate) async fn connect(uri: &str) -> Result<Channel> {
-    let endpoint = Endpoint::from_shared(uri.to_owned())?.connect_timeout(CONNECT_LIMIT);
-    endpoint.connect().await.with_context(|| format!("cannot connect to {uri}"))
 }
 
 /// The position of the leader.

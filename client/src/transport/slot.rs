@@ -14,6 +14,7 @@ use crate::{Config, TlsConnector};
 use hyper_util::rt::TokioIo;
 use oxetcd_dns::Traffic;
 use oxetcd_gotext::url::Parts;
+use oxetcd_transport::client::Corked;
 use std::{
     future, io,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
@@ -161,7 +162,7 @@ async fn dial_once(
     let dial = async {
         let (stream, preface) =
             preface::observe(connector::connect(Traffic::Grpc, &endpoint, tls.as_ref()).await?);
-        let mut stream = Some(TokioIo::new(stream));
+        let mut stream = Some(TokioIo::new(Corked::new(stream)));
         let connector = tower::service_fn(move |_: Uri| {
             let lost = || io::Error::new(io::ErrorKind::NotConnected, "connection lost");
             future::ready(stream.take().ok_or_else(lost))

@@ -1,5 +1,7 @@
 //! The HTTP/2 settings of outgoing connections.
 
+pub use crate::corked::Corked;
+
 use crate::limits::{self, client::*};
 use hyper::client::conn::http2::Builder;
 use std::time::Duration;

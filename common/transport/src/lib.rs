@@ -4,6 +4,8 @@
 //! `limits.rs` sets them all, and the server puts a frame filter between the socket and h2.
 
 pub mod client;
+mod cork;
+mod corked;
 #[cfg(feature = "server")]
 mod http2;
 mod limits;

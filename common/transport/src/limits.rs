@@ -39,9 +39,6 @@ pub(crate) mod server {
     /// Unsent bytes of one response, beyond which its body is not polled.
     pub(crate) const SEND_BUFFER_BYTES: usize = 400 << 10;
 
-    /// Output that is held back for one system call: four whole frames.
-    pub(crate) const CORK_BYTES: usize = 65 << 10;
-
     /// Unread bytes of one request.
     pub(crate) const STREAM_WINDOW_BYTES: u32 = 1 << 20;
     /// h2 charges each unread DATA frame for what its payload lacks to this size. It closes the connection
@@ -93,6 +90,9 @@ pub(crate) mod server {
     /// After the burst, one line is allowed per interval.
     pub(crate) const LOG_INTERVAL: Duration = Duration::from_secs(1);
 }
+
+/// Output that is held back for one system call: four whole frames.
+pub(crate) const CORK_BYTES: usize = 65 << 10;
 
 /// The ping timeout that grpc-go uses in place of zero.
 #[cfg_attr(not(feature = "server"), allow(unreachable_pub))]

@@ -2,9 +2,10 @@
 
 use super::report::Part;
 use crate::{
+    dial::connect,
     paced::{Waits, pace, pace_while},
     scrape::Scrape,
-    target::{MAX_ANSWER_BYTES, Target, connect, in_background},
+    target::{MAX_ANSWER_BYTES, Target, in_background},
 };
 use anyhow::{Context, Result};
 use bytes::Bytes;

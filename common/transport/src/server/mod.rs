@@ -11,7 +11,6 @@ mod budget;
 mod burst;
 mod coalesce;
 mod connection;
-mod cork;
 mod descriptors;
 mod drained;
 mod executor;

@@ -6,10 +6,10 @@
 use super::{
     Remote,
     batch::Batch,
-    cork::{Cork, OwedFlush},
     refusals::{Refusal, RefusalLog},
 };
 use crate::{
+    cork::{Cork, OwedFlush},
     http2::{Filter, Monitor, SentError},
     limits::server::UNANSWERED_FRAMES,
 };

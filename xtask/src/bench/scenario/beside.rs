@@ -6,8 +6,9 @@
 use super::{Sample, Target, aged, data, logins};
 use crate::{
     bench::drive::Meter,
+    dial::connect,
     paced::pace,
-    target::{MAX_ANSWER_BYTES, connect, in_background},
+    target::{MAX_ANSWER_BYTES, in_background},
 };
 use anyhow::{Context, Result};
 use bytes::Bytes;

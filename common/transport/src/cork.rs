@@ -1,9 +1,9 @@
-//! Fewer system calls for responses with long DATA frames.
+//! Fewer system calls for messages with long DATA frames.
 //!
 //! h2 writes and flushes each DATA frame of 256 bytes or more by itself, as two slices, and flushes again when it has nothing left
 //! to send. Here such frames are held until that second flush, or until they fill a buffer.
 
-use crate::limits::server::CORK_BYTES;
+use crate::limits::CORK_BYTES;
 use std::{
     io::{self, IoSlice},
     pin::Pin,
@@ -17,7 +17,7 @@ use tokio::io::AsyncWrite;
 
 /// The held output of one connection.
 #[derive(Default)]
-pub(super) struct Cork {
+pub(crate) struct Cork {
     held: Vec<u8>,
     /// The last write was a long frame, so the next flush belongs to it.
     skips_flush: bool,
@@ -26,11 +26,11 @@ pub(super) struct Cork {
 
 /// Whether a flush was skipped, and none has followed.
 #[derive(Clone, Default)]
-pub(super) struct OwedFlush(Arc<AtomicBool>);
+pub(crate) struct OwedFlush(Arc<AtomicBool>);
 
 impl OwedFlush {
     /// Call it after polling the connection. Every poll flushes, so held bytes never wait for another event.
-    pub(super) fn wake_if_owed(&self, context: &Context<'_>) {
+    pub(crate) fn wake_if_owed(&self, context: &Context<'_>) {
         if self.0.load(Ordering::Relaxed) {
             self.0.store(false, Ordering::Relaxed);
             context.waker().wake_by_ref();
@@ -39,12 +39,12 @@ impl OwedFlush {
 }
 
 impl Cork {
-    pub(super) fn owed_flush(&self) -> OwedFlush {
+    pub(crate) fn owed_flush(&self) -> OwedFlush {
         self.flush.clone()
     }
 
     /// Holds `slices`, or writes them after what is held.
-    pub(super) fn poll_write(
+    pub(crate) fn poll_write(
         &mut self,
         stream: &mut (impl AsyncWrite + Unpin),
         context: &mut Context<'_>,
@@ -68,7 +68,7 @@ impl Cork {
     }
 
     /// Flushes, unless the last write was a long frame.
-    pub(super) fn poll_flush(
+    pub(crate) fn poll_flush(
         &mut self,
         stream: &mut (impl AsyncWrite + Unpin),
         context: &mut Context<'_>,
@@ -84,7 +84,7 @@ impl Cork {
     }
 
     /// Writes all that is held.
-    pub(super) fn poll_drain(
+    pub(crate) fn poll_drain(
         &mut self,
         stream: &mut (impl AsyncWrite + Unpin),
         context: &mut Context<'_>,
