@@ -28,6 +28,7 @@ use crate::{Client, Error, Namespace, prefix::Prefix};
 use bytes::Bytes;
 use cache::{Lookup, Ticket};
 use owner::Owner;
+use oxetcd_api::LeaseId;
 use oxetcd_api::etcdserverpb::{
     Compare, PutRequest, RangeRequest, RangeResponse, ResponseOp, TxnRequest,
     compare::{CompareTarget, TargetUnion},
@@ -41,8 +42,8 @@ const REVOKE: &str = "REVOKE";
 /// Keys with a cache that is never stale. Cheap to clone; clones share the cache, and dropping the last one releases
 /// its keys.
 ///
-/// Only plain reads of single keys without a lease are cached: up to 10,000 keys of up to 64 KiB. Any write, even the
-/// owner's, ends the ownership for a few seconds. Any call may be dropped; a dropped write may still be applied.
+/// Only plain reads of single keys without a lease are cached: up to 10,000 keys of up to 64 KiB. The owner's write of a
+/// single key updates its copy; any other write ends the ownership for a few seconds. Any call may be dropped; a dropped write may still be applied.
 #[derive(Clone, Debug)]
 pub struct Leasing {
     keys: Namespace,
@@ -115,27 +116,28 @@ impl Leasing {
     }
 
     /// Reads a key, and acquires it if possible.
-    async fn acquire(&self, keys: &Namespace, ticket: Ticket) -> Result<RangeResponse, Error> {
-        let marker = self.markers.key(&ticket.key);
-        // Lease expiry would delete the key without revoking the ownership.
-        let no_lease = Compare {
-            target: CompareTarget::Lease as i32,
-            target_union: Some(TargetUnion::Lease(0)),
-            ..Compare::absent(ticket.key.clone())
+    async fn acquire(&self, keys: &Namespace, ticket: Ticket<'_>) -> Result<RangeResponse, Error> {
+        let (marker, read) = (self.markers.key(&ticket.key), RangeRequest::key(ticket.key.clone()));
+        let acquiring = |conditions: Vec<Compare>| {
+            TxnRequest::when(conditions.into_iter().chain([has_lease(ticket.key.clone(), 0)]))
+                .and_then(read.clone())
+                .and_then(PutRequest::new(marker.clone(), "").with_lease(ticket.lease))
         };
-        let txn = TxnRequest::when([Compare::absent(marker.clone()), no_lease])
-            .and_then(RangeRequest::key(ticket.key.clone()))
-            .and_then(PutRequest::new(marker.clone(), "").with_lease(ticket.lease))
-            .or_else(RangeRequest::key(ticket.key.clone()))
-            .or_else(RangeRequest::key(marker));
-        let done = keys.txn(txn).await.inspect_err(|_| self.owner.cache.evict(&ticket.key))?;
-        let mut reads = reads(done.responses);
-        let response = RangeResponse { header: done.header, ..reads.next().ok_or_else(malformed)? };
-        // A dropped or concurrent read may have put the marker.
-        let adopted =
-            reads.flat_map(|read| read.kvs).any(|kv| kv.lease == ticket.lease && kv.value.is_empty());
-        match done.succeeded || adopted {
-            true => self.owner.cache.fill(&ticket, &response),
+        // A dropped call has left the marker. Putting it again fences a dropped write that is still in flight.
+        let is_ours = vec![has_lease(marker.clone(), ticket.lease), Compare::value_eq(marker.clone(), "")];
+        let txn = acquiring(vec![Compare::absent(marker.clone())])
+            .or_else(acquiring(is_ours).or_else(read.clone()));
+        let mut done = keys.txn(txn).await.inspect_err(|_| self.owner.cache.evict(&ticket.key))?;
+        let header = done.header.ok_or_else(malformed)?;
+        if let Some(Response::ResponseTxn(nested)) =
+            done.responses.first_mut().and_then(|op| op.response.as_mut())
+        {
+            done = std::mem::take(nested);
+        }
+        let read = reads(done.responses).next().ok_or_else(malformed)?;
+        let response = RangeResponse { header: Some(header), ..read };
+        match done.succeeded {
+            true => ticket.fill(response.clone(), header.revision),
             false => self.owner.cache.evict(&ticket.key),
         }
         Ok(response)
@@ -144,6 +146,14 @@ impl Leasing {
     /// The keys, for several calls that share one time limit.
     fn keys_with_deadline(&self) -> Namespace {
         self.keys.with_client(self.keys.client().with_fixed_deadline())
+    }
+}
+
+fn has_lease(key: Bytes, lease: LeaseId) -> Compare {
+    Compare {
+        target: CompareTarget::Lease as i32,
+        target_union: Some(TargetUnion::Lease(lease)),
+        ..Compare::absent(key)
     }
 }
 

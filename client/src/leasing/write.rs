@@ -1,17 +1,21 @@
 //! Writes that wait until their keys have no owner.
 
 use super::{Leasing, REVOKE, malformed, markers, reads};
-use crate::{Error, Namespace};
+use crate::{Error, ErrorKind, Namespace};
 use bytes::Bytes;
 use oxetcd_api::{
     etcdserverpb::{
-        Compare, DeleteRangeRequest, DeleteRangeResponse, PutRequest, PutResponse, RangeRequest, RequestOp,
-        ResponseHeader, TxnRequest, TxnResponse, WatchCreateRequest, request_op::Request,
-        response_op::Response, watch_create_request::FilterType,
+        Compare, DeleteRangeRequest, DeleteRangeResponse, PutRequest, PutResponse, RangeRequest,
+        RangeResponse, RequestOp, ResponseHeader, TxnRequest, TxnResponse, WatchCreateRequest,
+        request_op::Request, response_op::Response, watch_create_request::FilterType,
     },
     mvccpb::KeyValue,
 };
 use std::collections::{BTreeMap, BTreeSet};
+
+/// Errors after which nothing was written.
+const REFUSALS: [ErrorKind; 3] =
+    [ErrorKind::TooManyOperations, ErrorKind::RequestTooLarge, ErrorKind::PermissionDenied];
 
 type Written = (Option<ResponseHeader>, Response);
 
@@ -53,19 +57,58 @@ impl Leasing {
     }
 
     async fn write(&self, operation: RequestOp) -> Result<Written, Error> {
+        let keys = self.keys_with_deadline();
+        let writing = self.write_with(&keys, operation);
+        match keys.client().options.deadline() {
+            Some(at) => tokio::time::timeout_at(at, writing).await.map_err(|_| Error::DeadlineExceeded)?,
+            None => writing.await,
+        }
+    }
+
+    async fn write_with(&self, keys: &Namespace, operation: RequestOp) -> Result<Written, Error> {
+        let ranges = written_ranges(&operation);
+        if let Some((key, range_end)) = ranges.first()
+            && self.is_owner
+            && ranges.len() == 1
+            && range_end.is_empty()
+            && let Some(written) = self.write_owned(keys, key, &operation).await?
+        {
+            return Ok(written);
+        }
         let mut guarded = TxnRequest::default();
-        for (key, range_end) in written_ranges(&operation) {
+        for (key, range_end) in ranges {
             let markers = self.markers.range_request(RangeRequest { range_end, ..RangeRequest::key(key) })?;
             let range_end = markers.range_end.clone();
             guarded.compare.push(Compare { range_end, ..Compare::absent(markers.key.clone()) });
             guarded.failure.push(markers.into());
         }
-        let keys = self.keys_with_deadline();
-        let writing = self.commit(&keys, guarded.and_then(operation));
-        match keys.client().options.deadline() {
-            Some(at) => tokio::time::timeout_at(at, writing).await.map_err(|_| Error::DeadlineExceeded)?,
-            None => writing.await,
-        }
+        self.commit(keys, guarded.and_then(operation)).await
+    }
+
+    /// Writes a key that this cache owns, and renews its copy. `None` if nothing was written.
+    async fn write_owned(
+        &self,
+        keys: &Namespace,
+        key: &Bytes,
+        operation: &RequestOp,
+    ) -> Result<Option<Written>, Error> {
+        let Some((ticket, marker_revision)) = self.owner.cache.take_for_write(key).await else {
+            return Ok(None);
+        };
+        let txn = TxnRequest::when([Compare::mod_revision_eq(self.markers.key(key), marker_revision)])
+            .and_then(operation.clone())
+            .and_then(RangeRequest::key(key.clone()));
+        let mut done = match keys.txn(txn).await {
+            Ok(done) if done.succeeded => done,
+            Ok(_) => return Ok(None),
+            // The added read may be the cause.
+            Err(error) if REFUSALS.into_iter().any(|kind| error.is_kind(kind)) => return Ok(None),
+            Err(error) => return Err(error),
+        };
+        let (read, written) = (done.responses.pop(), done.responses.pop());
+        let read = reads(Vec::from_iter(read)).next().ok_or_else(malformed)?;
+        ticket.fill(RangeResponse { header: done.header, ..read }, marker_revision);
+        Ok(Some((done.header, written.and_then(|op| op.response).ok_or_else(malformed)?)))
     }
 
     /// Retries the transaction until no marker blocks it.

@@ -100,6 +100,59 @@ async fn reads_that_race_with_a_write_or_are_dropped_leave_nothing_stale() {
 }
 
 #[tokio::test]
+async fn the_owners_write_of_one_key_takes_one_revision_and_keeps_the_key() {
+    let members = Members::start(1).await;
+    let (owner, direct) = (leasing(&members, LONG_TTL_S).await, client(members.endpoints()).await);
+    let at_member = async || direct.range(RangeRequest::key("k")).await.expect("a read");
+    own(&owner, "k").await;
+    let before = at_member().await.header.expect("a header").revision;
+    let cached_is_current = async |writes| {
+        assert!(owner.owns("k"));
+        let (cached, current) =
+            (owner.range(RangeRequest::key("k")).await.expect("a read"), at_member().await);
+        assert_eq!((cached.kvs, current.header.expect("a header").revision), (current.kvs, before + writes));
+    };
+    owner.put(PutRequest::new("k", "1")).await.expect("a write");
+    cached_is_current(1).await;
+    let update = TxnRequest::when([Compare::absent("k")]).or_else(PutRequest::new("k", "2"));
+    assert!(!owner.txn(update).await.expect("a write").succeeded);
+    cached_is_current(2).await;
+    assert_eq!(owner.delete_range(DeleteRangeRequest::key("k")).await.expect("a write").deleted, 1);
+    cached_is_current(3).await;
+
+    let id = direct.lease_grant(LeaseGrantRequest::new(LONG_TTL_S)).await.expect("a lease").id;
+    owner.put(PutRequest::new("k", "leased").with_lease(id)).await.expect("a write");
+    direct.lease_revoke(LeaseRevokeRequest { id }).await.expect("it lives");
+    assert_eq!(get(&owner, "k").await, None);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_owners_dropped_and_concurrent_writes_leave_nothing_stale() {
+    let members = Members::start(1).await;
+    let (owner, other) = (leasing(&members, LONG_TTL_S).await, leasing(&members, LONG_TTL_S).await);
+    let direct = client(members.endpoints()).await;
+    own(&owner, "ready").await;
+    for round in 0..100 {
+        let key = format!("k{round}");
+        own(&owner, &key).await;
+        let moment = || Duration::from_micros(rand::random_range(0..3000));
+        let put = async |keys: &Leasing, value| {
+            timeout(moment(), keys.put(PutRequest::new(key.clone(), value))).await
+        };
+        let second = if round % 2 == 0 { &owner } else { &other };
+        drop(tokio::join!(put(&owner, "first"), put(second, "second"), get(&owner, &key)));
+        for _ in 0..3 {
+            let version = |read: RangeResponse| read.kvs.first().map_or(0, |kv| kv.version);
+            let current = version(direct.range(RangeRequest::key(key.clone())).await.expect("a read"));
+            assert!(
+                version(owner.range(RangeRequest::key(key.clone())).await.expect("a read")) >= current,
+                "{key}"
+            );
+        }
+    }
+}
+
+#[tokio::test]
 async fn an_owner_that_is_cut_off_stops_answering_before_a_write_passes() {
     let members = Members::start(1).await;
     let link = crate::proxy::Proxy::start(Some(&members.endpoints()[0])).await;
