@@ -1,86 +1,144 @@
-//! Round-robin scheduling of large reads on a few cores, so that a short one does not wait for the end of a long one.
+//! Schedules large reads on a few cores, so that a short one waits neither for the end of a long one nor for a round of many.
 //!
 //! Each read has a thread, which is parked unless it is its turn. Left to the kernel, many such threads would crowd out the
 //! member's own.
 
 use super::ClientId;
 use parking_lot::Mutex;
-use std::thread::{self, Thread, ThreadId};
+use std::{
+    collections::HashMap,
+    thread::{self, Thread, ThreadId},
+    time::{Duration, Instant},
+};
 
-/// The run queue.
-pub(super) struct Cores {
-    count: usize,
-    queue: Mutex<Vec<Entry>>,
+/// One turn in so many goes to the read that has waited longest, so that new clients cannot starve it.
+const FIFO_INTERVAL: u64 = 4;
+/// All usage is halved whenever its sum exceeds this.
+const USAGE_LIMIT: Duration = Duration::from_secs(2);
+/// Less usage is forgotten then.
+const MIN_USAGE: Duration = Duration::from_micros(500);
+
+/// The cores and their run queue.
+pub(super) struct Cores(Mutex<RunQueue<Thread>>);
+
+/// Decides who runs: mostly the client that has recently run least. Reads no clock.
+struct RunQueue<T> {
+    cores: usize,
+    /// In order of arrival.
+    entries: Vec<Entry<T>>,
+    usage: HashMap<ClientId, Duration>,
+    total_usage: Duration,
+    turns: u64,
 }
 
-struct Entry {
-    thread: Thread,
+struct Entry<T> {
+    task: T,
     client: ClientId,
     is_running: bool,
+}
+
+impl<T> RunQueue<T> {
+    fn new(cores: usize) -> Self {
+        RunQueue { cores, entries: Vec::new(), usage: HashMap::new(), total_usage: Duration::ZERO, turns: 0 }
+    }
+
+    fn push(&mut self, task: T, client: ClientId) {
+        self.entries.push(Entry { task, client, is_running: false });
+    }
+
+    /// Removes a task that has run for `took`.
+    fn remove(&mut self, is_task: impl Fn(&T) -> bool, took: Duration) -> Option<Entry<T>> {
+        let entry = self.entries.remove(self.entries.iter().position(|entry| is_task(&entry.task))?);
+        *self.usage.entry(entry.client).or_default() += took;
+        self.total_usage += took;
+        if self.total_usage > USAGE_LIMIT {
+            self.usage.values_mut().for_each(|usage| *usage /= 2);
+            self.usage.retain(|_, usage| *usage >= MIN_USAGE);
+            self.total_usage = self.usage.values().sum();
+        }
+        Some(entry)
+    }
+
+    /// Gives a free core to a task. A client gets at most one.
+    fn next(&mut self) -> Option<&T> {
+        let running: Vec<_> =
+            self.entries.iter().filter(|entry| entry.is_running).map(|entry| entry.client).collect();
+        if running.len() == self.cores {
+            return None;
+        }
+        let mut ready = self.entries.iter_mut().filter(|entry| !running.contains(&entry.client));
+        let entry = match self.turns % FIFO_INTERVAL {
+            0 => ready.next(),
+            _ => ready.min_by_key(|entry| self.usage.get(&entry.client)),
+        }?;
+        self.turns += 1;
+        entry.is_running = true;
+        Some(&entry.task)
+    }
 }
 
 /// The current thread's place in the queue. It leaves on drop.
 pub(super) struct Scheduled<'a> {
     cores: &'a Cores,
     thread: ThreadId,
+    /// When its turn began.
+    since: Instant,
 }
 
 impl Cores {
     pub(super) fn new(count: usize) -> Self {
-        Cores { count, queue: Mutex::default() }
+        Cores(Mutex::new(RunQueue::new(count)))
     }
 
     /// Blocks until the current thread may run.
     pub(super) fn enter(&self, client: ClientId) -> Scheduled<'_> {
-        let scheduled = Scheduled { cores: self, thread: thread::current().id() };
-        self.change(|queue| queue.push(Entry { thread: thread::current(), client, is_running: false }));
-        scheduled.wait();
-        scheduled
+        let thread = thread::current().id();
+        self.change(|queue| queue.push(thread::current(), client));
+        self.wait(thread);
+        Scheduled { cores: self, thread, since: Instant::now() }
     }
 
-    /// Changes the queue, and gives free cores to its first entries: at most one to a client.
-    fn change(&self, change: impl FnOnce(&mut Vec<Entry>)) {
-        let mut queue = self.queue.lock();
+    /// Changes the queue, and hands out the free cores.
+    fn change(&self, change: impl FnOnce(&mut RunQueue<Thread>)) {
+        let mut queue = self.0.lock();
         change(&mut queue);
-        let mut running: Vec<_> =
-            queue.iter().filter(|entry| entry.is_running).map(|entry| entry.client).collect();
-        for entry in queue.iter_mut() {
-            if running.len() < self.count && !running.contains(&entry.client) {
-                running.push(entry.client);
-                entry.is_running = true;
-                entry.thread.unpark();
-            }
+        while let Some(thread) = queue.next() {
+            thread.unpark();
         }
     }
-}
 
-impl Scheduled<'_> {
-    /// Goes to the back of the queue, and blocks until it may run again.
-    pub(super) fn yield_core(&self) {
-        self.cores.change(|queue| {
-            let own =
-                queue.iter().position(|entry| entry.thread.id() == self.thread).map(|at| queue.remove(at));
-            queue.extend(own.map(|entry| Entry { is_running: false, ..entry }));
-        });
-        self.wait();
-    }
-
-    fn wait(&self) {
-        while !self
-            .cores
-            .queue
-            .lock()
-            .iter()
-            .any(|entry| entry.thread.id() == self.thread && entry.is_running)
-        {
+    fn wait(&self, thread: ThreadId) {
+        while !self.0.lock().entries.iter().any(|entry| entry.task.id() == thread && entry.is_running) {
             thread::park();
         }
     }
 }
 
+impl Scheduled<'_> {
+    /// How long its turn has lasted.
+    pub(super) fn turn_length(&self) -> Duration {
+        self.since.elapsed()
+    }
+
+    /// Goes to the back of the queue, and blocks until it may run again.
+    pub(super) fn yield_core(&mut self) {
+        self.cores.change(|queue| {
+            if let Some(Entry { task, client, .. }) = self.leave(queue) {
+                queue.push(task, client);
+            }
+        });
+        self.cores.wait(self.thread);
+        self.since = Instant::now();
+    }
+
+    fn leave(&self, queue: &mut RunQueue<Thread>) -> Option<Entry<Thread>> {
+        queue.remove(|thread| thread.id() == self.thread, self.turn_length())
+    }
+}
+
 impl Drop for Scheduled<'_> {
     fn drop(&mut self) {
-        self.cores.change(|queue| queue.retain(|entry| entry.thread.id() != self.thread));
+        self.cores.change(|queue| drop(self.leave(queue)));
     }
 }
 
@@ -89,6 +147,54 @@ mod tests {
     use super::*;
     use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
 
+    const QUANTUM: Duration = Duration::from_millis(4);
+    const GREEDY: u64 = 16;
+
+    /// One core, and endless reads of as many clients, which are named by their numbers.
+    fn crowded() -> RunQueue<u64> {
+        let mut queue = RunQueue::new(1);
+        (0..GREEDY).for_each(|client| queue.push(client, ClientId(client)));
+        queue
+    }
+
+    /// Runs one turn, and returns whose it was. Only the endless reads queue again.
+    fn turn(queue: &mut RunQueue<u64>) -> u64 {
+        let client = *queue.next().expect("a task waits");
+        queue.remove(|task| *task == client, QUANTUM);
+        if client < GREEDY {
+            queue.push(client, ClientId(client));
+        }
+        client
+    }
+
+    #[test]
+    fn an_occasional_read_waits_for_one_turn_at_most() {
+        let mut queue = crowded();
+        for pause in 50..150 {
+            (0..pause).for_each(|_| assert!(turn(&mut queue) < GREEDY));
+            queue.push(GREEDY, ClientId(GREEDY));
+            assert!((0..2).any(|_| turn(&mut queue) == GREEDY), "after {pause} turns");
+        }
+    }
+
+    #[test]
+    fn a_stream_of_new_clients_neither_starves_others_nor_is_remembered() {
+        let (mut queue, mut turns) = (crowded(), [0; GREEDY as usize]);
+        let mut newest = GREEDY;
+        queue.push(newest, ClientId(newest));
+        for _ in 0..GREEDY * FIFO_INTERVAL * 200 {
+            match turn(&mut queue) {
+                client @ ..GREEDY => turns[client as usize] += 1,
+                _ => {
+                    newest += 1;
+                    queue.push(newest, ClientId(newest));
+                }
+            }
+        }
+        assert!(turns.iter().all(|turns| *turns >= 200), "{turns:?}");
+        assert!(newest > 9000 && queue.usage.len() < 1500, "{} of {newest}", queue.usage.len());
+    }
+
     #[test]
     fn every_read_advances_while_no_limit_is_exceeded() {
         const READS: usize = 8;
@@ -96,7 +202,7 @@ mod tests {
         let violations = AtomicUsize::new(0);
         // No read ends before all have had a hundred turns.
         let read = |client| {
-            let (scheduled, mut turns) = (cores.enter(client), 0);
+            let (mut scheduled, mut turns) = (cores.enter(client), 0);
             while advanced.load(SeqCst) < READS {
                 let mut now = running.lock();
                 violations.fetch_add(usize::from(now.len() == 2 || now.contains(&client)), SeqCst);
@@ -114,6 +220,6 @@ mod tests {
                 scope.spawn(move || read(ClientId(number % 3)));
             }
         });
-        assert_eq!((violations.into_inner(), cores.queue.lock().len()), (0, 0));
+        assert_eq!((violations.into_inner(), cores.0.lock().entries.len()), (0, 0));
     }
 }

@@ -4,7 +4,7 @@
 //!
 //! * **Shares** (`shares`, `turns`): a client that reads or writes much waits for its turn while a lighter one is active.
 //! * **Permits** (`Permits`): large responses are built on dedicated threads, a few at a time. No client
-//!   holds all permits, so an occasional request does not wait behind a busy client. Those threads take turns on two cores (`cores`).
+//!   holds all permits, nor do slow clients together, so an occasional request does not wait behind them. Those threads take turns on two cores (`cores`).
 //! * **Pacing** ([`Pacer`]): such a response is built in slices of 250 µs. While other clients are active,
 //!   the thread sleeps as long as the slice took; on an idle member it never sleeps.
 //! * **Memory** (`memory`): one budget bounds the work in flight.
@@ -45,7 +45,7 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 /// The cores that large reads may use.
 const CORES: usize = 2;
 /// Maximum number of large responses of writes that are built concurrently; one per client.
-const OVERDRAFTS: usize = 2;
+const OVERDRAFTS: usize = 3;
 /// How often a wait for the end of an overdraft checks for it.
 const OVERDRAFT_INTERVAL: Duration = Duration::from_millis(10);
 
@@ -94,15 +94,16 @@ impl Admission {
             of_connections.iter().for_each(|reporter| reporter.held_back(Client::new(None, remote), reason));
         };
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
+        let reads = memory.large_reads();
         Admission {
             shares: Mutex::new(Shares::new((cores / 2).max(1))),
             memory,
             connections: Budget::new(memory.connections_bytes(), report),
             reporter,
-            permits: Arc::new(Permits::new(memory.large_reads(), (memory.large_reads() / 4).min(2))),
+            permits: Arc::new(Permits::new(reads, (reads / 4).min(2)).with_reserve(reads / 4)),
             cores: Cores::new(CORES),
             exclusive: Arc::new(Permits::new(usize::MAX, 1)),
-            overdrafts: Arc::new(Permits::new(OVERDRAFTS, 1)),
+            overdrafts: Arc::new(Permits::new(OVERDRAFTS, 1).with_reserve(1)),
             returning: Semaphore::new(memory.returning_kib() as usize),
             calls: AtomicU64::new(0),
             began: Instant::now(),

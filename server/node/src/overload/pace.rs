@@ -80,8 +80,8 @@ pub struct Pacer<'a> {
     admission: &'a Admission,
     pace: RefCell<Pace>,
     next_check: Cell<Duration>,
-    /// For a large read: its place in the run queue, and when its quantum ends.
-    core: Option<(Scheduled<'a>, Cell<Duration>)>,
+    /// For a large read: its place in the run queue.
+    core: Option<RefCell<Scheduled<'a>>>,
 }
 
 impl<'a> Pacer<'a> {
@@ -95,8 +95,7 @@ impl<'a> Pacer<'a> {
 
     /// As [`Pacer::begin`], for a large read of `client`: it also takes turns on the cores. Blocks until the first one.
     pub(crate) fn for_read(admission: &'a Admission, client: ClientId) -> Self {
-        let scheduled = admission.cores.enter(client);
-        let core = Some((scheduled, Cell::new(admission.began.elapsed() + QUANTUM)));
+        let core = Some(RefCell::new(admission.cores.enter(client)));
         Pacer { core, ..Pacer::begin(admission) }
     }
 
@@ -113,9 +112,8 @@ impl<'a> Pacer<'a> {
             *self.admission.calls_seen.lock() = self.pace.borrow().called;
             std::thread::sleep(rest);
         }
-        if let Some((scheduled, quantum_end)) = self.core.as_ref().filter(|(_, end)| clock >= end.get()) {
-            scheduled.yield_core();
-            quantum_end.set(self.admission.began.elapsed() + QUANTUM);
+        if let Some(core) = self.core.as_ref().filter(|core| core.borrow().turn_length() >= QUANTUM) {
+            core.borrow_mut().yield_core();
         }
     }
 }

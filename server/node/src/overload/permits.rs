@@ -2,15 +2,21 @@
 //!
 //! Waiting clients are served round-robin, one permit each, however many requests each has queued. A client
 //! never exceeds its share even if no other is waiting, because one may arrive at any moment and a permit
-//! can be held for a second.
+//! can be held for a second. For the same reason, some permits can be reserved for clients that return theirs quickly.
 
 use parking_lot::Mutex;
 use std::{
     collections::{HashMap, VecDeque},
     hash::Hash,
     sync::Arc,
+    time::Duration,
 };
-use tokio::sync::oneshot;
+use tokio::{sync::oneshot, time::Instant};
+
+/// A client is slow if it held its last permit for longer than this.
+const SLOW_HOLD: Duration = Duration::from_millis(100);
+/// How long that is remembered.
+const SLOW_FOR: Duration = Duration::from_secs(60);
 
 /// The permits and their wait queues.
 pub(crate) struct Permits<C: Copy + Eq + Hash> {
@@ -20,6 +26,10 @@ pub(crate) struct Permits<C: Copy + Eq + Hash> {
 
 struct State<C: Copy + Eq + Hash> {
     free: usize,
+    /// How many more permits slow clients may get.
+    free_for_slow: usize,
+    /// The slow clients, and since when. `None` if no permit is reserved.
+    slow: Option<HashMap<C, Instant>>,
     /// Permits held, by client. Never 0.
     held: HashMap<C, usize>,
     /// Queued requests, by client. Never empty.
@@ -30,9 +40,16 @@ struct State<C: Copy + Eq + Hash> {
 
 /// Released on drop.
 pub struct Permit<C: Copy + Eq + Hash> {
-    client: C,
+    grant: Grant<C>,
     /// `None` if the permit is already released.
     permits: Option<Arc<Permits<C>>>,
+}
+
+#[derive(Clone, Copy)]
+struct Grant<C> {
+    client: C,
+    is_slow: bool,
+    since: Instant,
 }
 
 impl<C: Copy + Eq + Hash> Permits<C> {
@@ -40,11 +57,21 @@ impl<C: Copy + Eq + Hash> Permits<C> {
     pub(crate) fn new(capacity: usize, per_client: usize) -> Self {
         let state = State {
             free: capacity,
+            free_for_slow: capacity,
+            slow: None,
             held: HashMap::new(),
             waiting: HashMap::new(),
             round_robin: VecDeque::new(),
         };
         Permits { per_client, state: Mutex::new(state) }
+    }
+
+    /// Keeps `reserved` of the permits from slow clients.
+    pub(crate) fn with_reserve(mut self, reserved: usize) -> Self {
+        let state = self.state.get_mut();
+        state.free_for_slow -= reserved;
+        state.slow = Some(HashMap::new());
+        self
     }
 
     /// Waits for a slot. Cancel-safe: a dropped waiter is skipped.
@@ -82,12 +109,12 @@ impl<C: Copy + Eq + Hash> Permits<C> {
     fn serve(self: &Arc<Self>) {
         loop {
             let next = self.state.lock().next(self.per_client);
-            let Some((client, sender)) = next else { return };
-            let permit = Permit { client, permits: Some(self.clone()) };
+            let Some((grant, sender)) = next else { return };
+            let permit = Permit { grant, permits: Some(self.clone()) };
             if let Err(mut permit) = sender.send(permit) {
                 // The waiter is gone. Release here, because `Drop` would recurse into this function.
                 permit.permits = None;
-                self.state.lock().release(client);
+                self.state.lock().release(grant);
             }
         }
     }
@@ -95,13 +122,18 @@ impl<C: Copy + Eq + Hash> Permits<C> {
 
 impl<C: Copy + Eq + Hash> State<C> {
     /// Reserves a permit for the next client that is below its share.
-    fn next(&mut self, per_client: usize) -> Option<(C, oneshot::Sender<Permit<C>>)> {
+    fn next(&mut self, per_client: usize) -> Option<(Grant<C>, oneshot::Sender<Permit<C>>)> {
         if self.free == 0 {
             return None;
         }
-        let may = |client: &C| self.held.get(client).is_none_or(|held| *held < per_client);
+        let is_slow = |client: &C| self.slow.as_ref().is_some_and(|slow| slow.contains_key(client));
+        let may = |client: &C| {
+            self.held.get(client).is_none_or(|held| *held < per_client)
+                && (self.free_for_slow > 0 || !is_slow(client))
+        };
         let at = self.round_robin.iter().position(may)?;
         let client = self.round_robin.remove(at)?;
+        let grant = Grant { client, is_slow: is_slow(&client), since: Instant::now() };
         let queue = self.waiting.get_mut(&client)?;
         let sender = queue.pop_front()?;
         if queue.is_empty() {
@@ -110,12 +142,25 @@ impl<C: Copy + Eq + Hash> State<C> {
             self.round_robin.push_back(client);
         }
         self.free -= 1;
+        self.free_for_slow -= usize::from(grant.is_slow);
         *self.held.entry(client).or_default() += 1;
-        Some((client, sender))
+        Some((grant, sender))
     }
 
-    fn release(&mut self, client: C) {
+    /// Records how long a permit was used.
+    fn classify(&mut self, Grant { client, since, .. }: Grant<C>) {
+        let (Some(slow), now) = (&mut self.slow, Instant::now()) else { return };
+        if now - since > SLOW_HOLD {
+            slow.retain(|_, since| now - *since < SLOW_FOR);
+            slow.insert(client, now);
+        } else {
+            slow.remove(&client);
+        }
+    }
+
+    fn release(&mut self, Grant { client, is_slow, .. }: Grant<C>) {
         self.free += 1;
+        self.free_for_slow += usize::from(is_slow);
         if let Some(held) = self.held.get_mut(&client) {
             *held -= 1;
             if *held == 0 {
@@ -128,7 +173,10 @@ impl<C: Copy + Eq + Hash> State<C> {
 impl<C: Copy + Eq + Hash> Drop for Permit<C> {
     fn drop(&mut self) {
         let Some(permits) = self.permits.take() else { return };
-        permits.state.lock().release(self.client);
+        let mut state = permits.state.lock();
+        state.classify(self.grant);
+        state.release(self.grant);
+        drop(state);
         permits.serve();
     }
 }
@@ -164,6 +212,25 @@ mod tests {
         assert!(now(&mut third).is_none());
         drop(modest);
         assert!(now(&mut third).is_some());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn slow_clients_leave_the_reserve_to_the_others() {
+        let permits = Arc::new(Permits::new(4, 1).with_reserve(1));
+        for client in 0..10 {
+            let _permit = permits.take(client).await;
+            tokio::time::advance(SLOW_HOLD * 2).await;
+        }
+        let mut slow: Vec<Asked> = (0..10).map(|client| enqueue(&permits, client)).collect();
+        let held: Vec<_> = slow.iter_mut().filter_map(now).collect();
+        assert_eq!(held.len(), 3);
+        for _ in 0..5 {
+            assert!(now(&mut enqueue(&permits, 10)).is_some(), "seven slow clients are passed over");
+        }
+        drop(held);
+        let held: Vec<_> = slow[3..].iter_mut().filter_map(now).collect();
+        assert_eq!(held.len(), 3);
+        assert!(now(&mut enqueue(&permits, 0)).is_some(), "its last permit came back quickly");
     }
 
     #[test]
