@@ -8,8 +8,10 @@ use crate::{
 };
 use std::{collections::BTreeMap, fs::File, io, os::unix::fs::FileExt, sync::Arc};
 
-/// Maximum size of one write.
-const WRITE_BYTES: usize = 1 << 20;
+/// Adjacent pages are collected up to this size, which stays in the CPU's cache.
+const WRITE_BYTES: usize = 256 << 10;
+/// A run of this size is written from its own buffer: copying it costs more than a system call.
+const UNBUFFERED_BYTES: usize = 64 << 10;
 /// Maximum size of a page-cache folio. The kernel evicts only whole folios.
 const FOLIO_BYTES: u64 = 2 << 20;
 
@@ -54,16 +56,21 @@ impl DbFile {
 
     /// Writes pages by id, coalescing adjacent ones.
     pub(super) fn write(&self, page_bytes: u64, pages: &BTreeMap<u64, Vec<u8>>) -> io::Result<()> {
-        let (mut begin, mut waiting) = (0, Vec::new());
+        let capacity = (pages.len() * page_bytes as usize).min(WRITE_BYTES);
+        let (mut begin, mut waiting) = (0, Vec::with_capacity(capacity));
         for (&id, page) in pages {
             self.cache.evict(id);
             let offset = id * page_bytes;
-            if begin + waiting.len() as u64 != offset || waiting.len() >= WRITE_BYTES {
+            // Whole pages only: the kernel would first read a partial one.
+            let whole_bytes = page.len() - page.len() % page_bytes as usize;
+            let (direct, rest) = page.split_at(if whole_bytes >= UNBUFFERED_BYTES { whole_bytes } else { 0 });
+            if begin + waiting.len() as u64 != offset || waiting.len() >= WRITE_BYTES || !direct.is_empty() {
                 self.locked.file().write_all_at(&waiting, begin)?;
+                self.locked.file().write_all_at(direct, offset)?;
                 waiting.clear();
-                begin = offset;
+                begin = offset + direct.len() as u64;
             }
-            waiting.extend_from_slice(page);
+            waiting.extend_from_slice(rest);
             waiting.resize(waiting.len().next_multiple_of(page_bytes as usize), 0);
         }
         self.locked.file().write_all_at(&waiting, begin)
