@@ -219,8 +219,24 @@ impl Page {
         self.partition(|found| !precedes(key, found))
     }
 
+    /// As [`Page::up_to`], by exponential search from `hint`: the result for a key that probably precedes this one, or 0.
+    pub(crate) fn up_to_from(&self, key: &[u8], hint: usize) -> usize {
+        let before = |found: &[u8]| !precedes(key, found);
+        if hint == 0 || !before(self.key(hint - 1)) {
+            return self.partition(before);
+        }
+        let (mut low, mut step) = (hint, 1);
+        while low + step <= self.count && before(self.key(low + step - 1)) {
+            (low, step) = (low + step, step * 2);
+        }
+        self.partition_within(low, self.count.min(low + step - 1), before)
+    }
+
     fn partition(&self, before: impl Fn(&[u8]) -> bool) -> usize {
-        let (mut low, mut high) = (0, self.count);
+        self.partition_within(0, self.count, before)
+    }
+
+    fn partition_within(&self, mut low: usize, mut high: usize, before: impl Fn(&[u8]) -> bool) -> usize {
         while low < high {
             let middle = low + (high - low) / 2;
             if before(self.key(middle)) { low = middle + 1 } else { high = middle }

@@ -14,8 +14,8 @@ pub(super) struct Lookup<'a> {
     file: &'a DbFile,
     bounds: Bounds,
     holds: Holds,
-    /// From the root down; never empty.
-    path: Vec<Arc<Page>>,
+    /// From the root down, each with the result of its last search; never empty.
+    path: Vec<(Arc<Page>, usize)>,
 }
 
 impl<'a> Lookup<'a> {
@@ -24,7 +24,7 @@ impl<'a> Lookup<'a> {
             Root::Page(id) => file.page(bounds, id, holds)?,
             Root::Inline(leaf) => Arc::new(Page::inline(leaf)?),
         };
-        Ok(Lookup { file, bounds, holds, path: vec![root] })
+        Ok(Lookup { file, bounds, holds, path: vec![(root, 0)] })
     }
 
     /// The leaf that holds `key`, and the key's index in it.
@@ -32,24 +32,25 @@ impl<'a> Lookup<'a> {
         let spans = |page: &Page| {
             page.count() > 0 && !precedes(key, page.key(0)) && !precedes(page.key(page.count() - 1), key)
         };
-        let mut depth = self.path.iter().rposition(|page| spans(page)).unwrap_or(0);
-        while !self.path[depth].is_leaf() {
-            let branch = &self.path[depth];
+        let mut depth = self.path.iter().rposition(|(page, _)| spans(page)).unwrap_or(0);
+        while !self.path[depth].0.is_leaf() {
+            let (branch, hint) = &mut self.path[depth];
             if branch.count() == 0 {
                 return Err(branch.damage("a branch without children"));
             }
             if depth >= MAX_DEPTH {
                 return Err(branch.damage("pages nested too deep"));
             }
-            let id = branch.child(branch.up_to(key).saturating_sub(1));
+            *hint = branch.up_to_from(key, *hint);
+            let id = branch.child(hint.saturating_sub(1));
             depth += 1;
-            if self.path.get(depth).is_none_or(|page| page.id() != id) {
+            if self.path.get(depth).is_none_or(|(page, _)| page.id() != id) {
                 self.path.truncate(depth);
-                self.path.push(self.file.page(self.bounds, id, self.holds)?);
+                self.path.push((self.file.page(self.bounds, id, self.holds)?, 0));
             }
         }
-        let leaf = &*self.path[depth];
-        let at = leaf.below(key);
-        Ok((at < leaf.count() && leaf.key(at) == key).then_some((leaf, at)))
+        let (leaf, hint) = &mut self.path[depth];
+        *hint = leaf.up_to_from(key, *hint);
+        Ok(hint.checked_sub(1).filter(|at| leaf.key(*at) == key).map(|at| (&**leaf, at)))
     }
 }
