@@ -9,7 +9,8 @@ use std::{collections::BTreeMap, env, path::PathBuf, process::Command};
 /// the lock on the target directory while a compiler at idle priority holds it.
 pub(crate) const PREBUILT: &str = "OXETCD_CI_TESTS";
 
-const PROGRAMS: [&str; 5] = ["--locked", "-p", "oxetcd-server", "-p", "oxetcd-cli"];
+const PROGRAMS: [&str; 6] =
+    ["--locked", "-p", "oxetcd-server", "-p", "oxetcd-cli", "--features=oxetcd-server/strip-trace"];
 
 /// Builds the server and the command-line tools for release, and returns their directory.
 pub(crate) fn release() -> Result<PathBuf> {
