@@ -15,6 +15,8 @@ pub(crate) const LEAF_KEYS: usize = 128;
 const LEAF_BYTES: usize = 64 << 10;
 /// Capacity grows by this many keys: doubling would leave a third of the index empty.
 const GROWTH_KEYS: usize = 16;
+/// A search first finds a block of this many keys.
+const BLOCK_KEYS: usize = 16;
 
 /// A key in two parts.
 #[derive(Clone, Copy, Debug)]
@@ -120,7 +122,11 @@ impl Leaf {
             return Err(if *key < *self.prefix { 0 } else { self.len() });
         };
         let head = head(suffix);
-        let first = self.heads.partition_point(|other| *other < head);
+        // Unlike those of a binary search, these loads do not depend on each other, so their cache misses overlap.
+        let start = BLOCK_KEYS
+            * self.heads.chunks_exact(BLOCK_KEYS).filter(|block| block[BLOCK_KEYS - 1] < head).count();
+        let first =
+            start + self.heads[start..].iter().take(BLOCK_KEYS).filter(|other| **other < head).count();
         let same = self.heads[first..].iter().take_while(|other| **other == head).count();
         let (mut low, mut high) = (first, first + same);
         while low < high {

@@ -63,3 +63,36 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Corked<S> {
         Pin::new(stream).poll_shutdown(context)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    };
+    use std::task::{Wake, Waker};
+
+    struct Woken(AtomicBool);
+
+    impl Wake for Woken {
+        fn wake(self: Arc<Self>) {
+            self.0.store(true, Ordering::Relaxed);
+        }
+    }
+
+    #[test]
+    fn held_frames_wake_the_connection_whose_next_flush_sends_them() {
+        let woken = Arc::new(Woken(AtomicBool::new(false)));
+        let waker = Waker::from(woken.clone());
+        let (context, mut corked) = (&mut Context::from_waker(&waker), Corked::new(Vec::new()));
+        for payload in [b"one", b"two"] {
+            let frame = [IoSlice::new(b":"), IoSlice::new(payload)];
+            assert!(matches!(Pin::new(&mut corked).poll_write_vectored(context, &frame), Poll::Ready(Ok(4))));
+            assert!(Pin::new(&mut corked).poll_flush(context).is_ready());
+            assert!(corked.stream.is_empty() && woken.0.swap(false, Ordering::Relaxed));
+        }
+        assert!(Pin::new(&mut corked).poll_flush(context).is_ready());
+        assert!(corked.stream == b":one:two" && !woken.0.load(Ordering::Relaxed));
+    }
+}

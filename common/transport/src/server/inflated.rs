@@ -10,7 +10,7 @@ use flate2::read::MultiGzDecoder;
 use hyper::{
     HeaderMap, Request,
     body::{Body, Frame},
-    header::CONTENT_LENGTH,
+    header::{CONTENT_LENGTH, HeaderName},
 };
 use std::{
     fmt::Display,
@@ -20,11 +20,11 @@ use std::{
 };
 use tonic::Status;
 
-const ENCODING: &str = "grpc-encoding";
+static ENCODING: HeaderName = HeaderName::from_static("grpc-encoding");
 
 /// Whether messages of a request with these headers may be compressed with gzip.
 pub fn is_compressed(headers: &HeaderMap) -> bool {
-    headers.get(ENCODING).is_some_and(|encoding| encoding.as_bytes() == b"gzip")
+    headers.get(&ENCODING).is_some_and(|encoding| encoding.as_bytes() == b"gzip")
 }
 
 /// Wraps the body so that it yields decompressed messages of at most `limit_bytes` each.
@@ -32,7 +32,7 @@ pub fn inflated<B>(mut request: Request<B>, limit_bytes: usize) -> Request<tonic
 where
     B: Body<Data = Bytes, Error: Display> + Send + Unpin + 'static,
 {
-    request.headers_mut().remove(ENCODING);
+    request.headers_mut().remove(&ENCODING);
     request.headers_mut().remove(CONTENT_LENGTH);
     request.map(|body| tonic::body::Body::new(Inflated { body, limit_bytes, pending: BytesMut::new() }))
 }

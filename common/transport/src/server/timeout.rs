@@ -1,12 +1,12 @@
 //! Deadlines of calls, from the `grpc-timeout` header.
 
 use futures::FutureExt;
-use http::{HeaderMap, HeaderValue};
+use http::{HeaderMap, HeaderName, HeaderValue};
 use std::{future::Future, time::Duration};
 use tokio::time::Instant;
 use tonic::Status;
 
-const HEADER: &str = "grpc-timeout";
+static HEADER: HeaderName = HeaderName::from_static("grpc-timeout");
 
 /// A `grpc-timeout` header is malformed.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
@@ -33,7 +33,7 @@ impl TimeoutError {
 /// # Errors
 /// When it is malformed.
 pub fn timeout(headers: &HeaderMap) -> Result<Option<Duration>, TimeoutError> {
-    headers.get(HEADER).map(parse).transpose()
+    headers.get(&HEADER).map(parse).transpose()
 }
 
 fn parse(value: &HeaderValue) -> Result<Duration, TimeoutError> {
@@ -113,7 +113,7 @@ mod tests {
         let of = |value: &str| {
             let mut headers = HeaderMap::new();
             let value = HeaderValue::from_bytes(value.as_bytes()).expect("a value");
-            headers.insert(HEADER, value);
+            headers.insert(&HEADER, value);
             timeout(&headers)
         };
         assert_eq!(of("1500m"), Ok(Some(Duration::from_millis(1500))));

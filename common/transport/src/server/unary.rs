@@ -6,6 +6,7 @@
 
 use super::{Account, Burst, Charge, message_too_large};
 use bytes::{BufMut, Bytes, BytesMut};
+use http::{HeaderMap, HeaderName, HeaderValue, header::CONTENT_TYPE};
 use http_body_util::BodyExt;
 use prost::Message;
 use std::{
@@ -61,7 +62,8 @@ where
     let failed = |error: B::Error| Status::internal(error.to_string());
     loop {
         let Some(frame) = body.frame().await.transpose().map_err(failed)? else { break };
-        let Ok(data) = frame.into_data() else { continue };
+        // tonic ends a request with an empty frame, for which the message need not be copied.
+        let Some(data) = frame.into_data().ok().filter(|data| !data.is_empty()) else { continue };
         if let Some(charge) = &charge {
             charge.progress(data.len());
         }
@@ -184,10 +186,16 @@ impl Reply {
 
 fn respond(frames: Frames) -> http::Response<Body> {
     let mut response = http::Response::new(Body::new(frames));
+    *response.headers_mut() =
+        one_header(CONTENT_TYPE, const { HeaderValue::from_static("application/grpc") });
     response
-        .headers_mut()
-        .insert(http::header::CONTENT_TYPE, http::HeaderValue::from_static("application/grpc"));
-    response
+}
+
+/// The default capacity would take six times the memory.
+fn one_header(name: HeaderName, value: HeaderValue) -> HeaderMap {
+    let mut headers = HeaderMap::with_capacity(1);
+    headers.insert(name, value);
+    headers
 }
 
 /// A body of ready frames followed by trailers with status OK.
@@ -226,8 +234,7 @@ impl http_body::Body for Frames {
         if std::mem::replace(&mut self.done, true) {
             return Poll::Ready(None);
         }
-        let mut trailers = http::HeaderMap::with_capacity(1);
-        trailers.insert(Status::GRPC_STATUS, http::HeaderValue::from_static("0"));
+        let trailers = one_header(Status::GRPC_STATUS, const { HeaderValue::from_static("0") });
         Poll::Ready(Some(Ok(http_body::Frame::trailers(trailers))))
     }
 }

@@ -1,12 +1,12 @@
 //! The credentials that a caller presents.
 
 use super::UserSlot;
-use http::Request;
+use http::{HeaderName, Request, header::AUTHORIZATION};
 use oxetcd_tls::Identity;
 use std::{fmt, sync::Arc};
 
 /// The headers that carry a token; the first one present is used.
-const TOKEN_HEADERS: [&str; 2] = ["token", "authorization"];
+static TOKEN_HEADERS: [HeaderName; 2] = [HeaderName::from_static("token"), AUTHORIZATION];
 /// Set by etcd's gateway, whose certificate does not identify the user behind it.
 const GATEWAY_HEADER: &str = "grpcgateway-accept";
 
@@ -24,7 +24,7 @@ impl Credentials {
     /// Reads the credentials of `request` and of its connection.
     pub fn from_request<B>(request: &Request<B>) -> Credentials {
         let headers = request.headers();
-        let token = TOKEN_HEADERS.iter().find_map(|name| headers.get(*name));
+        let token = TOKEN_HEADERS.iter().find_map(|name| headers.get(name));
         // A header that is not text counts as an invalid token, not as a missing one.
         let token = token.map(|value| value.to_str().unwrap_or_default());
         let token = token.map(|token| token.strip_prefix("Bearer ").unwrap_or(token).to_owned());

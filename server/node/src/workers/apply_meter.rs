@@ -8,6 +8,7 @@ use oxetcd_api::{
 };
 use oxetcd_machine::{ApplyError, Effects, Kind, Outcome, Response};
 use oxetcd_metrics::{Metrics, Op};
+use prost::encoding::{WireType, decode_key, decode_varint};
 use std::time::{Duration, Instant};
 
 /// The metrics of one turn. Reads the clock once per entry.
@@ -111,7 +112,22 @@ impl<'a> ApplyMeter<'a> {
 
 /// The size of the key and value that were put, without their metadata.
 fn put_bytes(event: &Event) -> i64 {
-    event.key_value().map_or(0, |record| (record.key.len() + record.value.len()) as i64)
+    (event.key.len() as u64 + value_len(&event.kv).unwrap_or(0)) as i64
+}
+
+/// The length of an encoded record's value, without decoding the record; `None` if it is empty.
+fn value_len(mut record: &[u8]) -> Option<u64> {
+    const VALUE_FIELD: u32 = 5;
+    while !record.is_empty() {
+        // Every field is a varint, or begins with one.
+        let ((field, kind), number) = (decode_key(&mut record).ok()?, decode_varint(&mut record).ok()?);
+        match (field, kind) {
+            (VALUE_FIELD, _) => return Some(number),
+            (_, WireType::LengthDelimited) => record = record.get(usize::try_from(number).ok()?..)?,
+            _ => {}
+        }
+    }
+    None
 }
 
 /// The counters are shared with the scraping thread, so they are updated only once per turn.
@@ -177,5 +193,22 @@ const fn op(kind: Kind) -> Op {
         Kind::DowngradeInfoSet => Op::DowngradeInfoSet,
         Kind::DowngradeVersionTest => Op::DowngradeVersionTest,
         Kind::Other => Op::Unknown,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use oxetcd_api::mvccpb::KeyValue;
+    use proptest::prelude::*;
+    use prost::Message;
+
+    proptest! {
+        #[test]
+        fn the_value_is_measured_in_any_record(key: Vec<u8>, value: Vec<u8>, version: i64, lease: i64) {
+            let expected = value.len() as u64;
+            let record = KeyValue { key: key.into(), value: value.into(), version, lease, ..KeyValue::default() };
+            prop_assert_eq!(value_len(&record.encode_to_vec()).unwrap_or(0), expected);
+        }
     }
 }

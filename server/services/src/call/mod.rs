@@ -18,7 +18,7 @@ pub use proxy_meter::ProxyMeter;
 pub(crate) use until::Until;
 
 use bytes::Bytes;
-use http::HeaderMap;
+use http::{HeaderMap, HeaderName};
 use oxetcd_logging::time_stamp;
 use oxetcd_metrics::{GrpcMethod, Metrics, ParentSpan, Span};
 use oxetcd_node::describe_request;
@@ -30,7 +30,7 @@ use std::{
 use tonic::Code;
 
 /// The header in which client libraries send their version.
-const CLIENT_VERSION: &str = "client-api-version";
+static CLIENT_VERSION: HeaderName = HeaderName::from_static("client-api-version");
 
 /// A call in progress. Dropped before [`Call::end`], it counts as cancelled.
 pub(crate) struct Call {
@@ -63,7 +63,7 @@ impl Call {
     /// A call of the method at `path` that begins now.
     pub(crate) fn begin(metrics: &Arc<Metrics>, path: &str, headers: &HeaderMap) -> Call {
         let method = metrics.grpc.method(path).cloned();
-        let version = headers.get(CLIENT_VERSION).and_then(|version| version.to_str().ok());
+        let version = headers.get(&CLIENT_VERSION).and_then(|version| version.to_str().ok());
         if let Some(method) = &method {
             method.started();
             metrics.server.client_request(version, method.is_stream());
