@@ -4,7 +4,7 @@
 //!
 //! * **Shares** (`shares`, `turns`): a client that reads or writes much waits for its turn while a lighter one is active.
 //! * **Permits** (`Permits`): large responses are built on dedicated threads, a few at a time. No client
-//!   holds all permits, nor do slow clients together, so an occasional request does not wait behind them. Those threads take turns on two cores (`cores`).
+//!   holds all permits, and short holds go first, so an occasional request does not wait behind busy clients. Those threads take turns on two cores (`cores`).
 //! * **Pacing** ([`Pacer`]): such a response is built in slices of 250 µs. While other clients are active,
 //!   the thread sleeps as long as the slice took; on an idle member it never sleeps.
 //! * **Memory** (`memory`): one budget bounds the work in flight.
@@ -14,6 +14,7 @@
 pub(crate) mod background;
 mod client;
 mod cores;
+mod hold_times;
 mod memory;
 mod pace;
 mod permits;
@@ -100,10 +101,10 @@ impl Admission {
             memory,
             connections: Budget::new(memory.connections_bytes(), report),
             reporter,
-            permits: Arc::new(Permits::new(reads, (reads / 4).min(2)).with_reserve(reads / 4)),
+            permits: Arc::new(Permits::new(reads, (reads / 4).min(2)).shortest_first(reads / 4)),
             cores: Cores::new(CORES),
             exclusive: Arc::new(Permits::new(usize::MAX, 1)),
-            overdrafts: Arc::new(Permits::new(OVERDRAFTS, 1).with_reserve(1)),
+            overdrafts: Arc::new(Permits::new(OVERDRAFTS, 1).shortest_first(1)),
             returning: Semaphore::new(memory.returning_kib() as usize),
             calls: AtomicU64::new(0),
             began: Instant::now(),

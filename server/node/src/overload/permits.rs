@@ -1,9 +1,10 @@
 //! A semaphore that is fair between clients.
 //!
-//! Waiting clients are served round-robin, one permit each, however many requests each has queued. A client
-//! never exceeds its share even if no other is waiting, because one may arrive at any moment and a permit
-//! can be held for a second. For the same reason, some permits can be reserved for clients that return theirs quickly.
+//! Waiting clients are served round-robin, one permit each, however many requests each has queued, or else
+//! [shortest first](Permits::shortest_first). A client never exceeds its share even if no other is waiting, because one may
+//! arrive at any moment and a permit can be held for a second.
 
+use super::hold_times::HoldTimes;
 use parking_lot::Mutex;
 use std::{
     collections::{HashMap, VecDeque},
@@ -13,10 +14,8 @@ use std::{
 };
 use tokio::{sync::oneshot, time::Instant};
 
-/// A client is slow if it held its last permit for longer than this.
-const SLOW_HOLD: Duration = Duration::from_millis(100);
-/// How long that is remembered.
-const SLOW_FOR: Duration = Duration::from_secs(60);
+/// One permit in so many goes to the client that has waited longest: one very long hold must not cost it many rounds.
+const FIFO_INTERVAL: u64 = 4;
 
 /// The permits and their wait queues.
 pub(crate) struct Permits<C: Copy + Eq + Hash> {
@@ -26,16 +25,17 @@ pub(crate) struct Permits<C: Copy + Eq + Hash> {
 
 struct State<C: Copy + Eq + Hash> {
     free: usize,
-    /// How many more permits slow clients may get.
-    free_for_slow: usize,
-    /// The slow clients, and since when. `None` if no permit is reserved.
-    slow: Option<HashMap<C, Instant>>,
-    /// Permits held, by client. Never 0.
-    held: HashMap<C, usize>,
+    /// How many more permits may go to long holds.
+    free_for_long: usize,
+    /// `None` for round-robin order.
+    hold_times: Option<HoldTimes<C>>,
+    /// By client: its permits, never 0, and when it got the last.
+    held: HashMap<C, (usize, Instant)>,
     /// Queued requests, by client. Never empty.
     waiting: HashMap<C, VecDeque<oneshot::Sender<Permit<C>>>>,
-    /// The clients in `waiting`, in the order in which they are served.
-    round_robin: VecDeque<C>,
+    /// The clients in `waiting` with their tags, in order of arrival.
+    queue: VecDeque<(C, Duration)>,
+    grants: u64,
 }
 
 /// Released on drop.
@@ -48,7 +48,7 @@ pub struct Permit<C: Copy + Eq + Hash> {
 #[derive(Clone, Copy)]
 struct Grant<C> {
     client: C,
-    is_slow: bool,
+    is_long: bool,
     since: Instant,
 }
 
@@ -57,20 +57,22 @@ impl<C: Copy + Eq + Hash> Permits<C> {
     pub(crate) fn new(capacity: usize, per_client: usize) -> Self {
         let state = State {
             free: capacity,
-            free_for_slow: capacity,
-            slow: None,
+            free_for_long: capacity,
+            hold_times: None,
             held: HashMap::new(),
             waiting: HashMap::new(),
-            round_robin: VecDeque::new(),
+            queue: VecDeque::new(),
+            grants: 0,
         };
         Permits { per_client, state: Mutex::new(state) }
     }
 
-    /// Keeps `reserved` of the permits from slow clients.
-    pub(crate) fn with_reserve(mut self, reserved: usize) -> Self {
+    /// Serves clients by their [expected hold times](HoldTimes). `reserved` permits go only to holds that are expected to
+    /// be less than half as long as the longest current one.
+    pub(crate) fn shortest_first(mut self, reserved: usize) -> Self {
         let state = self.state.get_mut();
-        state.free_for_slow -= reserved;
-        state.slow = Some(HashMap::new());
+        state.free_for_long -= reserved;
+        state.hold_times = Some(HoldTimes::new());
         self
     }
 
@@ -98,7 +100,7 @@ impl<C: Copy + Eq + Hash> Permits<C> {
             let queue = state.waiting.entry(client).or_default();
             queue.push_back(sender);
             if queue.len() == 1 {
-                state.round_robin.push_back(client);
+                state.join_queue(client);
             }
         }
         self.serve();
@@ -121,47 +123,57 @@ impl<C: Copy + Eq + Hash> Permits<C> {
 }
 
 impl<C: Copy + Eq + Hash> State<C> {
+    fn join_queue(&mut self, client: C) {
+        let tag = self.hold_times.as_ref().map_or(Duration::ZERO, |times| times.tag(client));
+        self.queue.push_back((client, tag));
+    }
+
     /// Reserves a permit for the next client that is below its share.
     fn next(&mut self, per_client: usize) -> Option<(Grant<C>, oneshot::Sender<Permit<C>>)> {
-        if self.free == 0 {
+        if self.free == 0 || self.queue.is_empty() {
             return None;
         }
-        let is_slow = |client: &C| self.slow.as_ref().is_some_and(|slow| slow.contains_key(client));
-        let may = |client: &C| {
-            self.held.get(client).is_none_or(|held| *held < per_client)
-                && (self.free_for_slow > 0 || !is_slow(client))
+        let now = Instant::now();
+        let longest = self.longest_hold(now);
+        let is_long =
+            |client| self.hold_times.as_ref().is_some_and(|times| times.expected(client) * 2 >= longest);
+        let may = |&(client, _): &(C, Duration)| {
+            self.held.get(&client).is_none_or(|(held, _)| *held < per_client)
+                && (self.free_for_long > 0 || !is_long(client))
         };
-        let at = self.round_robin.iter().position(may)?;
-        let client = self.round_robin.remove(at)?;
-        let grant = Grant { client, is_slow: is_slow(&client), since: Instant::now() };
-        let queue = self.waiting.get_mut(&client)?;
-        let sender = queue.pop_front()?;
-        if queue.is_empty() {
+        let mut ready = self.queue.iter().enumerate().filter(|(_, waiter)| may(waiter));
+        let (at, _) = match self.grants % FIFO_INTERVAL {
+            0 => ready.next(),
+            _ => ready.min_by_key(|(_, (_, tag))| *tag),
+        }?;
+        let (client, _) = self.queue.remove(at)?;
+        let grant = Grant { client, is_long: is_long(client), since: now };
+        let requests = self.waiting.get_mut(&client)?;
+        let sender = requests.pop_front()?;
+        if requests.is_empty() {
             self.waiting.remove(&client);
         } else {
-            self.round_robin.push_back(client);
+            self.join_queue(client);
         }
+        self.grants += 1;
         self.free -= 1;
-        self.free_for_slow -= usize::from(grant.is_slow);
-        *self.held.entry(client).or_default() += 1;
+        self.free_for_long -= usize::from(grant.is_long);
+        let held = self.held.entry(client).or_insert((0, now));
+        *held = (held.0 + 1, now);
         Some((grant, sender))
     }
 
-    /// Records how long a permit was used.
-    fn classify(&mut self, Grant { client, since, .. }: Grant<C>) {
-        let (Some(slow), now) = (&mut self.slow, Instant::now()) else { return };
-        if now - since > SLOW_HOLD {
-            slow.retain(|_, since| now - *since < SLOW_FOR);
-            slow.insert(client, now);
-        } else {
-            slow.remove(&client);
-        }
+    /// The longest of the current holds: as expected, or as it has lasted.
+    fn longest_hold(&self, now: Instant) -> Duration {
+        let Some(times) = &self.hold_times else { return Duration::ZERO };
+        let holds = self.held.iter().map(|(client, (_, since))| times.expected(*client).max(now - *since));
+        holds.max().unwrap_or_default()
     }
 
-    fn release(&mut self, Grant { client, is_slow, .. }: Grant<C>) {
+    fn release(&mut self, Grant { client, is_long, .. }: Grant<C>) {
         self.free += 1;
-        self.free_for_slow += usize::from(is_slow);
-        if let Some(held) = self.held.get_mut(&client) {
+        self.free_for_long += usize::from(is_long);
+        if let Some((held, _)) = self.held.get_mut(&client) {
             *held -= 1;
             if *held == 0 {
                 self.held.remove(&client);
@@ -174,7 +186,10 @@ impl<C: Copy + Eq + Hash> Drop for Permit<C> {
     fn drop(&mut self) {
         let Some(permits) = self.permits.take() else { return };
         let mut state = permits.state.lock();
-        state.classify(self.grant);
+        let waiting = state.queue.len();
+        if let Some(times) = &mut state.hold_times {
+            times.record(self.grant.client, self.grant.since.elapsed(), waiting);
+        }
         state.release(self.grant);
         drop(state);
         permits.serve();
@@ -186,6 +201,8 @@ mod tests {
     use super::*;
     use futures::{FutureExt, future::BoxFuture};
     use proptest::prelude::*;
+    use std::sync::atomic::{AtomicUsize, Ordering};
+    use tokio::time::sleep;
 
     type Asked = BoxFuture<'static, Permit<u8>>;
 
@@ -214,23 +231,77 @@ mod tests {
         assert!(now(&mut third).is_some());
     }
 
+    const fn ms(ms: u64) -> Duration {
+        Duration::from_millis(ms)
+    }
+
+    /// Runs clients that each ask again at once, and hold a permit for their time in `holds`. Counts their turns.
+    fn crowd(permits: &Arc<Permits<u8>>, holds: impl IntoIterator<Item = Duration>) -> Vec<Arc<AtomicUsize>> {
+        let client = |(client, hold)| {
+            let (permits, turns) = (permits.clone(), Arc::<AtomicUsize>::default());
+            let counted = turns.clone();
+            tokio::spawn(async move {
+                loop {
+                    let _permit = permits.take(client).await;
+                    sleep(hold).await;
+                    counted.fetch_add(1, Ordering::Relaxed);
+                }
+            });
+            turns
+        };
+        (0..).zip(holds).map(client).collect()
+    }
+
+    /// How long `client` waits for a permit, which it then holds for `hold`.
+    async fn wait_of(permits: &Arc<Permits<u8>>, client: u8, hold: Duration) -> Duration {
+        let asked = Instant::now();
+        let _permit = permits.take(client).await;
+        let waited = asked.elapsed();
+        sleep(hold).await;
+        waited
+    }
+
     #[tokio::test(start_paused = true)]
-    async fn slow_clients_leave_the_reserve_to_the_others() {
-        let permits = Arc::new(Permits::new(4, 1).with_reserve(1));
-        for client in 0..10 {
-            let _permit = permits.take(client).await;
-            tokio::time::advance(SLOW_HOLD * 2).await;
+    async fn a_short_hold_does_not_wait_for_a_crowd_of_longer_ones_whatever_their_length() {
+        for long in [40, 90, 300, 5000].map(ms) {
+            let permits = Arc::new(Permits::new(4, 1).shortest_first(1));
+            wait_of(&permits, 100, long / 8).await;
+            crowd(&permits, [long; 40]);
+            sleep(long * 20).await;
+            for _ in 0..50 {
+                assert_eq!(wait_of(&permits, 100, long / 8).await, Duration::ZERO, "beside {long:?}");
+                sleep(long).await;
+            }
         }
-        let mut slow: Vec<Asked> = (0..10).map(|client| enqueue(&permits, client)).collect();
-        let held: Vec<_> = slow.iter_mut().filter_map(now).collect();
-        assert_eq!(held.len(), 3);
-        for _ in 0..5 {
-            assert!(now(&mut enqueue(&permits, 10)).is_some(), "seven slow clients are passed over");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_new_client_passes_long_holds_that_are_new_too() {
+        let permits = Arc::new(Permits::new(4, 1).shortest_first(1));
+        crowd(&permits, [ms(60_000); 3]);
+        sleep(ms(1000)).await;
+        assert_eq!(wait_of(&permits, 100, ms(1)).await, Duration::ZERO);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn one_very_long_hold_costs_a_few_rounds_at_most() {
+        let permits = Arc::new(Permits::new(4, 1).shortest_first(1));
+        crowd(&permits, [ms(100); 30]);
+        wait_of(&permits, 100, ms(60_000)).await;
+        let round = ms(100) * 30 / 3;
+        assert!(wait_of(&permits, 100, ms(1)).await <= round * FIFO_INTERVAL as u32);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn short_holds_do_not_starve_long_ones() {
+        let permits = Arc::new(Permits::new(4, 1).shortest_first(1));
+        let holds = Vec::from_iter((0..40).map(|client| ms(if client < 8 { 500 } else { 10 })));
+        let turns = crowd(&permits, holds.clone());
+        sleep(ms(200_000)).await;
+        let equal_share = ms(200_000) * 3 / 40;
+        for (turns, hold) in turns.iter().zip(holds) {
+            assert!(hold * turns.load(Ordering::Relaxed) as u32 > equal_share / 3, "{turns:?} of {hold:?}");
         }
-        drop(held);
-        let held: Vec<_> = slow[3..].iter_mut().filter_map(now).collect();
-        assert_eq!(held.len(), 3);
-        assert!(now(&mut enqueue(&permits, 0)).is_some(), "its last permit came back quickly");
     }
 
     #[test]
