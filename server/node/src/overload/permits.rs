@@ -68,7 +68,7 @@ impl<C: Copy + Eq + Hash> Permits<C> {
     }
 
     /// Serves clients by their [expected hold times](HoldTimes). `reserved` permits go only to holds that are expected to
-    /// be less than half as long as the longest current one.
+    /// be less than a quarter of the longest current one.
     pub(crate) fn shortest_first(mut self, reserved: usize) -> Self {
         let state = self.state.get_mut();
         state.free_for_long -= reserved;
@@ -136,7 +136,7 @@ impl<C: Copy + Eq + Hash> State<C> {
         let now = Instant::now();
         let longest = self.longest_hold(now);
         let is_long =
-            |client| self.hold_times.as_ref().is_some_and(|times| times.expected(client) * 2 >= longest);
+            |client| self.hold_times.as_ref().is_some_and(|times| times.expected(client) * 4 >= longest);
         let may = |&(client, _): &(C, Duration)| {
             self.held.get(&client).is_none_or(|(held, _)| *held < per_client)
                 && (self.free_for_long > 0 || !is_long(client))

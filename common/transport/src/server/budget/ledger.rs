@@ -1,7 +1,8 @@
 //! The bookkeeping of a budget: charges, the queue of reservations, and stalled connections. It reads no clock.
 //!
-//! The queue is ordered by self-clocked fair queueing: a reservation's tag is its size plus the later of its connection's
-//! previous tag and the tag served last. Connections thus get equal bytes, however many calls each has queued.
+//! The queue is ordered by fair queueing: a reservation's tag is its size plus the later of its connection's previous tag
+//! and the virtual time. Connections thus get equal bytes, however many calls each has queued. That time follows the start
+//! of the reservation served last, and at least half an equal share. So one of less than half the others' size goes first.
 
 use super::Connection;
 use crate::limits::server::{ALLOWANCE_BYTES, HASTY_STALL_TICKS, PROGRESS_BYTES, STALL_TICKS, WAITING_BYTES};
@@ -40,7 +41,7 @@ pub(super) struct Ledger {
     balances: HashMap<u64, Balance>,
     /// By tag and id.
     queue: BTreeMap<(u64, u64), Waiter>,
-    served_tag: u64,
+    virtual_time: u64,
     /// The part of `used_bytes` that awaits [`Awaits::Stream`].
     streamed_bytes: usize,
     /// Whether that alone exceeds the limit. Streams check it without the lock.
@@ -93,7 +94,7 @@ impl Ledger {
             entries: HashMap::new(),
             balances: HashMap::new(),
             queue: BTreeMap::new(),
-            served_tag: 0,
+            virtual_time: 0,
             streamed_bytes: 0,
             congested: Arc::default(),
         }
@@ -189,7 +190,7 @@ impl Ledger {
         if is_full && !self.queue.is_empty() {
             return None;
         }
-        let start = if own_bytes == 0 { self.served_tag } else { self.served_tag.max(last_tag) };
+        let start = if own_bytes == 0 { self.virtual_time } else { self.virtual_time.max(last_tag) };
         let tag = start + bytes as u64;
         let id = self.insert(connection, bytes, Some(tag), Awaits::Member);
         self.queue.insert((tag, id), Waiter { idle_bytes, waker: None });
@@ -290,7 +291,10 @@ impl Ledger {
             && self.entries.get(&id).is_some_and(|entry| self.fits(entry.bytes))
             && let (Some(waiter), Some(entry)) = (self.queue.remove(&(tag, id)), self.entries.get_mut(&id))
         {
-            (entry.tag, self.served_tag) = (None, tag);
+            let (bytes, waiting) = (entry.bytes as u64, self.queue.len() as u64 + 1);
+            self.virtual_time =
+                (self.virtual_time + bytes.div_ceil(2 * waiting)).max(tag.saturating_sub(bytes));
+            entry.tag = None;
             self.used_bytes += entry.bytes;
             self.wanted_bytes -= entry.bytes;
             self.idle_bytes -= waiter.idle_bytes;
@@ -361,8 +365,8 @@ impl Ledger {
                 && connections.insert(entry.connection)
                 && let Some(waiter) = self.queue.remove(&(tag, id))
             {
-                entry.tag = Some(self.served_tag);
-                self.queue.insert((self.served_tag, id), waiter);
+                entry.tag = Some(0);
+                self.queue.insert((0, id), waiter);
             }
         }
     }

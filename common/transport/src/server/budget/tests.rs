@@ -40,6 +40,36 @@ fn connections_take_turns_and_small_calls_never_wait() {
     assert!(!budget.ledger.lock().is_exhausted());
 }
 
+/// Serves a crowd that asks for 3 MiB again and again, and counts its grants until a reservation of `bytes` gets its own.
+fn grants_before(bytes: usize, after_grants: usize) -> usize {
+    let (_, [single, crowd @ ..]) = accounts::<31>(8 * MIB);
+    let (_others, mut held) = (crowd[0].charge(4 * MIB), crowd[0].charge(4 * MIB));
+    let mut waiting: Vec<_> = crowd.iter().map(|account| queue(account, 3 * MIB, 0)).collect();
+    let mut asked = None;
+    for grants in 0..1000 {
+        if grants == after_grants {
+            asked = Some(queue(&single, bytes, 0));
+        }
+        drop(held);
+        if asked.as_mut().is_some_and(|asked| asked.now_or_never().is_some()) {
+            return grants - after_grants;
+        }
+        let granted = waiting.iter_mut().enumerate().find_map(|(at, next)| Some((at, next.now_or_never()?)));
+        let (at, charge) = granted.expect("there is room for one");
+        held = charge.expect("it was queued");
+        waiting[at] = queue(&crowd[at], 3 * MIB, 0);
+    }
+    usize::MAX
+}
+
+#[test]
+fn a_smaller_reservation_passes_a_crowd_and_a_larger_one_is_not_starved() {
+    for after_grants in 0..100 {
+        assert_eq!(grants_before(MIB + MIB / 4, after_grants), 0, "after {after_grants}");
+        assert!(grants_before(4 * MIB, after_grants) <= 3 * 30, "after {after_grants}");
+    }
+}
+
 #[test]
 fn a_reservation_above_the_limit_is_granted_when_half_is_free() {
     let (_, [account]) = accounts(4 * MIB);
