@@ -245,20 +245,6 @@ async fn commits_are_counted_whatever_causes_them() -> Outcome {
 }
 
 #[tokio::test]
-async fn a_batch_of_few_large_values_is_committed_before_its_interval_ends() -> Outcome {
-    let dir = tempfile::tempdir()?;
-    let server = Server::start(dir.path(), &["--backend-batch-interval=1h"]);
-    let mut client = Client::connect([server.url()], None).await?;
-    let commits = || scrape(&server)["etcd_disk_backend_commit_duration_seconds_count"];
-    let before = commits();
-    for _ in 0..5 {
-        client.put("a", vec![0; 1 << 20], None).await?;
-    }
-    assert!(server.process().wait_until(|| (commits() > before).then_some(())).is_ok());
-    Ok(())
-}
-
-#[tokio::test]
 async fn keys_that_go_with_their_lease_are_counted_as_deleted() -> Outcome {
     let dir = tempfile::tempdir()?;
     let server = Server::start(dir.path(), &[]);

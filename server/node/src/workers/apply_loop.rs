@@ -255,7 +255,7 @@ impl ApplyLoop {
     fn throttle(&self) -> Result<(), FatalError> {
         let machine = self.shared.machine.load();
         let pending = machine.buffer().pending();
-        self.commits.look(pending.ops, pending.bytes);
+        self.commits.look(pending.ops);
         let is_remote = machine.buffer().engine().remote().is_some();
         let limit_bytes = self.shared.admission.memory.write_buffer_bytes();
         if pending.bytes > if is_remote { limit_bytes.min(REMOTE_PENDING_LIMIT_BYTES) } else { limit_bytes } {

@@ -12,9 +12,6 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// A batch of this size is full. It is held twice during its commit, and larger ones mostly need fresh memory.
-const BATCH_BYTES: usize = 4 << 20;
-
 /// Limits on one commit's batch.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct CommitLimits {
@@ -53,9 +50,9 @@ impl CommitLoop {
         Ok((CommitLoop { wake, limit_ops: limits.ops }, thread))
     }
 
-    /// Wakes the loop if the pending changes make a full batch.
-    pub(crate) fn look(&self, pending_ops: usize, pending_bytes: usize) {
-        if pending_ops >= self.limit_ops || pending_bytes >= BATCH_BYTES {
+    /// Wakes the loop if `pending_ops` make a full batch.
+    pub(crate) fn look(&self, pending_ops: usize) {
+        if pending_ops >= self.limit_ops {
             // If the channel is full, a wake-up is already pending.
             let _ = self.wake.try_send(());
         }
