@@ -95,6 +95,9 @@ pub(crate) fn visit<T: Copy>(
 /// A bucket sort: each bucket covers an equal span of revisions, and is small enough to be sorted in the CPU's cache.
 fn in_revision_order<T: Copy>(mut wanted: Vec<(Location, T)>, work: &Work<'_>) -> Vec<(Location, T)> {
     let order = |a: &(Location, T), b: &(Location, T)| a.0.order().cmp(&b.0.order());
+    if wanted.is_sorted_by_key(|(location, _)| location.order()) {
+        return wanted;
+    }
     if wanted.len() <= SORT_RECORDS {
         work.sort(&mut wanted, order);
         return wanted;

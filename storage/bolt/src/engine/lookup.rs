@@ -29,6 +29,22 @@ impl<'a> Lookup<'a> {
 
     /// The leaf that holds `key`, and the key's index in it.
     pub(super) fn find(&mut self, key: &[u8]) -> Result<Option<(&Page, usize)>> {
+        let is_next = self.is_next(key) || self.descend(key).map(|()| self.is_next(key))?;
+        let depth = self.path.len() - 1;
+        let (leaf, hint) = &mut self.path[depth];
+        *hint = if is_next { *hint + 1 } else { leaf.up_to_from(key, *hint) };
+        Ok(hint.checked_sub(1).filter(|at| is_next || leaf.key(*at) == key).map(|at| (&**leaf, at)))
+    }
+
+    /// Whether `key` directly follows the last one in its leaf, or begins a leaf that was just reached.
+    fn is_next(&self, key: &[u8]) -> bool {
+        self.path
+            .last()
+            .is_some_and(|(page, at)| page.is_leaf() && *at < page.count() && page.key(*at) == key)
+    }
+
+    /// Makes the path end in the leaf for `key`.
+    fn descend(&mut self, key: &[u8]) -> Result<()> {
         let spans = |page: &Page| {
             page.count() > 0 && !precedes(key, page.key(0)) && !precedes(page.key(page.count() - 1), key)
         };
@@ -49,8 +65,6 @@ impl<'a> Lookup<'a> {
                 self.path.push((self.file.page(self.bounds, id, self.holds)?, 0));
             }
         }
-        let (leaf, hint) = &mut self.path[depth];
-        *hint = leaf.up_to_from(key, *hint);
-        Ok(hint.checked_sub(1).filter(|at| leaf.key(*at) == key).map(|at| (&**leaf, at)))
+        Ok(())
     }
 }
