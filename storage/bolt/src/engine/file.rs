@@ -56,7 +56,8 @@ impl DbFile {
 
     /// Writes pages by id, coalescing adjacent ones.
     pub(super) fn write(&self, page_bytes: u64, pages: &BTreeMap<u64, Vec<u8>>) -> io::Result<()> {
-        let capacity = (pages.len() * page_bytes as usize).min(WRITE_BYTES);
+        let all_bytes = pages.values().map(|page| page.len().next_multiple_of(page_bytes as usize));
+        let capacity = all_bytes.sum::<usize>().min(WRITE_BYTES);
         let (mut begin, mut waiting) = (0, Vec::with_capacity(capacity));
         for (&id, page) in pages {
             self.cache.evict(id);
@@ -64,7 +65,8 @@ impl DbFile {
             // Whole pages only: the kernel would first read a partial one.
             let whole_bytes = page.len() - page.len() % page_bytes as usize;
             let (direct, rest) = page.split_at(if whole_bytes >= UNBUFFERED_BYTES { whole_bytes } else { 0 });
-            if begin + waiting.len() as u64 != offset || waiting.len() >= WRITE_BYTES || !direct.is_empty() {
+            let is_full = waiting.len() + rest.len() > WRITE_BYTES;
+            if begin + waiting.len() as u64 != offset || is_full || !direct.is_empty() {
                 self.locked.file().write_all_at(&waiting, begin)?;
                 self.locked.file().write_all_at(direct, offset)?;
                 waiting.clear();
