@@ -2,7 +2,7 @@
 //!
 //! Both directions share one structure that stores each key once: a slab of nodes, a hash table from key to node
 //! number, and a doubly linked list through the nodes of each lease. Attaching and detaching are O(1), and a key costs
-//! its length plus about 56 bytes. The hash table is sharded, so that growing it never rehashes all keys at once.
+//! its length plus about 64 bytes. The hash table is sharded, so that growing it never rehashes all keys at once.
 
 use crate::nodes::{NIL, Node, Nodes};
 use hashbrown::{DefaultHashBuilder, HashTable};
@@ -32,7 +32,7 @@ pub(crate) struct Attached {
     /// First free node.
     free: u32,
     len: usize,
-    by_key: Vec<HashTable<u32>>,
+    by_key: Vec<HashTable<Slot>>,
     hasher: DefaultHashBuilder,
 }
 
@@ -48,9 +48,16 @@ impl Default for Attached {
     }
 }
 
+/// An entry of a hash table. With the hash here, neither growth nor a probe reads other keys, each of which costs two cache misses.
+#[derive(Clone, Copy, Debug)]
+struct Slot {
+    hash: u32,
+    node: u32,
+}
+
 /// A table uses the lowest and the highest bits of a hash.
-fn shard_of(hash: u64) -> usize {
-    (hash >> 32) as usize % SHARDS
+fn widened(hash: u32) -> u64 {
+    u64::from(hash) << 32 | u64::from(hash)
 }
 
 impl Attached {
@@ -83,9 +90,8 @@ impl Attached {
                 head.key()[..list.prefix_len as usize].iter().zip(key).take_while(|(a, b)| a == b).count();
         }
         *list = List { head: at, len: list.len + 1, prefix_len: u32::try_from(prefix_len).unwrap_or(0) };
-        let (nodes, hasher) = (&self.nodes, &self.hasher);
-        let hash = hasher.hash_one(key);
-        self.by_key[shard_of(hash)].insert_unique(hash, at, |other| hasher.hash_one(nodes.get(*other).key()));
+        let (shard, hash) = self.shard_and_hash(key);
+        self.by_key[shard].insert_unique(widened(hash), Slot { hash, node: at }, |slot| widened(slot.hash));
         self.len += 1;
     }
 
@@ -110,17 +116,23 @@ impl Attached {
         }
     }
 
-    fn find(&self, key: &[u8]) -> Option<u32> {
+    fn shard_and_hash(&self, key: &[u8]) -> (usize, u32) {
         let hash = self.hasher.hash_one(key);
-        self.by_key[shard_of(hash)].find(hash, |at| self.nodes.get(*at).key() == key).copied()
+        ((hash >> 32) as usize % SHARDS, hash as u32)
+    }
+
+    fn find(&self, key: &[u8]) -> Option<u32> {
+        let (shard, hash) = self.shard_and_hash(key);
+        let is_key = |slot: &Slot| slot.hash == hash && self.nodes.get(slot.node).key() == key;
+        self.by_key[shard].find(widened(hash), is_key).map(|slot| slot.node)
     }
 
     /// Moves a node from `list` to the free list.
     fn unlink(&mut self, list: &mut List, at: u32) {
         let freed = Node { key: None, lease: 0, prev: NIL, next: std::mem::replace(&mut self.free, at) };
         let node = std::mem::replace(self.nodes.get_mut(at), freed);
-        let hash = self.hasher.hash_one(node.key());
-        if let Ok(entry) = self.by_key[shard_of(hash)].find_entry(hash, |other| *other == at) {
+        let (shard, hash) = self.shard_and_hash(node.key());
+        if let Ok(entry) = self.by_key[shard].find_entry(widened(hash), |slot| slot.node == at) {
             entry.remove();
         }
         match node.prev {
