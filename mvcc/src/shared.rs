@@ -9,7 +9,7 @@ use crate::{
 use oxetcd_storage::Buffer;
 use std::sync::{
     Arc, OnceLock,
-    atomic::{AtomicI64, AtomicUsize, Ordering},
+    atomic::{AtomicI64, AtomicU64, AtomicUsize, Ordering},
 };
 
 /// State behind every handle.
@@ -20,6 +20,8 @@ pub(crate) struct Shared {
     pub(crate) hashes: Hashes,
     /// Revision of the newest bump marker.
     pub(crate) bump: OnceLock<i64>,
+    /// Bytes of the keys and values that were put since the store was opened.
+    pub(crate) put_bytes: AtomicU64,
     /// Revision of the last finished transaction.
     current: AtomicI64,
     part_bytes: AtomicUsize,
@@ -39,6 +41,7 @@ impl Shared {
             pins: Pins::new(compacted),
             hashes: Hashes::default(),
             bump: bump.map(OnceLock::from).unwrap_or_default(),
+            put_bytes: AtomicU64::new(0),
             current: AtomicI64::new(current),
             part_bytes: AtomicUsize::new(part::LARGE_BYTES),
         }

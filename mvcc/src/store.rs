@@ -6,7 +6,7 @@ use crate::{
 };
 use oxetcd_api::etcdserverpb::RangeRequest;
 use oxetcd_storage::{Buffer, Step};
-use std::sync::Arc;
+use std::sync::{Arc, atomic::Ordering};
 
 /// A multi-version key-value store over a write buffer. Clones are handles to the same store.
 ///
@@ -42,6 +42,11 @@ impl Store {
     /// Number of live keys.
     pub fn live_keys(&self) -> i64 {
         self.shared.index.live()
+    }
+
+    /// Bytes of the keys and values that were put since the store was opened.
+    pub fn put_bytes(&self) -> u64 {
+        self.shared.put_bytes.load(Ordering::Relaxed)
     }
 
     /// Bytes of the current record of `key`; 0 if there is none. Reads only the index.

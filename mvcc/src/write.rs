@@ -16,6 +16,7 @@ use oxetcd_api::{
     Event, EventBatch, EventKind, LeaseId, Revision, etcdserverpb::RangeRequest, mvccpb::KeyValue,
 };
 use oxetcd_storage::{Step, Table};
+use std::sync::atomic::Ordering;
 
 /// Changes that become visible together, under one revision, when [`WriteTxn::end`] is called.
 ///
@@ -80,6 +81,7 @@ impl<'a> WriteTxn<'a> {
         let put = self.shared.index.put(key, main, sub, |created, version| {
             RecordInfo::new(record::put_len(main, created, version, key, value, lease), lease != 0)
         });
+        self.shared.put_bytes.fetch_add((key.len() + value.len()) as u64, Ordering::Relaxed);
         let KeyVersion { created, version, .. } = put.key_version;
         let record =
             record::encode_put(Revision::new(main, i64::from(sub)), created, version, key, value, lease);

@@ -138,7 +138,7 @@ impl ApplyLoop {
         let machine = shared.machine.load();
         let mut turn = machine.begin(shared.clock.now_ms());
         let mut archived = shared.archiver.as_ref().map(|archiver| archiver.batch(&machine));
-        let mut meter = ApplyMeter::new(&shared.metrics, shared.limits.warn_apply);
+        let mut meter = ApplyMeter::new(&shared.metrics, machine.store(), shared.limits.warn_apply);
         let mut off_cpu = OffCpu::start();
         for entry in entries {
             let at = Applied { index: entry.index, term: entry.term };

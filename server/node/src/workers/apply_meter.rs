@@ -2,18 +2,18 @@
 
 use crate::observe::describe;
 use bytes::Bytes;
-use oxetcd_api::{
-    Event, EventKind,
-    etcdserverpb::{ResponseOp, TxnResponse, response_op::Response as Answer},
-};
+use oxetcd_api::etcdserverpb::{ResponseOp, TxnResponse, response_op::Response as Answer};
 use oxetcd_machine::{ApplyError, Effects, Kind, Outcome, Response};
 use oxetcd_metrics::{Metrics, Op};
-use prost::encoding::{WireType, decode_key, decode_varint};
+use oxetcd_mvcc::Store;
 use std::time::{Duration, Instant};
 
 /// The metrics of one turn. Reads the clock once per entry.
 pub(crate) struct ApplyMeter<'a> {
     metrics: &'a Metrics,
+    store: &'a Store,
+    /// [`Store::put_bytes`] when the turn began.
+    put_bytes: u64,
     /// Entries that take longer are logged.
     warn_after: Duration,
     /// When the previous entry finished.
@@ -27,7 +27,6 @@ pub(crate) struct ApplyMeter<'a> {
 #[derive(Default)]
 struct Counted {
     puts: u64,
-    put_bytes: i64,
     deletes: u64,
     ranges: u64,
     txns: u64,
@@ -35,9 +34,11 @@ struct Counted {
 
 impl<'a> ApplyMeter<'a> {
     /// The meter of a turn that begins now.
-    pub(crate) fn new(metrics: &'a Metrics, warn_after: Duration) -> Self {
+    pub(crate) fn new(metrics: &'a Metrics, store: &'a Store, warn_after: Duration) -> Self {
         ApplyMeter {
             metrics,
+            store,
+            put_bytes: store.put_bytes(),
             warn_after,
             last: Instant::now(),
             took: Duration::ZERO,
@@ -104,30 +105,7 @@ impl<'a> ApplyMeter<'a> {
             }
             _ => {}
         }
-        let events = effects.events.iter().flat_map(|batch| &batch.events);
-        let puts = events.filter(|event| event.kind == EventKind::Put);
-        counted.put_bytes += puts.map(put_bytes).sum::<i64>();
     }
-}
-
-/// The size of the key and value that were put, without their metadata.
-fn put_bytes(event: &Event) -> i64 {
-    (event.key.len() as u64 + value_len(&event.kv).unwrap_or(0)) as i64
-}
-
-/// The length of an encoded record's value, without decoding the record; `None` if it is empty.
-fn value_len(mut record: &[u8]) -> Option<u64> {
-    const VALUE_FIELD: u32 = 5;
-    while !record.is_empty() {
-        // Every field is a varint, or begins with one.
-        let ((field, kind), number) = (decode_key(&mut record).ok()?, decode_varint(&mut record).ok()?);
-        match (field, kind) {
-            (VALUE_FIELD, _) => return Some(number),
-            (_, WireType::LengthDelimited) => record = record.get(usize::try_from(number).ok()?..)?,
-            _ => {}
-        }
-    }
-    None
 }
 
 /// The counters are shared with the scraping thread, so they are updated only once per turn.
@@ -135,7 +113,7 @@ impl Drop for ApplyMeter<'_> {
     fn drop(&mut self) {
         let (mvcc, counted) = (&self.metrics.mvcc, &self.counted);
         mvcc.puts.inc_by(counted.puts);
-        mvcc.put_bytes.add(counted.put_bytes);
+        mvcc.put_bytes.add((self.store.put_bytes() - self.put_bytes) as i64);
         mvcc.deletes.inc_by(counted.deletes);
         mvcc.ranges.inc_by(counted.ranges);
         mvcc.txns.inc_by(counted.txns);
@@ -193,22 +171,5 @@ const fn op(kind: Kind) -> Op {
         Kind::DowngradeInfoSet => Op::DowngradeInfoSet,
         Kind::DowngradeVersionTest => Op::DowngradeVersionTest,
         Kind::Other => Op::Unknown,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use oxetcd_api::mvccpb::KeyValue;
-    use proptest::prelude::*;
-    use prost::Message;
-
-    proptest! {
-        #[test]
-        fn the_value_is_measured_in_any_record(key: Vec<u8>, value: Vec<u8>, version: i64, lease: i64) {
-            let expected = value.len() as u64;
-            let record = KeyValue { key: key.into(), value: value.into(), version, lease, ..KeyValue::default() };
-            prop_assert_eq!(value_len(&record.encode_to_vec()).unwrap_or(0), expected);
-        }
     }
 }
