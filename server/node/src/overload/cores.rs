@@ -3,7 +3,7 @@
 //! Each read has a thread, which is parked unless it is its turn. Left to the kernel, many such threads would crowd out the
 //! member's own.
 
-use super::ClientId;
+use super::{ClientId, order};
 use parking_lot::Mutex;
 use std::{
     collections::HashMap,
@@ -11,8 +11,6 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// One turn in so many goes to the read that has waited longest, so that new clients cannot starve it.
-const FIFO_INTERVAL: u64 = 4;
 /// All usage is halved whenever its sum exceeds this.
 const USAGE_LIMIT: Duration = Duration::from_secs(2);
 /// Less usage is forgotten then.
@@ -66,11 +64,8 @@ impl<T> RunQueue<T> {
         if running.len() == self.cores {
             return None;
         }
-        let mut ready = self.entries.iter_mut().filter(|entry| !running.contains(&entry.client));
-        let entry = match self.turns % FIFO_INTERVAL {
-            0 => ready.next(),
-            _ => ready.min_by_key(|entry| self.usage.get(&entry.client)),
-        }?;
+        let ready = self.entries.iter_mut().filter(|entry| !running.contains(&entry.client));
+        let entry = order::pick(self.turns, ready, |entry| self.usage.get(&entry.client))?;
         self.turns += 1;
         entry.is_running = true;
         Some(&entry.task)
@@ -182,7 +177,7 @@ mod tests {
         let (mut queue, mut turns) = (crowded(), [0; GREEDY as usize]);
         let mut newest = GREEDY;
         queue.push(newest, ClientId(newest));
-        for _ in 0..GREEDY * FIFO_INTERVAL * 200 {
+        for _ in 0..GREEDY * order::FIFO_INTERVAL * 200 {
             match turn(&mut queue) {
                 client @ ..GREEDY => turns[client as usize] += 1,
                 _ => {

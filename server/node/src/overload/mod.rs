@@ -16,6 +16,7 @@ mod client;
 mod cores;
 mod hold_times;
 mod memory;
+mod order;
 mod pace;
 mod permits;
 mod shares;

@@ -4,7 +4,7 @@
 //! [shortest first](Permits::shortest_first). A client never exceeds its share even if no other is waiting, because one may
 //! arrive at any moment and a permit can be held for a second.
 
-use super::hold_times::HoldTimes;
+use super::{hold_times::HoldTimes, order};
 use parking_lot::Mutex;
 use std::{
     collections::{HashMap, VecDeque},
@@ -13,9 +13,6 @@ use std::{
     time::Duration,
 };
 use tokio::{sync::oneshot, time::Instant};
-
-/// One permit in so many goes to the client that has waited longest: one very long hold must not cost it many rounds.
-const FIFO_INTERVAL: u64 = 4;
 
 /// The permits and their wait queues.
 pub(crate) struct Permits<C: Copy + Eq + Hash> {
@@ -141,11 +138,8 @@ impl<C: Copy + Eq + Hash> State<C> {
             self.held.get(&client).is_none_or(|(held, _)| *held < per_client)
                 && (self.free_for_long > 0 || !is_long(client))
         };
-        let mut ready = self.queue.iter().enumerate().filter(|(_, waiter)| may(waiter));
-        let (at, _) = match self.grants % FIFO_INTERVAL {
-            0 => ready.next(),
-            _ => ready.min_by_key(|(_, (_, tag))| *tag),
-        }?;
+        let ready = self.queue.iter().enumerate().filter(|(_, waiter)| may(waiter));
+        let (at, _) = order::pick(self.grants, ready, |(_, (_, tag))| *tag)?;
         let (client, _) = self.queue.remove(at)?;
         let grant = Grant { client, is_long: is_long(client), since: now };
         let requests = self.waiting.get_mut(&client)?;
@@ -289,7 +283,7 @@ mod tests {
         crowd(&permits, [ms(100); 30]);
         wait_of(&permits, 100, ms(60_000)).await;
         let round = ms(100) * 30 / 3;
-        assert!(wait_of(&permits, 100, ms(1)).await <= round * FIFO_INTERVAL as u32);
+        assert!(wait_of(&permits, 100, ms(1)).await <= round * order::FIFO_INTERVAL as u32);
     }
 
     #[tokio::test(start_paused = true)]
