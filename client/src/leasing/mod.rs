@@ -28,11 +28,13 @@ use crate::{Client, Error, Namespace, prefix::Prefix};
 use bytes::Bytes;
 use cache::{Lookup, Ticket};
 use owner::Owner;
-use oxetcd_api::LeaseId;
-use oxetcd_api::etcdserverpb::{
-    Compare, PutRequest, RangeRequest, RangeResponse, ResponseOp, TxnRequest,
-    compare::{CompareTarget, TargetUnion},
-    response_op::Response,
+use oxetcd_api::{
+    LeaseId,
+    etcdserverpb::{
+        Compare, PutRequest, RangeRequest, RangeResponse, ResponseOp, TxnRequest,
+        compare::{CompareTarget, TargetUnion},
+        response_op::Response,
+    },
 };
 use std::sync::Arc;
 

@@ -152,6 +152,21 @@ async fn the_owners_dropped_and_concurrent_writes_leave_nothing_stale() {
     }
 }
 
+/// The write is conditional on the marker's revision, and may reach the member at any later time.
+#[tokio::test]
+async fn a_dropped_write_is_fenced_before_its_key_is_cached_again() {
+    let members = Members::start(1).await;
+    let (owner, direct) = (leasing(&members, LONG_TTL_S).await, client(members.endpoints()).await);
+    let marker =
+        async || direct.range(RangeRequest::key("owners/k")).await.expect("a read").kvs[0].mod_revision;
+    own(&owner, "k").await;
+    let guard = marker().await;
+    assert!(futures::poll!(std::pin::pin!(owner.put(PutRequest::new("k", "late")))).is_pending());
+    assert!(!owner.owns("k"));
+    own(&owner, "k").await;
+    assert!(marker().await > guard);
+}
+
 #[tokio::test]
 async fn an_owner_that_is_cut_off_stops_answering_before_a_write_passes() {
     let members = Members::start(1).await;
