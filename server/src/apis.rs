@@ -8,7 +8,7 @@ use bytes::Bytes;
 use hyper::{Method, Request, Response, body::Incoming};
 use oxetcd_config::Config;
 use oxetcd_node::Node;
-use oxetcd_transport::server::{Drained, Handler, Listener, Remote, ResponseFuture, boxed};
+use oxetcd_transport::server::{Account, Drained, Handler, Listener, Remote, ResponseFuture, boxed};
 use std::{net::Ipv4Addr, sync::Arc};
 use tokio_util::sync::CancellationToken;
 use tonic::{Status, body::Body};
@@ -62,7 +62,12 @@ impl Apis {
     }
 
     /// Serves a gRPC call.
-    pub(crate) fn rpc(&self, request: Request<Incoming>, remote: Remote) -> ResponseFuture {
+    pub(crate) fn rpc(
+        &self,
+        request: Request<Incoming>,
+        remote: Remote,
+        account: Option<Account>,
+    ) -> ResponseFuture {
         if self.http.access.borrows_certificate(&request) {
             drop(Drained::wrap(request));
             return boxed(async { Status::permission_denied(Access::UNLISTED_ORIGIN).into_http() });
@@ -72,10 +77,10 @@ impl Apis {
             && let Some(gateway) = &self.gateway
         {
             let adapt = browser::adapter(&request);
-            let answer = gateway.serve_call(Drained::wrap(request), remote);
+            let answer = gateway.serve_call(Drained::wrap(Account::attach(account, request)), remote);
             return boxed(async { adapt(response_of(answer).await) });
         }
-        self.grpc.handle(request, remote)
+        self.grpc.handle_with_account(request, remote, account)
     }
 
     /// Serves a request that is not gRPC.

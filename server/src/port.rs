@@ -3,7 +3,7 @@
 use crate::{apis::Apis, http::Text};
 use http::{StatusCode, header::CONTENT_TYPE};
 use hyper::{Request, body::Incoming};
-use oxetcd_transport::server::{Budget, Drained, Handler, Remote, ResponseFuture, boxed};
+use oxetcd_transport::server::{Account, Budget, Drained, Handler, Remote, ResponseFuture, boxed};
 use std::sync::Arc;
 
 /// The protocols that a port serves.
@@ -34,12 +34,21 @@ pub(crate) struct Port {
 
 impl Handler for Port {
     fn handle(self: &Arc<Self>, request: Request<Incoming>, remote: Remote) -> ResponseFuture {
+        self.handle_with_account(request, remote, None)
+    }
+
+    fn handle_with_account(
+        self: &Arc<Self>,
+        request: Request<Incoming>,
+        remote: Remote,
+        account: Option<Account>,
+    ) -> ResponseFuture {
         let content_type = request.headers().get(CONTENT_TYPE);
         let is_grpc = content_type.is_some_and(|kind| kind.as_bytes().starts_with(b"application/grpc"));
         match (self.speaks, is_grpc) {
-            (Speaks::Everything | Speaks::Grpc, true) => self.apis.rpc(request, remote),
+            (Speaks::Everything | Speaks::Grpc, true) => self.apis.rpc(request, remote, account),
             (Speaks::Everything | Speaks::Http, _) => {
-                boxed(self.apis.clone().plain(Drained::wrap(request), remote))
+                boxed(self.apis.clone().plain(Drained::wrap(Account::attach(account, request)), remote))
             }
             (Speaks::Grpc, false) => boxed(async {
                 drop(Drained::wrap(request));

@@ -2,18 +2,16 @@
 
 use crate::{
     audit::{Audit, Record},
-    call::{
-        Audited, Call, CallMemory, Direction, Encoded, Ended, Metered, StreamMemory, Until, serve_buffered,
-    },
+    call::{Audited, Call, CallMemory, Direction, Ended, Metered, StreamMemory, Until, serve_buffered},
     service::{
         AuthService, ClusterService, ElectionService, HealthService, KvService, LeaseService, LocalKv,
-        LockService, MaintenanceService, Reflection, WatchService, encode_range, encode_txn, gate, snapshot,
+        LockService, MaintenanceService, Reflection, WatchService, gate, snapshot,
+        unary::{DeleteRange, HealthCheck, HealthList, Leases, Method, Put, Range, TimeToLive, Txn},
     },
     status,
 };
 use bytes::Bytes;
 use hyper::{Request, Response, body::Incoming};
-use oxetcd_api::etcdserverpb::LeaseLeasesRequest;
 use oxetcd_grpc::{
     etcdserverpb::{
         auth_server::AuthServer, cluster_server::ClusterServer, kv_server::KvServer,
@@ -25,7 +23,6 @@ use oxetcd_grpc::{
 use oxetcd_node::{Context, Credentials, Node, UserSlot};
 use oxetcd_transport::server::{
     Account, Budget, Handler, Remote, ResponseFuture, boxed, inflated, is_compressed, timeout,
-    unary::{self, Reply},
 };
 use parking_lot::Mutex;
 use std::{fmt::Display, sync::Arc, time::SystemTime};
@@ -34,27 +31,8 @@ use tonic::{Code, Status, body::Body};
 use tower::Service;
 
 const KEEP_ALIVE: &str = "/etcdserverpb.Lease/LeaseKeepAlive";
-const TIME_TO_LIVE: &str = "/etcdserverpb.Lease/LeaseTimeToLive";
-const LEASES: &str = "/etcdserverpb.Lease/LeaseLeases";
 /// Streams that stay open until the client or the server ends them.
 const LONG_LIVED: [&str; 3] = ["/etcdserverpb.Watch/Watch", KEEP_ALIVE, "/v3electionpb.Election/Observe"];
-
-/// Whether a unary request only reads.
-type IsRead = fn(&Bytes) -> bool;
-
-fn is_read_only_txn(message: &Bytes) -> bool {
-    unary::decode(message.clone()).is_ok_and(|txn| oxetcd_mvcc::check::is_read_only(&txn))
-}
-
-/// Encodes a response that may have very many `items`.
-async fn encode<M: prost::Message + 'static>(
-    response: Result<M, oxetcd_node::Error>,
-    items: fn(&M) -> usize,
-) -> Result<Encoded, Status> {
-    let response = response.map_err(status::of)?;
-    let reply = oxetcd_node::offload_unless_small(items(&response), move || Reply::of(&response)).await;
-    Ok(reply.map_err(status::of)?.into())
-}
 
 /// All gRPC services of a member.
 pub struct Dispatch {
@@ -109,24 +87,22 @@ impl Dispatch {
         (Context::new(credentials).with_client(remote).with_span(call.parent_span()), user)
     }
 
-    /// Serves a frequent unary call without tonic's streaming machinery; see [`unary`].
-    fn unary<B, F>(
+    /// Serves a call without tonic's streaming machinery.
+    fn unary<M: Method, B>(
         self: &Arc<Self>,
-        (path, is_read): (&'static str, IsRead),
         mut request: Request<B>,
         remote: Remote,
-        serve: impl Fn(Node, Context, Bytes) -> F + Send + Sync + 'static,
+        account: Option<Account>,
     ) -> ResponseFuture
     where
         B: http_body::Body<Data = Bytes, Error: Display> + Send + Unpin + 'static,
-        F: Future<Output = Result<Encoded, Status>> + Send,
     {
         // Outside the future, which would otherwise have room for the request's head until the call ends.
-        let mut call = Call::begin(self.node.metrics(), path, request.headers());
+        let mut call = Call::begin(self.node.metrics(), M::PATH, request.headers());
         let admitted =
-            gate::admit(&self.node, path, request.headers()).and(timeout::deadline(request.headers()));
+            gate::admit(&self.node, M::PATH, request.headers()).and(timeout::deadline(request.headers()));
         let (context, user) = self.context(&request, remote, &call);
-        let mut memory = CallMemory::take(request.extensions_mut());
+        let mut memory = CallMemory::take(account, request.extensions_mut());
         let (this, body) = (self.clone(), request.into_body());
         boxed(async move {
             let limits = this.node.limits();
@@ -135,8 +111,8 @@ impl Dispatch {
                     call.received(1, message.len());
                     let outcome = match admitted {
                         Ok(deadline) => {
-                            let serve = || serve(this.node.clone(), context.clone(), message.clone());
-                            timeout::within(deadline, memory.serve(&message, is_read, serve)).await
+                            let serve = || M::serve(&this.node, &context, &message);
+                            timeout::within(deadline, memory.serve(&message, M::IS_READ, serve)).await
                         }
                         Err(status) => Err(status),
                     };
@@ -152,9 +128,9 @@ impl Dispatch {
             let took = call.end(code);
             if let Some(audit) = &this.audit {
                 let ended = SystemTime::now();
-                audit.record(Record { ended, remote, user, path: path.into(), code, took }, &message);
+                audit.record(Record { ended, remote, user, path: M::PATH.into(), code, took }, &message);
             }
-            Ended { path, request: message, response_bytes, remote, took }.log(limits.warn_request);
+            Ended { path: M::PATH, request: message, response_bytes, remote, took }.log(limits.warn_request);
             outcome.map_or_else(Status::into_http, |reply| memory.respond(reply))
         })
     }
@@ -265,96 +241,50 @@ impl Dispatch {
 
     /// Serves a call that was made inside this process.
     pub fn invoke(self: &Arc<Self>, request: Request<Body>, remote: Remote) -> ResponseFuture {
-        self.rpc(request, remote)
+        self.rpc(request, remote, None)
     }
 
-    fn rpc<B>(self: &Arc<Self>, request: Request<B>, remote: Remote) -> ResponseFuture
+    fn rpc<B>(
+        self: &Arc<Self>,
+        request: Request<B>,
+        remote: Remote,
+        account: Option<Account>,
+    ) -> ResponseFuture
     where
         B: http_body::Body<Data = Bytes> + Send + Unpin + 'static,
         B::Error: Display + Into<Box<dyn std::error::Error + Send + Sync>>,
     {
         if is_compressed(request.headers()) {
             let limit_bytes = self.node.limits().max_message_bytes();
-            return self.rpc(inflated(request, limit_bytes), remote);
+            return self.rpc(inflated(request, limit_bytes), remote, account);
         }
         self.node.record_call();
         match request.uri().path() {
-            "/etcdserverpb.KV/Put" => self.unary(
-                ("/etcdserverpb.KV/Put", |_| false),
-                request,
-                remote,
-                |node, context, message| async move {
-                    let response = node.keys().put(&context, unary::decode(message)?).await;
-                    Ok(Reply::of(&response.map_err(status::of)?).into())
-                },
-            ),
-            "/etcdserverpb.KV/Txn" => self.unary(
-                ("/etcdserverpb.KV/Txn", is_read_only_txn),
-                request,
-                remote,
-                |node, context, message| async move {
-                    let request = unary::decode(message)?;
-                    encode_txn(node.keys().txn_encoded(&context, request).await.map_err(status::of)?)
-                },
-            ),
-            "/etcdserverpb.KV/DeleteRange" => self.unary(
-                ("/etcdserverpb.KV/DeleteRange", |_| false),
-                request,
-                remote,
-                |node, context, message| async move {
-                    let response = node.keys().delete_range(&context, unary::decode(message)?).await;
-                    encode(response, |response| response.prev_kvs.len()).await
-                },
-            ),
-            "/etcdserverpb.KV/Range" => self.unary(
-                ("/etcdserverpb.KV/Range", |_| true),
-                request,
-                remote,
-                |node, context, message| async move {
-                    let request = unary::decode(message)?;
-                    encode_range(node.keys().range_encoded(&context, &request).await.map_err(status::of)?)
-                },
-            ),
-            _ => self.rare(request, remote),
-        }
-    }
-
-    /// Serves the other calls. Reads whose response may be large take the path of the frequent ones, which waits for memory.
-    fn rare<B>(self: &Arc<Self>, request: Request<B>, remote: Remote) -> ResponseFuture
-    where
-        B: http_body::Body<Data = Bytes> + Send + Unpin + 'static,
-        B::Error: Display + Into<Box<dyn std::error::Error + Send + Sync>>,
-    {
-        match request.uri().path() {
-            TIME_TO_LIVE => {
-                self.unary((TIME_TO_LIVE, |_| true), request, remote, |node, context, message| async move {
-                    let response = node.leases().time_to_live(&context, unary::decode(message)?).await;
-                    encode(response, |response| response.keys.len()).await
-                })
-            }
-            LEASES => self.unary((LEASES, |_| true), request, remote, |node, context, message| async move {
-                let LeaseLeasesRequest {} = unary::decode(message)?;
-                encode(node.leases().list(&context).await, |response| response.leases.len()).await
-            }),
-            "/grpc.health.v1.Health/Check" => self.unary(
-                ("/grpc.health.v1.Health/Check", |_| true),
-                request,
-                remote,
-                |_, _, message| async move { HealthService::check(message).map(Encoded::from) },
-            ),
-            "/grpc.health.v1.Health/List" => {
-                self.unary(("/grpc.health.v1.Health/List", |_| true), request, remote, |_, _, _| async {
-                    Ok(HealthService::list().into())
-                })
-            }
-            _ => self.streaming(request.map(Body::new), remote),
+            Put::PATH => self.unary::<Put, B>(request, remote, account),
+            Txn::PATH => self.unary::<Txn, B>(request, remote, account),
+            Range::PATH => self.unary::<Range, B>(request, remote, account),
+            DeleteRange::PATH => self.unary::<DeleteRange, B>(request, remote, account),
+            TimeToLive::PATH => self.unary::<TimeToLive, B>(request, remote, account),
+            Leases::PATH => self.unary::<Leases, B>(request, remote, account),
+            HealthCheck::PATH => self.unary::<HealthCheck, B>(request, remote, account),
+            HealthList::PATH => self.unary::<HealthList, B>(request, remote, account),
+            _ => self.streaming(Account::attach(account, request).map(Body::new), remote),
         }
     }
 }
 
 impl Handler for Dispatch {
     fn handle(self: &Arc<Self>, request: Request<Incoming>, remote: Remote) -> ResponseFuture {
-        self.rpc(request, remote)
+        self.rpc(request, remote, None)
+    }
+
+    fn handle_with_account(
+        self: &Arc<Self>,
+        request: Request<Incoming>,
+        remote: Remote,
+        account: Option<Account>,
+    ) -> ResponseFuture {
+        self.rpc(request, remote, account)
     }
 
     fn budget(&self) -> Option<Arc<Budget>> {

@@ -3,7 +3,7 @@
 //! Shutdown is graceful: connections finish their requests in flight, long-lived streams are ended by their owners,
 //! and connections still open after a grace period are closed.
 
-use super::{Budget, Remote, Server, connection::Connection, listener::Listener};
+use super::{Account, Budget, Remote, Server, connection::Connection, listener::Listener};
 use futures::{FutureExt, future::BoxFuture};
 use hyper::{Request, Response, body::Incoming};
 use hyper_util::server::graceful::GracefulShutdown;
@@ -19,6 +19,17 @@ pub type ResponseFuture = BoxFuture<'static, Result<Response<Body>, Infallible>>
 pub trait Handler: Send + Sync + 'static {
     /// Handles one HTTP/1.1 or HTTP/2 request. Over TLS it has an `Arc<Identity>` among its extensions.
     fn handle(self: &Arc<Self>, request: Request<Incoming>, remote: Remote) -> ResponseFuture;
+
+    /// What the listener calls. By default it adds `account` to the extensions, which costs three allocations, and calls
+    /// [`Handler::handle`].
+    fn handle_with_account(
+        self: &Arc<Self>,
+        request: Request<Incoming>,
+        remote: Remote,
+        account: Option<Account>,
+    ) -> ResponseFuture {
+        self.handle(Account::attach(account, request), remote)
+    }
 
     /// The name of the endpoint in the log: `client` or `peer`.
     fn audience(&self) -> &'static str {
@@ -61,7 +72,9 @@ pub fn serve<H: Handler>(
     let interval =
         if limits.keepalive_timeout.is_zero() { Duration::ZERO } else { limits.keepalive_interval };
     let (inline_paths, budget) = (handler.inline_paths(), handler.budget());
-    let server = Server::new(handler.audience(), move |request, remote| handler.handle(request, remote))
+    let audience = handler.audience();
+    let handle = move |request, remote, account| handler.handle_with_account(request, remote, account);
+    let server = Server::with_handler(audience, Box::new(handle))
         .with_max_concurrent_streams(limits.max_concurrent_streams)
         .with_keepalive(interval, limits.keepalive_timeout)
         .with_inline_paths(inline_paths)

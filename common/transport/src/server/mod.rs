@@ -67,7 +67,7 @@ use std::{
 use tokio::io::{AsyncRead, AsyncWrite};
 use tonic::body::Body;
 
-type HandlerFn = Box<dyn Fn(Request<Incoming>, Remote) -> ResponseFuture + Send + Sync>;
+type HandlerFn = Box<dyn Fn(Request<Incoming>, Remote, Option<Account>) -> ResponseFuture + Send + Sync>;
 
 /// The settings, handler and log that the connections of one listener share.
 pub struct Server {
@@ -88,8 +88,13 @@ impl Server {
         audience: &'static str,
         handler: impl Fn(Request<Incoming>, Remote) -> ResponseFuture + Send + Sync + 'static,
     ) -> Self {
+        let handle = move |request, remote, account| handler(Account::attach(account, request), remote);
+        Server::with_handler(audience, Box::new(handle))
+    }
+
+    fn with_handler(audience: &'static str, handler: HandlerFn) -> Self {
         Server {
-            handler: Box::new(handler),
+            handler,
             log: Arc::new(RefusalLog::new(audience)),
             max_concurrent_streams: u32::MAX,
             ping_interval: None,
@@ -157,11 +162,8 @@ impl Server {
             }
             arrivals.expect(server.inline_paths.contains(&request.uri().path()));
             let account = account.clone();
-            if let Some(account) = &account {
-                request.extensions_mut().insert(account.clone());
-            }
-            let charged = |response| Outgoing::wrap(dated(response), account);
-            counter.count((server.handler)(request, remote).map_ok(charged))
+            let response = (server.handler)(request, remote, account.clone());
+            counter.count(response.map_ok(|response| Outgoing::wrap(dated(response), account)))
         });
         let stream = Filtered::new(stream, remote, self.log.clone(), batch.clone());
         let (owed_flush, stream) = (stream.owed_flush(), HalfClose::new(stream));

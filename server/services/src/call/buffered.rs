@@ -32,7 +32,7 @@ pub(crate) async fn serve_buffered(
     route: impl Fn(Request<Body>) -> ResponseFuture,
 ) -> Result<Response<Body>, Status> {
     let (mut head, body) = request.into_parts();
-    let mut memory = CallMemory::take(&mut head.extensions);
+    let mut memory = CallMemory::take(None, &mut head.extensions);
     let message = memory.read(body, limit_bytes).await?;
     if BLOCKING.contains(&head.uri.path()) {
         memory.release();

@@ -42,9 +42,9 @@ pub(crate) struct CallMemory {
 }
 
 impl CallMemory {
-    /// The JSON gateway passes on the charge of the request that it has translated.
-    pub(crate) fn take(extensions: &mut Extensions) -> Self {
-        CallMemory { account: extensions.remove(), charge: extensions.remove() }
+    /// Without `account`, it is in `extensions`. There the JSON gateway also passes on the charge of the request that it has translated.
+    pub(crate) fn take(account: Option<Account>, extensions: &mut Extensions) -> Self {
+        CallMemory { account: account.or_else(|| extensions.remove()), charge: extensions.remove() }
     }
 
     /// Reads the request's message.

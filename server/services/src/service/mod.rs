@@ -13,6 +13,7 @@ mod maintenance;
 mod range;
 mod reflection;
 pub(crate) mod snapshot;
+pub(crate) mod unary;
 mod watch;
 
 pub(crate) use auth::AuthService;
@@ -24,7 +25,6 @@ pub(crate) use lease::LeaseService;
 pub(crate) use local::LocalKv;
 pub(crate) use lock::LockService;
 pub(crate) use maintenance::MaintenanceService;
-pub(crate) use range::{encode_range, encode_txn};
 pub(crate) use reflection::Reflection;
 pub(crate) use watch::WatchService;
 

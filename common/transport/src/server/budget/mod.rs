@@ -133,11 +133,19 @@ struct Connection {
     task: AtomicWaker,
 }
 
-/// One connection's access to a [`Budget`]. It is among the extensions of each request, and its clones count the open calls.
+/// One connection's access to a [`Budget`]. It comes with each request, and its clones count the open calls.
 #[derive(Clone)]
 pub struct Account(Arc<(Arc<Budget>, Arc<Connection>)>);
 
 impl Account {
+    /// Adds `account`, if there is one, to the extensions of `request`.
+    pub fn attach<B>(account: Option<Self>, mut request: http::Request<B>) -> http::Request<B> {
+        if let Some(account) = account {
+            request.extensions_mut().insert(account);
+        }
+        request
+    }
+
     /// Whether a message is worth a charge. The smallest are, once the connection has very many open calls.
     pub fn counts(&self, message_bytes: usize) -> bool {
         message_bytes >= CHARGED_BYTES || Arc::strong_count(&self.0) > UNCHARGED_CALLS
