@@ -43,6 +43,12 @@ impl Cork {
         self.flush.clone()
     }
 
+    /// Adds `bytes` to what the next write or flush sends first.
+    #[cfg(feature = "server")]
+    pub(crate) fn hold(&mut self, bytes: &[u8]) {
+        self.held.extend_from_slice(bytes);
+    }
+
     /// Holds `slices`, or writes them after what is held.
     pub(crate) fn poll_write(
         &mut self,

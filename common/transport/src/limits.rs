@@ -85,6 +85,13 @@ pub(crate) mod server {
     /// Reading pauses when this many more frames were read than written while the client was not reading.
     pub(crate) const UNANSWERED_FRAMES: usize = 1 << 16;
 
+    /// The longest that the acknowledgement of a bandwidth probe waits for other output.
+    pub(crate) const PROBE_DELAY: Duration = Duration::from_millis(100);
+    /// It waits only if so many frames were written since the last one: those of two unary responses.
+    pub(crate) const PROBE_MIN_FRAMES: usize = 6;
+    /// And at most so many bytes: a quarter of the client's initial window.
+    pub(crate) const PROBE_MAX_BYTES: usize = 16 << 10;
+
     /// Log lines about one kind of refusal that a listener may write at once.
     pub(crate) const LOG_BURST: u32 = 50;
     /// After the burst, one line is allowed per interval.

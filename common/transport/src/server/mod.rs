@@ -17,6 +17,7 @@ mod executor;
 mod half_close;
 mod inflated;
 mod listener;
+mod probe;
 mod refusals;
 mod remote;
 mod socket;

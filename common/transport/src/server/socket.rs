@@ -1,4 +1,4 @@
-//! The stream that hyper gets: input passes the [`Filter`], output the [`Monitor`] and the [`Cork`].
+//! The stream that hyper gets: input passes the [`Filter`], output the [`Monitor`], the [`ProbeAck`] and the [`Cork`].
 //!
 //! It also applies backpressure that h2 lacks. h2 goes on reading from a client that does not read, and queues a response
 //! or a reset for everything. Here reading pauses once too many frames are unanswered.
@@ -6,6 +6,7 @@
 use super::{
     Remote,
     batch::Batch,
+    probe::ProbeAck,
     refusals::{Refusal, RefusalLog},
 };
 use crate::{
@@ -31,6 +32,7 @@ pub(super) struct Filtered<S> {
     pending: Vec<u8>,
     delivered: usize,
     monitor: Monitor,
+    probe: ProbeAck,
     cork: Cork,
     is_write_blocked: bool,
     /// Frames read while writes were blocked, less those written since.
@@ -49,6 +51,7 @@ impl<S> Filtered<S> {
             pending: Vec::new(),
             delivered: 0,
             monitor: Monitor::default(),
+            probe: ProbeAck::default(),
             cork: Cork::default(),
             is_write_blocked: false,
             unanswered: 0,
@@ -78,6 +81,7 @@ impl<S> Filtered<S> {
                 SentError::Connection { .. } => self.log.record(Refusal::Http2Connection, self.remote, error),
             });
             self.unanswered = self.unanswered.saturating_sub(frames);
+            self.probe.wrote(frames, bytes.len());
         }
     }
 }
@@ -130,10 +134,14 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Filtered<S> {
         context: &mut Context<'_>,
         slices: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        let Filtered { cork, stream, filter, .. } = &mut *self;
-        let outcome = match filter.is_http2() {
-            true => cork.poll_write(stream, context, slices),
-            false => Pin::new(stream).poll_write_vectored(context, slices),
+        let Filtered { probe, cork, stream, filter, .. } = &mut *self;
+        let outcome = if !filter.is_http2() {
+            Pin::new(stream).poll_write_vectored(context, slices)
+        } else if let Some(bytes) = probe.hold(slices) {
+            Poll::Ready(Ok(bytes))
+        } else {
+            cork.hold(probe.take());
+            cork.poll_write(stream, context, slices)
         };
         self.wrote(slices, &outcome);
         outcome
@@ -145,14 +153,16 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Filtered<S> {
 
     fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         // TLS buffers writes, so a flush can be the first call to block.
-        let Filtered { cork, stream, .. } = &mut *self;
+        let Filtered { probe, cork, stream, .. } = &mut *self;
+        cork.hold(probe.take_due(context));
         let outcome = cork.poll_flush(stream, context).map_ok(|()| 0);
         self.wrote(&[], &outcome);
         outcome.map_ok(drop)
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        let Filtered { cork, stream, .. } = &mut *self;
+        let Filtered { probe, cork, stream, .. } = &mut *self;
+        cork.hold(probe.take());
         ready!(cork.poll_drain(stream, context))?;
         Pin::new(stream).poll_shutdown(context)
     }

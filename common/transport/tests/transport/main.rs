@@ -4,5 +4,6 @@ mod authority;
 mod busy;
 mod limits;
 mod listeners;
+mod probes;
 mod streams;
 mod support;
