@@ -87,6 +87,20 @@ impl Reads {
         });
         Reads { success, failure }
     }
+
+    /// Removes the deferred records from `response`.
+    fn clear(&self, response: &mut TxnResponse) {
+        let reads = if response.succeeded { &self.success } else { &self.failure };
+        for (read, operation) in reads.iter().zip(&mut response.responses) {
+            match (read, &mut operation.response) {
+                (Read::Nested(reads), Some(Response::ResponseTxn(nested))) => reads.clear(nested),
+                (Read::Range(_), Some(Response::ResponseRange(range))) => {
+                    (range.kvs, range.more) = (Vec::new(), false)
+                }
+                _ => {}
+            }
+        }
+    }
 }
 
 impl DeferredRanges {
@@ -104,12 +118,17 @@ impl DeferredRanges {
         self.fill(&self.reads, response, &mut 0, &Work::paced(pause))
     }
 
-    /// As [`complete`](Self::complete), but gives up with `false` once it has spent `budget`. It can be repeated.
+    /// As [`complete`](Self::complete), but gives up with `false` once it has spent `budget`. It then keeps no records, and can be
+    /// repeated.
     ///
     /// # Errors
     /// As [`complete`](Self::complete).
     pub fn try_complete(&self, response: &mut TxnResponse, budget: Budget) -> Result<bool> {
-        Ok(Work::attempt(budget, |work| self.fill(&self.reads, response, &mut 0, work))?.is_some())
+        let is_done = Work::attempt(budget, |work| self.fill(&self.reads, response, &mut 0, work))?.is_some();
+        if !is_done {
+            self.reads.clear(response);
+        }
+        Ok(is_done)
     }
 
     /// `changes` counts what the transaction has changed so far.

@@ -289,6 +289,27 @@ fn a_deferred_range_is_read_after_the_write_whatever_follows_it() -> Result<()> 
 }
 
 #[test]
+fn a_deferred_read_that_gives_up_keeps_no_records() -> Result<()> {
+    let mut filled = Filled::new(1000, 10)?;
+    let store = filled.store.clone();
+    let first = RangeRequest { limit: 1, ..all() };
+    let success = operations([
+        Request::RequestTxn(TxnRequest::default().and_then(first.clone())),
+        Request::RequestRange(first),
+        Request::RequestRange(all()),
+        Request::RequestPut(PutRequest::new("other", "")),
+    ]);
+    let mut txn = TxnRequest { success, ..TxnRequest::default() };
+    let deferred = store.defer_ranges(&mut txn).expect("a range");
+    let (mut response, _) =
+        store.apply_txn(&store.buffer().begin(), &txn, &mut filled.leases, Ranges::Execute)?;
+    let applied = response.clone();
+    assert!(!deferred.try_complete(&mut response, BUDGET)?);
+    assert_eq!(response, applied);
+    Ok(())
+}
+
+#[test]
 fn a_record_of_another_length_is_damage() -> Result<()> {
     let (filled, mut batch) = (Filled::new(3, 10)?, Batch::new());
     batch.put(Table::Key, oxetcd_api::Revision::new(3, 0).to_bytes().to_vec(), vec![0; 100]);
