@@ -3,6 +3,8 @@
 //! The queue is ordered by fair queueing: a reservation's tag is its size plus the later of its connection's previous tag
 //! and the virtual time. Connections thus get equal bytes, however many calls each has queued. That time follows the start
 //! of the reservation served last, and at least half an equal share. So one of less than half the others' size goes first.
+//!
+//! An upload is as slow as its client, so those of one connection get only half the limit. Other connections pass the rest.
 
 use super::Connection;
 use crate::limits::server::{ALLOWANCE_BYTES, HASTY_STALL_TICKS, PROGRESS_BYTES, STALL_TICKS, WAITING_BYTES};
@@ -60,12 +62,20 @@ struct Entry {
     stalled_ticks: u32,
 }
 
+impl Entry {
+    fn upload_bytes(&self) -> usize {
+        if self.awaits == Awaits::Upload && self.tag.is_none() { self.bytes } else { 0 }
+    }
+}
+
 struct Balance {
     connection: Arc<Connection>,
     entries: usize,
     /// What its waiting calls hold; 0 if none waits.
     idle_bytes: usize,
     used_bytes: usize,
+    /// The part of `used_bytes` that awaits [`Awaits::Upload`].
+    upload_bytes: usize,
     last_tag: u64,
     streamed_bytes: usize,
     /// Its paused streams, by the id that each chose.
@@ -113,6 +123,15 @@ impl Ledger {
         self.used_bytes + bytes.min(self.limit_bytes / 2) <= self.limit_bytes
     }
 
+    /// Whether a reservation must wait for the uploads of its own connection.
+    fn is_capped(&self, connection: u64, awaits: Awaits) -> bool {
+        awaits == Awaits::Upload
+            && self
+                .balances
+                .get(&connection)
+                .is_some_and(|balance| balance.upload_bytes >= self.limit_bytes / 2)
+    }
+
     pub(super) fn is_overdrawn(&self) -> bool {
         self.used_bytes > self.limit_bytes
     }
@@ -139,17 +158,19 @@ impl Ledger {
             moved_bytes: 0,
             stalled_ticks: 0,
         };
-        self.entries.insert(id, entry);
         let balance = self.balances.entry(connection.id).or_insert_with(|| Balance {
             connection: connection.clone(),
             entries: 0,
             idle_bytes: 0,
             used_bytes: 0,
+            upload_bytes: 0,
             last_tag: 0,
             streamed_bytes: 0,
             paused: HashMap::new(),
         });
         balance.entries += 1;
+        balance.upload_bytes += entry.upload_bytes();
+        self.entries.insert(id, entry);
         match tag {
             Some(tag) => balance.last_tag = tag,
             None => balance.used_bytes += bytes,
@@ -167,11 +188,17 @@ impl Ledger {
         self.insert(connection, bytes, None, awaits)
     }
 
-    pub(super) fn try_reserve(&mut self, connection: &Arc<Connection>, bytes: usize) -> Option<u64> {
+    pub(super) fn try_reserve(
+        &mut self,
+        connection: &Arc<Connection>,
+        bytes: usize,
+        awaits: Awaits,
+    ) -> Option<u64> {
         let held_bytes = || self.balances.get(&connection.id).map_or(0, |balance| balance.used_bytes);
         let is_granted =
-            (self.queue.is_empty() && self.fits(bytes)) || held_bytes() + bytes <= ALLOWANCE_BYTES;
-        is_granted.then(|| self.charge(connection, bytes, Awaits::Member))
+            (self.queue.is_empty() && self.fits(bytes) && !self.is_capped(connection.id, awaits))
+                || held_bytes() + bytes <= ALLOWANCE_BYTES;
+        is_granted.then(|| self.charge(connection, bytes, awaits))
     }
 
     /// `None` if the waiting calls hold too much. The last eighth is left to connections without a waiting call.
@@ -180,6 +207,7 @@ impl Ledger {
         connection: &Arc<Connection>,
         bytes: usize,
         idle_bytes: usize,
+        awaits: Awaits,
     ) -> Option<u64> {
         let (own_bytes, last_tag) = self
             .balances
@@ -192,7 +220,7 @@ impl Ledger {
         }
         let start = if own_bytes == 0 { self.virtual_time } else { self.virtual_time.max(last_tag) };
         let tag = start + bytes as u64;
-        let id = self.insert(connection, bytes, Some(tag), Awaits::Member);
+        let id = self.insert(connection, bytes, Some(tag), awaits);
         self.queue.insert((tag, id), Waiter { idle_bytes, waker: None });
         self.wanted_bytes += bytes;
         self.idle_bytes += idle_bytes;
@@ -224,6 +252,7 @@ impl Ledger {
         let Some(entry) = self.entries.remove(&id) else { return };
         let Some(balance) = self.balances.get_mut(&entry.connection) else { return };
         balance.entries -= 1;
+        balance.upload_bytes -= entry.upload_bytes();
         if let Some(waiter) = entry.tag.and_then(|tag| self.queue.remove(&(tag, id))) {
             balance.idle_bytes -= waiter.idle_bytes;
             self.wanted_bytes -= entry.bytes;
@@ -260,20 +289,24 @@ impl Ledger {
 
     /// Changes the size of a charge that was granted, apart from its extra bytes.
     pub(super) fn resize(&mut self, id: u64, bytes: usize) {
-        let Some(entry) = self.entries.get_mut(&id) else { return };
-        let bytes = bytes + entry.extra_bytes;
-        let before = std::mem::replace(&mut entry.bytes, bytes);
-        self.used_bytes = self.used_bytes - before + bytes;
-        if let Some(balance) = self.balances.get_mut(&entry.connection) {
-            balance.used_bytes = balance.used_bytes - before + bytes;
-        }
-        self.serve();
+        self.change(id, |entry| entry.bytes = bytes + entry.extra_bytes);
     }
 
     pub(super) fn set_awaits(&mut self, id: u64, awaits: Awaits) {
-        if let Some(entry) = self.entries.get_mut(&id) {
-            entry.awaits = awaits;
+        self.change(id, |entry| entry.awaits = awaits);
+    }
+
+    /// Changes a charge that was granted.
+    fn change(&mut self, id: u64, change: impl FnOnce(&mut Entry)) {
+        let Some(entry) = self.entries.get_mut(&id) else { return };
+        let (bytes, upload_bytes) = (entry.bytes, entry.upload_bytes());
+        change(entry);
+        self.used_bytes = self.used_bytes - bytes + entry.bytes;
+        if let Some(balance) = self.balances.get_mut(&entry.connection) {
+            balance.used_bytes = balance.used_bytes - bytes + entry.bytes;
+            balance.upload_bytes = balance.upload_bytes - upload_bytes + entry.upload_bytes();
         }
+        self.serve();
     }
 
     /// Only progress in proportion to the charge counts, or a client could hold it for hours by trickling.
@@ -285,9 +318,24 @@ impl Ledger {
         }
     }
 
+    /// The first reservation that is not capped.
+    fn next_waiter(&self) -> Option<(u64, u64)> {
+        for &(tag, id) in self.queue.keys() {
+            let entry = self.entries.get(&id)?;
+            if !self.is_capped(entry.connection, entry.awaits) {
+                return Some((tag, id));
+            }
+            // No other connection waits.
+            if self.balances.get(&entry.connection)?.idle_bytes == self.idle_bytes {
+                break;
+            }
+        }
+        None
+    }
+
     /// Grants the reservations that fit.
     fn serve(&mut self) {
-        while let Some(&(tag, id)) = self.queue.keys().next()
+        while let Some((tag, id)) = self.next_waiter()
             && self.entries.get(&id).is_some_and(|entry| self.fits(entry.bytes))
             && let (Some(waiter), Some(entry)) = (self.queue.remove(&(tag, id)), self.entries.get_mut(&id))
         {
@@ -301,6 +349,7 @@ impl Ledger {
             if let Some(balance) = self.balances.get_mut(&entry.connection) {
                 balance.idle_bytes -= waiter.idle_bytes;
                 balance.used_bytes += entry.bytes;
+                balance.upload_bytes += entry.upload_bytes();
             }
             waiter.waker.into_iter().for_each(Waker::wake);
         }
@@ -324,7 +373,7 @@ impl Ledger {
         // With a long queue, patience with each wave of stuck readers would add up.
         let download_ticks = if missing_bytes > self.limit_bytes { HASTY_STALL_TICKS } else { STALL_TICKS };
         let mut stalled: HashMap<u64, usize> = HashMap::new();
-        for entry in self.entries.values_mut() {
+        for entry in self.entries.values_mut().filter(|entry| entry.tag.is_none()) {
             let limit_ticks = match entry.awaits {
                 Awaits::Member => continue,
                 Awaits::Upload => STALL_TICKS,

@@ -174,8 +174,12 @@ impl Account {
 
     /// Reserves `bytes` if that needs no wait.
     pub fn try_reserve(&self, bytes: usize) -> Option<Charge> {
+        self.try_reserve_for(bytes, Awaits::Member)
+    }
+
+    fn try_reserve_for(&self, bytes: usize, awaits: Awaits) -> Option<Charge> {
         let (budget, connection) = &*self.0;
-        let id = budget.ledger.lock().try_reserve(connection, bytes)?;
+        let id = budget.ledger.lock().try_reserve(connection, bytes, awaits)?;
         Some(Charge::new(budget, id))
     }
 
@@ -184,11 +188,21 @@ impl Account {
     /// # Errors
     /// When the waiting calls hold too much.
     pub async fn reserve(&self, bytes: usize, idle_bytes: usize) -> Result<Charge, Exhausted> {
-        if let Some(charge) = self.try_reserve(bytes) {
+        self.reserve_for(bytes, idle_bytes, Awaits::Member).await
+    }
+
+    async fn reserve_for(
+        &self,
+        bytes: usize,
+        idle_bytes: usize,
+        awaits: Awaits,
+    ) -> Result<Charge, Exhausted> {
+        if let Some(charge) = self.try_reserve_for(bytes, awaits) {
             return Ok(charge);
         }
         let (budget, connection) = &*self.0;
-        let queued = budget.ledger.lock().enqueue(connection, bytes, idle_bytes.saturating_add(CALL_BYTES));
+        let queued =
+            budget.ledger.lock().enqueue(connection, bytes, idle_bytes.saturating_add(CALL_BYTES), awaits);
         budget.exhausted.notify_one();
         (budget.report)(
             connection.remote,
@@ -205,10 +219,8 @@ impl Account {
     /// As [`Account::reserve`].
     pub async fn reserve_request(&self, length: usize, copies: usize) -> Result<Charge, Exhausted> {
         let unread_bytes = length.min(self.0.0.stream_window_bytes() as usize);
-        let charge =
-            self.reserve(length.saturating_mul(copies).saturating_add(CALL_BYTES), unread_bytes).await?;
-        charge.set_awaits(Awaits::Upload);
-        Ok(charge)
+        let bytes = length.saturating_mul(copies).saturating_add(CALL_BYTES);
+        self.reserve_for(bytes, unread_bytes, Awaits::Upload).await
     }
 
     /// Resolves when the connection must close. For the task that has taken over an upgraded connection.

@@ -40,6 +40,28 @@ fn connections_take_turns_and_small_calls_never_wait() {
     assert!(!budget.ledger.lock().is_exhausted());
 }
 
+#[test]
+fn the_slow_uploads_of_one_connection_leave_room_for_others() {
+    let (budget, [greedy, polite]) = accounts(32 * MIB);
+    let mut uploads: Vec<_> = (0..100).map(|_| greedy.reserve_request(MIB, 1).boxed()).collect();
+    let mut granted = Vec::new();
+    let mut poll = |granted: &mut Vec<Charge>| {
+        uploads.retain_mut(|upload| upload.now_or_never().map(|charge| granted.extend(charge)).is_none());
+    };
+    poll(&mut granted);
+    assert_eq!(granted.len(), 16);
+    assert!(polite.reserve(8 * MIB, 0).now_or_never().is_some());
+    assert!(polite.reserve_request(4 * MIB, 2).now_or_never().is_some());
+    // Requests that have arrived, or have ended, make room for further ones.
+    granted[..4].iter().for_each(Charge::received);
+    granted.truncate(14);
+    poll(&mut granted);
+    assert_eq!(granted.len(), 20);
+    drop((uploads, granted));
+    assert_eq!(budget.used_bytes(), 0);
+    assert!(!budget.ledger.lock().is_exhausted());
+}
+
 /// Serves a crowd that asks for 3 MiB again and again, and counts its grants until a reservation of `bytes` gets its own.
 fn grants_before(bytes: usize, after_grants: usize) -> usize {
     let (_, [single, crowd @ ..]) = accounts::<31>(8 * MIB);
