@@ -145,6 +145,15 @@ async fn http_requests_and_v2_listings_wait() {
 }
 
 #[tokio::test]
+async fn large_events_of_v2_watches_wait() {
+    let (_dir, server) = start(0).await;
+    send(&server, &v2_put(0, MIB, MIB)).await.read_to_end(&mut Vec::new()).await.unwrap();
+    let watch = "GET /v2/keys/d/0?wait=true&waitIndex=1 HTTP/1.0\r\n\r\n";
+    let clients = join_all((0..40).map(|_| send(&server, watch)));
+    beside(clients, until("a delay", || metric(&server, DELAYED) > 0)).await;
+}
+
+#[tokio::test]
 async fn the_responses_of_writes_overdraw_the_budget_by_a_few_at_most() {
     let writing = TxnRequest::default().and_then(PutRequest::new("a", ""));
     let touch = PutRequest { prev_kv: true, ignore_value: true, ..PutRequest::new("v", "") };

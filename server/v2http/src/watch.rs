@@ -7,6 +7,7 @@ use http_body_util::StreamBody;
 use hyper::{Response, body::Frame};
 use oxetcd_api::etcdserverpb::Request;
 use oxetcd_node::{Node, unix_nanos};
+use oxetcd_transport::server::Account;
 use oxetcd_v2::{Event, Sink, V2Error, WatchId};
 use std::{io, sync::Arc};
 use tokio::sync::mpsc;
@@ -27,6 +28,7 @@ impl Sink for Channel {
 /// An open watch. Dropping it unregisters it from the store.
 struct Watching {
     member: Node,
+    account: Option<Account>,
     id: Option<WatchId>,
     events: mpsc::Receiver<Arc<Event>>,
     /// Keeps a stream open that was answered from history, as etcd does, although no event follows.
@@ -58,11 +60,26 @@ impl Watching {
             }
         };
         self.done = !self.stream;
+        let json = self.encode(&event);
+        let bytes = json.len();
+        let Some(account) = self.account.as_ref().filter(|account| account.counts(bytes)) else {
+            return Some(Ok(json));
+        };
+        // The connection charges the frame, so a reservation only waits for room.
+        if account.try_reserve(bytes).is_some() {
+            return Some(Ok(json));
+        }
+        drop(json);
+        let reserved = account.reserve(bytes, 0).await;
+        Some(reserved.map(|_charge| self.encode(&event)).map_err(io::Error::other))
+    }
+
+    fn encode(&self, event: &Event) -> Bytes {
         let mut event = event.without_prefix(PREFIX);
         if self.id.is_some() {
             event.limit_ttls(unix_nanos());
         }
-        Some(Ok(Bytes::from(event.to_json() + "\n")))
+        Bytes::from(event.to_json() + "\n")
     }
 }
 
@@ -73,6 +90,7 @@ impl Watching {
 pub(super) fn watch(
     member: &Node,
     request: &Request,
+    account: Option<Account>,
     closing: &CancellationToken,
 ) -> Result<Response<Body>, V2Error> {
     let (sender, events) = mpsc::channel(BACKLOG);
@@ -82,6 +100,7 @@ pub(super) fn watch(
     let open = (stream && watch.id.is_none()).then_some(sender);
     let watching = Watching {
         member: member.clone(),
+        account: account.map(Account::detached),
         id: watch.id,
         events,
         _open: open,
