@@ -20,6 +20,7 @@ use oxetcd_config::Config;
 use oxetcd_node::{Context, Credentials, Error, Node};
 use oxetcd_transport::server::{Drained, Handler, Remote, ResponseFuture, boxed};
 use std::sync::Arc;
+use tokio::sync::Semaphore;
 
 pub(crate) use decode::Decode;
 pub(crate) use guard::Access;
@@ -81,12 +82,22 @@ impl Http {
         match path {
             "/health" if get => Some(health::health(&self.member, query).await),
             "/health" => Some(Text::method_not_allowed("GET")),
-            "/metrics" => {
-                let text = Text::ok(self.member.metrics().render()).with_type(EXPOSITION);
-                Some(text.compressed_for(request.headers()))
-            }
+            "/metrics" => Some(self.metrics(request).await),
             _ => health::probe(&self.member, path, query, get).await,
         }
+    }
+
+    /// A scrape takes milliseconds, so scrapes run on another thread, one at a time.
+    async fn metrics(&self, request: &Request<Drained>) -> Text {
+        static SCRAPING: Semaphore = Semaphore::const_new(1);
+        let (metrics, headers) = (self.member.metrics().clone(), request.headers().clone());
+        let permit = SCRAPING.acquire().await;
+        let scrape = move || {
+            let _permit = permit;
+            Text::ok(metrics.render()).with_type(EXPOSITION).compressed_for(&headers)
+        };
+        let scraped = oxetcd_node::offload_unless_small(usize::MAX, scrape).await;
+        scraped.unwrap_or_else(|error| Text::error(StatusCode::SERVICE_UNAVAILABLE, error.to_string()))
     }
 
     /// Raises the cluster's version.
