@@ -84,6 +84,22 @@ async fn stuck_readers_and_large_writers_stay_within_the_budget_and_starve_nobod
 }
 
 #[tokio::test]
+async fn small_puts_that_keep_a_large_value_count_as_large() {
+    let dir = tempfile::tempdir().unwrap();
+    let server = Server::start(dir.path(), &["--memory-budget-bytes=67108864", "--unsafe-no-fsync"]);
+    let mut kv = KvClient::new(connect(&server).await);
+    kv.put(PutRequest::new("large", Bytes::from_static(&MEGABYTE))).await.unwrap();
+    let before_mib = usage::peak_resident_kib(server.pid()).unwrap() >> 10;
+    let keep =
+        async |_| kv.clone().put(PutRequest { ignore_value: true, ..PutRequest::new("large", "") }).await;
+    // Some may time out on a slow disk.
+    assert!(join_all((0..400).map(keep)).await.iter().any(Result::is_ok));
+    let grown_mib = (usage::peak_resident_kib(server.pid()).unwrap() >> 10).saturating_sub(before_mib);
+    assert!(grown_mib < 200, "400 MiB of writes took {grown_mib} MiB");
+    assert!(held_back(&server, "127.0.0.1", "writes").is_some());
+}
+
+#[tokio::test]
 async fn a_greedy_user_is_held_back_across_connections_and_named() -> Result<(), etcd_client::Error> {
     use etcd_client::{Client, ConnectOptions};
     let dir = tempfile::tempdir()?;

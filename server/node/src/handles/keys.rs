@@ -6,7 +6,7 @@ use super::{
     range_stream::{self, RangePages},
     read::{Query, for_each_executed_range, read},
     txn::{self, EncodedTxn, Form},
-    write::{entry, response, write},
+    write::{Cost, entry, response, write},
 };
 use crate::{Error, authz::Context, observe::spans, overload::Client, shared::Shared, space::quota};
 use oxetcd_api::etcdserverpb::{
@@ -55,9 +55,11 @@ impl Keys<'_> {
     /// Writes a key.
     pub async fn put(self, context: &Context, request: PutRequest) -> Result<PutResponse, Error> {
         check::put(&request)?;
-        let (cost_bytes, mut span) = (quota::of_put(&request), spans::put(context.span.as_ref(), &request));
-        let _turn = previous::turn(self.0, previous::of_put(self.0, &request)).await?;
-        response!(self.0, Put, write(self.0, context, cost_bytes, &mut span, entry!(put: request)).await?)
+        let (previous, mut span) =
+            (previous::of_put(self.0, &request), spans::put(context.span.as_ref(), &request));
+        let cost = Cost { quota_bytes: quota::of_put(&request), read_bytes: previous.read_bytes };
+        let _turn = previous::turn(self.0, previous).await?;
+        response!(self.0, Put, write(self.0, context, cost, &mut span, entry!(put: request)).await?)
     }
 
     /// Deletes a range.
@@ -68,11 +70,13 @@ impl Keys<'_> {
     ) -> Result<DeleteRangeResponse, Error> {
         check::delete_range(&request)?;
         let mut span = spans::delete_range(context.span.as_ref(), &request);
-        let _turn = previous::turn(self.0, previous::of_delete(self.0, &request)).await?;
+        let previous = previous::of_delete(self.0, &request);
+        let cost = Cost { quota_bytes: 0, read_bytes: previous.read_bytes };
+        let _turn = previous::turn(self.0, previous).await?;
         response!(
             self.0,
             DeleteRange,
-            write(self.0, context, 0, &mut span, entry!(delete_range: request)).await?
+            write(self.0, context, cost, &mut span, entry!(delete_range: request)).await?
         )
     }
 
@@ -103,10 +107,11 @@ impl Keys<'_> {
             return Ok(response);
         }
         let counted = self.0.metrics().prefixes.get().map(|prefixes| (prefixes, request.clone()));
-        let turn = previous::turn(self.0, previous::of_txn(self.0, &request)).await?;
+        let previous = previous::of_txn(self.0, &request);
+        let cost = Cost { quota_bytes: quota::of_txn(&request), read_bytes: previous.read_bytes };
+        let turn = previous::turn(self.0, previous).await?;
         let deferred = txn::Deferred::take(self.0, &mut request);
-        let applied =
-            write(self.0, context, quota::of_txn(&request), &mut span, entry!(txn: request)).await?;
+        let applied = write(self.0, context, cost, &mut span, entry!(txn: request)).await?;
         // Deferred reads wait for memory by themselves.
         drop(turn);
         let response = response!(self.0, Txn, applied)?;
@@ -132,7 +137,7 @@ impl Keys<'_> {
     ) -> Result<CompactionResponse, Error> {
         context.require_admin(self.0).await?;
         let mut span = spans::compact(context.span.as_ref(), &request);
-        write(self.0, context, 0, &mut span, entry!(compaction: request)).await?;
+        write(self.0, context, Cost::default(), &mut span, entry!(compaction: request)).await?;
         if request.physical {
             self.0.compaction_finished(request.revision).await?;
         }

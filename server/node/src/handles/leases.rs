@@ -2,7 +2,7 @@
 
 use super::{
     read,
-    write::{entry, response, write},
+    write::{Cost, entry, response, write},
 };
 use crate::{
     Error,
@@ -52,7 +52,8 @@ impl Leases<'_> {
             request.id = self.0.next_id().cast_signed() & LeaseId::MAX;
         }
         let mut span = spans::lease_grant(context.span.as_ref(), &request);
-        let applied = write(self.0, context, quota::LEASE_BYTES, &mut span, entry!(lease_grant: request));
+        let cost = Cost { quota_bytes: quota::LEASE_BYTES, read_bytes: 0 };
+        let applied = write(self.0, context, cost, &mut span, entry!(lease_grant: request));
         response!(self.0, LeaseGrant, applied.await?)
     }
 
@@ -60,7 +61,13 @@ impl Leases<'_> {
     pub async fn revoke(self, context: &Context, id: LeaseId) -> Result<LeaseRevokeResponse, Error> {
         context.require_user(self.0).await?;
         let mut span = spans::lease_revoke(context.span.as_ref(), id);
-        let applied = write(self.0, context, 0, &mut span, entry!(lease_revoke: LeaseRevokeRequest { id }));
+        let applied = write(
+            self.0,
+            context,
+            Cost::default(),
+            &mut span,
+            entry!(lease_revoke: LeaseRevokeRequest { id }),
+        );
         response!(self.0, LeaseRevoke, applied.await?)
     }
 

@@ -2,7 +2,7 @@
 
 use super::{
     snapshot::{self, SnapshotStream},
-    write::{entry, response, write},
+    write::{Cost, entry, response, write},
 };
 use crate::{
     Error,
@@ -40,7 +40,11 @@ impl Maintenance<'_> {
         if request.action() != AlarmAction::Get {
             authz::permissions(&self.0.machine(), caller).admin()?;
         }
-        response!(self.0, Alarm, write(self.0, context, 0, &mut None, entry!(alarm: request)).await?)
+        response!(
+            self.0,
+            Alarm,
+            write(self.0, context, Cost::default(), &mut None, entry!(alarm: request)).await?
+        )
     }
 
     /// Returns this member's status to any user.

@@ -10,30 +10,43 @@ use crate::{
 };
 use oxetcd_api::etcdserverpb::InternalRaftRequest;
 use oxetcd_machine::Response;
+use std::time::Duration;
+
+/// The longest that a [vital](is_vital) request waits for its turn. It goes ahead then.
+const VITAL_PATIENCE: Duration = Duration::from_millis(100);
+
+/// What an entry costs. Both parts count against its client's share.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Cost {
+    /// What it adds to the store by etcd's estimate, for the quota.
+    pub(super) quota_bytes: u64,
+    /// The stored records that it reads.
+    pub(super) read_bytes: usize,
+}
 
 /// Proposes `entry` on behalf of the caller, and resolves when this member has applied it. Permissions are checked
-/// then, so that all members agree. `cost_bytes` is the most that the entry adds to the store.
+/// then, so that all members agree.
 ///
 /// The entry is built late because it is large, and would otherwise be part of the future.
 pub(super) async fn write(
     shared: &Shared,
     context: &Context,
-    cost_bytes: u64,
+    cost: Cost,
     span: &mut Traced,
     entry: impl FnOnce() -> InternalRaftRequest,
 ) -> Result<Response, Error> {
-    quota::check(shared, cost_bytes).await?;
+    quota::check(shared, cost.quota_bytes).await?;
     let caller = context.caller(shared).await?;
     let client = Client::new(caller.as_ref(), context.client);
     let id = client.id();
-    let ticket = shared.admission().begin_write(id, cost_bytes);
+    let ticket = shared.admission().begin_write(id, cost.quota_bytes + cost.read_bytes as u64);
     let proposal = if ticket.is_queued() {
         let entry = Box::new(entry());
-        if !is_vital(&entry) {
-            let turn =
-                Box::pin(tokio::time::timeout(shared.limits().request_timeout, ticket.admitted(client)));
-            let is_led = || shared.progress().leader != 0;
-            turn.await.map_err(|_| if is_led() { Error::TooManyRequests } else { Error::Timeout })?;
+        let patience = if is_vital(&entry) { VITAL_PATIENCE } else { shared.limits().request_timeout };
+        if Box::pin(tokio::time::timeout(patience, ticket.admitted(client))).await.is_err()
+            && !is_vital(&entry)
+        {
+            return Err(if shared.progress().leader != 0 { Error::TooManyRequests } else { Error::Timeout });
         }
         // Again, because users may have changed during the wait.
         let caller = Box::pin(context.caller(shared)).await?;

@@ -25,6 +25,8 @@ use std::{
 
 /// The most entries per turn. A turn blocks the commit loop.
 const TURN_LIMIT: usize = 512;
+/// A turn also ends once it has put so much, which the size of its entries does not tell: a put may keep the stored value.
+const TURN_BYTES: u64 = 4 << 20;
 /// A remote engine has a backlog of its own, so applying waits for it at this many bytes at the latest.
 const REMOTE_PENDING_LIMIT_BYTES: usize = 64 << 20;
 /// An entry that takes longer to apply counts against its client's share.
@@ -79,8 +81,11 @@ impl ApplyLoop {
         let (bytes, mut entries) = (Entry::total_bytes(&entries), entries.into_iter());
         while entries.len() > 0 {
             self.prefetch(&entries.as_slice()[..entries.len().min(TURN_LIMIT)])?;
-            self.turn(entries.by_ref().take(TURN_LIMIT))?;
-            self.throttle()?;
+            let mut prefetched = entries.by_ref().take(TURN_LIMIT);
+            while prefetched.len() > 0 {
+                self.turn(&mut prefetched)?;
+                self.throttle()?;
+            }
         }
         self.shared.position.unapplied_bytes.fetch_sub(bytes, Ordering::Relaxed);
         Ok(())
@@ -129,7 +134,8 @@ impl ApplyLoop {
         Ok(())
     }
 
-    fn turn(&mut self, entries: impl ExactSizeIterator<Item = Entry>) -> Result<(), FatalError> {
+    /// Applies some of `entries`.
+    fn turn(&mut self, entries: &mut impl ExactSizeIterator<Item = Entry>) -> Result<(), FatalError> {
         let shared = self.shared.clone();
         let done = shared.position.applied.load(Ordering::Relaxed);
         let mut answers: Vec<(u64, Op, Outcome)> = Vec::with_capacity(entries.len());
@@ -178,6 +184,9 @@ impl ApplyLoop {
             self.apply_effects(&machine, effects, &mut events);
             if id != 0 {
                 answers.push((id, op, outcome));
+            }
+            if meter.put_bytes() >= TURN_BYTES {
+                break;
             }
         }
         #[cfg(feature = "failpoints")]

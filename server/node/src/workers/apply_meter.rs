@@ -13,7 +13,7 @@ pub(crate) struct ApplyMeter<'a> {
     metrics: &'a Metrics,
     store: &'a Store,
     /// [`Store::put_bytes`] when the turn began.
-    put_bytes: u64,
+    earlier_put_bytes: u64,
     /// Entries that take longer are logged.
     warn_after: Duration,
     /// When the previous entry finished.
@@ -38,7 +38,7 @@ impl<'a> ApplyMeter<'a> {
         ApplyMeter {
             metrics,
             store,
-            put_bytes: store.put_bytes(),
+            earlier_put_bytes: store.put_bytes(),
             warn_after,
             last: Instant::now(),
             took: Duration::ZERO,
@@ -80,6 +80,11 @@ impl<'a> ApplyMeter<'a> {
         op
     }
 
+    /// Bytes of the keys and values that the turn has put.
+    pub(crate) fn put_bytes(&self) -> u64 {
+        self.store.put_bytes() - self.earlier_put_bytes
+    }
+
     fn count(&mut self, response: &Response, effects: &Effects) {
         let counted = &mut self.counted;
         let lease = &self.metrics.lease;
@@ -113,7 +118,7 @@ impl Drop for ApplyMeter<'_> {
     fn drop(&mut self) {
         let (mvcc, counted) = (&self.metrics.mvcc, &self.counted);
         mvcc.puts.inc_by(counted.puts);
-        mvcc.put_bytes.add((self.store.put_bytes() - self.put_bytes) as i64);
+        mvcc.put_bytes.add(self.put_bytes() as i64);
         mvcc.deletes.inc_by(counted.deletes);
         mvcc.ranges.inc_by(counted.ranges);
         mvcc.txns.inc_by(counted.txns);
