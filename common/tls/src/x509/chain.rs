@@ -1,7 +1,9 @@
 //! Path building: a depth-first search from a leaf to a root, which ends at the first valid chain.
 
-use super::{Certificate, Purpose, VerifyError, name_constraints, policy};
+use super::{Certificate, Purpose, VerifyError, name_constraints, policy, signatures::SignatureCache};
 use rustls::crypto::WebPkiSupportedAlgorithms;
+
+static SIGNATURES: SignatureCache = SignatureCache::new();
 
 /// Maximum number of issuers tried for one leaf. The other side chooses the intermediates, so the work must be bounded.
 const ATTEMPTS_MAX: usize = 100;
@@ -114,9 +116,8 @@ impl<'a> Verifier<'a> {
             .ok_or_else(|| VerifyError::UnsupportedSignature(child.common_name.clone()))?;
         let mut all = self.algorithms.all.iter();
         let verifier = all.find(|one| one.public_key_alg_id() == key && one.signature_alg_id() == signature);
-        Ok(verifier.is_some_and(|one| {
-            one.verify_signature(&parent.key.bytes, &child.signed, &child.signature).is_ok()
-        }))
+        Ok(verifier
+            .is_some_and(|one| SIGNATURES.is_valid(*one, &parent.key.bytes, &child.signed, &child.signature)))
     }
 
     /// The rules for a whole chain, from leaf to root. The root's usages and name constraints count, its policies do not.

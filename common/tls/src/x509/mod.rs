@@ -17,6 +17,7 @@ mod ip_ranges;
 mod mailbox;
 mod name_constraints;
 mod policy;
+mod signatures;
 mod time;
 mod uri;
 
