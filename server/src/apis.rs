@@ -69,15 +69,16 @@ impl Apis {
         account: Option<Account>,
     ) -> ResponseFuture {
         if self.http.access.borrows_certificate(&request) {
-            drop(Drained::wrap(request));
-            return boxed(async { Status::permission_denied(Access::UNLISTED_ORIGIN).into_http() });
+            let refusal = Status::permission_denied(Access::UNLISTED_ORIGIN);
+            return Drained::serve(request, |_| boxed(async { refusal.into_http() }));
         }
         if self.console
             && browser::is_json_call(&request)
             && let Some(gateway) = &self.gateway
         {
             let adapt = browser::adapter(&request);
-            let answer = gateway.serve_call(Drained::wrap(Account::attach(account, request)), remote);
+            let request = Account::attach(account, request);
+            let answer = Drained::serve(request, |request| gateway.serve_call(request, remote));
             return boxed(async { adapt(response_of(answer).await) });
         }
         self.grpc.handle_with_account(request, remote, account)

@@ -48,13 +48,13 @@ impl Handler for Port {
         match (self.speaks, is_grpc) {
             (Speaks::Everything | Speaks::Grpc, true) => self.apis.rpc(request, remote, account),
             (Speaks::Everything | Speaks::Http, _) => {
-                boxed(self.apis.clone().plain(Drained::wrap(Account::attach(account, request)), remote))
+                let request = Account::attach(account, request);
+                Drained::serve(request, |request| boxed(self.apis.clone().plain(request, remote)))
             }
-            (Speaks::Grpc, false) => boxed(async {
-                drop(Drained::wrap(request));
+            (Speaks::Grpc, false) => Drained::serve(request, |_| {
                 let text =
                     "only gRPC is spoken here: HTTP has addresses of its own (--listen-client-http-urls)";
-                Text::error(StatusCode::UNSUPPORTED_MEDIA_TYPE, text).into_response()
+                boxed(async move { Text::error(StatusCode::UNSUPPORTED_MEDIA_TYPE, text).into_response() })
             }),
         }
     }

@@ -153,11 +153,10 @@ fn internal(error: impl std::fmt::Display) -> Text {
 
 impl Handler for Http {
     fn handle(self: &Arc<Self>, request: Request<Incoming>, _: Remote) -> ResponseFuture {
-        let request = Drained::wrap(request);
-        if let Some(refusal) = self.access.certificate_refusal(&request) {
-            return boxed(async { refusal.into_response() });
-        }
         let this = self.clone();
-        boxed(async move { this.answer(request).await })
+        Drained::serve(request, |request| match this.access.certificate_refusal(&request) {
+            Some(refusal) => boxed(async { refusal.into_response() }),
+            None => boxed(async move { this.answer(request).await }),
+        })
     }
 }

@@ -127,8 +127,8 @@ async fn json_on_the_paths_of_grpc_admits_only_whom_grpc_admits() -> Outcome {
     secured.member.client.auth_enable().await?;
     let read = |name: &str, path: &str, options: &str| {
         secured.run(&format!(
-            "curl -si --noproxy '*' --cacert ca.crt --cert {name}.crt --key {name}.key {options} {}/{path} \
-            -H 'Content-Type: application/grpc+oxetcd-console' -d '{{\"key\":\"b3RoZXI=\"}}' || true",
+            "curl -si -m 60 --noproxy '*' --cacert ca.crt --cert {name}.crt --key {name}.key {options} {}/{path} \
+            -H 'Content-Type: application/grpc+oxetcd-console' -d '{{\"key\":\"b3RoZXI=\"}}' || [ $? != 28 ]",
             secured.url
         ))
     };

@@ -128,6 +128,22 @@ fn a_response_that_precedes_the_requests_body_does_not_reset_the_stream() {
     }
 }
 
+/// curl 7.88 waits forever if a response without a body arrives before it has sent its request.
+#[test]
+fn a_response_without_a_body_follows_a_request_of_known_length() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let server = Server::start(dir.path(), &[]);
+    let mut connection = Connection::open(server.endpoint());
+    let fields =
+        [(":method", "OPTIONS"), (":scheme", "http"), (":path", "/v3/kv/range"), ("content-length", "2")];
+    let block = fields.map(|(name, value)| literal(name, value.as_bytes())).concat();
+    connection.send(&[frame(HEADERS, END_HEADERS, 1, &block), range(3, b"m")].concat());
+    let streams = std::iter::repeat_with(|| connection.next());
+    assert!(streams.take_while(|(kind, stream, _)| (*kind, *stream) != (DATA, 3)).all(|frame| frame.1 != 1));
+    connection.send(&frame(DATA, END_STREAM, 1, b"{}"));
+    connection.expect(HEADERS, 1);
+}
+
 #[test]
 fn a_hundred_thousand_renewals_at_once_are_answered() {
     const COUNT: usize = 100_000;

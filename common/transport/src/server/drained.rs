@@ -1,7 +1,9 @@
 //! Request bodies that are read to their end even if the handler responds without them.
 //!
 //! h2 resets a stream that is dropped before its request has ended. That is legal, but curl then discards the response.
+//! And curl 7.88 waits forever if a response without a body arrives before it has sent its request.
 
+use super::ResponseFuture;
 use bytes::Bytes;
 use http::{Request, Version};
 use http_body::{Body, Frame, SizeHint};
@@ -12,7 +14,7 @@ use std::{
     task::{Context, Poll, ready},
     time::Duration,
 };
-use tokio::runtime::Handle;
+use tokio::{runtime::Handle, sync::oneshot};
 
 /// The stream is reset if its request has not ended by then.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
@@ -22,13 +24,28 @@ pub struct Drained {
     /// `None` once it is taken.
     body: Option<Incoming>,
     must_drain: bool,
+    /// Dropped with the body.
+    reading: Option<oneshot::Sender<()>>,
 }
 
 impl Drained {
-    /// Wraps the body of `request`.
-    pub fn wrap(request: Request<Incoming>) -> Request<Drained> {
-        let must_drain = request.version() == Version::HTTP_2;
-        request.map(|body| Drained { body: Some(body), must_drain })
+    /// Passes `request` to `handler`. A response without a body waits for the end of a request that has declared its length.
+    pub fn serve(
+        request: Request<Incoming>,
+        handler: impl FnOnce(Request<Drained>) -> ResponseFuture,
+    ) -> ResponseFuture {
+        let must_drain = request.version() == Version::HTTP_2 && !request.body().is_end_stream();
+        let has_length = request.body().size_hint().exact().is_some();
+        let (reading, ended) = (must_drain && has_length).then(oneshot::channel).unzip();
+        let response = handler(request.map(|body| Drained { body: Some(body), must_drain, reading }));
+        let Some(ended) = ended else { return response };
+        Box::pin(async move {
+            let response = response.await?;
+            if response.body().is_end_stream() {
+                let _ = tokio::time::timeout(DRAIN_TIMEOUT, ended).await;
+            }
+            Ok(response)
+        })
     }
 
     /// The body itself, for a handler that always reads it.
@@ -66,7 +83,11 @@ impl Drop for Drained {
         if let Some(mut body) = self.body.take().filter(|body| self.must_drain && !body.is_end_stream())
             && let Ok(runtime) = Handle::try_current()
         {
-            let drain = async move { while let Some(Ok(_)) = body.frame().await {} };
+            let reading = self.reading.take();
+            let drain = async move {
+                while let Some(Ok(_)) = body.frame().await {}
+                drop(reading);
+            };
             runtime.spawn(tokio::time::timeout(DRAIN_TIMEOUT, drain));
         }
     }

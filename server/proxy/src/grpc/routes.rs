@@ -49,10 +49,11 @@ pub(crate) struct Port {
 impl Handler for Port {
     fn handle(self: &Arc<Self>, request: Request<Incoming>, _: Remote) -> ResponseFuture {
         let routes = self.routes.clone();
-        if self.serves_grpc {
+        let kind = request.headers().get("content-type").map(|kind| kind.as_bytes());
+        if self.serves_grpc && kind.is_some_and(|kind| kind.starts_with(b"application/grpc")) {
             boxed(async move { routes.handle(request).await })
         } else {
-            boxed(async move { routes.page(request).await })
+            Drained::serve(request, |request| boxed(async move { routes.page(request).await }))
         }
     }
 
@@ -110,10 +111,6 @@ impl Routes {
 
     /// Handles a gRPC or plain HTTP request.
     async fn handle(&self, request: Request<Incoming>) -> Response<Body> {
-        let kind = request.headers().get("content-type").map(|kind| kind.as_bytes());
-        if !kind.is_some_and(|kind| kind.starts_with(b"application/grpc")) {
-            return self.page(request).await;
-        }
         let request = request.map(Body::new);
         let Some(meter) = &self.metrics.meter else { return self.call(request).await };
         let (request, on_answer) = meter.begin(request);
@@ -163,8 +160,7 @@ impl Routes {
     }
 
     /// Handles a plain HTTP request.
-    async fn page(&self, request: Request<Incoming>) -> Response<Body> {
-        let request = Drained::wrap(request);
+    async fn page(&self, request: Request<Drained>) -> Response<Body> {
         pages::page(request.uri().path(), &self.upstream, &self.metrics).await
     }
 
