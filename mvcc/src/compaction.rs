@@ -140,7 +140,7 @@ impl Compaction {
                 .with_alternatives(shared)
         });
         let mut removed: Vec<(Bytes, Box<[u8]>)> = Vec::new();
-        let more = self.scan.next(&shared.buffer, limit.max(1), &mut |scanned| {
+        let more = self.scan.fill(&shared.buffer, limit.max(1), &mut |scanned| {
             let kept = shared.keeps(&scanned, self.revision)?;
             hasher.add(&scanned, &|| Ok(kept), &|| Ok(true))?;
             if !kept {

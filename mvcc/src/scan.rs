@@ -37,6 +37,27 @@ impl Scan {
         Scan { next: first, last_main, window: FIRST_WINDOW }
     }
 
+    /// Visits `records` records, or all that are left. `visit` must not break.
+    ///
+    /// # Errors
+    /// As [`Scan::next`].
+    pub(crate) fn fill(
+        &mut self,
+        buffer: &Buffer,
+        mut records: usize,
+        visit: &mut Visit<'_>,
+    ) -> Result<bool> {
+        loop {
+            let more = self.next(buffer, records, &mut |scanned| {
+                records -= 1;
+                visit(scanned)
+            })?;
+            if !more || records == 0 {
+                return Ok(more);
+            }
+        }
+    }
+
     /// Visits up to `records_max` records; fewer, and even none, does not mean the end. `false` at the end.
     ///
     /// # Errors

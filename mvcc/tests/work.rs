@@ -11,7 +11,7 @@ use oxetcd_api::etcdserverpb::{
     request_op::Request,
     response_op::Response,
 };
-use oxetcd_mvcc::{Budget, EncodedKvs, Error, Ranges, Result, Store};
+use oxetcd_mvcc::{Budget, EncodedKvs, Error, Progress, Ranges, Result, Store};
 use oxetcd_storage::{Batch, Buffer, Checkpoint, Durability, Engine, Memory, Size, Table, Visit, VisitFound};
 use std::{
     cell::Cell,
@@ -344,6 +344,27 @@ fn scattered_records_take_one_pass_per_part() -> Result<()> {
         filled.store.set_part_bytes(part_bytes);
         filled.store.range(&all())?;
         assert_eq!(filled.lookups().concat().chunk_by(|a, b| a < b).count(), expected);
+    }
+    Ok(())
+}
+
+/// The caller pauses between batches, so half-empty ones would prolong the compaction.
+#[test]
+fn a_batch_of_a_compaction_is_full_whatever_a_revision_holds() -> Result<()> {
+    for records_per_revision in [1, 30, 125] {
+        let mut filled = Filled::new(0, 0)?;
+        let store = &filled.store;
+        for _ in 0..3000 / records_per_revision {
+            let puts = (0..records_per_revision).map(|key| PutRequest::new(key.to_string(), ""));
+            let txn = puts.fold(TxnRequest::default(), TxnRequest::and_then);
+            store.apply_txn(&store.buffer().begin(), &txn, &mut filled.leases, Ranges::Skip)?;
+        }
+        let mut compaction = store.compact(&store.buffer().begin(), store.revision())?;
+        let mut batches = 0;
+        while compaction.run_batch(100)? == Progress::More {
+            batches += 1;
+        }
+        assert!((29..=30).contains(&batches), "{records_per_revision}: {batches}");
     }
     Ok(())
 }
