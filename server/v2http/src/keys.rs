@@ -1,13 +1,13 @@
 //! `/v2/keys`: reads, writes and waits.
 
 use crate::{
-    DENIED, PREFIX, auth::Caller, body, errors::to_v2, form::Form, key_request::KeyRequest,
-    reply::V2Response, watch,
+    DENIED, PREFIX, auth::Caller, body, budget::build_charged, errors::to_v2, form::Form,
+    key_request::KeyRequest, reply::V2Response, watch,
 };
 use http::{Method, header};
 use hyper::{Request, Response};
-use oxetcd_node::{Error, Node, unix_nanos};
-use oxetcd_transport::server::{Account, Charge};
+use oxetcd_node::{Node, unix_nanos};
+use oxetcd_transport::server::Account;
 use oxetcd_v2::{Action, Code, Event, V2Error};
 use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
@@ -59,7 +59,9 @@ async fn answered(
                 // A read barrier suffices; no log entry is needed.
                 member.v2().sync().await.map_err(to_v2)?;
             }
-            read(member, request.path(), request.recursive(), account).await.map_err(to_v2)?
+            let (path, recursive) = (request.path(), request.recursive());
+            let read = || member.v2().get_encoded(path, recursive, |event| event_response(event, false));
+            build_charged(account.as_ref(), read, V2Response::body_bytes).await.map_err(to_v2)?
         }
         _ => {
             let event = member.v2().write(request).await.map_err(to_v2)?;
@@ -76,25 +78,6 @@ async fn answered(
         Some(charge) => charge.sending(response, body_bytes, 0),
         None => response,
     })
-}
-
-/// Reads a node. If the budget has no room for the response, it drops that, waits for as much, and reads again.
-async fn read(
-    member: &Node,
-    path: &str,
-    recursive: bool,
-    account: Option<Account>,
-) -> Result<(V2Response, Option<Charge>), Error> {
-    let read = || member.v2().get_encoded(path, recursive, |event| event_response(event, false));
-    let response = read().await?;
-    let bytes = response.body_bytes();
-    let Some(account) = account.filter(|account| account.counts(bytes)) else { return Ok((response, None)) };
-    if let Some(charge) = account.try_reserve(bytes) {
-        return Ok((response, Some(charge)));
-    }
-    drop(response);
-    let charge = account.reserve(bytes, 0).await.map_err(|_| Error::TooManyRequests)?;
-    Ok((read().await?, Some(charge)))
 }
 
 /// A form in the body of a request that may have one; empty for any other body.

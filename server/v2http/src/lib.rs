@@ -5,6 +5,7 @@
 
 mod auth;
 mod body;
+mod budget;
 #[allow(deprecated)]
 mod deprecated;
 mod errors;

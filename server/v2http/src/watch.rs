@@ -1,6 +1,6 @@
 //! The response to a `wait`: headers at once, then events.
 
-use crate::{JSON, PREFIX, reply::put_headers};
+use crate::{JSON, PREFIX, budget::build_charged, reply::put_headers};
 use bytes::Bytes;
 use futures::stream;
 use http_body_util::StreamBody;
@@ -52,26 +52,19 @@ impl Watching {
         if self.done {
             return None;
         }
-        let event = tokio::select! {
-            event = self.events.recv() => event?,
-            () = self.closing.cancelled() => {
-                self.done = true;
-                return Some(Err(io::Error::other("the member is stopping")));
-            }
-        };
-        self.done = !self.stream;
-        let json = self.encode(&event);
-        let bytes = json.len();
-        let Some(account) = self.account.as_ref().filter(|account| account.counts(bytes)) else {
-            return Some(Ok(json));
-        };
-        // The connection charges the frame, so a reservation only waits for room.
-        if account.try_reserve(bytes).is_some() {
-            return Some(Ok(json));
-        }
-        drop(json);
-        let reserved = account.reserve(bytes, 0).await;
-        Some(reserved.map(|_charge| self.encode(&event)).map_err(io::Error::other))
+        let closing = self.closing.clone();
+        let next = closing.run_until_cancelled(self.receive()).await;
+        self.done = !self.stream || next.is_none();
+        next.unwrap_or_else(|| Some(Err(io::Error::other("the member is stopping"))))
+    }
+
+    /// Waits for an event, and for the memory of its JSON.
+    async fn receive(&mut self) -> Option<io::Result<Bytes>> {
+        let event = self.events.recv().await?;
+        let encode = || std::future::ready(Ok(self.encode(&event)));
+        // The connection charges the frame, so the reservation only waits for room.
+        let encoded = build_charged(self.account.as_ref(), encode, Bytes::len).await;
+        Some(encoded.map(|(json, _)| json).map_err(io::Error::other))
     }
 
     fn encode(&self, event: &Event) -> Bytes {
