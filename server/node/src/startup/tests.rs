@@ -24,7 +24,7 @@ use parking_lot::Mutex;
 use std::{
     sync::{
         Arc, OnceLock, Weak,
-        atomic::{AtomicU64, Ordering},
+        atomic::{AtomicBool, AtomicU64, Ordering},
     },
     time::Duration,
 };
@@ -40,6 +40,9 @@ struct MemoryLog {
     sink: OnceLock<Weak<dyn Sink>>,
     last_index: Mutex<u64>,
     barriers: AtomicU64,
+    /// Large proposals are only counted, so they stay in flight.
+    drops_large: AtomicBool,
+    dropped: AtomicU64,
 }
 
 impl MemoryLog {
@@ -57,6 +60,10 @@ impl MemoryLog {
 
 impl Log for MemoryLog {
     fn propose(&self, _: u64, data: Bytes, _: Option<u64>) -> Result<(), Stopped> {
+        if data.len() > 1000 && self.drops_large.load(Ordering::Relaxed) {
+            self.dropped.fetch_add(1, Ordering::Relaxed);
+            return Ok(());
+        }
         self.append(Payload::Data(data))
     }
 
@@ -101,6 +108,35 @@ type Outcome = Result<(), Box<dyn std::error::Error>>;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_serves_over_another_log() -> Outcome {
+    with_member(async |node, log| {
+        use_keys_watch_and_lease(node).await?;
+        assert!(log.barriers.load(Ordering::Relaxed) >= 2, "linearizable reads pass through the log");
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_revocation_overtakes_writes_that_wait_for_their_turn() -> Outcome {
+    with_member(async |node, log| {
+        let context = Context::trusted();
+        node.leases().grant(&context, LeaseGrantRequest { id: 1, ttl: 600 }).await?;
+        log.drops_large.store(true, Ordering::Relaxed);
+        let put = PutRequest::new("key", vec![0; 1 << 20]);
+        let puts = (0..100).map(|_| Box::pin(node.keys().put(&context, put.clone())));
+        tokio::select! {
+            biased;
+            (ended, ..) = futures::future::select_all(puts) => panic!("a put ended first: {ended:?}"),
+            revoked = node.leases().revoke(&context, 1) => drop(revoked?),
+        }
+        assert!((1..50).contains(&log.dropped.load(Ordering::Relaxed)), "most puts still wait");
+        Ok(())
+    })
+    .await
+}
+
+/// Starts a member, runs `test`, and stops it.
+async fn with_member(test: impl AsyncFnOnce(&Node, &MemoryLog) -> Outcome) -> Outcome {
     let dir = tempfile::tempdir()?;
     let config = Config::parse_flags([format!("--data-dir={}", dir.path().display())])?;
     let buffer = Arc::new(Buffer::new(Arc::new(Memory::new())));
@@ -128,8 +164,7 @@ async fn a_member_serves_over_another_log() -> Outcome {
     assert!(log.append(Payload::Data(Bytes::new())).is_ok());
 
     let node = Node(shared.clone());
-    tokio::time::timeout(Duration::from_secs(60), use_keys_watch_and_lease(&node)).await??;
-    assert!(log.barriers.load(Ordering::Relaxed) >= 2, "linearizable reads pass through the log");
+    tokio::time::timeout(Duration::from_secs(60), test(&node, &log)).await??;
 
     shared.stop_loops();
     for thread in threads {
