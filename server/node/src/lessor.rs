@@ -166,7 +166,8 @@ async fn ask<A: Message + Default + 'static>(
     let peer_request = peer_request.within(shared.limits().request_timeout).at_most(REPLY_LIMIT_BYTES);
     match shared.ask(leader, peer_request).await {
         Ok(PeerResponse { status: StatusCode::OK, body, .. }) => {
-            let decoded = background::unless_small(body.len() / SHORT_KEY_BYTES, || A::decode(body)).await;
+            let decoded =
+                background::offload_unless_small(body.len() / SHORT_KEY_BYTES, || A::decode(body)).await;
             decoded.map_err(LessorError::Failed)?.map_err(|_| LessorError::Retry("sent a malformed response"))
         }
         Ok(PeerResponse { status: StatusCode::NOT_FOUND, .. }) => Err(LessorError::NotFound),

@@ -54,7 +54,7 @@ pub use log::{MemberProgress, Replication};
 pub use observe::describe::request as describe_request;
 #[cfg(feature = "failpoints")]
 pub use overload::background::failpoint;
-pub use overload::background::unless_small as offload_unless_small;
+pub use overload::background::{offload, offload_unless_small};
 pub use peer::routes as peer_routes;
 pub use shared::{Progress, RequestLimits, unix_nanos};
 pub use workers::StoreHistory;

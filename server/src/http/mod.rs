@@ -96,7 +96,7 @@ impl Http {
             let _permit = permit;
             Text::ok(metrics.render()).with_type(EXPOSITION).compressed_for(&headers)
         };
-        let scraped = oxetcd_node::offload_unless_small(usize::MAX, scrape).await;
+        let scraped = oxetcd_node::offload(scrape).await;
         scraped.unwrap_or_else(|error| Text::error(StatusCode::SERVICE_UNAVAILABLE, error.to_string()))
     }
 

@@ -93,15 +93,23 @@ pub(crate) async fn cancellable<T: Send + 'static>(
     on_thread(move || work(&end_if_cancelled)).await
 }
 
-/// Encodes or decodes a message of `items` keys or leases: on another thread, unless they are few.
+/// Runs `work` on a thread that serves no connections. The caller limits concurrency.
 ///
 /// # Errors
 /// [`Error::Stopped`] if `work` panicked or no thread could be spawned.
-pub async fn unless_small<T: Send + 'static>(
+pub async fn offload<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, Error> {
+    on_thread(work).await.ok_or(Error::Stopped)
+}
+
+/// Encodes or decodes a message of `items` keys or leases: on another thread, unless they are few.
+///
+/// # Errors
+/// As [`offload`].
+pub async fn offload_unless_small<T: Send + 'static>(
     items: usize,
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, Error> {
-    if items <= SMALL_ITEMS { Ok(work()) } else { Box::pin(on_thread(work)).await.ok_or(Error::Stopped) }
+    if items <= SMALL_ITEMS { Ok(work()) } else { Box::pin(offload(work)).await }
 }
 
 /// Evaluates a failpoint without blocking the runtime.

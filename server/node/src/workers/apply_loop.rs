@@ -146,6 +146,7 @@ impl ApplyLoop {
         let mut archived = shared.archiver.as_ref().map(|archiver| archiver.batch(&machine));
         let mut meter = ApplyMeter::new(&shared.metrics, machine.store(), shared.limits.warn_apply);
         let mut off_cpu = OffCpu::start();
+        let full_at = machine.store().put_bytes() + TURN_BYTES;
         for entry in entries {
             let at = Applied { index: entry.index, term: entry.term };
             // After a restart, entries that the engine already has are delivered again.
@@ -185,7 +186,7 @@ impl ApplyLoop {
             if id != 0 {
                 answers.push((id, op, outcome));
             }
-            if meter.put_bytes() >= TURN_BYTES {
+            if machine.store().put_bytes() >= full_at {
                 break;
             }
         }

@@ -80,11 +80,6 @@ impl<'a> ApplyMeter<'a> {
         op
     }
 
-    /// Bytes of the keys and values that the turn has put.
-    pub(crate) fn put_bytes(&self) -> u64 {
-        self.store.put_bytes() - self.earlier_put_bytes
-    }
-
     fn count(&mut self, response: &Response, effects: &Effects) {
         let counted = &mut self.counted;
         let lease = &self.metrics.lease;
@@ -118,7 +113,7 @@ impl Drop for ApplyMeter<'_> {
     fn drop(&mut self) {
         let (mvcc, counted) = (&self.metrics.mvcc, &self.counted);
         mvcc.puts.inc_by(counted.puts);
-        mvcc.put_bytes.add(self.put_bytes() as i64);
+        mvcc.put_bytes.add((self.store.put_bytes() - self.earlier_put_bytes) as i64);
         mvcc.deletes.inc_by(counted.deletes);
         mvcc.ranges.inc_by(counted.ranges);
         mvcc.txns.inc_by(counted.txns);
