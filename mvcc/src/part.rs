@@ -1,7 +1,7 @@
 //! The records of a response that are read together.
 //!
-//! A small part stays in the CPU's cache and holds little memory. But scattered short records share pages only if many
-//! are read together, so their parts grow larger.
+//! A small part stays in the CPU's cache and holds little memory. But scattered records share the engine's pages only if
+//! many are read together, so their parts grow: the shorter the records, the larger.
 
 use crate::{
     EncodedKvs, Result,
@@ -16,12 +16,12 @@ use oxetcd_storage::Buffer;
 
 /// Size of a part whose records are long, or were written in order.
 const SMALL_BYTES: usize = 1 << 20;
-/// Size of any other part, unless the store has another limit.
+/// Size of a part of short, scattered records, unless the store has another limit.
 pub(crate) const LARGE_BYTES: usize = 16 << 20;
 /// Bytes that selecting and sorting take for each record.
 const SORT_BYTES: usize = 64;
-/// A part stays small if the engine has to seek at most once per so many bytes.
-const BYTES_PER_SEEK: usize = 2 << 10;
+/// A part reaches its limit if the engine has to seek once per so many bytes. With half as many seeks, it is half as large.
+const BYTES_PER_SEEK: usize = 1 << 10;
 
 /// Collects records in response order: either stored ones, or ones made from the index.
 pub(crate) struct Part {
@@ -55,9 +55,14 @@ impl Part {
     pub(crate) fn is_full(&self) -> bool {
         let is_enough = match self.records {
             Some(records) => self.len >= records,
-            None => self.bytes >= SMALL_BYTES && self.seeks <= self.bytes / BYTES_PER_SEEK,
+            None => self.bytes >= SMALL_BYTES && self.bytes >= self.wanted_bytes(),
         };
         is_enough || self.bytes >= self.large_bytes || self.len >= records_max(self.large_bytes)
+    }
+
+    /// The size that the seeks so far call for.
+    fn wanted_bytes(&self) -> usize {
+        self.large_bytes.saturating_mul(self.seeks) / (self.bytes / BYTES_PER_SEEK).max(1)
     }
 
     /// Adds a stored record.

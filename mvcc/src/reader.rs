@@ -92,7 +92,7 @@ impl RangeReader {
         self.store.compacted() > self.pin.revision()
     }
 
-    /// The next records: about 1 MiB, or [more](Store::set_part_bytes) of short ones that are scattered over the engine's pages.
+    /// The next records: about 1 MiB, or [more](Store::set_part_bytes) of those that are scattered over the engine's pages.
     /// `None` after the last. `pause` is called between batches, with no lock held.
     ///
     /// # Errors

@@ -228,6 +228,7 @@ fn unchanged_and_deleted_keys_cost_no_budget() -> Result<()> {
 #[test]
 fn a_response_is_measured_without_reading_and_read_in_parts() -> Result<()> {
     let filled = Filled::new(1500, 3000)?;
+    filled.store.set_part_bytes(4 << 20);
     let filtered = RangeRequest { min_mod_revision: 100, ..sorted(SortTarget::Key, 1300) };
     for request in [all(), filtered, sorted(SortTarget::Mod, 0)] {
         let mut reader = filled.store.open_range(&request, &|| {})?;
@@ -344,6 +345,17 @@ fn scattered_records_take_one_pass_per_part() -> Result<()> {
         filled.store.set_part_bytes(part_bytes);
         filled.store.range(&all())?;
         assert_eq!(filled.lookups().concat().chunk_by(|a, b| a < b).count(), expected);
+    }
+    Ok(())
+}
+
+#[test]
+fn longer_scattered_records_take_smaller_parts() -> Result<()> {
+    for (value_bytes, expected_mib) in [(500, 8), (2000, 4), (4000, 2), (50_000, 1)] {
+        let filled = Filled::new(10_000_000 / value_bytes, value_bytes)?;
+        filled.store.set_part_bytes(8 << 20);
+        let part = filled.store.open_range(&all(), &|| {})?.next_part(&|| {})?.unwrap_or_default();
+        assert_eq!((part.encoded_len() + (1 << 19)) >> 20, expected_mib, "values of {value_bytes} bytes");
     }
     Ok(())
 }
