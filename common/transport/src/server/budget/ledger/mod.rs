@@ -1,4 +1,4 @@
-//! The bookkeeping of a budget: charges, the queue of reservations, and stalled connections. It reads no clock.
+//! The bookkeeping of a budget: charges and the queue of reservations. It reads no clock.
 //!
 //! The queue is ordered by fair queueing: a reservation's tag is its size plus the later of its connection's previous tag
 //! and the virtual time. Connections thus get equal bytes, however many calls each has queued. That time follows the start
@@ -6,11 +6,12 @@
 //!
 //! An upload is as slow as its client, so those of one connection get only half the limit. Other connections pass the rest.
 
+mod stalls;
+
 use super::Connection;
-use crate::limits::server::{ALLOWANCE_BYTES, HASTY_STALL_TICKS, PROGRESS_BYTES, STALL_TICKS, WAITING_BYTES};
+use crate::limits::server::{ALLOWANCE_BYTES, WAITING_BYTES};
 use std::{
-    cmp::Reverse,
-    collections::{BTreeMap, HashMap, HashSet},
+    collections::{BTreeMap, HashMap},
     sync::{
         Arc,
         atomic::{AtomicBool, Ordering},
@@ -309,15 +310,6 @@ impl Ledger {
         self.serve();
     }
 
-    /// Only progress in proportion to the charge counts, or a client could hold it for hours by trickling.
-    pub(super) fn progress(&mut self, id: u64, bytes: usize) {
-        let Some(entry) = self.entries.get_mut(&id) else { return };
-        entry.moved_bytes += bytes;
-        if entry.moved_bytes >= PROGRESS_BYTES.max(entry.bytes / 32) {
-            (entry.moved_bytes, entry.stalled_ticks) = (0, 0);
-        }
-    }
-
     /// The first reservation that is not capped.
     fn next_waiter(&self) -> Option<(u64, u64)> {
         for &(tag, id) in self.queue.keys() {
@@ -360,63 +352,6 @@ impl Ledger {
         if self.congested.load(Ordering::Relaxed) != is_congested {
             self.congested.store(is_congested, Ordering::Relaxed);
             self.balances.values_mut().for_each(Balance::resume);
-        }
-    }
-
-    /// Counts an interval of exhaustion. Returns the connections that must close: those with the most stalled bytes, and only
-    /// as many as needed.
-    ///
-    /// A quarter of the limit may stay stalled, since every reservation fits beside it. So a slow stream does not end the
-    /// other calls of its connection.
-    pub(super) fn tick(&mut self) -> Vec<Arc<Connection>> {
-        let missing_bytes = (self.used_bytes + self.wanted_bytes).saturating_sub(self.limit_bytes);
-        // With a long queue, patience with each wave of stuck readers would add up.
-        let download_ticks = if missing_bytes > self.limit_bytes { HASTY_STALL_TICKS } else { STALL_TICKS };
-        let mut stalled: HashMap<u64, usize> = HashMap::new();
-        for entry in self.entries.values_mut().filter(|entry| entry.tag.is_none()) {
-            let limit_ticks = match entry.awaits {
-                Awaits::Member => continue,
-                Awaits::Upload => STALL_TICKS,
-                Awaits::Download | Awaits::Stream => download_ticks,
-            };
-            entry.stalled_ticks += 1;
-            if entry.stalled_ticks >= limit_ticks {
-                *stalled.entry(entry.connection).or_default() += entry.bytes;
-            }
-        }
-        let stalled_bytes: usize = stalled.values().sum();
-        let mut excess_bytes = missing_bytes.min(stalled_bytes.saturating_sub(self.limit_bytes / 4));
-        let mut stalled: Vec<(u64, usize)> = stalled.into_iter().collect();
-        stalled.sort_unstable_by_key(|&(id, bytes)| (Reverse(bytes), id));
-        let mut evicted = Vec::new();
-        for (id, bytes) in stalled {
-            if excess_bytes == 0 {
-                break;
-            }
-            excess_bytes = excess_bytes.saturating_sub(bytes);
-            evicted.extend(self.balances.get(&id).map(|balance| balance.connection.clone()));
-        }
-        self.promote_newest(evicted.len().div_ceil(2));
-        evicted
-    }
-
-    /// Moves the newest reservation of `count` connections to the front of the queue.
-    ///
-    /// Stuck clients come in crowds, and each is recognized only after it has had its turn. So half of the memory that is
-    /// taken from them goes to clients that came after the crowd.
-    fn promote_newest(&mut self, count: usize) {
-        let mut keys: Vec<(u64, u64)> = self.queue.keys().copied().filter(|_| count > 0).collect();
-        keys.sort_unstable_by_key(|&(_, id)| Reverse(id));
-        let mut connections = HashSet::new();
-        for (tag, id) in keys {
-            if connections.len() < count
-                && let Some(entry) = self.entries.get_mut(&id)
-                && connections.insert(entry.connection)
-                && let Some(waiter) = self.queue.remove(&(tag, id))
-            {
-                entry.tag = Some(0);
-                self.queue.insert((0, id), waiter);
-            }
         }
     }
 }
