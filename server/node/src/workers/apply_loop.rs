@@ -1,6 +1,6 @@
 //! The apply loop: the one thread that changes the state machine.
 //!
-//! It takes committed entries in turns (see [`oxetcd_machine::Turn`]), then notifies readers by the applied index,
+//! It takes committed entries in turns (see [`Turn`]), then notifies readers by the applied index,
 //! watchers by events, proposers by responses - in this order, so that a client that has a response also sees its
 //! effect.
 
@@ -13,7 +13,8 @@ use crate::{
 };
 use crossbeam_channel::Receiver;
 use oxetcd_api::EventBatch;
-use oxetcd_machine::{ApplyError, Effects, Failure, Machine, Outcome, Response, meta::Applied};
+use oxetcd_archive::Batch;
+use oxetcd_machine::{ApplyError, Effects, Failure, Machine, Outcome, Response, Turn, meta::Applied};
 use oxetcd_metrics::Op;
 use oxetcd_mvcc::Compaction;
 use oxetcd_storage::Durability;
@@ -157,18 +158,7 @@ impl ApplyLoop {
             let data = match entry.payload {
                 Payload::Data(data) => data,
                 Payload::Change(decided) => {
-                    let DecidedChange { id, verdict, conf_state } = *decided;
-                    let refusal = verdict.as_ref().err().copied();
-                    if let Some(batch) = &mut archived {
-                        batch.conf_change(at, verdict.as_ref().ok(), &conf_state);
-                    }
-                    turn.apply_conf_change(at, verdict.ok(), conf_state);
-                    let outcome = match refusal {
-                        Some(refusal) => Err(ApplyError::Member(refusal)),
-                        None => Ok(Response::Members(machine.members().list())),
-                    };
-                    shared.update_role();
-                    changed.push((id, outcome));
+                    changed.push(self.change_members(&machine, &mut turn, archived.as_mut(), at, *decided));
                     continue;
                 }
             };
@@ -208,6 +198,28 @@ impl ApplyLoop {
         self.respond(answers);
         self.notify_log(last);
         Ok(())
+    }
+
+    /// Applies a membership change. Returns its proposal's id and outcome.
+    fn change_members(
+        &self,
+        machine: &Machine,
+        turn: &mut Turn<'_>,
+        archived: Option<&mut Batch<'_>>,
+        at: Applied,
+        DecidedChange { id, verdict, conf_state }: DecidedChange,
+    ) -> (u64, Outcome) {
+        let refusal = verdict.as_ref().err().copied();
+        if let Some(batch) = archived {
+            batch.conf_change(at, verdict.as_ref().ok(), &conf_state);
+        }
+        turn.apply_conf_change(at, verdict.ok(), conf_state);
+        let outcome = match refusal {
+            Some(refusal) => Err(ApplyError::Member(refusal)),
+            None => Ok(Response::Members(machine.members().list())),
+        };
+        self.shared.update_role();
+        (id, outcome)
     }
 
     /// Notifies the proposers of membership changes, then readers and watchers.
