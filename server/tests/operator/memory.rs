@@ -48,7 +48,8 @@ async fn start(mib: usize) -> (tempfile::TempDir, Server) {
 
 fn metric(server: &Server, series: &str) -> usize {
     let text = http_get(server.endpoint(), "/metrics").1;
-    text.lines().find_map(|line| line.strip_prefix(series)?.trim().parse().ok()).unwrap_or(0)
+    let value = text.lines().find_map(|line| line.strip_prefix(series));
+    value.map_or(0, |value| value.trim().parse::<f64>().unwrap() as usize)
 }
 
 async fn until(what: &str, mut holds: impl FnMut() -> bool) {
