@@ -145,6 +145,23 @@ fn a_response_without_a_body_follows_a_request_of_known_length() {
 }
 
 #[test]
+fn a_response_to_head_has_no_body() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let server = Server::start(dir.path(), &[]);
+    for path in ["/version", "/metrics", "/unknown", "/v3/kv/range"] {
+        let mut connection = Connection::open(server.endpoint());
+        let fields = [(":method", "HEAD"), (":scheme", "http"), (":path", path)];
+        let block = fields.map(|(name, value)| literal(name, value.as_bytes())).concat();
+        connection.send(&frame(HEADERS, END_HEADERS | END_STREAM, 1, &block));
+        connection.expect(HEADERS, 1);
+        connection.send(&range(3, b"m"));
+        let frames = std::iter::repeat_with(|| connection.next());
+        let mut before = frames.take_while(|(kind, stream, _)| (*kind, *stream) != (DATA, 3));
+        assert!(before.all(|frame| frame.1 != 1), "{path}");
+    }
+}
+
+#[test]
 fn a_hundred_thousand_renewals_at_once_are_answered() {
     const COUNT: usize = 100_000;
     on_member_and_proxy(|mut connection| {

@@ -5,7 +5,7 @@
 
 use super::ResponseFuture;
 use bytes::Bytes;
-use http::{Request, Version};
+use http::{Method, Request, Version, header};
 use http_body::{Body, Frame, SizeHint};
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
@@ -29,19 +29,28 @@ pub struct Drained {
 }
 
 impl Drained {
-    /// Passes `request` to `handler`. A response without a body waits for the end of a request that has declared its length.
+    /// Passes `request` to `handler`. A response without a body waits for the end of a request that has declared its length,
+    /// unless the client waits for permission to send it. The response to `HEAD` loses its body.
     pub fn serve(
         request: Request<Incoming>,
         handler: impl FnOnce(Request<Drained>) -> ResponseFuture,
     ) -> ResponseFuture {
         let must_drain = request.version() == Version::HTTP_2 && !request.body().is_end_stream();
-        let has_length = request.body().size_hint().exact().is_some();
-        let (reading, ended) = (must_drain && has_length).then(oneshot::channel).unzip();
+        let will_end =
+            request.body().size_hint().exact().is_some() && !request.headers().contains_key(header::EXPECT);
+        // hyper does that only for HTTP/1.
+        let drops_body = request.version() == Version::HTTP_2 && request.method() == Method::HEAD;
+        let (reading, ended) = (must_drain && will_end).then(oneshot::channel).unzip();
         let response = handler(request.map(|body| Drained { body: Some(body), must_drain, reading }));
-        let Some(ended) = ended else { return response };
+        if ended.is_none() && !drops_body {
+            return response;
+        }
         Box::pin(async move {
-            let response = response.await?;
-            if response.body().is_end_stream() {
+            let mut response = response.await?;
+            if drops_body {
+                *response.body_mut() = tonic::body::Body::empty();
+            }
+            if let Some(ended) = ended.filter(|_| response.body().is_end_stream()) {
                 let _ = tokio::time::timeout(DRAIN_TIMEOUT, ended).await;
             }
             Ok(response)
