@@ -15,7 +15,7 @@ use crate::{
 use oxetcd_storage::Buffer;
 
 /// Size of a part whose records are long, or were written in order.
-const SMALL_BYTES: usize = 1 << 20;
+pub(crate) const SMALL_BYTES: usize = 1 << 20;
 /// Size of a part of short, scattered records, unless the store has another limit.
 pub(crate) const LARGE_BYTES: usize = 16 << 20;
 /// Bytes that selecting and sorting take for each record.

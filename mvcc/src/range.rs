@@ -107,9 +107,14 @@ impl Selection {
         }
     }
 
-    /// Reads the next records.
-    pub(crate) fn next_part(&mut self, shared: &Shared, work: &Work<'_>) -> Result<EncodedKvs> {
-        let mut part = Part::new(shared.part_bytes());
+    /// Reads the next records, in a part that may grow to `large_bytes`.
+    pub(crate) fn next_part(
+        &mut self,
+        shared: &Shared,
+        large_bytes: usize,
+        work: &Work<'_>,
+    ) -> Result<EncodedKvs> {
+        let mut part = Part::new(large_bytes);
         match self {
             Selection::InKeyOrder(cursor) => cursor.fill(&shared.index, &mut part, work),
             Selection::Sorted { locations, .. } => {
@@ -134,7 +139,7 @@ pub(crate) fn count(shared: &Shared, request: &RangeRequest, at: At, work: &Work
 pub(crate) fn whole(shared: &Shared, request: &RangeRequest, at: At, work: &Work<'_>) -> Result<RangeResult> {
     let (mut selection, mut kvs) = (Selection::new(shared, request, at, work)?, EncodedKvs::default());
     while selection.more().is_none() && !work.is_spent() {
-        kvs.append(selection.next_part(shared, work)?);
+        kvs.append(selection.next_part(shared, shared.part_bytes(), work)?);
     }
     let more = selection.more() == Some(true);
     let is_all = !(more || request.count_only || Filters::new(request).any());

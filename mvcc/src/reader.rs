@@ -3,6 +3,7 @@
 use crate::{
     EncodedKvs, Error, PageEnd, Pin, Result, Store,
     history::At,
+    part::SMALL_BYTES,
     range::{self, Selection},
     txn,
     view::View,
@@ -98,10 +99,20 @@ impl RangeReader {
     /// # Errors
     /// [`Error::Storage`] and [`Error::Corrupt`].
     pub fn next_part(&mut self, pause: &dyn Fn()) -> Result<Option<EncodedKvs>> {
+        self.next_part_within(usize::MAX, pause)
+    }
+
+    /// As [`RangeReader::next_part`], but a part grows beyond 1 MiB only up to `max_bytes`. Its last record may exceed that.
+    ///
+    /// # Errors
+    /// As [`RangeReader::next_part`].
+    pub fn next_part_within(&mut self, max_bytes: usize, pause: &dyn Fn()) -> Result<Option<EncodedKvs>> {
         if self.remaining_len == 0 {
             return Ok(None);
         }
-        let kvs = self.selection.next_part(&self.store.shared, &Work::paced(pause))?;
+        let shared = &self.store.shared;
+        let large_bytes = max_bytes.max(SMALL_BYTES).min(shared.part_bytes());
+        let kvs = self.selection.next_part(shared, large_bytes, &Work::paced(pause))?;
         let left = self.remaining_len.checked_sub(kvs.encoded_len()).filter(|_| !kvs.is_empty());
         self.remaining_len = left.ok_or_else(|| Error::Corrupt("a pinned range has changed".into()))?;
         Ok(Some(kvs))

@@ -360,6 +360,17 @@ fn longer_scattered_records_take_smaller_parts() -> Result<()> {
     Ok(())
 }
 
+#[test]
+fn the_caller_limits_a_part() -> Result<()> {
+    let filled = Filled::new(KEYS, 500)?;
+    let mut reader = filled.store.open_range(&all(), &|| {})?;
+    for (max_bytes, expected_mib) in [(0, 1), (3 << 20, 3), (1 << 20, 1)] {
+        let part = reader.next_part_within(max_bytes, &|| {})?.unwrap_or_default();
+        assert_eq!(part.encoded_len() >> 20, expected_mib);
+    }
+    Ok(())
+}
+
 /// The caller pauses between batches, so half-empty ones would prolong the compaction.
 #[test]
 fn a_batch_of_a_compaction_is_full_whatever_a_revision_holds() -> Result<()> {
