@@ -151,6 +151,11 @@ impl Account {
         message_bytes >= CHARGED_BYTES || Arc::strong_count(&self.0) > UNCHARGED_CALLS
     }
 
+    /// Whether the unsent frames of all streams alone exceed the budget.
+    pub fn is_congested(&self) -> bool {
+        self.0.0.ledger.lock().congested.load(Ordering::Relaxed)
+    }
+
     /// The same account, whose clones do not count as open calls.
     #[must_use]
     pub fn detached(self) -> Account {
@@ -183,7 +188,7 @@ impl Account {
         Some(Charge::new(budget, id))
     }
 
-    /// Waits until `bytes` are reserved. `idle_bytes` is what the call holds meanwhile. Cancel-safe.
+    /// Waits until `bytes` are reserved for a response. `idle_bytes` is what the call holds meanwhile. Cancel-safe.
     ///
     /// # Errors
     /// When the waiting calls hold too much.
@@ -265,6 +270,11 @@ impl Charge {
         self.change(|ledger, id| {
             (bytes <= ledger.free_bytes()).then(|| ledger.set_extra(id, bytes)).is_some()
         })
+    }
+
+    /// As [`Charge::set_extra`], with as much of `max_bytes` as the budget can spare: half of it stays free. Returns that amount.
+    pub fn take_spare(&self, max_bytes: usize) -> usize {
+        self.change(|ledger, id| ledger.take_spare(id, max_bytes))
     }
 
     /// Makes a change that may exhaust the budget.

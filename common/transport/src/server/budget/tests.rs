@@ -62,6 +62,28 @@ fn the_slow_uploads_of_one_connection_leave_room_for_others() {
     assert!(!budget.ledger.lock().is_exhausted());
 }
 
+#[test]
+fn the_responses_of_one_connection_leave_room_for_others() {
+    let (budget, [greedy, polite]) = accounts(32 * MIB);
+    let mut granted: Vec<_> = std::iter::from_fn(|| greedy.try_reserve(3 * MIB)).collect();
+    assert_eq!(budget.used_bytes(), 24 * MIB);
+    let mut waiting = queue(&greedy, 3 * MIB, 0);
+    assert!(polite.try_reserve(8 * MIB).is_some());
+    assert!(greedy.try_reserve(ALLOWANCE_BYTES).is_some());
+    assert!((&mut waiting).now_or_never().is_none());
+    granted.pop();
+    assert!(waiting.now_or_never().is_some());
+}
+
+#[test]
+fn a_connection_that_waits_only_for_its_own_stalled_transfers_is_closed() {
+    let (budget, [account]) = accounts(32 * MIB);
+    let _uploads = [0, 1].map(|_| account.reserve_request(8 * MIB, 1).now_or_never());
+    let mut waiting = account.reserve_request(MIB, 1).boxed();
+    assert!((&mut waiting).now_or_never().is_none());
+    assert_eq!((0..STALL_TICKS).flat_map(|_| budget.ledger.lock().tick()).count(), 1);
+}
+
 /// Serves a crowd that asks for 3 MiB again and again, and counts its grants until a reservation of `bytes` gets its own.
 fn grants_before(bytes: usize, after_grants: usize) -> usize {
     let (_, [single, crowd @ ..]) = accounts::<31>(8 * MIB);
@@ -215,6 +237,18 @@ fn a_producer_adds_to_the_charge_of_its_response() {
     assert_eq!(budget.used_bytes(), 16 * MIB);
     charge.set_extra(MIB);
     assert_eq!(budget.used_bytes(), 3 * MIB);
+}
+
+#[test]
+fn producers_share_the_first_half_of_the_budget() {
+    let (budget, [account]) = accounts(32 * MIB);
+    let (first, second) = (account.charge(2 * MIB), account.charge(2 * MIB));
+    assert_eq!(first.take_spare(8 * MIB), 8 * MIB);
+    assert_eq!(second.take_spare(8 * MIB), 4 * MIB);
+    assert_eq!(first.take_spare(16 * MIB), 8 * MIB);
+    let _other = account.charge(10 * MIB);
+    assert_eq!(second.take_spare(MIB), 0);
+    assert_eq!(budget.used_bytes(), 22 * MIB);
 }
 
 #[test]

@@ -4,7 +4,8 @@
 //! and the virtual time. Connections thus get equal bytes, however many calls each has queued. That time follows the start
 //! of the reservation served last, and at least half an equal share. So one of less than half the others' size goes first.
 //!
-//! An upload is as slow as its client, so those of one connection get only half the limit. Other connections pass the rest.
+//! A transfer is as slow as its client, so one connection is *capped*: its uploads get half the limit, and once its responses
+//! have half, they leave the last quarter free. Other connections pass the rest.
 
 mod stalls;
 
@@ -59,6 +60,8 @@ struct Entry {
     /// Set while it is queued.
     tag: Option<u64>,
     awaits: Awaits,
+    /// Whether it was reserved for a response.
+    is_response: bool,
     moved_bytes: usize,
     stalled_ticks: u32,
 }
@@ -66,6 +69,10 @@ struct Entry {
 impl Entry {
     fn upload_bytes(&self) -> usize {
         if self.awaits == Awaits::Upload && self.tag.is_none() { self.bytes } else { 0 }
+    }
+
+    fn response_bytes(&self) -> usize {
+        if self.is_response && self.tag.is_none() { self.bytes } else { 0 }
     }
 }
 
@@ -77,6 +84,8 @@ struct Balance {
     used_bytes: usize,
     /// The part of `used_bytes` that awaits [`Awaits::Upload`].
     upload_bytes: usize,
+    /// The part that was reserved for responses.
+    response_bytes: usize,
     last_tag: u64,
     streamed_bytes: usize,
     /// Its paused streams, by the id that each chose.
@@ -124,13 +133,15 @@ impl Ledger {
         self.used_bytes + bytes.min(self.limit_bytes / 2) <= self.limit_bytes
     }
 
-    /// Whether a reservation must wait for the uploads of its own connection.
-    fn is_capped(&self, connection: u64, awaits: Awaits) -> bool {
-        awaits == Awaits::Upload
-            && self
-                .balances
-                .get(&connection)
-                .is_some_and(|balance| balance.upload_bytes >= self.limit_bytes / 2)
+    /// Whether a reservation must wait for the transfers of its own connection.
+    fn is_capped(&self, connection: u64, bytes: usize, awaits: Awaits) -> bool {
+        let Some(balance) = self.balances.get(&connection) else { return false };
+        if awaits == Awaits::Upload {
+            return balance.upload_bytes >= self.limit_bytes / 2;
+        }
+        balance.response_bytes >= self.limit_bytes / 2
+            && bytes > ALLOWANCE_BYTES
+            && self.used_bytes + bytes > self.limit_bytes / 4 * 3
     }
 
     pub(super) fn is_overdrawn(&self) -> bool {
@@ -148,6 +159,7 @@ impl Ledger {
         bytes: usize,
         tag: Option<u64>,
         awaits: Awaits,
+        is_response: bool,
     ) -> u64 {
         let id = self.next_id();
         let entry = Entry {
@@ -156,6 +168,7 @@ impl Ledger {
             extra_bytes: 0,
             tag,
             awaits,
+            is_response,
             moved_bytes: 0,
             stalled_ticks: 0,
         };
@@ -165,16 +178,20 @@ impl Ledger {
             idle_bytes: 0,
             used_bytes: 0,
             upload_bytes: 0,
+            response_bytes: 0,
             last_tag: 0,
             streamed_bytes: 0,
             paused: HashMap::new(),
         });
         balance.entries += 1;
         balance.upload_bytes += entry.upload_bytes();
+        balance.response_bytes += entry.response_bytes();
         self.entries.insert(id, entry);
-        match tag {
-            Some(tag) => balance.last_tag = tag,
-            None => balance.used_bytes += bytes,
+        if let Some(tag) = tag {
+            balance.last_tag = tag;
+        } else {
+            balance.used_bytes += bytes;
+            self.used_bytes += bytes;
         }
         if awaits == Awaits::Stream {
             balance.streamed_bytes += bytes;
@@ -185,8 +202,7 @@ impl Ledger {
     }
 
     pub(super) fn charge(&mut self, connection: &Arc<Connection>, bytes: usize, awaits: Awaits) -> u64 {
-        self.used_bytes += bytes;
-        self.insert(connection, bytes, None, awaits)
+        self.insert(connection, bytes, None, awaits, false)
     }
 
     pub(super) fn try_reserve(
@@ -196,10 +212,10 @@ impl Ledger {
         awaits: Awaits,
     ) -> Option<u64> {
         let held_bytes = || self.balances.get(&connection.id).map_or(0, |balance| balance.used_bytes);
+        let has_room = self.fits(bytes) && !self.is_capped(connection.id, bytes, awaits);
         let is_granted =
-            (self.queue.is_empty() && self.fits(bytes) && !self.is_capped(connection.id, awaits))
-                || held_bytes() + bytes <= ALLOWANCE_BYTES;
-        is_granted.then(|| self.charge(connection, bytes, awaits))
+            (has_room && self.next_waiter().is_none()) || held_bytes() + bytes <= ALLOWANCE_BYTES;
+        is_granted.then(|| self.insert(connection, bytes, None, awaits, awaits != Awaits::Upload))
     }
 
     /// `None` if the waiting calls hold too much. The last eighth is left to connections without a waiting call.
@@ -221,7 +237,7 @@ impl Ledger {
         }
         let start = if own_bytes == 0 { self.virtual_time } else { self.virtual_time.max(last_tag) };
         let tag = start + bytes as u64;
-        let id = self.insert(connection, bytes, Some(tag), awaits);
+        let id = self.insert(connection, bytes, Some(tag), awaits, awaits != Awaits::Upload);
         self.queue.insert((tag, id), Waiter { idle_bytes, waker: None });
         self.wanted_bytes += bytes;
         self.idle_bytes += idle_bytes;
@@ -254,6 +270,7 @@ impl Ledger {
         let Some(balance) = self.balances.get_mut(&entry.connection) else { return };
         balance.entries -= 1;
         balance.upload_bytes -= entry.upload_bytes();
+        balance.response_bytes -= entry.response_bytes();
         if let Some(waiter) = entry.tag.and_then(|tag| self.queue.remove(&(tag, id))) {
             balance.idle_bytes -= waiter.idle_bytes;
             self.wanted_bytes -= entry.bytes;
@@ -288,6 +305,14 @@ impl Ledger {
         self.resize(id, bytes);
     }
 
+    /// Sets the extra bytes to `max_bytes`, as far as half the limit stays free and nobody waits. Returns them.
+    pub(super) fn take_spare(&mut self, id: u64, max_bytes: usize) -> usize {
+        self.set_extra(id, 0);
+        let bytes = self.free_bytes().saturating_sub(self.limit_bytes / 2).min(max_bytes);
+        self.set_extra(id, bytes);
+        bytes
+    }
+
     /// Changes the size of a charge that was granted, apart from its extra bytes.
     pub(super) fn resize(&mut self, id: u64, bytes: usize) {
         self.change(id, |entry| entry.bytes = bytes + entry.extra_bytes);
@@ -300,12 +325,14 @@ impl Ledger {
     /// Changes a charge that was granted.
     fn change(&mut self, id: u64, change: impl FnOnce(&mut Entry)) {
         let Some(entry) = self.entries.get_mut(&id) else { return };
-        let (bytes, upload_bytes) = (entry.bytes, entry.upload_bytes());
+        let (bytes, upload_bytes, response_bytes) =
+            (entry.bytes, entry.upload_bytes(), entry.response_bytes());
         change(entry);
         self.used_bytes = self.used_bytes - bytes + entry.bytes;
         if let Some(balance) = self.balances.get_mut(&entry.connection) {
             balance.used_bytes = balance.used_bytes - bytes + entry.bytes;
             balance.upload_bytes = balance.upload_bytes - upload_bytes + entry.upload_bytes();
+            balance.response_bytes = balance.response_bytes - response_bytes + entry.response_bytes();
         }
         self.serve();
     }
@@ -314,7 +341,7 @@ impl Ledger {
     fn next_waiter(&self) -> Option<(u64, u64)> {
         for &(tag, id) in self.queue.keys() {
             let entry = self.entries.get(&id)?;
-            if !self.is_capped(entry.connection, entry.awaits) {
+            if !self.is_capped(entry.connection, entry.bytes, entry.awaits) {
                 return Some((tag, id));
             }
             // No other connection waits.
@@ -342,6 +369,7 @@ impl Ledger {
                 balance.idle_bytes -= waiter.idle_bytes;
                 balance.used_bytes += entry.bytes;
                 balance.upload_bytes += entry.upload_bytes();
+                balance.response_bytes += entry.response_bytes();
             }
             waiter.waker.into_iter().for_each(Waker::wake);
         }

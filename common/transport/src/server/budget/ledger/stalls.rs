@@ -25,6 +25,8 @@ impl Ledger {
     /// other calls of its connection.
     pub(in super::super) fn tick(&mut self) -> Vec<Arc<Connection>> {
         let missing_bytes = (self.used_bytes + self.wanted_bytes).saturating_sub(self.limit_bytes);
+        // A capped connection waits although memory is free.
+        let missing_bytes = missing_bytes.max(usize::from(!self.queue.is_empty()));
         // With a long queue, patience with each wave of stuck readers would add up.
         let download_ticks = if missing_bytes > self.limit_bytes { HASTY_STALL_TICKS } else { STALL_TICKS };
         let mut stalled: HashMap<u64, usize> = HashMap::new();
