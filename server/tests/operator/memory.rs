@@ -7,7 +7,7 @@ use http_body_util::{BodyExt, Full, StreamBody};
 use hyper::body::Frame;
 use oxetcd_api::etcdserverpb::{
     CompactionRequest, LeaseGrantRequest, LeaseTimeToLiveRequest, PutRequest, RangeRequest, TxnRequest,
-    WatchCreateRequest, WatchRequest, watch_request::RequestUnion,
+    WatchCreateRequest, WatchRequest, range_request::SortTarget, watch_request::RequestUnion,
 };
 use oxetcd_grpc::etcdserverpb::{kv_client::KvClient, lease_client::LeaseClient};
 use prost::Message;
@@ -152,6 +152,50 @@ async fn large_events_of_v2_watches_wait() {
     let watch = "GET /v2/keys/d/0?wait=true&waitIndex=1 HTTP/1.0\r\n\r\n";
     let clients = join_all((0..40).map(|_| send(&server, watch)));
     beside(clients, until("a delay", || metric(&server, DELAYED) > 0)).await;
+}
+
+#[tokio::test]
+async fn events_of_v2_watches_do_not_wait_for_other_responses() {
+    let (_dir, server) = start(0).await;
+    send(&server, &v2_put(0, MIB, MIB)).await.read_to_end(&mut Vec::new()).await.unwrap();
+    // One response fills the budget. It is not disconnected while nobody waits.
+    let mut kv = KvClient::new(connect(&server).await);
+    for number in 0..15 {
+        kv.put(PutRequest::new(format!("k{number}"), vec![0; MIB / 2])).await.unwrap();
+    }
+    let by_value = RangeRequest { sort_target: SortTarget::Value.into(), ..RangeRequest::prefix("k") };
+    let _list = unread(&server, "KV/Range", &by_value.encode_to_vec()).await;
+    until("a full budget", || metric(&server, CHARGED) > 7 * MIB).await;
+    let mut event = Vec::new();
+    let watch = "GET /v2/keys/d/0?wait=true&waitIndex=1 HTTP/1.0\r\n\r\n";
+    send(&server, watch).await.read_to_end(&mut event).await.unwrap();
+    assert!(event.len() > MIB);
+    assert_eq!(metric(&server, DELAYED), 0);
+}
+
+#[tokio::test]
+async fn the_parts_of_a_scattered_list_stay_within_the_budget() {
+    const KEYS: usize = 24_000;
+    for ordered_keys in [0, 3000] {
+        let (_dir, server) = start(0).await;
+        let mut kv = KvClient::new(connect(&server).await);
+        let ordered = (0..ordered_keys).map(|number| format!("k/a{number:05}"));
+        let scattered = (0..KEYS).map(|number| format!("k/b{:05}", number * 7919 % KEYS));
+        for keys in ordered.chain(scattered).collect::<Vec<_>>().chunks(100) {
+            let puts = keys.iter().map(|key| PutRequest::new(key.clone(), vec![0; 500]));
+            kv.txn(puts.fold(TxnRequest::default(), TxnRequest::and_then)).await.unwrap();
+        }
+        let mut list = unread(&server, "KV/Range", &RangeRequest::prefix("k").encode_to_vec()).await.unwrap();
+        let mut bytes = 0;
+        while bytes < 3 * MIB {
+            bytes += list.frame().await.unwrap().unwrap().data_ref().map_or(0, Bytes::len);
+        }
+        until("a sample of the gauge", || metric(&server, CHARGED) > MIB).await;
+        let charged = metric(&server, CHARGED);
+        assert!(charged < 8 * MIB, "{charged} bytes are charged, after {ordered_keys} ordered keys");
+        bytes += list.collect().await.unwrap().to_bytes().len();
+        assert!(bytes > (ordered_keys + KEYS) * 500);
+    }
 }
 
 #[tokio::test]

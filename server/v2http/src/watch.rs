@@ -58,12 +58,13 @@ impl Watching {
         next.unwrap_or_else(|| Some(Err(io::Error::other("the member is stopping"))))
     }
 
-    /// Waits for an event, and for the memory of its JSON.
+    /// Waits for an event. It waits for memory only if other events have filled the budget, since its queue is short.
     async fn receive(&mut self) -> Option<io::Result<Bytes>> {
         let event = self.events.recv().await?;
         let encode = || std::future::ready(Ok(self.encode(&event)));
         // The connection charges the frame, so the reservation only waits for room.
-        let encoded = build_charged(self.account.as_ref(), encode, Bytes::len).await;
+        let account = self.account.as_ref().filter(|account| account.is_congested());
+        let encoded = build_charged(account, encode, Bytes::len).await;
         Some(encoded.map(|(json, _)| json).map_err(io::Error::other))
     }
 

@@ -3,6 +3,8 @@
 //! gRPC needs a message's length first, which the index knows. The rest is read at a pinned revision. A slow client must not
 //! hold back a compaction or keep replaced files open: in that case the rest is read into memory if the budget has room for it.
 //! Otherwise the cleanup waits for as long as the client keeps reading.
+//!
+//! A response is admitted with memory for small parts. Larger ones, which take fewer passes, use only what the budget can spare.
 
 use super::read;
 use crate::{Error, overload::ClientId, shared::Shared};
@@ -31,6 +33,16 @@ pub(super) enum Segment {
     Records(Box<RangeReader>),
 }
 
+/// How much is read at once.
+#[derive(Clone, Copy)]
+pub(super) enum Amount {
+    All,
+    /// [`PART_BYTES`], and up to so much more of scattered records.
+    Part {
+        extra_bytes: usize,
+    },
+}
+
 struct Cursor {
     shared: Arc<Shared>,
     client: ClientId,
@@ -54,8 +66,8 @@ pub(super) fn begin(
         segments: segments.into(),
         charge: None,
     }));
-    let wanted_bytes = if all.encoded_len() <= WHOLE_BYTES { usize::MAX } else { PART_BYTES };
-    all.read(wanted_bytes, pause)
+    let amount = if all.encoded_len() <= WHOLE_BYTES { Amount::All } else { Amount::Part { extra_bytes: 0 } };
+    all.read(amount, pause)
 }
 
 /// Removes about [`PART_BYTES`] from the front.
@@ -99,20 +111,27 @@ impl RangeRemainder {
         tokio::spawn(async move {
             let (charge, mut next, mut ready) = (self.0.charge.clone(), Some(self), VecDeque::new());
             let ready_bytes = |ready: &VecDeque<Bytes>| ready.iter().map(Bytes::len).sum::<usize>();
+            // The response's own charge covers the next part.
+            let charge_for = |ready: &VecDeque<Bytes>| {
+                charge
+                    .iter()
+                    .for_each(|charge| charge.set_extra(ready_bytes(ready).saturating_sub(PART_BYTES)));
+            };
             while let Some(remainder) = next.take() {
                 let mut checks = 0;
-                let wanted_bytes = loop {
+                let amount = loop {
                     match tokio::time::timeout(CHECK_INTERVAL, sender.reserve()).await {
-                        Ok(Ok(_)) if ready.is_empty() => break PART_BYTES,
+                        Ok(Ok(_)) if ready.is_empty() => break remainder.next_amount(),
                         Ok(Ok(room)) => {
                             room.send(Ok(take_part(&mut ready)));
+                            charge_for(&ready);
                             checks = 0;
                         }
                         Ok(Err(_)) => return,
                         Err(_) if remainder.holds_back_cleanup() => {
                             let all_bytes = ready_bytes(&ready) + remainder.encoded_len();
                             if charge.as_ref().is_none_or(|charge| charge.try_set_extra(all_bytes)) {
-                                break usize::MAX;
+                                break Amount::All;
                             }
                             checks += 1;
                             if checks == STALL_CHECKS {
@@ -124,12 +143,11 @@ impl RangeRemainder {
                         Err(_) => {}
                     }
                 };
-                match remainder.read_part(wanted_bytes).await {
+                match remainder.read_part(amount).await {
                     Ok((buffers, remainder)) => {
                         ready.extend(buffers);
                         next = remainder;
-                        // Kept while the part drains, because the next one needs as much.
-                        charge.iter().for_each(|charge| charge.set_extra(ready_bytes(&ready)));
+                        charge_for(&ready);
                     }
                     Err(error) => return drop(sender.send(Err(convert(error))).await),
                 }
@@ -140,6 +158,14 @@ impl RangeRemainder {
         receiver
     }
 
+    /// Charges spare memory for the next part.
+    fn next_amount(&self) -> Amount {
+        let wanted_bytes = self.0.shared.admission().memory.part_bytes().min(self.encoded_len());
+        let extra_bytes =
+            self.0.charge.as_ref().map_or(wanted_bytes, |charge| charge.take_spare(wanted_bytes));
+        Amount::Part { extra_bytes }
+    }
+
     /// Whether a compaction, or the removal of a replaced engine, waits for this reader.
     fn holds_back_cleanup(&self) -> bool {
         let Cursor { shared, machine, segments, .. } = &*self.0;
@@ -148,18 +174,18 @@ impl RangeRemainder {
         segments.iter().any(holds_back) || !Arc::ptr_eq(&shared.machine(), machine)
     }
 
-    /// Reads at least `wanted_bytes`. Returns the buffers, and what remains after them.
-    pub(super) async fn read_part(self, wanted_bytes: usize) -> Result<(Vec<Bytes>, Option<Self>), Error> {
+    /// Returns the buffers, and what remains after them.
+    pub(super) async fn read_part(self, amount: Amount) -> Result<(Vec<Bytes>, Option<Self>), Error> {
         let (shared, client) = (self.0.shared.clone(), self.0.client);
-        read::in_background(&shared, client, move |_, pause| self.read(wanted_bytes, pause)).await
+        read::in_background(&shared, client, move |_, pause| self.read(amount, pause)).await
     }
 
     /// As [`Self::read_part`], on this thread.
-    fn read(
-        mut self,
-        wanted_bytes: usize,
-        pause: &dyn Fn(),
-    ) -> Result<(Vec<Bytes>, Option<Self>), StoreError> {
+    fn read(mut self, amount: Amount, pause: &dyn Fn()) -> Result<(Vec<Bytes>, Option<Self>), StoreError> {
+        let (wanted_bytes, max_bytes) = match amount {
+            Amount::All => (usize::MAX, usize::MAX),
+            Amount::Part { extra_bytes } => (PART_BYTES, PART_BYTES + extra_bytes),
+        };
         let (mut buffers, mut bytes, segments) = (Vec::new(), 0, &mut self.0.segments);
         while bytes < wanted_bytes
             && let Some(segment) = segments.pop_front()
@@ -167,7 +193,7 @@ impl RangeRemainder {
             match segment {
                 Segment::Encoded(encoded) => buffers.push(encoded),
                 Segment::Records(mut reader) => {
-                    let part = reader.next_part(pause)?.unwrap_or_default();
+                    let part = reader.next_part_within(max_bytes, pause)?.unwrap_or_default();
                     bytes += part.encoded_len();
                     buffers.extend(part.into_chunks());
                     if reader.remaining_len() > 0 {

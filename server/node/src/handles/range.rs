@@ -1,7 +1,7 @@
 //! Executes a range. Records are stored in wire format, so they reach the socket without being decoded.
 
 use super::{
-    large_range::{self, RangeRemainder, Segment},
+    large_range::{self, Amount, RangeRemainder, Segment},
     read::{self, INLINE, Outcome},
 };
 use crate::{Error, overload::ClientId, shared::Shared};
@@ -37,7 +37,7 @@ impl EncodedRange {
     pub(super) async fn decode(self, shared: &Shared) -> Result<RangeResponse, Error> {
         let EncodedRange { header, mut kvs, remainder, more, count } = self;
         if let Some(remainder) = remainder {
-            kvs.extend(remainder.read_part(usize::MAX).await?.0);
+            kvs.extend(remainder.read_part(Amount::All).await?.0);
         }
         let response = RangeResponse::decode(Bytes::from(kvs.concat()));
         let response =
