@@ -1,10 +1,11 @@
 //! The budget without sockets.
 
 use super::*;
-use crate::limits::server::{ALLOWANCE_BYTES, STALL_TICKS, WAITING_BYTES};
+use crate::limits::server::{ALLOWANCE_BYTES, HASTY_STALL_TICKS, STALL_TICKS, WAITING_BYTES};
 use bytes::Buf;
 use futures::{FutureExt, future::BoxFuture};
 use http_body_util::BodyExt;
+use std::collections::HashSet;
 use tonic::body::Body;
 
 const MIB: usize = 1 << 20;
@@ -171,6 +172,22 @@ fn a_slow_stream_does_not_close_a_busy_connection() {
     assert!(evicted_ids().is_empty());
     let _unread = stuck.charge_for(5 * MIB, Awaits::Download);
     assert_eq!(evicted_ids(), [stuck.0.1.id]);
+}
+
+#[test]
+fn a_reader_that_has_resumed_once_is_given_more_time_in_a_long_queue() {
+    let (budget, [slow, stuck, crowd @ ..]) = accounts::<10>(4 * MIB);
+    let (reading, unread) =
+        (slow.charge_for(2 * MIB, Awaits::Download), stuck.charge_for(2 * MIB, Awaits::Download));
+    let _crowd: Vec<_> = crowd.iter().map(|account| queue(account, 2 * MIB, 0)).collect();
+    let evicted_in =
+        |ticks| (0..ticks).flat_map(|_| budget.ledger.lock().tick()).map(|to| to.id).collect::<HashSet<_>>();
+    assert!(evicted_in(HASTY_STALL_TICKS - 1).is_empty());
+    reading.progress(MIB / 4);
+    assert_eq!(evicted_in(HASTY_STALL_TICKS), HashSet::from([stuck.0.1.id]));
+    drop(unread);
+    assert!(evicted_in(STALL_TICKS - HASTY_STALL_TICKS - 1).is_empty());
+    assert_eq!(evicted_in(1), HashSet::from([slow.0.1.id]));
 }
 
 #[test]

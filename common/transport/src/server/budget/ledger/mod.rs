@@ -86,6 +86,8 @@ struct Balance {
     upload_bytes: usize,
     /// The part that was reserved for responses.
     response_bytes: usize,
+    /// Whether one of its transfers went on after a pause. Such a client is slow rather than stuck.
+    has_resumed: bool,
     last_tag: u64,
     streamed_bytes: usize,
     /// Its paused streams, by the id that each chose.
@@ -179,6 +181,7 @@ impl Ledger {
             used_bytes: 0,
             upload_bytes: 0,
             response_bytes: 0,
+            has_resumed: false,
             last_tag: 0,
             streamed_bytes: 0,
             paused: HashMap::new(),

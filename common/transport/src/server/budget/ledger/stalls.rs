@@ -8,12 +8,18 @@ use std::{
     sync::Arc,
 };
 
+/// So many ticks without progress span a whole interval, and make a pause.
+const PAUSE_TICKS: u32 = 2;
+
 impl Ledger {
     /// Only progress in proportion to the charge counts, or a client could hold it for hours by trickling.
     pub(in super::super) fn progress(&mut self, id: u64, bytes: usize) {
         let Some(entry) = self.entries.get_mut(&id) else { return };
         entry.moved_bytes += bytes;
         if entry.moved_bytes >= PROGRESS_BYTES.max(entry.bytes / 32) {
+            if entry.stalled_ticks >= PAUSE_TICKS {
+                self.balances.entry(entry.connection).and_modify(|balance| balance.has_resumed = true);
+            }
             (entry.moved_bytes, entry.stalled_ticks) = (0, 0);
         }
     }
@@ -28,13 +34,15 @@ impl Ledger {
         // A capped connection waits although memory is free.
         let missing_bytes = missing_bytes.max(usize::from(!self.queue.is_empty()));
         // With a long queue, patience with each wave of stuck readers would add up.
-        let download_ticks = if missing_bytes > self.limit_bytes { HASTY_STALL_TICKS } else { STALL_TICKS };
+        let is_hasty = missing_bytes > self.limit_bytes;
         let mut stalled: HashMap<u64, usize> = HashMap::new();
         for entry in self.entries.values_mut().filter(|entry| entry.tag.is_none()) {
+            let has_resumed =
+                || self.balances.get(&entry.connection).is_some_and(|balance| balance.has_resumed);
             let limit_ticks = match entry.awaits {
                 Awaits::Member => continue,
-                Awaits::Upload => STALL_TICKS,
-                Awaits::Download | Awaits::Stream => download_ticks,
+                Awaits::Download | Awaits::Stream if is_hasty && !has_resumed() => HASTY_STALL_TICKS,
+                Awaits::Upload | Awaits::Download | Awaits::Stream => STALL_TICKS,
             };
             entry.stalled_ticks += 1;
             if entry.stalled_ticks >= limit_ticks {
