@@ -62,8 +62,8 @@ impl Watching {
     async fn receive(&mut self) -> Option<io::Result<Bytes>> {
         let event = self.events.recv().await?;
         let encode = || std::future::ready(Ok(self.encode(&event)));
-        // The connection charges the frame, so the reservation only waits for room.
         let account = self.account.as_ref().filter(|account| account.is_congested());
+        // The connection charges the frame, so the reservation only waits for room.
         let encoded = build_charged(account, encode, Bytes::len).await;
         Some(encoded.map(|(json, _)| json).map_err(io::Error::other))
     }

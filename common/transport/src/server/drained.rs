@@ -30,7 +30,7 @@ pub struct Drained {
 
 impl Drained {
     /// Passes `request` to `handler`. A response without a body waits for the end of a request that has declared its length,
-    /// unless the client waits for permission to send it. The response to `HEAD` loses its body.
+    /// unless it has `Expect: 100-continue`. The response to `HEAD` loses its body.
     pub fn serve(
         request: Request<Incoming>,
         handler: impl FnOnce(Request<Drained>) -> ResponseFuture,
@@ -38,7 +38,7 @@ impl Drained {
         let must_drain = request.version() == Version::HTTP_2 && !request.body().is_end_stream();
         let will_end =
             request.body().size_hint().exact().is_some() && !request.headers().contains_key(header::EXPECT);
-        // hyper does that only for HTTP/1.
+        // hyper drops the body of a response to `HEAD` only for HTTP/1.
         let drops_body = request.version() == Version::HTTP_2 && request.method() == Method::HEAD;
         let (reading, ended) = (must_drain && will_end).then(oneshot::channel).unzip();
         let response = handler(request.map(|body| Drained { body: Some(body), must_drain, reading }));
