@@ -34,6 +34,14 @@ const BESIDE: &[(Scenario, &str)] = &[
     (Scenario::BesideSorts, "Beside 50 concurrent sorts"),
     (Scenario::BesideBigPuts, "Beside 50 concurrent puts of 1 MiB"),
     (Scenario::BesideLeaseKeys, "Beside 10 concurrent lists of a lease's 100,000 keys"),
+    (Scenario::BesideGrants, "Beside 1,000 concurrent grants and revocations"),
+    (Scenario::BesideRenewals, "Beside 50 streams of 1,000 pipelined renewals"),
+    (Scenario::BesideStatuses, "Beside 1,000 concurrent status calls"),
+    (Scenario::BesideRangeCompares, "Beside 10 concurrent writes that compare 100,000 versions"),
+    (Scenario::BesideValueCompares, "Beside 10 concurrent writes that compare 20 values of 1 MiB"),
+    (Scenario::BesideRevocations, "Beside revocations of 20,000 keys"),
+    (Scenario::BesideDeletions, "Beside deletions that return 20,000 values of 1 KiB"),
+    (Scenario::BesideRewrites, "Beside transactions that rewrite 20 stored values of 1 MiB"),
 ];
 
 pub(super) fn run(

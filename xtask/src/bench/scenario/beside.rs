@@ -3,24 +3,18 @@
 //! It puts, gets and renews a short lease in turn, at a fixed rate. The greedy one has one connection with many calls, and runs at
 //! idle priority: it stands for another machine.
 
-use super::{Sample, Target, aged, data, logins};
-use crate::{
-    bench::drive::Meter,
-    dial::connect,
-    paced::pace,
-    target::{MAX_ANSWER_BYTES, in_background},
+use super::{
+    Sample, Target, aged, data,
+    greed::{self, Greed},
+    logins,
 };
+use crate::{bench::drive::Meter, dial::connect, paced::pace, target::in_background};
 use anyhow::{Context, Result};
-use bytes::Bytes;
-use futures::{StreamExt, future::join_all, stream};
+use futures::{future::join_all, stream};
 use oxetcd_api::etcdserverpb::{
-    AuthDisableRequest, AuthenticateRequest, LeaseGrantRequest, LeaseKeepAliveRequest, LeaseRevokeRequest,
-    LeaseTimeToLiveRequest, PutRequest, RangeRequest, TxnRequest, WatchCreateRequest, WatchRequest,
-    watch_request::RequestUnion,
+    AuthDisableRequest, LeaseGrantRequest, LeaseKeepAliveRequest, PutRequest, RangeRequest,
 };
-use oxetcd_grpc::etcdserverpb::{
-    auth_client::AuthClient, kv_client::KvClient, lease_client::LeaseClient, watch_client::WatchClient,
-};
+use oxetcd_grpc::etcdserverpb::{auth_client::AuthClient, kv_client::KvClient, lease_client::LeaseClient};
 use std::{
     cell::Cell,
     time::{Duration, Instant},
@@ -30,96 +24,8 @@ use tonic::{Request, Status, metadata::AsciiMetadataValue, transport::Channel};
 
 pub(in crate::bench) const POLITE_PER_S: u32 = 500;
 const LEASE_TTL_S: i64 = 2;
-/// The lease whose keys a greedy client lists, and their number.
-const LARGE_LEASE: i64 = 1;
-const LEASED_KEYS: usize = 100_000;
 /// How long the greedy client runs before the measurement.
 const LEAD_IN: Duration = Duration::from_millis(500);
-
-static MEGABYTE: [u8; 1 << 20] = [b'v'; 1 << 20];
-
-/// What the greedy client does.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Greed {
-    Nothing,
-    Puts,
-    BigPuts,
-    Gets,
-    Ranges,
-    Sorts,
-    Txns,
-    Logins,
-    Watchers,
-    LeaseKeys,
-}
-
-impl Greed {
-    /// The number of its concurrent calls.
-    fn width(self) -> usize {
-        match self {
-            Greed::Nothing => 0,
-            Greed::Puts | Greed::Gets => 1000,
-            Greed::BigPuts | Greed::Ranges | Greed::Sorts | Greed::Txns | Greed::Logins => 50,
-            Greed::Watchers | Greed::LeaseKeys => 10,
-        }
-    }
-
-    async fn call(self, channel: Channel, ticket: usize) -> Result<(), Status> {
-        let mut kv = KvClient::new(channel.clone()).max_decoding_message_size(MAX_ANSWER_BYTES);
-        let put = |number| PutRequest::new(data::key(number), data::value());
-        let scattered = data::scattered(ticket, aged::KEYS);
-        match self {
-            Greed::Nothing => Ok(()),
-            Greed::Puts => kv.put(put(scattered)).await.map(drop),
-            Greed::BigPuts => kv.put(PutRequest::new("big", Bytes::from_static(&MEGABYTE))).await.map(drop),
-            Greed::Gets => kv.range(RangeRequest::key(aged::key(scattered))).await.map(drop),
-            Greed::Ranges => kv.range(aged::page(ticket)).await.map(drop),
-            Greed::Sorts => kv.range(aged::newest()).await.map(drop),
-            Greed::Txns => {
-                let puts = (scattered..scattered + 128).map(put);
-                kv.txn(puts.fold(TxnRequest::default(), TxnRequest::and_then)).await.map(drop)
-            }
-            Greed::Logins => {
-                // A wrong password cannot be answered from a cache.
-                let password = if ticket.is_multiple_of(10) { "wrong" } else { logins::PASSWORD }.to_owned();
-                AuthClient::new(channel)
-                    .authenticate(AuthenticateRequest { name: logins::name(1), password })
-                    .await
-                    .map(drop)
-            }
-            Greed::Watchers => watch(channel).await,
-            Greed::LeaseKeys => {
-                let mut leases = LeaseClient::new(channel).max_decoding_message_size(MAX_ANSWER_BYTES);
-                leases
-                    .lease_time_to_live(LeaseTimeToLiveRequest { id: LARGE_LEASE, keys: true })
-                    .await
-                    .map(drop)
-            }
-        }
-    }
-}
-
-async fn grant_large_lease(channel: &Channel) -> Result<(), Status> {
-    const PUTS_PER_TXN: usize = 100;
-    LeaseClient::new(channel.clone()).lease_grant(LeaseGrantRequest { id: LARGE_LEASE, ttl: 3600 }).await?;
-    for first in (0..LEASED_KEYS).step_by(PUTS_PER_TXN) {
-        let put =
-            |number| PutRequest { lease: LARGE_LEASE, ..PutRequest::new(format!("/leased/{number}"), "") };
-        let txn = (first..first + PUTS_PER_TXN).map(put).fold(TxnRequest::default(), TxnRequest::and_then);
-        KvClient::new(channel.clone()).txn(txn).await?;
-    }
-    Ok(())
-}
-
-/// Follows the polite client's key with a hundred watchers.
-async fn watch(channel: Channel) -> Result<(), Status> {
-    let create = WatchCreateRequest { key: "polite".into(), ..WatchCreateRequest::default() };
-    let creates =
-        stream::repeat(WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) }).take(100);
-    let mut responses = WatchClient::new(channel).watch(creates.chain(stream::pending())).await?.into_inner();
-    while responses.message().await?.is_some() {}
-    Ok(())
-}
 
 /// Returns the rate of its successful calls, if it makes calls that end.
 fn flood(uri: &str, greed: Greed, over: &CancellationToken) -> Result<Option<f64>> {
@@ -180,11 +86,9 @@ pub(super) fn run(target: &Target, greed: Greed, seconds: f64) -> Result<Sample>
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     runtime.block_on(async {
         let mut polite = Polite { channel: target.connect().await?, token: None, lease: 0 };
+        greed.prepare(&polite.channel).await?;
         if greed == Greed::Logins {
             polite.token = Some(logins::prepare(&polite.channel, 2).await?.parse()?);
-        }
-        if greed == Greed::LeaseKeys {
-            grant_large_lease(&polite.channel).await?;
         }
         let grant = polite.request(LeaseGrantRequest::new(LEASE_TTL_S));
         polite.lease = LeaseClient::new(polite.channel.clone()).lease_grant(grant).await?.into_inner().id;
@@ -206,11 +110,7 @@ pub(super) fn run(target: &Target, greed: Greed, seconds: f64) -> Result<Sample>
                 .auth_disable(polite.request(AuthDisableRequest {}))
                 .await?;
         }
-        if greed == Greed::LeaseKeys {
-            LeaseClient::new(polite.channel.clone())
-                .lease_revoke(LeaseRevokeRequest { id: LARGE_LEASE })
-                .await?;
-        }
+        greed::clean_up(&polite.channel).await?;
         let (waits, (wall, cpu_us)) = measured?;
         let (requests, latencies_us, rss_kib) = (waits.all.len(), waits.sorted_us(), target.peak_rss_kib()?);
         Ok(Sample {

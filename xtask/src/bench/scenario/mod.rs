@@ -3,6 +3,7 @@
 mod aged;
 mod beside;
 mod data;
+mod greed;
 mod keep_alive;
 mod logins;
 mod put;
@@ -20,8 +21,8 @@ use super::{
 use crate::target::Target;
 use aged::Kind;
 use anyhow::Result;
-use beside::Greed;
 use clap::ValueEnum;
+use greed::Greed;
 use logins::Mix;
 use std::fmt;
 
@@ -99,6 +100,22 @@ pub(crate) enum Scenario {
     BesideBigPuts,
     /// The same beside 10 concurrent lists of a lease's 100,000 keys.
     BesideLeaseKeys,
+    /// The same beside 1,000 concurrent grants and revocations.
+    BesideGrants,
+    /// The same beside 50 streams of 1,000 pipelined renewals.
+    BesideRenewals,
+    /// The same beside 1,000 concurrent status calls.
+    BesideStatuses,
+    /// The same beside 10 concurrent writes that compare 100,000 versions.
+    BesideRangeCompares,
+    /// The same beside 10 concurrent writes that compare 20 values of 1 MiB.
+    BesideValueCompares,
+    /// The same beside revocations of 20,000 keys.
+    BesideRevocations,
+    /// The same beside deletions that return 20,000 values of 1 KiB.
+    BesideDeletions,
+    /// The same beside transactions that rewrite 20 stored values of 1 MiB.
+    BesideRewrites,
 }
 
 impl Scenario {
@@ -142,6 +159,14 @@ impl Scenario {
             Scenario::BesideSorts => beside(Greed::Sorts),
             Scenario::BesideBigPuts => beside(Greed::BigPuts),
             Scenario::BesideLeaseKeys => beside(Greed::LeaseKeys),
+            Scenario::BesideGrants => beside(Greed::Grants),
+            Scenario::BesideRenewals => beside(Greed::Renewals),
+            Scenario::BesideStatuses => beside(Greed::Statuses),
+            Scenario::BesideRangeCompares => beside(Greed::RangeCompares),
+            Scenario::BesideValueCompares => beside(Greed::ValueCompares),
+            Scenario::BesideRevocations => beside(Greed::Revocations),
+            Scenario::BesideDeletions => beside(Greed::Deletions),
+            Scenario::BesideRewrites => beside(Greed::Rewrites),
         }
     }
 }
