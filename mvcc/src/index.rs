@@ -124,6 +124,29 @@ impl Index {
         next.map(<[u8]>::to_vec)
     }
 
+    /// As [`Index::delete`], for the first of `keys` and those after it that are in the same leaf. Returns the rest.
+    pub(crate) fn delete_keys<'k>(
+        &self,
+        keys: &'k [&'k [u8]],
+        main: i64,
+        sub: u32,
+        visit: &mut VisitDeleted<'_>,
+    ) -> &'k [&'k [u8]] {
+        let Some(first) = keys.first() else { return keys };
+        let (mut found, mut deleted, mut tree) = (0, 0, self.tree.write());
+        let leaf = tree.leaf_mut(first);
+        while let Some(Ok(at)) = keys.get(found).map(|key| leaf.search(key)) {
+            if let Some(before) = leaf.delete(at, main, sub + deleted) {
+                visit(leaf.key(at), before, sub + deleted);
+                deleted += 1;
+            }
+            found += 1;
+        }
+        self.live.fetch_sub(i64::from(deleted), Ordering::Relaxed);
+        // If the first key is not in its leaf, it is in none.
+        &keys[found.max(1)..]
+    }
+
     /// The record of `key` that a compaction at `main` keeps.
     pub(crate) fn kept(&self, key: &[u8], main: i64) -> Option<Entry> {
         self.find(key, &|history| history.kept(main))

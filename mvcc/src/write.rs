@@ -3,6 +3,7 @@
 use crate::{
     Error, RangeResult, Result,
     history::KeyVersion,
+    index::VisitDeleted,
     lease::LeaseBinding,
     log::RecordInfo,
     read,
@@ -103,21 +104,37 @@ impl<'a> WriteTxn<'a> {
     /// # Errors
     /// [`Error::Storage`] and [`Error::Corrupt`]: the member must stop.
     pub fn delete_range(&mut self, key: &[u8], range_end: &[u8]) -> Result<i64> {
-        let one_end;
-        let span = match Target::new(key, range_end) {
-            Target::Span(span) => span,
-            Target::Key(key) => {
-                one_end = [key, &[0]].concat();
-                Span { start: key, end: Some(&one_end) }
-            }
-        };
+        let Target::Span(span) = Target::new(key, range_end) else { return self.delete_keys(&[key]) };
+        let (index, mut start) = (&self.shared.index, key.to_vec());
+        self.delete_batches(|main, sub, visit| {
+            let next = index.delete(Span { start: &start, end: span.end }, main, sub, visit);
+            next.map(|next| start = next).is_some()
+        })
+    }
+
+    /// Deletes those of `keys` that are live, in the given order, and returns their number. Sorted keys are fastest.
+    ///
+    /// # Errors
+    /// As [`WriteTxn::delete_range`].
+    pub fn delete_keys(&mut self, keys: &[&[u8]]) -> Result<i64> {
+        let (index, mut rest) = (&self.shared.index, keys);
+        self.delete_batches(|main, sub, visit| {
+            rest = index.delete_keys(rest, main, sub, visit);
+            !rest.is_empty()
+        })
+    }
+
+    /// Records what `batch` deletes from the index, for as long as it returns `true`. It gets the next revision.
+    fn delete_batches(
+        &mut self,
+        mut batch: impl FnMut(i64, u32, &mut VisitDeleted<'_>) -> bool,
+    ) -> Result<i64> {
         // `leased` gets the records whose lease only they can tell.
         let (before, mut versions, mut leased) = (self.events.len(), Vec::new(), Vec::new());
-        let mut start = Some(key.to_vec());
-        while let Some(from) = start {
-            let (main, first) = self.next()?;
-            let (rest, mut tombstones) = (Span { start: &from, end: span.end }, Tombstones::default());
-            start = self.shared.index.delete(rest, main, first, &mut |key, key_version, sub| {
+        let mut has_more = true;
+        while has_more {
+            let ((main, first), mut tombstones) = (self.next()?, Tombstones::default());
+            has_more = batch(main, first, &mut |key, key_version, sub| {
                 tombstones.push(Revision::new(main, i64::from(sub)), key);
                 versions.push(key_version);
             });

@@ -252,9 +252,7 @@ impl Turn<'_> {
         let keys = self.leases.lock().keys_of(revoke.id).ok_or(ApplyError::LeaseNotFound)?;
         let mut bindings = Revoking(revoke.id);
         let mut txn = self.machine.store().begin(&self.step, &mut bindings);
-        for key in keys.sorted(&|| {}) {
-            txn.delete_range(key, &[]).map_err(ApplyError::Store)?;
-        }
+        txn.delete_keys(&keys.sorted(&|| {})).map_err(ApplyError::Store)?;
         // Otherwise detaching would copy the snapshot.
         drop(keys);
         while self.leases.lock().detach_some(revoke.id, DETACH_KEYS) {}
