@@ -7,6 +7,7 @@ use crate::{
     index::Walk,
     part, record,
     span::{Span, Target},
+    summary::Summary,
     view::View,
     work,
 };
@@ -14,7 +15,7 @@ use oxetcd_api::etcdserverpb::{
     Compare,
     compare::{CompareResult, CompareTarget, TargetUnion},
 };
-use std::{cmp::Ordering, ops::ControlFlow};
+use std::{cell::Cell, cmp::Ordering, ops::ControlFlow};
 
 /// Records that a comparison over a range reads first.
 const FIRST_BATCH_RECORDS: usize = 16;
@@ -34,11 +35,18 @@ pub(crate) fn all(view: &View<'_>, compares: &[Compare]) -> Result<bool> {
 fn holds(view: &View<'_>, compare: &Compare) -> Result<bool> {
     let is_value = compare.target == CompareTarget::Value as i32;
     let is_lease = compare.target == CompareTarget::Lease as i32;
-    let (mut any, mut all, mut wanted) = (false, true, Vec::new());
+    let (any, mut all, mut wanted) = (Cell::new(false), true, Vec::new());
+    let needs_record = |key_version: &KeyVersion| is_value || is_lease && key_version.leased;
+    // If both bounds are on the same side of the operand, so are all keys.
+    let holds_for_leaf = |Summary { min, max, .. }: &Summary| {
+        any.set(true);
+        let order = known(compare, min);
+        !needs_record(max) && order == known(compare, max) && meets(compare, order)
+    };
     // Returns whether to look at further keys before reading the `wanted` records.
     let mut check = |key_version: KeyVersion, wanted: &mut Vec<_>, batch: usize| {
-        any = true;
-        if is_value || is_lease && key_version.leased {
+        any.set(true);
+        if needs_record(&key_version) {
             view.work.charge(work::record_steps(key_version.len));
             wanted.push((Location::of(&key_version), ()));
         } else {
@@ -57,13 +65,16 @@ fn holds(view: &View<'_>, compare: &Compare) -> Result<bool> {
             let (mut start, mut batch) = (Some(span.start.to_vec()), FIRST_BATCH_RECORDS);
             while let Some(from) = start.take() {
                 let walk = Walk::new(&view.shared.index, Span { start: &from, ..span }, view.current, false);
-                walk.modified_from(holds_before(compare)).run(view.work, |key, key_version| {
-                    if check(key_version, &mut wanted, batch) {
-                        return ControlFlow::Continue(());
-                    }
-                    start = (wanted.len() == batch).then(|| [key.prefix, key.suffix, &[0]].concat());
-                    ControlFlow::Break(())
-                });
+                walk.modified_from(holds_before(compare)).skipping(&holds_for_leaf).run(
+                    view.work,
+                    |key, key_version| {
+                        if check(key_version, &mut wanted, batch) {
+                            return ControlFlow::Continue(());
+                        }
+                        start = (wanted.len() == batch).then(|| [key.prefix, key.suffix, &[0]].concat());
+                        ControlFlow::Break(())
+                    },
+                );
                 if start.is_some() && !stored_meet(view, compare, std::mem::take(&mut wanted))? {
                     return Ok(false);
                 }
@@ -71,7 +82,7 @@ fn holds(view: &View<'_>, compare: &Compare) -> Result<bool> {
             }
         }
     }
-    if !any {
+    if !any.get() {
         return Ok(!is_value && meets(compare, number(compare, 0)));
     }
     Ok(all && stored_meet(view, compare, wanted)?)

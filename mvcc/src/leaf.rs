@@ -7,7 +7,9 @@
 use crate::{
     history::{History, KeyVersion},
     log::{Garbage, RecordInfo},
+    summary::Summary,
 };
+use std::sync::OnceLock;
 
 /// Keys of a full leaf.
 pub(crate) const LEAF_KEYS: usize = 128;
@@ -54,6 +56,8 @@ pub(crate) struct Leaf {
     /// Upper bound of the revisions of its changes.
     newest: i64,
     live: u32,
+    /// Computed on demand, and dropped when a live key changes.
+    summary: OnceLock<Option<Box<Summary>>>,
 }
 
 fn head(suffix: &[u8]) -> u64 {
@@ -98,6 +102,15 @@ impl Leaf {
     /// As of this revision and later, [`Leaf::live`] keys are live.
     pub(crate) fn newest(&self) -> i64 {
         self.newest
+    }
+
+    /// The summary of its live keys as of [`Leaf::newest`], if there are any. Adds the keys that it visits to `visited`.
+    pub(crate) fn summary(&self, visited: &mut usize) -> Option<&Summary> {
+        let summarize = || {
+            *visited += self.len();
+            Summary::of(self.histories.iter().filter_map(History::newest)).map(Box::new)
+        };
+        self.summary.get_or_init(summarize).as_deref()
     }
 
     pub(crate) fn key(&self, at: usize) -> KeyRef<'_> {
@@ -153,6 +166,7 @@ impl Leaf {
             self.set_prefix(common_len(&self.prefix, key));
         }
         let suffix = &key[self.prefix.len()..];
+        self.summary.take();
         self.live += u32::from(history.newest().is_some());
         self.newest = self.newest.max(history.modified().main);
         let start = self.start(at);
@@ -175,6 +189,7 @@ impl Leaf {
     /// Removes a key.
     pub(crate) fn remove(&mut self, at: usize) {
         let suffix = self.start(at)..self.ends[at] as usize;
+        self.summary.take();
         self.live -= u32::from(self.histories[at].newest().is_some());
         self.ends[at..].iter_mut().for_each(|end| *end -= suffix.len() as u32);
         self.suffixes.drain(suffix);
@@ -212,9 +227,11 @@ impl Leaf {
             histories: self.histories.split_off(middle),
             newest: self.newest,
             live: 0,
+            summary: OnceLock::new(),
         };
         right.ends.iter_mut().for_each(|end| *end -= cut as u32);
         right.live = right.histories.iter().filter(|history| history.newest().is_some()).count() as u32;
+        self.summary.take();
         self.live -= right.live;
         self.lengthen_prefix();
         right.lengthen_prefix();
@@ -265,6 +282,7 @@ impl Leaf {
     ) -> (Option<KeyVersion>, KeyVersion) {
         let before = self.histories[at].newest();
         let key_version = self.histories[at].put(main, sub, record);
+        self.summary.take();
         self.live += u32::from(before.is_none());
         self.newest = self.newest.max(main);
         (before, key_version)
@@ -274,6 +292,7 @@ impl Leaf {
     pub(crate) fn delete(&mut self, at: usize, main: i64, sub: u32) -> Option<KeyVersion> {
         let before = self.histories[at].newest()?;
         self.histories[at].delete(main, sub);
+        self.summary.take();
         self.live -= 1;
         self.newest = self.newest.max(main);
         Some(before)

@@ -8,6 +8,7 @@ use crate::{
     history::{At, KeyVersion},
     leaf::{KeyRef, LEAF_KEYS, Leaf},
     span::Span,
+    summary::Summary,
     tree::Tree,
     work::Work,
 };
@@ -27,6 +28,7 @@ pub(crate) struct Walk<'a> {
     at: At,
     descending: bool,
     modified_from: i64,
+    skips: Option<&'a dyn Fn(&Summary) -> bool>,
     /// Where to resume: the next key when ascending, the exclusive upper bound when descending.
     next: Option<Vec<u8>>,
     /// The cost of the last batch, in keys visited.
@@ -36,12 +38,17 @@ pub(crate) struct Walk<'a> {
 impl<'a> Walk<'a> {
     /// A walk over the keys of `span` that are live at `at`, which must be pinned.
     pub(crate) fn new(index: &'a Index, span: Span<'a>, at: impl Into<At>, descending: bool) -> Self {
-        Walk { index, span, at: at.into(), descending, modified_from: 0, next: None, steps: 0 }
+        Walk { index, span, at: at.into(), descending, modified_from: 0, skips: None, next: None, steps: 0 }
     }
 
     /// Allows the walk to leave out keys that were last modified before `revision`.
     pub(crate) fn modified_from(self, revision: i64) -> Self {
         Walk { modified_from: revision, ..self }
+    }
+
+    /// Offers `skips` the summaries of leaves that are wholly inside the range. It leaves out their keys by returning `true`.
+    pub(crate) fn skipping(self, skips: &'a dyn Fn(&Summary) -> bool) -> Self {
+        Walk { skips: Some(skips), ..self }
     }
 
     /// Passes all live keys to `visit`, under the lock, until it breaks or the budget is spent.
@@ -65,11 +72,18 @@ impl<'a> Walk<'a> {
         keys_max: usize,
         mut visit: impl FnMut(KeyRef<'_>, KeyVersion) -> ControlFlow<()>,
     ) -> bool {
-        let Walk { at, descending, modified_from, .. } = *self;
+        let Walk { at, descending, modified_from, skips, .. } = *self;
         let mut visited = 0;
         let has_more = self.next_leaves(keys_max, &mut |leaf, inside| {
             if leaf.newest() < modified_from || leaf.live() == 0 && leaf.newest() <= at.complete() {
                 return ControlFlow::Continue(0);
+            }
+            if let Some(skips) = skips
+                && inside.len() == leaf.len()
+                && leaf.newest() <= at.complete()
+                && leaf.summary(&mut visited).is_some_and(skips)
+            {
+                return ControlFlow::Continue(std::mem::take(&mut visited));
             }
             for number in inside.clone() {
                 let number = if descending { inside.start + inside.end - 1 - number } else { number };
