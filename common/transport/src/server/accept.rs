@@ -36,9 +36,14 @@ pub trait Handler: Send + Sync + 'static {
         "client"
     }
 
-    /// The paths of requests that only wait, and so need no task of their own. By default a member's puts and deletes.
+    /// The paths of requests that only wait, and so need no task of their own. By default a member's puts, deletes, grants and revocations.
     fn inline_paths(&self) -> &'static [&'static str] {
-        &["/etcdserverpb.KV/Put", "/etcdserverpb.KV/DeleteRange"]
+        &[
+            "/etcdserverpb.KV/Put",
+            "/etcdserverpb.KV/DeleteRange",
+            "/etcdserverpb.Lease/LeaseGrant",
+            "/etcdserverpb.Lease/LeaseRevoke",
+        ]
     }
 
     /// The memory budget of the listener's connections, if there is one.
