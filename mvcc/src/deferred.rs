@@ -3,22 +3,16 @@
 //! Before the transaction is proposed, its ranges are made `count_only`. That changes neither their permissions nor their
 //! errors. Its response then tells how many changes preceded each range, and the proposer reads the records as of that
 //! point, inside the transaction's revision. A pin keeps them until then.
-//!
-//! A deletion with many previous values loses `prev_kv` likewise. A count of its range, at the end of the branch, then requires the
-//! read permission in its place.
 
-use crate::{Budget, Error, Estimator, Pin, RangeResult, Result, Store, history::At, range, txn, work::Work};
+use crate::{Budget, Error, Pin, Result, Store, history::At, range, txn, work::Work};
 use oxetcd_api::etcdserverpb::{
-    DeleteRangeRequest, RangeRequest, RequestOp, ResponseHeader, TxnRequest, TxnResponse,
-    request_op::Request, response_op::Response,
+    RangeRequest, RangeResponse, TxnRequest, TxnResponse, request_op::Request, response_op::Response,
 };
 
 /// A transaction with more reads of single keys than this defers those too.
 const SINGLE_READS: usize = 4;
 /// So does one whose single keys have more bytes than this.
 const SINGLE_BYTES: usize = 64 << 10;
-/// The previous values of deleted ranges are deferred if they have more bytes than this.
-const PREVIOUS_BYTES: usize = 128 << 10;
 
 /// The reads of a transaction, to be completed after it has been applied. Holds back compactions until it is dropped.
 pub struct DeferredRanges {
@@ -37,14 +31,12 @@ struct Reads {
 enum Read {
     None,
     Range(RangeRequest),
-    /// The previous values of a deleted range.
-    Previous(RangeRequest),
     Nested(Reads),
 }
 
 impl Store {
-    /// Makes the ranges of `request` that may be large `count_only`, and takes `prev_kv` from large deletions; `None` if there is
-    /// neither. Call it before the transaction is applied, and [`DeferredRanges::complete`] afterwards.
+    /// Makes the ranges of `request` that may be large `count_only`; `None` if there is none. Call it before the
+    /// transaction is applied, and [`DeferredRanges::complete`] afterwards.
     pub fn defer_ranges(&self, request: &mut TxnRequest) -> Option<DeferredRanges> {
         let (mut singles, mut bytes, mut is_large, mut oldest) = (0, 0, false, i64::MAX);
         for_each_read(request, &mut |range| {
@@ -55,9 +47,7 @@ impl Store {
             }
             oldest = if range.revision > 0 { oldest.min(range.revision) } else { oldest };
         });
-        let estimator = self.estimator();
-        let takes_previous = previous_bytes(request, &estimator) > PREVIOUS_BYTES || estimator.is_spent();
-        if !is_large && !takes_previous {
+        if !is_large {
             return None;
         }
         let pin = loop {
@@ -67,7 +57,7 @@ impl Store {
                 break pin;
             }
         };
-        Some(DeferredRanges { store: self.clone(), pin, reads: Reads::take(request, takes_previous) })
+        Some(DeferredRanges { store: self.clone(), pin, reads: Reads::take(request) })
     }
 }
 
@@ -81,44 +71,19 @@ fn for_each_read(request: &TxnRequest, visit: &mut impl FnMut(&RangeRequest)) {
     }
 }
 
-fn returns_range(delete: &DeleteRangeRequest) -> bool {
-    delete.prev_kv && !delete.range_end.is_empty()
-}
-
-fn previous_bytes(request: &TxnRequest, estimator: &Estimator<'_>) -> usize {
-    let bytes = |operation: &RequestOp| match &operation.request {
-        Some(Request::RequestDeleteRange(delete)) if returns_range(delete) => {
-            estimator.size(&delete.key, &delete.range_end).record_bytes
-        }
-        Some(Request::RequestTxn(nested)) => previous_bytes(nested, estimator),
-        _ => 0,
-    };
-    request.success.iter().chain(&request.failure).map(bytes).sum()
-}
-
 impl Reads {
-    fn take(request: &mut TxnRequest, takes_previous: bool) -> Self {
+    fn take(request: &mut TxnRequest) -> Self {
         let [success, failure] = [&mut request.success, &mut request.failure].map(|operations| {
-            let mut counts: Vec<RequestOp> = Vec::new();
             let reads = operations.iter_mut().map(|operation| match &mut operation.request {
                 Some(Request::RequestRange(range)) if !range.count_only => {
                     let read = Read::Range(range.clone());
                     range.count_only = true;
                     read
                 }
-                Some(Request::RequestDeleteRange(delete)) if takes_previous && returns_range(delete) => {
-                    delete.prev_kv = false;
-                    let (key, range_end) = (delete.key.clone(), delete.range_end.clone());
-                    let range = RangeRequest { key, range_end, ..RangeRequest::default() };
-                    counts.push(RangeRequest { count_only: true, ..range.clone() }.into());
-                    Read::Previous(range)
-                }
-                Some(Request::RequestTxn(nested)) => Read::Nested(Reads::take(nested, takes_previous)),
+                Some(Request::RequestTxn(nested)) => Read::Nested(Reads::take(nested)),
                 _ => Read::None,
             });
-            let reads = reads.collect();
-            operations.extend(counts);
-            reads
+            reads.collect()
         });
         Reads { success, failure }
     }
@@ -129,9 +94,6 @@ impl Reads {
         for (read, operation) in reads.iter().zip(&mut response.responses) {
             match (read, &mut operation.response) {
                 (Read::Nested(reads), Some(Response::ResponseTxn(nested))) => reads.clear(nested),
-                (Read::Previous(_), Some(Response::ResponseDeleteRange(delete))) => {
-                    delete.prev_kvs = Vec::new()
-                }
                 (Read::Range(_), Some(Response::ResponseRange(range))) => {
                     (range.kvs, range.more) = (Vec::new(), false)
                 }
@@ -178,25 +140,15 @@ impl DeferredRanges {
         work: &Work<'_>,
     ) -> Result<()> {
         let reads = if response.succeeded { &reads.success } else { &reads.failure };
-        // Drops the counts that were added for deletions.
-        response.responses.truncate(reads.len());
         for (read, operation) in reads.iter().zip(&mut response.responses) {
             match (read, &mut operation.response) {
                 (_, Some(Response::ResponsePut(_))) => *changes += 1,
-                (_, Some(Response::ResponseDeleteRange(delete))) if delete.deleted > 0 => {
-                    if let Read::Previous(request) = read {
-                        delete.prev_kvs =
-                            self.read(request, delete.header, Some(*changes), work)?.kvs.decode()?;
-                    }
-                    *changes += delete.deleted as u32;
-                }
+                (_, Some(Response::ResponseDeleteRange(delete))) => *changes += delete.deleted as u32,
                 (Read::Nested(reads), Some(Response::ResponseTxn(nested))) => {
                     self.fill(reads, nested, changes, work)?;
                 }
                 (Read::Range(request), Some(Response::ResponseRange(response))) if response.count > 0 => {
-                    let result =
-                        self.read(request, response.header, (*changes > 0).then_some(*changes), work)?;
-                    (response.kvs, response.more) = (result.kvs.decode()?, result.more);
+                    self.read(request, response, *changes, work)?;
                 }
                 _ => {}
             }
@@ -207,17 +159,19 @@ impl DeferredRanges {
         Ok(())
     }
 
-    /// Reads at the request's revision, or else at that of `header`: after its first `changes`, or after all.
     fn read(
         &self,
         request: &RangeRequest,
-        header: Option<ResponseHeader>,
-        changes: Option<u32>,
+        response: &mut RangeResponse,
+        changes: u32,
         work: &Work<'_>,
-    ) -> Result<RangeResult> {
+    ) -> Result<()> {
         let at = match request.revision {
             1.. => At::from(request.revision),
-            _ => At { main: header.map_or(0, |header| header.revision), changes },
+            _ => {
+                let main = response.header.as_ref().map_or(0, |header| header.revision);
+                At { main, changes: (changes > 0).then_some(changes) }
+            }
         };
         if at.main > self.store.revision() {
             return Err(Error::FutureRevision);
@@ -225,6 +179,8 @@ impl DeferredRanges {
         if at.complete() < self.pin.revision() {
             return Err(Error::Compacted);
         }
-        range::whole(&self.store.shared, request, at, work)
+        let result = range::whole(&self.store.shared, request, at, work)?;
+        (response.kvs, response.more) = (result.kvs.decode()?, result.more);
+        Ok(())
     }
 }

@@ -49,6 +49,11 @@ impl Store {
         self.shared.put_bytes.load(Ordering::Relaxed)
     }
 
+    /// Bytes of the current record of `key`; 0 if there is none. Reads only the index.
+    pub fn record_len(&self, key: &[u8]) -> usize {
+        self.record_len_at(key, self.revision())
+    }
+
     pub(crate) fn record_len_at(&self, key: &[u8], revision: i64) -> usize {
         self.shared.index.get(key, revision).map_or(0, |found| found.len as usize)
     }

@@ -2,21 +2,17 @@
 
 use crate::history::KeyVersion;
 
-/// The bounds of each field that the index holds, and the size of the records.
+/// The bounds of each field that the index holds.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Summary {
     pub(crate) min: KeyVersion,
     pub(crate) max: KeyVersion,
-    pub(crate) keys: usize,
-    pub(crate) record_bytes: usize,
 }
 
 impl Summary {
     /// `None` if there is no version.
     pub(crate) fn of(versions: impl Iterator<Item = KeyVersion>) -> Option<Self> {
-        versions
-            .map(|one| Summary { min: one, max: one, keys: 1, record_bytes: one.len as usize })
-            .reduce(Summary::merge)
+        versions.map(|one| Summary { min: one, max: one }).reduce(Summary::merge)
     }
 
     fn merge(self, other: Self) -> Self {
@@ -31,7 +27,6 @@ impl Summary {
                 }
             };
         }
-        let (keys, record_bytes) = (self.keys + other.keys, self.record_bytes + other.record_bytes);
-        Summary { min: bound!(min), max: bound!(max), keys, record_bytes }
+        Summary { min: bound!(min), max: bound!(max) }
     }
 }

@@ -56,14 +56,9 @@ impl<'a> Work<'a> {
         Work { left: Cell::new(usize::MAX), pause }
     }
 
-    /// No pauses.
-    pub(crate) fn within(budget: Budget) -> Self {
-        Work { left: Cell::new(budget.steps), pause: &|| {} }
-    }
-
     /// Runs `read` within `budget`; `None` if that does not suffice.
     pub(crate) fn attempt<T>(budget: Budget, read: impl FnOnce(&Work<'_>) -> Result<T>) -> Result<Option<T>> {
-        let work = Work::within(budget);
+        let work = Work { left: Cell::new(budget.steps), pause: &|| {} };
         let result = read(&work);
         if work.is_spent() { Ok(None) } else { result.map(Some) }
     }

@@ -79,7 +79,7 @@ pub(crate) mod server {
     pub(crate) const PROGRESS_BYTES: usize = 32 << 10;
 
     /// Reading pauses after this many frames until their requests have started.
-    pub(crate) const FRAMES_PER_BATCH: usize = 64;
+    pub(crate) const FRAMES_PER_BATCH: usize = 256;
     /// Streams that were reset before hyper accepted them (`too_many_resets`). A batch and one more read hold far fewer.
     pub(crate) const PENDING_RESETS: usize = 16 << 10;
     /// Reading pauses when this many more frames were read than written while the client was not reading.

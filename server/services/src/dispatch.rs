@@ -6,9 +6,7 @@ use crate::{
     service::{
         AuthService, ClusterService, ElectionService, HealthService, KvService, LeaseService, LocalKv,
         LockService, MaintenanceService, Reflection, WatchService, gate, snapshot,
-        unary::{
-            DeleteRange, Grant, HealthCheck, HealthList, Leases, Method, Put, Range, Revoke, TimeToLive, Txn,
-        },
+        unary::{DeleteRange, HealthCheck, HealthList, Leases, Method, Put, Range, TimeToLive, Txn},
     },
     status,
 };
@@ -24,7 +22,7 @@ use oxetcd_grpc::{
 };
 use oxetcd_node::{Context, Credentials, Node, UserSlot};
 use oxetcd_transport::server::{
-    Account, Budget, Handler, Remote, ResponseFuture, boxed, inflated, inflated_unary, is_compressed, timeout,
+    Account, Budget, Handler, Remote, ResponseFuture, boxed, inflated, is_compressed, timeout,
 };
 use parking_lot::Mutex;
 use std::{fmt::Display, sync::Arc, time::SystemTime};
@@ -258,20 +256,7 @@ impl Dispatch {
     {
         if is_compressed(request.headers()) {
             let limit_bytes = self.node.limits().max_message_bytes();
-            let is_unary = self
-                .node
-                .metrics()
-                .grpc
-                .method(request.uri().path())
-                .is_some_and(|method| !method.is_stream());
-            let this = self.clone();
-            return match account {
-                Some(account) if is_unary => Box::pin(async move {
-                    let request = inflated_unary(request, limit_bytes, &account).await;
-                    this.rpc(request, remote, Some(account)).await
-                }),
-                _ => self.rpc(inflated(request, limit_bytes), remote, account),
-            };
+            return self.rpc(inflated(request, limit_bytes), remote, account);
         }
         self.node.record_call();
         match request.uri().path() {
@@ -279,8 +264,6 @@ impl Dispatch {
             Txn::PATH => self.unary::<Txn, B>(request, remote, account),
             Range::PATH => self.unary::<Range, B>(request, remote, account),
             DeleteRange::PATH => self.unary::<DeleteRange, B>(request, remote, account),
-            Grant::PATH => self.unary::<Grant, B>(request, remote, account),
-            Revoke::PATH => self.unary::<Revoke, B>(request, remote, account),
             TimeToLive::PATH => self.unary::<TimeToLive, B>(request, remote, account),
             Leases::PATH => self.unary::<Leases, B>(request, remote, account),
             HealthCheck::PATH => self.unary::<HealthCheck, B>(request, remote, account),

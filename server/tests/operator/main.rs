@@ -14,7 +14,6 @@ mod gateway;
 mod grpc_health;
 mod health;
 mod http2;
-mod large_deletions;
 mod large_leases;
 mod large_range;
 mod limits;

@@ -190,58 +190,12 @@ async fn the_parts_of_a_scattered_list_stay_within_the_budget() {
         while bytes < 3 * MIB {
             bytes += list.frame().await.unwrap().unwrap().data_ref().map_or(0, Bytes::len);
         }
-        // A list holds more than any of the requests above.
-        until("a sample of the gauge", || metric(&server, CHARGED) > MIB / 8).await;
+        until("a sample of the gauge", || metric(&server, CHARGED) > MIB).await;
         let charged = metric(&server, CHARGED);
         assert!(charged < 8 * MIB, "{charged} bytes are charged, after {ordered_keys} ordered keys");
         bytes += list.collect().await.unwrap().to_bytes().len();
         assert!(bytes > (ordered_keys + KEYS) * 500);
     }
-}
-
-#[tokio::test]
-async fn a_list_does_not_wait_for_other_readers_of_short_records() {
-    let (_dir, server) = start(0).await;
-    let mut kv = KvClient::new(connect(&server).await).max_decoding_message_size(usize::MAX);
-    for number in 0..600 {
-        kv.put(PutRequest::new(format!("k{number:03}"), vec![0; 10_000])).await.unwrap();
-    }
-    let mut lists = Vec::new();
-    for _ in 0..10 {
-        lists.push(unread(&server, "KV/Range", &RangeRequest::prefix("k").encode_to_vec()).await.unwrap());
-    }
-    assert_eq!(kv.range(RangeRequest::prefix("k")).await.unwrap().into_inner().kvs.len(), 600);
-    assert_eq!(metric(&server, DELAYED), 0);
-    for list in lists {
-        assert!(list.collect().await.unwrap().to_bytes().len() > 6_000_000);
-    }
-}
-
-#[tokio::test]
-async fn compressed_requests_wait_and_keep_their_limit() {
-    let (_dir, server) = start(0).await;
-    let send = async |frames: stream::BoxStream<'static, Bytes>| {
-        let request = http::Request::post("/etcdserverpb.KV/Put").header("content-type", "application/grpc");
-        let body = Body::new(StreamBody::new(frames.map(|data| Ok::<_, tonic::Status>(Frame::data(data)))));
-        connect(&server).await.oneshot(request.header("grpc-encoding", "gzip").body(body).unwrap()).await
-    };
-    let put = |bytes, level| {
-        let mut encoder = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::new(level));
-        std::io::Write::write_all(&mut encoder, &PutRequest::new("k", vec![0; bytes]).encode_to_vec())
-            .unwrap();
-        let message = encoder.finish().unwrap();
-        Bytes::from([&[1][..], &(message.len() as u32).to_be_bytes(), &message].concat())
-    };
-    for (bytes, level, expected) in [(1, 1, "0"), (MIB, 0, "0"), (MIB, 1, "0"), (3 * MIB, 1, "8")] {
-        let (head, body) = send(stream::iter([put(bytes, level)]).boxed()).await.unwrap().into_parts();
-        assert_eq!(
-            body.collect().await.unwrap().trailers().unwrap_or(&head.headers)["grpc-status"],
-            expected
-        );
-    }
-    assert_eq!(metric(&server, DELAYED), 0);
-    let send_half = |_| send(stream::iter([put(MIB, 0).slice(..MIB / 2)]).chain(stream::pending()).boxed());
-    beside(join_all((0..6).map(send_half)), until("a delay", || metric(&server, DELAYED) > 0)).await;
 }
 
 #[tokio::test]

@@ -2,13 +2,13 @@
 
 use crate::support::{Server, http_get};
 use bytes::Bytes;
-use futures::{StreamExt, TryStreamExt, future::join_all, stream};
+use futures::future::join_all;
 use http_body_util::Full;
 use oxetcd_api::etcdserverpb::{
-    LeaseGrantRequest, LeaseKeepAliveRequest, PutRequest, RangeRequest, TxnRequest,
+    PutRequest, RangeRequest, TxnRequest,
     range_request::{SortOrder, SortTarget},
 };
-use oxetcd_grpc::etcdserverpb::{kv_client::KvClient, lease_client::LeaseClient};
+use oxetcd_grpc::etcdserverpb::kv_client::KvClient;
 use oxetcd_testkit::usage;
 use prost::Message;
 use std::time::Duration;
@@ -81,24 +81,6 @@ async fn stuck_readers_and_large_writers_stay_within_the_budget_and_starve_nobod
         }
     };
     tokio::time::timeout(PATIENCE, released).await.expect("every charge is released");
-}
-
-#[tokio::test]
-async fn streams_of_renewals_take_turns_and_a_stuck_one_blocks_none() {
-    let dir = tempfile::tempdir().unwrap();
-    let server = Server::start(dir.path(), &[]);
-    let mut leases = LeaseClient::new(connect(&server).await);
-    leases.lease_grant(LeaseGrantRequest { id: 1, ttl: 3600 }).await.unwrap();
-    let renew = async |times| {
-        let renewals = stream::repeat(LeaseKeepAliveRequest { id: 1 }).take(times);
-        leases.clone().lease_keep_alive(renewals).await.unwrap().into_inner()
-    };
-    let _stuck = renew(50_000).await;
-    let read =
-        async |_| renew(3000).await.map_ok(|response| response.ttl).try_collect::<Vec<_>>().await.unwrap();
-    let ttls = tokio::time::timeout(PATIENCE, join_all((0..20).map(read))).await.unwrap();
-    assert!(ttls.concat() == [3600; 60_000]);
-    assert!(held_back(&server, "127.0.0.1", "streams").is_some());
 }
 
 #[tokio::test]

@@ -36,14 +36,9 @@ pub trait Handler: Send + Sync + 'static {
         "client"
     }
 
-    /// The paths of requests that only wait, and so need no task of their own. By default a member's puts, deletes, grants and revocations.
+    /// The paths of requests that only wait, and so need no task of their own. By default a member's puts and deletes.
     fn inline_paths(&self) -> &'static [&'static str] {
-        &[
-            "/etcdserverpb.KV/Put",
-            "/etcdserverpb.KV/DeleteRange",
-            "/etcdserverpb.Lease/LeaseGrant",
-            "/etcdserverpb.Lease/LeaseRevoke",
-        ]
+        &["/etcdserverpb.KV/Put", "/etcdserverpb.KV/DeleteRange"]
     }
 
     /// The memory budget of the listener's connections, if there is one.

@@ -3,17 +3,10 @@
 //! Each message has its own compression flag. This body decompresses such messages, so that handlers see only
 //! uncompressed ones. Responses are not compressed: a client that accepts compression accepts uncompressed messages too.
 
-use super::{
-    Account, Charge,
-    unary::{self, COPIES, PREFIX_BYTES},
-};
-use crate::{
-    limits::server::{ALLOWANCE_BYTES, CALL_BYTES},
-    messages::message_too_large,
-};
-use bytes::{Buf, Bytes, BytesMut, buf::Reader};
-use flate2::bufread::MultiGzDecoder;
-use http_body_util::Full;
+use super::unary::PREFIX_BYTES;
+use crate::messages::message_too_large;
+use bytes::{BufMut, Bytes, BytesMut};
+use flate2::read::MultiGzDecoder;
 use hyper::{
     HeaderMap, Request,
     body::{Body, Frame},
@@ -44,97 +37,6 @@ where
     request.map(|body| tonic::body::Body::new(Inflated { body, limit_bytes, pending: BytesMut::new() }))
 }
 
-/// As [`inflated`] for a unary call, within the memory budget. The request's extensions get the [`Charge`] for its message, or the
-/// [`Status`] with which the call must fail.
-pub async fn inflated_unary<B>(
-    request: Request<B>,
-    limit_bytes: usize,
-    account: &Account,
-) -> Request<tonic::body::Body>
-where
-    B: Body<Data = Bytes, Error: Display> + Unpin,
-{
-    let (mut head, body) = request.into_parts();
-    head.headers.remove(&ENCODING);
-    head.headers.remove(CONTENT_LENGTH);
-    let (message, charge) = read_inflated(body, limit_bytes, account).await.unwrap_or_else(|status| {
-        head.extensions.insert(status);
-        Default::default()
-    });
-    if let Some(charge) = charge {
-        head.extensions.insert(charge);
-    }
-    Request::from_parts(head, tonic::body::Body::new(Full::new(message)))
-}
-
-async fn read_inflated<B>(
-    body: B,
-    limit_bytes: usize,
-    account: &Account,
-) -> Result<(Bytes, Option<Charge>), Status>
-where
-    B: Body<Data = Bytes, Error: Display> + Unpin,
-{
-    let (message, mut charge) = unary::read_framed(body, limit_bytes, Some(account)).await?;
-    let Some(length) = unary::declared_length(&message)
-        .filter(|length| message[0] != 0 && *length == message.len() - PREFIX_BYTES)
-    else {
-        return Ok((message, charge));
-    };
-    let mut inflater = Inflater::new(message.clone());
-    if !inflater.ends_within(length.saturating_mul(COPIES).max(ALLOWANCE_BYTES).min(limit_bytes))? {
-        // No call may wait for memory while it holds some. Only the limit bounds what is to come.
-        drop(charge);
-        let bytes = limit_bytes.saturating_mul(COPIES);
-        charge = account.try_reserve(bytes);
-        if charge.is_none() {
-            drop(inflater);
-            charge = Some(account.reserve(bytes, length).await?);
-            inflater = Inflater::new(message);
-        }
-    }
-    let message = inflater.finish(limit_bytes)?;
-    charge.iter().for_each(|charge| charge.resize(message.len() * COPIES + CALL_BYTES));
-    Ok((message, charge))
-}
-
-/// Decompresses one message. Input and output have their prefix.
-struct Inflater {
-    decoder: MultiGzDecoder<Reader<Bytes>>,
-    plain: Vec<u8>,
-}
-
-impl Inflater {
-    fn new(message: Bytes) -> Self {
-        Inflater {
-            decoder: MultiGzDecoder::new(message.slice(PREFIX_BYTES..).reader()),
-            plain: vec![0; PREFIX_BYTES],
-        }
-    }
-
-    fn length(&self) -> usize {
-        self.plain.len() - PREFIX_BYTES
-    }
-
-    /// Decompresses up to one byte beyond `max_bytes`.
-    fn ends_within(&mut self, max_bytes: usize) -> Result<bool, Status> {
-        let wanted_bytes = max_bytes.saturating_add(1).saturating_sub(self.length());
-        self.decoder.by_ref().take(wanted_bytes as u64).read_to_end(&mut self.plain).map_err(|error| {
-            Status::internal(format!("grpc: failed to decompress the received message: {error}"))
-        })?;
-        Ok(self.length() <= max_bytes)
-    }
-
-    fn finish(mut self, limit_bytes: usize) -> Result<Bytes, Status> {
-        if !self.ends_within(limit_bytes)? {
-            return Err(message_too_large(self.length(), limit_bytes));
-        }
-        let length = u32::try_from(self.length()).unwrap_or(u32::MAX);
-        self.plain[1..PREFIX_BYTES].copy_from_slice(&length.to_be_bytes());
-        Ok(self.plain.into())
-    }
-}
-
 /// A body that decompresses the messages of `body`.
 struct Inflated<B> {
     body: B,
@@ -163,7 +65,19 @@ impl<B> Inflated<B> {
         if is_compressed == 0 {
             return Ok(Some(message));
         }
-        Inflater::new(message).finish(self.limit_bytes).map(Some)
+        let mut plain = BytesMut::zeroed(PREFIX_BYTES).writer();
+        // Reads one byte beyond the limit, to detect an oversized message.
+        let mut text = MultiGzDecoder::new(&message[PREFIX_BYTES..]).take(self.limit_bytes as u64 + 1);
+        std::io::copy(&mut text, &mut plain).map_err(|error| {
+            Status::internal(format!("grpc: failed to decompress the received message: {error}"))
+        })?;
+        let mut plain = plain.into_inner();
+        let length = plain.len() - PREFIX_BYTES;
+        if length > self.limit_bytes {
+            return Err(message_too_large(length, self.limit_bytes));
+        }
+        plain[1..PREFIX_BYTES].copy_from_slice(&u32::try_from(length).unwrap_or(u32::MAX).to_be_bytes());
+        Ok(Some(plain.freeze()))
     }
 }
 
@@ -198,9 +112,7 @@ impl<B: Body<Data = Bytes, Error: Display> + Unpin> Body for Inflated<B> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::server::{Budget, Remote};
     use flate2::{Compression, write::GzEncoder};
-    use futures::FutureExt;
     use http_body_util::{BodyExt, StreamBody};
     use std::{convert::Infallible, io::Write};
 
@@ -228,20 +140,6 @@ mod tests {
         for cut in [1, 3, 7, wire.len()] {
             assert_eq!(read(&wire, cut).await.expect("good messages"), plain);
         }
-    }
-
-    #[tokio::test]
-    async fn a_large_message_is_decompressed_only_with_a_reservation() {
-        let (budget, plain) = (Budget::new(1 << 20, |_, _| {}), vec![0; 200_000]);
-        let (full, account) = (budget.open(Remote::Unix).charge(1 << 20), budget.open(Remote::Unix));
-        let read = |plain| read_inflated(Full::new(Bytes::from(framed(1, &gzip(plain)))), 400_000, &account);
-        assert!(read(&plain[..1000]).now_or_never().is_some());
-        let mut large = Box::pin(read(&plain));
-        assert!(large.as_mut().now_or_never().is_none());
-        drop(full);
-        let (message, _charge) = large.await.expect("a good message");
-        assert_eq!(message, framed(0, &plain));
-        assert!((400_000..410_000).contains(&budget.used_bytes()));
     }
 
     #[tokio::test]

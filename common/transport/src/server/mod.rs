@@ -35,7 +35,7 @@ pub use burst::Burst;
 pub use connection::Connection;
 pub use descriptors::{FileLimitError, connection_permits, raise_limit};
 pub use drained::Drained;
-pub use inflated::{inflated, inflated_unary, is_compressed};
+pub use inflated::{inflated, is_compressed};
 pub use listener::{Listener, bind_all};
 pub use refusals::refusal_counts;
 pub use remote::Remote;

@@ -1,23 +1,17 @@
 //! The handle for keys.
 
 use super::{
-    cost::Cost,
+    previous,
     range::{self, EncodedRange},
     range_stream::{self, RangePages},
     read::{Query, for_each_executed_range, read},
     txn::{self, EncodedTxn, Form},
-    write::{entry, response, write},
+    write::{Cost, entry, response, write},
 };
-use crate::{
-    Error,
-    authz::Context,
-    observe::spans::{self, Traced},
-    overload::Client,
-    shared::Shared,
-};
+use crate::{Error, authz::Context, observe::spans, overload::Client, shared::Shared, space::quota};
 use oxetcd_api::etcdserverpb::{
     CompactionRequest, CompactionResponse, DeleteRangeRequest, DeleteRangeResponse, PutRequest, PutResponse,
-    RangeRequest, RangeResponse, TxnRequest, TxnResponse, response_op::Response,
+    RangeRequest, RangeResponse, TxnRequest, TxnResponse,
 };
 use oxetcd_mvcc::check;
 use std::sync::Arc;
@@ -61,8 +55,10 @@ impl Keys<'_> {
     /// Writes a key.
     pub async fn put(self, context: &Context, request: PutRequest) -> Result<PutResponse, Error> {
         check::put(&request)?;
-        let (cost, mut span) = (Cost::of_put(self.0, &request), spans::put(context.span.as_ref(), &request));
-        let _reserved = cost.reserve(self.0).await?;
+        let (previous, mut span) =
+            (previous::of_put(self.0, &request), spans::put(context.span.as_ref(), &request));
+        let cost = Cost { quota_bytes: quota::of_put(&request), read_bytes: previous.read_bytes };
+        let _turn = previous::turn(self.0, previous).await?;
         response!(self.0, Put, write(self.0, context, cost, &mut span, entry!(put: request)).await?)
     }
 
@@ -74,34 +70,14 @@ impl Keys<'_> {
     ) -> Result<DeleteRangeResponse, Error> {
         check::delete_range(&request)?;
         let mut span = spans::delete_range(context.span.as_ref(), &request);
-        let cost = Cost::of_delete(self.0, &request);
-        if request.prev_kv && !request.range_end.is_empty() && cost.is_large() {
-            // Boxed to keep the future of every deletion small.
-            return Box::pin(self.delete_in_txn(context, request, &mut span)).await;
-        }
-        let _reserved = cost.reserve(self.0).await?;
+        let previous = previous::of_delete(self.0, &request);
+        let cost = Cost { quota_bytes: 0, read_bytes: previous.read_bytes };
+        let _turn = previous::turn(self.0, previous).await?;
         response!(
             self.0,
             DeleteRange,
             write(self.0, context, cost, &mut span, entry!(delete_range: request)).await?
         )
-    }
-
-    /// Only a transaction can defer the previous values, and still have the permission to read them checked.
-    async fn delete_in_txn(
-        self,
-        context: &Context,
-        request: DeleteRangeRequest,
-        span: &mut Traced,
-    ) -> Result<DeleteRangeResponse, Error> {
-        let mut txn =
-            self.write_txn(context, TxnRequest::default().and_then(request), Form::Message, span).await?.head;
-        match txn.responses.pop().and_then(|operation| operation.response) {
-            Some(Response::ResponseDeleteRange(deleted)) => {
-                Ok(DeleteRangeResponse { header: txn.header, ..deleted })
-            }
-            _ => Err(Error::UnexpectedResponse),
-        }
     }
 
     /// Runs a transaction. One that only reads does not enter the log.
@@ -114,7 +90,12 @@ impl Keys<'_> {
         self.txn_as(context, request, Form::Encoded).await
     }
 
-    async fn txn_as(self, context: &Context, request: TxnRequest, form: Form) -> Result<EncodedTxn, Error> {
+    async fn txn_as(
+        self,
+        context: &Context,
+        mut request: TxnRequest,
+        form: Form,
+    ) -> Result<EncodedTxn, Error> {
         check::txn(&request, self.0.limits().max_txn_ops)?;
         let read_only = check::is_read_only(&request);
         let mut span = spans::txn(context.span.as_ref(), &request, read_only);
@@ -125,23 +106,14 @@ impl Keys<'_> {
             response.head.header = self.0.complete_header(response.head.header);
             return Ok(response);
         }
-        self.write_txn(context, request, form, &mut span).await
-    }
-
-    async fn write_txn(
-        self,
-        context: &Context,
-        mut request: TxnRequest,
-        form: Form,
-        span: &mut Traced,
-    ) -> Result<EncodedTxn, Error> {
         let counted = self.0.metrics().prefixes.get().map(|prefixes| (prefixes, request.clone()));
+        let previous = previous::of_txn(self.0, &request);
+        let cost = Cost { quota_bytes: quota::of_txn(&request), read_bytes: previous.read_bytes };
+        let turn = previous::turn(self.0, previous).await?;
         let deferred = txn::Deferred::take(self.0, &mut request);
-        let cost = Cost::of_txn(self.0, &request);
-        let reserved = cost.reserve(self.0).await?;
-        let applied = write(self.0, context, cost, span, entry!(txn: request)).await?;
+        let applied = write(self.0, context, cost, &mut span, entry!(txn: request)).await?;
         // Deferred reads wait for memory by themselves.
-        drop(reserved);
+        drop(turn);
         let response = response!(self.0, Txn, applied)?;
         if let Some((prefixes, request)) = counted {
             for_each_executed_range(&request, &response, &mut |range| prefixes.read(&range.key));

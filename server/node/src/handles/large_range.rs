@@ -15,10 +15,10 @@ use oxetcd_transport::server::Charge;
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 use tokio::sync::mpsc;
 
-/// A response of up to so many small parts is read at once.
-const WHOLE_PARTS: usize = 4;
-/// Long records raise the size of a small part up to this.
-const MAX_PART_BYTES: usize = 1 << 20;
+/// A response up to this size is read at once.
+const WHOLE_BYTES: usize = 4 << 20;
+/// The least that is read at a time otherwise. The client receives so much while as much waits.
+const PART_BYTES: usize = 1 << 20;
 /// How often a wait for the client is interrupted to check for a compaction.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// After so many of these intervals in a row, a client that holds back a compaction loses its response.
@@ -37,7 +37,7 @@ pub(super) enum Segment {
 #[derive(Clone, Copy)]
 pub(super) enum Amount {
     All,
-    /// A small part, and up to so much more.
+    /// [`PART_BYTES`], and up to so much more of scattered records.
     Part {
         extra_bytes: usize,
     },
@@ -48,8 +48,6 @@ struct Cursor {
     client: ClientId,
     machine: Arc<Machine>,
     segments: VecDeque<Segment>,
-    /// The size of a small part. The client receives so much while as much waits.
-    part_bytes: usize,
     charge: Option<Charge>,
 }
 
@@ -61,31 +59,21 @@ pub(super) fn begin(
     segments: Vec<Segment>,
     pause: &dyn Fn(),
 ) -> Result<(Vec<Bytes>, Option<RangeRemainder>), StoreError> {
-    let longest = segments.iter().map(|segment| match segment {
-        Segment::Encoded(_) => 0,
-        Segment::Records(reader) => reader.longest_len().min(MAX_PART_BYTES),
-    });
-    let part_bytes = longest.fold(shared.admission().memory.min_part_bytes(), usize::max);
     let all = RangeRemainder(Box::new(Cursor {
         shared: shared.clone(),
         client,
         machine,
         segments: segments.into(),
-        part_bytes,
         charge: None,
     }));
-    let amount = if all.encoded_len() <= WHOLE_PARTS * part_bytes {
-        Amount::All
-    } else {
-        Amount::Part { extra_bytes: 0 }
-    };
+    let amount = if all.encoded_len() <= WHOLE_BYTES { Amount::All } else { Amount::Part { extra_bytes: 0 } };
     all.read(amount, pause)
 }
 
-/// Removes about `part_bytes` from the front.
-fn take_part(buffers: &mut VecDeque<Bytes>, part_bytes: usize) -> Vec<Bytes> {
+/// Removes about [`PART_BYTES`] from the front.
+fn take_part(buffers: &mut VecDeque<Bytes>) -> Vec<Bytes> {
     let (mut part, mut bytes) = (Vec::new(), 0);
-    while bytes < part_bytes
+    while bytes < PART_BYTES
         && let Some(buffer) = buffers.pop_front()
     {
         bytes += buffer.len();
@@ -104,11 +92,6 @@ impl RangeRemainder {
         self.0.segments.iter().map(len).sum()
     }
 
-    /// The memory to reserve while it is sent, in bytes: for one part that is leaving, and one that waits.
-    pub fn working_bytes(&self) -> usize {
-        2 * self.0.part_bytes
-    }
-
     /// Adds the records that are read but not yet sent to `charge`, which is that of their response.
     #[must_use]
     pub fn charged_to(mut self, charge: Option<Charge>) -> Self {
@@ -125,7 +108,6 @@ impl RangeRemainder {
         let (sender, receiver) = mpsc::channel(1);
         // Fills the channel, so that nothing more is read before the beginning has been sent.
         let _ = sender.try_send(Ok(Vec::new()));
-        let part_bytes = self.0.part_bytes;
         tokio::spawn(async move {
             let (charge, mut next, mut ready) = (self.0.charge.clone(), Some(self), VecDeque::new());
             let ready_bytes = |ready: &VecDeque<Bytes>| ready.iter().map(Bytes::len).sum::<usize>();
@@ -133,7 +115,7 @@ impl RangeRemainder {
             let charge_for = |ready: &VecDeque<Bytes>| {
                 charge
                     .iter()
-                    .for_each(|charge| charge.set_extra(ready_bytes(ready).saturating_sub(part_bytes)));
+                    .for_each(|charge| charge.set_extra(ready_bytes(ready).saturating_sub(PART_BYTES)));
             };
             while let Some(remainder) = next.take() {
                 let mut checks = 0;
@@ -141,7 +123,7 @@ impl RangeRemainder {
                     match tokio::time::timeout(CHECK_INTERVAL, sender.reserve()).await {
                         Ok(Ok(_)) if ready.is_empty() => break remainder.next_amount(),
                         Ok(Ok(room)) => {
-                            room.send(Ok(take_part(&mut ready, part_bytes)));
+                            room.send(Ok(take_part(&mut ready)));
                             charge_for(&ready);
                             checks = 0;
                         }
@@ -202,7 +184,7 @@ impl RangeRemainder {
     fn read(mut self, amount: Amount, pause: &dyn Fn()) -> Result<(Vec<Bytes>, Option<Self>), StoreError> {
         let (wanted_bytes, max_bytes) = match amount {
             Amount::All => (usize::MAX, usize::MAX),
-            Amount::Part { extra_bytes } => (self.0.part_bytes, self.0.part_bytes + extra_bytes),
+            Amount::Part { extra_bytes } => (PART_BYTES, PART_BYTES + extra_bytes),
         };
         let (mut buffers, mut bytes, segments) = (Vec::new(), 0, &mut self.0.segments);
         while bytes < wanted_bytes

@@ -1,9 +1,8 @@
 //! The handle for leases. Grants and revocations are replicated; renewals are served by the leader (see [`lessor`]).
 
 use super::{
-    cost::Cost,
     read,
-    write::{entry, response, write},
+    write::{Cost, entry, response, write},
 };
 use crate::{
     Error,
@@ -12,6 +11,7 @@ use crate::{
     observe::spans,
     overload::{Client, ClientId},
     shared::Shared,
+    space::quota,
 };
 use oxetcd_api::{
     LeaseId,
@@ -52,7 +52,8 @@ impl Leases<'_> {
             request.id = self.0.next_id().cast_signed() & LeaseId::MAX;
         }
         let mut span = spans::lease_grant(context.span.as_ref(), &request);
-        let applied = write(self.0, context, Cost::OF_GRANT, &mut span, entry!(lease_grant: request));
+        let cost = Cost { quota_bytes: quota::LEASE_BYTES, read_bytes: 0 };
+        let applied = write(self.0, context, cost, &mut span, entry!(lease_grant: request));
         response!(self.0, LeaseGrant, applied.await?)
     }
 
@@ -63,7 +64,7 @@ impl Leases<'_> {
         let applied = write(
             self.0,
             context,
-            Cost::of_revoke(self.0, id),
+            Cost::default(),
             &mut span,
             entry!(lease_revoke: LeaseRevokeRequest { id }),
         );

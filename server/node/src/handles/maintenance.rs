@@ -1,9 +1,8 @@
 //! The handle for operations on one member.
 
 use super::{
-    cost::Cost,
     snapshot::{self, SnapshotStream},
-    write::{entry, response, write},
+    write::{Cost, entry, response, write},
 };
 use crate::{
     Error,

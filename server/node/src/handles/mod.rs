@@ -1,16 +1,16 @@
 //! The member's API: one handle per kind of request.
 //!
 //! Invariants:
-//! * A method that takes a [`Context`] authorizes its request when it runs, so a client cannot keep a
+//! * A method that takes a [`Context`](crate::Context) authorizes its request when it runs, so a client cannot keep a
 //!   permission by opening a call early and completing it late. The others, for probes, peers and v2, check nothing.
 //! * Every client's read of keys passes [`read::read`], and every v3 write [`write::write`].
 
 mod cluster;
-mod cost;
 mod keys;
 mod large_range;
 mod leases;
 mod maintenance;
+mod previous;
 mod range;
 mod range_stream;
 mod read;
@@ -35,12 +35,7 @@ pub use users::Users;
 pub use v2::V2;
 pub use watches::{WatchStream, Watches};
 
-use crate::{
-    Context,
-    overload::messages,
-    shared::{Progress, RequestLimits, Shared},
-};
-use futures::{Stream, StreamExt};
+use crate::shared::{Progress, RequestLimits, Shared};
 use oxetcd_metrics::Metrics;
 use oxetcd_transport::server::Budget;
 use std::{sync::Arc, time::Instant};
@@ -128,28 +123,6 @@ impl Node {
     /// This member's metrics.
     pub fn metrics(&self) -> &Arc<Metrics> {
         &self.0.metrics
-    }
-
-    /// Delivers the `requests` of a stream in turn with its connection's other streams of that `kind`, so that a flood of them leaves
-    /// time for other clients.
-    pub fn in_turns<S: Stream>(
-        &self,
-        context: &Context,
-        kind: &'static str,
-        requests: S,
-    ) -> impl Stream<Item = S::Item> + use<S> {
-        let (shared, remote) = (self.0.clone(), context.client);
-        messages::in_batches(requests).then(move |(must_wait, request)| {
-            let shared = must_wait.then(|| shared.clone());
-            async move {
-                if let Some(shared) = shared {
-                    // It fails only when the runtime shuts down.
-                    let _ =
-                        tokio::spawn(async move { shared.admission().stream_turn(remote, kind).await }).await;
-                }
-                request
-            }
-        })
     }
 
     /// Records that a client's call has arrived. Long-running work pauses while calls keep arriving.

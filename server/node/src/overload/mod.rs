@@ -3,7 +3,6 @@
 //! Each mechanism is testable without a clock or network:
 //!
 //! * **Shares** (`shares`, `turns`): a client that reads or writes much waits for its turn while a lighter one is active.
-//! * **Streams** (`messages`): the request streams of one connection take turns.
 //! * **Permits** (`Permits`): large responses are built on dedicated threads, a few at a time. No client
 //!   holds all permits, and short holds go first, so an occasional request does not wait behind busy clients. Those threads take turns on two cores (`cores`).
 //! * **Pacing** ([`Pacer`]): such a response is built in slices of 250 µs. While other clients are active,
@@ -17,7 +16,6 @@ mod client;
 mod cores;
 mod hold_times;
 mod memory;
-pub(crate) mod messages;
 mod order;
 mod pace;
 mod permits;
@@ -36,7 +34,6 @@ use oxetcd_api::etcdserverpb::InternalRaftRequest;
 use oxetcd_metrics::Metrics;
 use oxetcd_transport::server::{Budget, Shortage};
 use parking_lot::Mutex;
-pub(crate) use shares::LARGE_WRITE_BYTES;
 use shares::Shares;
 use std::{
     sync::{

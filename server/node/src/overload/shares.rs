@@ -3,13 +3,14 @@
 //! A client within its share is *light*, and never waits here. Beyond it a client is *heavy*, which has no consequence until a
 //! light one is active too.
 //!
-//! The log is first in, first out, so the only way to keep a write from waiting is to keep the log short. A client's
+//! **Writes.** The log is first in, first out, so the only way to keep a write from waiting is to keep the log short. A client's
 //! share is a *window* of writes in flight: in proportion to the time that a single write takes, so that a slow
 //! disk or network does not lower its throughput. What clients have in flight beyond their windows is their *excess*. All excess shares one more window, in
 //! the order of self-clocked fair queueing. A client's writes are admitted in order, so that none waits for its successors.
 //! Costs are in bytes; time is converted at [`BYTES_PER_US`].
-
-mod reads;
+//!
+//! **Reads.** A client's share is a quarter of a core, as a leaky bucket. Beyond it, its reads run a few at a time, and let the
+//! other tasks go first after every slice.
 
 use super::{ClientId, IdHasher};
 use std::{
@@ -39,12 +40,10 @@ const FALL_DIVISOR: u32 = 2;
 const RISE_DIVISOR: u32 = 32;
 
 /// A write that costs more than this waits after its admission, for at most [`MAX_REST`].
-pub(crate) const LARGE_WRITE_BYTES: u64 = 1000 * BYTES_PER_US;
+const LARGE_WRITE: Duration = Duration::from_millis(1);
 const MAX_REST: Duration = Duration::from_millis(50);
 /// That wait, as a multiple of the write's cost. With less, the syncs of a light client often queue behind large writes.
 const REST_FACTOR: u64 = 4;
-/// The large writes of one client are as far apart, up to this.
-const MAX_SPACING: Duration = Duration::from_secs(1);
 
 /// A light client counts as active for this long after a request.
 const ACTIVE_FOR: Duration = Duration::from_secs(2);
@@ -52,6 +51,15 @@ const ACTIVE_FOR: Duration = Duration::from_secs(2);
 const HEAVY_FOR: Duration = Duration::from_millis(500);
 /// Accounts that are unused for this long are dropped.
 const IDLE_AFTER: Duration = Duration::from_secs(10);
+
+/// The cost of a read without its execution.
+const READ_COST: Duration = Duration::from_micros(10);
+/// The bucket of reads drains at this fraction of the clock's rate.
+const READ_SHARE_DIVISOR: u32 = 4;
+const READ_BURST: Duration = Duration::from_millis(2);
+const MAX_READ_DEBT: Duration = Duration::from_millis(10);
+/// A heavy client's reads run for this long between two yields.
+const READ_SLICE: Duration = Duration::from_micros(200);
 
 /// See the module's header.
 pub(super) struct Shares {
@@ -102,8 +110,6 @@ struct Account {
     surcharge: u64,
     /// Its writes that were slow to apply, and have not ended yet.
     slow_writes: usize,
-    /// When its next large write may begin.
-    next_large_at: Duration,
     /// When its bucket of reads will be empty.
     reads_paid_at: Duration,
     unyielded: Duration,
@@ -172,20 +178,6 @@ impl Shares {
         if self.is_contended(None, now) { self.window() } else { MAX_WINDOW }
     }
 
-    /// How long a large write must wait before it asks again; `None` if it may begin. A window does not restrain a client that
-    /// sends them one at a time, and those would fill the write buffer for everybody.
-    pub(super) fn space_out(&mut self, client: ClientId, bytes: u64, now: Duration) -> Option<Duration> {
-        if bytes <= self.window() || !self.is_contended(Some(client), now) {
-            return None;
-        }
-        let account = self.account(client, now);
-        if now < account.next_large_at {
-            return Some(account.next_large_at - now);
-        }
-        account.next_large_at = now + rest_for(bytes).min(MAX_SPACING);
-        None
-    }
-
     /// Admits or queues a write of `bytes`.
     pub(super) fn begin_write(&mut self, client: ClientId, bytes: u64, now: Duration) -> Write {
         let (window, cost) = (self.window(), bytes + WRITE_COST);
@@ -228,8 +220,8 @@ impl Shares {
     pub(super) fn rest(&self, write: &Write, now: Duration) -> Option<Duration> {
         let cost = write.cost + self.accounts.get(&write.client)?.surcharge;
         let is_due =
-            cost > self.window().max(LARGE_WRITE_BYTES) && self.is_contended(Some(write.client), now);
-        is_due.then(|| rest_for(cost).min(MAX_REST))
+            cost > self.window().max(cost_of(LARGE_WRITE)) && self.is_contended(Some(write.client), now);
+        is_due.then(|| Duration::from_micros(cost / BYTES_PER_US * REST_FACTOR).min(MAX_REST))
     }
 
     /// The write was answered or abandoned. `now` is evaluated only if it is needed.
@@ -311,7 +303,7 @@ impl Shares {
     /// Counts a write as in flight.
     fn start(&mut self, client: ClientId, cost: u64, serial: u64, now: Duration) {
         self.change(client, |account| account.admit(cost));
-        if self.sample.is_none() && cost <= LARGE_WRITE_BYTES && self.is_log_short(cost) {
+        if self.sample.is_none() && cost <= cost_of(LARGE_WRITE) && self.is_log_short(cost) {
             self.sample = Some((serial, now));
         }
     }
@@ -336,6 +328,40 @@ impl Shares {
             self.change(client, |account| account.surcharge = cost.min(cost_of(took)));
         }
     }
+
+    /// Counts a read, and returns the semaphore that it must pass if its client is heavy.
+    pub(super) fn begin_read(&mut self, client: ClientId, now: Duration) -> Option<Arc<Semaphore>> {
+        let (is_contended, lanes) = (self.is_contended(Some(client), now), self.read_lanes);
+        let account = self.account(client, now);
+        let is_over = account.reads_paid_at > now + READ_BURST * READ_SHARE_DIVISOR;
+        account.spend(READ_COST, now);
+        if is_over {
+            account.heavy_until = now + HEAVY_FOR;
+        }
+        let lane = (is_over && is_contended)
+            .then(|| account.lane.get_or_insert_with(|| Arc::new(Semaphore::new(lanes))).clone());
+        let is_heavy = now < account.heavy_until;
+        self.classify(client, is_heavy, now);
+        lane
+    }
+
+    /// A read has occupied a worker for `took`.
+    pub(super) fn end_read(&mut self, client: ClientId, took: Duration, now: Duration) {
+        let account = self.account(client, now);
+        account.spend(took, now);
+        account.unyielded += took;
+    }
+
+    /// Whether a read that has passed its semaphore must let the other tasks go first.
+    pub(super) fn must_yield(&mut self, client: ClientId, now: Duration) -> bool {
+        let account = self.account(client, now);
+        account.unyielded += READ_COST;
+        let is_due = account.unyielded >= READ_SLICE;
+        if is_due {
+            account.unyielded = Duration::ZERO;
+        }
+        is_due
+    }
 }
 
 impl Account {
@@ -359,10 +385,11 @@ impl Account {
             None => self.surcharge /= 2,
         }
     }
-}
 
-fn rest_for(cost: u64) -> Duration {
-    Duration::from_micros(cost / BYTES_PER_US * REST_FACTOR)
+    fn spend(&mut self, time: Duration, now: Duration) {
+        let paid_at = self.reads_paid_at.max(now) + time * READ_SHARE_DIVISOR;
+        self.reads_paid_at = paid_at.min(now + MAX_READ_DEBT * READ_SHARE_DIVISOR);
+    }
 }
 
 fn cost_of(time: Duration) -> u64 {

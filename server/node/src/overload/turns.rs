@@ -50,16 +50,6 @@ impl Drop for Ticket<'_> {
 }
 
 impl Admission {
-    /// Waits until `client` may begin another large write, in the order of the calls.
-    pub(crate) async fn space_out(&self, client: Client<'_>, bytes: u64) {
-        let _first = self.exclusive((client.id(), "large writes")).await;
-        let ask = || self.shares.lock().space_out(client.id(), bytes, self.began.elapsed());
-        while let Some(wait) = ask() {
-            self.held_back(client, "writes");
-            tokio::time::sleep(wait).await;
-        }
-    }
-
     /// Counts a write of `bytes` against its client's share.
     pub(crate) fn begin_write(&self, client: ClientId, bytes: u64) -> Ticket<'_> {
         let now = self.began.elapsed();

@@ -28,8 +28,6 @@ use std::{
 const TURN_LIMIT: usize = 512;
 /// A turn also ends once it has put so much, which the size of its entries does not tell: a put may keep the stored value.
 const TURN_BYTES: u64 = 4 << 20;
-/// And after an entry that took so long, so that a response waits for no more than one such entry behind it.
-const TURN_ENTRY_TIME: Duration = Duration::from_millis(1);
 /// A remote engine has a backlog of its own, so applying waits for it at this many bytes at the latest.
 const REMOTE_PENDING_LIMIT_BYTES: usize = 64 << 20;
 /// An entry that takes longer to apply counts against its client's share.
@@ -178,7 +176,7 @@ impl ApplyLoop {
             if id != 0 {
                 answers.push((id, op, outcome));
             }
-            if machine.store().put_bytes() >= full_at || meter.took > TURN_ENTRY_TIME {
+            if machine.store().put_bytes() >= full_at {
                 break;
             }
         }

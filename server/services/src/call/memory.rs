@@ -28,9 +28,8 @@ impl From<Reply> for Encoded {
 }
 
 impl Encoded {
-    /// The memory that it needs for as long as it reads more records.
-    fn working_bytes(&self) -> usize {
-        self.later.as_ref().map_or(0, |later| later.0.working_bytes())
+    fn charged_bytes(&self) -> usize {
+        self.reply.charged_bytes() + if self.later.is_some() { unary::LATER_BYTES } else { 0 }
     }
 }
 
@@ -40,18 +39,12 @@ pub(crate) struct CallMemory {
     account: Option<Account>,
     /// For the request, and later for the response.
     charge: Option<Charge>,
-    /// Why a compressed request could not be read.
-    failure: Option<Status>,
 }
 
 impl CallMemory {
-    /// Without `account`, it is in `extensions`. So is the charge of a request that was translated from JSON, or decompressed.
+    /// Without `account`, it is in `extensions`. There the JSON gateway also passes on the charge of the request that it has translated.
     pub(crate) fn take(account: Option<Account>, extensions: &mut Extensions) -> Self {
-        CallMemory {
-            account: account.or_else(|| extensions.remove()),
-            charge: extensions.remove(),
-            failure: extensions.remove(),
-        }
+        CallMemory { account: account.or_else(|| extensions.remove()), charge: extensions.remove() }
     }
 
     /// Reads the request's message.
@@ -59,7 +52,6 @@ impl CallMemory {
     where
         B: http_body::Body<Data = Bytes, Error: Display> + Unpin,
     {
-        self.failure.take().map_or(Ok(()), Err)?;
         let account = self.account.as_ref().filter(|_| self.charge.is_none());
         let (message, charge) = unary::read_charged(body, limit_bytes, account).await?;
         self.charge = self.charge.take().or(charge);
@@ -86,7 +78,7 @@ impl CallMemory {
             }
             // No call may wait for memory while it holds some.
             self.release();
-            let bytes = reply.reply.buffered_bytes() + reply.working_bytes();
+            let bytes = reply.charged_bytes();
             let Some(account) = self.account.as_ref().filter(|account| account.counts(bytes)) else {
                 return Ok(reply);
             };
@@ -102,16 +94,12 @@ impl CallMemory {
     }
 
     /// The HTTP response for the result of [`CallMemory::serve`].
-    pub(crate) fn respond(self, encoded: Encoded) -> Response<Body> {
-        let (working_bytes, Encoded { mut reply, later }) = (encoded.working_bytes(), encoded);
+    pub(crate) fn respond(self, Encoded { mut reply, later }: Encoded) -> Response<Body> {
         if let Some((remainder, tail)) = later.map(|later| *later) {
             reply.later = Some(remainder.charged_to(self.charge.clone()).send(tail, status::of));
         }
         match self.charge {
-            Some(charge) => {
-                let buffered_bytes = reply.buffered_bytes();
-                charge.sending(reply.into_response(), buffered_bytes, working_bytes)
-            }
+            Some(charge) => reply.into_charged_response(charge),
             None => reply.into_response(),
         }
     }

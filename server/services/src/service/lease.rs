@@ -34,7 +34,6 @@ impl Lease for LeaseService {
         request: Request<Streaming<LeaseKeepAliveRequest>>,
     ) -> Reply<Self::LeaseKeepAliveStream> {
         let (context, requests) = unpack(request);
-        let requests = self.0.in_turns(&context, "renewals", requests);
         let call = Arc::new((self.0.clone(), context));
         let responses = requests.then(move |request| {
             let call = call.clone();

@@ -7,7 +7,7 @@ use super::{
 };
 use crate::{call::Encoded, status};
 use bytes::Bytes;
-use oxetcd_api::etcdserverpb::{LeaseLeasesRequest, LeaseRevokeRequest};
+use oxetcd_api::etcdserverpb::LeaseLeasesRequest;
 use oxetcd_node::{Context, Error, Node};
 use oxetcd_transport::server::unary::{self, Reply};
 use prost::Message;
@@ -85,30 +85,6 @@ impl Method for DeleteRange {
     async fn serve(node: &Node, context: &Context, message: &Bytes) -> Result<Encoded, Status> {
         let response = node.keys().delete_range(context, decode(message)?).await;
         encode(response, |response| response.prev_kvs.len()).await
-    }
-}
-
-pub(crate) struct Grant;
-
-impl Method for Grant {
-    const PATH: &str = "/etcdserverpb.Lease/LeaseGrant";
-    const IS_READ: fn(&Bytes) -> bool = |_| false;
-
-    async fn serve(node: &Node, context: &Context, message: &Bytes) -> Result<Encoded, Status> {
-        let response = node.leases().grant(context, decode(message)?).await;
-        Ok(Reply::of(&response.map_err(status::of)?).into())
-    }
-}
-
-pub(crate) struct Revoke;
-
-impl Method for Revoke {
-    const PATH: &str = "/etcdserverpb.Lease/LeaseRevoke";
-    const IS_READ: fn(&Bytes) -> bool = |_| false;
-
-    async fn serve(node: &Node, context: &Context, message: &Bytes) -> Result<Encoded, Status> {
-        let LeaseRevokeRequest { id } = decode(message)?;
-        Ok(Reply::of(&node.leases().revoke(context, id).await.map_err(status::of)?).into())
     }
 }
 

@@ -42,7 +42,6 @@ impl WatchService {
             }
         });
         let context = head.extensions.remove().unwrap_or_default();
-        let requests = self.node.in_turns(&context, "watches", requests).boxed();
         let frames = self.node.watches().open(context, requests, self.closing).map_err(status::of)?;
         let (node, account) = (self.node, head.extensions.remove::<Account>().map(Account::detached));
         let responses = frames.map_ok(move |frame| {

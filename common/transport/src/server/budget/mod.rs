@@ -277,11 +277,6 @@ impl Charge {
         self.change(|ledger, id| ledger.take_spare(id, max_bytes))
     }
 
-    /// Sets its size. It may overdraw the budget.
-    pub(super) fn resize(&self, bytes: usize) {
-        self.change(|ledger, id| ledger.resize(id, bytes));
-    }
-
     /// Makes a change that may exhaust the budget.
     fn change<T>(&self, change: impl FnOnce(&mut Ledger, u64) -> T) -> T {
         let mut ledger = self.0.budget.ledger.lock();

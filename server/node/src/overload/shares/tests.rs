@@ -168,17 +168,6 @@ fn only_a_large_write_rests_and_only_beside_a_light_client() {
 }
 
 #[test]
-fn large_writes_of_one_client_are_spaced_out_only_beside_a_light_one() {
-    let (mut shares, mut alone, bytes) = (beside_a_polite_client(), Shares::new(1), 20 << 20);
-    assert_eq!(shares.space_out(GREEDY, bytes, NOW), None);
-    let wait = shares.space_out(GREEDY, bytes, NOW).expect("the second one waits");
-    assert_eq!(shares.space_out(GREEDY, bytes, NOW), Some(wait), "an abandoned wait leaves no debt");
-    assert_eq!(shares.space_out(ClientId(99), bytes, NOW), None);
-    assert_eq!(shares.space_out(GREEDY, bytes, NOW + wait), None);
-    assert!((0..3).all(|_| alone.space_out(GREEDY, bytes, NOW).is_none()));
-}
-
-#[test]
 fn reads_beyond_a_share_yield_until_the_bucket_has_drained() {
     let mut shares = beside_a_polite_client();
     assert!(shares.begin_read(GREEDY, NOW).is_none());
