@@ -113,16 +113,16 @@ impl Cursor {
         });
     }
 
-    /// The encoded length of the remaining records, and whether the limit truncates them. Reads only the index.
-    pub(crate) fn measure(&self, index: &Index, work: &Work<'_>) -> (usize, bool) {
-        let (mut ahead, mut bytes) = (self.clone(), 0);
+    /// Passes the encoded length of each remaining record to `add`, and returns whether the limit truncates them. Reads only the index.
+    pub(crate) fn measure(&self, index: &Index, work: &Work<'_>, mut add: impl FnMut(usize)) -> bool {
+        let mut ahead = self.clone();
         ahead.advance(index, work, |key, key_version| {
-            bytes += match self.keys_only {
+            add(match self.keys_only {
                 true => part::meta_framed_len(key, key_version),
                 false => Location::of(key_version).framed_len(),
-            };
+            });
             true
         });
-        (bytes, ahead.more == Some(true))
+        ahead.more == Some(true)
     }
 }

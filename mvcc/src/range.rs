@@ -87,14 +87,18 @@ impl Selection {
         Ok(Selection::Encoded { kvs, more })
     }
 
-    /// The encoded length of the remaining records, and whether the limit truncates the range. Reads no record.
-    pub(crate) fn measure(&self, shared: &Shared, work: &Work<'_>) -> (usize, bool) {
+    /// As [`Cursor::measure`]. Records that are encoded already count as one.
+    pub(crate) fn measure(&self, shared: &Shared, work: &Work<'_>, mut add: impl FnMut(usize)) -> bool {
         match self {
-            Selection::InKeyOrder(cursor) => cursor.measure(&shared.index, work),
+            Selection::InKeyOrder(cursor) => cursor.measure(&shared.index, work, add),
             Selection::Sorted { locations, more } => {
-                (locations.as_slice().iter().map(|location| location.framed_len()).sum(), *more)
+                locations.as_slice().iter().for_each(|location| add(location.framed_len()));
+                *more
             }
-            Selection::Encoded { kvs, more } => (kvs.encoded_len(), *more),
+            Selection::Encoded { kvs, more } => {
+                add(kvs.encoded_len());
+                *more
+            }
         }
     }
 

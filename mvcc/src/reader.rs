@@ -3,7 +3,6 @@
 use crate::{
     EncodedKvs, Error, PageEnd, Pin, Result, Store,
     history::At,
-    part::SMALL_BYTES,
     range::{self, Selection},
     txn,
     view::View,
@@ -11,6 +10,9 @@ use crate::{
 };
 use oxetcd_api::etcdserverpb::{RangeRequest, TxnRequest, request_op::Request};
 use std::sync::Arc;
+
+/// A smaller limit for a part is raised to this.
+const MIN_PART_BYTES: usize = 64 << 10;
 
 /// The response to a range request. It pins its revision, and so holds back compactions until it is dropped.
 ///
@@ -21,6 +23,7 @@ pub struct RangeReader {
     selection: Selection,
     totals: PageEnd,
     remaining_len: usize,
+    longest_len: usize,
 }
 
 /// The response to a transaction that only reads.
@@ -70,10 +73,27 @@ impl Store {
             revision => Arc::new(shared.pins.pin(revision).ok_or(Error::Compacted)?),
         };
         let at = At::from(pin.revision());
+        self.open_at(pin, request, at, current, work)
+    }
+
+    /// `pin` holds `at`; `current` is the revision for the header.
+    pub(crate) fn open_at(
+        &self,
+        pin: Arc<Pin>,
+        request: &RangeRequest,
+        at: At,
+        current: i64,
+        work: &Work<'_>,
+    ) -> Result<RangeReader> {
+        let shared = &self.shared;
         let selection = Selection::new(shared, request, at, work)?;
-        let (remaining_len, more) = selection.measure(shared, work);
+        let (mut remaining_len, mut longest_len) = (0, 0);
+        let more = selection.measure(shared, work, |len| {
+            remaining_len += len;
+            longest_len = longest_len.max(len);
+        });
         let totals = PageEnd { revision: current, count: range::count(shared, request, at, work), more };
-        Ok(RangeReader { store: self.clone(), pin, selection, totals, remaining_len })
+        Ok(RangeReader { store: self.clone(), pin, selection, totals, remaining_len, longest_len })
     }
 }
 
@@ -86,6 +106,16 @@ impl RangeReader {
     /// The encoded length of the records that are yet to be read, in bytes.
     pub fn remaining_len(&self) -> usize {
         self.remaining_len
+    }
+
+    /// The part of that which is in memory already.
+    pub fn buffered_len(&self) -> usize {
+        if matches!(self.selection, Selection::Encoded { .. }) { self.remaining_len } else { 0 }
+    }
+
+    /// The most by which a part can exceed its limit: usually the length of the longest record, in bytes.
+    pub fn longest_len(&self) -> usize {
+        self.longest_len
     }
 
     /// Whether a compaction waits for this reader.
@@ -102,7 +132,7 @@ impl RangeReader {
         self.next_part_within(usize::MAX, pause)
     }
 
-    /// As [`RangeReader::next_part`], but a part grows beyond 1 MiB only up to `max_bytes`. Its last record may exceed that.
+    /// As [`RangeReader::next_part`], but a part ends at `max_bytes`, or 64 KiB if that is more. Its last record may exceed that.
     ///
     /// # Errors
     /// As [`RangeReader::next_part`].
@@ -111,7 +141,7 @@ impl RangeReader {
             return Ok(None);
         }
         let shared = &self.store.shared;
-        let large_bytes = max_bytes.max(SMALL_BYTES).min(shared.part_bytes());
+        let large_bytes = max_bytes.max(MIN_PART_BYTES).min(shared.part_bytes());
         let kvs = self.selection.next_part(shared, large_bytes, &Work::paced(pause))?;
         let left = self.remaining_len.checked_sub(kvs.encoded_len()).filter(|_| !kvs.is_empty());
         self.remaining_len = left.ok_or_else(|| Error::Corrupt("a pinned range has changed".into()))?;

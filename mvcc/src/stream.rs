@@ -146,8 +146,8 @@ impl RangeStream {
         if let Some(Sorted { pieces, end }) = self.sorted.as_ref().or(sorted_now.as_ref()) {
             return Ok(Some((pieces.iter().map(EncodedKvs::encoded_len).sum(), *end)));
         }
-        let (bytes, more) =
-            if self.request.count_only { (0, false) } else { self.cursor.measure(&shared.index, work) };
+        let mut bytes = 0;
+        let more = !self.request.count_only && self.cursor.measure(&shared.index, work, |len| bytes += len);
         Ok(Some((bytes, self.end(more, work))))
     }
 

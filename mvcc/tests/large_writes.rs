@@ -6,6 +6,7 @@ use bytes::Bytes;
 use common::{World, model::Model};
 use oxetcd_api::etcdserverpb::{
     Compare, DeleteRangeRequest, PutRequest, RangeRequest, TxnRequest, compare::TargetUnion,
+    response_op::Response,
 };
 use oxetcd_mvcc::Budget;
 use proptest::prelude::*;
@@ -78,6 +79,24 @@ proptest! {
     }
 
     #[test]
+    fn deferred_previous_values_are_those_at_their_place_in_the_transaction(
+        bounds in prop::array::uniform4(0..KEYS),
+        holds in any::<[bool; 2]>(),
+    ) {
+        let (mut world, mut model) = filled(KEYS);
+        let when = |holds| TxnRequest::when([Compare::version_eq(key(0), i64::from(holds))]);
+        let nested = when(holds[0]).and_then(deletion(bounds[0], KEYS)).or_else(deletion(0, bounds[1]));
+        let txn = when(holds[1])
+            .and_then(deletion(bounds[2], bounds[3]))
+            .and_then(RangeRequest::prefix("k/"))
+            .and_then(nested.clone())
+            .or_else(PutRequest::new("a", ""))
+            .or_else(nested)
+            .or_else(deletion(0, KEYS));
+        prop_assert_eq!(world.deferring_txn(&txn), model.txn(&txn));
+    }
+
+    #[test]
     fn deleting_keys_together_equals_deleting_each(
         mut numbers in prop::collection::vec(0..KEYS, 0..900),
         is_sorted in any::<bool>(),
@@ -106,4 +125,20 @@ fn a_comparison_visits_only_the_keys_of_leaves_that_have_changed() {
     world.put(&PutRequest::new(key(5000), "")).unwrap();
     let response = world.store.try_read_txn(&all(Compare::exists("k")), Budget::of_records(20)).unwrap();
     assert!(response.expect("within the budget").succeeded);
+}
+
+#[test]
+fn a_large_deletion_is_applied_without_its_previous_values() {
+    let (mut world, mut model) = filled(KEYS);
+    let mut txn = TxnRequest::default().and_then(deletion(0, KEYS));
+    let (expected, deferred) = (model.txn(&txn), world.store.defer_ranges(&mut txn).expect("large"));
+    let mut response = world.txn(&txn).unwrap();
+    assert!(
+        matches!(&response.responses[0].response, Some(Response::ResponseDeleteRange(delete)) if delete.prev_kvs.is_empty())
+    );
+    let mut compaction = world.store.compact(&world.store.buffer().begin(), world.store.revision()).unwrap();
+    compaction.run_batch(10_000).unwrap();
+    assert!(!deferred.try_complete(&mut response, Budget::of_records(10)).unwrap());
+    deferred.complete(&mut response, &|| {}).unwrap();
+    assert_eq!(Ok(response), expected);
 }

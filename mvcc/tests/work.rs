@@ -364,9 +364,9 @@ fn longer_scattered_records_take_smaller_parts() -> Result<()> {
 fn the_caller_limits_a_part() -> Result<()> {
     let filled = Filled::new(KEYS, 500)?;
     let mut reader = filled.store.open_range(&all(), &|| {})?;
-    for (max_bytes, expected_mib) in [(0, 1), (3 << 20, 3), (1 << 20, 1)] {
+    for (max_bytes, expected_kib) in [(0, 64), (3 << 20, 3 << 10), (1 << 20, 1 << 10)] {
         let part = reader.next_part_within(max_bytes, &|| {})?.unwrap_or_default();
-        assert_eq!(part.encoded_len() >> 20, expected_mib);
+        assert_eq!(part.encoded_len() >> 10, expected_kib);
     }
     Ok(())
 }

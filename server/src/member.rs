@@ -147,7 +147,8 @@ impl Member {
             if speaks != Speaks::Grpc {
                 apis.announce_console(&listener);
             }
-            let port = Arc::new(Port { apis: apis.clone(), speaks, budget: self.node.budget().clone() });
+            let (budget, scheduler) = (self.node.budget().clone(), self.node.scheduler().clone());
+            let port = Arc::new(Port { apis: apis.clone(), speaks, budget, scheduler });
             self.servers.spawn(serve(listener, port, limits, self.closing.clone()));
         }
         // Scripts wait for both lines: see docs/operations.md.

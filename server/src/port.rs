@@ -3,7 +3,7 @@
 use crate::{apis::Apis, http::Text};
 use http::{StatusCode, header::CONTENT_TYPE};
 use hyper::{Request, body::Incoming};
-use oxetcd_transport::server::{Account, Budget, Drained, Handler, Remote, ResponseFuture, boxed};
+use oxetcd_transport::server::{Account, Budget, Drained, Handler, Remote, ResponseFuture, Scheduler, boxed};
 use std::sync::Arc;
 
 /// The protocols that a port serves.
@@ -30,6 +30,7 @@ pub(crate) struct Port {
     pub(crate) apis: Arc<Apis>,
     pub(crate) speaks: Speaks,
     pub(crate) budget: Arc<Budget>,
+    pub(crate) scheduler: Arc<Scheduler>,
 }
 
 impl Handler for Port {
@@ -61,5 +62,9 @@ impl Handler for Port {
 
     fn budget(&self) -> Option<Arc<Budget>> {
         Some(self.budget.clone())
+    }
+
+    fn scheduler(&self) -> Option<Arc<Scheduler>> {
+        Some(self.scheduler.clone())
     }
 }

@@ -38,6 +38,8 @@ pub(crate) mod server {
     pub(crate) const HEADER_TABLE_BYTES: u32 = 4096;
     /// Unsent bytes of one response, beyond which its body is not polled.
     pub(crate) const SEND_BUFFER_BYTES: usize = 400 << 10;
+    /// The same under a small memory budget.
+    pub(crate) const MIN_SEND_BUFFER_BYTES: usize = 32 << 10;
 
     /// Unread bytes of one request.
     pub(crate) const STREAM_WINDOW_BYTES: u32 = 1 << 20;
@@ -78,8 +80,10 @@ pub(crate) mod server {
     /// The least that counts as progress.
     pub(crate) const PROGRESS_BYTES: usize = 32 << 10;
 
-    /// Reading pauses after this many frames until their requests have started.
-    pub(crate) const FRAMES_PER_BATCH: usize = 256;
+    /// Reading pauses after this many frames until other tasks have run.
+    pub(crate) const FRAMES_PER_BATCH: usize = 64;
+    /// It stays paused while so many requests of the connection have not started.
+    pub(crate) const UNSTARTED_TASKS: usize = 512;
     /// Streams that were reset before hyper accepted them (`too_many_resets`). A batch and one more read hold far fewer.
     pub(crate) const PENDING_RESETS: usize = 16 << 10;
     /// Reading pauses when this many more frames were read than written while the client was not reading.

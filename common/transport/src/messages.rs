@@ -62,8 +62,6 @@ impl Messages {
             if let Some(message) = self.take()? {
                 return Poll::Ready(Ok(Some(message)));
             }
-            // Even an empty slice keeps the connection's read buffer alive.
-            self.frame = Bytes::new();
             let Some(body) = &mut self.body else { return Poll::Ready(Ok(None)) };
             let frame = ready!(Pin::new(body).poll_frame(context)).transpose()?;
             let trailers = match frame.map(|frame| frame.into_data()) {
@@ -89,6 +87,10 @@ impl Messages {
             let part = self.frame.len().min(wanted - self.partial.len());
             self.partial.extend_from_slice(&self.frame[..part]);
             self.frame.advance(part);
+            if self.frame.is_empty() {
+                // Even an empty slice keeps its buffer alive.
+                self.frame = Bytes::new();
+            }
             if self.partial.len() < wanted {
                 return Ok(None);
             }

@@ -150,6 +150,7 @@ impl Turn<'_> {
     ) -> Outcome {
         let machine = self.machine;
         let permissions = || Permissions::of_entry(machine.auth(), header);
+        self.check_alarms(request)?;
         if machine.auth().is_enabled() {
             self.permit(request, &permissions()).map_err(ApplyError::Auth)?;
         }
@@ -181,6 +182,18 @@ impl Turn<'_> {
         }
     }
 
+    /// As in etcd, an alarm is reported before a missing permission.
+    fn check_alarms(&self, request: Request<'_>) -> Result<(), ApplyError> {
+        match request {
+            Request::Put(_) | Request::LeaseGrant(_) => self.may_grow(),
+            Request::Txn(txn) if txn_grows(txn) => self.may_grow(),
+            Request::Txn(_) | Request::DeleteRange(_) | Request::Compaction(_) | Request::LeaseRevoke(_) => {
+                self.may_write()
+            }
+            _ => Ok(()),
+        }
+    }
+
     /// Checks the user's permissions on a request's keys.
     fn permit(&self, request: Request<'_>, permissions: &Permissions<'_>) -> Result<(), AuthError> {
         let keys_of = &|id| self.leases.lock().keys_of(id);
@@ -196,7 +209,6 @@ impl Turn<'_> {
     }
 
     fn put(&mut self, put: &PutRequest, effects: &mut Effects) -> Outcome {
-        self.may_grow()?;
         let (response, events) = self
             .machine
             .store()
@@ -207,10 +219,6 @@ impl Turn<'_> {
     }
 
     fn txn(&mut self, txn: &TxnRequest, ranges: Ranges, effects: &mut Effects) -> Outcome {
-        self.may_write()?;
-        if txn_grows(txn) {
-            self.may_grow()?;
-        }
         let (response, events) = self
             .machine
             .store()
@@ -221,7 +229,6 @@ impl Turn<'_> {
     }
 
     fn delete_range(&mut self, delete: &DeleteRangeRequest, effects: &mut Effects) -> Outcome {
-        self.may_write()?;
         let (response, events) = self
             .machine
             .store()
@@ -232,7 +239,6 @@ impl Turn<'_> {
     }
 
     fn compact(&mut self, request: &CompactionRequest, effects: &mut Effects) -> Outcome {
-        self.may_write()?;
         let compaction =
             self.machine.store().compact(&self.step, request.revision).map_err(ApplyError::Store)?;
         effects.compaction = Some(compaction);
@@ -240,7 +246,6 @@ impl Turn<'_> {
     }
 
     fn grant(&mut self, grant: &LeaseGrantRequest) -> Outcome {
-        self.may_grow()?;
         let ttl = self.leases.lock().grant(&self.step, self.now_ms, grant.id, grant.ttl).map_err(refusal)?;
         let header = self.header();
         Ok(Response::LeaseGrant(LeaseGrantResponse { header, id: grant.id, ttl, error: String::new() }))
@@ -248,7 +253,6 @@ impl Turn<'_> {
 
     /// Revokes a lease, deleting all its keys in one revision.
     fn revoke(&mut self, revoke: &LeaseRevokeRequest, effects: &mut Effects) -> Outcome {
-        self.may_write()?;
         let keys = self.leases.lock().keys_of(revoke.id).ok_or(ApplyError::LeaseNotFound)?;
         let mut bindings = Revoking(revoke.id);
         let mut txn = self.machine.store().begin(&self.step, &mut bindings);

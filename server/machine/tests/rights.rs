@@ -4,11 +4,12 @@ use bytes::Bytes;
 use oxetcd_api::{
     authpb::Permission,
     etcdserverpb::{
-        AuthEnableRequest, AuthRoleAddRequest, AuthRoleDeleteRequest, AuthRoleGrantPermissionRequest,
-        AuthRoleRevokePermissionRequest, AuthUserAddRequest, AuthUserChangePasswordRequest,
-        AuthUserDeleteRequest, AuthUserGrantRoleRequest, AuthUserListRequest, AuthUserRevokeRoleRequest,
-        DeleteRangeRequest, InternalAuthenticateRequest, InternalRaftRequest, LeaseGrantRequest,
-        LeaseRevokeRequest, PutRequest, RequestHeader, RequestOp, TxnRequest, request_op::Request,
+        AlarmRequest, AlarmType, AuthEnableRequest, AuthRoleAddRequest, AuthRoleDeleteRequest,
+        AuthRoleGrantPermissionRequest, AuthRoleRevokePermissionRequest, AuthUserAddRequest,
+        AuthUserChangePasswordRequest, AuthUserDeleteRequest, AuthUserGrantRoleRequest, AuthUserListRequest,
+        AuthUserRevokeRoleRequest, DeleteRangeRequest, InternalAuthenticateRequest, InternalRaftRequest,
+        LeaseGrantRequest, LeaseRevokeRequest, PutRequest, RequestHeader, RequestOp, TxnRequest,
+        request_op::Request,
     },
 };
 use oxetcd_auth::{AuthError, Caller};
@@ -220,4 +221,16 @@ fn a_leases_keys_are_checked_one_by_one_only_if_no_permission_covers_them_all() 
     world.done(world.by("root", request(|all| all.put = Some(put("b", 0)))));
     assert_eq!(checks(&world).1, 0);
     world.done(world.by("alice", attach()));
+}
+
+#[test]
+fn an_alarm_is_reported_before_a_missing_permission() {
+    let mut world = World::new();
+    let alarm = |kind: AlarmType| {
+        request(|all| all.alarm = Some(AlarmRequest { action: 1, member_id: 1, alarm: kind.into() }))
+    };
+    world.done(alarm(AlarmType::Nospace));
+    assert!(matches!(world.apply(writes().remove(0)), Err(ApplyError::NoSpace)));
+    world.done(alarm(AlarmType::Corrupt));
+    assert!(writes().into_iter().all(|write| matches!(world.apply(write), Err(ApplyError::Corrupt))));
 }

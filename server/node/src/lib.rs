@@ -43,8 +43,8 @@ pub use fatal::{
     MembershipError, SettingError,
 };
 pub use handles::{
-    Cluster, EncodedRange, EncodedTxn, Keys, Leases, Maintenance, Node, RangePages, RangeRemainder,
-    SnapshotStream, Users, V2, WatchStream, Watches,
+    Cluster, Encoded, EncodedRange, EncodedTxn, Keys, Leases, Maintenance, Node, RangePages, RangeRemainder,
+    Reread, SnapshotStream, Users, V2, WatchStream, Watches,
 };
 pub use lifecycle::{
     Closer, OpenedNode, PreparedNode, RunningNode, check_archive, check_auth_tokens, check_datastore,

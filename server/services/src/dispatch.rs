@@ -4,9 +4,11 @@ use crate::{
     audit::{Audit, Record},
     call::{Audited, Call, CallMemory, Direction, Ended, Metered, StreamMemory, Until, serve_buffered},
     service::{
-        AuthService, ClusterService, ElectionService, HealthService, KvService, LeaseService, LocalKv,
-        LockService, MaintenanceService, Reflection, WatchService, gate, snapshot,
-        unary::{DeleteRange, HealthCheck, HealthList, Leases, Method, Put, Range, TimeToLive, Txn},
+        AuthService, ClusterService, ElectionService, HealthService, KvService, LocalKv, LockService,
+        MaintenanceService, Reflection, WatchService, gate, lease, snapshot,
+        unary::{
+            DeleteRange, Grant, HealthCheck, HealthList, Leases, Method, Put, Range, Revoke, TimeToLive, Txn,
+        },
     },
     status,
 };
@@ -15,14 +17,15 @@ use hyper::{Request, Response, body::Incoming};
 use oxetcd_grpc::{
     etcdserverpb::{
         auth_server::AuthServer, cluster_server::ClusterServer, kv_server::KvServer,
-        lease_server::LeaseServer, maintenance_server::MaintenanceServer,
+        maintenance_server::MaintenanceServer,
     },
     v3electionpb::election_server::ElectionServer,
     v3lockpb::lock_server::LockServer,
 };
 use oxetcd_node::{Context, Credentials, Node, UserSlot};
 use oxetcd_transport::server::{
-    Account, Budget, Handler, Remote, ResponseFuture, boxed, inflated, is_compressed, timeout,
+    Account, Budget, Handler, Remote, ResponseFuture, Scheduler, boxed, inflated, inflated_unary,
+    is_compressed, timeout,
 };
 use parking_lot::Mutex;
 use std::{fmt::Display, sync::Arc, time::SystemTime};
@@ -40,7 +43,6 @@ pub struct Dispatch {
     audit: Option<Arc<Audit>>,
     kv: KvServer<KvService>,
     watch: WatchService,
-    lease: LeaseServer<LeaseService>,
     cluster: ClusterServer<ClusterService>,
     maintenance: MaintenanceServer<MaintenanceService>,
     auth: AuthServer<AuthService>,
@@ -70,7 +72,6 @@ impl Dispatch {
             health: HealthService::new(closing.clone()),
             reflection: Reflection::default(),
             closing,
-            lease: server!(LeaseServer, LeaseService(node.clone())),
             cluster: server!(ClusterServer, ClusterService(node.clone())),
             maintenance: server!(MaintenanceServer, MaintenanceService(node.clone())),
             auth: server!(AuthServer, AuthService(node.clone())),
@@ -220,7 +221,9 @@ impl Dispatch {
         match path.trim_start_matches('/').split_once('/').map_or(path, |(service, _)| service) {
             "etcdserverpb.KV" => self.kv.clone().call(request),
             "etcdserverpb.Watch" if path.ends_with("/Watch") => boxed(self.watch.clone().serve(request)),
-            "etcdserverpb.Lease" => self.lease.clone().call(request),
+            "etcdserverpb.Lease" if path == KEEP_ALIVE => {
+                boxed(lease::keep_alive(self.node.clone(), request))
+            }
             "etcdserverpb.Cluster" => self.cluster.clone().call(request),
             "etcdserverpb.Maintenance" if path == "/etcdserverpb.Maintenance/Snapshot" => {
                 boxed(snapshot::serve(self.node.clone(), request))
@@ -233,7 +236,12 @@ impl Dispatch {
             "grpc.reflection.v1alpha.ServerReflection" => self.reflection.v1alpha(request),
             "grpc.health.v1.Health" if path.ends_with("/Watch") => boxed(self.health.clone().watch(request)),
             service => {
-                let unknown = Status::unimplemented(format!("unknown service {service}"));
+                let unknown = Status::unimplemented(match (service, path.rsplit_once('/')) {
+                    ("etcdserverpb.Lease" | "etcdserverpb.Watch", Some((_, method))) => {
+                        format!("unknown method {method} for service {service}")
+                    }
+                    _ => format!("unknown service {service}"),
+                });
                 boxed(async move { unknown.into_http::<Body>() })
             }
         }
@@ -256,7 +264,20 @@ impl Dispatch {
     {
         if is_compressed(request.headers()) {
             let limit_bytes = self.node.limits().max_message_bytes();
-            return self.rpc(inflated(request, limit_bytes), remote, account);
+            let is_unary = self
+                .node
+                .metrics()
+                .grpc
+                .method(request.uri().path())
+                .is_some_and(|method| !method.is_stream());
+            let this = self.clone();
+            return match account {
+                Some(account) if is_unary => Box::pin(async move {
+                    let request = inflated_unary(request, limit_bytes, &account).await;
+                    this.rpc(request, remote, Some(account)).await
+                }),
+                _ => self.rpc(inflated(request, limit_bytes), remote, account),
+            };
         }
         self.node.record_call();
         match request.uri().path() {
@@ -264,6 +285,8 @@ impl Dispatch {
             Txn::PATH => self.unary::<Txn, B>(request, remote, account),
             Range::PATH => self.unary::<Range, B>(request, remote, account),
             DeleteRange::PATH => self.unary::<DeleteRange, B>(request, remote, account),
+            Grant::PATH => self.unary::<Grant, B>(request, remote, account),
+            Revoke::PATH => self.unary::<Revoke, B>(request, remote, account),
             TimeToLive::PATH => self.unary::<TimeToLive, B>(request, remote, account),
             Leases::PATH => self.unary::<Leases, B>(request, remote, account),
             HealthCheck::PATH => self.unary::<HealthCheck, B>(request, remote, account),
@@ -289,5 +312,9 @@ impl Handler for Dispatch {
 
     fn budget(&self) -> Option<Arc<Budget>> {
         Some(self.node.budget().clone())
+    }
+
+    fn scheduler(&self) -> Option<Arc<Scheduler>> {
+        Some(self.node.scheduler().clone())
     }
 }

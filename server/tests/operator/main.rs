@@ -14,6 +14,7 @@ mod gateway;
 mod grpc_health;
 mod health;
 mod http2;
+mod large_deletions;
 mod large_leases;
 mod large_range;
 mod limits;

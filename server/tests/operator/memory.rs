@@ -6,8 +6,9 @@ use futures::{SinkExt, StreamExt, future::join_all, stream};
 use http_body_util::{BodyExt, Full, StreamBody};
 use hyper::body::Frame;
 use oxetcd_api::etcdserverpb::{
-    CompactionRequest, LeaseGrantRequest, LeaseTimeToLiveRequest, PutRequest, RangeRequest, TxnRequest,
-    WatchCreateRequest, WatchRequest, range_request::SortTarget, watch_request::RequestUnion,
+    CompactionRequest, DeleteRangeRequest, LeaseGrantRequest, LeaseTimeToLiveRequest, PutRequest,
+    RangeRequest, TxnRequest, WatchCreateRequest, WatchRequest, range_request::SortTarget,
+    response_op::Response, watch_request::RequestUnion,
 };
 use oxetcd_grpc::etcdserverpb::{kv_client::KvClient, lease_client::LeaseClient};
 use prost::Message;
@@ -190,12 +191,58 @@ async fn the_parts_of_a_scattered_list_stay_within_the_budget() {
         while bytes < 3 * MIB {
             bytes += list.frame().await.unwrap().unwrap().data_ref().map_or(0, Bytes::len);
         }
-        until("a sample of the gauge", || metric(&server, CHARGED) > MIB).await;
+        // A list holds more than any of the requests above.
+        until("a sample of the gauge", || metric(&server, CHARGED) > MIB / 8).await;
         let charged = metric(&server, CHARGED);
         assert!(charged < 8 * MIB, "{charged} bytes are charged, after {ordered_keys} ordered keys");
         bytes += list.collect().await.unwrap().to_bytes().len();
         assert!(bytes > (ordered_keys + KEYS) * 500);
     }
+}
+
+#[tokio::test]
+async fn a_list_does_not_wait_for_other_readers_of_short_records() {
+    let (_dir, server) = start(0).await;
+    let mut kv = KvClient::new(connect(&server).await).max_decoding_message_size(usize::MAX);
+    for number in 0..600 {
+        kv.put(PutRequest::new(format!("k{number:03}"), vec![0; 10_000])).await.unwrap();
+    }
+    let mut lists = Vec::new();
+    for _ in 0..10 {
+        lists.push(unread(&server, "KV/Range", &RangeRequest::prefix("k").encode_to_vec()).await.unwrap());
+    }
+    assert_eq!(kv.range(RangeRequest::prefix("k")).await.unwrap().into_inner().kvs.len(), 600);
+    assert_eq!(metric(&server, DELAYED), 0);
+    for list in lists {
+        assert!(list.collect().await.unwrap().to_bytes().len() > 6_000_000);
+    }
+}
+
+#[tokio::test]
+async fn compressed_requests_wait_and_keep_their_limit() {
+    let (_dir, server) = start(0).await;
+    let send = async |frames: stream::BoxStream<'static, Bytes>| {
+        let request = http::Request::post("/etcdserverpb.KV/Put").header("content-type", "application/grpc");
+        let body = Body::new(StreamBody::new(frames.map(|data| Ok::<_, tonic::Status>(Frame::data(data)))));
+        connect(&server).await.oneshot(request.header("grpc-encoding", "gzip").body(body).unwrap()).await
+    };
+    let put = |bytes, level| {
+        let mut encoder = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::new(level));
+        std::io::Write::write_all(&mut encoder, &PutRequest::new("k", vec![0; bytes]).encode_to_vec())
+            .unwrap();
+        let message = encoder.finish().unwrap();
+        Bytes::from([&[1][..], &(message.len() as u32).to_be_bytes(), &message].concat())
+    };
+    for (bytes, level, expected) in [(1, 1, "0"), (MIB, 0, "0"), (MIB, 1, "0"), (3 * MIB, 1, "8")] {
+        let (head, body) = send(stream::iter([put(bytes, level)]).boxed()).await.unwrap().into_parts();
+        assert_eq!(
+            body.collect().await.unwrap().trailers().unwrap_or(&head.headers)["grpc-status"],
+            expected
+        );
+    }
+    assert_eq!(metric(&server, DELAYED), 0);
+    let send_half = |_| send(stream::iter([put(MIB, 0).slice(..MIB / 2)]).chain(stream::pending()).boxed());
+    beside(join_all((0..6).map(send_half)), until("a delay", || metric(&server, DELAYED) > 0)).await;
 }
 
 #[tokio::test]
@@ -265,4 +312,48 @@ async fn watchers_that_are_stuck_in_different_large_events_are_disconnected() {
         stuck.push(unread(&server, "Watch/Watch", &request.encode_to_vec()).await);
     }
     until("an eviction", || metric(&server, STALLED) > 0).await;
+}
+
+#[tokio::test]
+async fn unread_records_of_writes_hold_little_memory() {
+    let (_dir, server) = start(0).await;
+    let mut kv = KvClient::new(connect(&server).await);
+    for number in 0..1200 {
+        kv.put(PutRequest::new(format!("k{number:04}"), vec![0; 10_000])).await.unwrap();
+    }
+    let list = TxnRequest::default().and_then(PutRequest::new("a", "")).and_then(RangeRequest::prefix("k"));
+    let delete = DeleteRangeRequest { prev_kv: true, ..DeleteRangeRequest::prefix("k") };
+    let bodies = [
+        unread(&server, "KV/Txn", &list.encode_to_vec()).await,
+        unread(&server, "KV/Txn", &TxnRequest::default().and_then(list).encode_to_vec()).await,
+        unread(&server, "KV/DeleteRange", &delete.encode_to_vec()).await,
+    ];
+    kv.put(PutRequest::new("b", vec![0; MIB])).await.unwrap();
+    assert_eq!(metric(&server, DELAYED), 0);
+    for body in bodies {
+        assert!(body.unwrap().collect().await.unwrap().to_bytes().len() > 12_000_000);
+    }
+}
+
+#[tokio::test]
+async fn a_write_whose_response_waits_for_memory_is_applied_once_and_reads_its_own_revision() {
+    let (_dir, server) = start(3).await;
+    let kv = KvClient::new(connect(&server).await);
+    let txn = TxnRequest::default().and_then(PutRequest::new("k", "")).and_then(RangeRequest::prefix("k"));
+    let version = async |_| match kv
+        .clone()
+        .txn(txn.clone())
+        .await
+        .unwrap()
+        .into_inner()
+        .responses
+        .remove(1)
+        .response
+    {
+        Some(Response::ResponseRange(range)) if range.kvs.len() == 4 => range.kvs[0].version,
+        _ => panic!("not the whole range"),
+    };
+    let mut versions = join_all((0..12).map(version)).await;
+    versions.sort_unstable();
+    assert!(versions.into_iter().eq(1..=12) && metric(&server, DELAYED) > 0);
 }

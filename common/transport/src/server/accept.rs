@@ -3,7 +3,7 @@
 //! Shutdown is graceful: connections finish their requests in flight, long-lived streams are ended by their owners,
 //! and connections still open after a grace period are closed.
 
-use super::{Account, Budget, Remote, Server, connection::Connection, listener::Listener};
+use super::{Account, Budget, Remote, Scheduler, Server, connection::Connection, listener::Listener};
 use futures::{FutureExt, future::BoxFuture};
 use hyper::{Request, Response, body::Incoming};
 use hyper_util::server::graceful::GracefulShutdown;
@@ -36,13 +36,23 @@ pub trait Handler: Send + Sync + 'static {
         "client"
     }
 
-    /// The paths of requests that only wait, and so need no task of their own. By default a member's puts and deletes.
+    /// The paths of requests that only wait, and so need no task of their own. By default a member's puts, deletes, grants and revocations.
     fn inline_paths(&self) -> &'static [&'static str] {
-        &["/etcdserverpb.KV/Put", "/etcdserverpb.KV/DeleteRange"]
+        &[
+            "/etcdserverpb.KV/Put",
+            "/etcdserverpb.KV/DeleteRange",
+            "/etcdserverpb.Lease/LeaseGrant",
+            "/etcdserverpb.Lease/LeaseRevoke",
+        ]
     }
 
     /// The memory budget of the listener's connections, if there is one.
     fn budget(&self) -> Option<Arc<Budget>> {
+        None
+    }
+
+    /// The scheduler of the listener's connections. Without one, tokio runs their tasks first come, first served.
+    fn scheduler(&self) -> Option<Arc<Scheduler>> {
         None
     }
 }
@@ -72,14 +82,14 @@ pub fn serve<H: Handler>(
     let interval =
         if limits.keepalive_timeout.is_zero() { Duration::ZERO } else { limits.keepalive_interval };
     let (inline_paths, budget) = (handler.inline_paths(), handler.budget());
-    let audience = handler.audience();
+    let (audience, scheduler) = (handler.audience(), handler.scheduler());
     let handle = move |request, remote, account| handler.handle_with_account(request, remote, account);
     let server = Server::with_handler(audience, Box::new(handle))
         .with_max_concurrent_streams(limits.max_concurrent_streams)
         .with_keepalive(interval, limits.keepalive_timeout)
         .with_inline_paths(inline_paths)
         .with_budget(budget);
-    serve_erased(listener, Arc::new(server), stop)
+    serve_erased(listener, Arc::new(Server { scheduler, ..server }), stop)
 }
 
 /// Without generics, and behind a box, the HTTP server is compiled once and in this crate.
@@ -95,10 +105,10 @@ async fn accept(listener: Listener, server: Arc<Server>, stop: CancellationToken
             connection = listener.accept() => connection,
             () = stop.cancelled() => break,
         };
+        let (remote, scheduler) = (connection.remote(), server.scheduler.as_ref());
         let (server, shutdown) = (server.clone(), Some(graceful.watcher()));
         let (tls, allows_plaintext, stop) = (listener.tls.clone(), listener.plain, stop.clone());
-        tokio::spawn(async move {
-            let remote = connection.remote();
+        let serve = async move {
             if server.budget.is_some() {
                 connection.limit_unsent();
             }
@@ -116,7 +126,11 @@ async fn accept(listener: Listener, server: Arc<Server>, stop: CancellationToken
                 }
                 None => {}
             }
-        });
+        };
+        match scheduler {
+            Some(scheduler) => scheduler.spawn(remote, Box::pin(serve)),
+            None => drop(tokio::spawn(serve)),
+        }
     }
     drop(listener);
     let _ = tokio::time::timeout(GRACE, graceful.shutdown()).await;

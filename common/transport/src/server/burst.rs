@@ -1,4 +1,4 @@
-//! Keeps a large response from occupying a worker thread.
+//! Keeps large messages from occupying a worker thread.
 //!
 //! A worker polls the sockets only when it is idle, or after dozens of tasks. New requests wait for that.
 
@@ -6,8 +6,25 @@ use std::{
     pin::pin,
     task::{Context, Poll},
 };
+use tokio::task::coop;
 
 const LIMIT_BYTES: usize = 64 << 10;
+
+/// Decoding so much costs one of the 128 units that tokio allows a task per poll.
+const UNIT_BYTES: usize = 1 << 10;
+
+/// Spends tokio's budget for a message that was received. hyper's bodies do not, so a stream could run for as long as it has input.
+pub(super) fn spend_budget(context: &mut Context<'_>, message_bytes: usize) {
+    for _ in 0..=message_bytes / UNIT_BYTES {
+        let Poll::Ready(unit) = coop::poll_proceed(context) else { break };
+        unit.made_progress();
+    }
+}
+
+/// Is pending once that budget is spent, until the task has yielded.
+pub(super) fn poll_budget(context: &mut Context<'_>) -> Poll<()> {
+    coop::poll_proceed(context).map(drop)
+}
 
 /// The bytes that a response has sent since it last yielded.
 #[derive(Default)]

@@ -3,7 +3,7 @@
 //! A put or delete does little but wait for the log, so it runs within its connection's task. That spares it a task, and the
 //! apply loop wakes a connection once for all its responses. Other requests may compute, and get tasks to use all cores.
 
-use super::batch::Batch;
+use super::{batch::Batch, is_compressed, scheduler};
 use futures::{StreamExt, future::BoxFuture, stream::FuturesUnordered};
 use parking_lot::Mutex;
 use std::{
@@ -16,24 +16,47 @@ use tokio::task::coop::unconstrained;
 
 type Running = FuturesUnordered<BoxFuture<'static, ()>>;
 
+const KEEP_ALIVE: &str = "/etcdserverpb.Lease/LeaseKeepAlive";
+
+/// Where a request runs.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(super) enum Placement {
+    Inline,
+    #[default]
+    Task,
+    PriorityTask,
+}
+
+impl Placement {
+    /// Only renewals get priority: neither decompression, nor the writes of their connection.
+    pub(super) fn of<B>(request: &http::Request<B>, inline_paths: &[&str]) -> Self {
+        let placement = match request.uri().path() {
+            KEEP_ALIVE => Placement::PriorityTask,
+            path if inline_paths.contains(&path) && !scheduler::has_priority() => Placement::Inline,
+            _ => return Placement::Task,
+        };
+        if is_compressed(request.headers()) { Placement::Task } else { placement }
+    }
+}
+
 /// The executor of one connection.
 #[derive(Clone)]
 pub(super) struct Executor(Arc<Mutex<Arrivals>>);
 
 struct Arrivals {
     batch: Batch,
-    next_is_inline: bool,
+    next: Placement,
     inline: Vec<BoxFuture<'static, ()>>,
 }
 
 impl Executor {
     pub(super) fn new(batch: Batch) -> Self {
-        Executor(Arc::new(Mutex::new(Arrivals { batch, next_is_inline: false, inline: Vec::new() })))
+        Executor(Arc::new(Mutex::new(Arrivals { batch, next: Placement::Task, inline: Vec::new() })))
     }
 
     /// Selects where the next request runs: hyper calls the service just before the executor.
-    pub(super) fn expect(&self, is_inline: bool) {
-        self.0.lock().next_is_inline = is_inline;
+    pub(super) fn expect(&self, placement: Placement) {
+        self.0.lock().next = placement;
     }
 
     /// Drives the connection and its inline requests. They are dropped when it ends.
@@ -58,10 +81,12 @@ fn advance(running: &mut Running, context: &mut Context<'_>) {
 impl<F: Future<Output = ()> + Send + 'static> hyper::rt::Executor<F> for Executor {
     fn execute(&self, request: F) {
         let mut arrivals = self.0.lock();
-        if std::mem::take(&mut arrivals.next_is_inline) {
-            arrivals.inline.push(Box::pin(request));
-        } else {
-            arrivals.batch.spawn(request);
+        match std::mem::take(&mut arrivals.next) {
+            Placement::Inline => arrivals.inline.push(Box::pin(request)),
+            placement => scheduler::spawn_as(
+                placement == Placement::PriorityTask,
+                arrivals.batch.count(Box::pin(request)),
+            ),
         }
     }
 }
@@ -78,11 +103,11 @@ mod tests {
         let executor = Executor::new(Batch::default());
         let (held, dropped) = oneshot::channel::<()>();
         let connection = async {
-            executor.expect(true);
+            executor.expect(Placement::Inline);
             executor.execute(std::future::pending().map(|()| drop(held)));
             for is_inline in [true, false, true] {
                 let (sender, task) = oneshot::channel();
-                executor.expect(is_inline);
+                executor.expect(if is_inline { Placement::Inline } else { Placement::Task });
                 executor.execute(async { sender.send(tokio::task::try_id()).expect("awaited") });
                 assert_eq!(task.await == Ok(tokio::task::try_id()), is_inline);
             }

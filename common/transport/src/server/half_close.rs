@@ -5,6 +5,7 @@
 //!
 //! HTTP/1 reads are also capped here: hyper doubles its buffer whenever a read fills it, and an idle connection keeps it.
 
+use super::socket::poll_read_at_most;
 use std::{
     io,
     pin::Pin,
@@ -42,14 +43,8 @@ impl<S: AsyncRead + Unpin> AsyncRead for HalfClose<S> {
     ) -> Poll<io::Result<()>> {
         if self.grace.is_none() {
             let before = buffer.filled().len();
-            if self.is_http1 == Some(true) && buffer.remaining() > HTTP1_READ_BYTES {
-                let mut part = ReadBuf::new(buffer.initialize_unfilled_to(HTTP1_READ_BYTES));
-                ready!(Pin::new(&mut self.stream).poll_read(context, &mut part))?;
-                let read_bytes = part.filled().len();
-                buffer.advance(read_bytes);
-            } else {
-                ready!(Pin::new(&mut self.stream).poll_read(context, buffer))?;
-            }
+            let max_bytes = if self.is_http1 == Some(true) { HTTP1_READ_BYTES } else { usize::MAX };
+            ready!(poll_read_at_most(&mut self.stream, context, buffer, max_bytes))?;
             let read = &buffer.filled()[before..];
             if !read.is_empty() {
                 self.is_unanswered = *self.is_http1.get_or_insert_with(|| !read.starts_with(b"PRI "));

@@ -3,10 +3,14 @@
 //! Each message has its own compression flag. This body decompresses such messages, so that handlers see only
 //! uncompressed ones. Responses are not compressed: a client that accepts compression accepts uncompressed messages too.
 
-use super::unary::PREFIX_BYTES;
-use crate::messages::message_too_large;
-use bytes::{BufMut, Bytes, BytesMut};
-use flate2::read::MultiGzDecoder;
+use super::{
+    Account, Charge, burst,
+    unary::{self, COPIES, PREFIX_BYTES},
+};
+use crate::{limits::server::CALL_BYTES, messages::message_too_large};
+use bytes::{Bytes, BytesMut};
+use flate2::bufread::MultiGzDecoder;
+use http_body_util::Full;
 use hyper::{
     HeaderMap, Request,
     body::{Body, Frame},
@@ -37,6 +41,77 @@ where
     request.map(|body| tonic::body::Body::new(Inflated { body, limit_bytes, pending: BytesMut::new() }))
 }
 
+/// As [`inflated`] for a unary call, within the memory budget. The request's extensions get the [`Charge`] for its message, or the
+/// [`Status`] with which the call must fail.
+pub async fn inflated_unary<B>(
+    request: Request<B>,
+    limit_bytes: usize,
+    account: &Account,
+) -> Request<tonic::body::Body>
+where
+    B: Body<Data = Bytes, Error: Display> + Unpin,
+{
+    let (mut head, body) = request.into_parts();
+    head.headers.remove(&ENCODING);
+    head.headers.remove(CONTENT_LENGTH);
+    let (message, charge) = read_inflated(body, limit_bytes, account).await.unwrap_or_else(|status| {
+        head.extensions.insert(status);
+        Default::default()
+    });
+    if let Some(charge) = charge {
+        head.extensions.insert(charge);
+    }
+    Request::from_parts(head, tonic::body::Body::new(Full::new(message)))
+}
+
+async fn read_inflated<B>(
+    body: B,
+    limit_bytes: usize,
+    account: &Account,
+) -> Result<(Bytes, Option<Charge>), Status>
+where
+    B: Body<Data = Bytes, Error: Display> + Unpin,
+{
+    let (message, mut charge) = unary::read_framed(body, limit_bytes, Some(account)).await?;
+    let Some(length) = unary::declared_length(&message)
+        .filter(|length| message[0] != 0 && *length == message.len() - PREFIX_BYTES)
+    else {
+        return Ok((message, charge));
+    };
+    // gzip ends with the length of its last member, which usually is the only one.
+    let declared = message.last_chunk().map_or(0, |last| u32::from_le_bytes(*last) as usize);
+    for max_bytes in (declared < limit_bytes).then_some(declared).into_iter().chain([limit_bytes]) {
+        // No call may wait for memory while it holds some.
+        drop(charge.take());
+        if account.counts(max_bytes) {
+            charge = Some(account.reserve(max_bytes.saturating_mul(COPIES), length).await?);
+        }
+        if let Some(plain) = inflate(&message, max_bytes)? {
+            charge.iter().for_each(|charge| charge.resize(plain.len() * COPIES + CALL_BYTES));
+            return Ok((plain, charge));
+        }
+    }
+    Err(too_large(limit_bytes))
+}
+
+/// Decompresses one message; `None` if it exceeds `max_bytes`. Input and output have their prefix.
+fn inflate(message: &[u8], max_bytes: usize) -> Result<Option<Bytes>, Status> {
+    let mut plain = vec![0; PREFIX_BYTES];
+    let mut decoder =
+        MultiGzDecoder::new(&message[PREFIX_BYTES..]).take((max_bytes as u64).saturating_add(1));
+    let length = decoder.read_to_end(&mut plain).map_err(|error| {
+        Status::internal(format!("grpc: failed to decompress the received message: {error}"))
+    })?;
+    plain[1..PREFIX_BYTES].copy_from_slice(&u32::try_from(length).unwrap_or(u32::MAX).to_be_bytes());
+    Ok((length <= max_bytes).then(|| plain.into()))
+}
+
+fn too_large(limit_bytes: usize) -> Status {
+    Status::resource_exhausted(format!(
+        "grpc: received message after decompression larger than max {limit_bytes}"
+    ))
+}
+
 /// A body that decompresses the messages of `body`.
 struct Inflated<B> {
     body: B,
@@ -65,19 +140,7 @@ impl<B> Inflated<B> {
         if is_compressed == 0 {
             return Ok(Some(message));
         }
-        let mut plain = BytesMut::zeroed(PREFIX_BYTES).writer();
-        // Reads one byte beyond the limit, to detect an oversized message.
-        let mut text = MultiGzDecoder::new(&message[PREFIX_BYTES..]).take(self.limit_bytes as u64 + 1);
-        std::io::copy(&mut text, &mut plain).map_err(|error| {
-            Status::internal(format!("grpc: failed to decompress the received message: {error}"))
-        })?;
-        let mut plain = plain.into_inner();
-        let length = plain.len() - PREFIX_BYTES;
-        if length > self.limit_bytes {
-            return Err(message_too_large(length, self.limit_bytes));
-        }
-        plain[1..PREFIX_BYTES].copy_from_slice(&u32::try_from(length).unwrap_or(u32::MAX).to_be_bytes());
-        Ok(Some(plain.freeze()))
+        inflate(&message, self.limit_bytes)?.ok_or_else(|| too_large(self.limit_bytes)).map(Some)
     }
 }
 
@@ -89,8 +152,10 @@ impl<B: Body<Data = Bytes, Error: Display> + Unpin> Body for Inflated<B> {
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
+        ready!(burst::poll_budget(context));
         loop {
             if let Some(message) = self.next().transpose() {
+                message.iter().for_each(|message| burst::spend_budget(context, message.len()));
                 return Poll::Ready(Some(message.map(Frame::data)));
             }
             match ready!(Pin::new(&mut self.body).poll_frame(context)) {
@@ -112,7 +177,9 @@ impl<B: Body<Data = Bytes, Error: Display> + Unpin> Body for Inflated<B> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::server::{Budget, Remote};
     use flate2::{Compression, write::GzEncoder};
+    use futures::FutureExt;
     use http_body_util::{BodyExt, StreamBody};
     use std::{convert::Infallible, io::Write};
 
@@ -140,6 +207,22 @@ mod tests {
         for cut in [1, 3, 7, wire.len()] {
             assert_eq!(read(&wire, cut).await.expect("good messages"), plain);
         }
+    }
+
+    #[tokio::test]
+    async fn a_large_message_is_decompressed_only_with_a_reservation() {
+        let (budget, plain) = (Budget::new(1 << 20, |_, _| {}), vec![0; 200_000]);
+        let (full, account) = (budget.open(Remote::Unix).charge(1 << 20), budget.open(Remote::Unix));
+        let read = |plain| read_inflated(Full::new(Bytes::from(framed(1, &gzip(plain)))), 400_000, &account);
+        assert!(read(&plain[..1000]).now_or_never().is_some());
+        let mut large = Box::pin(read(&plain));
+        assert!(large.as_mut().now_or_never().is_none());
+        drop(full);
+        let (message, _charge) = large.await.expect("a good message");
+        assert_eq!(message, framed(0, &plain));
+        assert!((400_000..410_000).contains(&budget.used_bytes()));
+        let members = Full::new(Bytes::from(framed(1, &[gzip(&plain[1..]), gzip(&[0])].concat())));
+        assert_eq!(read_inflated(members, 200_000, &account).await.expect("two members").0, message);
     }
 
     #[tokio::test]

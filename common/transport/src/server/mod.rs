@@ -20,6 +20,7 @@ mod listener;
 mod probe;
 mod refusals;
 mod remote;
+mod scheduler;
 mod socket;
 pub mod streaming;
 pub mod tcp;
@@ -35,16 +36,17 @@ pub use burst::Burst;
 pub use connection::Connection;
 pub use descriptors::{FileLimitError, connection_permits, raise_limit};
 pub use drained::Drained;
-pub use inflated::{inflated, is_compressed};
+pub use inflated::{inflated, inflated_unary, is_compressed};
 pub use listener::{Listener, bind_all};
 pub use refusals::refusal_counts;
 pub use remote::Remote;
+pub use scheduler::{Scheduler, spawn};
 
 use crate::limits::{self, server::*};
 use batch::Batch;
 use budget::Outgoing;
 use coalesce::OpenRequests;
-use executor::Executor;
+use executor::{Executor, Placement};
 use futures::{FutureExt, TryFutureExt};
 use half_close::HalfClose;
 use hyper::{
@@ -79,6 +81,7 @@ pub struct Server {
     ping_timeout: Duration,
     inline_paths: &'static [&'static str],
     budget: Option<Arc<Budget>>,
+    scheduler: Option<Arc<Scheduler>>,
 }
 
 impl Server {
@@ -102,6 +105,7 @@ impl Server {
             ping_timeout: Duration::ZERO,
             inline_paths: &[],
             budget: None,
+            scheduler: None,
         }
     }
 
@@ -161,7 +165,7 @@ impl Server {
             if let Some(identity) = &identity {
                 request.extensions_mut().insert(identity.clone());
             }
-            arrivals.expect(server.inline_paths.contains(&request.uri().path()));
+            arrivals.expect(Placement::of(&request, server.inline_paths));
             let account = account.clone();
             let response = (server.handler)(request, remote, account.clone());
             counter.count(response.map_ok(|response| Outgoing::wrap(dated(response), account)))
@@ -204,7 +208,7 @@ impl Server {
             .max_concurrent_streams(self.max_concurrent_streams)
             .max_frame_size(FRAME_BYTES as u32)
             .max_header_list_size(HEADER_LIST_BYTES)
-            .max_send_buf_size(SEND_BUFFER_BYTES)
+            .max_send_buf_size(self.budget.as_deref().map_or(SEND_BUFFER_BYTES, Budget::send_buffer_bytes))
             .initial_stream_window_size(
                 self.budget.as_deref().map_or(STREAM_WINDOW_BYTES, Budget::stream_window_bytes),
             )

@@ -12,7 +12,7 @@ use super::{
 use crate::{
     cork::{Cork, OwedFlush},
     http2::{Filter, Monitor, SentError},
-    limits::server::UNANSWERED_FRAMES,
+    limits::server::{FRAMES_PER_BATCH, UNANSWERED_FRAMES},
 };
 use std::{
     io::{self, IoSlice},
@@ -27,6 +27,8 @@ pub(super) struct Filtered<S> {
     remote: Remote,
     log: Arc<RefusalLog>,
     batch: Batch,
+    /// About one batch, while frames are so small that a read would hold several.
+    read_limit_bytes: usize,
     filter: Filter,
     /// Output of the filter, and how much of it hyper has read.
     pending: Vec<u8>,
@@ -47,6 +49,7 @@ impl<S> Filtered<S> {
             remote,
             log,
             batch,
+            read_limit_bytes: usize::MAX,
             filter: Filter::default(),
             pending: Vec::new(),
             delivered: 0,
@@ -86,6 +89,22 @@ impl<S> Filtered<S> {
     }
 }
 
+pub(super) fn poll_read_at_most(
+    stream: &mut (impl AsyncRead + Unpin),
+    context: &mut Context<'_>,
+    buffer: &mut ReadBuf<'_>,
+    max_bytes: usize,
+) -> Poll<io::Result<()>> {
+    if buffer.remaining() <= max_bytes {
+        return Pin::new(stream).poll_read(context, buffer);
+    }
+    let mut part = ReadBuf::new(buffer.initialize_unfilled_to(max_bytes));
+    ready!(Pin::new(stream).poll_read(context, &mut part))?;
+    let read_bytes = part.filled().len();
+    buffer.advance(read_bytes);
+    Poll::Ready(Ok(()))
+}
+
 impl<S: AsyncRead + Unpin> AsyncRead for Filtered<S> {
     fn poll_read(
         self: Pin<&mut Self>,
@@ -102,8 +121,9 @@ impl<S: AsyncRead + Unpin> AsyncRead for Filtered<S> {
                 this.paused_reader = Some(context.waker().clone());
                 return Poll::Pending;
             }
-            ready!(Pin::new(&mut this.stream).poll_read(context, buffer))?;
-            if buffer.filled().len() == start {
+            ready!(poll_read_at_most(&mut this.stream, context, buffer, this.read_limit_bytes))?;
+            let read_bytes = buffer.filled().len() - start;
+            if read_bytes == 0 {
                 return Poll::Ready(Ok(()));
             }
             let unchanged = this.filter.push(&buffer.filled()[start..], &mut this.pending);
@@ -111,6 +131,12 @@ impl<S: AsyncRead + Unpin> AsyncRead for Filtered<S> {
             this.monitor.expect(this.filter.bodiless_requests());
             let frames = this.filter.take_frame_count();
             this.batch.add(frames);
+            // A short read of few frames, such as a ping, says nothing about the next burst.
+            if frames >= FRAMES_PER_BATCH / 2 {
+                this.read_limit_bytes = read_bytes.div_ceil(frames) * FRAMES_PER_BATCH;
+            } else if read_bytes == this.read_limit_bytes {
+                this.read_limit_bytes = usize::MAX;
+            }
             this.unanswered += if this.is_write_blocked { frames } else { 0 };
         }
         let rest = &this.pending[this.delivered..];

@@ -3,7 +3,7 @@
 //! tonic encodes each message whole, into a buffer that never shrinks. Here a response is written in bounded pieces as
 //! the connection asks for them, and large shared bytes are sent without a copy.
 
-use super::{Charge, unary};
+use super::{Charge, burst, unary};
 use crate::messages::Messages;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use futures::{Stream, StreamExt, stream::BoxStream};
@@ -53,7 +53,9 @@ pub fn requests<M: Message + Default>(
     }
     let mut messages = Messages::new(body, limit_bytes);
     Ok(futures::stream::poll_fn(move |context| {
+        ready!(burst::poll_budget(context));
         let message = ready!(messages.poll_message(context)).transpose();
+        message.iter().flatten().for_each(|message| burst::spend_budget(context, message.len()));
         Poll::Ready(message.map(|message| message.and_then(unary::decode)))
     }))
 }

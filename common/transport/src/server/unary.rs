@@ -19,9 +19,8 @@ use tonic::{Status, body::Body};
 
 pub use crate::messages::PREFIX_BYTES;
 
-/// The charge for [`Reply::later`]: one batch that is being sent, and one that waits. Its producer [adds](Charge::set_extra)
-/// whatever else it holds.
-pub const LATER_BYTES: usize = 2 << 20;
+/// A request is charged for its message, and for the log entry that is made of it.
+pub(super) const COPIES: usize = 2;
 
 /// Decodes a message.
 ///
@@ -47,6 +46,19 @@ where
 /// # Errors
 /// As [`read`], and when too many requests wait.
 pub async fn read_charged<B>(
+    body: B,
+    limit_bytes: usize,
+    account: Option<&Account>,
+) -> Result<(Bytes, Option<Charge>), Status>
+where
+    B: http_body::Body<Data = Bytes, Error: std::fmt::Display> + Unpin,
+{
+    let (framed, charge) = read_framed(body, limit_bytes, account).await?;
+    Ok((unframe(framed)?, charge))
+}
+
+/// As [`read_charged`], but the message keeps its prefix, and may be compressed.
+pub(super) async fn read_framed<B>(
     mut body: B,
     limit_bytes: usize,
     account: Option<&Account>,
@@ -54,8 +66,6 @@ pub async fn read_charged<B>(
 where
     B: http_body::Body<Data = Bytes, Error: std::fmt::Display> + Unpin,
 {
-    /// The message, and the log entry that is made of it.
-    const COPIES: usize = 2;
     let mut charge: Option<Charge> = None;
     let mut first = Bytes::new();
     let mut all = BytesMut::new();
@@ -98,7 +108,7 @@ where
         }
     }
     charge.iter().for_each(Charge::received);
-    Ok((unframe(if all.is_empty() { first } else { all.freeze() })?, charge))
+    Ok((if all.is_empty() { first } else { all.freeze() }, charge))
 }
 
 /// Strips the prefix from a complete request body.
@@ -116,7 +126,7 @@ pub fn unframe(mut message: Bytes) -> Result<Bytes, Status> {
     }
 }
 
-fn declared_length(message: &[u8]) -> Option<usize> {
+pub(super) fn declared_length(message: &[u8]) -> Option<usize> {
     let length: [u8; 4] = message.get(1..PREFIX_BYTES)?.try_into().ok()?;
     Some(u32::from_be_bytes(length) as usize)
 }
@@ -154,22 +164,9 @@ impl Reply {
         declared_length(&self.first).unwrap_or(0)
     }
 
-    /// The memory that it holds now, and in addition for as long as it produces more buffers.
-    fn memory_bytes(&self) -> (usize, usize) {
-        let buffered_bytes = self.first.len() + self.rest.iter().map(Bytes::len).sum::<usize>();
-        (buffered_bytes, if self.later.is_some() { LATER_BYTES } else { 0 })
-    }
-
-    /// The memory to charge for it, in bytes.
-    pub fn charged_bytes(&self) -> usize {
-        let (buffered_bytes, later_bytes) = self.memory_bytes();
-        buffered_bytes + later_bytes
-    }
-
-    /// As [`Reply::into_response`]; `charge` follows the buffers that are left.
-    pub fn into_charged_response(self, charge: Charge) -> http::Response<Body> {
-        let (buffered_bytes, later_bytes) = self.memory_bytes();
-        charge.sending(self.into_response(), buffered_bytes, later_bytes)
+    /// The memory that it holds now, in bytes.
+    pub fn buffered_bytes(&self) -> usize {
+        self.first.len() + self.rest.iter().map(Bytes::len).sum::<usize>()
     }
 
     /// The HTTP response, with status OK.

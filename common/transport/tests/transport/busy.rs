@@ -86,6 +86,30 @@ async fn cancelled_calls_neither_end_the_connection_nor_pile_up() {
     assert!(peak.load(Ordering::Relaxed) < 2000, "{peak:?} calls at once");
 }
 
+#[tokio::test]
+async fn a_flood_of_small_calls_lets_other_tasks_run_between_short_batches() {
+    const CALLS: usize = 10_000;
+    let accepted = Arc::new(AtomicUsize::new(0));
+    let counted = accepted.clone();
+    let server = Server::new("client", move |request, _| {
+        counted.fetch_add(1, Ordering::Relaxed);
+        describe(request).map(Ok).boxed()
+    });
+    let mut peer = Peer::http2(server, 8 << 20).await;
+    peer.send(&(1..).step_by(2).take(CALLS).flat_map(|stream| request(stream, POST)).collect::<Vec<u8>>())
+        .await;
+    let other_task = tokio::spawn(async move {
+        let mut seen = std::collections::BTreeSet::new();
+        while !seen.contains(&CALLS) {
+            seen.insert(accepted.load(Ordering::Relaxed));
+            tokio::task::yield_now().await;
+        }
+        seen.len()
+    });
+    let turns = other_task.await.expect("no panic");
+    assert!(turns > CALLS / 150, "{turns} turns");
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_client_that_does_not_read_is_not_read_from() {
     let Peer { mut output, mut input } = Peer::http2(describing(), 1 << 16).await;

@@ -1,17 +1,24 @@
 //! The handle for keys.
 
 use super::{
-    previous,
+    cost::Cost,
+    deferred::Deferred,
     range::{self, EncodedRange},
     range_stream::{self, RangePages},
     read::{Query, for_each_executed_range, read},
-    txn::{self, EncodedTxn, Form},
-    write::{Cost, entry, response, write},
+    txn::{self, Encoded, EncodedTxn, Form},
+    write::{entry, response, write},
 };
-use crate::{Error, authz::Context, observe::spans, overload::Client, shared::Shared, space::quota};
+use crate::{
+    Error,
+    authz::Context,
+    observe::spans::{self, Traced},
+    overload::Client,
+    shared::Shared,
+};
 use oxetcd_api::etcdserverpb::{
     CompactionRequest, CompactionResponse, DeleteRangeRequest, DeleteRangeResponse, PutRequest, PutResponse,
-    RangeRequest, RangeResponse, TxnRequest, TxnResponse,
+    RangeRequest, RangeResponse, TxnRequest, TxnResponse, response_op::Response,
 };
 use oxetcd_mvcc::check;
 use std::sync::Arc;
@@ -55,10 +62,8 @@ impl Keys<'_> {
     /// Writes a key.
     pub async fn put(self, context: &Context, request: PutRequest) -> Result<PutResponse, Error> {
         check::put(&request)?;
-        let (previous, mut span) =
-            (previous::of_put(self.0, &request), spans::put(context.span.as_ref(), &request));
-        let cost = Cost { quota_bytes: quota::of_put(&request), read_bytes: previous.read_bytes };
-        let _turn = previous::turn(self.0, previous).await?;
+        let (cost, mut span) = (Cost::of_put(self.0, &request), spans::put(context.span.as_ref(), &request));
+        let _turn = cost.turn(self.0, context).await?;
         response!(self.0, Put, write(self.0, context, cost, &mut span, entry!(put: request)).await?)
     }
 
@@ -68,16 +73,40 @@ impl Keys<'_> {
         context: &Context,
         request: DeleteRangeRequest,
     ) -> Result<DeleteRangeResponse, Error> {
+        Ok(self.delete_as(context, request, Form::Message).await?.head)
+    }
+
+    /// As [`Keys::delete_range`], but many previous values stay encoded.
+    pub async fn delete_range_encoded(
+        self,
+        context: &Context,
+        request: DeleteRangeRequest,
+    ) -> Result<Encoded<DeleteRangeResponse>, Error> {
+        self.delete_as(context, request, Form::PreviousValues).await
+    }
+
+    async fn delete_as(
+        self,
+        context: &Context,
+        request: DeleteRangeRequest,
+        form: Form,
+    ) -> Result<Encoded<DeleteRangeResponse>, Error> {
         check::delete_range(&request)?;
         let mut span = spans::delete_range(context.span.as_ref(), &request);
-        let previous = previous::of_delete(self.0, &request);
-        let cost = Cost { quota_bytes: 0, read_bytes: previous.read_bytes };
-        let _turn = previous::turn(self.0, previous).await?;
-        response!(
-            self.0,
-            DeleteRange,
-            write(self.0, context, cost, &mut span, entry!(delete_range: request)).await?
-        )
+        if request.prev_kv && !request.range_end.is_empty() {
+            // Only a transaction can defer the previous values, and still have the permission to read them checked.
+            let mut txn = TxnRequest::default().and_then(request.clone());
+            if let deferred @ Some(_) = Deferred::take(self.0, &mut txn) {
+                // Boxed to keep the future of every deletion small.
+                return only_deletion(
+                    Box::pin(self.write_txn(context, txn, deferred, form, &mut span)).await?,
+                );
+            }
+        }
+        let cost = Cost::of_delete(self.0, &request);
+        let _turn = cost.turn(self.0, context).await?;
+        let applied = write(self.0, context, cost, &mut span, entry!(delete_range: request)).await?;
+        response!(self.0, DeleteRange, applied).map(Encoded::whole)
     }
 
     /// Runs a transaction. One that only reads does not enter the log.
@@ -106,12 +135,22 @@ impl Keys<'_> {
             response.head.header = self.0.complete_header(response.head.header);
             return Ok(response);
         }
+        let deferred = Deferred::take(self.0, &mut request);
+        self.write_txn(context, request, deferred, form, &mut span).await
+    }
+
+    async fn write_txn(
+        self,
+        context: &Context,
+        request: TxnRequest,
+        deferred: Option<Box<Deferred>>,
+        form: Form,
+        span: &mut Traced,
+    ) -> Result<EncodedTxn, Error> {
         let counted = self.0.metrics().prefixes.get().map(|prefixes| (prefixes, request.clone()));
-        let previous = previous::of_txn(self.0, &request);
-        let cost = Cost { quota_bytes: quota::of_txn(&request), read_bytes: previous.read_bytes };
-        let turn = previous::turn(self.0, previous).await?;
-        let deferred = txn::Deferred::take(self.0, &mut request);
-        let applied = write(self.0, context, cost, &mut span, entry!(txn: request)).await?;
+        let cost = Cost::of_txn(self.0, &request);
+        let turn = cost.turn(self.0, context).await?;
+        let applied = write(self.0, context, cost, span, entry!(txn: request)).await?;
         // Deferred reads wait for memory by themselves.
         drop(turn);
         let response = response!(self.0, Txn, applied)?;
@@ -142,5 +181,20 @@ impl Keys<'_> {
             self.0.compaction_finished(request.revision).await?;
         }
         Ok(CompactionResponse { header: self.0.complete_header(None) })
+    }
+}
+
+/// The response to a deletion that ran as a transaction.
+fn only_deletion(
+    Encoded { head, rest, remainder, reread }: EncodedTxn,
+) -> Result<Encoded<DeleteRangeResponse>, Error> {
+    match head.responses.into_iter().next().and_then(|operation| operation.response) {
+        Some(Response::ResponseDeleteRange(deleted)) => Ok(Encoded {
+            head: DeleteRangeResponse { header: head.header, ..deleted },
+            rest,
+            remainder,
+            reread,
+        }),
+        _ => Err(Error::UnexpectedResponse),
     }
 }

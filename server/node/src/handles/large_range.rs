@@ -6,7 +6,7 @@
 //!
 //! A response is admitted with memory for small parts. Larger ones, which take fewer passes, use only what the budget can spare.
 
-use super::read;
+use super::{read, segments::Segment};
 use crate::{Error, overload::ClientId, shared::Shared};
 use bytes::Bytes;
 use oxetcd_machine::Machine;
@@ -15,10 +15,10 @@ use oxetcd_transport::server::Charge;
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 use tokio::sync::mpsc;
 
-/// A response up to this size is read at once.
-const WHOLE_BYTES: usize = 4 << 20;
-/// The least that is read at a time otherwise. The client receives so much while as much waits.
-const PART_BYTES: usize = 1 << 20;
+/// A response of up to so many small parts is read at once.
+const WHOLE_PARTS: usize = 4;
+/// Long records raise the size of a small part up to this.
+const MAX_PART_BYTES: usize = 1 << 20;
 /// How often a wait for the client is interrupted to check for a compaction.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// After so many of these intervals in a row, a client that holds back a compaction loses its response.
@@ -27,17 +27,11 @@ const STALL_CHECKS: u32 = 20;
 /// Records of a range that have been measured, but not yet read for sending.
 pub struct RangeRemainder(Box<Cursor>);
 
-/// A section of an encoded response.
-pub(super) enum Segment {
-    Encoded(Bytes),
-    Records(Box<RangeReader>),
-}
-
 /// How much is read at once.
 #[derive(Clone, Copy)]
 pub(super) enum Amount {
     All,
-    /// [`PART_BYTES`], and up to so much more of scattered records.
+    /// A small part, and up to so much more.
     Part {
         extra_bytes: usize,
     },
@@ -48,7 +42,10 @@ struct Cursor {
     client: ClientId,
     machine: Arc<Machine>,
     segments: VecDeque<Segment>,
+    /// The size of a small part. The client receives so much while as much waits.
+    part_bytes: usize,
     charge: Option<Charge>,
+    is_of_write: bool,
 }
 
 /// Reads the beginning of `segments`, which are of `machine`'s store. Blocks.
@@ -59,21 +56,30 @@ pub(super) fn begin(
     segments: Vec<Segment>,
     pause: &dyn Fn(),
 ) -> Result<(Vec<Bytes>, Option<RangeRemainder>), StoreError> {
+    let longest =
+        segments.iter().filter_map(Segment::reader).map(|reader| reader.longest_len().min(MAX_PART_BYTES));
+    let part_bytes = longest.fold(shared.admission().memory.min_part_bytes(), usize::max);
     let all = RangeRemainder(Box::new(Cursor {
         shared: shared.clone(),
         client,
         machine,
         segments: segments.into(),
+        part_bytes,
         charge: None,
+        is_of_write: false,
     }));
-    let amount = if all.encoded_len() <= WHOLE_BYTES { Amount::All } else { Amount::Part { extra_bytes: 0 } };
+    let amount = if all.encoded_len() <= WHOLE_PARTS * part_bytes {
+        Amount::All
+    } else {
+        Amount::Part { extra_bytes: 0 }
+    };
     all.read(amount, pause)
 }
 
-/// Removes about [`PART_BYTES`] from the front.
-fn take_part(buffers: &mut VecDeque<Bytes>) -> Vec<Bytes> {
+/// Removes about `part_bytes` from the front.
+fn take_part(buffers: &mut VecDeque<Bytes>, part_bytes: usize) -> Vec<Bytes> {
     let (mut part, mut bytes) = (Vec::new(), 0);
-    while bytes < PART_BYTES
+    while bytes < part_bytes
         && let Some(buffer) = buffers.pop_front()
     {
         bytes += buffer.len();
@@ -85,11 +91,19 @@ fn take_part(buffers: &mut VecDeque<Bytes>) -> Vec<Bytes> {
 impl RangeRemainder {
     /// The size of the remaining records, in bytes.
     pub fn encoded_len(&self) -> usize {
-        let len = |segment: &Segment| match segment {
-            Segment::Encoded(bytes) => bytes.len(),
-            Segment::Records(reader) => reader.remaining_len(),
-        };
-        self.0.segments.iter().map(len).sum()
+        self.0.segments.iter().map(Segment::len).sum()
+    }
+
+    /// The memory to reserve while it is sent, in bytes: for one part that is leaving, one that waits, and what is buffered already.
+    pub fn working_bytes(&self) -> usize {
+        let buffered = |segment: &Segment| segment.reader().map_or(segment.len(), RangeReader::buffered_len);
+        2 * self.0.part_bytes + self.0.segments.iter().map(buffered).sum::<usize>()
+    }
+
+    /// Marks the response as that of a write, whose errors must not suggest that it was refused.
+    pub(super) fn of_write(mut self) -> Self {
+        self.0.is_of_write = true;
+        self
     }
 
     /// Adds the records that are read but not yet sent to `charge`, which is that of their response.
@@ -108,6 +122,8 @@ impl RangeRemainder {
         let (sender, receiver) = mpsc::channel(1);
         // Fills the channel, so that nothing more is read before the beginning has been sent.
         let _ = sender.try_send(Ok(Vec::new()));
+        let part_bytes = self.0.part_bytes;
+        let stalled = if self.0.is_of_write { Error::Timeout } else { Error::TooManyRequests };
         tokio::spawn(async move {
             let (charge, mut next, mut ready) = (self.0.charge.clone(), Some(self), VecDeque::new());
             let ready_bytes = |ready: &VecDeque<Bytes>| ready.iter().map(Bytes::len).sum::<usize>();
@@ -115,7 +131,7 @@ impl RangeRemainder {
             let charge_for = |ready: &VecDeque<Bytes>| {
                 charge
                     .iter()
-                    .for_each(|charge| charge.set_extra(ready_bytes(ready).saturating_sub(PART_BYTES)));
+                    .for_each(|charge| charge.set_extra(ready_bytes(ready).saturating_sub(part_bytes)));
             };
             while let Some(remainder) = next.take() {
                 let mut checks = 0;
@@ -123,7 +139,7 @@ impl RangeRemainder {
                     match tokio::time::timeout(CHECK_INTERVAL, sender.reserve()).await {
                         Ok(Ok(_)) if ready.is_empty() => break remainder.next_amount(),
                         Ok(Ok(room)) => {
-                            room.send(Ok(take_part(&mut ready)));
+                            room.send(Ok(take_part(&mut ready, part_bytes)));
                             charge_for(&ready);
                             checks = 0;
                         }
@@ -137,7 +153,7 @@ impl RangeRemainder {
                             if checks == STALL_CHECKS {
                                 drop((remainder, ready));
                                 charge.iter().for_each(|charge| charge.set_extra(0));
-                                return drop(sender.send(Err(convert(Error::TooManyRequests))).await);
+                                return drop(sender.send(Err(convert(stalled))).await);
                             }
                         }
                         Err(_) => {}
@@ -169,9 +185,8 @@ impl RangeRemainder {
     /// Whether a compaction, or the removal of a replaced engine, waits for this reader.
     fn holds_back_cleanup(&self) -> bool {
         let Cursor { shared, machine, segments, .. } = &*self.0;
-        let holds_back =
-            |segment: &Segment| matches!(segment, Segment::Records(reader) if reader.holds_back_compaction());
-        segments.iter().any(holds_back) || !Arc::ptr_eq(&shared.machine(), machine)
+        segments.iter().filter_map(Segment::reader).any(RangeReader::holds_back_compaction)
+            || !Arc::ptr_eq(&shared.machine(), machine)
     }
 
     /// Returns the buffers, and what remains after them.
@@ -184,7 +199,7 @@ impl RangeRemainder {
     fn read(mut self, amount: Amount, pause: &dyn Fn()) -> Result<(Vec<Bytes>, Option<Self>), StoreError> {
         let (wanted_bytes, max_bytes) = match amount {
             Amount::All => (usize::MAX, usize::MAX),
-            Amount::Part { extra_bytes } => (PART_BYTES, PART_BYTES + extra_bytes),
+            Amount::Part { extra_bytes } => (self.0.part_bytes, self.0.part_bytes + extra_bytes),
         };
         let (mut buffers, mut bytes, segments) = (Vec::new(), 0, &mut self.0.segments);
         while bytes < wanted_bytes
@@ -192,12 +207,12 @@ impl RangeRemainder {
         {
             match segment {
                 Segment::Encoded(encoded) => buffers.push(encoded),
-                Segment::Records(mut reader) => {
+                Segment::Records(mut reader, as_field) => {
                     let part = reader.next_part_within(max_bytes, pause)?.unwrap_or_default();
                     bytes += part.encoded_len();
-                    buffers.extend(part.into_chunks());
+                    buffers.extend(as_field(part));
                     if reader.remaining_len() > 0 {
-                        segments.push_front(Segment::Records(reader));
+                        segments.push_front(Segment::Records(reader, as_field));
                     }
                 }
             }

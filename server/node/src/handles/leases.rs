@@ -1,8 +1,9 @@
 //! The handle for leases. Grants and revocations are replicated; renewals are served by the leader (see [`lessor`]).
 
 use super::{
+    cost::Cost,
     read,
-    write::{Cost, entry, response, write},
+    write::{entry, response, write},
 };
 use crate::{
     Error,
@@ -11,7 +12,6 @@ use crate::{
     observe::spans,
     overload::{Client, ClientId},
     shared::Shared,
-    space::quota,
 };
 use oxetcd_api::{
     LeaseId,
@@ -52,8 +52,7 @@ impl Leases<'_> {
             request.id = self.0.next_id().cast_signed() & LeaseId::MAX;
         }
         let mut span = spans::lease_grant(context.span.as_ref(), &request);
-        let cost = Cost { quota_bytes: quota::LEASE_BYTES, read_bytes: 0 };
-        let applied = write(self.0, context, cost, &mut span, entry!(lease_grant: request));
+        let applied = write(self.0, context, Cost::OF_GRANT, &mut span, entry!(lease_grant: request));
         response!(self.0, LeaseGrant, applied.await?)
     }
 
@@ -61,13 +60,10 @@ impl Leases<'_> {
     pub async fn revoke(self, context: &Context, id: LeaseId) -> Result<LeaseRevokeResponse, Error> {
         context.require_user(self.0).await?;
         let mut span = spans::lease_revoke(context.span.as_ref(), id);
-        let applied = write(
-            self.0,
-            context,
-            Cost::default(),
-            &mut span,
-            entry!(lease_revoke: LeaseRevokeRequest { id }),
-        );
+        let cost = Cost::of_revoke(self.0, id);
+        let _turn = cost.turn(self.0, context).await?;
+        let applied =
+            write(self.0, context, cost, &mut span, entry!(lease_revoke: LeaseRevokeRequest { id }));
         response!(self.0, LeaseRevoke, applied.await?)
     }
 

@@ -1,8 +1,9 @@
 //! The handle for operations on one member.
 
 use super::{
+    cost::Cost,
     snapshot::{self, SnapshotStream},
-    write::{Cost, entry, response, write},
+    write::{entry, response, write},
 };
 use crate::{
     Error,

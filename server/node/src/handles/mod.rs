@@ -6,14 +6,16 @@
 //! * Every client's read of keys passes [`read::read`], and every v3 write [`write::write`].
 
 mod cluster;
+mod cost;
+mod deferred;
 mod keys;
 mod large_range;
 mod leases;
 mod maintenance;
-mod previous;
 mod range;
 mod range_stream;
 mod read;
+mod segments;
 mod snapshot;
 mod txn;
 mod users;
@@ -23,6 +25,7 @@ mod watches;
 mod write;
 
 pub use cluster::Cluster;
+pub use deferred::Reread;
 pub use keys::Keys;
 pub use large_range::RangeRemainder;
 pub use leases::Leases;
@@ -30,14 +33,14 @@ pub use maintenance::Maintenance;
 pub use range::EncodedRange;
 pub use range_stream::RangePages;
 pub use snapshot::SnapshotStream;
-pub use txn::EncodedTxn;
+pub use txn::{Encoded, EncodedTxn};
 pub use users::Users;
 pub use v2::V2;
 pub use watches::{WatchStream, Watches};
 
 use crate::shared::{Progress, RequestLimits, Shared};
 use oxetcd_metrics::Metrics;
-use oxetcd_transport::server::Budget;
+use oxetcd_transport::server::{Budget, Scheduler};
 use std::{sync::Arc, time::Instant};
 
 /// A running member. Clones refer to the same member; after it has stopped, requests fail.
@@ -118,6 +121,11 @@ impl Node {
     /// The memory that client connections may hold.
     pub fn budget(&self) -> &Arc<Budget> {
         &self.0.admission.connections
+    }
+
+    /// The scheduler of client connections.
+    pub fn scheduler(&self) -> &Arc<Scheduler> {
+        &self.0.admission.scheduler
     }
 
     /// This member's metrics.

@@ -1,8 +1,9 @@
 //! Executes a range. Records are stored in wire format, so they reach the socket without being decoded.
 
 use super::{
-    large_range::{self, Amount, RangeRemainder, Segment},
+    large_range::{self, Amount, RangeRemainder},
     read::{self, INLINE, Outcome},
+    segments,
 };
 use crate::{Error, overload::ClientId, shared::Shared};
 use bytes::Bytes;
@@ -63,7 +64,7 @@ pub(super) async fn execute(
         let machine = shared.machine().clone();
         let reader = machine.store().open_range(&request, pause)?;
         let PageEnd { revision, count, more } = reader.totals();
-        let segments = vec![Segment::Records(Box::new(reader))];
+        let segments = vec![segments::of_records(reader)];
         let (kvs, remainder) = large_range::begin(shared, client, machine, segments, pause)?;
         Ok(EncodedRange {
             header: ResponseHeader { revision, ..shared.header() },

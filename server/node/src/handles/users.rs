@@ -3,7 +3,10 @@
 //! Every request goes through the log, reads too, and is authorized when it is applied. Passwords are hashed or verified
 //! here first, so that only hashes are proposed.
 
-use super::write::{Cost, entry, response, write};
+use super::{
+    cost::Cost,
+    write::{entry, response, write},
+};
 use crate::{
     Error,
     authz::{self, Context},

@@ -1,5 +1,6 @@
 //! The write path: quota, caller, turn, proposal, response.
 
+use super::cost::Cost;
 use crate::{
     Error,
     authz::{AsUser, Context},
@@ -12,17 +13,8 @@ use oxetcd_api::etcdserverpb::InternalRaftRequest;
 use oxetcd_machine::Response;
 use std::time::Duration;
 
-/// The longest that a [vital](is_vital) request waits for its turn. It goes ahead then.
+/// The longest that a [vital](is_vital) request waits for its turn, unless it is large. It goes ahead then.
 const VITAL_PATIENCE: Duration = Duration::from_millis(100);
-
-/// What an entry costs. Both parts count against its client's share.
-#[derive(Clone, Copy, Default)]
-pub(super) struct Cost {
-    /// What it adds to the store by etcd's estimate, for the quota.
-    pub(super) quota_bytes: u64,
-    /// The stored records that it reads.
-    pub(super) read_bytes: usize,
-}
 
 /// Proposes `entry` on behalf of the caller, and resolves when this member has applied it. Permissions are checked
 /// then, so that all members agree.
@@ -35,14 +27,19 @@ pub(super) async fn write(
     span: &mut Traced,
     entry: impl FnOnce() -> InternalRaftRequest,
 ) -> Result<Response, Error> {
+    let bytes = cost.quota_bytes + cost.work_bytes as u64;
     quota::check(shared, cost.quota_bytes).await?;
     let caller = context.caller(shared).await?;
     let client = Client::new(caller.as_ref(), context.client);
     let id = client.id();
-    let ticket = shared.admission().begin_write(id, cost.quota_bytes + cost.read_bytes as u64);
+    let ticket = shared.admission().begin_write(id, bytes);
     let proposal = if ticket.is_queued() {
         let entry = Box::new(entry());
-        let patience = if is_vital(&entry) { VITAL_PATIENCE } else { shared.limits().request_timeout };
+        let patience = if is_vital(&entry) && !cost.is_large() {
+            VITAL_PATIENCE
+        } else {
+            shared.limits().request_timeout
+        };
         if Box::pin(tokio::time::timeout(patience, ticket.admitted(client))).await.is_err()
             && !is_vital(&entry)
         {

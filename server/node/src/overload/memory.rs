@@ -44,6 +44,11 @@ impl MemoryBudget {
         (self.total_bytes / 32).clamp(16 << 20, 64 << 20)
     }
 
+    /// The least that a large response reads at a time. It holds three times as much, however slow its client is.
+    pub(crate) fn min_part_bytes(self) -> usize {
+        (self.total_bytes / 1024).clamp(64 << 10, 1 << 20)
+    }
+
     /// The number of large reads that may be in progress, each with a part and the space to sort it.
     pub(crate) fn large_reads(self) -> usize {
         (self.total_bytes / (4 * self.part_bytes())).clamp(4, 32)

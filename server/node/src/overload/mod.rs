@@ -32,7 +32,7 @@ use client::Reporter;
 use cores::Cores;
 use oxetcd_api::etcdserverpb::InternalRaftRequest;
 use oxetcd_metrics::Metrics;
-use oxetcd_transport::server::{Budget, Shortage};
+use oxetcd_transport::server::{Budget, Scheduler, Shortage};
 use parking_lot::Mutex;
 use shares::Shares;
 use std::{
@@ -46,8 +46,6 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 
 /// The cores that large reads may use.
 const CORES: usize = 2;
-/// Maximum number of large responses of writes that are built concurrently; one per client.
-const OVERDRAFTS: usize = 3;
 /// How often a wait for the end of an overdraft checks for it.
 const OVERDRAFT_INTERVAL: Duration = Duration::from_millis(10);
 
@@ -57,14 +55,13 @@ pub struct Admission {
     cores: Cores,
     /// One permit per key, without a total.
     exclusive: Arc<Permits<ClientId>>,
-    /// For responses that may overdraw `connections`.
-    overdrafts: Arc<Permits<ClientId>>,
     /// For the previous values that writes in flight will return, in KiB.
     returning: Semaphore,
     shares: Mutex<Shares>,
     pub(crate) memory: MemoryBudget,
     /// The part of `memory` for client connections.
     pub(crate) connections: Arc<Budget>,
+    pub(crate) scheduler: Arc<Scheduler>,
     reporter: Option<Arc<Reporter>>,
     calls: AtomicU64,
     /// The origin of the pacers' clock.
@@ -87,13 +84,17 @@ impl Admission {
 
     fn with_reporter(memory: MemoryBudget, reporter: Option<Arc<Reporter>>) -> Self {
         let of_connections = reporter.clone();
+        let held_back = move |remote, reason| {
+            of_connections.iter().for_each(|reporter| reporter.held_back(Client::new(None, remote), reason));
+        };
+        let of_scheduler = held_back.clone();
         let report = move |remote, shortage| {
             let reason = match shortage {
                 Shortage::Refused => "memory_refused",
                 Shortage::Disconnected => "stalled",
                 _ => "memory",
             };
-            of_connections.iter().for_each(|reporter| reporter.held_back(Client::new(None, remote), reason));
+            held_back(remote, reason);
         };
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
         let reads = memory.large_reads();
@@ -101,11 +102,11 @@ impl Admission {
             shares: Mutex::new(Shares::new((cores / 2).max(1))),
             memory,
             connections: Budget::new(memory.connections_bytes(), report),
+            scheduler: Scheduler::new(move |remote| of_scheduler(remote, "cpu")),
             reporter,
             permits: Arc::new(Permits::new(reads, (reads / 4).min(2)).shortest_first(reads / 4)),
             cores: Cores::new(CORES),
             exclusive: Arc::new(Permits::new(usize::MAX, 1)),
-            overdrafts: Arc::new(Permits::new(OVERDRAFTS, 1).shortest_first(1)),
             returning: Semaphore::new(memory.returning_kib() as usize),
             calls: AtomicU64::new(0),
             began: Instant::now(),
@@ -135,14 +136,6 @@ impl Admission {
     /// Waits until no other task holds a permit for `key`.
     pub(crate) async fn exclusive(&self, key: impl std::hash::Hash) -> Permit<ClientId> {
         self.exclusive.take(ClientId::of(key)).await
-    }
-
-    /// Waits for a permit to build a large response that cannot be dropped and built again, and then for the end of any
-    /// overdraft. The caller holds the memory of its request, so `patience` bounds the second wait.
-    pub(crate) async fn overdraft_turn(&self, client: ClientId, patience: Duration) -> Permit<ClientId> {
-        let permit = self.overdrafts.take(client).await;
-        let _ = tokio::time::timeout(patience, self.end_of_overdraft()).await;
-        permit
     }
 
     /// Waits until one more write in flight may return `bytes`, and then for the end of any overdraft.
@@ -183,8 +176,6 @@ mod tests {
     #[tokio::test]
     async fn writes_that_return_much_wait_only_for_memory() {
         let admission = Admission::with_reporter(MemoryBudget::new(Some(400 << 20)), None);
-        let _scans =
-            [1, 2].map(|client| admission.overdraft_turn(ClientId(client), Duration::ZERO).now_or_never());
         let ask = |bytes| unconstrained(admission.room_to_return(bytes)).now_or_never();
         let in_flight: Vec<_> = (0..1000).map_while(|_| ask(1 << 20)).collect();
         assert_eq!(in_flight.len(), 100);

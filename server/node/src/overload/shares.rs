@@ -3,14 +3,13 @@
 //! A client within its share is *light*, and never waits here. Beyond it a client is *heavy*, which has no consequence until a
 //! light one is active too.
 //!
-//! **Writes.** The log is first in, first out, so the only way to keep a write from waiting is to keep the log short. A client's
+//! The log is first in, first out, so the only way to keep a write from waiting is to keep the log short. A client's
 //! share is a *window* of writes in flight: in proportion to the time that a single write takes, so that a slow
 //! disk or network does not lower its throughput. What clients have in flight beyond their windows is their *excess*. All excess shares one more window, in
 //! the order of self-clocked fair queueing. A client's writes are admitted in order, so that none waits for its successors.
 //! Costs are in bytes; time is converted at [`BYTES_PER_US`].
-//!
-//! **Reads.** A client's share is a quarter of a core, as a leaky bucket. Beyond it, its reads run a few at a time, and let the
-//! other tasks go first after every slice.
+
+mod reads;
 
 use super::{ClientId, IdHasher};
 use std::{
@@ -40,10 +39,13 @@ const FALL_DIVISOR: u32 = 2;
 const RISE_DIVISOR: u32 = 32;
 
 /// A write that costs more than this waits after its admission, for at most [`MAX_REST`].
-const LARGE_WRITE: Duration = Duration::from_millis(1);
+const LARGE_WRITE_BYTES: u64 = 1000 * BYTES_PER_US;
 const MAX_REST: Duration = Duration::from_millis(50);
 /// That wait, as a multiple of the write's cost. With less, the syncs of a light client often queue behind large writes.
 const REST_FACTOR: u64 = 4;
+/// A write that turns out to cost more than this leaves its client such a wait as a debt, of at most [`MAX_DEBT`].
+const VERY_SLOW_BYTES: u64 = 2 << 20;
+const MAX_DEBT: Duration = Duration::from_secs(1);
 
 /// A light client counts as active for this long after a request.
 const ACTIVE_FOR: Duration = Duration::from_secs(2);
@@ -51,15 +53,6 @@ const ACTIVE_FOR: Duration = Duration::from_secs(2);
 const HEAVY_FOR: Duration = Duration::from_millis(500);
 /// Accounts that are unused for this long are dropped.
 const IDLE_AFTER: Duration = Duration::from_secs(10);
-
-/// The cost of a read without its execution.
-const READ_COST: Duration = Duration::from_micros(10);
-/// The bucket of reads drains at this fraction of the clock's rate.
-const READ_SHARE_DIVISOR: u32 = 4;
-const READ_BURST: Duration = Duration::from_millis(2);
-const MAX_READ_DEBT: Duration = Duration::from_millis(10);
-/// A heavy client's reads run for this long between two yields.
-const READ_SLICE: Duration = Duration::from_micros(200);
 
 /// See the module's header.
 pub(super) struct Shares {
@@ -110,6 +103,8 @@ struct Account {
     surcharge: u64,
     /// Its writes that were slow to apply, and have not ended yet.
     slow_writes: usize,
+    /// When the debt of its very slow writes ends.
+    writes_paid_at: Option<Duration>,
     /// When its bucket of reads will be empty.
     reads_paid_at: Duration,
     unyielded: Duration,
@@ -178,6 +173,15 @@ impl Shares {
         if self.is_contended(None, now) { self.window() } else { MAX_WINDOW }
     }
 
+    /// If `client` has sent very slow writes lately, its next ones go one at a time. Returns how long the first of them must wait.
+    ///
+    /// A window does not restrain a client with a single write in flight, and those would fill the write buffer for everybody.
+    pub(super) fn debt(&self, client: ClientId, now: Duration) -> Option<Duration> {
+        let paid_at = self.accounts.get(&client)?.writes_paid_at?;
+        (now < paid_at + HEAVY_FOR && self.is_contended(Some(client), now))
+            .then(|| paid_at.saturating_sub(now))
+    }
+
     /// Admits or queues a write of `bytes`.
     pub(super) fn begin_write(&mut self, client: ClientId, bytes: u64, now: Duration) -> Write {
         let (window, cost) = (self.window(), bytes + WRITE_COST);
@@ -220,8 +224,8 @@ impl Shares {
     pub(super) fn rest(&self, write: &Write, now: Duration) -> Option<Duration> {
         let cost = write.cost + self.accounts.get(&write.client)?.surcharge;
         let is_due =
-            cost > self.window().max(cost_of(LARGE_WRITE)) && self.is_contended(Some(write.client), now);
-        is_due.then(|| Duration::from_micros(cost / BYTES_PER_US * REST_FACTOR).min(MAX_REST))
+            cost > self.window().max(LARGE_WRITE_BYTES) && self.is_contended(Some(write.client), now);
+        is_due.then(|| rest_for(cost).min(MAX_REST))
     }
 
     /// The write was answered or abandoned. `now` is evaluated only if it is needed.
@@ -303,7 +307,7 @@ impl Shares {
     /// Counts a write as in flight.
     fn start(&mut self, client: ClientId, cost: u64, serial: u64, now: Duration) {
         self.change(client, |account| account.admit(cost));
-        if self.sample.is_none() && cost <= cost_of(LARGE_WRITE) && self.is_log_short(cost) {
+        if self.sample.is_none() && cost <= LARGE_WRITE_BYTES && self.is_log_short(cost) {
             self.sample = Some((serial, now));
         }
     }
@@ -319,48 +323,17 @@ impl Shares {
     }
 
     /// An entry of `client` took long to apply. A single one may be chance, such as a page fault, so it takes two to raise its costs.
-    pub(super) fn applied_slowly(&mut self, client: ClientId, took: Duration, now: Duration) {
-        let account = self.account(client, now);
+    pub(super) fn applied_slowly(&mut self, client: ClientId, took: Duration, put_bytes: u64, now: Duration) {
+        let (account, cost) = (self.account(client, now), cost_of(took).max(put_bytes));
+        if cost > VERY_SLOW_BYTES {
+            account.writes_paid_at = Some(now + rest_for(cost).min(MAX_DEBT));
+        }
         account.slow_writes = (account.slow_writes + 1).min(account.writes);
         if let Some((at, cost)) = account.slow.replace((now, cost_of(took)))
             && now < at + took + HEAVY_FOR
         {
             self.change(client, |account| account.surcharge = cost.min(cost_of(took)));
         }
-    }
-
-    /// Counts a read, and returns the semaphore that it must pass if its client is heavy.
-    pub(super) fn begin_read(&mut self, client: ClientId, now: Duration) -> Option<Arc<Semaphore>> {
-        let (is_contended, lanes) = (self.is_contended(Some(client), now), self.read_lanes);
-        let account = self.account(client, now);
-        let is_over = account.reads_paid_at > now + READ_BURST * READ_SHARE_DIVISOR;
-        account.spend(READ_COST, now);
-        if is_over {
-            account.heavy_until = now + HEAVY_FOR;
-        }
-        let lane = (is_over && is_contended)
-            .then(|| account.lane.get_or_insert_with(|| Arc::new(Semaphore::new(lanes))).clone());
-        let is_heavy = now < account.heavy_until;
-        self.classify(client, is_heavy, now);
-        lane
-    }
-
-    /// A read has occupied a worker for `took`.
-    pub(super) fn end_read(&mut self, client: ClientId, took: Duration, now: Duration) {
-        let account = self.account(client, now);
-        account.spend(took, now);
-        account.unyielded += took;
-    }
-
-    /// Whether a read that has passed its semaphore must let the other tasks go first.
-    pub(super) fn must_yield(&mut self, client: ClientId, now: Duration) -> bool {
-        let account = self.account(client, now);
-        account.unyielded += READ_COST;
-        let is_due = account.unyielded >= READ_SLICE;
-        if is_due {
-            account.unyielded = Duration::ZERO;
-        }
-        is_due
     }
 }
 
@@ -385,11 +358,10 @@ impl Account {
             None => self.surcharge /= 2,
         }
     }
+}
 
-    fn spend(&mut self, time: Duration, now: Duration) {
-        let paid_at = self.reads_paid_at.max(now) + time * READ_SHARE_DIVISOR;
-        self.reads_paid_at = paid_at.min(now + MAX_READ_DEBT * READ_SHARE_DIVISOR);
-    }
+fn rest_for(cost: u64) -> Duration {
+    Duration::from_micros(cost / BYTES_PER_US * REST_FACTOR)
 }
 
 fn cost_of(time: Duration) -> u64 {

@@ -1,6 +1,6 @@
 //! Makes reads and writes wait as [`Shares`](super::shares::Shares) decides.
 
-use super::{Admission, Client, ClientId, shares::Write};
+use super::{Admission, Client, ClientId, Permit, shares::Write};
 use std::{
     future::poll_fn,
     pin::pin,
@@ -50,6 +50,18 @@ impl Drop for Ticket<'_> {
 }
 
 impl Admission {
+    /// Waits until `client` has no debt of very slow writes. Keep the permit until the write has been applied.
+    pub(crate) async fn slow_write_turn(&self, client: Client<'_>) -> Option<Permit<ClientId>> {
+        let debt = || self.shares.lock().debt(client.id(), self.began.elapsed());
+        debt()?;
+        let permit = self.exclusive((client.id(), "slow writes")).await;
+        while let Some(wait) = debt().filter(|wait| !wait.is_zero()) {
+            self.held_back(client, "writes");
+            tokio::time::sleep(wait).await;
+        }
+        debt().map(|_| permit)
+    }
+
     /// Counts a write of `bytes` against its client's share.
     pub(crate) fn begin_write(&self, client: ClientId, bytes: u64) -> Ticket<'_> {
         let now = self.began.elapsed();
@@ -59,8 +71,8 @@ impl Admission {
     }
 
     /// Charges `client` for an entry that was slow to apply.
-    pub(crate) fn applied_slowly(&self, client: ClientId, took: Duration) {
-        self.shares.lock().applied_slowly(client, took, self.began.elapsed());
+    pub(crate) fn applied_slowly(&self, client: ClientId, took: Duration, put_bytes: u64) {
+        self.shares.lock().applied_slowly(client, took, put_bytes, self.began.elapsed());
     }
 
     /// Runs a read when it is `client`'s turn, and charges the time until it first waits: work after that is on other threads.

@@ -28,6 +28,8 @@ use std::{
 const TURN_LIMIT: usize = 512;
 /// A turn also ends once it has put so much, which the size of its entries does not tell: a put may keep the stored value.
 const TURN_BYTES: u64 = 4 << 20;
+/// And after an entry that took so long, so that a response waits for no more than one such entry behind it.
+const TURN_ENTRY_TIME: Duration = Duration::from_millis(1);
 /// A remote engine has a backlog of its own, so applying waits for it at this many bytes at the latest.
 const REMOTE_PENDING_LIMIT_BYTES: usize = 64 << 20;
 /// An entry that takes longer to apply counts against its client's share.
@@ -165,18 +167,19 @@ impl ApplyLoop {
             #[cfg(feature = "failpoints")]
             oxetcd_failpoints::hit("beforeApplyOneEntryNormal");
             let awaited = |id| shared.waiters.has(id);
+            let put_before = machine.store().put_bytes();
             let applied = turn.apply(at, data.clone(), &awaited);
             let (id, outcome, effects) = applied?;
             if let Some(batch) = &mut archived {
                 batch.entry(at, &data, id, &outcome, &effects);
             }
             let op = meter.note(&data, &outcome, &effects);
-            self.charge(id, op, meter.took, &mut off_cpu);
+            self.charge(id, op, meter.took, machine.store().put_bytes() - put_before, &mut off_cpu);
             self.apply_effects(&machine, effects, &mut events);
             if id != 0 {
                 answers.push((id, op, outcome));
             }
-            if machine.store().put_bytes() >= full_at {
+            if machine.store().put_bytes() >= full_at || meter.took > TURN_ENTRY_TIME {
                 break;
             }
         }
@@ -236,13 +239,13 @@ impl ApplyLoop {
     }
 
     /// Charges a slow entry to its client, unless its size already tells its cost. Preemption is not the client's fault.
-    fn charge(&self, id: u64, op: Op, took: Duration, off_cpu: &mut OffCpu) {
+    fn charge(&self, id: u64, op: Op, took: Duration, put_bytes: u64, off_cpu: &mut OffCpu) {
         let took = if took > SLOW_ENTRY { took.saturating_sub(off_cpu.lap()) } else { took };
-        if took > SLOW_ENTRY
-            && matches!(op, Op::Txn | Op::DeleteRange)
+        if (took > SLOW_ENTRY || put_bytes > TURN_BYTES)
+            && matches!(op, Op::Txn | Op::DeleteRange | Op::LeaseRevoke)
             && let Some(client) = self.shared.waiters.client(id)
         {
-            self.shared.admission.applied_slowly(client, took);
+            self.shared.admission.applied_slowly(client, took, put_bytes);
         }
     }
 

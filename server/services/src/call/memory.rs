@@ -1,12 +1,13 @@
 //! The memory of a call, charged to its connection's account.
 //!
 //! The size of a response is known only when it exists. If the budget has no room for it then, a read drops it, waits for that
-//! much, and runs again. A write cannot be repeated, so its response overdraws the budget.
+//! much, and runs again. A write repeats only its deferred reads; any other response of a write overdraws the budget.
 
 use crate::status;
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use http::{Extensions, Response};
-use oxetcd_node::RangeRemainder;
+use oxetcd_node::{Error, RangeRemainder};
 use oxetcd_transport::server::{
     Account, Charge,
     unary::{self, Reply},
@@ -14,22 +15,28 @@ use oxetcd_transport::server::{
 use std::fmt::Display;
 use tonic::{Status, body::Body};
 
+/// A longer response that is read as it is sent counts as [bulk](Account::try_reserve_bulk).
+const BULK_BYTES: usize = 2 << 20;
+
 /// The response to a unary call.
 pub(crate) struct Encoded {
     pub(crate) reply: Reply,
     /// Records that are read while it is sent, and the bytes that follow them.
     pub(crate) later: Option<Box<(RangeRemainder, Bytes)>>,
+    /// For a write with deferred reads: the bytes that it holds without them, and a future that builds the response again.
+    pub(crate) again: Option<(usize, BoxFuture<'static, Result<Encoded, Status>>)>,
 }
 
 impl From<Reply> for Encoded {
     fn from(reply: Reply) -> Self {
-        Encoded { reply, later: None }
+        Encoded { reply, later: None, again: None }
     }
 }
 
 impl Encoded {
-    fn charged_bytes(&self) -> usize {
-        self.reply.charged_bytes() + if self.later.is_some() { unary::LATER_BYTES } else { 0 }
+    /// The memory that it needs for as long as it reads more records.
+    fn working_bytes(&self) -> usize {
+        self.later.as_ref().map_or(0, |later| later.0.working_bytes())
     }
 }
 
@@ -39,12 +46,18 @@ pub(crate) struct CallMemory {
     account: Option<Account>,
     /// For the request, and later for the response.
     charge: Option<Charge>,
+    /// Why a compressed request could not be read.
+    failure: Option<Status>,
 }
 
 impl CallMemory {
-    /// Without `account`, it is in `extensions`. There the JSON gateway also passes on the charge of the request that it has translated.
+    /// Without `account`, it is in `extensions`. So is the charge of a request that was translated from JSON, or decompressed.
     pub(crate) fn take(account: Option<Account>, extensions: &mut Extensions) -> Self {
-        CallMemory { account: account.or_else(|| extensions.remove()), charge: extensions.remove() }
+        CallMemory {
+            account: account.or_else(|| extensions.remove()),
+            charge: extensions.remove(),
+            failure: extensions.remove(),
+        }
     }
 
     /// Reads the request's message.
@@ -52,6 +65,7 @@ impl CallMemory {
     where
         B: http_body::Body<Data = Bytes, Error: Display> + Unpin,
     {
+        self.failure.take().map_or(Ok(()), Err)?;
         let account = self.account.as_ref().filter(|_| self.charge.is_none());
         let (message, charge) = unary::read_charged(body, limit_bytes, account).await?;
         self.charge = self.charge.take().or(charge);
@@ -72,34 +86,51 @@ impl CallMemory {
     ) -> Result<Encoded, Status> {
         let mut is_reserved = false;
         loop {
-            let reply = serve().await?;
+            let mut reply = serve().await?;
             if is_reserved {
                 return Ok(reply);
             }
             // No call may wait for memory while it holds some.
             self.release();
-            let bytes = reply.charged_bytes();
+            let bytes = reply.reply.buffered_bytes() + reply.working_bytes();
             let Some(account) = self.account.as_ref().filter(|account| account.counts(bytes)) else {
                 return Ok(reply);
             };
+            let (is_bulk, again) =
+                (reply.later.is_some() && reply.reply.message_bytes() > BULK_BYTES, reply.again.take());
+            let reserved = if is_bulk { account.try_reserve_bulk(bytes) } else { account.try_reserve(bytes) };
             self.charge =
-                account.try_reserve(bytes).or_else(|| (!is_read(message)).then(|| account.charge(bytes)));
+                reserved.or_else(|| (again.is_none() && !is_read(message)).then(|| account.charge(bytes)));
             if self.charge.is_some() {
                 return Ok(reply);
             }
             drop(reply);
-            self.charge = Some(Box::pin(account.reserve(bytes, message.len())).await?);
+            let idle_bytes = message.len() + again.as_ref().map_or(0, |(held_bytes, _)| *held_bytes);
+            let reserved = match is_bulk {
+                true => Box::pin(account.reserve_bulk(bytes, idle_bytes)).await,
+                false => Box::pin(account.reserve(bytes, idle_bytes)).await,
+            };
+            if let Some((_, again)) = again {
+                // The write has been applied, so the error must not say that it was refused.
+                self.charge = Some(reserved.map_err(|_| status::of(Error::Timeout))?);
+                return again.await;
+            }
+            self.charge = Some(reserved?);
             is_reserved = true;
         }
     }
 
     /// The HTTP response for the result of [`CallMemory::serve`].
-    pub(crate) fn respond(self, Encoded { mut reply, later }: Encoded) -> Response<Body> {
+    pub(crate) fn respond(self, encoded: Encoded) -> Response<Body> {
+        let (working_bytes, Encoded { mut reply, later, .. }) = (encoded.working_bytes(), encoded);
         if let Some((remainder, tail)) = later.map(|later| *later) {
             reply.later = Some(remainder.charged_to(self.charge.clone()).send(tail, status::of));
         }
         match self.charge {
-            Some(charge) => reply.into_charged_response(charge),
+            Some(charge) => {
+                let buffered_bytes = reply.buffered_bytes();
+                charge.sending(reply.into_response(), buffered_bytes, working_bytes)
+            }
             None => reply.into_response(),
         }
     }

@@ -1,64 +1,59 @@
-//! The Lease service.
+//! The stream of the Lease service. Its other methods are [unary](super::unary).
 
-use super::{Replies, Reply, reply, unpack};
 use crate::status;
-use futures::StreamExt;
-use oxetcd_api::etcdserverpb::{
-    LeaseGrantRequest, LeaseGrantResponse, LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseLeasesRequest,
-    LeaseLeasesResponse, LeaseRevokeRequest, LeaseRevokeResponse, LeaseTimeToLiveRequest,
-    LeaseTimeToLiveResponse,
-};
-use oxetcd_grpc::etcdserverpb::lease_server::Lease;
-use oxetcd_node::Node;
-use std::sync::Arc;
-use tonic::{Request, Response, Streaming};
+use bytes::{Bytes, BytesMut};
+use futures::{StreamExt, stream};
+use http::{Request, Response};
+use oxetcd_api::etcdserverpb::{LeaseKeepAliveRequest, LeaseKeepAliveResponse};
+use oxetcd_node::{Context, Node};
+use oxetcd_transport::server::streaming::{self, Outgoing};
+use prost::Message;
+use tonic::{Status, body::Body};
 
-pub(crate) struct LeaseService(pub(crate) Node);
+/// Serves one call of `LeaseKeepAlive`.
+pub(crate) async fn keep_alive(node: Node, request: Request<Body>) -> Response<Body> {
+    let (mut head, body) = request.into_parts();
+    let requests = match streaming::requests(&head.headers, body, node.limits().max_message_bytes()) {
+        Ok(requests) => requests,
+        Err(status) => return status.into_http(),
+    };
+    let call = Box::new((node, head.extensions.remove().unwrap_or_default(), requests));
+    let responses = stream::unfold(call, |mut call| async {
+        let (node, context, requests) = &mut *call;
+        let response = renew(node, context, requests.next().await?).await;
+        Some((response, call))
+    });
+    streaming::respond(responses.boxed())
+}
 
-#[tonic::async_trait]
-impl Lease for LeaseService {
-    async fn lease_grant(&self, request: Request<LeaseGrantRequest>) -> Reply<LeaseGrantResponse> {
-        let (context, request) = unpack(request);
-        reply(self.0.leases().grant(&context, request).await)
+async fn renew(
+    node: &Node,
+    context: &Context,
+    request: Result<LeaseKeepAliveRequest, Status>,
+) -> Result<Renewed, Status> {
+    let request = request.inspect_err(|status| {
+        if !status::is_disconnect(status) {
+            node.metrics().network.stream_failed("receive", "lease-keepalive");
+        }
+    })?;
+    Ok(Renewed(Some(node.leases().keep_alive(context, request.id).await.map_err(status::of)?)))
+}
+
+/// A response, until it is written.
+struct Renewed(Option<LeaseKeepAliveResponse>);
+
+impl Outgoing for Renewed {
+    fn encoded_len(&self) -> usize {
+        self.0.as_ref().map_or(0, Message::encoded_len)
     }
 
-    async fn lease_revoke(&self, request: Request<LeaseRevokeRequest>) -> Reply<LeaseRevokeResponse> {
-        let (context, request) = unpack(request);
-        reply(self.0.leases().revoke(&context, request.id).await)
+    fn write_next(&mut self, out: &mut BytesMut) -> Option<Bytes> {
+        // A growable buffer takes any message.
+        let _ = self.0.take()?.encode(out);
+        None
     }
 
-    type LeaseKeepAliveStream = Replies<LeaseKeepAliveResponse>;
-
-    async fn lease_keep_alive(
-        &self,
-        request: Request<Streaming<LeaseKeepAliveRequest>>,
-    ) -> Reply<Self::LeaseKeepAliveStream> {
-        let (context, requests) = unpack(request);
-        let call = Arc::new((self.0.clone(), context));
-        let responses = requests.then(move |request| {
-            let call = call.clone();
-            async move {
-                let (node, context) = &*call;
-                let request = request.inspect_err(|status| {
-                    if !status::is_disconnect(status) {
-                        node.metrics().network.stream_failed("receive", "lease-keepalive");
-                    }
-                })?;
-                node.leases().keep_alive(context, request.id).await.map_err(status::of)
-            }
-        });
-        Ok(Response::new(responses.boxed()))
-    }
-
-    async fn lease_time_to_live(
-        &self,
-        request: Request<LeaseTimeToLiveRequest>,
-    ) -> Reply<LeaseTimeToLiveResponse> {
-        let (context, request) = unpack(request);
-        reply(self.0.leases().time_to_live(&context, request).await)
-    }
-
-    async fn lease_leases(&self, request: Request<LeaseLeasesRequest>) -> Reply<LeaseLeasesResponse> {
-        reply(self.0.leases().list(&unpack(request).0).await)
+    fn is_done(&self) -> bool {
+        self.0.is_none()
     }
 }

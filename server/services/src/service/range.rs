@@ -1,10 +1,10 @@
-//! Frames the responses of `Range` and `Txn`: prefix, header, the records as they are stored, then `more` and `count`. Nothing is
+//! Frames the responses of `Range`, `Txn` and `DeleteRange`: prefix, header, the records as they are stored, then `more` and `count`. Nothing is
 //! decoded, and a large response is never copied.
 
-use crate::call::Encoded;
+use crate::{call::Encoded, status};
 use bytes::Bytes;
 use oxetcd_api::etcdserverpb::RangeResponse;
-use oxetcd_node::{EncodedRange, EncodedTxn, RangeRemainder};
+use oxetcd_node::{EncodedRange, RangeRemainder};
 use oxetcd_transport::server::unary::{self, Reply};
 use prost::Message;
 use std::collections::VecDeque;
@@ -22,8 +22,18 @@ pub(crate) fn encode_range(range: EncodedRange) -> Result<Encoded, Status> {
 }
 
 /// As [`encode_range`].
-pub(crate) fn encode_txn(txn: EncodedTxn) -> Result<Encoded, Status> {
-    frame(&txn.head, txn.rest, txn.remainder, &())
+pub(crate) fn encode_parts<M: Message + 'static>(parts: oxetcd_node::Encoded<M>) -> Result<Encoded, Status> {
+    let oxetcd_node::Encoded { head, rest, remainder, reread, .. } = parts;
+    let mut encoded = frame(&head, rest, remainder, &())?;
+    if let Some(reread) = reread {
+        let held_bytes = reread.held_bytes();
+        let again = async move {
+            let (rest, remainder) = reread.run().await.map_err(status::of)?;
+            frame(&head, rest, remainder, &())
+        };
+        encoded.again = Some((held_bytes, Box::pin(again)));
+    }
+    Ok(encoded)
 }
 
 fn frame(
@@ -53,5 +63,5 @@ fn frame(
     if later.is_none() && !tail.is_empty() {
         rest.push_back(tail);
     }
-    Ok(Encoded { reply: Reply { first: first.freeze(), rest, later: None }, later })
+    Ok(Encoded { reply: Reply { first: first.freeze(), rest, later: None }, later, again: None })
 }

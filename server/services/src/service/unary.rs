@@ -3,11 +3,11 @@
 
 use super::{
     HealthService,
-    range::{encode_range, encode_txn},
+    range::{encode_parts, encode_range},
 };
 use crate::{call::Encoded, status};
 use bytes::Bytes;
-use oxetcd_api::etcdserverpb::LeaseLeasesRequest;
+use oxetcd_api::etcdserverpb::{LeaseLeasesRequest, LeaseRevokeRequest};
 use oxetcd_node::{Context, Error, Node};
 use oxetcd_transport::server::unary::{self, Reply};
 use prost::Message;
@@ -60,7 +60,7 @@ impl Method for Txn {
         |message| decode(message).is_ok_and(|txn| oxetcd_mvcc::check::is_read_only(&txn));
 
     async fn serve(node: &Node, context: &Context, message: &Bytes) -> Result<Encoded, Status> {
-        encode_txn(node.keys().txn_encoded(context, decode(message)?).await.map_err(status::of)?)
+        encode_parts(node.keys().txn_encoded(context, decode(message)?).await.map_err(status::of)?)
     }
 }
 
@@ -83,8 +83,32 @@ impl Method for DeleteRange {
     const IS_READ: fn(&Bytes) -> bool = |_| false;
 
     async fn serve(node: &Node, context: &Context, message: &Bytes) -> Result<Encoded, Status> {
-        let response = node.keys().delete_range(context, decode(message)?).await;
-        encode(response, |response| response.prev_kvs.len()).await
+        let response = node.keys().delete_range_encoded(context, decode(message)?).await;
+        encode_parts(response.map_err(status::of)?)
+    }
+}
+
+pub(crate) struct Grant;
+
+impl Method for Grant {
+    const PATH: &str = "/etcdserverpb.Lease/LeaseGrant";
+    const IS_READ: fn(&Bytes) -> bool = |_| false;
+
+    async fn serve(node: &Node, context: &Context, message: &Bytes) -> Result<Encoded, Status> {
+        let response = node.leases().grant(context, decode(message)?).await;
+        Ok(Reply::of(&response.map_err(status::of)?).into())
+    }
+}
+
+pub(crate) struct Revoke;
+
+impl Method for Revoke {
+    const PATH: &str = "/etcdserverpb.Lease/LeaseRevoke";
+    const IS_READ: fn(&Bytes) -> bool = |_| false;
+
+    async fn serve(node: &Node, context: &Context, message: &Bytes) -> Result<Encoded, Status> {
+        let LeaseRevokeRequest { id } = decode(message)?;
+        Ok(Reply::of(&node.leases().revoke(context, id).await.map_err(status::of)?).into())
     }
 }
 

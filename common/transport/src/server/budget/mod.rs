@@ -21,8 +21,8 @@ pub use upload::{BodyError, read_body};
 
 use super::Remote;
 use crate::limits::server::{
-    CALL_BYTES, CHARGED_BYTES, MIN_STREAM_WINDOW_BYTES, RECLAIM_INTERVAL, STREAM_WINDOW_BYTES,
-    UNCHARGED_CALLS,
+    CALL_BYTES, CHARGED_BYTES, MIN_SEND_BUFFER_BYTES, MIN_STREAM_WINDOW_BYTES, RECLAIM_INTERVAL,
+    SEND_BUFFER_BYTES, STREAM_WINDOW_BYTES, UNCHARGED_CALLS,
 };
 use futures::task::AtomicWaker;
 use ledger::{Awaits, Ledger};
@@ -117,6 +117,11 @@ impl Budget {
         share.clamp(MIN_STREAM_WINDOW_BYTES, STREAM_WINDOW_BYTES)
     }
 
+    /// The unsent bytes of one response, beyond which its body is not polled.
+    pub(super) fn send_buffer_bytes(&self) -> usize {
+        (self.limit_bytes / 1024).clamp(MIN_SEND_BUFFER_BYTES, SEND_BUFFER_BYTES)
+    }
+
     pub(super) fn open(self: &Arc<Self>, remote: Remote) -> Account {
         let id = self.next_account.fetch_add(1, Ordering::Relaxed);
         let connection =
@@ -194,6 +199,25 @@ impl Account {
     /// When the waiting calls hold too much.
     pub async fn reserve(&self, bytes: usize, idle_bytes: usize) -> Result<Charge, Exhausted> {
         self.reserve_for(bytes, idle_bytes, Awaits::Member).await
+    }
+
+    /// As [`Account::try_reserve`], for a bulk response: a long one that is read as it is sent. Those leave a quarter of the budget
+    /// to other calls.
+    pub fn try_reserve_bulk(&self, bytes: usize) -> Option<Charge> {
+        self.try_reserve_for(self.with_unsent(bytes), Awaits::BulkRead)
+    }
+
+    /// As [`Account::reserve`], for a [bulk response](Account::try_reserve_bulk).
+    ///
+    /// # Errors
+    /// As [`Account::reserve`].
+    pub async fn reserve_bulk(&self, bytes: usize, idle_bytes: usize) -> Result<Charge, Exhausted> {
+        self.reserve_for(self.with_unsent(bytes), idle_bytes, Awaits::BulkRead).await
+    }
+
+    /// Adds the frames that the connection will hold. The last one may overfill its buffer.
+    fn with_unsent(&self, bytes: usize) -> usize {
+        bytes + 2 * self.0.0.send_buffer_bytes()
     }
 
     async fn reserve_for(
@@ -275,6 +299,11 @@ impl Charge {
     /// As [`Charge::set_extra`], with as much of `max_bytes` as the budget can spare: half of it stays free. Returns that amount.
     pub fn take_spare(&self, max_bytes: usize) -> usize {
         self.change(|ledger, id| ledger.take_spare(id, max_bytes))
+    }
+
+    /// Sets its size. It may overdraw the budget.
+    pub(super) fn resize(&self, bytes: usize) {
+        self.change(|ledger, id| ledger.resize(id, bytes));
     }
 
     /// Makes a change that may exhaust the budget.

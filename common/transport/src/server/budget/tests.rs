@@ -284,3 +284,20 @@ fn a_large_body_without_a_length_waits_and_a_small_one_does_not() {
     let (body, _charge) = large.now_or_never().expect("granted").expect("within the limit");
     assert_eq!((body.len(), budget.used_bytes()), (MIB, 3 * MIB + CALL_BYTES));
 }
+
+#[test]
+fn bulk_responses_leave_room_for_other_calls_and_keep_their_order() {
+    let (budget, [first, second, large, small]) = accounts(32 * MIB);
+    let take_all =
+        |account: &Account| std::iter::from_fn(|| account.try_reserve_bulk(MIB)).collect::<Vec<_>>();
+    let (of_first, mut of_second) = (take_all(&first), take_all(&second));
+    assert_eq!((of_first.len(), of_second.len()), (16, 6));
+    let mut waiting = large.reserve_bulk(4 * MIB, 0).boxed();
+    assert!((&mut waiting).now_or_never().is_none());
+    assert!(large.try_reserve(8 * MIB).is_some());
+    of_second.pop();
+    assert!(small.try_reserve_bulk(MIB).is_none());
+    drop((of_first, of_second));
+    assert!(waiting.now_or_never().is_some());
+    assert_eq!((budget.used_bytes(), take_all(&small).len()), (0, 16));
+}

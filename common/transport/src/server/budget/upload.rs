@@ -53,7 +53,7 @@ pub async fn read_body(
         }
     }
     if let Some(charge) = &charge {
-        charge.change(|ledger, id| ledger.resize(id, all.len() * copies + CALL_BYTES));
+        charge.resize(all.len() * copies + CALL_BYTES);
     }
     Ok((all.freeze(), charge))
 }

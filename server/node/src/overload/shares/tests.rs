@@ -133,9 +133,9 @@ fn a_flood_does_not_open_its_own_window() {
 #[test]
 fn small_writes_that_are_slow_to_apply_go_one_at_a_time() {
     let (mut shares, took) = (beside_a_polite_client(), Duration::from_millis(20));
-    shares.applied_slowly(POLITE, took, NOW);
-    shares.applied_slowly(GREEDY, took, NOW);
-    shares.applied_slowly(GREEDY, took, NOW);
+    shares.applied_slowly(POLITE, took, 0, NOW);
+    shares.applied_slowly(GREEDY, took, 0, NOW);
+    shares.applied_slowly(GREEDY, took, 0, NOW);
     let (slow, polite) = (begin(&mut shares, GREEDY, 10, 0), begin(&mut shares, POLITE, 10, 0));
     assert_eq!((admitted(&shares, &slow), admitted(&shares, &polite)), (1, 10));
 }
@@ -146,7 +146,7 @@ fn queued_writes_follow_the_speed_of_those_before_them() {
     let mut writes = begin(&mut shares, GREEDY, 1000, 0);
     let mut answer_all = |shares: &mut Shares, is_slow: bool| {
         let answered: Vec<_> = writes.extract_if(.., |write| !shares.is_queued(write)).collect();
-        answered.iter().filter(|_| is_slow).for_each(|_| shares.applied_slowly(GREEDY, took, NOW));
+        answered.iter().filter(|_| is_slow).for_each(|_| shares.applied_slowly(GREEDY, took, 0, NOW));
         answered.iter().for_each(|write| shares.end_write(write, true, || NOW));
         answered.len()
     };
@@ -165,6 +165,20 @@ fn only_a_large_write_rests_and_only_beside_a_light_client() {
     };
     assert!(rests(beside_a_polite_client(), 1 << 20));
     assert!(!rests(beside_a_polite_client(), 300 << 10) && !rests(Shares::new(1), 1 << 20));
+}
+
+#[test]
+fn only_work_that_was_done_beside_a_light_client_leaves_a_debt() {
+    let debts = |mut shares: Shares, ms, put_bytes| {
+        shares.applied_slowly(GREEDY, Duration::from_millis(ms), put_bytes, NOW);
+        assert_eq!(shares.debt(POLITE, NOW), None);
+        [0, 200, 1000]
+            .map(|ms| shares.debt(GREEDY, NOW + Duration::from_millis(ms)).map(|debt| debt.as_millis()))
+    };
+    assert_eq!(debts(beside_a_polite_client(), 1, 20_480_000), [Some(160), Some(0), None]);
+    assert_eq!(debts(beside_a_polite_client(), 5000, 0), [Some(1000), Some(800), Some(0)]);
+    assert_eq!(debts(beside_a_polite_client(), 1, 1 << 20), [None; 3]);
+    assert_eq!(debts(Shares::new(1), 5000, 0), [None; 3]);
 }
 
 #[test]

@@ -3,10 +3,8 @@
 //! The queue is ordered by fair queueing: a reservation's tag is its size plus the later of its connection's previous tag
 //! and the virtual time. Connections thus get equal bytes, however many calls each has queued. That time follows the start
 //! of the reservation served last, and at least half an equal share. So one of less than half the others' size goes first.
-//!
-//! A transfer is as slow as its client, so one connection is *capped*: its uploads get half the limit, and once its responses
-//! have half, they leave the last quarter free. Other connections pass the rest.
 
+mod caps;
 mod stalls;
 
 use super::Connection;
@@ -24,6 +22,8 @@ use std::{
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Awaits {
     Member,
+    /// The same, for a bulk response until it is sent.
+    BulkRead,
     /// The client must send its request.
     Upload,
     /// The client must read its response.
@@ -39,6 +39,9 @@ pub(super) struct Ledger {
     wanted_bytes: usize,
     /// What their calls hold while they wait.
     idle_bytes: usize,
+    /// What was reserved for the bulk responses in progress.
+    bulk_bytes: usize,
+    bulk_waiters: usize,
     next_id: u64,
     entries: HashMap<u64, Entry>,
     /// By connection; only those with entries.
@@ -62,6 +65,8 @@ struct Entry {
     awaits: Awaits,
     /// Whether it was reserved for a response.
     is_response: bool,
+    /// Its first size, if that response is a bulk one.
+    bulk_bytes: usize,
     moved_bytes: usize,
     stalled_ticks: u32,
 }
@@ -86,6 +91,7 @@ struct Balance {
     upload_bytes: usize,
     /// The part that was reserved for responses.
     response_bytes: usize,
+    bulk_bytes: usize,
     /// Whether one of its transfers went on after a pause. Such a client is slow rather than stuck.
     has_resumed: bool,
     last_tag: u64,
@@ -112,6 +118,8 @@ impl Ledger {
             used_bytes: 0,
             wanted_bytes: 0,
             idle_bytes: 0,
+            bulk_bytes: 0,
+            bulk_waiters: 0,
             next_id: 0,
             entries: HashMap::new(),
             balances: HashMap::new(),
@@ -135,17 +143,6 @@ impl Ledger {
         self.used_bytes + bytes.min(self.limit_bytes / 2) <= self.limit_bytes
     }
 
-    /// Whether a reservation must wait for the transfers of its own connection.
-    fn is_capped(&self, connection: u64, bytes: usize, awaits: Awaits) -> bool {
-        let Some(balance) = self.balances.get(&connection) else { return false };
-        if awaits == Awaits::Upload {
-            return balance.upload_bytes >= self.limit_bytes / 2;
-        }
-        balance.response_bytes >= self.limit_bytes / 2
-            && bytes > ALLOWANCE_BYTES
-            && self.used_bytes + bytes > self.limit_bytes / 4 * 3
-    }
-
     pub(super) fn is_overdrawn(&self) -> bool {
         self.used_bytes > self.limit_bytes
     }
@@ -164,6 +161,7 @@ impl Ledger {
         is_response: bool,
     ) -> u64 {
         let id = self.next_id();
+        let bulk_bytes = if awaits == Awaits::BulkRead { bytes } else { 0 };
         let entry = Entry {
             connection: connection.id,
             bytes,
@@ -171,6 +169,7 @@ impl Ledger {
             tag,
             awaits,
             is_response,
+            bulk_bytes,
             moved_bytes: 0,
             stalled_ticks: 0,
         };
@@ -181,6 +180,7 @@ impl Ledger {
             used_bytes: 0,
             upload_bytes: 0,
             response_bytes: 0,
+            bulk_bytes: 0,
             has_resumed: false,
             last_tag: 0,
             streamed_bytes: 0,
@@ -192,9 +192,12 @@ impl Ledger {
         self.entries.insert(id, entry);
         if let Some(tag) = tag {
             balance.last_tag = tag;
+            self.bulk_waiters += usize::from(bulk_bytes > 0);
         } else {
             balance.used_bytes += bytes;
             self.used_bytes += bytes;
+            balance.bulk_bytes += bulk_bytes;
+            self.bulk_bytes += bulk_bytes;
         }
         if awaits == Awaits::Stream {
             balance.streamed_bytes += bytes;
@@ -216,8 +219,9 @@ impl Ledger {
     ) -> Option<u64> {
         let held_bytes = || self.balances.get(&connection.id).map_or(0, |balance| balance.used_bytes);
         let has_room = self.fits(bytes) && !self.is_capped(connection.id, bytes, awaits);
-        let is_granted =
-            (has_room && self.next_waiter().is_none()) || held_bytes() + bytes <= ALLOWANCE_BYTES;
+        let is_first =
+            || self.next_waiter().is_none() && (awaits != Awaits::BulkRead || self.bulk_waiters == 0);
+        let is_granted = (has_room && is_first()) || held_bytes() + bytes <= ALLOWANCE_BYTES;
         is_granted.then(|| self.insert(connection, bytes, None, awaits, awaits != Awaits::Upload))
     }
 
@@ -278,7 +282,10 @@ impl Ledger {
             balance.idle_bytes -= waiter.idle_bytes;
             self.wanted_bytes -= entry.bytes;
             self.idle_bytes -= waiter.idle_bytes;
+            self.bulk_waiters -= usize::from(entry.bulk_bytes > 0);
         } else {
+            balance.bulk_bytes -= entry.bulk_bytes;
+            self.bulk_bytes -= entry.bulk_bytes;
             balance.used_bytes -= entry.bytes;
             self.used_bytes -= entry.bytes;
         }
@@ -340,21 +347,6 @@ impl Ledger {
         self.serve();
     }
 
-    /// The first reservation that is not capped.
-    fn next_waiter(&self) -> Option<(u64, u64)> {
-        for &(tag, id) in self.queue.keys() {
-            let entry = self.entries.get(&id)?;
-            if !self.is_capped(entry.connection, entry.bytes, entry.awaits) {
-                return Some((tag, id));
-            }
-            // No other connection waits.
-            if self.balances.get(&entry.connection)?.idle_bytes == self.idle_bytes {
-                break;
-            }
-        }
-        None
-    }
-
     /// Grants the reservations that fit.
     fn serve(&mut self) {
         while let Some((tag, id)) = self.next_waiter()
@@ -365,12 +357,15 @@ impl Ledger {
             self.virtual_time =
                 (self.virtual_time + bytes.div_ceil(2 * waiting)).max(tag.saturating_sub(bytes));
             entry.tag = None;
+            self.bulk_bytes += entry.bulk_bytes;
+            self.bulk_waiters -= usize::from(entry.bulk_bytes > 0);
             self.used_bytes += entry.bytes;
             self.wanted_bytes -= entry.bytes;
             self.idle_bytes -= waiter.idle_bytes;
             if let Some(balance) = self.balances.get_mut(&entry.connection) {
                 balance.idle_bytes -= waiter.idle_bytes;
                 balance.used_bytes += entry.bytes;
+                balance.bulk_bytes += entry.bulk_bytes;
                 balance.upload_bytes += entry.upload_bytes();
                 balance.response_bytes += entry.response_bytes();
             }

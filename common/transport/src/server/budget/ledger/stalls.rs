@@ -40,7 +40,7 @@ impl Ledger {
             let has_resumed =
                 || self.balances.get(&entry.connection).is_some_and(|balance| balance.has_resumed);
             let limit_ticks = match entry.awaits {
-                Awaits::Member => continue,
+                Awaits::Member | Awaits::BulkRead => continue,
                 Awaits::Download | Awaits::Stream if is_hasty && !has_resumed() => HASTY_STALL_TICKS,
                 Awaits::Upload | Awaits::Download | Awaits::Stream => STALL_TICKS,
             };

@@ -1,0 +1,112 @@
+//! The reads of a write, which are [deferred](oxetcd_mvcc::DeferredRanges) until it has been applied, so that the apply loop only
+//! counts their keys. They are sent as they are read, like any large range.
+
+use super::{
+    large_range::{self, RangeRemainder},
+    read::{self, INLINE},
+    segments,
+    txn::{Encoded, EncodedTxn, Form},
+};
+use crate::{Error, overload::ClientId, shared::Shared};
+use bytes::Bytes;
+use oxetcd_api::etcdserverpb::{TxnRequest, TxnResponse};
+use oxetcd_machine::Machine;
+use oxetcd_mvcc::{DeferredRanges, Error as StoreError};
+use prost::Message;
+use std::sync::Arc;
+
+/// The reads that were taken out of a transaction that writes.
+pub(super) struct Deferred {
+    machine: Arc<Machine>,
+    ranges: DeferredRanges,
+}
+
+impl Deferred {
+    /// Takes the reads that may be large out of `request`.
+    pub(super) fn take(shared: &Shared, request: &mut TxnRequest) -> Option<Box<Self>> {
+        let machine = shared.machine();
+        let ranges = machine.store().defer_ranges(request)?;
+        Some(Box::new(Deferred { machine: machine.clone(), ranges }))
+    }
+
+    /// Adds their results to the transaction's response.
+    pub(super) async fn complete(
+        mut self: Box<Self>,
+        shared: &Arc<Shared>,
+        mut response: TxnResponse,
+        client: ClientId,
+        form: Form,
+    ) -> Result<EncodedTxn, Error> {
+        if self.machine.store().revision() < response.header.as_ref().map_or(0, |header| header.revision) {
+            // A snapshot replaced the machine before the transaction was applied.
+            self.machine = shared.machine().clone();
+            self.ranges.move_to(self.machine.store());
+        }
+        if !shared.admission().connections.is_overdrawn()
+            && self.ranges.try_complete(&mut response, INLINE).map_err(|error| failed(shared, error))?
+        {
+            return Ok(Encoded::whole(response));
+        }
+        if form == Form::Message {
+            let whole = read::in_background(shared, client, move |shared, pause| {
+                let completed = self.ranges.complete(&mut response, pause);
+                Ok(completed.map(|()| Encoded::whole(response)).map_err(|error| failed(shared, error)))
+            });
+            return whole.await?;
+        }
+        let mut head = response.clone();
+        if form == Form::Encoded {
+            head.responses.clear();
+        }
+        let reread =
+            Reread(Arc::new(Applied { shared: shared.clone(), deferred: *self, response, client, form }));
+        let (rest, remainder) = reread.run().await?;
+        Ok(Encoded { head, rest, remainder, reread: Some(reread) })
+    }
+}
+
+/// Reads the records of a write's response again, so that they can be dropped while it waits for memory. Holds back compactions.
+pub struct Reread(Arc<Applied>);
+
+struct Applied {
+    shared: Arc<Shared>,
+    deferred: Deferred,
+    response: TxnResponse,
+    client: ClientId,
+    form: Form,
+}
+
+impl Reread {
+    /// The memory that it holds, in bytes.
+    pub fn held_bytes(&self) -> usize {
+        self.0.response.encoded_len()
+    }
+
+    /// Returns [`Encoded::rest`] and [`Encoded::remainder`].
+    ///
+    /// # Errors
+    /// When the engine fails, or the member stops.
+    pub async fn run(&self) -> Result<(Vec<Bytes>, Option<RangeRemainder>), Error> {
+        let applied = self.0.clone();
+        let begun = read::in_background(&self.0.shared, self.0.client, move |shared, pause| {
+            let (Deferred { machine, ranges }, mut response) = (&applied.deferred, applied.response.clone());
+            let begun = ranges.open(&mut response, pause).and_then(|readers| {
+                let segments = match applied.form {
+                    Form::PreviousValues => {
+                        readers.into_iter().flatten().map(segments::of_previous).collect()
+                    }
+                    _ => segments::of_operations(response.responses, &mut readers.into_iter()),
+                };
+                large_range::begin(shared, applied.client, machine.clone(), segments, pause)
+            });
+            Ok(begun.map_err(|error| failed(shared, error)))
+        });
+        let (rest, remainder) = begun.await??;
+        Ok((rest, remainder.map(RangeRemainder::of_write)))
+    }
+}
+
+/// The transaction has been applied, so an error must not suggest otherwise.
+fn failed(shared: &Shared, error: StoreError) -> Error {
+    if error.is_deterministic() { Error::Timeout } else { shared.read_failed(error) }
+}
