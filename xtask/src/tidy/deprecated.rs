@@ -1,4 +1,4 @@
-//! Rules for a crate's `src/deprecated.rs`: its items are deprecated and hidden, and our own code does not use them.
+//! Rules for a crate's `src/deprecated.rs` and its submodules: their items are deprecated and hidden, and our own code does not use them.
 //!
 //! The compiler warns of any use, so the second rule only has to find where that warning is silenced.
 
@@ -16,12 +16,7 @@ pub(super) fn check(sources: &Sources) -> Vec<String> {
     let mut violations = Vec::new();
     for (file, source) in sources {
         if is_deprecated_layer(file) {
-            let root = sources.get(&file.replace("/src/deprecated.rs", "/src/lib.rs"));
-            let declaration = root.iter().flat_map(|root| &root.syntax.items).find_map(|item| match item {
-                Item::Mod(module) if module.ident == DEPRECATED => Some(&module.attrs[..]),
-                _ => None,
-            });
-            let marks = Marks::default().with(declaration.unwrap_or_default()).with(&source.syntax.attrs);
+            let marks = marks_of(file, sources);
             violations.extend(unmarked(&source.syntax.items, marks).into_iter().map(|line| {
                 format!("{file}:{line}: a public item here needs #[deprecated] and #[doc(hidden)]")
             }));
@@ -63,6 +58,21 @@ impl Marks {
         let Visibility::Public(keyword) = visibility else { return None };
         (!(deprecated && hidden)).then(|| keyword.span.start().line)
     }
+}
+
+/// The marks that the items of `file` inherit from its module and the enclosing ones.
+fn marks_of(file: &str, sources: &Sources) -> Marks {
+    let (folder, name) = file.trim_end_matches(".rs").rsplit_once('/').unwrap_or_default();
+    let parent = if folder.ends_with("/src") { format!("{folder}/lib.rs") } else { format!("{folder}.rs") };
+    let declaration =
+        sources.get(&parent).iter().flat_map(|parent| &parent.syntax.items).find_map(|item| match item {
+            Item::Mod(module) if module.ident == name => Some(&module.attrs[..]),
+            _ => None,
+        });
+    let outer = if is_deprecated_layer(&parent) { marks_of(&parent, sources) } else { Marks::default() };
+    outer
+        .with(declaration.unwrap_or_default())
+        .with(sources.get(file).map_or(&[], |source| &source.syntax.attrs))
 }
 
 fn has_argument(attributes: &[Attribute], name: &str, argument: &str) -> bool {
@@ -173,6 +183,9 @@ mod tests {
 
     #[test]
     fn marks_are_inherited_from_the_file_and_its_declaration() {
+        let child = ("src/deprecated/a.rs", "pub fn f() {}");
+        assert_eq!(count(&[child, ("src/deprecated.rs", "#[doc(hidden)] pub mod a;")]), 1);
+        assert_eq!(count(&[child, ("src/deprecated.rs", "#![deprecated] #[doc(hidden)] pub mod a;")]), 0);
         let layer = ("src/deprecated.rs", "#![deprecated] pub fn f() {}");
         assert_eq!(count(&[layer, ("src/lib.rs", "#[doc(hidden)] mod deprecated;")]), 0);
         assert_eq!(count(&[layer, ("src/lib.rs", "#[doc(hidden)] mod other; mod deprecated;")]), 1);

@@ -27,7 +27,7 @@ pub(crate) fn update(root: &Path) -> Result<()> {
         String::from("# Files above the limit, with the number of lines that they must not exceed.\n");
     for file in sources::files(root)? {
         let lines = fs::read_to_string(root.join(&file)).unwrap_or_default().lines().count();
-        if lines > MAX_LINES && !sources::is_deprecated_layer(&file) {
+        if lines > MAX_LINES {
             let _ = writeln!(text, "{lines} {file}");
         }
     }

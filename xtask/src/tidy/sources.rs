@@ -63,7 +63,7 @@ pub(super) fn is_below(file: &str, folder: &str) -> bool {
 }
 
 pub(super) fn is_deprecated_layer(file: &str) -> bool {
-    file.ends_with("/src/deprecated.rs")
+    file.ends_with("/src/deprecated.rs") || file.contains("/src/deprecated/")
 }
 
 /// The modules that `mod` declarations reach from the crate root `root`, without test modules.

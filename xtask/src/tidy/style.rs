@@ -2,7 +2,7 @@
 
 use super::{
     ratchet,
-    sources::{self, Source, Sources, is_below},
+    sources::{Source, Sources, is_below},
     tables::Table,
 };
 use anyhow::Result;
@@ -42,7 +42,7 @@ fn check_file(file: &str, source: &Source, limits: &BTreeMap<String, usize>) -> 
     }
     let lines = source.text.lines().count();
     match limits.get(file) {
-        None if lines > MAX_LINES && !sources::is_deprecated_layer(file) => {
+        None if lines > MAX_LINES => {
             violations.push(format!("{file}: {lines} lines, the limit is {MAX_LINES}"));
         }
         Some(limit) if lines > *limit => {
@@ -90,7 +90,7 @@ mod tests {
     use super::*;
 
     fn source(text: &str) -> Source {
-        sources::parse([(String::new(), text.to_owned())]).unwrap().pop_first().unwrap().1
+        crate::tidy::sources::parse([(String::new(), text.to_owned())]).unwrap().pop_first().unwrap().1
     }
 
     fn count(file: &str, text: &str) -> usize {
@@ -106,10 +106,7 @@ mod tests {
         assert_eq!((count("a.rs", &lines(400)), count("a.rs", &lines(401))), (0, 1));
         assert_eq!((count("big.rs", &lines(500)), count("big.rs", &lines(501))), (0, 1));
         assert_eq!(count("big.rs", &lines(450)), 1);
-        assert_eq!(
-            (count("a/src/deprecated.rs", &lines(401)), count("a/src/b/deprecated.rs", &lines(401))),
-            (0, 1)
-        );
+        assert_eq!(count("a/src/deprecated.rs", &lines(401)), 1);
     }
 
     #[test]
