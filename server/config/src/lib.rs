@@ -325,6 +325,7 @@ fn warn_of_ineffective_flags(settings: &Settings, notices: &mut Vec<Notice>) {
             |message: &str| Notice::new(Level::Warn, message).with("flag", format!("--{}", flag.name));
         match flag.effect {
             Effect::Works => {}
+            #[expect(deprecated, reason = "the match is exhaustive")]
             Effect::NotYet => notices.push(notice("a flag is accepted but has no effect yet")),
             Effect::Never(why) => {
                 notices.push(notice("a flag is accepted but has no effect").with("reason", why))
