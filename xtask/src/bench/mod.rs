@@ -116,7 +116,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
                 let sample = scenario
                     .run(&target, options.threads.max(1), options.scale())
                     .with_context(|| format!("{scenario} on {}{}", source.name, target.log_tail()))?;
-                eprintln!("round {round}  {:<10} {scenario:<16} {sample}", source.name);
+                eprintln!("round {round}  {:<10} {scenario:<21} {sample}", source.name);
                 if let Some(before) = before {
                     threads::Times::of(&target)?.print_since(&before, sample.requests);
                 }

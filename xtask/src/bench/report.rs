@@ -86,7 +86,7 @@ impl fmt::Display for Report {
         let reference = self.servers.first().map_or("", String::as_str);
         writeln!(
             out,
-            "\n{:<18}{:<12}{:>10}{:>11}{:>11}{:>12}{:>10}   times {reference}: req/s, p50, p99, cpu, rss",
+            "\n{:<23}{:<12}{:>10}{:>11}{:>11}{:>12}{:>10}   times {reference}: req/s, p50, p99, cpu, rss",
             "scenario", "server", "req/s", "p50 us", "p99 us", "cpu us/req", "rss MiB"
         )?;
         for scenario in self.scenarios() {
@@ -95,7 +95,7 @@ impl fmt::Display for Report {
                 let Some(m) = self.medians(scenario, server) else { continue };
                 write!(
                     out,
-                    "{scenario:<18}{server:<12}{:>10.0}{:>11.0}{:>11.0}{:>12.1}{:>10.0}",
+                    "{scenario:<23}{server:<12}{:>10.0}{:>11.0}{:>11.0}{:>12.1}{:>10.0}",
                     m.rate, m.p50_us, m.p99_us, m.cpu_us, m.rss_mib
                 )?;
                 if let Some(base) = base.as_ref().filter(|_| server != reference) {

@@ -32,6 +32,7 @@ const BESIDE: &[(Scenario, &str)] = &[
     (Scenario::BesidePuts, "Beside 1,000 concurrent puts"),
     (Scenario::BesideTxns, "Beside 50 concurrent 128-put transactions"),
     (Scenario::BesideSorts, "Beside 50 concurrent sorts"),
+    (Scenario::BesideConnections, "Beside 200 connections with five short sorts each"),
     (Scenario::BesideBigPuts, "Beside 50 concurrent puts of 1 MiB"),
     (Scenario::BesideLeaseKeys, "Beside 10 concurrent lists of a lease's 100,000 keys"),
     (Scenario::BesideGrants, "Beside 1,000 concurrent grants and revocations"),
@@ -80,7 +81,7 @@ pub(super) fn description() -> String {
          are below 1 KiB, and one in a hundred has 8 to 32 KiB. Reads are linearizable. Kubernetes' writes are transactions that\n\
          compare the key's revision, over four connections.\n\n\
          The polite client sends {POLITE_PER_S} requests a second: puts, gets, and renewals of a lease of 2 s. Each is timed from\n\
-         its scheduled start, and the generator's timer adds about 1 ms. The greedy client has one connection, and runs at idle\n\
+         its scheduled start, and the generator's timer adds about 1 ms. The greedy client has one connection unless stated, and runs at idle\n\
          priority. A row \"failed requests\" appears if a request of the polite client failed or it lost its lease.\n\n",
         keys = number(AGED_KEYS as f64),
     )

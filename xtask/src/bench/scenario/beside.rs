@@ -1,6 +1,6 @@
 //! A polite client beside a greedy one, on the aged store. Of the greedy one only the rate is measured.
 //!
-//! It puts, gets and renews a short lease in turn, at a fixed rate. The greedy one has one connection with many calls, and runs at
+//! It puts, gets and renews a short lease in turn, at a fixed rate. The greedy one has many calls in flight, and runs at
 //! idle priority: it stands for another machine.
 
 use super::{
@@ -10,7 +10,10 @@ use super::{
 };
 use crate::{bench::drive::Meter, dial::connect, paced::pace, target::in_background};
 use anyhow::{Context, Result};
-use futures::{future::join_all, stream};
+use futures::{
+    future::{join_all, try_join_all},
+    stream,
+};
 use oxetcd_api::etcdserverpb::{
     AuthDisableRequest, LeaseGrantRequest, LeaseKeepAliveRequest, PutRequest, RangeRequest,
 };
@@ -31,12 +34,13 @@ const LEAD_IN: Duration = Duration::from_millis(500);
 fn flood(uri: &str, greed: Greed, over: &CancellationToken) -> Result<Option<f64>> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     runtime.block_on(async {
-        let (channel, width) = (connect(uri).await?, greed.width());
+        let channels = try_join_all((0..greed.connections()).map(|_| connect(uri))).await?;
+        let width = greed.width();
         let (began, served) = (Instant::now(), Cell::new(0));
         let repeat = async |first: usize| {
             for ticket in (first..).step_by(width) {
                 // It may be refused.
-                if greed.call(channel.clone(), ticket).await.is_ok() {
+                if greed.call(channels[first % channels.len()].clone(), ticket).await.is_ok() {
                     served.set(served.get() + 1u32);
                 }
             }

@@ -7,7 +7,8 @@ use futures::{StreamExt, stream};
 use oxetcd_api::etcdserverpb::{
     AuthenticateRequest, Compare, DeleteRangeRequest, LeaseGrantRequest, LeaseKeepAliveRequest,
     LeaseRevokeRequest, LeaseTimeToLiveRequest, PutRequest, RangeRequest, StatusRequest, TxnRequest,
-    WatchCreateRequest, WatchRequest, compare::CompareResult, watch_request::RequestUnion,
+    WatchCreateRequest, WatchRequest, compare::CompareResult, range_request::SortTarget,
+    watch_request::RequestUnion,
 };
 use oxetcd_grpc::etcdserverpb::{
     auth_client::AuthClient, kv_client::KvClient, lease_client::LeaseClient,
@@ -36,6 +37,7 @@ pub(super) enum Greed {
     Gets,
     Ranges,
     Sorts,
+    Connections,
     Txns,
     Logins,
     Watchers,
@@ -55,13 +57,18 @@ impl Greed {
     pub(super) fn width(self) -> usize {
         match self {
             Greed::Nothing => 0,
-            Greed::Puts | Greed::Gets | Greed::Grants | Greed::Statuses => 1000,
+            Greed::Puts | Greed::Gets | Greed::Grants | Greed::Statuses | Greed::Connections => 1000,
             Greed::BigPuts | Greed::Ranges | Greed::Sorts | Greed::Txns | Greed::Logins | Greed::Renewals => {
                 50
             }
             Greed::Watchers | Greed::LeaseKeys | Greed::RangeCompares | Greed::ValueCompares => 10,
             Greed::Revocations | Greed::Deletions | Greed::Rewrites => 1,
         }
+    }
+
+    /// The number of connections that they are spread over.
+    pub(super) fn connections(self) -> usize {
+        if self == Greed::Connections { 200 } else { 1 }
     }
 
     /// Writes what its calls need.
@@ -94,6 +101,11 @@ impl Greed {
             Greed::Gets => kv.range(RangeRequest::key(aged::key(scattered))).await.map(drop),
             Greed::Ranges => kv.range(aged::page(ticket)).await.map(drop),
             Greed::Sorts => kv.range(aged::newest()).await.map(drop),
+            Greed::Connections => {
+                let (range_end, sort_target) = (aged::key(scattered + 100), SortTarget::Value.into());
+                let first = RangeRequest::key(aged::key(scattered));
+                kv.range(RangeRequest { range_end, sort_target, limit: 1, ..first }).await.map(drop)
+            }
             Greed::Txns => kv.txn(all((scattered..scattered + 128).map(put))).await.map(drop),
             Greed::Logins => {
                 // A wrong password cannot be answered from a cache.

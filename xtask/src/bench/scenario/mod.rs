@@ -96,6 +96,8 @@ pub(crate) enum Scenario {
     BesideTxns,
     /// The same beside 50 concurrent sorts.
     BesideSorts,
+    /// The same beside 200 connections, each with five sorts of 100 keys by value.
+    BesideConnections,
     /// The same beside 50 concurrent puts of 1 MiB.
     BesideBigPuts,
     /// The same beside 10 concurrent lists of a lease's 100,000 keys.
@@ -157,6 +159,7 @@ impl Scenario {
             Scenario::BesidePuts => beside(Greed::Puts),
             Scenario::BesideTxns => beside(Greed::Txns),
             Scenario::BesideSorts => beside(Greed::Sorts),
+            Scenario::BesideConnections => beside(Greed::Connections),
             Scenario::BesideBigPuts => beside(Greed::BigPuts),
             Scenario::BesideLeaseKeys => beside(Greed::LeaseKeys),
             Scenario::BesideGrants => beside(Greed::Grants),
