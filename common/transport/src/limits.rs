@@ -84,6 +84,8 @@ pub(crate) mod server {
     pub(crate) const FRAMES_PER_BATCH: usize = 64;
     /// It stays paused while so many requests of the connection have not started.
     pub(crate) const UNSTARTED_TASKS: usize = 512;
+    /// The most such requests that all connections with lease renewals may have beyond that.
+    pub(crate) const READ_AHEAD_CALLS: usize = 128 << 10;
     /// Streams that were reset before hyper accepted them (`too_many_resets`). A batch and one more read hold far fewer.
     pub(crate) const PENDING_RESETS: usize = 16 << 10;
     /// Reading pauses when this many more frames were read than written while the client was not reading.

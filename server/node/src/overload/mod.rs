@@ -102,7 +102,9 @@ impl Admission {
             shares: Mutex::new(Shares::new((cores / 2).max(1))),
             memory,
             connections: Budget::new(memory.connections_bytes(), report),
-            scheduler: Scheduler::new(move |remote| of_scheduler(remote, "cpu")),
+            scheduler: Scheduler::new(2 * memory.connections_bytes(), move |remote| {
+                of_scheduler(remote, "cpu")
+            }),
             reporter,
             permits: Arc::new(Permits::new(reads, (reads / 4).min(2)).shortest_first(reads / 4)),
             cores: Cores::new(CORES),

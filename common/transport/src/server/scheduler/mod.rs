@@ -10,6 +10,7 @@ mod run_queue;
 mod slice;
 
 use super::Remote;
+use crate::limits::server::{CALL_BYTES, READ_AHEAD_CALLS};
 use parking_lot::Mutex;
 use pin_project_lite::pin_project;
 use run_queue::{Class, FlowId, RunQueue, Ticket};
@@ -23,7 +24,10 @@ use std::{
     task::{Context, Poll, Waker, ready},
     time::{Duration, Instant},
 };
-use tokio::runtime::Handle;
+use tokio::{
+    runtime::Handle,
+    sync::{OwnedSemaphorePermit, Semaphore},
+};
 
 /// A longer wait for a turn is reported.
 const LONG_WAIT: Duration = Duration::from_millis(100);
@@ -38,6 +42,7 @@ pub struct Scheduler {
     state: Mutex<State>,
     /// The origin of the queue's clock.
     began: Instant,
+    read_ahead: Arc<Semaphore>,
     report: Box<dyn Fn(Remote) + Send + Sync>,
 }
 
@@ -50,9 +55,11 @@ struct State {
 
 impl Scheduler {
     /// `report` gets the address of each connection that has waited long.
-    pub fn new(report: impl Fn(Remote) + Send + Sync + 'static) -> Arc<Self> {
+    /// `read_ahead_bytes` limits the calls that are read before their turn, to reach the lease renewals behind them.
+    pub fn new(read_ahead_bytes: usize, report: impl Fn(Remote) + Send + Sync + 'static) -> Arc<Self> {
         let state = Mutex::new(State { queue: RunQueue::new(), dispatchers: 0, workers: None });
-        Arc::new(Scheduler { state, began: Instant::now(), report: Box::new(report) })
+        let read_ahead = Arc::new(Semaphore::new((read_ahead_bytes / CALL_BYTES).min(READ_AHEAD_CALLS)));
+        Arc::new(Scheduler { state, read_ahead, began: Instant::now(), report: Box::new(report) })
     }
 
     /// Spawns the task of a new connection.
@@ -163,6 +170,12 @@ pub(super) fn spawn_as(has_priority: bool, work: impl Future<Output = ()> + Send
 /// Whether the current connection's own task has priority.
 pub(super) fn has_priority() -> bool {
     SHARE.try_with(|share| share.class() == Class::Priority).unwrap_or(false)
+}
+
+/// A permit for one more call that waits for its first turn, if the current connection has priority.
+pub(super) fn read_ahead() -> Option<OwnedSemaphorePermit> {
+    let share = SHARE.try_get().ok().filter(|share| share.class() == Class::Priority)?;
+    share.scheduler.read_ahead.clone().try_acquire_owned().ok()
 }
 
 fn spawn_in(share: Arc<Share>, class: Option<Class>, work: impl Future<Output = ()> + Send + 'static) {

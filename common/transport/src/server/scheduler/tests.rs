@@ -1,6 +1,10 @@
 //! The scheduler on a runtime.
 
 use super::*;
+use crate::{
+    limits::server::{FRAMES_PER_BATCH, UNSTARTED_TASKS},
+    server::batch::Batch,
+};
 use std::{hint::black_box, sync::Barrier};
 use tokio::sync::{mpsc, oneshot};
 
@@ -8,7 +12,7 @@ const CROWD: usize = 200;
 
 /// A scheduler whose connections are always busy, and the count of their polls.
 fn crowded() -> (Arc<Scheduler>, Arc<AtomicUsize>) {
-    let (scheduler, polls) = (Scheduler::new(|_| {}), Arc::new(AtomicUsize::new(0)));
+    let (scheduler, polls) = (Scheduler::new(0, |_| {}), Arc::new(AtomicUsize::new(0)));
     for polls in vec![polls.clone(); CROWD] {
         scheduler.spawn(Remote::Unix, async move {
             loop {
@@ -48,5 +52,24 @@ async fn tasks_that_block_in_place_hold_up_no_others() {
     }
     for _ in 0..8 {
         assert!(tokio::time::timeout(Duration::from_secs(120), ended.recv()).await.is_ok());
+    }
+}
+
+#[tokio::test]
+async fn only_a_connection_with_renewals_reads_ahead_and_within_the_limit() {
+    let scheduler = Scheduler::new(5000 * CALL_BYTES, |_| {});
+    for (has_renewals, ahead) in [(true, 5000), (false, 0), (true, 5000)] {
+        let (done, counted) = oneshot::channel();
+        scheduler.spawn(Remote::Unix, async move {
+            spawn_as(has_renewals, std::future::pending());
+            let (batch, mut calls) = (Batch::default(), Vec::new());
+            while !batch.is_full() {
+                calls.push(batch.count(async {}));
+                batch.add(FRAMES_PER_BATCH);
+                batch.drive(std::future::ready(())).await;
+            }
+            let _ = done.send(calls.len());
+        });
+        assert_eq!(counted.await, Ok(UNSTARTED_TASKS + ahead));
     }
 }
