@@ -108,9 +108,13 @@ impl RangeReader {
         self.remaining_len
     }
 
-    /// The part of that which is in memory already.
+    /// The memory that it holds for them, in bytes: the records themselves, or their order.
     pub fn buffered_len(&self) -> usize {
-        if matches!(self.selection, Selection::Encoded { .. }) { self.remaining_len } else { 0 }
+        match &self.selection {
+            Selection::InKeyOrder(_) => 0,
+            Selection::Sorted { locations, .. } => size_of_val(locations.as_slice()),
+            Selection::Encoded { .. } => self.remaining_len,
+        }
     }
 
     /// The most by which a part can exceed its limit: usually the length of the longest record, in bytes.

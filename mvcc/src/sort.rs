@@ -133,7 +133,10 @@ pub(crate) struct Sort<'a> {
 impl Sort<'_> {
     /// Sorts by a field of the index.
     pub(crate) fn locations(mut self) -> (Vec<Location>, bool) {
-        self.by_field(|_, key_version| Location::of(key_version))
+        let (mut locations, more) = self.by_field(|_, key_version| Location::of(key_version));
+        // They were collected in place, and may be kept for long.
+        locations.shrink_to_fit();
+        (locations, more)
     }
 
     /// As [`Sort::locations`], for a response of keys only.

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use common::{World, model::Model};
 use oxetcd_api::etcdserverpb::{
     Compare, DeleteRangeRequest, PutRequest, RangeRequest, TxnRequest, compare::TargetUnion,
-    response_op::Response,
+    range_request::SortTarget, response_op::Response,
 };
 use oxetcd_mvcc::Budget;
 use proptest::prelude::*;
@@ -141,4 +141,15 @@ fn a_large_deletion_is_applied_without_its_previous_values() {
     assert!(!deferred.try_complete(&mut response, Budget::of_records(10)).unwrap());
     deferred.complete(&mut response, &|| {}).unwrap();
     assert_eq!(Ok(response), expected);
+}
+
+#[test]
+fn a_deferred_range_reports_the_memory_of_its_order() {
+    let (mut world, _) = filled(KEYS);
+    let sorted = RangeRequest { sort_target: SortTarget::Mod.into(), ..RangeRequest::prefix("k/") };
+    let mut txn = TxnRequest::default().and_then(sorted).and_then(deletion(0, KEYS));
+    let deferred = world.store.defer_ranges(&mut txn).expect("large");
+    let readers = deferred.open(&mut world.txn(&txn).unwrap(), &|| {}).unwrap();
+    let held: Vec<_> = readers.iter().flatten().map(|reader| reader.buffered_len()).collect();
+    assert_eq!(held, [16 * KEYS, 0]);
 }
