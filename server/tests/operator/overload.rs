@@ -126,7 +126,8 @@ async fn a_greedy_user_is_held_back_across_connections_and_named() -> Result<(),
     };
     tokio::time::timeout(PATIENCE, floods).await.expect("held back")?;
     assert_eq!(held_back(&server, "root", "writes"), None);
-    assert!(server.wait_for_log("held back a client").contains(r#""user":"greedy""#));
+    let line = server.wait_for_log(r#""reason":"writes""#);
+    assert!(line.contains("held back a client") && line.contains(r#""user":"greedy""#), "{line}");
     Ok(())
 }
 
