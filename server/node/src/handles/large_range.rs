@@ -23,6 +23,8 @@ const MAX_PART_BYTES: usize = 1 << 20;
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// After so many of these intervals in a row, a client that holds back a compaction loses its response.
 const STALL_CHECKS: u32 = 20;
+/// The same for the response of a write, which cannot be requested again.
+const WRITE_STALL_CHECKS: u32 = 300;
 
 /// Records of a range that have been measured, but not yet read for sending.
 pub struct RangeRemainder(Box<Cursor>);
@@ -123,7 +125,11 @@ impl RangeRemainder {
         // Fills the channel, so that nothing more is read before the beginning has been sent.
         let _ = sender.try_send(Ok(Vec::new()));
         let part_bytes = self.0.part_bytes;
-        let stalled = if self.0.is_of_write { Error::Timeout } else { Error::TooManyRequests };
+        let (stall_checks, stalled) = if self.0.is_of_write {
+            (WRITE_STALL_CHECKS, Error::Timeout)
+        } else {
+            (STALL_CHECKS, Error::TooManyRequests)
+        };
         tokio::spawn(async move {
             let (charge, mut next, mut ready) = (self.0.charge.clone(), Some(self), VecDeque::new());
             let ready_bytes = |ready: &VecDeque<Bytes>| ready.iter().map(Bytes::len).sum::<usize>();
@@ -150,7 +156,7 @@ impl RangeRemainder {
                                 break Amount::All;
                             }
                             checks += 1;
-                            if checks == STALL_CHECKS {
+                            if checks == stall_checks {
                                 drop((remainder, ready));
                                 charge.iter().for_each(|charge| charge.set_extra(0));
                                 return drop(sender.send(Err(convert(stalled))).await);

@@ -98,7 +98,11 @@ impl CallMemory {
             };
             let (is_bulk, again) =
                 (reply.later.is_some() && reply.reply.message_bytes() > BULK_BYTES, reply.again.take());
-            let reserved = if is_bulk { account.try_reserve_bulk(bytes) } else { account.try_reserve(bytes) };
+            let reserved = match is_bulk {
+                true if again.is_some() => account.try_reserve_applied(bytes),
+                true => account.try_reserve_bulk(bytes),
+                false => account.try_reserve(bytes),
+            };
             self.charge =
                 reserved.or_else(|| (again.is_none() && !is_read(message)).then(|| account.charge(bytes)));
             if self.charge.is_some() {

@@ -207,6 +207,18 @@ impl Account {
         self.try_reserve_for(self.with_unsent(bytes), Awaits::BulkRead)
     }
 
+    /// As [`Account::try_reserve_bulk`], for the response of a write that has been applied. It passes those that wait, and leaves only
+    /// an eighth of the budget free.
+    pub fn try_reserve_applied(&self, bytes: usize) -> Option<Charge> {
+        self.try_reserve_bulk(bytes).or_else(|| {
+            let ((budget, connection), bytes) = (&*self.0, self.with_unsent(bytes));
+            let mut ledger = budget.ledger.lock();
+            ledger
+                .fits_applied(bytes)
+                .then(|| Charge::new(budget, ledger.charge(connection, bytes, Awaits::BulkRead)))
+        })
+    }
+
     /// As [`Account::reserve`], for a [bulk response](Account::try_reserve_bulk).
     ///
     /// # Errors

@@ -301,3 +301,15 @@ fn bulk_responses_leave_room_for_other_calls_and_keep_their_order() {
     assert!(waiting.now_or_never().is_some());
     assert_eq!((budget.used_bytes(), take_all(&small).len()), (0, 16));
 }
+
+#[test]
+fn responses_of_applied_writes_pass_waiting_lists_and_leave_room_too() {
+    let (_, [first, second, waiter, writer]) = accounts(32 * MIB);
+    let _lists = [first, second]
+        .map(|account| std::iter::from_fn(|| account.try_reserve_bulk(MIB)).collect::<Vec<_>>());
+    let mut waiting = waiter.reserve_bulk(MIB, 0).boxed();
+    assert!((&mut waiting).now_or_never().is_none());
+    let applied: Vec<_> = std::iter::from_fn(|| writer.try_reserve_applied(MIB)).collect();
+    assert_eq!(applied.len(), 4);
+    assert!(writer.try_reserve(4 * MIB).is_some());
+}

@@ -1,7 +1,7 @@
 //! Keeps slow transfers from taking the whole budget. Other reservations pass those that are *capped*.
 //!
 //! * A connection's uploads get half the limit. Once its responses have half, they leave the last quarter free.
-//! * Bulk responses, which may take minutes, get three quarters, and those of one connection half.
+//! * Bulk responses, which may take minutes, get three quarters, and those of one connection half. Those of applied writes get another eighth.
 
 use super::{Awaits, Ledger};
 use crate::limits::server::ALLOWANCE_BYTES;
@@ -28,6 +28,11 @@ impl Ledger {
     /// As in [`Ledger::fits`], no reservation needs more than half the limit.
     fn is_bulk_full(&self, bytes: usize) -> bool {
         self.bulk_bytes + bytes.min(self.limit_bytes / 2) > self.limit_bytes / 4 * 3
+    }
+
+    /// Whether the bulk response of an applied write may pass the caps.
+    pub(in crate::server::budget) fn fits_applied(&self, bytes: usize) -> bool {
+        self.used_bytes + bytes <= self.limit_bytes / 8 * 7
     }
 
     /// The first reservation that is not capped. Bulk responses do not pass each other for their size, or a large one would starve.
