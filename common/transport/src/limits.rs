@@ -40,6 +40,8 @@ pub(crate) mod server {
     pub(crate) const SEND_BUFFER_BYTES: usize = 400 << 10;
     /// The same under a small memory budget.
     pub(crate) const MIN_SEND_BUFFER_BYTES: usize = 32 << 10;
+    /// The usual frame of a bulk response under a small budget. It is held until its last byte has been written.
+    pub(crate) const BULK_FRAME_BYTES: usize = 64 << 10;
 
     /// Unread bytes of one request.
     pub(crate) const STREAM_WINDOW_BYTES: u32 = 1 << 20;

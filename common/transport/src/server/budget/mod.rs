@@ -21,8 +21,8 @@ pub use upload::{BodyError, read_body};
 
 use super::Remote;
 use crate::limits::server::{
-    CALL_BYTES, CHARGED_BYTES, MIN_SEND_BUFFER_BYTES, MIN_STREAM_WINDOW_BYTES, RECLAIM_INTERVAL,
-    SEND_BUFFER_BYTES, STREAM_WINDOW_BYTES, UNCHARGED_CALLS,
+    BULK_FRAME_BYTES, CALL_BYTES, CHARGED_BYTES, MIN_SEND_BUFFER_BYTES, MIN_STREAM_WINDOW_BYTES,
+    RECLAIM_INTERVAL, SEND_BUFFER_BYTES, STREAM_WINDOW_BYTES, UNCHARGED_CALLS,
 };
 use futures::task::AtomicWaker;
 use ledger::{Awaits, Ledger};
@@ -229,7 +229,7 @@ impl Account {
 
     /// Adds the frames that the connection will hold. The last one may overfill its buffer.
     fn with_unsent(&self, bytes: usize) -> usize {
-        bytes + 2 * self.0.0.send_buffer_bytes()
+        bytes + 2 * self.0.0.send_buffer_bytes().max(BULK_FRAME_BYTES)
     }
 
     async fn reserve_for(

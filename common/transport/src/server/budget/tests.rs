@@ -291,7 +291,7 @@ fn bulk_responses_leave_room_for_other_calls_and_keep_their_order() {
     let take_all =
         |account: &Account| std::iter::from_fn(|| account.try_reserve_bulk(MIB)).collect::<Vec<_>>();
     let (of_first, mut of_second) = (take_all(&first), take_all(&second));
-    assert_eq!((of_first.len(), of_second.len()), (16, 6));
+    assert_eq!((of_first.len(), of_second.len()), (15, 6));
     let mut waiting = large.reserve_bulk(4 * MIB, 0).boxed();
     assert!((&mut waiting).now_or_never().is_none());
     assert!(large.try_reserve(8 * MIB).is_some());
@@ -299,7 +299,7 @@ fn bulk_responses_leave_room_for_other_calls_and_keep_their_order() {
     assert!(small.try_reserve_bulk(MIB).is_none());
     drop((of_first, of_second));
     assert!(waiting.now_or_never().is_some());
-    assert_eq!((budget.used_bytes(), take_all(&small).len()), (0, 16));
+    assert_eq!((budget.used_bytes(), take_all(&small).len()), (0, 15));
 }
 
 #[test]
@@ -310,6 +310,6 @@ fn responses_of_applied_writes_pass_waiting_lists_and_leave_room_too() {
     let mut waiting = waiter.reserve_bulk(MIB, 0).boxed();
     assert!((&mut waiting).now_or_never().is_none());
     let applied: Vec<_> = std::iter::from_fn(|| writer.try_reserve_applied(MIB)).collect();
-    assert_eq!(applied.len(), 4);
+    assert_eq!(applied.len(), 3);
     assert!(writer.try_reserve(4 * MIB).is_some());
 }

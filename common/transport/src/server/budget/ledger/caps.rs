@@ -32,7 +32,7 @@ impl Ledger {
 
     /// Whether the bulk response of an applied write may pass the caps.
     pub(in crate::server::budget) fn fits_applied(&self, bytes: usize) -> bool {
-        self.used_bytes + bytes <= self.limit_bytes / 8 * 7
+        self.bulk_bytes + bytes <= self.limit_bytes / 8 * 7 && self.used_bytes + bytes <= self.limit_bytes
     }
 
     /// The first reservation that is not capped. Bulk responses do not pass each other for their size, or a large one would starve.
