@@ -151,5 +151,5 @@ fn a_deferred_range_reports_the_memory_of_its_order() {
     let deferred = world.store.defer_ranges(&mut txn).expect("large");
     let readers = deferred.open(&mut world.txn(&txn).unwrap(), &|| {}).unwrap();
     let held: Vec<_> = readers.iter().flatten().map(|reader| reader.buffered_len()).collect();
-    assert_eq!(held, [16 * KEYS, 0]);
+    assert_eq!(held, [16 * KEYS / 2, 0], "every other key exists");
 }
