@@ -10,7 +10,10 @@ mod v2_keys;
 use crate::{build, command, compat, official};
 use anyhow::Result;
 use clap::Args;
-use std::path::{Path, PathBuf};
+use std::{
+    collections::BTreeSet,
+    path::{Path, PathBuf},
+};
 
 #[derive(Args)]
 pub(crate) struct Options {
@@ -32,7 +35,10 @@ pub(crate) struct Options {
     /// Seed of the first history.
     #[arg(long, default_value_t = 1)]
     seed: u32,
-    /// The official release that a member of such a cluster is downgraded to; built with Go.
+    /// Start new clusters (`--only founding`) in two orders instead of twelve.
+    #[arg(long)]
+    few_orders: bool,
+    /// The official release to downgrade to, and a further one to start new clusters with; built with Go.
     #[arg(long, default_value = "3.6.14")]
     previous: Option<String>,
     /// Instead, upgrade clusters under load from the release of ours whose programs are in this folder.
@@ -55,6 +61,7 @@ pub(crate) fn run_all(official: &Path) -> Result<()> {
         turns: 6,
         pasts: 1,
         seed: 1,
+        few_orders: true,
         previous: None,
         upgrade_from: None,
     })
@@ -93,6 +100,12 @@ fn run_ignored(name: &str, options: &Options, official: &Path) -> Result<()> {
         if let Some(previous) = &options.previous {
             test.env("OXETCD_PREVIOUS", official::release(previous)?);
         }
+    }
+    if "mixed_founding".contains(&options.only) {
+        let versions = options.previous.as_deref().into_iter().chain([official::CURRENT]);
+        let releases = versions.map(official::release).chain([Ok(official.to_owned())]);
+        test.env("OXETCD_FOUNDERS", std::env::join_paths(releases.collect::<Result<BTreeSet<_>>>()?)?);
+        test.envs((!options.few_orders).then_some(("OXETCD_ALL_ORDERS", "1")));
     }
     if let Some(server) = &options.server {
         test.env("OXETCD_CLUSTER_PROGRAM", server);

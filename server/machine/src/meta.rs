@@ -119,7 +119,9 @@ pub fn storage_version(buffer: &Buffer) -> Result<Option<String>> {
         None => Ok(buffer
             .get(Table::Cluster, CLUSTER_VERSION)?
             .map(text)
-            .filter(|version| is_unrecorded(version))),
+            .filter(|version| is_unrecorded(version))
+            // Also under the provisional cluster version 3.0, which is no storage version.
+            .map(|_| "3.5.0".to_owned())),
     }
 }
 

@@ -3,7 +3,10 @@
 //! Others count it as started from then on, and it serves clients only after that: a client that finds its address in
 //! the member list can reach it there.
 
-use super::versions::{OLDEST_MEMBER, refuse_older_than_log};
+use super::{
+    version_monitor::{PROVISIONAL, Version},
+    versions::{OLDEST_MEMBER, refuse_older_than_log},
+};
 use crate::{Error, FatalError, shared::Shared};
 use oxetcd_api::{
     etcdserverpb::{InternalRaftRequest, Request},
@@ -60,8 +63,8 @@ async fn once(shared: &Shared, name: &str, client_urls: &[String]) -> Result<(),
         shared.shutdown.fail(older);
         return Err(Error::Stopped);
     }
-    if version.is_some_and(|version| version < OLDEST_MEMBER) {
-        // A member that is down may still run that old version, so publish through a v2 request.
+    let members = shared.machine().members().list();
+    if needs_v2(version, members.iter().any(|member| shared.reads_v2(member.id) == Some(false))) {
         return shared.submit_v2(v2_request(shared.member_id, name, client_urls), None)?.await.map(drop);
     }
     let attributes = Attributes { name: name.to_owned(), client_urls: client_urls.to_vec() };
@@ -69,6 +72,13 @@ async fn once(shared: &Shared, name: &str, client_urls: &[String]) -> Result<(),
         ClusterMemberAttrSetRequest { member_id: shared.member_id, member_attributes: Some(attributes) };
     let request = InternalRaftRequest { cluster_member_attr_set: Some(set), ..Default::default() };
     shared.submit(request)?.await.map(drop)
+}
+
+/// Whether a member that is down may still run a release that reads only the v2 form. etcd 3.7 crashes on that form, so it takes
+/// a version that the members have really reported.
+fn needs_v2(cluster_version: Option<Version>, has_member_without_v2: bool) -> bool {
+    cluster_version.is_some_and(|version| version != PROVISIONAL && version < OLDEST_MEMBER)
+        && !has_member_without_v2
 }
 
 /// The request that etcd 3.5 and older use: a write to the v2 store.
@@ -86,6 +96,12 @@ mod tests {
     use super::*;
     use oxetcd_machine::{V2Change, v2_change};
     use prost::Message;
+
+    #[test]
+    fn only_a_cluster_that_is_known_to_be_old_gets_the_old_form() {
+        assert!(needs_v2(Some((3, 4)), false) && !needs_v2(Some((3, 4)), true));
+        assert!([None, Some((3, 0)), Some((3, 5))].into_iter().all(|version| !needs_v2(version, false)));
+    }
 
     #[test]
     fn the_old_form_says_the_same() {

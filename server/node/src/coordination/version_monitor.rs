@@ -21,8 +21,8 @@ use std::{sync::Arc, time::Duration};
 const INTERVAL: Duration = Duration::from_secs(4);
 /// Timeout for a version request.
 const ASK_TIMEOUT: Duration = Duration::from_secs(1);
-/// The minimum cluster version.
-const MIN_VERSION: Version = (3, 0);
+/// The version of a new cluster until all members have reported theirs. It says nothing about any of them.
+pub(super) const PROVISIONAL: Version = (3, 0);
 
 /// Major and minor.
 pub(super) type Version = (u64, u64);
@@ -48,11 +48,12 @@ pub async fn watch(shared: Arc<Shared>, raise: bool) {
 /// # Errors
 /// If the change cannot be committed.
 pub(crate) async fn update(shared: &Shared, raise: bool) -> Result<(), Error> {
-    if shared.progress().leader != shared.header().member_id {
+    let progress = shared.progress();
+    if progress.leader != shared.header().member_id {
         return Ok(());
     }
     if shared.machine().members().downgrade().is_some() {
-        return lower(shared).await;
+        return lower(shared, progress.term).await;
     }
     let current = shared.machine().members().cluster_version();
     // There is nothing to raise, so no peer need be queried.
@@ -66,7 +67,7 @@ pub(crate) async fn update(shared: &Shared, raise: bool) -> Result<(), Error> {
     let current = shared.machine().members().cluster_version();
     let current = current.as_deref().and_then(meta::version_parts);
     match decide(current, lowest(shared).await, raise) {
-        Some(version) => set(shared, version).await,
+        Some(version) => set(shared, version, Some(progress.term)).await,
         None => Ok(()),
     }
 }
@@ -89,13 +90,13 @@ pub(super) async fn raise_up_to(shared: &Shared, limit: Version) -> Result<Strin
     let current = shared.machine().members().cluster_version();
     let current = current.as_deref().and_then(meta::version_parts);
     if let Some(version) = decide(current, Some(lowest.min(limit)), true) {
-        set(shared, version).await?;
+        set(shared, version, None).await?;
     }
     Ok(shared.machine().members().cluster_version().unwrap_or_default())
 }
 
 /// Lowers the cluster version to the downgrade's target, once all members have reported their versions.
-async fn lower(shared: &Shared) -> Result<(), Error> {
+async fn lower(shared: &Shared, term: u64) -> Result<(), Error> {
     shared.read_barrier().await?;
     let (current, downgrade) = {
         let machine = shared.machine();
@@ -109,7 +110,7 @@ async fn lower(shared: &Shared) -> Result<(), Error> {
     }
     match lowest(shared).await {
         // Servers may be two minor versions above the target, as a migrated cluster keeps its version.
-        Some(_) if below(current) == Some(target) => set(shared, target).await,
+        Some(_) if below(current) == Some(target) => set(shared, target, Some(term)).await,
         Some(_) => Err(Error::DowngradeBadTarget),
         None => Ok(()),
     }
@@ -123,8 +124,8 @@ pub(super) fn below((major, minor): Version) -> Option<Version> {
 /// The cluster version to set, if any. `lowest` is the lowest server version, if all are known.
 fn decide(current: Option<Version>, lowest: Option<Version>, raise: bool) -> Option<Version> {
     match (current, lowest) {
-        (None, lowest) => Some(lowest.unwrap_or(MIN_VERSION)),
-        (Some(current), Some(lowest)) if current < lowest && (raise || current == MIN_VERSION) => {
+        (None, lowest) => Some(lowest.unwrap_or(PROVISIONAL)),
+        (Some(current), Some(lowest)) if current < lowest && (raise || current == PROVISIONAL) => {
             Some(lowest)
         }
         _ => None,
@@ -151,14 +152,17 @@ pub(super) async fn versions(shared: &Shared) -> Option<Vec<Version>> {
     versions.chain([own]).collect()
 }
 
-async fn set(shared: &Shared, (major, minor): Version) -> Result<(), Error> {
+/// A leader passes its `term`: once deposed, it must not replace the version that its successor has set.
+async fn set(shared: &Shared, (major, minor): Version, term: Option<u64>) -> Result<(), Error> {
     let ver = format!("{major}.{minor}.0");
     tracing::info!("cluster-version" = ver, "setting the cluster version");
     let set = ClusterVersionSetRequest { ver };
-    shared
-        .submit(InternalRaftRequest { cluster_version_set: Some(set), ..Default::default() })?
-        .await
-        .map(drop)
+    let request = InternalRaftRequest { cluster_version_set: Some(set), ..Default::default() };
+    let proposal = match term {
+        Some(term) => shared.submit_in_term(request, term),
+        None => shared.submit(request),
+    };
+    proposal?.await.map(drop)
 }
 
 #[cfg(test)]

@@ -89,7 +89,21 @@ impl Cluster {
         Cluster::start_in_slots(CONCURRENT_CLUSTERS, &program(), &vec![&[][..]; size]).await
     }
 
+    /// A new cluster whose members are not launched yet.
+    pub(crate) async fn planned(size: usize) -> Cluster {
+        Cluster::plan(1, &program(), &vec![&[][..]; size]).await
+    }
+
     async fn start_in_slots(slots: u32, program: &Path, flags_of_members: &[&[&str]]) -> Cluster {
+        let mut cluster = Cluster::plan(slots, program, flags_of_members).await;
+        cluster.members.iter_mut().for_each(Member::launch);
+        for member in &mut cluster.members {
+            member.ready().await;
+        }
+        cluster
+    }
+
+    async fn plan(slots: u32, program: &Path, flags_of_members: &[&[&str]]) -> Cluster {
         let slots = SLOTS.acquire_many(slots).await.expect("the semaphore is never closed");
         let mut cluster = Cluster {
             members: Vec::new(),
@@ -107,10 +121,6 @@ impl Cluster {
         let initial = cluster.initial_cluster();
         for member in &mut cluster.members {
             member.initial = (initial.clone(), "new");
-            member.launch();
-        }
-        for member in &mut cluster.members {
-            member.ready().await;
         }
         cluster.announce();
         cluster
