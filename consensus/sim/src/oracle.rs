@@ -7,7 +7,7 @@
 //! As the state is a function of the index, the log's order is a linearization if no request takes effect before one
 //! that had completed when it began. That is checked for each request.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 
 use oxetcd_consensus::Node;
 use oxetcd_consensus::raftpb::{ConfState, Entry};
@@ -30,6 +30,8 @@ pub(crate) enum SafetyError {
     LogMismatch { id: u64, index: u64, term: u64 },
     #[error("proposal {proposal} is applied a second time, at {index}")]
     AppliedTwice { proposal: u64, index: u64 },
+    #[error("proposal {proposal} is reported as failed, and applied at {index}")]
+    FailedButApplied { proposal: u64, index: u64 },
     #[error("{id} is at {index}, and no member has applied what comes before")]
     HistoryGap { id: u64, index: u64 },
     #[error("states differ at {index}: {id} applied an entry of term {term}, others one of term {expected}")]
@@ -65,6 +67,8 @@ pub(crate) struct Oracle {
     members: BTreeMap<u64, ConfState>,
     /// The index of each proposal that was applied, by its id.
     proposals: HashMap<u64, u64>,
+    /// The proposals that were reported as failed.
+    failed: HashSet<u64>,
     /// The index of the newest write that was acknowledged to any client, or read.
     pub(crate) known: u64,
     pub(crate) counts: Counts,
@@ -132,6 +136,9 @@ impl Oracle {
         {
             return Err(SafetyError::AppliedTwice { proposal, index });
         }
+        if let Some(proposal) = proposal.filter(|proposal| self.failed.contains(proposal)) {
+            return Err(SafetyError::FailedButApplied { proposal, index });
+        }
         if at == self.history.len() as u64 {
             self.counts.see(Seen::Entry);
             let last_write = if proposal.is_some() { index } else { self.last_write(at) };
@@ -146,6 +153,14 @@ impl Oracle {
         }
         applied.committed_in = applied.committed_in.min(term_now);
         Ok(())
+    }
+
+    /// Records that a proposal was reported as failed. It must never be applied.
+    pub(crate) fn fails(&mut self, proposal: u64) -> Check {
+        self.failed.insert(proposal);
+        self.proposals
+            .get(&proposal)
+            .map_or(Ok(()), |&index| Err(SafetyError::FailedButApplied { proposal, index }))
     }
 
     /// Records the membership after the change at an index.

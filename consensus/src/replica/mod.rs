@@ -8,7 +8,6 @@
 //! The server's raft thread is one host, the simulator of `oxetcd-sim` another.
 
 mod election;
-mod forwarded;
 mod input;
 mod log_keeping;
 pub(crate) mod order;
@@ -215,9 +214,7 @@ impl<R> Replica<R> {
             self.steps.push(Work::FailReads(reads));
         }
         self.proposals.flush(&mut self.node, now, &awaited)?;
-        let node = &self.node;
-        let settled = || reads::settled_commit(node).is_some_and(|commit| host.applied() >= commit);
-        for id in self.proposals.take_lost(node.term(), now, &awaited, settled) {
+        for id in self.proposals.take_rejected() {
             self.steps.push(Work::FailProposal(id));
         }
         self.ask_for_reads(false, now, host)

@@ -3,8 +3,10 @@
 //! Normally they are proposed at once, as one batch. While there is no leader or leadership is being
 //! transferred, they wait until there is one or their clients give up, so an election causes delay but no
 //! errors. The same applies to proposals forwarded by other members.
+//!
+//! A proposal that has left this member is never reported as failed: a paused former leader can still pass it on, and it would
+//! then overwrite its client's next write.
 
-use super::forwarded::Forwarded;
 use crate::node::{Node, NodeError};
 use crate::pb::raftpb;
 use bytes::Bytes;
@@ -46,8 +48,7 @@ pub(super) struct Proposals {
     returned: VecDeque<(Duration, Bytes)>,
     /// The term and time of the last failed delivery.
     paused: Option<(u64, Duration)>,
-    forwarded: Forwarded,
-    lost: Vec<u64>,
+    rejected: Vec<u64>,
     last_check: Duration,
 }
 
@@ -87,16 +88,9 @@ impl Proposals {
         }
     }
 
-    /// The requests that were lost with a leader since the last call; see [`Forwarded::take_lost`].
-    pub(super) fn take_lost(
-        &mut self,
-        term: u64,
-        now: Duration,
-        awaited: &dyn Fn(u64) -> bool,
-        settled: impl FnOnce() -> bool,
-    ) -> Vec<u64> {
-        self.lost.extend(self.forwarded.take_lost(term, now, awaited, settled));
-        std::mem::take(&mut self.lost)
+    /// The requests that have missed their term since the last call.
+    pub(super) fn take_rejected(&mut self) -> Vec<u64> {
+        std::mem::take(&mut self.rejected)
     }
 
     /// Whether the leader of this term was out of reach a moment ago.
@@ -157,19 +151,14 @@ impl Proposals {
                 }
                 count += 1;
                 if request.term.is_some_and(|term| !node.leads_in(term)) {
-                    self.lost.push(request.id);
+                    self.rejected.push(request.id);
                 } else {
                     bytes += request.data.len();
                     batch.push(request.data.clone());
                 }
             }
             match node.propose(batch) {
-                Ok(()) => {
-                    let leads = node.leads_in(node.term());
-                    for request in self.waiting.drain(..count).filter(|_| !leads) {
-                        self.forwarded.add(request.id, node.term());
-                    }
-                }
+                Ok(()) => drop(self.waiting.drain(..count)),
                 Err(NodeError::ProposalDropped) => return Ok(()),
                 Err(error) => return Err(error),
             }

@@ -116,7 +116,7 @@ fn a_leaders_decision_fails_with_its_term() {
 }
 
 #[test]
-fn forwarded_proposals_fail_when_a_later_leader_has_committed() {
+fn a_forwarded_proposal_does_not_fail_with_its_leader() {
     let (mut replica, _) = start(&[1, 2, 3], &[]);
     round(&mut replica, 0, [heartbeat(2, 1), propose(7, "old", None)]);
     round(&mut replica, 200, [heartbeat(3, 2), propose(8, "new", None)]);
@@ -127,7 +127,7 @@ fn forwarded_proposals_fail_when_a_later_leader_has_committed() {
         failed(&round(&mut replica, 1200, [Input::Step(Box::new(append))])).is_empty(),
         "it may be passed on"
     );
-    assert_eq!(failed(&round(&mut replica, 1700, [])), [7]);
+    assert!(failed(&round(&mut replica, 6000, [])).is_empty(), "the former leader may only be paused");
 }
 
 #[test]

@@ -44,8 +44,7 @@ pub enum Work<R> {
     },
     /// Fail reads that found no quorum.
     FailReads(Vec<R>),
-    /// Fail a proposal that was lost with its leader. As after a timeout, the client cannot be sure that it
-    /// had no effect.
+    /// Fail a proposal whose term has ended. It has never left this member, and will not be applied.
     FailProposal(u64),
     /// A notification; no action is required.
     Report(Event),

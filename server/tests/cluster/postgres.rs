@@ -256,3 +256,21 @@ fn a_member_of_an_existing_cluster_creates_no_empty_one() {
     Server::start(dir.path(), &[&endpoint]).terminate();
     assert!(Server::start(dir.path(), &existing).terminate().success());
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_outage_does_not_fail_a_write_that_can_still_commit() {
+    let Some(database) = own_database() else { return };
+    let endpoint = database.url();
+    let (mut cluster, _route) = Cluster::start_on(&endpoint, 1, &[]).await;
+    let mut client = client(&mut cluster, 0).await;
+    ask_until(|| async { client.clone().put("k", "old", None).await.map_err(unknown) }).await;
+    block_in_place(|| database.stop());
+    let put = tokio::spawn(async move { client.put("k", "new", None).await });
+    cluster.member(0).logs("the database is unavailable", 1).await;
+    assert_eq!(cluster.member(0).metric("etcd_server_proposals_failed_total", ""), 0.0);
+    block_in_place(|| database.restart());
+    // On a slow machine it may time out, or have arrived too late to be proposed.
+    if put.await.unwrap().is_ok() {
+        assert_eq!(value(&cluster.member(0).url(), "k").await.as_deref(), Some("new"));
+    }
+}

@@ -63,7 +63,10 @@ impl Process {
                 self.reads.extend(reads.into_iter().map(|read| (read, index)))
             }
             Work::FailReads(reads) => self.view.waiting.retain(|id, _| !reads.contains(id)),
-            Work::FailProposal(id) => drop(self.view.waiting.remove(&id)),
+            Work::FailProposal(id) => {
+                around.oracle.fails(id)?;
+                self.view.waiting.remove(&id);
+            }
             Work::Report(event) => self.note(event, around)?,
         }
         Ok(())

@@ -8,10 +8,7 @@ use crate::{
 };
 use arc_swap::Guard;
 use oxetcd_machine::{Machine, MemberChange};
-use std::{
-    sync::{Arc, atomic::Ordering},
-    time::Instant,
-};
+use std::sync::{Arc, atomic::Ordering};
 
 impl Sink for Shared {
     fn commit(&self, committed: Committed) -> Result<(), FatalError> {
@@ -104,9 +101,8 @@ impl Shared {
         if is_available {
             tracing::info!("the database is available again");
         } else {
+            // Proposals in flight wait for their timeout, because they may still commit.
             tracing::warn!("the database is unavailable: requests fail until it is back");
-            let failed = self.waiters.expire(Instant::now(), |_| Lost::Disconnected);
-            self.metrics.server.proposals_failed.inc_by(failed as u64);
         }
     }
 
