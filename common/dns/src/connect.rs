@@ -4,23 +4,21 @@
 //! attempt fails or stalls, and the first connection wins (Happy Eyeballs, RFC 8305). Address families alternate,
 //! because usually a whole family is unreachable.
 
-use oxetcd_gotext::url::split_host_port;
+use crate::hosts;
 use std::{
     future::Future,
     io,
-    net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr},
+    net::{IpAddr, SocketAddr},
     time::Duration,
 };
 use tokio::{
-    net::{TcpSocket, TcpStream, lookup_host},
+    net::{TcpSocket, TcpStream},
     task::JoinSet,
     time::sleep,
 };
 
 /// The delay before the next address is tried in parallel.
 const ATTEMPT_DELAY: Duration = Duration::from_millis(300);
-
-const HOSTS_FILE: &str = "/etc/hosts";
 
 /// Connects to `host:port`; without a host, to this machine.
 ///
@@ -35,7 +33,25 @@ pub async fn connect(address: &str) -> io::Result<TcpStream> {
 /// # Errors
 /// As [`connect`], and when `local` is not an address of this machine.
 pub async fn connect_from(address: &str, local: Option<IpAddr>) -> io::Result<TcpStream> {
-    let mut found = lookup(address).await?;
+    let (host, port) = hosts::split(address)?;
+    let mut query = hosts::query(host)?;
+    let known = query.answer().await?;
+    // Those may be stale, and an address that was given up often drops packets.
+    let changed =
+        async { query.finished().await.ok().filter(|fresh| fresh.iter().any(|new| !known.contains(new))) };
+    tokio::select! {
+        connected = dial(address, known.clone(), port, local) => connected,
+        Some(fresh) = changed => dial(address, fresh, port, local).await,
+    }
+}
+
+async fn dial(
+    address: &str,
+    mut found: Vec<SocketAddr>,
+    port: u16,
+    local: Option<IpAddr>,
+) -> io::Result<TcpStream> {
+    found.iter_mut().for_each(|remote| remote.set_port(port));
     if let Some(local) = local {
         found.retain(|remote| remote.is_ipv4() == local.is_ipv4());
         if found.is_empty() {
@@ -50,33 +66,6 @@ pub async fn connect_from(address: &str, local: Option<IpAddr>) -> io::Result<Tc
         socket.connect(remote).await
     })
     .await
-}
-
-/// The addresses of `host:port`. An absolute name keeps its dot, so that no search domain is appended; as in Go, and unlike
-/// in the C library, the hosts file still applies to it.
-pub(crate) async fn lookup(address: &str) -> io::Result<Vec<SocketAddr>> {
-    let (ips, port) = match split_host_port(address) {
-        Some(("", port)) => (vec![Ipv4Addr::LOCALHOST.into(), Ipv6Addr::LOCALHOST.into()], port),
-        Some((host, port)) if host.ends_with('.') => {
-            let hosts = tokio::fs::read(HOSTS_FILE).await.unwrap_or_default();
-            (in_hosts_file(&String::from_utf8_lossy(&hosts), host), port)
-        }
-        _ => (Vec::new(), ""),
-    };
-    if ips.is_empty() {
-        return Ok(lookup_host(address).await?.collect());
-    }
-    let port = port.parse().map_err(|_| io::Error::new(io::ErrorKind::InvalidInput, "invalid port value"))?;
-    Ok(ips.into_iter().map(|ip| SocketAddr::new(ip, port)).collect())
-}
-
-fn in_hosts_file(hosts: &str, name: &str) -> Vec<IpAddr> {
-    let is_name = |word: &str| word.trim_end_matches('.').eq_ignore_ascii_case(name.trim_end_matches('.'));
-    let address = |line: &str| {
-        let mut words = line.split('#').next()?.split_whitespace();
-        words.next()?.parse().ok().filter(|_| words.any(is_name))
-    };
-    hosts.lines().filter_map(address).collect()
 }
 
 /// Interleaves the address families, starting with that of the first address.
@@ -151,15 +140,6 @@ mod tests {
         let port = listener.local_addr().expect("bound").port();
         connect(&format!(":{port}")).await.expect("somebody listens");
         assert!(connect(":nonsense").await.is_err());
-    }
-
-    #[test]
-    fn the_hosts_file_knows_absolute_names() {
-        let hosts = "10.0.0.1 a A.example.org # b.example.org\n#10.0.0.2 a\n::2\ta.example.org.\nnone a\n";
-        let found = |name| in_hosts_file(hosts, name).iter().map(IpAddr::to_string).collect::<Vec<_>>();
-        assert_eq!(found("a.example.org."), ["10.0.0.1", "::2"]);
-        assert_eq!(found("a."), ["10.0.0.1"]);
-        assert!(found("b.example.org.").is_empty());
     }
 
     /// One address is dead and one refuses: the third answers.

@@ -5,7 +5,7 @@
 //! sends the queries; [`clients`] and [`members`] interpret the records as etcd does.
 //!
 //! [`connect`] connects to a host name, some of whose addresses may be unreachable. [`Proxies`] does so through the
-//! proxy that the environment names.
+//! proxy that the environment names. Both use a name's last good addresses while the resolver is slow or silent.
 //!
 //! Host names keep DNS's trailing dot, as in etcd.
 //!
@@ -18,9 +18,11 @@
 //! # }
 //! ```
 
+mod cache;
 #[cfg(feature = "resolver")]
 mod clients;
 mod connect;
+mod hosts;
 #[cfg(feature = "resolver")]
 mod members;
 mod proxy;
@@ -34,6 +36,7 @@ pub mod testing;
 #[cfg(feature = "resolver")]
 pub use clients::{ClientsError, clients};
 pub use connect::{connect, connect_from};
+pub use hosts::resolve;
 #[cfg(feature = "resolver")]
 pub use members::{MembersError, members};
 pub use proxy::{Proxies, Traffic};

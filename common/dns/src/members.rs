@@ -1,6 +1,6 @@
 //! Discovers the initial members of a new cluster.
 
-use crate::{LookupError, Place, Resolver, connect::lookup};
+use crate::{LookupError, Place, Resolver, hosts};
 use oxetcd_gotext::url::Parts;
 use std::{collections::HashMap, io, net::SocketAddr};
 
@@ -46,13 +46,14 @@ pub async fn members(
     let mut ours = HashMap::new();
     for url in advertised {
         let host = Parts::split(url).host;
-        ours.insert(address(host).await.map_err(MembersError::Advertised)?, url);
+        ours.insert(address(host.to_owned()).await.map_err(MembersError::Advertised)?, url);
     }
     let error = |error| MembersError::Lookup { service: service.to_owned(), error };
     let places = resolver.places(service, domain).await.map_err(error)?;
     let (mut list, mut others, mut last_error) = (Vec::new(), 0, None);
-    for place in places {
-        let resolved = match address(&place.address()).await {
+    let lookups: Vec<_> = places.iter().map(|place| address(place.address())).collect();
+    for (place, lookup) in places.into_iter().zip(lookups) {
+        let resolved = match lookup.await {
             Ok(resolved) => resolved,
             Err(error) => {
                 last_error = Some(error.to_string());
@@ -90,10 +91,13 @@ fn without_dot(place: &Place) -> String {
     format!("{}:{}", place.host.trim_end_matches('.'), place.port)
 }
 
-/// The first address of `host:port`, as this machine resolves it.
-async fn address(host_port: &str) -> io::Result<SocketAddr> {
-    let failed = |error: io::Error| io::Error::new(error.kind(), format!("lookup {host_port}: {error}"));
-    let mut found = lookup(host_port).await.map_err(failed)?;
-    found.sort_by_key(SocketAddr::is_ipv6);
-    found.first().copied().ok_or_else(|| failed(io::Error::other("no such host")))
+/// The first address of `host:port`, as this machine resolves it. The look-up starts at once.
+fn address(host_port: String) -> impl Future<Output = io::Result<SocketAddr>> {
+    let started = hosts::split(&host_port).map(|(host, port)| (hosts::resolve(host), port));
+    async move {
+        let failed = |error: io::Error| io::Error::new(error.kind(), format!("lookup {host_port}: {error}"));
+        let (lookup, port) = started.map_err(failed)?;
+        let first = lookup.await.map_err(failed)?.into_iter().min_by_key(|ip| ip.is_ipv6());
+        first.map(|ip| (ip, port).into()).ok_or_else(|| failed(io::Error::other("no such host")))
+    }
 }

@@ -125,6 +125,17 @@ impl Proxies {
         tunnelled.map(|()| stream).map_err(|source| ProxyError::Handshake { proxy, source }.into())
     }
 
+    /// Waits until [`Proxies::connect`] needs no resolver: looks up the host of `address`, or that of its proxy.
+    ///
+    /// # Errors
+    /// When that name cannot be resolved.
+    #[doc(hidden)]
+    pub async fn resolve(&self, address: &str, traffic: Traffic) -> io::Result<()> {
+        let address = with_port(address, traffic);
+        let proxy = self.select(&address, traffic).map(|url| url.address(traffic));
+        crate::hosts::resolve(crate::hosts::split(proxy.as_deref().unwrap_or(&address))?.0).await.map(drop)
+    }
+
     /// Whether plain HTTP requests to `address` are addressed to a proxy.
     pub fn forwards(&self, address: &str) -> bool {
         self.forwarder(address).is_some()

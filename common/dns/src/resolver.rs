@@ -1,6 +1,9 @@
 //! SRV and reverse lookups, and the choice of name servers.
 
-use crate::service::{Place, order};
+use crate::{
+    cache::{Cache, Failure},
+    service::{Place, order},
+};
 use hickory_resolver::{
     NameServerPool, PoolContext, TlsConfig, TokioResolver,
     config::{NameServerConfig, ResolverConfig, ResolverOpts},
@@ -149,24 +152,39 @@ impl Resolver {
 
     /// Reverse lookup: the names of an address, without trailing dots; empty if the lookup fails.
     pub async fn names(&self, address: IpAddr) -> Vec<String> {
+        self.reverse(address).await.unwrap_or_default()
+    }
+
+    async fn reverse(&self, address: IpAddr) -> Result<Vec<String>, Failure> {
         let builder =
             TokioResolver::builder_with_config(self.config.clone(), TokioRuntimeProvider::default());
         let lookup = async {
             builder.with_options(self.options.clone()).build()?.reverse_lookup(Name::from(address)).await
         };
-        let Ok(found) = lookup.await else { return Vec::new() };
+        let found = lookup.await.map_err(|error| Failure {
+            message: error.to_string(),
+            is_temporary: !error.is_no_records_found(),
+        })?;
         let names = found.answers().iter().filter_map(|record| match &record.data {
             RData::PTR(name) => Some(name.0.to_ascii().trim_end_matches('.').to_owned()),
             _ => None,
         });
-        names.collect()
+        Ok(names.collect())
     }
 }
 
-/// [`Resolver::names`] with the system's resolver. If that cannot be set up, the error is logged and there are none.
+/// [`Resolver::names`] with the system's resolver, or the last good names while that is slow or silent. If it cannot be set up, the
+/// error is logged and there are none.
 pub async fn names_of(address: IpAddr) -> Vec<String> {
-    match Resolver::of_system() {
-        Ok(resolver) => resolver.names(address).await,
+    static NAMES: Cache<IpAddr, Vec<String>> = Cache::new();
+    let query = Resolver::of_system().and_then(|resolver| {
+        NAMES.query(address, move |address| {
+            let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+            runtime.map_err(Failure::temporary)?.block_on(resolver.reverse(*address))
+        })
+    });
+    match query {
+        Ok(mut query) => query.answer().await.unwrap_or_default(),
         Err(error) => {
             tracing::warn!(%error, %address, "reverse DNS lookup failed");
             Vec::new()

@@ -222,15 +222,21 @@ async fn verify_address(
         Err(error) if names.dns.is_empty() => return Err(AddressError::Ip(error)),
         Err(_) => {}
     }
-    for name in names.dns.iter().filter(|name| !name.starts_with("*.")) {
-        let found = tokio::net::lookup_host((name.as_str(), 0)).await;
-        if found.is_ok_and(|mut found| found.any(|address| address.ip().to_canonical() == from)) {
-            return Ok(());
-        }
+    // All at once, so that a name which does not resolve delays no other.
+    let mut matches = tokio::task::JoinSet::new();
+    for name in names.dns.iter().filter(|name| !name.is_empty() && !name.starts_with("*.")) {
+        let lookup = oxetcd_dns::resolve(name);
+        matches.spawn(async move {
+            lookup.await.is_ok_and(|found| found.iter().any(|ip| ip.to_canonical() == from))
+        });
     }
     if let Some(names_of) = names_of {
-        let found = tokio::time::timeout(REVERSE_DNS_TIMEOUT, names_of(from)).await.unwrap_or_default();
-        if found.iter().any(|reverse| names.dns.iter().any(|name| covers(name, reverse))) {
+        let (lookup, names) = (tokio::time::timeout(REVERSE_DNS_TIMEOUT, names_of(from)), names.dns.clone());
+        let is_covered = move |reverse: &String| names.iter().any(|name| covers(name, reverse));
+        matches.spawn(async { lookup.await.unwrap_or_default().iter().any(is_covered) });
+    }
+    while let Some(is_match) = matches.join_next().await {
+        if is_match.unwrap_or(false) {
             return Ok(());
         }
     }

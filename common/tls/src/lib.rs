@@ -32,6 +32,7 @@ pub use accept::{Accepted, Identity, NamesOf, Rejected, ServerTls};
 pub use authority::{Authority, Issued, Subject};
 pub use client::{ClientTls, Protocol};
 pub use client_stream::ClientStream;
+pub use crypto::X25519MlKem768;
 pub use error::TlsError;
 pub use load::certificate_name;
 pub use options::{TlsOptions, TlsVersion};

@@ -269,3 +269,33 @@ async fn an_ec_key_need_not_contain_its_public_key() {
         }
     }
 }
+
+#[tokio::test]
+async fn go_agrees_on_the_hybrid_key_exchange_in_both_roles() {
+    let Some(pki) = Pki::new().filter(|_| oxetcd_testkit::require_program("go", &["version"])) else {
+        return;
+    };
+    pki.authority("p256");
+    let options = pki.issue("p256", "p256", "");
+    let server = ServerTls::new(options.clone()).expect("valid");
+    let client = ClientTls::new(options.clone(), Protocol::Http1).expect("valid");
+    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+    let mut go = Command::new("go");
+    go.current_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("judge")).args(["run", "./handshake"]);
+    go.arg(listener.local_addr().expect("bound").to_string()).args(options.cert_file).args(options.key_file);
+    let ours = tokio::spawn(async move {
+        let socket = async || listener.accept().await.expect("a connection").0;
+        let (mut accepted, mut connected) = (Vec::new(), Vec::new());
+        for _ in 0..3 {
+            accepted.push(server.accept(socket().await, None).await.expect("a handshake"));
+        }
+        for _ in 0..3 {
+            connected.push(client.connect(socket().await, "a.example.org").await.expect("a handshake"));
+        }
+        (accepted, connected)
+    });
+    let output = tokio::task::spawn_blocking(move || go.output()).await.expect("no panic").expect("Go runs");
+    let expected = "X25519MLKEM768 retry=false\nX25519 retry=false\nX25519 retry=false\n".repeat(2);
+    assert_eq!(String::from_utf8_lossy(&output.stdout), expected, "{output:?}");
+    ours.await.expect("all handshakes succeed");
+}

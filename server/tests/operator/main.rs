@@ -31,6 +31,7 @@ mod proxies;
 mod quota;
 mod readiness;
 mod slow;
+mod slow_dns;
 mod sockets;
 mod stopping;
 #[path = "../support/mod.rs"]

@@ -46,7 +46,7 @@ struct Driver {
 impl Connection {
     /// Connects to `host`, which must accept writes.
     pub(crate) async fn open(settings: &Settings, host: &Host) -> Result<Connection> {
-        let mut config = settings.config_for(host)?;
+        let mut config = settings.config_for(host, &host.addresses().await.map_err(Error::Lookup)?)?;
         let modes = if host.is_unix() { &[SslMode::Disable] } else { settings.ssl.modes };
         let is_rejected = |error: &Error| error.is(&SqlState::INVALID_AUTHORIZATION_SPECIFICATION);
         let first = match Connection::open_with(settings, config.ssl_mode(modes[0])).await {

@@ -15,6 +15,8 @@ pub(crate) enum Error {
     Driver(#[from] tokio_postgres::Error),
     #[error("cannot connect to the database at {}", join(.0))]
     Connect(Vec<(String, Error)>),
+    #[error(transparent)]
+    Lookup(io::Error),
     #[error("the server is a read-only standby, or default_transaction_read_only is on")]
     ReadOnly,
     #[error(
@@ -113,9 +115,11 @@ impl Error {
                     false => Severity::Transient,
                 }
             }
-            Error::FormerPrimary { .. } | Error::Disconnected | Error::Timeout(_) | Error::Unconfirmed(_) => {
-                Severity::Transient
-            }
+            Error::FormerPrimary { .. }
+            | Error::Lookup(_)
+            | Error::Disconnected
+            | Error::Timeout(_)
+            | Error::Unconfirmed(_) => Severity::Transient,
             Error::Settings(_)
             | Error::ReadOnly
             | Error::NoCluster { .. }

@@ -36,6 +36,8 @@ impl Hosts {
     async fn connect(&self) -> Result<(Connection, u64)> {
         let hosts = &self.settings.hosts;
         let first = self.state.lock().next;
+        // Resolves all names now: the resolver may be slow at a failover.
+        hosts.iter().for_each(|host| drop(host.addresses()));
         let mut failures = Vec::new();
         for at in (first..first + hosts.len()).map(|at| at % hosts.len()) {
             // If the caller gives up on a silent host, the next attempt starts with another.

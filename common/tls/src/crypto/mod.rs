@@ -1,8 +1,11 @@
 //! The crypto provider of rustls: ring where possible, and RustCrypto for the other algorithms that Go accepts.
 
 mod ecdsa;
+mod hybrid;
 mod p521;
 mod rsa;
+
+pub use hybrid::X25519MlKem768;
 
 use rustls::{
     Error, SignatureScheme,
@@ -43,6 +46,7 @@ pub(crate) fn provider() -> CryptoProvider {
     let mut provider = ring::default_provider();
     provider.signature_verification_algorithms = WebPkiSupportedAlgorithms { all: &ALL, mapping: &MAPPING };
     provider.key_provider = &Keys;
+    provider.kx_groups.insert(0, &X25519MlKem768);
     provider.kx_groups.push(&p521::KeyExchange);
     provider
 }

@@ -6,6 +6,7 @@ use object_store::{
     ClientConfigKey, ClientOptions, ObjectStore, ObjectStoreScheme, RetryConfig,
     aws::{AmazonS3Builder, AmazonS3ConfigKey},
     azure::MicrosoftAzureBuilder,
+    client::{DnsFuture, DnsResolver, HttpClient, HttpConnector, ReqwestConnector},
     gcp::GoogleCloudStorageBuilder,
     http::HttpBuilder,
     path::Path,
@@ -19,27 +20,59 @@ const UNSUPPORTED: Error =
 /// The client, and the archive's prefix in its store.
 pub(super) fn open(url: &Url) -> Result<(Arc<dyn ObjectStore>, Path), Error> {
     // reqwest panics without a default provider. One that the program has installed stays.
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    let mut provider = rustls::crypto::ring::default_provider();
+    provider.kx_groups.insert(0, &oxetcd_tls::X25519MlKem768);
+    let _ = provider.install_default();
     let (scheme, prefix) = ObjectStoreScheme::parse(url).map_err(|_| UNSUPPORTED)?;
     // The archiver retries by itself, and reports failures meanwhile.
     let retry =
         RetryConfig { max_retries: 3, retry_timeout: Duration::from_secs(60), ..RetryConfig::default() };
     let client = match scheme {
-        ObjectStoreScheme::AmazonS3 => s3().with_url(url.as_str()).with_retry(retry).build().map(shared),
-        ObjectStoreScheme::GoogleCloudStorage => {
-            GoogleCloudStorageBuilder::from_env().with_url(url.as_str()).with_retry(retry).build().map(shared)
+        ObjectStoreScheme::AmazonS3 => {
+            s3().with_url(url.as_str()).with_retry(retry).with_http_connector(Connector).build().map(shared)
         }
-        ObjectStoreScheme::MicrosoftAzure => {
-            MicrosoftAzureBuilder::from_env().with_url(url.as_str()).with_retry(retry).build().map(shared)
-        }
+        ObjectStoreScheme::GoogleCloudStorage => GoogleCloudStorageBuilder::from_env()
+            .with_url(url.as_str())
+            .with_retry(retry)
+            .with_http_connector(Connector)
+            .build()
+            .map(shared),
+        ObjectStoreScheme::MicrosoftAzure => MicrosoftAzureBuilder::from_env()
+            .with_url(url.as_str())
+            .with_retry(retry)
+            .with_http_connector(Connector)
+            .build()
+            .map(shared),
         ObjectStoreScheme::Http => {
             let options = ClientOptions::new().with_allow_http(url.scheme() == "http");
             let builder = HttpBuilder::new().with_url(url.origin().ascii_serialization());
-            builder.with_client_options(options).with_retry(retry).build().map(shared)
+            builder
+                .with_client_options(options)
+                .with_retry(retry)
+                .with_http_connector(Connector)
+                .build()
+                .map(shared)
         }
         _ => return Err(UNSUPPORTED),
     };
     Ok((client.map_err(|error| failed(url.as_str(), error))?, prefix))
+}
+
+/// Makes HTTP clients whose look-ups outlive their connect timeout.
+#[derive(Debug)]
+struct Connector;
+
+impl HttpConnector for Connector {
+    fn connect(&self, options: &ClientOptions) -> object_store::Result<HttpClient> {
+        ReqwestConnector::default().connect(&options.clone().with_dns_resolver(Arc::new(Connector)))
+    }
+}
+
+impl DnsResolver for Connector {
+    fn resolve(&self, host: &str) -> DnsFuture {
+        let lookup = oxetcd_dns::resolve(host);
+        Box::pin(async { Ok(lookup.await?) })
+    }
 }
 
 fn shared(client: impl ObjectStore) -> Arc<dyn ObjectStore> {

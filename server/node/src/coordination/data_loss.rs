@@ -29,11 +29,7 @@ use oxetcd_config::Config;
 use oxetcd_consensus::raftpb::{Message, MessageType};
 use oxetcd_machine::Member;
 use prost::Message as _;
-use std::{
-    collections::BTreeSet,
-    net::{TcpListener, ToSocketAddrs},
-    time::Duration,
-};
+use std::{collections::BTreeSet, net::TcpListener, time::Duration};
 
 /// Timeout for probing a member that may be down.
 const ASK_TIMEOUT: Duration = Duration::from_millis(300);
@@ -104,12 +100,12 @@ impl Returning {
         let id = self.id;
         let urls = self.members.iter().find(|member| member.id == id).map(|member| member.peer_urls.clone());
         let ports: BTreeSet<String> = config.listen.peer.iter().map(|url| url.port().to_owned()).collect();
-        let elsewhere =
-            move || urls.into_iter().flatten().filter(|url| !leads_here(url, &ports)).collect::<Vec<_>>();
-        let elsewhere = tokio::task::spawn_blocking(elsewhere).await?;
-        let asked = elsewhere.iter().map(|url| answers_as(client, url, id, self.cluster_id));
+        let urls = urls.unwrap_or_default();
+        let asked = urls.iter().map(|url| async {
+            !may_lead_here(url, &ports).await && answers_as(client, url, id, self.cluster_id).await
+        });
         match join_all(asked).await.iter().position(|answers| *answers) {
-            Some(at) => Err(MembershipError::Duplicate { id, url: elsewhere[at].clone() }.into()),
+            Some(at) => Err(MembershipError::Duplicate { id, url: urls[at].clone() }.into()),
             None => Ok(()),
         }
     }
@@ -124,14 +120,18 @@ impl Returning {
     }
 }
 
-/// Whether a URL leads to one of this member's own listeners.
-fn leads_here(url: &str, ports: &BTreeSet<String>) -> bool {
+/// Whether a URL may lead to one of this member's own listeners.
+async fn may_lead_here(url: &str, ports: &BTreeSet<String>) -> bool {
     let Ok(url) = url.parse::<oxetcd_config::Url>() else { return true };
-    let port = url.port();
-    let Ok(number) = port.parse::<u16>() else { return true };
-    let Ok(mut addresses) = (url.host(), number).to_socket_addrs() else { return true };
+    if url.is_unix() {
+        return true;
+    }
+    let Ok(Ok(addresses)) = tokio::time::timeout(ASK_TIMEOUT, oxetcd_dns::resolve(url.host())).await else {
+        tracing::warn!(%url, "cannot resolve this member's peer URL in time; skipped the check for a duplicate");
+        return true;
+    };
     // Only addresses of this machine can be bound.
-    ports.contains(port) && addresses.any(|address| TcpListener::bind((address.ip(), 0)).is_ok())
+    ports.contains(url.port()) && addresses.into_iter().any(|address| TcpListener::bind((address, 0)).is_ok())
 }
 
 /// Whether a member with this id listens at `url`. Sends a local-only raft message, which that member

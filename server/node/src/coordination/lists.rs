@@ -35,22 +35,18 @@ pub(super) type Described = (String, Vec<String>);
 /// Fetches the member list from each of `urls`. Invalid and late responses are skipped.
 pub(super) async fn ask_for_lists(client: &PeerClient, urls: &[String], limit: Duration) -> Vec<PeerList> {
     let question = PeerRequest::get("/members").within(limit).at_most(limits::MEMBER_LIST_BYTES);
-    let mut asked: FuturesUnordered<_> = urls.iter().map(|url| ask(client, url, &question)).collect();
-    let mut deadline = Instant::now() + limit;
-    let mut lists = Vec::new();
-    while let Ok(Some(answer)) = timeout_at(deadline, asked.next()).await {
-        if let Some(list) = answer {
-            if lists.is_empty() {
-                deadline = deadline.min(Instant::now() + GRACE);
-            }
-            lists.push(list);
-        }
+    let asked: FuturesUnordered<_> = urls.iter().map(|url| ask(client, url, &question)).collect();
+    let mut answers = asked.filter_map(std::future::ready);
+    let mut lists = Vec::from_iter(answers.next().await);
+    let deadline = Instant::now() + GRACE;
+    while let Ok(Some(list)) = timeout_at(deadline, answers.next()).await {
+        lists.push(list);
     }
     lists
 }
 
 async fn ask(client: &PeerClient, url: &str, question: &PeerRequest) -> Option<PeerList> {
-    let list = match client.ask(url, question).await {
+    let list = match client.resolve_and_ask(url, question).await {
         Ok(reply) => parse_list(&reply),
         Err(error) => Err(ListError::Request(error)),
     };
@@ -132,8 +128,18 @@ fn find(name: &str, expected: &[(String, Vec<String>)], members: &[Member]) -> R
     }
     let mut found = None;
     for member in members {
-        let same = |(_, urls): &&(String, Vec<String>)| same_urls(urls, &member.peer_urls);
-        let (expected, _) = expected.iter().find(same).ok_or_else(|| MembershipError::UnmatchedMember {
+        let matches = |urls: &[String], member: &Member| {
+            BTreeSet::from_iter(urls) == BTreeSet::from_iter(&member.peer_urls)
+        };
+        // Only URLs without a literal match cost a look-up.
+        let by_address = || {
+            let addresses = resolved(&member.peer_urls)?;
+            let mut unmatched =
+                expected.iter().filter(|(_, urls)| !members.iter().any(|other| matches(urls, other)));
+            unmatched.find(|(_, urls)| resolved(urls).as_ref() == Some(&addresses))
+        };
+        let literal = expected.iter().find(|(_, urls)| matches(urls, member));
+        let (expected, _) = literal.or_else(by_address).ok_or_else(|| MembershipError::UnmatchedMember {
             id: member.id,
             peer_urls: member.peer_urls.clone(),
         })?;
@@ -142,12 +148,6 @@ fn find(name: &str, expected: &[(String, Vec<String>)], members: &[Member]) -> R
         }
     }
     found.ok_or_else(|| MembershipError::NotAMember { name: name.to_owned() })
-}
-
-/// Whether both sets of URLs are equal, literally or after DNS resolution.
-fn same_urls(these: &[String], those: &[String]) -> bool {
-    let set = |urls: &[String]| urls.iter().cloned().collect::<BTreeSet<_>>();
-    set(these) == set(those) || resolved(these).is_some_and(|urls| Some(urls) == resolved(those))
 }
 
 fn resolved(urls: &[String]) -> Option<BTreeSet<(String, SocketAddr)>> {
@@ -222,6 +222,9 @@ mod tests {
     #[test]
     fn names_and_addresses_of_one_host_are_the_same() {
         let url = |host: &str| vec![format!("http://{host}:2380")];
+        let same_urls = |these: &[String], those: &[String]| {
+            find("m", &[("m".to_owned(), these.to_vec())], &[member(1, &those[0])]).is_ok()
+        };
         assert!(same_urls(&url("127.0.0.1"), &url("127.0.0.1")));
         assert!(!same_urls(&url("127.0.0.1"), &url("127.0.0.2")));
     }

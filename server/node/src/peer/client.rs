@@ -11,7 +11,8 @@ use hyper_util::{
     client::legacy::Client,
     rt::{TokioExecutor, TokioTimer},
 };
-use oxetcd_peer::Proxies;
+use oxetcd_dns::Traffic;
+use oxetcd_peer::{PeerUrl, Proxies};
 use std::{fmt, time::Duration};
 
 /// A connection that is idle for this long is closed.
@@ -132,6 +133,22 @@ impl PeerClient {
         let mut builder = Client::builder(TokioExecutor::new());
         builder.pool_timer(TokioTimer::new()).pool_idle_timeout(IDLE_TIMEOUT);
         PeerClient(builder.build(dialer))
+    }
+
+    /// As [`PeerClient::ask`], but the timeout starts when the name is resolved. For requests that are not repeated.
+    pub(crate) async fn resolve_and_ask(
+        &self,
+        base: &str,
+        request: &PeerRequest,
+    ) -> Result<PeerResponse, AskError> {
+        if let Ok(url) = base.parse::<PeerUrl>()
+            && let Some(address) = url.address()
+        {
+            let traffic = if url.is_tls() { Traffic::Https } else { Traffic::Http };
+            let resolved = Proxies::of_environment().resolve(address, traffic).await;
+            resolved.map_err(|error| AskError::Failed(error.to_string()))?;
+        }
+        self.ask(base, request).await
     }
 
     /// Sends a request to the server at `base` (`http://host:port`).

@@ -18,6 +18,9 @@ use tokio::{
 /// The timeout for connecting to a member.
 const DIAL_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// How long the start waits for the names of endpoints that cannot be the gateway itself.
+const RESOLVE_TIMEOUT: Duration = Duration::from_secs(1);
+
 /// Settings of the gateway.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Options {
@@ -101,10 +104,16 @@ async fn remotes(options: &Options) -> Result<Vec<Remote>, StartError> {
 async fn reject_loop(listen: &str, remotes: &[Remote]) -> Result<(), StartError> {
     let unresolved = |source| StartError::UnresolvedListenAddress { address: listen.to_owned(), source };
     let own: Vec<SocketAddr> = lookup_host(listen).await.map_err(unresolved)?.collect();
-    for remote in remotes {
-        let unresolved = |source| StartError::UnresolvedEndpoint { host: remote.host.clone(), source };
-        let mut addresses = lookup_host(remote.address()).await.map_err(unresolved)?;
-        if remote.port != 0 && addresses.any(|address| own.contains(&address)) {
+    let lookups: Vec<_> = remotes.iter().map(|remote| oxetcd_dns::resolve(&remote.host)).collect();
+    let deadline = tokio::time::Instant::now() + RESOLVE_TIMEOUT;
+    for (remote, lookup) in remotes.iter().zip(lookups) {
+        let addresses = match own.iter().any(|own| own.port() == remote.port) {
+            true => lookup.await,
+            false => tokio::time::timeout_at(deadline, lookup).await.unwrap_or(Ok(Vec::new())),
+        };
+        let addresses = addresses
+            .map_err(|source| StartError::UnresolvedEndpoint { host: remote.host.clone(), source })?;
+        if remote.port != 0 && addresses.into_iter().any(|ip| own.contains(&(ip, remote.port).into())) {
             return Err(StartError::ForwardingLoop { endpoint: remote.address(), listen: listen.to_owned() });
         }
     }

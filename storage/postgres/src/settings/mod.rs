@@ -99,12 +99,15 @@ impl Settings {
         })
     }
 
-    /// The driver's settings for one host, with the current password.
-    pub(crate) fn config_for(&self, host: &Host) -> Result<Config, SettingsError> {
+    /// The driver's settings for one host at these `addresses`, with the current password.
+    pub(crate) fn config_for(&self, host: &Host, addresses: &[IpAddr]) -> Result<Config, SettingsError> {
         let mut config = self.common.clone();
-        config.host(&host.name).port(host.port).connect_timeout(self.connect_timeout);
-        if let Some(address) = host.address {
-            config.hostaddr(address);
+        config.port(host.port).connect_timeout(self.connect_timeout);
+        for address in addresses {
+            config.host(&host.name).hostaddr(*address);
+        }
+        if addresses.is_empty() {
+            config.host(&host.name);
         }
         let name = if host.name == default_socket_dir() { "localhost" } else { &host.name };
         let database = self.common.get_dbname().unwrap_or(&self.login);
@@ -116,6 +119,19 @@ impl Settings {
 }
 
 impl Host {
+    /// Its IP addresses. There are none for a Unix socket, or for an address with a zone, which only the driver can keep.
+    /// The look-up starts at once.
+    pub(crate) fn addresses(&self) -> impl Future<Output = std::io::Result<Vec<IpAddr>>> {
+        let is_name = self.address.is_none() && !self.is_unix() && !self.name.contains('%');
+        let lookup = is_name.then(|| oxetcd_dns::resolve(&self.name));
+        async {
+            match lookup {
+                Some(lookup) => lookup.await,
+                None => Ok(Vec::from_iter(self.address)),
+            }
+        }
+    }
+
     pub(crate) fn is_unix(&self) -> bool {
         self.name.starts_with('/') && self.address.is_none()
     }

@@ -1,0 +1,88 @@
+//! Members that know each other by name, under a resolver that is slower than their dial timeout and then silent.
+//!
+//! The test runs again in network and mount namespaces of its own, where it replaces `/etc/resolv.conf`.
+
+use crate::support::{Server, http};
+use oxetcd_testkit::{Process, free_port, http::is_healthy, require_program};
+use std::{
+    net::UdpSocket,
+    path::Path,
+    process::Command,
+    sync::atomic::{AtomicBool, Ordering},
+    thread,
+    time::Duration,
+};
+
+const INSIDE: &str = "OXETCD_TEST_OWN_RESOLVER";
+const LATENCY: Duration = Duration::from_secs(3);
+static IS_SILENT: AtomicBool = AtomicBool::new(false);
+
+/// Every name has the address 127.0.0.1.
+fn serve_names(socket: &UdpSocket) {
+    let mut query = [0; 512];
+    while let Ok((_, asker)) = socket.recv_from(&mut query) {
+        let end = 12 + query[12..].iter().position(|byte| *byte == 0).unwrap() + 5;
+        let is_ipv4 = query[end - 3] == 1;
+        let record: &[u8] = if is_ipv4 { b"\xc0\x0c\0\x01\0\x01\0\0\0\x01\0\x04\x7f\0\0\x01" } else { b"" };
+        let response =
+            [&query[..2], &[0x85, 0x80, 0, 1, 0, is_ipv4.into(), 0, 0, 0, 0], &query[12..end], record]
+                .concat();
+        let socket = socket.try_clone().unwrap();
+        if !IS_SILENT.load(Ordering::Relaxed) {
+            thread::spawn(move || {
+                thread::sleep(LATENCY);
+                socket.send_to(&response, asker)
+            });
+        }
+    }
+}
+
+fn member(dir: &Path, number: usize, ports: &[u16], state: &str) -> Process {
+    let url = |number: usize| format!("http://m{number}.cluster.test:{}", ports[number]);
+    let all: Vec<_> = (0..ports.len()).map(|number| format!("m{number}={}", url(number))).collect();
+    let mut command = Server::command(&dir.join(number.to_string()), &["--strict-reconfig-check=false"]);
+    command.args([
+        format!("--name=m{number}"),
+        format!("--listen-peer-urls=http://127.0.0.1:{}", ports[number]),
+    ]);
+    command.args(["--initial-advertise-peer-urls", &url(number), "--initial-cluster", &all.join(",")]);
+    command.args(["--initial-cluster-state", state]).env("NO_PROXY", "*");
+    Process::spawn(command)
+}
+
+#[test]
+fn a_cluster_forms_grows_and_reconnects() {
+    let dir = tempfile::tempdir().unwrap();
+    if std::env::var_os(INSIDE).is_none() {
+        if require_program("unshare", &["-rnm", "ip", "link", "set", "lo", "up"]) {
+            let setup = r#"ip link set lo up && echo nameserver 127.0.0.1 >"$0" && mount --bind "$0" /etc/resolv.conf && exec "$@""#;
+            let mut again = Command::new("unshare");
+            again.args(["-rnm", "sh", "-c", setup]).arg(dir.path().join("resolv.conf")).env(INSIDE, "1");
+            let output = again.arg(std::env::current_exe().unwrap()).arg("slow_dns::").output().unwrap();
+            let text = String::from_utf8_lossy(&output.stdout);
+            assert!(text.contains("ok. 1 passed"), "{text}{}", String::from_utf8_lossy(&output.stderr));
+        }
+        return;
+    }
+    let socket = UdpSocket::bind("127.0.0.1:53").unwrap();
+    thread::spawn(move || serve_names(&socket));
+    let (dir, ports) = (dir.path(), [free_port(), free_port(), free_port()]);
+    let ready = |process| Server::ready(process).unwrap();
+    let [first, second] = [0, 1].map(|number| member(dir, number, &ports[..2], "new")).map(ready);
+    let add = format!(r#"{{"peerURLs":["http://m2.cluster.test:{}"]}}"#, ports[2]);
+    assert_eq!(http(first.endpoint(), "POST", "/v3/cluster/member/add", &add).status, 200);
+    let third = ready(member(dir, 2, &ports, "existing"));
+
+    second.kill();
+    std::fs::remove_dir_all(dir.join("1")).unwrap();
+    let wiped = Server::ready(member(dir, 1, &ports[..2], "new")).err().expect("a wiped member is refused");
+    assert!(wiped.output.contains("already been bootstrapped"), "{}", wiped.output);
+
+    // The restarted member resolves no name, so the other one must find it.
+    IS_SILENT.store(true, Ordering::Relaxed);
+    third.kill();
+    let third = ready(member(dir, 2, &ports, "existing"));
+    let address = first.endpoint().parse().unwrap();
+    first.process().wait_until(|| is_healthy(address, "/health").then_some(())).unwrap();
+    assert!(third.terminate().success());
+}
