@@ -25,13 +25,13 @@ fn shell(dir: &Path, line: &str) -> Output {
     command.current_dir(dir).output().expect("sh starts")
 }
 
-fn succeeds(dir: &Path, line: &str) -> String {
+pub(crate) fn succeeds(dir: &Path, line: &str) -> String {
     let output = shell(dir, line);
     assert!(output.status.success(), "{line}: {output:?}");
     String::from_utf8_lossy(&output.stdout).into_owned()
 }
 
-fn fails(dir: &Path, line: &str, message: &str) {
+pub(crate) fn fails(dir: &Path, line: &str, message: &str) {
     let output = shell(dir, line);
     let said = String::from_utf8_lossy(&output.stderr);
     assert!(!output.status.success() && said.contains(message), "{line}: {said}");

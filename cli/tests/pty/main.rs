@@ -7,6 +7,7 @@ mod browsing;
 mod coordination;
 #[cfg(feature = "postgres")]
 mod datastore;
+mod directories;
 mod discovery;
 mod elsewhere;
 mod export;

@@ -8,13 +8,14 @@
 //! etcd treats as torn any length that points beyond the file, and any bad record with a zero sector. A
 //! corrupt length field often looks like that, and everything after it would be cut off silently. But an
 //! aligned length cannot tear, and the record's header repeats it. So here the zeros must precede the first
-//! invalid byte, or the record counts as corrupt.
+//! invalid byte, or the record counts as corrupt. Bytes that are no frame at all are **junk** after the end, and are cut off
+//! like a torn record, if the rest of the file holds no record's header.
 
 use std::path::{Path, PathBuf};
 
 use prost::encoding::decode_varint;
 
-use super::encode::{CRC, FRAME_BYTES};
+use super::encode::{CRC, FRAME_BYTES, METADATA, SNAPSHOT};
 use super::error::{WalError, io_error};
 use crate::disk::DiskFile;
 
@@ -92,7 +93,7 @@ impl SegmentReader {
             return self.end_of_records();
         }
         let Some((record_len, padded_len)) = split_length(length) else {
-            return Err(self.corrupt(offset, "impossible record length"));
+            return self.junk_or_corrupt("impossible record length");
         };
         let start = offset + FRAME_BYTES as u64;
         let available = padded_len.min(self.len.saturating_sub(start));
@@ -108,6 +109,7 @@ impl SegmentReader {
             Err(at) => {
                 return match first_blank_sector(start, body) {
                     Some(blank) if blank <= at => Ok(Next::Torn),
+                    _ if cut_short => self.junk_or_corrupt("malformed record"),
                     _ => Err(self.corrupt(offset, "malformed record")),
                 };
             }
@@ -131,10 +133,11 @@ impl SegmentReader {
             return Ok(());
         }
         let crc = crc32c::crc32c_append(self.crc, &self.window[data]);
-        if crc != found.crc {
+        // etcd appends to an empty segment without a header. Its first record can be checked only after the previous segment.
+        if crc != found.crc && (self.offset, self.crc) != (0, 0) {
             return Err(self.corrupt(self.offset, "checksum mismatch"));
         }
-        self.crc = crc;
+        self.crc = found.crc;
         Ok(())
     }
 
@@ -144,8 +147,23 @@ impl SegmentReader {
         let range = self.bytes(self.offset, rest as usize)?;
         match self.window[range].iter().all(|&byte| byte == 0) {
             true => Ok(Next::End),
-            false => Err(self.corrupt(self.offset, "a record without a length")),
+            false => self.junk_or_corrupt("a record without a length"),
         }
+    }
+
+    /// Handles an invalid length. It is corruption if its own record or a later one is recognizable.
+    fn junk_or_corrupt(&mut self, reason: &'static str) -> Result<Next<'_>, WalError> {
+        for at in (self.offset + FRAME_BYTES as u64..self.len).step_by(FRAME_BYTES) {
+            let range = self.bytes(at, 2 * FRAME_BYTES)?;
+            // The type, the checksum, and the tag of the data.
+            if let [0x08, kind, 0x10, rest @ ..] = &self.window[range]
+                && (METADATA..=SNAPSHOT).contains(&i64::from(*kind))
+                && get_varint(rest).is_ok_and(|(_, len)| rest.get(len) == Some(&0x1a))
+            {
+                return Err(self.corrupt(self.offset, reason));
+            }
+        }
+        Ok(Next::Torn)
     }
 
     /// Buffers up to `len` bytes at `offset`, and returns their range in the window.

@@ -22,6 +22,7 @@
 //! **Locking.** Opening a log locks and repairs it. [`Wal::read_newest`] does neither.
 
 mod decode;
+mod directory;
 mod encode;
 mod error;
 mod name;
@@ -36,11 +37,10 @@ use std::sync::Arc;
 use encode::Encoder;
 pub use error::WalError;
 use error::io_error;
-use name::{SegmentName, list_segments, parent, with_suffix};
 pub use options::WalOptions;
 pub use replay::Replay;
 use segments::Segments;
-use settle::{keep_broken, settle};
+use settle::{keep_broken, settle, sync_parent};
 
 use crate::disk::{Disk, DiskFile, Open};
 use crate::pb::{raftpb, walpb};
@@ -66,12 +66,7 @@ pub struct Wal {
 }
 
 impl Wal {
-    /// Whether a directory holds a log.
-    pub fn exists(disk: &dyn Disk, dir: &Path) -> bool {
-        list_segments(disk, dir).is_ok_and(|segments| !segments.is_empty())
-    }
-
-    /// Creates a log, atomically: it is written in `<dir>.tmp` and renamed.
+    /// Creates a log, atomically: its first segment is written under a temporary name. `dir` may exist, and its other files stay.
     ///
     /// # Errors
     /// [`WalError::Exists`] if there is one, [`WalError::Io`] on an I/O error.
@@ -84,43 +79,31 @@ impl Wal {
         if Wal::exists(disk.as_ref(), dir) {
             return Err(WalError::Exists(dir.to_owned()));
         }
-        let temporary = with_suffix(dir, ".tmp");
-        disk.remove_dir(&temporary).map_err(io_error("remove", &temporary))?;
-        disk.create_dir(&temporary).map_err(io_error("create", &temporary))?;
-        let name = SegmentName { sequence: 0, first_index: 0 };
-        let path = temporary.join(name.file_name());
-        let mut file = disk.open(&path, Open::Create).map_err(io_error("create", &path))?;
-        file.allocate(options.segment_bytes).map_err(io_error("allocate", &path))?;
-
-        let mut encoder = Encoder::new(0);
-        encoder.crc_record();
-        encoder.metadata(metadata);
-        encoder.snapshot(&walpb::Snapshot { index: Some(0), term: Some(0), conf_state: None });
-        file.write_at(encoder.pending(), 0).map_err(io_error("write", &path))?;
-        if options.fsync {
-            file.sync_data().map_err(io_error("sync", &path))?;
+        disk.create_dir(dir).map_err(io_error("create", dir))?;
+        sync_parent(disk.as_ref(), dir)?;
+        let mut segments = Segments::new(disk.clone(), dir, Vec::new(), options.segment_bytes);
+        segments.take_next()?;
+        // Again, now that the temporary file's lock keeps other processes out.
+        if Wal::exists(disk.as_ref(), dir) {
+            return Err(WalError::Exists(dir.to_owned()));
         }
-        let offset = encoder.pending().len() as u64;
-        encoder.clear();
-
-        disk.sync_dir(&temporary).map_err(io_error("sync", &temporary))?;
-        disk.remove_dir(dir).map_err(io_error("remove", dir))?;
-        disk.rename(&temporary, dir).map_err(io_error("rename", &temporary))?;
-        let parent = parent(dir);
-        disk.sync_dir(&parent).map_err(io_error("sync", &parent))?;
-
-        Ok(Wal {
-            segments: Segments::new(disk, dir, vec![(name, file)], options.segment_bytes),
+        let mut wal = Wal {
+            segments,
             options,
             metadata: metadata.to_vec(),
             hard_state: None,
             last_index: 0,
-            encoder,
-            offset,
-            synced: offset,
-            written_bytes: offset,
+            encoder: Encoder::new(0),
+            offset: 0,
+            synced: 0,
+            written_bytes: 0,
             poisoned: None,
-        })
+        };
+        wal.put_header();
+        wal.encoder.snapshot(&walpb::Snapshot { index: Some(0), term: Some(0), conf_state: None });
+        wal.write_and_sync()?;
+        wal.segments.name_last(0)?;
+        Ok(wal)
     }
 
     /// Opens a log for writing, from a snapshot record (index 0 for the beginning). A torn tail is
@@ -163,7 +146,7 @@ impl Wal {
             }
             file.allocate(options.segment_bytes).map_err(io_error("allocate", &path))?;
         }
-        let wal = Wal {
+        let mut wal = Wal {
             segments: Segments::new(disk, dir, tail.segments, options.segment_bytes),
             options,
             metadata: replay.metadata.to_vec(),
@@ -175,6 +158,12 @@ impl Wal {
             written_bytes: 0,
             poisoned: None,
         };
+        // A later start may read from this segment on.
+        if tail.lacks_header {
+            tracing::warn!(dir = %dir.display(), "the newest WAL segment has lost its header, and may have lost entries");
+            wal.put_header();
+            wal.write_and_sync()?;
+        }
         Ok((wal, replay))
     }
 
@@ -359,6 +348,14 @@ impl Wal {
         Ok(())
     }
 
+    fn put_header(&mut self) {
+        self.encoder.crc_record();
+        self.encoder.metadata(&self.metadata);
+        if let Some(state) = &self.hard_state {
+            self.encoder.hard_state(state);
+        }
+    }
+
     /// Closes the last segment and opens the next.
     fn cut(&mut self) -> Result<(), WalError> {
         self.write()?;
@@ -366,11 +363,7 @@ impl Wal {
         self.write_and_sync()?;
         self.segments.take_next()?;
         (self.offset, self.synced) = (0, 0);
-        self.encoder.crc_record();
-        self.encoder.metadata(&self.metadata);
-        if let Some(state) = &self.hard_state {
-            self.encoder.hard_state(state);
-        }
+        self.put_header();
         self.write_and_sync()?;
         self.segments.name_last(self.last_index.saturating_add(1))
     }

@@ -3,7 +3,7 @@
 //! Sequences count the files without a gap; the index is that of the first entry a segment may hold, so the
 //! names alone tell where to begin reading.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use super::error::{WalError, io_error};
 use crate::disk::Disk;
@@ -55,18 +55,4 @@ pub(crate) fn check_sequence(segments: &[SegmentName]) -> Result<(), WalError> {
 /// The position of the last segment that begins at or before `index`.
 pub(crate) fn segment_of(segments: &[SegmentName], index: u64) -> Result<usize, WalError> {
     segments.iter().rposition(|name| name.first_index <= index).ok_or(WalError::NoSegmentFor(index))
-}
-
-pub(super) fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
-    let mut name = path.as_os_str().to_owned();
-    name.push(suffix);
-    name.into()
-}
-
-/// The directory that holds `path`'s name.
-pub(super) fn parent(path: &Path) -> PathBuf {
-    match path.parent() {
-        Some(parent) if !parent.as_os_str().is_empty() => parent.to_owned(),
-        _ => PathBuf::from("."),
-    }
 }

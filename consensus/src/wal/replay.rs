@@ -31,6 +31,7 @@ pub struct Replay {
 }
 
 /// The state that the writer continues from.
+#[derive(Default)]
 pub(crate) struct Tail {
     pub(crate) segments: Vec<(SegmentName, Box<dyn DiskFile>)>,
     pub(crate) crc: u32,
@@ -38,6 +39,8 @@ pub(crate) struct Tail {
     pub(crate) last_index: u64,
     /// Whether the last segment ends in a record of which only a part reached the disk.
     pub(crate) torn: bool,
+    /// Whether the last segment lacks the metadata or the hard state.
+    pub(crate) lacks_header: bool,
 }
 
 /// Collects records into a [`Replay`].
@@ -158,15 +161,20 @@ pub(crate) fn read(
     names.drain(..segment_of(&names, start.index())?);
     check_sequence(&names)?;
     let mut collector = Collector::new(start);
-    let mut tail = Tail { segments: Vec::new(), crc: 0, offset: 0, last_index: 0, torn: false };
+    let mut tail = Tail::default();
     let action = if how == Open::Read { "open" } else { "lock" };
     for (position, &name) in names.iter().enumerate() {
         let path = dir.join(name.file_name());
         let file = disk.open(&path, how).map_err(io_error(action, &path))?;
         let mut reader = SegmentReader::new(file, &path, tail.crc)?;
+        let (mut has_metadata, mut has_state) = (false, false);
         let torn = loop {
             match reader.next()? {
-                Next::Record(record) => collector.take(&record, &path)?,
+                Next::Record(record) => {
+                    has_metadata |= record.kind == METADATA;
+                    has_state |= record.kind == STATE;
+                    collector.take(&record, &path)?;
+                }
                 Next::End => break false,
                 Next::Torn => break true,
             }
@@ -175,14 +183,20 @@ pub(crate) fn read(
         if torn && position + 1 < names.len() {
             return Err(reader.corrupt(tail.offset, "an incomplete record before the last segment"));
         }
+        if tail.offset == 0 && name.first_index != collector.last_index.saturating_add(1) {
+            return Err(reader.corrupt(0, "it holds no record, and its name does not continue the log"));
+        }
         tail.torn = torn;
+        tail.lacks_header = !has_metadata || !has_state && collector.replay.hard_state != Default::default();
         tail.segments.push((name, reader.into_file()));
     }
     if !collector.matched {
         return Err(WalError::SnapshotNotFound(start.index()));
     }
     tail.last_index = collector.last_index;
-    collector.replay.metadata = collector.metadata.unwrap_or_default();
+    let reason = "no segment names its member";
+    collector.replay.metadata =
+        collector.metadata.ok_or_else(|| WalError::Corrupt { path: dir.to_owned(), offset: 0, reason })?;
     Ok((collector.replay, tail))
 }
 
@@ -209,13 +223,13 @@ pub(crate) fn newest_snapshot(disk: &dyn Disk, dir: &Path) -> Result<walpb::Snap
         let file = disk.open(&path, Open::Read).map_err(io_error("open", &path))?;
         let mut reader = SegmentReader::new(file, &path, 0)?;
         let mut found = Vec::new();
-        let mut state = raftpb::HardState::default();
+        let mut state: Option<raftpb::HardState> = None;
         loop {
             match reader.next()? {
                 Next::Record(record) if record.kind == SNAPSHOT => {
                     found.push(decode::<walpb::Snapshot>(&record, &path)?);
                 }
-                Next::Record(record) if record.kind == STATE => state = decode(&record, &path)?,
+                Next::Record(record) if record.kind == STATE => state = Some(decode(&record, &path)?),
                 Next::Record(_) => {}
                 Next::End => break,
                 Next::Torn if position + 1 == names.len() => break,
@@ -226,9 +240,10 @@ pub(crate) fn newest_snapshot(disk: &dyn Disk, dir: &Path) -> Result<walpb::Snap
                 }
             }
         }
-        // Every segment but the first begins with the hard state, so the latest is in the last segment that has one.
-        let commit = *commit.get_or_insert_with(|| state.commit());
-        if let Some(newest) = found.into_iter().rev().find(|snapshot| snapshot.index() <= commit) {
+        // The latest hard state is in the last segment that has one.
+        commit = commit.or(state.map(|state| state.commit()));
+        if let Some(newest) = found.into_iter().rev().find(|snapshot| snapshot.index() <= commit.unwrap_or(0))
+        {
             return Ok(newest);
         }
     }

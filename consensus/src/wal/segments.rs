@@ -7,6 +7,9 @@ use super::error::{WalError, io_error};
 use super::name::{SegmentName, list_segments};
 use crate::disk::{Disk, DiskFile, Open};
 
+/// The names of the preallocated segment, in turn.
+pub(super) const TEMPORARY: [&str; 2] = ["0.tmp", "1.tmp"];
+
 /// A segment that is held open, and so locked.
 pub(super) struct Segment {
     name: SegmentName,
@@ -37,7 +40,7 @@ pub(super) struct Segments {
     held: Vec<Segment>,
     /// An empty file of full size, under a temporary name.
     next: Option<(PathBuf, Box<dyn DiskFile>)>,
-    prepared: u64,
+    prepared: usize,
 }
 
 impl Segments {
@@ -62,7 +65,7 @@ impl Segments {
     }
 
     fn prepare(&mut self) -> Result<(PathBuf, Box<dyn DiskFile>), WalError> {
-        let path = self.dir.join(format!("{}.tmp", self.prepared % 2));
+        let path = self.dir.join(TEMPORARY[self.prepared % 2]);
         let mut file = self.disk.open(&path, Open::Create).map_err(io_error("create", &path))?;
         file.allocate(self.segment_bytes).map_err(io_error("allocate", &path))?;
         self.prepared += 1;
@@ -85,16 +88,18 @@ impl Segments {
             Some(next) => next,
             None => self.prepare()?,
         };
-        let sequence = self.last()?.name.sequence + 1;
+        let sequence = self.held.last().map_or(0, |last| last.name.sequence + 1);
         self.held.push(Segment { name: SegmentName { sequence, first_index: 0 }, path, file });
         Ok(())
     }
 
-    /// Removes the preallocated file, which is no longer needed.
+    /// Removes the preallocated file, and one that a crash has left.
     pub(super) fn drop_next(&mut self) {
-        if let Some((path, file)) = self.next.take() {
-            drop(file);
-            if let Err(error) = self.disk.remove_file(&path) {
+        self.next = None;
+        for path in TEMPORARY.map(|name| self.dir.join(name)) {
+            if let Err(error) = self.disk.remove_file(&path)
+                && error.kind() != std::io::ErrorKind::NotFound
+            {
                 tracing::warn!(%error, path = %path.display(), "failed to remove the preallocated WAL segment");
             }
         }

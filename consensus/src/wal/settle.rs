@@ -6,11 +6,10 @@
 //! because a segment is closed after a successful sync. So that one is synced and then reread from disk.
 //! The other segments and the directories are only synced, as they may just have been copied here.
 
-use std::path::Path;
+use std::{io::ErrorKind, path::Path};
 
 use super::error::{WalError, io_error};
 use super::name::list_segments;
-use super::parent;
 use crate::disk::{Disk, DiskFile, Open};
 
 /// Size of the copy buffer.
@@ -31,10 +30,20 @@ pub(super) fn settle(disk: &dyn Disk, dir: &Path) -> Result<(), WalError> {
         // This data was never reported as durable. If the disk still fails, the next sync reports it.
         tracing::warn!(path = %path.display(), %error, "failed to sync the WAL; some unacknowledged writes are not on disk");
     }
-    for names in [dir, &parent(dir)] {
-        disk.sync_dir(names).map_err(io_error("sync", names))?;
+    disk.sync_dir(dir).map_err(io_error("sync", dir))?;
+    sync_parent(disk, dir)
+}
+
+/// Makes the name of `dir` durable.
+pub(super) fn sync_parent(disk: &dyn Disk, dir: &Path) -> Result<(), WalError> {
+    let parent = dir.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
+    match disk.sync_dir(parent) {
+        // The parent of a mount point may be unreadable, or on a read-only file system that has no sync.
+        Err(error) if [ErrorKind::PermissionDenied, ErrorKind::InvalidInput].contains(&error.kind()) => {
+            Ok(())
+        }
+        synced => synced.map_err(io_error("sync", parent)),
     }
-    Ok(())
 }
 
 /// Copies a segment before it is truncated, so that an operator can see what was lost. Best effort: a full disk, which

@@ -6,3 +6,4 @@ mod format;
 mod readers;
 mod segments;
 mod support;
+mod tail;

@@ -17,7 +17,7 @@ use crate::{
 };
 use oxetcd_api::etcdserverpb::{InternalRaftRequest, Metadata};
 use oxetcd_consensus::{
-    Disk, OsDisk, SnapStore, Wal, WalOptions,
+    Disk, OsDisk, SnapStore, Wal,
     driver::snapshot_record,
     raftpb::{ConfState, Entry, EntryType, HardState},
     wal::Replay,
@@ -30,12 +30,7 @@ use oxetcd_machine::{
 use oxetcd_storage::{Batch, Buffer, Checkpoint, Durability, Engine, Memory, Result as Stored, Table, Visit};
 use oxetcd_v2::Tree;
 use prost::Message;
-use std::{
-    ops::ControlFlow,
-    path::{Path, PathBuf},
-    sync::Arc,
-    time::Duration,
-};
+use std::{ops::ControlFlow, path::PathBuf, sync::Arc, time::Duration};
 
 /// An unreachable placeholder URL, whose host name tells the operator what to do.
 const PEER_URL: &str = "http://use-flag--force-new-cluster:2080";
@@ -70,13 +65,14 @@ impl Backup {
     /// partial backup is left behind.
     pub fn execute(&self, wait: Duration) -> Result<(), DatadirError> {
         let wal_dir = self.backup_wal_dir.clone().unwrap_or_else(|| self.backup_dir.join("member/wal"));
-        let new = NewDir::begin(&self.backup_dir, &wal_dir)?;
+        let mut new = NewDir::begin(&self.backup_dir, &wal_dir)?;
         let source = Source::open(self, wait)?;
-        self.write(source, &new.snap_dir(), &wal_dir)?;
+        self.write(source, &mut new)?;
         new.finish()
     }
 
-    fn write(&self, mut source: Source, snap_dir: &Path, wal_dir: &Path) -> Result<(), DatadirError> {
+    fn write(&self, mut source: Source, new: &mut NewDir) -> Result<(), DatadirError> {
+        let snap_dir = &new.snap_dir();
         let id = member_id(&[PEER_URL.to_owned()], &format!("backup-{}", self.seed));
         let own = source.own_tables(id, self.with_v3)?;
         let rest = if self.with_v3 { Some(source.engine.checkpoint()?) } else { None };
@@ -89,9 +85,9 @@ impl Backup {
 
         let disk: Arc<dyn Disk> = Arc::new(OsDisk);
         let snapshot = export.raft_snapshot()?;
-        SnapStore::new(disk.clone(), snap_dir).save(&snapshot)?;
+        SnapStore::new(disk, snap_dir).save(&snapshot)?;
         let metadata = Metadata { node_id: Some(id), cluster_id: Some(cluster_id(&[id])) };
-        let mut wal = Wal::create(disk, wal_dir, &metadata.encode_to_vec(), WalOptions::default())?;
+        let mut wal = new.create_wal(&metadata.encode_to_vec())?;
         let entries = source.entries(self.with_v3);
         let term = source.replay.hard_state.term().max(source.applied.term);
         let state = |commit| HardState { term: Some(term), vote: Some(id), commit: Some(commit) };

@@ -9,6 +9,7 @@
 //! new member's and start an empty cluster.
 
 use crate::{DatadirError, make_dir, ownership::hand_over, sync_name};
+use oxetcd_consensus::{OsDisk, Wal, WalOptions};
 use oxetcd_storage::Ownership;
 use rustix::{
     fs::{FlockOperation, flock},
@@ -20,6 +21,7 @@ use std::{
     io::{self, Write},
     os::unix::fs::{DirBuilderExt, OpenOptionsExt},
     path::{Path, PathBuf},
+    sync::Arc,
 };
 
 const MARK: &str = "unfinished";
@@ -30,6 +32,9 @@ pub(crate) struct NewDir {
     data_dir: PathBuf,
     /// The directories created, outermost first.
     made: Vec<PathBuf>,
+    /// It may have existed, and hold other files.
+    wal_dir: PathBuf,
+    has_made_wal: bool,
     /// Parent directories created for the WAL.
     wal_parents: Vec<PathBuf>,
     /// Owner of the new files: that of the existing data directory, when running as root.
@@ -42,13 +47,17 @@ impl NewDir {
     /// Starts a data directory with its WAL in `wal_dir`.
     ///
     /// # Errors
-    /// When the member or WAL directory exists or cannot be created.
+    /// When the member directory or a WAL exists, or a directory cannot be created.
     pub(crate) fn begin(data_dir: &Path, wal_dir: &Path) -> Result<Self, DatadirError> {
+        // `mkdir` refuses a closing `/.`.
+        let (data_dir, wal_dir) = (data_dir.components().as_path(), wal_dir.components().as_path());
         let owner = data_dir.metadata().ok().map(|metadata| Ownership::of(&metadata));
         let owner = owner.filter(|owner| geteuid().is_root() && owner.uid != 0);
         let mut new = NewDir {
             data_dir: data_dir.to_owned(),
             made: Vec::new(),
+            wal_dir: wal_dir.to_owned(),
+            has_made_wal: false,
             wal_parents: Vec::new(),
             owner,
             _mark: None,
@@ -64,9 +73,25 @@ impl NewDir {
         let is_missing = |dir: &&Path| !dir.as_os_str().is_empty() && !dir.exists();
         new.wal_parents = wal_dir.ancestors().skip(1).take_while(is_missing).map(Path::to_owned).collect();
         make_parents(wal_dir)?;
-        new.make(wal_dir)?;
+        if !can_take_wal(wal_dir) {
+            new.make(wal_dir)?;
+        }
         new.make(&member_dir.join("snap"))?;
         Ok(new)
+    }
+
+    /// Creates the WAL.
+    ///
+    /// # Errors
+    /// When there is one by now, or it cannot be written.
+    pub(crate) fn create_wal(&mut self, metadata: &[u8]) -> Result<Wal, DatadirError> {
+        let wal = Wal::create(Arc::new(OsDisk), &self.wal_dir, metadata, WalOptions::default())?;
+        self.has_made_wal = true;
+        Ok(wal)
+    }
+
+    fn wal_files(&self) -> Vec<PathBuf> {
+        if self.has_made_wal { Wal::files(&OsDisk, &self.wal_dir) } else { Vec::new() }
     }
 
     /// The directory for databases and snapshot files.
@@ -80,6 +105,7 @@ impl NewDir {
     /// When ownership cannot be set or a sync fails.
     pub(crate) fn finish(mut self) -> Result<(), DatadirError> {
         if let Some(owner) = self.owner {
+            self.wal_files().iter().try_for_each(|file| hand_over(file, false, owner))?;
             let made = self.made.iter().rev().map(|dir| (dir, true));
             for (dir, recursive) in made.chain(self.wal_parents.iter().map(|dir| (dir, false))) {
                 hand_over(dir, recursive, owner)?;
@@ -96,6 +122,7 @@ impl NewDir {
         };
         finish().map_err(|error| failed(&self.data_dir, error))?;
         self.made.clear();
+        self.has_made_wal = false;
         Ok(())
     }
 
@@ -115,12 +142,20 @@ impl NewDir {
 
 impl Drop for NewDir {
     fn drop(&mut self) {
+        self.wal_files().iter().for_each(|file| drop(fs::remove_file(file)));
+        let member_dir = self.data_dir.join("member");
         for dir in self.made.drain(..).rev() {
-            // Other processes may have put files into the data directory, so it is removed only if empty. The marker
+            // Other processes may have put files into the data or WAL directory, so those are removed only if empty. The marker
             // flags anything that cannot be removed.
-            let _ = if dir == self.data_dir { fs::remove_dir(&dir) } else { fs::remove_dir_all(&dir) };
+            let _ =
+                if dir.starts_with(&member_dir) { fs::remove_dir_all(&dir) } else { fs::remove_dir(&dir) };
         }
     }
+}
+
+/// Whether `path` is a directory without a WAL.
+pub(crate) fn can_take_wal(path: &Path) -> bool {
+    path.is_dir() && !Wal::exists(&OsDisk, path)
 }
 
 /// Rejects a data directory whose creation has not finished.

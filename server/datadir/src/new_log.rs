@@ -1,10 +1,10 @@
 //! The initial WAL of a restored member: its identity, one entry per initial member, and a snapshot record at the last
 //! of these entries.
 
-use crate::{DatadirError, cluster_id, encode_state, v2_membership};
+use crate::{DatadirError, cluster_id, encode_state, new_dir::NewDir, v2_membership};
 use oxetcd_api::etcdserverpb::Metadata;
 use oxetcd_consensus::{
-    Disk, SnapStore, Wal, WalOptions,
+    OsDisk, SnapStore,
     driver::snapshot_record,
     node::bootstrap,
     raftpb::{HardState, Snapshot, SnapshotMetadata},
@@ -13,7 +13,7 @@ use oxetcd_machine::{Member, MemberChange, Members, meta::Applied};
 use oxetcd_storage::{Buffer, Memory};
 use oxetcd_v2::Tree;
 use prost::Message;
-use std::{path::Path, sync::Arc};
+use std::sync::Arc;
 
 /// The initial members of a cluster, as log entries.
 pub(crate) struct InitialCluster {
@@ -38,18 +38,12 @@ impl InitialCluster {
     ///
     /// # Errors
     /// When a WAL exists, or a file cannot be written.
-    pub(crate) fn write(
-        &self,
-        disk: &Arc<dyn Disk>,
-        wal_dir: &Path,
-        snap_dir: &Path,
-        tree: &Tree,
-    ) -> Result<(), DatadirError> {
+    pub(crate) fn write(&self, new: &mut NewDir, tree: &Tree) -> Result<(), DatadirError> {
         let ids: Vec<u64> = self.members.iter().map(|member| member.id).collect();
         let metadata = Metadata { node_id: Some(self.me), cluster_id: Some(cluster_id(&ids)) };
         let first = bootstrap(&peers(&self.members));
         let hard_state = HardState { vote: ids.first().copied(), ..first.hard_state };
-        let mut wal = Wal::create(disk.clone(), wal_dir, &metadata.encode_to_vec(), WalOptions::default())?;
+        let mut wal = new.create_wal(&metadata.encode_to_vec())?;
         wal.append(&first.entries, Some(&hard_state), true)?;
         let snapshot = Snapshot {
             data: Some(self.membership(tree)?.into()),
@@ -59,7 +53,7 @@ impl InitialCluster {
                 term: Some(self.applied.term),
             }),
         };
-        SnapStore::new(disk.clone(), snap_dir).save(&snapshot)?;
+        SnapStore::new(Arc::new(OsDisk), &new.snap_dir()).save(&snapshot)?;
         wal.save_snapshot(&snapshot_record(&snapshot))?;
         Ok(wal.close()?)
     }

@@ -5,11 +5,15 @@
 //! directly into the chosen engine.
 
 use crate::{
-    Altered, DatadirError, EngineHome, EngineOptions, altered::Progress, checksum::check_hash,
-    dirs::LOST_AND_FOUND, ensure_complete, new_dir::NewDir, new_log::InitialCluster,
+    Altered, DatadirError, EngineHome, EngineOptions,
+    altered::Progress,
+    checksum::check_hash,
+    dirs::LOST_AND_FOUND,
+    ensure_complete,
+    new_dir::{NewDir, can_take_wal},
+    new_log::InitialCluster,
 };
 use oxetcd_api::Revision;
-use oxetcd_consensus::{Disk, OsDisk};
 use oxetcd_machine::{Member, V2Records, meta::Notes};
 use oxetcd_storage::{Batch, Buffer, Durability, Engine, Memory, Table};
 use oxetcd_storage_bolt::Reader;
@@ -34,7 +38,7 @@ pub struct Restore {
     /// The data directory to create. It may exist if it holds nothing but `lost+found`; its owner then owns the new
     /// files.
     pub data_dir: PathBuf,
-    /// The WAL directory to create.
+    /// The WAL directory. It may exist if it holds no WAL.
     pub wal_dir: PathBuf,
     /// The members of the new cluster.
     pub members: Vec<Member>,
@@ -60,21 +64,26 @@ impl Restore {
         check_hash(&self.snapshot, self.skip_hash_check, progress)?;
         let reader = Reader::open(&self.snapshot)
             .map_err(|source| DatadirError::OpenDatabase { path: self.snapshot.clone(), source })?;
-        let new = NewDir::begin(&self.data_dir, &self.wal_dir)?;
-        self.make(&reader, &new.snap_dir(), progress)?;
+        let mut new = NewDir::begin(&self.data_dir, &self.wal_dir)?;
+        self.make(&reader, &mut new, progress)?;
         new.finish()
     }
 
     fn check_target(&self) -> Result<(), DatadirError> {
+        // The WAL's volume may be mounted inside the data directory.
+        let wal_dir = self.wal_dir.canonicalize().ok();
+        let is_expected = |entry: fs::DirEntry| {
+            is_lost_and_found(&entry) || wal_dir.is_some() && entry.path().canonicalize().ok() == wal_dir
+        };
         let in_use = |dir: &Path| match fs::read_dir(dir) {
-            Ok(mut entries) => entries.any(|entry| !entry.is_ok_and(|entry| is_lost_and_found(&entry))),
+            Ok(mut entries) => entries.any(|entry| !entry.is_ok_and(is_expected)),
             Err(error) => error.kind() != io::ErrorKind::NotFound,
         };
         ensure_complete(&self.data_dir)?;
         if in_use(&self.data_dir) {
             return Err(DatadirError::DataDirNotEmpty { data_dir: self.data_dir.clone() });
         }
-        if self.wal_dir.exists() {
+        if self.wal_dir.exists() && !can_take_wal(&self.wal_dir) {
             return Err(DatadirError::WalDirExists { wal_dir: self.wal_dir.clone() });
         }
         Ok(())
@@ -83,9 +92,10 @@ impl Restore {
     fn make(
         &self,
         reader: &Reader,
-        snap_dir: &Path,
+        new: &mut NewDir,
         progress: &mut Progress<'_>,
     ) -> Result<(), DatadirError> {
+        let snap_dir = &new.snap_dir();
         let cluster = InitialCluster::new(self.members.clone(), self.me);
         let damaged = DatadirError::in_database(&self.snapshot);
         let mut altered = Altered::new(reader).map_err(damaged)?;
@@ -103,9 +113,7 @@ impl Restore {
                 home.build(cluster.applied.index, |engine| altered.copy_into(engine, progress))?;
             }
         }
-        let disk: Arc<dyn Disk> = Arc::new(OsDisk);
-        let tree = v2_tree(&mut altered)?;
-        cluster.write(&disk, &self.wal_dir, snap_dir, &tree)
+        cluster.write(new, &v2_tree(&mut altered)?)
     }
 }
 

@@ -9,3 +9,8 @@ pub(crate) fn replace_member(id: u64) -> String {
          that member once with --force-new-cluster, and add the others to it. If no data dir is intact, restore a backup"
     )
 }
+
+/// The ways out of a damaged log. A command follows that continues from the database.
+pub(crate) const REPLACE_OR: &str = "Keep a copy of the data dir. If the other members have a quorum, run `etcdctl member remove` \
+     and `etcdctl member add`, and start it with a new data dir and --initial-cluster-state=existing. Otherwise, to continue \
+     alone from its database, which may lack the last writes,";

@@ -122,3 +122,18 @@ async fn hang_leader(cluster: &mut Cluster, load: &mut Load) {
     cluster.member(leader).resume();
     load.more(AFTERWARDS).await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_learner_that_is_forced_into_a_new_cluster_votes() {
+    if !require_ours() {
+        return;
+    }
+    let mut cluster = Cluster::start(1).await;
+    cluster.put_everywhere("before", "1").await;
+    let learner = cluster.add_learner(&program()).await;
+    cluster.indices().into_iter().for_each(|index| cluster.kill(index));
+    cluster.force_new(learner).await;
+    cluster.crash_and_restart_all().await;
+    cluster.assert_everywhere("before", Some("1")).await;
+    cluster.put_everywhere("after", "2").await;
+}

@@ -6,6 +6,7 @@ mod support;
 mod engines;
 mod go_dir;
 mod locks;
+mod log_end;
 mod mixed;
 mod mixed_kills;
 mod older;

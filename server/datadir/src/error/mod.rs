@@ -237,8 +237,8 @@ pub enum DatadirError {
     },
     /// The creation of the data directory was interrupted.
     #[error(
-        "the data dir {} is incomplete: the command that created it was interrupted. Remove the directory (and its \
-         --wal-dir, if that is elsewhere), and run the command again",
+        "the data dir {} is incomplete: the command that created it was interrupted. Remove the directory (and the .wal \
+         files in its --wal-dir, if that is elsewhere), and run the command again",
         .data_dir.display()
     )]
     Incomplete {
@@ -251,7 +251,7 @@ pub enum DatadirError {
         /// The data directory.
         data_dir: PathBuf,
     },
-    /// The WAL directory of a restore exists.
+    /// The WAL directory of a restore holds a WAL, or is no directory.
     #[error("wal-dir {wal_dir:?} exists")]
     WalDirExists {
         /// The directory.

@@ -10,7 +10,7 @@ use oxetcd_consensus::{
 };
 use oxetcd_machine::{Member, MemberChange};
 use prost::Message;
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 /// Appends the entries that leave only `me`. `log` has the configuration as of `applied`, the last applied index.
 ///
@@ -34,12 +34,16 @@ pub(super) fn rewrite(wal: &mut Wal, log: &mut RestoredLog, me: u64, applied: u6
             data: Some(change.encode_to_vec().into()),
         });
     };
-    // Add this member first if necessary: a cluster must always have a voter.
-    if !members.contains(&me) {
-        let peer_urls = vec!["http://localhost:2380".to_owned()];
-        add(conf_change::encode(0, MemberChange::Add(Member { id: me, peer_urls, ..Member::default() })));
+    // This member becomes a voter first: a cluster must always have one.
+    match members.get(&me) {
+        None => {
+            let peer_urls = vec!["http://localhost:2380".to_owned()];
+            add(conf_change::encode(0, MemberChange::Add(Member { id: me, peer_urls, ..Member::default() })));
+        }
+        Some(false) => add(conf_change::encode(0, MemberChange::Promote(me))),
+        Some(true) => {}
     }
-    for id in members.iter().filter(|id| **id != me) {
+    for id in members.keys().filter(|id| **id != me) {
         add(conf_change::encode(0, MemberChange::Remove(*id)));
     }
     log.hard_state.commit = Some(last);
@@ -53,10 +57,11 @@ pub(super) fn rewrite(wal: &mut Wal, log: &mut RestoredLog, me: u64, applied: u6
     Ok(())
 }
 
-/// Voters and learners at the end of the log.
-fn members(log: &RestoredLog, applied: u64) -> Result<BTreeSet<u64>, FatalError> {
+/// The members at the end of the log, and whether each votes.
+fn members(log: &RestoredLog, applied: u64) -> Result<BTreeMap<u64, bool>, FatalError> {
     let state = &log.conf_state;
-    let mut members: BTreeSet<u64> = state.voters.iter().chain(&state.learners).copied().collect();
+    let all = state.voters.iter().chain(&state.learners);
+    let mut members: BTreeMap<u64, bool> = all.map(|id| (*id, state.voters.contains(id))).collect();
     let later = log.entries.iter().filter(|entry| entry.index() > applied);
     for entry in later.filter(|entry| entry.r#type() == EntryType::EntryConfChange) {
         let change = ConfChange::decode(entry.data.clone().unwrap_or_default());
@@ -65,7 +70,7 @@ fn members(log: &RestoredLog, applied: u64) -> Result<BTreeSet<u64>, FatalError>
         match change.r#type() {
             ConfChangeType::ConfChangeRemoveNode => drop(members.remove(&change.node_id())),
             ConfChangeType::ConfChangeUpdateNode => {}
-            _ => drop(members.insert(change.node_id())),
+            kind => drop(members.insert(change.node_id(), kind == ConfChangeType::ConfChangeAddNode)),
         }
     }
     Ok(members)

@@ -5,7 +5,7 @@
 
 use super::{
     DiskTimes, HeldDir, MeteredDisk, StopExport, attributes::PublishedAttributes, force_new_cluster, install,
-    v2_tree,
+    short_log, v2_tree,
 };
 use crate::{DataError, FatalError, MembershipError};
 use oxetcd_api::etcdserverpb::Metadata;
@@ -138,10 +138,13 @@ pub(crate) fn boot(options: &BootOptions) -> Result<Booted, FatalError> {
     install::fill_conf_state(&mut log.restored, &snapshots);
     let state = install::catch_up(&home, state, &log.restored)?;
     let applied = state.applied()?.index;
-    check_together(&log.restored, applied, &wal_dir)?;
+    let is_short = check_together(&log, &state.buffer, options, &wal_dir)?;
     log.restored.conf_state = install::conf_state(&state.buffer, &log.restored)?;
     PublishedAttributes::until(&snapshots, &log.restored, applied).complete(&state.buffer)?;
     v2_tree::if_stale(&state.buffer, |buffer| v2_tree::until(&snapshots, &log.restored, applied, buffer))?;
+    if is_short {
+        short_log::continue_from_engine(&state.buffer, &snapshots, &mut log.wal, &mut log.restored)?;
+    }
     if known && options.force_new_cluster {
         force_new_cluster::rewrite(&mut log.wal, &mut log.restored, log.member_id, applied)?;
     }
@@ -201,6 +204,8 @@ struct Log {
     cluster_id: u64,
     wal: Wal,
     restored: RestoredLog,
+    /// Whether the member's last stop was clean.
+    was_closed: bool,
 }
 
 /// The initial members, sorted by id, and this member's id.
@@ -235,11 +240,12 @@ fn create(
         }
     };
     let metadata = Metadata { node_id: Some(member_id), cluster_id: Some(cluster_id) };
+    make_dir(dir)?;
     let mut wal = Wal::create(disk.clone(), dir, &metadata.encode_to_vec(), wal)
         .map_err(|source| DataError::CreateWal { dir: dir.to_owned(), source })?;
     let restored =
         if members.is_empty() { RestoredLog::default() } else { first_entries(&mut wal, &members)? };
-    Ok(Log { member_id, cluster_id, wal, restored })
+    Ok(Log { member_id, cluster_id, wal, restored, was_closed: false })
 }
 
 fn cluster_id(members: &[Member]) -> u64 {
@@ -261,9 +267,11 @@ fn reopen(
     wal: WalOptions,
     options: &BootOptions,
 ) -> Result<Log, FatalError> {
+    let was_closed = Wal::was_closed(&**disk, dir);
     let (mut wal, replay) = Wal::open_newest(disk.clone(), dir, wal).map_err(|error| match error {
         WalError::Locked(locked) => DataError::InUse { dir: options.data_dir.clone(), locked },
-        source => DataError::OpenWal { dir: dir.to_owned(), source },
+        source @ WalError::Io { .. } => DataError::OpenWal { dir: dir.to_owned(), source },
+        source => DataError::WalDamaged { dir: dir.to_owned(), source },
     })?;
     if replay.repaired {
         tracing::warn!(dir = %dir.display(), "repaired a torn tail of the write-ahead log");
@@ -281,7 +289,7 @@ fn reopen(
             restored = first_entries(&mut wal, &members)?;
         }
     }
-    Ok(Log { member_id: metadata.node_id(), cluster_id: metadata.cluster_id(), wal, restored })
+    Ok(Log { member_id: metadata.node_id(), cluster_id: metadata.cluster_id(), wal, restored, was_closed })
 }
 
 /// Removes temporary files of an interrupted snapshot transfer or defragmentation. Call it only once the engine is open:
@@ -290,15 +298,20 @@ fn remove_interrupted(snap_dir: &Path) -> Result<(), FatalError> {
     let failed = |source| DataError::CleanUp { dir: snap_dir.to_owned(), source };
     for entry in fs::read_dir(snap_dir).map_err(failed)? {
         let entry = entry.map_err(failed)?;
-        let is_temporary = entry
-            .file_name()
-            .to_str()
-            .is_some_and(|name| name.starts_with("tmp") || name.starts_with("db.tmp"));
-        if is_temporary && entry.file_type().map_err(failed)?.is_file() {
+        if entry.file_name().to_str().is_some_and(is_temporary)
+            && entry.file_type().map_err(failed)?.is_file()
+        {
             fs::remove_file(entry.path()).map_err(failed)?;
         }
     }
     Ok(())
+}
+
+/// Whether this program or etcd gives that name to a temporary file.
+fn is_temporary(name: &str) -> bool {
+    let number = name.strip_prefix("tmp").or(name.strip_prefix("db.tmp."));
+    let is_number = |text: &str| text.splitn(2, '-').all(|part| part.parse::<u64>().is_ok());
+    ["tmp-db", "db.tmp"].contains(&name) || number.is_some_and(is_number)
 }
 
 /// Defragments before any request is served, if that frees at least `threshold_mb`.
@@ -332,12 +345,21 @@ fn check_layout(buffer: &Buffer, known: bool, wal_dir: &Path) -> Result<(), Fata
 }
 
 /// An engine and a log that were put together from different members would lose writes silently.
-fn check_together(log: &RestoredLog, applied: u64, wal_dir: &Path) -> Result<(), FatalError> {
-    let last = log.entries.last().map_or(log.snapshot_index, |entry| entry.index());
-    if applied > last {
+/// Returns whether the log is [short](short_log).
+fn check_together(
+    log: &Log,
+    buffer: &Buffer,
+    options: &BootOptions,
+    wal_dir: &Path,
+) -> Result<bool, FatalError> {
+    let last = log.restored.entries.last().map_or(log.restored.snapshot_index, |entry| entry.index());
+    let applied = meta::applied(buffer)?.index;
+    if applied > last
+        && !short_log::may_continue(buffer, log.member_id, log.was_closed, options.force_new_cluster)?
+    {
         return Err(DataError::WalBehindEngine { dir: wal_dir.to_owned(), applied, last }.into());
     }
-    Ok(())
+    Ok(applied > last)
 }
 
 fn make_dir(dir: &Path) -> Result<(), FatalError> {

@@ -1,6 +1,6 @@
 //! Errors in a member's own files.
 
-use crate::advice::replace_member;
+use crate::advice::{REPLACE_OR, replace_member};
 use oxetcd_consensus::WalError;
 use oxetcd_datadir::DatadirError;
 use oxetcd_logging::system_text;
@@ -33,7 +33,8 @@ pub enum DataError {
     )]
     WalMissing { dir: PathBuf },
     #[error(
-        "the engine has applied entry {applied}, but the write-ahead log in {} ends at {last}: they do not belong together",
+        "the engine has applied entry {applied}, but the write-ahead log in {} ends at {last}: the log has lost its end, \
+         or they do not belong together. {REPLACE_OR} start it once with --force-new-cluster",
         dir.display()
     )]
     WalBehindEngine { dir: PathBuf, applied: u64, last: u64 },
@@ -67,6 +68,11 @@ pub enum DataError {
     ExportNoSpace { path: PathBuf, needed: u64, free: u64 },
     #[error("there was not enough time to write it")]
     ExportTimeout,
+    #[error(
+        "cannot open the write-ahead log in {}: {source}. {REPLACE_OR} make a new data dir with `etcdutl snapshot restore \
+         --skip-hash-check DATA_DIR/member/snap/db` (with another engine than bolt, see `etcdutl convert` first)", dir.display()
+    )]
+    WalDamaged { dir: PathBuf, source: WalError },
 }
 
 /// What is wrong with a log entry that should hold a membership change.

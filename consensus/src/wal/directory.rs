@@ -1,0 +1,29 @@
+//! What the names in a directory say about the log in it.
+
+use super::{
+    Wal,
+    name::{SegmentName, list_segments},
+    segments::TEMPORARY,
+};
+use crate::disk::Disk;
+use std::path::{Path, PathBuf};
+
+impl Wal {
+    /// Whether a directory holds a log.
+    pub fn exists(disk: &dyn Disk, dir: &Path) -> bool {
+        list_segments(disk, dir).is_ok_and(|segments| !segments.is_empty())
+    }
+
+    /// Whether the last writer of the log in `dir` has [closed](Wal::close) it. After a crash, the preallocated segment remains.
+    #[doc(hidden)]
+    pub fn was_closed(disk: &dyn Disk, dir: &Path) -> bool {
+        disk.list(dir).is_ok_and(|names| !names.iter().any(|name| TEMPORARY.contains(&&**name)))
+    }
+
+    /// The log's own files in `dir`; none if it cannot be listed.
+    #[doc(hidden)]
+    pub fn files(disk: &dyn Disk, dir: &Path) -> Vec<PathBuf> {
+        let is_own = |name: &String| SegmentName::parse(name).is_some() || TEMPORARY.contains(&&**name);
+        disk.list(dir).into_iter().flatten().filter(is_own).map(|name| dir.join(name)).collect()
+    }
+}
