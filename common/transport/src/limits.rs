@@ -24,6 +24,8 @@ pub(crate) mod server {
 
     /// As in etcd.
     pub(crate) const TLS_HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
+    /// For an HTTP/1 request header, from its first byte on. As in etcd.
+    pub(crate) const HEADER_TIMEOUT: Duration = Duration::from_secs(300);
     /// As in grpc-go.
     pub(crate) const MIN_PING_INTERVAL: Duration = Duration::from_secs(1);
     /// The headers of a request in either protocol, as in Go's net/http.

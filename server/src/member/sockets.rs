@@ -4,7 +4,7 @@ use super::runtime::within;
 use crate::Error;
 use oxetcd_config::Url;
 use oxetcd_node::PreparedNode;
-use oxetcd_transport::server::{Listener, bind_all, connection_permits};
+use oxetcd_transport::server::{Listener, bind_all, share_descriptors};
 use std::net::SocketAddr;
 use tokio::runtime::Handle;
 
@@ -45,10 +45,11 @@ impl Sockets {
             metrics: bind(&listen.metrics, metrics_tls.as_ref()).await?,
             peer: within(control.clone(), bind(&listen.peer, peer_tls.as_ref())).await?,
         };
-        let permits = connection_permits()?;
-        for listener in sockets.client.iter_mut().chain(&mut sockets.client_http) {
-            listener.permits = Some(permits.clone());
-        }
+        share_descriptors(
+            [&mut sockets.client, &mut sockets.client_http],
+            &mut sockets.peer,
+            &mut sockets.metrics,
+        )?;
         Ok(sockets)
     }
 

@@ -254,3 +254,33 @@ async fn long_headers_are_taken() -> Outcome {
     assert_eq!(sender.send_request(request).await?.status(), 200);
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn idle_peer_and_metrics_connections_keep_nobody_out() -> Outcome {
+    let dir = tempfile::tempdir()?;
+    let server =
+        Server::start_after("ulimit -n 200", dir.path(), &["--listen-metrics-urls=http://127.0.0.1:0"]);
+    let (peer, metrics) = (server.peer(), server.metrics().ok_or("a metrics port")?);
+    let mut idle = Vec::new();
+    for sent in ["", "GET /version HT", "GET /livez HTTP/1.1\r\nHost: localhost\r\n\r\n"].repeat(40) {
+        for address in [peer, metrics] {
+            let mut socket = TcpStream::connect(address)?;
+            socket.write_all(sent.as_bytes())?;
+            idle.push(socket);
+        }
+    }
+    assert!(ask(&mut TcpStream::connect(peer)?)?.contains("200 OK"));
+    assert_eq!(http_get(metrics, "/livez").0, 200);
+    // It opens a file.
+    Client::connect([server.url()], None).await?.defragment().await?;
+    // Clients take all that they may.
+    for _ in 0..100 {
+        idle.push(TcpStream::connect(server.endpoint())?);
+    }
+    assert!(ask(&mut TcpStream::connect(peer)?)?.contains("200 OK"));
+    assert_eq!(http_get(metrics, "/livez").0, 200);
+    drop(idle);
+    let log = server.terminate_and_read();
+    assert!(log.contains("open_files") && !log.contains("Too many open files"), "{log}");
+    Ok(())
+}

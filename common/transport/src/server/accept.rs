@@ -3,7 +3,10 @@
 //! Shutdown is graceful: connections finish their requests in flight, long-lived streams are ended by their owners,
 //! and connections still open after a grace period are closed.
 
-use super::{Account, Budget, Remote, Scheduler, Server, connection::Connection, listener::Listener};
+use super::{
+    Account, Budget, Remote, Scheduler, Server, activity::Activity, connection::Connection,
+    listener::Listener, refusals::Refusal,
+};
 use futures::{FutureExt, future::BoxFuture};
 use hyper::{Request, Response, body::Incoming};
 use hyper_util::server::graceful::GracefulShutdown;
@@ -108,6 +111,9 @@ async fn accept(listener: Listener, server: Arc<Server>, stop: CancellationToken
         let (remote, scheduler) = (connection.remote(), server.scheduler.as_ref());
         let (server, shutdown) = (server.clone(), Some(graceful.watcher()));
         let (tls, allows_plaintext, stop) = (listener.tls.clone(), listener.plain, stop.clone());
+        let (permit, log) = (connection.permit.as_ref(), server.log.clone());
+        let activity = permit.map_or_else(Activity::new, |permit| permit.activity.clone());
+        let evicted = permit.and_then(|permit| permit.evicted.clone());
         let serve = async move {
             if server.budget.is_some() {
                 connection.limit_unsent();
@@ -118,17 +124,25 @@ async fn accept(listener: Listener, server: Arc<Server>, stop: CancellationToken
             };
             match established {
                 Some(Established::Plain(connection)) => {
-                    server.serve(connection, remote, None, shutdown).await
+                    server.serve_tracked(connection, remote, None, shutdown, activity).await
                 }
                 Some(Established::Secure(accepted)) => {
                     let Accepted { stream, identity } = *accepted;
-                    server.serve(Box::new(stream), remote, Some(identity), shutdown).await;
+                    server.serve_tracked(Box::new(stream), remote, Some(identity), shutdown, activity).await;
                 }
                 None => {}
             }
         };
+        let mut serve = serve.boxed();
+        if let Some(evicted) = evicted {
+            serve = Box::pin(async move {
+                if evicted.run_until_cancelled(serve).await.is_none() {
+                    log.record(Refusal::OpenFiles, remote, "idle, and the limit on open files is reached");
+                }
+            });
+        }
         match scheduler {
-            Some(scheduler) => scheduler.spawn(remote, Box::pin(serve)),
+            Some(scheduler) => scheduler.spawn(remote, serve),
             None => drop(tokio::spawn(serve)),
         }
     }

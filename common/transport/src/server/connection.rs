@@ -1,6 +1,6 @@
 //! An accepted connection, over TCP or a unix socket.
 
-use super::Remote;
+use super::{Remote, descriptors::Permit};
 use rustix::net::{RecvFlags, recv};
 use std::{
     io,
@@ -10,7 +10,6 @@ use std::{
 use tokio::{
     io::{AsyncRead, AsyncWrite, Interest, ReadBuf},
     net::{TcpStream, UnixStream},
-    sync::OwnedSemaphorePermit,
 };
 
 /// The first byte of every TLS connection: the content type of a handshake record.
@@ -20,8 +19,7 @@ const HANDSHAKE: u8 = 22;
 pub struct Connection {
     socket: Socket,
     remote: Remote,
-    /// Counts it against the connection limit.
-    _permit: Option<OwnedSemaphorePermit>,
+    pub(super) permit: Option<Permit>,
 }
 
 pub(super) enum Socket {
@@ -42,12 +40,8 @@ impl From<UnixStream> for Socket {
 }
 
 impl Connection {
-    pub(super) fn new(
-        socket: impl Into<Socket>,
-        remote: Remote,
-        permit: Option<OwnedSemaphorePermit>,
-    ) -> Self {
-        Connection { socket: socket.into(), remote, _permit: permit }
+    pub(super) fn new(socket: impl Into<Socket>, remote: Remote) -> Self {
+        Connection { socket: socket.into(), remote, permit: None }
     }
 
     /// The client's address.
@@ -138,7 +132,7 @@ mod tests {
         let client = TcpSocket::new_v4()?;
         client.set_recv_buffer_size(16 << 10)?;
         let _client = client.connect(listener.local_addr()?).await?;
-        let mut connection = Connection::new(listener.accept().await?.0, Remote::Unix, None);
+        let mut connection = Connection::new(listener.accept().await?.0, Remote::Unix);
         connection.limit_unsent();
         let piece = vec![0; 32 << 10];
         let mut taken_bytes = connection.write(&piece).await?;

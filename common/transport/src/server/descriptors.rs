@@ -1,14 +1,26 @@
-//! File descriptors: the process's limit, and the share that client connections may use.
+//! File descriptors: the process's limit, and the share that accepted connections may use.
 //!
-//! Each connection uses one. A member with none left for its WAL or database must stop, so connections beyond the share
-//! wait until one is free.
+//! A member with none left for its WAL or database must stop, so connections beyond the share wait. The peer and metrics
+//! listeners also have a few of their own, which clients cannot take. While a connection waits, the idlest one of those two
+//! listeners is closed: peers and scrapers simply reconnect.
 
+use super::{Listener, activity::Activity};
+use parking_lot::Mutex;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
-use std::sync::Arc;
-use tokio::sync::Semaphore;
+use slab::Slab;
+use std::{sync::Arc, time::Duration};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio_util::sync::CancellationToken;
 
 /// Reserved for the WAL, the database and peer connections, as in etcd.
 const RESERVED: u64 = 150;
+/// The parts of that for the peer listeners and the metrics listeners.
+const PEER_RESERVE: usize = 40;
+const METRICS_RESERVE: usize = 4;
+/// The silence after which a connection may be evicted: without a request in progress, and with one. Raft's streams are never
+/// silent for that long.
+const IDLE_AFTER: Duration = Duration::from_millis(250);
+const STALLED_AFTER: Duration = Duration::from_secs(5);
 
 /// The limit on open files leaves no descriptor for client connections.
 #[derive(Debug, thiserror::Error)]
@@ -40,5 +52,103 @@ pub fn connection_permits() -> Result<Arc<Semaphore>, FileLimitError> {
         permits => Ok(Arc::new(Semaphore::new(
             usize::try_from(permits).unwrap_or(usize::MAX).min(Semaphore::MAX_PERMITS),
         ))),
+    }
+}
+
+/// Divides the descriptors among a member's listeners.
+///
+/// # Errors
+/// As [`connection_permits`].
+#[doc(hidden)]
+pub fn share_descriptors(
+    clients: [&mut [Listener]; 2],
+    peers: &mut [Listener],
+    metrics: &mut [Listener],
+) -> Result<(), FileLimitError> {
+    let (permits, evictable) = (connection_permits()?, Evictable::default());
+    let clients = clients.into_iter().map(|listeners| (listeners, None));
+    for (listeners, reserve) in clients.chain([(peers, Some(PEER_RESERVE)), (metrics, Some(METRICS_RESERVE))])
+    {
+        let reserve = reserve.map(|count| Arc::new(Semaphore::new(count)));
+        for listener in listeners {
+            listener.permits = Some(permits.clone());
+            listener.share = Share { reserve: reserve.clone(), evictable: evictable.clone() };
+        }
+    }
+    Ok(())
+}
+
+/// The connections of the listeners that have a reserve.
+type Evictable = Arc<Mutex<Slab<Candidate>>>;
+
+struct Candidate {
+    activity: Activity,
+    /// Where its permit came from.
+    pool: Arc<Semaphore>,
+    evicted: CancellationToken,
+}
+
+/// One listener's access to descriptors beyond the common ones.
+#[derive(Default)]
+pub(super) struct Share {
+    reserve: Option<Arc<Semaphore>>,
+    evictable: Evictable,
+}
+
+/// Counts a connection against the limit.
+pub(super) struct Permit {
+    _permit: OwnedSemaphorePermit,
+    pub(super) activity: Activity,
+    /// Cancelled when the connection must close; `None` if it never has to.
+    pub(super) evicted: Option<CancellationToken>,
+    entry: Option<(Evictable, usize)>,
+}
+
+impl Share {
+    /// Waits for a permit of the reserve or of `common`; `None` if that was closed.
+    pub(super) async fn acquire(&self, common: &Arc<Semaphore>) -> Option<Permit> {
+        let own = self.reserve.as_ref().unwrap_or(common);
+        let evict = async {
+            loop {
+                if own.available_permits() == 0 && common.available_permits() == 0 {
+                    self.evict_idlest([own, common]);
+                }
+                tokio::time::sleep(IDLE_AFTER / 10).await;
+            }
+        };
+        let permit = tokio::select! {
+            biased;
+            permit = own.clone().acquire_owned() => permit.ok()?,
+            permit = common.clone().acquire_owned() => permit.ok()?,
+            never = evict => never,
+        };
+        let (activity, evicted) = (Activity::new(), self.reserve.as_ref().map(|_| CancellationToken::new()));
+        let entry = evicted.clone().map(|evicted| {
+            let candidate =
+                Candidate { activity: activity.clone(), pool: permit.semaphore().clone(), evicted };
+            (self.evictable.clone(), self.evictable.lock().insert(candidate))
+        });
+        Some(Permit { _permit: permit, activity, evicted, entry })
+    }
+
+    fn evict_idlest(&self, pools: [&Arc<Semaphore>; 2]) {
+        let candidates = self.evictable.lock();
+        let idlest = candidates
+            .iter()
+            .filter(|(_, one)| pools.iter().any(|pool| Arc::ptr_eq(pool, &one.pool)))
+            .map(|(_, one)| (one.activity.idleness(), &one.evicted))
+            .filter(|((is_idle, silence), _)| *silence >= if *is_idle { IDLE_AFTER } else { STALLED_AFTER })
+            .max_by_key(|(idleness, _)| *idleness);
+        if let Some((_, evicted)) = idlest {
+            evicted.cancel();
+        }
+    }
+}
+
+impl Drop for Permit {
+    fn drop(&mut self) {
+        if let Some((evictable, key)) = &self.entry {
+            evictable.lock().remove(*key);
+        }
     }
 }

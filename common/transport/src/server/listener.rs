@@ -1,9 +1,9 @@
 //! A listening socket: TCP, or a unix socket for `unix://` URLs; encrypted for `https://` and `unixs://`.
 
-use super::{BindError, Remote, connection::Connection, tcp};
+use super::{BindError, Remote, connection::Connection, descriptors::Share, tcp};
 use oxetcd_gotext::url::Parts;
 use oxetcd_tls::ServerTls;
-use std::{io, net::SocketAddr, path::PathBuf, sync::Arc, time::Duration};
+use std::{io, net::SocketAddr, os::unix::fs::FileTypeExt, path::PathBuf, sync::Arc, time::Duration};
 use tokio::{
     net::{TcpListener, UnixListener},
     sync::Semaphore,
@@ -23,6 +23,7 @@ pub struct Listener {
     pub tls: Option<Arc<ServerTls>>,
     /// Limits open connections, and may be shared with other listeners; `None` means unlimited.
     pub permits: Option<Arc<Semaphore>>,
+    pub(super) share: Share,
 }
 
 enum Socket {
@@ -71,7 +72,9 @@ fn bind_unix(path: &str) -> io::Result<Socket> {
     // etcd takes `unix://host:port` as a file with that name in the working directory.
     let path = PathBuf::from(path);
     // A socket file without a listener was left behind by a killed process.
-    if std::os::unix::net::UnixStream::connect(&path).is_err() {
+    if path.metadata().is_ok_and(|file| file.file_type().is_socket())
+        && std::os::unix::net::UnixStream::connect(&path).is_err()
+    {
         match std::fs::remove_file(&path) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
             _ => {}
@@ -82,7 +85,14 @@ fn bind_unix(path: &str) -> io::Result<Socket> {
 
 impl Listener {
     fn new(socket: Socket, authority: &str, tls: Option<Arc<ServerTls>>) -> Self {
-        Listener { socket, authority: authority.to_owned(), plain: tls.is_none(), tls, permits: None }
+        Listener {
+            socket,
+            authority: authority.to_owned(),
+            plain: tls.is_none(),
+            tls,
+            permits: None,
+            share: Share::default(),
+        }
     }
 
     /// Binds `host:port` as [`tcp::listen`] does. With `tls` it accepts only TLS connections.
@@ -99,11 +109,16 @@ impl Listener {
         Ok(Listener::new(Socket::Tcp(socket), address, tls))
     }
 
-    /// Waits for a permit, then for the next connection. Failures are logged and retried.
+    /// Waits for the next connection, then for its permit. Failures are logged and retried.
     pub async fn accept(&self) -> Connection {
         loop {
             match self.try_accept().await {
-                Ok(connection) => return connection,
+                Ok(mut connection) => {
+                    if let Some(permits) = &self.permits {
+                        connection.permit = self.share.acquire(permits).await;
+                    }
+                    return connection;
+                }
                 Err(error) => tracing::warn!(%error, "accept failed"),
             }
             // The usual cause is a lack of file descriptors, so wait for some to be closed.
@@ -112,11 +127,6 @@ impl Listener {
     }
 
     async fn try_accept(&self) -> io::Result<Connection> {
-        let permit = match &self.permits {
-            // The semaphore is never closed.
-            Some(permits) => permits.clone().acquire_owned().await.ok(),
-            None => None,
-        };
         match &self.socket {
             Socket::Tcp(listener) => {
                 let (stream, from) = listener.accept().await?;
@@ -124,11 +134,9 @@ impl Listener {
                 let _ = stream.set_nodelay(true);
                 // A dual-stack socket reports IPv4 addresses as `::ffff:10.0.0.1`.
                 let from = SocketAddr::new(from.ip().to_canonical(), from.port());
-                Ok(Connection::new(stream, Remote::Tcp(from), permit))
+                Ok(Connection::new(stream, Remote::Tcp(from)))
             }
-            Socket::Unix(listener, _) => {
-                Ok(Connection::new(listener.accept().await?.0, Remote::Unix, permit))
-            }
+            Socket::Unix(listener, _) => Ok(Connection::new(listener.accept().await?.0, Remote::Unix)),
         }
     }
 

@@ -5,6 +5,7 @@
 //! ```
 
 mod accept;
+mod activity;
 mod batch;
 mod bind_error;
 mod budget;
@@ -34,7 +35,7 @@ pub use bind_error::BindError;
 pub use budget::{Account, BodyError, Budget, Charge, Exhausted, Shortage, read_body};
 pub use burst::Burst;
 pub use connection::Connection;
-pub use descriptors::{FileLimitError, connection_permits, raise_limit};
+pub use descriptors::{FileLimitError, connection_permits, raise_limit, share_descriptors};
 pub use drained::Drained;
 pub use inflated::{inflated, inflated_unary, is_compressed};
 pub use listener::{Listener, bind_all};
@@ -43,6 +44,7 @@ pub use remote::Remote;
 pub use scheduler::{Scheduler, spawn};
 
 use crate::limits::{self, server::*};
+use activity::Activity;
 use batch::Batch;
 use budget::Outgoing;
 use coalesce::OpenRequests;
@@ -156,21 +158,39 @@ impl Server {
         identity: Option<Identity>,
         shutdown: Option<Watcher>,
     ) {
+        self.serve_tracked(stream, remote, identity, shutdown, Activity::new()).await;
+    }
+
+    async fn serve_tracked<S: AsyncRead + AsyncWrite + Unpin + Send + 'static>(
+        self: Arc<Self>,
+        stream: S,
+        remote: Remote,
+        identity: Option<Identity>,
+        shutdown: Option<Watcher>,
+        activity: Activity,
+    ) {
         let (identity, open, batch) = (identity.map(Arc::new), OpenRequests::default(), Batch::default());
         let executor = Executor::new(batch.clone());
         let (server, counter, arrivals) = (self.clone(), open.clone(), executor.clone());
         let account = self.budget.as_ref().map(|budget| budget.open(remote));
         let evicted = account.clone();
+        let stream = Filtered::new(stream, remote, self.log.clone(), batch.clone(), activity.clone());
         let service = hyper::service::service_fn(move |mut request: Request<Incoming>| {
             if let Some(identity) = &identity {
                 request.extensions_mut().insert(identity.clone());
             }
             arrivals.expect(Placement::of(&request, server.inline_paths));
             let account = account.clone();
+            let in_progress = (request.version() < http::Version::HTTP_2).then(|| activity.begin());
             let response = (server.handler)(request, remote, account.clone());
-            counter.count(response.map_ok(|response| Outgoing::wrap(dated(response), account)))
+            counter.count(response.map_ok(|response| {
+                let response = match in_progress {
+                    Some(request) => request.until_sent(response),
+                    None => response,
+                };
+                Outgoing::wrap(dated(response), account)
+            }))
         });
-        let stream = Filtered::new(stream, remote, self.log.clone(), batch.clone());
         let (owed_flush, stream) = (stream.owed_flush(), HalfClose::new(stream));
         let builder = self.builder(executor.clone());
         let connection = builder.serve_connection_with_upgrades(TokioIo::new(stream), service);
@@ -225,7 +245,7 @@ impl Server {
             .max_buf_size(HTTP1_BUFFER_BYTES)
             // Scripts search for `Content-Type:` in this spelling.
             .title_case_headers(true)
-            // It would also close idle connections, which etcd keeps.
+            // It would also close idle connections, which etcd keeps. `Activity` has the timeout.
             .header_read_timeout(None);
         builder
     }

@@ -17,11 +17,12 @@ pub(super) enum Refusal {
     Http2Stream,
     Http2Connection,
     KeepaliveTimeout,
+    OpenFiles,
 }
 
 /// In the order of [`Refusal`].
-const LABELS: [&str; 5] =
-    ["tls_handshake", "http1_request", "http2_stream", "http2_connection", "keepalive_timeout"];
+const LABELS: [&str; 6] =
+    ["tls_handshake", "http1_request", "http2_stream", "http2_connection", "keepalive_timeout", "open_files"];
 static COUNTS: [AtomicU64; LABELS.len()] = [const { AtomicU64::new(0) }; LABELS.len()];
 
 /// The connections and requests that the transport has refused in this process, for each reason.

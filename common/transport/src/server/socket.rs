@@ -5,6 +5,7 @@
 
 use super::{
     Remote,
+    activity::Activity,
     batch::Batch,
     probe::ProbeAck,
     refusals::{Refusal, RefusalLog},
@@ -27,6 +28,7 @@ pub(super) struct Filtered<S> {
     remote: Remote,
     log: Arc<RefusalLog>,
     batch: Batch,
+    activity: Activity,
     /// About one batch, while frames are so small that a read would hold several.
     read_limit_bytes: usize,
     filter: Filter,
@@ -43,8 +45,15 @@ pub(super) struct Filtered<S> {
 }
 
 impl<S> Filtered<S> {
-    pub(super) fn new(stream: S, remote: Remote, log: Arc<RefusalLog>, batch: Batch) -> Self {
+    pub(super) fn new(
+        stream: S,
+        remote: Remote,
+        log: Arc<RefusalLog>,
+        batch: Batch,
+        activity: Activity,
+    ) -> Self {
         Filtered {
+            activity,
             stream,
             remote,
             log,
@@ -69,6 +78,9 @@ impl<S> Filtered<S> {
     /// Accounts for an attempt to write `slices`.
     fn wrote(&mut self, slices: &[IoSlice<'_>], outcome: &Poll<io::Result<usize>>) {
         if !self.filter.is_http2() {
+            if matches!(outcome, Poll::Ready(Ok(1..))) {
+                self.activity.wrote();
+            }
             return;
         }
         self.is_write_blocked = outcome.is_pending();
@@ -121,7 +133,8 @@ impl<S: AsyncRead + Unpin> AsyncRead for Filtered<S> {
                 this.paused_reader = Some(context.waker().clone());
                 return Poll::Pending;
             }
-            ready!(poll_read_at_most(&mut this.stream, context, buffer, this.read_limit_bytes))?;
+            let read = poll_read_at_most(&mut this.stream, context, buffer, this.read_limit_bytes);
+            ready!(if this.filter.is_http2() { read } else { this.activity.read(read, context) })?;
             let read_bytes = buffer.filled().len() - start;
             if read_bytes == 0 {
                 return Poll::Ready(Ok(()));

@@ -101,3 +101,27 @@ async fn our_clients_ping_timeout_of_zero_is_the_default() {
     assert!(channel.clone().oneshot(Request::new(Body::empty())).await.is_err());
     assert_eq!(start.elapsed().as_secs(), 30);
 }
+
+#[tokio::test(start_paused = true)]
+async fn half_a_header_times_out_but_idle_connections_and_slow_bodies_do_not() -> io::Result<()> {
+    const HOUR: Duration = Duration::from_secs(3600);
+    for requests in [0, 2] {
+        let (mut peer, mut response) = (Peer::connect(describing(), 1 << 16), [0; 1024]);
+        for _ in 0..requests {
+            for part in ["POST / HTTP/1.1\r\nHost: m\r\nContent-Length: 2\r\n\r\n", "a", "b"] {
+                sleep(HOUR).await;
+                peer.send(part.as_bytes()).await;
+            }
+            let length = peer.input.read(&mut response).await?;
+            assert!(response[..length].starts_with(b"HTTP/1.1 200"));
+        }
+        let began = Instant::now();
+        for part in ["GET / HTTP/1.1\r\n", "Host: m\r\n"] {
+            peer.send(part.as_bytes()).await;
+            sleep(Duration::from_secs(100)).await;
+        }
+        assert_eq!(tokio::time::timeout(HOUR, peer.input.read(&mut response)).await??, 0);
+        assert_eq!(began.elapsed().as_secs(), 300);
+    }
+    Ok(())
+}
