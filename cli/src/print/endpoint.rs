@@ -91,7 +91,6 @@ impl Answer for StatusList {
             line!(page, "\"Leader\" : {}", status.leader);
             line!(page, "\"IsLearner\" : {}", status.is_learner);
             line!(page, "\"RaftIndex\" : {}", status.raft_index);
-            line!(page, "\"RaftTerm\" : {}", status.raft_term);
             line!(page, "\"RaftAppliedIndex\" : {}", status.raft_applied_index);
             line!(page, "\"Errors\" : [{}]", status.errors.join(" "));
             line!(page, "\"Endpoint\" : {}", quote(endpoint));

@@ -118,8 +118,12 @@ impl Session {
         }
         if response.canceled && response.compact_revision == 0 {
             self.partial = None;
-            let key = self.forget(response.watch_id);
-            return key.map(Action::End).into_iter().collect();
+            let Some(key) = self.forget(response.watch_id) else { return Vec::new() };
+            if response.cancel_reason.is_empty() {
+                return vec![Action::End(key)];
+            }
+            let error = Some(Error::from_reason(&response.cancel_reason));
+            return vec![Action::Deliver(key, WatchUpdate { response, error }), Action::End(key)];
         }
         let Some(response) = self.defragment(response) else { return Vec::new() };
         let header_revision = response.header.map_or(0, |header| header.revision);

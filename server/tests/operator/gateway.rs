@@ -256,3 +256,47 @@ fn a_large_response_is_sent_while_it_is_translated() {
     assert_eq!(range["count"], "3");
     assert!((0..3).all(|at| range["kvs"][at]["value"] == value));
 }
+
+#[test]
+fn responses_that_are_written_in_pieces_keep_the_order_of_fields() -> Result<(), Box<dyn std::error::Error>> {
+    use prost_reflect::{DescriptorPool, DynamicMessage, SerializeOptions};
+    let (dir, pool) = (tempfile::tempdir()?, DescriptorPool::decode(oxetcd_api::DESCRIPTORS)?);
+    let server = Server::start(dir.path(), &[]);
+    for key in ["YQ==", "YQ==", "Yg==", "Yw==", "ZA=="] {
+        let put = format!(r#"{{"key":"{key}","value":"{}"}}"#, "dmFs".repeat(200_000));
+        assert_eq!(post(&server, "/v3/kv/put", &put).0, 200);
+    }
+    let all = r#""key":"YQ==","range_end":"eg==""#;
+    let txn =
+        format!(r#""success":[{{"request_put":{{"key":"ZQ=="}}}},{{"request_range":{{{all},"limit":3}}}}]"#);
+    let watch = format!(
+        r#""create_request":{{{all},"start_revision":1,"prev_kv":true,"fragment":true,"watch_id":7}}"#
+    );
+    for (path, kind, fields, messages) in [
+        ("maintenance/snapshot", "Snapshot", String::new(), 2),
+        ("kv/range", "Range", format!(r#"{all},"limit":3"#), 1),
+        ("kv/txn", "Txn", txn, 1),
+        ("kv/deleterange", "DeleteRange", format!(r#"{all},"prev_kv":true"#), 1),
+        ("watch", "Watch", watch, 4),
+    ] {
+        let mut socket = TcpStream::connect(server.endpoint())?;
+        write!(
+            socket,
+            "POST /v3/{path} HTTP/1.0\r\nHost: localhost\r\nContent-Length: {}\r\n\r\n{{{fields}}}",
+            fields.len() + 2
+        )?;
+        let mut lines =
+            BufReader::new(socket).lines().map_while(Result::ok).filter(|line| line.starts_with('{'));
+        for _ in 0..messages {
+            let line = lines.next().ok_or(path)?;
+            let text = line.strip_prefix(r#"{"result":"#).map_or(&*line, |rest| &rest[..rest.len() - 1]);
+            let kind = pool.get_message_by_name(&format!("etcdserverpb.{kind}Response")).ok_or(kind)?;
+            let message = DynamicMessage::deserialize(kind, &mut serde_json::Deserializer::from_str(text))?;
+            let mut ordered = serde_json::Serializer::new(Vec::new());
+            message
+                .serialize_with_options(&mut ordered, &SerializeOptions::new().use_proto_field_name(true))?;
+            assert!(ordered.into_inner() == text.as_bytes(), "{path}: {:.1000}", text.replace("dmFs", ""));
+        }
+    }
+    Ok(())
+}

@@ -331,3 +331,44 @@ async fn what_a_proxy_holds_from_before_auth_is_neither_shown_nor_in_the_way() -
     assert!(root.lease_time_to_live(lease, None).await?.ttl() > 0, "the write waited for the owner's lease");
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_cancelled_watch_has_the_same_reason_as_at_a_member() -> Outcome {
+    use etcd_client::{ConnectOptions, Permission};
+    let dir = tempfile::tempdir()?;
+    let server = Server::start(dir.path(), &["--bcrypt-cost=4"]);
+    let proxy = proxy(&server, &[]);
+    let mut setup = Client::connect([server.url()], None).await?;
+    for name in ["root", "alice"] {
+        setup.user_add(name, "pw", None).await?;
+        setup.role_add(name).await?;
+    }
+    setup.user_grant_role("root", "root").await?;
+    setup.role_grant_permission("alice", Permission::read("k").with_prefix()).await?;
+    setup.auth_enable().await?;
+    let connect = |url, name| Client::connect([url], Some(ConnectOptions::new().with_user(name, "pw")));
+    let mut root = connect(server.url(), "root").await?;
+    let from = |revision| WatchOptions::new().with_start_revision(revision);
+    for (key, options) in [
+        ("k", from(0)),
+        ("k", from(1)),
+        ("x", from(0)),
+        ("x", from(1)),
+        ("k", from(-1)),
+        ("k2", from(0).with_range("k1")),
+    ] {
+        let mut reasons = Vec::new();
+        for url in [server.url(), format!("http://{}", proxy.address)] {
+            root.user_grant_role("alice", "alice").await?;
+            let mut stream = connect(url, "alice").await?.watch(key, Some(options.clone())).await?;
+            let mut response = stream.message().await?.ok_or("a response")?;
+            root.user_revoke_role("alice", "alice").await?;
+            while !response.canceled() {
+                response = tokio::time::timeout(PATIENCE, stream.message()).await??.ok_or("a response")?;
+            }
+            reasons.push(response.cancel_reason().to_owned());
+        }
+        assert!(!reasons[0].is_empty() && reasons[0] == reasons[1], "{key} {options:?}: {reasons:?}");
+    }
+    Ok(())
+}

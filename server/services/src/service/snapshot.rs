@@ -39,10 +39,16 @@ impl Outgoing for Chunk {
         self.0.as_ref().map_or(0, Message::encoded_len)
     }
 
-    /// Protobuf allows any order of fields, so the blob comes last.
+    /// Fields keep their order, which the gateway's JSON shows: the version follows the blob, in a second step.
     fn write_next(&mut self, out: &mut BytesMut) -> Option<Bytes> {
         let mut message = self.0.take()?;
         let blob = std::mem::take(&mut message.blob);
+        if !blob.is_empty() {
+            self.0 = Some(SnapshotResponse {
+                version: std::mem::take(&mut message.version),
+                ..Default::default()
+            });
+        }
         message.encode_raw(out);
         if !blob.is_empty() {
             encode_key(BLOB, WireType::LengthDelimited, out);

@@ -99,9 +99,17 @@ impl ClientStream {
         super::sweep(&mut self.watchers, |task| !task.is_finished());
         let taken = create.watch_id != 0
             && self.watchers.get(&create.watch_id).is_some_and(|task| !task.is_finished());
-        if create.start_revision < 0 || taken || create.watch_id < 0 || !is_range(&create) {
-            let (watch_id, created, canceled) = (NO_WATCH_ID, true, true);
-            return self.send(WatchResponse { watch_id, created, canceled, ..Default::default() }).await;
+        let refusals = [
+            (create.start_revision < 0, "etcdserver: mvcc: required revision has been compacted"),
+            (!is_range(&create), "mvcc: watcher range is empty"),
+            (taken, "mvcc: duplicate watch ID provided on the WatchStream"),
+            (create.watch_id < 0, "grpcproxy: the watch ID is negative"),
+        ];
+        if let Some((_, reason)) = refusals.into_iter().find(|(applies, _)| *applies) {
+            let (watch_id, created, canceled, cancel_reason) = (NO_WATCH_ID, true, true, reason.to_owned());
+            return self
+                .send(WatchResponse { watch_id, created, canceled, cancel_reason, ..Default::default() })
+                .await;
         }
         let id = match create.watch_id {
             0 => self.free_id(),

@@ -195,10 +195,9 @@ impl Watcher {
         if matches!(error.code(), Code::Unavailable | Code::DeadlineExceeded) {
             return self.sink.responses.fail(Status::unavailable(error.message()));
         }
-        let reason = format!("rpc error: code = {:?} desc = {}", error.code(), error.message());
         let (watch_id, created, canceled) = (NO_WATCH_ID, true, true);
         let refusal =
-            WatchResponse { watch_id, created, canceled, cancel_reason: reason, ..Default::default() };
+            WatchResponse { watch_id, created, canceled, cancel_reason: reason(error), ..Default::default() };
         self.sink.responses.send(refusal).await;
     }
 
@@ -251,10 +250,18 @@ impl Watcher {
         if error.code() == Code::Unavailable && error.kind() == Some(ErrorKind::NoLeader) {
             return self.sink.responses.fail(crate::grpc::upstream::status(error));
         }
-        if !response.canceled {
-            response.canceled = true;
-            response.cancel_reason = error.to_string();
+        response.canceled = true;
+        if response.cancel_reason.is_empty() && response.compact_revision == 0 {
+            response.cancel_reason = reason(error);
         }
         self.sink.send(response).await;
+    }
+}
+
+/// The cancel reason as a member words it. Clients compare it literally, for example to log in again.
+fn reason(error: &Error) -> String {
+    match error {
+        Error::WatchCanceled(reason) => reason.clone(),
+        _ => format!("rpc error: code = {:?} desc = {}", error.code(), error.message()),
     }
 }
