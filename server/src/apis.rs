@@ -3,7 +3,10 @@
 //! `--cfg without_grpc`, `without_gateway` and `without_v2` leave one out of a build; the gateway needs gRPC. They are not
 //! cargo features, because `default-features = false` is how programs choose an engine.
 
-use crate::http::{Access, Decode, Http, Role, Text};
+use crate::{
+    audit::{Audit, audited},
+    http::{Access, Decode, Http, Role, Text},
+};
 use bytes::Bytes;
 use hyper::{Method, Request, Response, body::Incoming};
 use oxetcd_config::Config;
@@ -36,16 +39,17 @@ impl Apis {
     pub(crate) fn new(
         config: &Config,
         member: &Node,
-        grpc: grpc::Services,
+        audit: Option<Arc<Audit>>,
         closing: &CancellationToken,
     ) -> Self {
+        let grpc = grpc::Services::for_node(member.clone(), closing.clone(), audit.clone());
         let (listen, grpc) = (&config.listen, Arc::new(grpc));
         let gateway = gateway::Route::new(member, &grpc).filter(|_| listen.grpc_gateway);
         Apis {
             console: gateway.is_some() && config.features.console(),
             v2: v2::Route::new(member, closing).filter(|_| listen.v2),
             decode: Decode::new(config.limits.max_request_bytes),
-            http: Http::new(config, member, Role::Client),
+            http: Http::new(config, member, Role::Client, audit),
             gateway,
             grpc,
         }
@@ -113,9 +117,10 @@ impl Apis {
         } else if let Some(gateway) = gateway {
             response_of(gateway.serve(request, remote)).await
         } else if let Some(v2) = self.v2.as_ref().filter(|v2| v2.serves(path)) {
-            response_of(v2.serve(request.map(Drained::into_inner))).await
+            let serve = |request| response_of(v2.serve(request));
+            audited(self.http.audit.as_ref(), request.map(Drained::into_inner), remote, serve).await
         } else {
-            self.http.answer(request).await
+            self.http.answer(request, remote).await
         };
         if let Some(origin) = origin {
             Access::allow(origin, response.headers_mut());

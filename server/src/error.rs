@@ -1,6 +1,6 @@
 //! Why a member cannot start, or has failed.
 
-use crate::apis::grpc::AuditError;
+use crate::audit::AuditError;
 use oxetcd_node::FatalError;
 use oxetcd_transport::server::{BindError, FileLimitError};
 use std::io;

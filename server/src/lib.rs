@@ -6,6 +6,7 @@
 
 mod announce;
 mod apis;
+mod audit;
 pub mod check_config;
 mod deprecated;
 mod error;

@@ -9,10 +9,8 @@ pub use sockets::Addresses;
 use crate::{
     Error,
     announce::announce,
-    apis::{
-        Apis,
-        grpc::{Audit, Services},
-    },
+    apis::Apis,
+    audit::Audit,
     http::{Http, PeerHttp, Role, check_all},
     port::{Port, Speaks},
 };
@@ -109,7 +107,7 @@ impl Member {
         let mut member = Member::new(running, sockets.addresses(), runtime);
         // Peers are served first: joining needs a leader.
         let Sockets { client, client_http, metrics, peer } = sockets;
-        member.serve_peers(&config, peer);
+        member.serve_peers(&config, peer, audit.as_ref());
         member.serve_metrics(&config, metrics);
         member.running.join_cluster().await?;
         check_all(&member.node).await;
@@ -126,8 +124,7 @@ impl Member {
         (listeners, http_listeners): (Vec<Listener>, Vec<Listener>),
         audit: Option<Arc<Audit>>,
     ) {
-        let grpc = Services::for_node(self.node.clone(), self.closing.clone(), audit);
-        let apis = Arc::new(Apis::new(config, &self.node, grpc, &self.closing));
+        let apis = Arc::new(Apis::new(config, &self.node, audit, &self.closing));
         let limits = net_limits(config);
         let speaks = if http_listeners.is_empty() { Speaks::Everything } else { Speaks::Grpc };
         let listeners = listeners.into_iter().map(|listener| (listener, speaks));
@@ -156,10 +153,10 @@ impl Member {
         tracing::info!("ready to serve client requests");
     }
 
-    fn serve_peers(&mut self, config: &Config, listeners: Vec<Listener>) {
+    fn serve_peers(&mut self, config: &Config, listeners: Vec<Listener>, audit: Option<&Arc<Audit>>) {
         for listener in listeners {
             tracing::info!(address = listener.address(), traffic = "peer", "serving peers");
-            let http = Http::new(config, &self.node, Role::Peer);
+            let http = Http::new(config, &self.node, Role::Peer, audit.cloned());
             let handler = Arc::new(PeerHttp { http: Arc::new(http), workers: self.runtime.handle.clone() });
             let serving = serve(listener, handler, net_limits(config), self.leaving.clone());
             self.peer_servers.spawn_on(serving, &self.runtime.control);
@@ -169,7 +166,7 @@ impl Member {
     fn serve_metrics(&mut self, config: &Config, listeners: Vec<Listener>) {
         for listener in listeners {
             tracing::info!(address = listener.address(), traffic = "metrics", "serving HTTP");
-            let http = Arc::new(Http::new(config, &self.node, Role::Metrics));
+            let http = Arc::new(Http::new(config, &self.node, Role::Metrics, None));
             self.servers.spawn(serve(listener, http, net_limits(config), self.closing.clone()));
         }
     }

@@ -52,6 +52,7 @@ pub use lifecycle::{
 };
 pub use log::{MemberProgress, Replication};
 pub use observe::describe::request as describe_request;
+pub use observe::names::RequestNames;
 #[cfg(feature = "failpoints")]
 pub use overload::background::failpoint;
 pub use overload::background::{offload, offload_unless_small};

@@ -1,7 +1,7 @@
 //! Routes a gRPC call to its service and method.
 
 use crate::{
-    audit::{Audit, Record},
+    audit::Audit,
     call::{Audited, Call, CallMemory, Direction, Ended, Metered, StreamMemory, Until, serve_buffered},
     service::{
         AuthService, ClusterService, ElectionService, HealthService, KvService, LocalKv, LockService,
@@ -28,7 +28,7 @@ use oxetcd_transport::server::{
     is_compressed, timeout,
 };
 use parking_lot::Mutex;
-use std::{fmt::Display, sync::Arc, time::SystemTime};
+use std::{borrow::Cow, fmt::Display, sync::Arc};
 use tokio_util::sync::CancellationToken;
 use tonic::{Code, Status, body::Body};
 use tower::Service;
@@ -80,12 +80,21 @@ impl Dispatch {
         }
     }
 
-    /// The context of a call and, if there is an audit log, the slot that receives its user's name.
-    fn context<B>(&self, request: &Request<B>, remote: Remote, call: &Call) -> (Context, Option<UserSlot>) {
+    /// The context of a call. If there is an audit log, the call is recorded there however it ends.
+    fn context<B>(
+        &self,
+        request: &Request<B>,
+        remote: Remote,
+        call: &mut Call,
+        path: impl FnOnce() -> Cow<'static, str>,
+    ) -> Context {
         let mut credentials = Credentials::from_request(request);
-        let user = self.audit.as_ref().map(|_| UserSlot::default());
-        credentials.seen.clone_from(&user);
-        (Context::new(credentials).with_client(remote).with_span(call.parent_span()), user)
+        if let Some(audit) = self.audit.clone() {
+            credentials.seen = Some(UserSlot::default());
+            let user = credentials.seen.clone();
+            call.audit(Audited { audit, path: path(), remote, user, message: None, kept: Vec::new() });
+        }
+        Context::new(credentials).with_client(remote).with_span(call.parent_span())
     }
 
     /// Serves a call without tonic's streaming machinery.
@@ -102,7 +111,7 @@ impl Dispatch {
         let mut call = Call::begin(self.node.metrics(), M::PATH, request.headers());
         let admitted =
             gate::admit(&self.node, M::PATH, request.headers()).and(timeout::deadline(request.headers()));
-        let (context, user) = self.context(&request, remote, &call);
+        let context = self.context(&request, remote, &mut call, || M::PATH.into());
         let mut memory = CallMemory::take(account, request.extensions_mut());
         let (this, body) = (self.clone(), request.into_body());
         boxed(async move {
@@ -110,6 +119,7 @@ impl Dispatch {
             let (message, outcome) = match memory.read(body, limits.max_message_bytes()).await {
                 Ok(message) => {
                     call.received(1, message.len());
+                    call.observe_message(&message);
                     let outcome = match admitted {
                         Ok(deadline) => {
                             let serve = || M::serve(&this.node, &context, &message);
@@ -127,10 +137,6 @@ impl Dispatch {
             }
             let code = outcome.as_ref().map_or_else(Status::code, |_| Code::Ok);
             let took = call.end(code);
-            if let Some(audit) = &this.audit {
-                let ended = SystemTime::now();
-                audit.record(Record { ended, remote, user, path: M::PATH.into(), code, took }, &message);
-            }
             Ended { path: M::PATH, request: message, response_bytes, remote, took }.log(limits.warn_request);
             outcome.map_or_else(Status::into_http, |reply| memory.respond(reply))
         })
@@ -142,7 +148,7 @@ impl Dispatch {
         Box::pin(async move {
             let path = request.uri().path().to_owned();
             let mut call = Call::begin(this.node.metrics(), &path, request.headers());
-            let (is_stream, is_unary) = (call.is_stream(), call.is_unary());
+            let is_stream = call.is_stream();
             // Renewals never wait for memory.
             let account =
                 request.extensions().get::<Account>().filter(|_| is_stream && path != KEEP_ALIVE).cloned();
@@ -151,23 +157,14 @@ impl Dispatch {
                 .then(|| gate::end_of_stream(&this.node, request.headers(), this.closing.clone()));
             let deadline = timeout::deadline(request.headers());
             let end = timeout::end(interrupted, deadline.as_ref().ok().copied().flatten());
-            let (context, user) = this.context(&request, remote, &call);
+            let context = this.context(&request, remote, &mut call, || path.clone().into());
             request.extensions_mut().insert(context);
-            if let Some(audit) = &this.audit {
-                call.audit(Audited {
-                    audit: audit.clone(),
-                    path: path.clone(),
-                    remote,
-                    user,
-                    kept: Vec::new(),
-                });
-            }
             let admitted = gate::admit(&this.node, &path, request.headers());
             let call = Arc::new(Mutex::new(call));
             let request =
                 request.map(|body| Body::new(Metered::new(body, Direction::Requests, call.clone())));
             let served = match admitted.and(deadline) {
-                Ok(deadline) => timeout::within(deadline, this.route_charged(&path, is_unary, request)).await,
+                Ok(deadline) => timeout::within(deadline, this.route_charged(&path, &call, request)).await,
                 Err(status) => Err(status),
             };
             let response = served.map_or_else(Status::into_http, status::as_grpc_go);
@@ -199,11 +196,11 @@ impl Dispatch {
     async fn route_charged(
         &self,
         path: &str,
-        is_unary: bool,
+        call: &Mutex<Call>,
         mut request: Request<Body>,
     ) -> Result<Response<Body>, Status> {
-        if is_unary {
-            return serve_buffered(request, self.node.limits().max_message_bytes(), |request| {
+        if call.lock().is_unary() {
+            return serve_buffered(request, call, self.node.limits().max_message_bytes(), |request| {
                 self.route(request)
             })
             .await;

@@ -11,7 +11,7 @@ mod dispatch;
 mod service;
 mod status;
 
-pub use audit::{Audit, AuditError};
+pub use audit::{Audit, AuditError, HttpCall};
 pub use call::ProxyMeter;
 #[allow(deprecated)]
 pub use deprecated::inflated;

@@ -1,3 +1,3 @@
-//! The gRPC services, and the audit log of their calls.
+//! The gRPC services.
 
-pub(crate) use oxetcd_services::{Audit, AuditError, Dispatch as Services};
+pub(crate) use oxetcd_services::Dispatch as Services;

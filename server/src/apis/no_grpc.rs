@@ -1,24 +1,13 @@
 //! A build without the gRPC services refuses their calls.
 
+use crate::audit::Audit;
 use hyper::{Request, body::Incoming};
 use oxetcd_node::Node;
 use oxetcd_transport::server::{Handler, Remote, ResponseFuture, boxed};
-use std::{path::Path, sync::Arc};
+use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
 
 const MISSING: &str = "this program was built without the gRPC services";
-
-#[derive(Debug, thiserror::Error)]
-#[error("--audit-log: {MISSING}")]
-pub struct AuditError;
-
-pub(crate) enum Audit {}
-
-impl Audit {
-    pub(crate) fn append_to<Counter>(_: &Path, _: Counter) -> Result<Arc<Self>, AuditError> {
-        Err(AuditError)
-    }
-}
 
 pub(crate) struct Services;
 

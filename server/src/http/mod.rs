@@ -14,10 +14,14 @@ mod promote;
 mod raft;
 mod text;
 
+use crate::audit::{Audit, audited};
 use http::{Method, StatusCode};
 use hyper::{Request, body::Incoming};
 use oxetcd_config::Config;
-use oxetcd_node::{Context, Credentials, Error, Node};
+use oxetcd_node::{
+    Context, Credentials, Error, Node,
+    peer_routes::{LEASE_RENEW, LEASE_TIME_TO_LIVE},
+};
 use oxetcd_transport::server::{Drained, Handler, Remote, ResponseFuture, boxed};
 use std::sync::Arc;
 use tokio::sync::Semaphore;
@@ -47,15 +51,27 @@ pub(crate) struct Http {
     pub(crate) access: Access,
     /// Selects the routes.
     role: Role,
+    pub(crate) audit: Option<Arc<Audit>>,
 }
 
 impl Http {
-    pub(crate) fn new(config: &Config, member: &Node, role: Role) -> Http {
-        Http { member: member.clone(), access: Access::of(config), role }
+    pub(crate) fn new(config: &Config, member: &Node, role: Role, audit: Option<Arc<Audit>>) -> Http {
+        Http { member: member.clone(), access: Access::of(config), role, audit }
     }
 
-    /// Handles one request.
-    pub(crate) async fn answer(&self, request: Request<Drained>) -> http::Response<tonic::body::Body> {
+    /// Handles one request, and audits it unless it only reads.
+    pub(crate) async fn answer(
+        &self,
+        request: Request<Drained>,
+        remote: Remote,
+    ) -> http::Response<tonic::body::Body> {
+        // The member that forwards these has recorded them.
+        let is_forwarded = [LEASE_RENEW, LEASE_TIME_TO_LIVE].contains(&request.uri().path());
+        let audit = self.audit.as_ref().filter(|_| !request.method().is_safe() && !is_forwarded);
+        audited(audit, request, remote, |request| self.route(request)).await
+    }
+
+    async fn route(&self, request: Request<Drained>) -> http::Response<tonic::body::Body> {
         match self.role {
             Role::Peer => peer::answer(&self.member, request).await.into_response(),
             Role::Metrics => {
@@ -152,11 +168,11 @@ fn internal(error: impl std::fmt::Display) -> Text {
 }
 
 impl Handler for Http {
-    fn handle(self: &Arc<Self>, request: Request<Incoming>, _: Remote) -> ResponseFuture {
+    fn handle(self: &Arc<Self>, request: Request<Incoming>, remote: Remote) -> ResponseFuture {
         let this = self.clone();
         Drained::serve(request, |request| match this.access.certificate_refusal(&request) {
             Some(refusal) => boxed(async { refusal.into_response() }),
-            None => boxed(async move { this.answer(request).await }),
+            None => boxed(async move { this.answer(request, remote).await }),
         })
     }
 }

@@ -42,7 +42,7 @@ pub(crate) async fn answer(member: &Node, request: Request<Drained>) -> Text {
         },
         path => match (path.strip_prefix(PROMOTE), path.strip_prefix(PROMOTABLE)) {
             (Some(_), _) if request.method() != Method::POST => Text::method_not_allowed("POST"),
-            (Some(id), _) => promote::promote(member, id, request.headers()).await,
+            (Some(id), _) => promote::promote(member, id, &request).await,
             (_, Some(_)) if !get => Text::method_not_allowed("GET"),
             (_, Some(id)) => promote::promotable(member, id).await,
             _ => Text::not_found(),

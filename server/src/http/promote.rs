@@ -1,12 +1,13 @@
 //! Peer routes for a learner's promotion, which a follower forwards to the leader.
 
 use super::{Text, context};
-use http::{HeaderMap, Request, StatusCode, header};
-use oxetcd_node::{Context, Error, ErrorKind, Node, peer_routes::ID_NOT_FOUND};
+use http::{Request, StatusCode, header};
+use oxetcd_node::{Context, Error, ErrorKind, Node, UserSlot, peer_routes::ID_NOT_FOUND};
+use oxetcd_transport::server::Drained;
 
 /// Serves [`PROMOTE`](oxetcd_node::peer_routes::PROMOTE).
-pub(super) async fn promote(member: &Node, id: &str, headers: &HeaderMap) -> Text {
-    let context = forwarded_token(headers);
+pub(super) async fn promote(member: &Node, id: &str, request: &Request<Drained>) -> Text {
+    let context = forwarded_token(request);
     let promoted = async {
         let id = parse(id)?;
         let members = member.cluster().promote(&context, id).await.map_err(|error| failed(id, error))?;
@@ -31,9 +32,12 @@ pub(super) async fn promotable(member: &Node, id: &str) -> Text {
 }
 
 /// Only the token counts: the connection's certificate is the follower's, not the client's.
-fn forwarded_token(headers: &HeaderMap) -> Context {
+fn forwarded_token(request: &Request<Drained>) -> Context {
     let mut bare = Request::new(());
-    if let Some(token) = headers.get(header::AUTHORIZATION) {
+    if let Some(slot) = request.extensions().get::<UserSlot>() {
+        bare.extensions_mut().insert(slot.clone());
+    }
+    if let Some(token) = request.headers().get(header::AUTHORIZATION) {
         bare.headers_mut().insert(header::AUTHORIZATION, token.clone());
     }
     context(&bare)

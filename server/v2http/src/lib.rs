@@ -3,6 +3,7 @@
 //! Requests become entries of the same log as everything else, in the form of etcd 3.5, and are applied by
 //! [`oxetcd_v2`]. Nothing of it is in the log or in the engine before the first write.
 
+mod audit;
 mod auth;
 mod body;
 mod budget;
@@ -67,6 +68,7 @@ impl V2Api {
             Ok(route) => route,
             Err(redirect) => return redirect.answer(request.method()).into_response(),
         };
+        audit::note(&request, &route);
         if route.area == Area::Machines && reads && !auth::Caller::of(&request).may_use_members(member).await
         {
             return V2Response::message(401, DENIED).into_response();

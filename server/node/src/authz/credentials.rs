@@ -31,7 +31,7 @@ impl Credentials {
         let certificate = request.extensions().get::<Arc<Identity>>().filter(|identity| {
             (identity.has_cert || identity.common_name.is_some()) && !headers.contains_key(GATEWAY_HEADER)
         });
-        Credentials { token, certificate: certificate.cloned(), seen: None }
+        Credentials { token, certificate: certificate.cloned(), seen: request.extensions().get().cloned() }
     }
 
     /// Credentials that consist of a token from [`Users::authenticate`](crate::Users::authenticate).

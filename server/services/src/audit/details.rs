@@ -4,15 +4,16 @@ use super::{
     fields,
     line::{id, name, number},
 };
-use bytes::Bytes;
 use oxetcd_api::etcdserverpb::{
     AlarmRequest, AuthRoleAddRequest, AuthRoleDeleteRequest, AuthRoleGetRequest,
     AuthRoleGrantPermissionRequest, AuthRoleRevokePermissionRequest, AuthUserAddRequest,
     AuthUserChangePasswordRequest, AuthUserDeleteRequest, AuthUserGetRequest, AuthUserGrantRoleRequest,
-    AuthUserRevokeRoleRequest, AuthenticateRequest, CompactionRequest, LeaseGrantRequest, LeaseRevokeRequest,
-    LeaseTimeToLiveRequest, MemberAddRequest, MemberPromoteRequest, MemberRemoveRequest, MemberUpdateRequest,
-    MoveLeaderRequest, RequestOp, TxnRequest, WatchRequest, request_op::Request, watch_request::RequestUnion,
+    AuthUserRevokeRoleRequest, AuthenticateRequest, CompactionRequest, DowngradeRequest, LeaseGrantRequest,
+    LeaseRevokeRequest, LeaseTimeToLiveRequest, MemberAddRequest, MemberPromoteRequest, MemberRemoveRequest,
+    MemberUpdateRequest, MoveLeaderRequest, RequestOp, TxnRequest, WatchRequest, request_op::Request,
+    watch_request::RequestUnion,
 };
+use oxetcd_api::v3electionpb::ResignRequest;
 use prost::Message;
 
 /// Fields of requests about keys.
@@ -20,8 +21,9 @@ const KEY: u32 = 1;
 const RANGE_END: u32 = 2;
 /// A put's lease.
 const LEASE: u32 = 3;
-/// Operations of a transaction that are listed.
-const OPS_MAX: usize = 128;
+/// Fields of requests for a lock or an election.
+const NAME: u32 = 1;
+const NAME_LEASE: u32 = 2;
 
 /// Appends the fields of the encoded `request` of the method at `path`. A malformed request adds nothing.
 pub(super) fn push(lines: &mut Vec<u8>, path: &str, request: &[u8]) {
@@ -42,6 +44,22 @@ pub(super) fn push(lines: &mut Vec<u8>, path: &str, request: &[u8]) {
             number(lines, "revision", compaction.revision);
         }),
         "Watch" => decoded(lines, request, watch),
+        "Lock" | "Campaign" | "Leader" | "Observe" => {
+            keys(lines, fields::bytes(request, NAME), &[]);
+            id(lines, "lease", fields::number(request, NAME_LEASE));
+        }
+        "Unlock" => keys(lines, fields::bytes(request, KEY), &[]),
+        // A proclamation has the same fields, and a value.
+        "Resign" | "Proclaim" => decoded(lines, request, |lines, resign: ResignRequest| {
+            let leader = resign.leader.unwrap_or_default();
+            keys(lines, &leader.key, &[]);
+            name(lines, "election", &leader.name);
+            id(lines, "lease", leader.lease.cast_unsigned());
+        }),
+        "Downgrade" => decoded(lines, request, |lines, downgrade: DowngradeRequest| {
+            name(lines, "action", downgrade.action().as_str_name().as_bytes());
+            name(lines, "version", downgrade.version.as_bytes());
+        }),
         method => administrative(lines, method, request),
     }
 }
@@ -66,38 +84,40 @@ fn watch(lines: &mut Vec<u8>, request: WatchRequest) {
     }
 }
 
-/// All operations of both branches: which of them ran is not known here.
+/// All comparisons, and all operations of both branches: which of them ran is not known here.
 fn txn(lines: &mut Vec<u8>, txn: TxnRequest) {
+    let mut compares = Vec::new();
     lines.extend_from_slice(b",\"operations\":[");
-    let mut left = OPS_MAX;
-    ops(lines, &txn, &mut left);
+    ops(lines, &mut compares, &txn);
+    if !compares.is_empty() {
+        lines.extend_from_slice(b"],\"compares\":[");
+        lines.extend_from_slice(&compares);
+    }
     lines.push(b']');
 }
 
-fn ops(lines: &mut Vec<u8>, txn: &TxnRequest, left: &mut usize) {
-    for op in txn.success.iter().chain(&txn.failure).filter_map(|RequestOp { request }| request.as_ref()) {
-        if *left == 0 {
-            return;
+fn ops(lines: &mut Vec<u8>, compares: &mut Vec<u8>, txn: &TxnRequest) {
+    txn.compare.iter().for_each(|compare| op(compares, "compare", &compare.key, &compare.range_end));
+    for request in txn.success.iter().chain(&txn.failure).filter_map(|RequestOp { request }| request.as_ref())
+    {
+        match request {
+            Request::RequestRange(range) => op(lines, "range", &range.key, &range.range_end),
+            Request::RequestPut(put) => op(lines, "put", &put.key, &[]),
+            Request::RequestDeleteRange(delete) => op(lines, "delete", &delete.key, &delete.range_end),
+            Request::RequestTxn(inner) => ops(lines, compares, inner),
         }
-        let (kind, key, range_end) = match op {
-            Request::RequestRange(range) => ("range", &range.key, &range.range_end),
-            Request::RequestPut(put) => ("put", &put.key, &Bytes::new()),
-            Request::RequestDeleteRange(delete) => ("delete", &delete.key, &delete.range_end),
-            Request::RequestTxn(inner) => {
-                ops(lines, inner, left);
-                continue;
-            }
-        };
-        *left -= 1;
-        if lines.last() == Some(&b'}') {
-            lines.push(b',');
-        }
-        lines.extend_from_slice(b"{\"operation\":\"");
-        lines.extend_from_slice(kind.as_bytes());
-        lines.push(b'"');
-        keys(lines, key, range_end);
-        lines.push(b'}');
     }
+}
+
+fn op(list: &mut Vec<u8>, kind: &str, key: &[u8], range_end: &[u8]) {
+    if list.last() == Some(&b'}') {
+        list.push(b',');
+    }
+    list.extend_from_slice(b"{\"operation\":\"");
+    list.extend_from_slice(kind.as_bytes());
+    list.push(b'"');
+    keys(list, key, range_end);
+    list.push(b'}');
 }
 
 fn user(lines: &mut Vec<u8>, user: &str) {
@@ -115,7 +135,7 @@ fn administrative(lines: &mut Vec<u8>, method: &str, request: &[u8]) {
             id(lines, "lease", grant.id.cast_unsigned());
             number(lines, "ttl_s", grant.ttl);
         }),
-        "LeaseRevoke" => decoded(lines, request, |lines, revoke: LeaseRevokeRequest| {
+        "LeaseRevoke" | "LeaseKeepAlive" => decoded(lines, request, |lines, revoke: LeaseRevokeRequest| {
             id(lines, "lease", revoke.id.cast_unsigned());
         }),
         "LeaseTimeToLive" => decoded(lines, request, |lines, asked: LeaseTimeToLiveRequest| {
@@ -188,6 +208,7 @@ fn urls(lines: &mut Vec<u8>, urls: &[String]) {
 mod tests {
     use super::*;
     use crate::audit::{Record, line::Lines};
+    use bytes::Bytes;
     use oxetcd_api::etcdserverpb::{DeleteRangeRequest, PutRequest};
     use oxetcd_node::UserSlot;
     use oxetcd_transport::server::Remote;
@@ -205,6 +226,7 @@ mod tests {
             path: path.into(),
             code: Code::PermissionDenied,
             took: Duration::from_micros(7),
+            http: None,
         };
         let mut lines = Lines::default();
         lines.push(&record, request);

@@ -39,6 +39,10 @@ impl Lines {
         }
         name(lines, "method", record.path.trim_start_matches('/').as_bytes());
         details::push(lines, &record.path, request);
+        if let Some(http) = &record.http {
+            http.names().for_each(|(field, value)| name(lines, field, value.as_bytes()));
+            number(lines, "status", http.status.map_or(0, |status| status.as_u16().into()));
+        }
         lines.extend_from_slice(b",\"result\":\"");
         match record.code {
             Code::Ok => lines.extend_from_slice(b"Ok"),
@@ -171,7 +175,7 @@ mod tests {
                     user: Some(seen),
                     path: "/a/B".into(),
                     code: Code::Ok,
-                    took: Duration::from_micros(took.into()),
+                    took: Duration::from_micros(took.into()), http: None,
                 };
                 lines.text.clear();
                 lines.push(&record, &[]);

@@ -9,9 +9,11 @@
 
 mod details;
 mod fields;
+mod http_call;
 mod line;
 mod queue;
 
+pub use http_call::HttpCall;
 pub(crate) use queue::Record;
 
 use line::Lines;
@@ -114,6 +116,7 @@ mod tests {
             path: "/etcdserverpb.Cluster/MemberList".into(),
             code: Code::Ok,
             took: Duration::from_micros(7),
+            http: None,
         }
     }
 

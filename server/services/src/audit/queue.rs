@@ -3,7 +3,7 @@
 //! A call does not wake the writer, which would cost more than all the rest; the writer polls. The queue copies what a
 //! line needs from the request, because a reference would keep the connection's buffer from being reused.
 
-use super::fields;
+use super::{fields, http_call::HttpDetails};
 use oxetcd_node::UserSlot;
 use oxetcd_transport::server::Remote;
 use parking_lot::{Condvar, Mutex};
@@ -36,6 +36,7 @@ pub(crate) struct Record {
     pub(crate) code: Code,
     /// How long it took.
     pub(crate) took: Duration,
+    pub(crate) http: Option<HttpDetails>,
 }
 
 /// The queue; see the module's header.
@@ -57,6 +58,8 @@ pub(super) struct Records {
     /// Each record, with its request's range in `requests`.
     records: Vec<(Record, Range<usize>)>,
     requests: Vec<u8>,
+    /// The size of the paths and names of HTTP requests.
+    http_bytes: usize,
 }
 
 impl Records {
@@ -71,6 +74,9 @@ impl Records {
     }
 
     fn push(&mut self, record: Record, request: &[u8]) {
+        if let Some(http) = &record.http {
+            self.http_bytes += record.path.len() + http.names().map(|(_, name)| name.len()).sum::<usize>();
+        }
         let begin = self.requests.len();
         if record.path == "/etcdserverpb.KV/Put" {
             /// The field of a put's value, which is never logged.
@@ -84,6 +90,7 @@ impl Records {
     }
 
     fn clear(&mut self) {
+        self.http_bytes = 0;
         self.records.clear();
         self.requests.clear();
         self.requests.shrink_to(SPARE_BYTES_MAX);
@@ -94,7 +101,8 @@ impl Queue {
     /// Adds a record with its encoded request, as far as it was kept. `false` if the queue is full.
     pub(super) fn push(&self, record: Record, request: &[u8]) -> bool {
         let records = &mut self.waiting.lock().records;
-        let fits = records.len() < RECORDS_MAX && records.requests.len() + request.len() <= BYTES_MAX;
+        let fits = records.len() < RECORDS_MAX
+            && records.requests.len() + records.http_bytes + request.len() <= BYTES_MAX;
         if fits {
             records.push(record, request);
         }
@@ -130,6 +138,7 @@ mod tests {
             path: "/etcdserverpb.KV/Range".into(),
             code: Code::Ok,
             took: Duration::ZERO,
+            http: None,
         }
     }
 

@@ -1,25 +1,28 @@
-//! The audit log's record of a call: the caller, and the beginning of the request.
+//! The audit log's record of a call: the caller, and the request.
 
 use crate::audit::{Audit, Record};
+use bytes::Bytes;
 use oxetcd_node::UserSlot;
 use oxetcd_transport::server::{Remote, unary::PREFIX_BYTES};
 use std::{
+    borrow::Cow,
     sync::Arc,
     time::{Duration, SystemTime},
 };
 use tonic::Code;
 
-/// Bytes of a request that are kept. Requests on this path are small, and only the first message of a stream
-/// is logged.
+/// Bytes of a stream that are kept. Only its first message is logged.
 const KEPT_MAX_BYTES: usize = 16 << 10;
 
 /// A call that will be written to the audit log.
 pub(crate) struct Audited {
     pub(crate) audit: Arc<Audit>,
-    pub(crate) path: String,
+    pub(crate) path: Cow<'static, str>,
     pub(crate) remote: Remote,
     pub(crate) user: Option<UserSlot>,
-    /// The first bytes of the request's body.
+    /// The request of a unary call.
+    pub(crate) message: Option<Bytes>,
+    /// The first bytes of a stream.
     pub(crate) kept: Vec<u8>,
 }
 
@@ -32,9 +35,9 @@ impl Audited {
 
     /// Queues the record of the finished call.
     pub(super) fn end(self, code: Code, took: Duration) {
-        let Audited { audit, path, remote, user, kept } = self;
-        let record = Record { ended: SystemTime::now(), remote, user, path: path.into(), code, took };
-        audit.record(record, first_message(&kept).unwrap_or_default());
+        let Audited { audit, path, remote, user, message, kept } = self;
+        let record = Record { ended: SystemTime::now(), remote, user, path, code, took, http: None };
+        audit.record(record, message.as_deref().or(first_message(&kept)).unwrap_or_default());
     }
 }
 

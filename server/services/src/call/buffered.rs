@@ -1,7 +1,7 @@
 //! Unary calls that tonic serves. Their request and response are buffered, so that both wait for memory as those of the frequent
 //! calls do.
 
-use super::{CallMemory, Encoded};
+use super::{Call, CallMemory, Encoded};
 use bytes::Bytes;
 use http::{Request, Response};
 use http_body::Frame;
@@ -10,6 +10,7 @@ use oxetcd_transport::server::{
     ResponseFuture,
     unary::{self, Reply},
 };
+use parking_lot::Mutex;
 use std::collections::VecDeque;
 use tonic::{Code, Status, body::Body};
 
@@ -28,12 +29,14 @@ const READS: [&str; 6] = [
 /// Serves one call by `route`.
 pub(crate) async fn serve_buffered(
     request: Request<Body>,
+    call: &Mutex<Call>,
     limit_bytes: usize,
     route: impl Fn(Request<Body>) -> ResponseFuture,
 ) -> Result<Response<Body>, Status> {
     let (mut head, body) = request.into_parts();
     let mut memory = CallMemory::take(None, &mut head.extensions);
     let message = memory.read(body, limit_bytes).await?;
+    call.lock().observe_message(&message);
     if BLOCKING.contains(&head.uri.path()) {
         memory.release();
     }

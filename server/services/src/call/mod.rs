@@ -113,6 +113,13 @@ impl Call {
         self.audited = Some(Box::new(audited));
     }
 
+    /// Passes the request of a unary call to the audit record.
+    pub(crate) fn observe_message(&mut self, message: &Bytes) {
+        if let Some(audited) = &mut self.audited {
+            audited.message = Some(message.clone());
+        }
+    }
+
     /// Passes received bytes of the request body to the audit record.
     fn observe(&mut self, data: &[u8]) {
         if let Some(audited) = &mut self.audited {

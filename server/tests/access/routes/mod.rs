@@ -3,6 +3,7 @@
 //! `OXETCD_ROUTES_JUDGE=/path/to/etcd` tries the table on the official server, without the routes and the rule for
 //! foreign origins that only we have.
 
+mod audit;
 mod discovery;
 mod table;
 mod wire;
@@ -69,7 +70,7 @@ impl Listener {
 
 /// A member with users, which listens everywhere with and without TLS.
 struct World {
-    _server: Server,
+    server: Server,
     pki: Pki,
     grpc: Listener,
     http: Listener,
@@ -85,6 +86,10 @@ fn judge() -> Option<String> {
 
 impl World {
     async fn start(separate_http: bool, flags: &[&str]) -> World {
+        World::start_with(separate_http, flags, &[]).await
+    }
+
+    async fn start_with(separate_http: bool, flags: &[&str], env: &[(&str, &str)]) -> World {
         let pki = Pki::new();
         for (serial, name) in [(20, "root"), (21, "user"), (22, "")] {
             pki.issue(&pki.ca, &format!("as-{name}"), &subject(name, &["127.0.0.1"], false, serial));
@@ -94,13 +99,13 @@ impl World {
         let mut command =
             std::process::Command::new(judge().as_deref().unwrap_or(env!("CARGO_BIN_EXE_etcd")));
         command.arg("--data-dir").arg(data_dir(&pki)).args(["--bcrypt-cost=4", "--unsafe-no-fsync"]);
-        command.args(pki.client_flags()).args(pki.peer_flags()).args(flags);
+        command.args(pki.client_flags()).args(pki.peer_flags()).args(flags).envs(env.iter().copied());
         command.args([grpc.flag("listen-client-urls"), grpc.flag("advertise-client-urls")]);
         command.args([metrics.flag("listen-metrics-urls"), peer.flag("listen-peer-urls")]);
         command.args(separate_http.then(|| http.flag("listen-client-http-urls")));
-        let _server = Server::launch(command).expect("a member");
+        let server = Server::launch(command).expect("a member");
         let (root_token, user_token) = Default::default();
-        let mut world = World { _server, pki, grpc, http, metrics, peer, root_token, user_token };
+        let mut world = World { server, pki, grpc, http, metrics, peer, root_token, user_token };
         world.add_users().await;
         world.enable_auth().await;
         world

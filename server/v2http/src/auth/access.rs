@@ -47,6 +47,11 @@ impl Caller {
         }
     }
 
+    /// Records an authenticated user for the audit log.
+    fn note(&self, user: &str) {
+        self.v3.seen.iter().for_each(|slot| slot.note(user));
+    }
+
     fn writes(&self) -> bool {
         self.method != Method::GET && self.method != Method::HEAD
     }
@@ -86,6 +91,7 @@ impl Caller {
             None => member.users().identify(&Context::new(self.v3.clone())).await.ok().flatten(),
         };
         let Some(user) = user else { return false };
+        self.note(&user.name);
         member.users().is_admin(&user)
             || by_v2
                 && match need {
@@ -105,7 +111,7 @@ impl Caller {
                 Some(user) => Some(user),
                 None => return false,
             },
-            (None, Some(name)) => store.user(name).ok(),
+            (None, Some(name)) => store.user(name).ok().inspect(|_| self.note(name)),
             (None, None) => None,
         };
         match user {
@@ -124,7 +130,7 @@ impl Caller {
             return true;
         }
         let user = match (&self.authorization, &self.common_name) {
-            (None, Some(name)) => store.user(name).ok(),
+            (None, Some(name)) => store.user(name).ok().inspect(|_| self.note(name)),
             _ => self.user(&store).await,
         };
         user.is_some_and(|user| user.roles.iter().flatten().any(|role| role == ROOT))
@@ -136,7 +142,7 @@ impl Caller {
         let user = store.user(&name).ok()?;
         let hash = user.password.clone().into_bytes();
         let right = store.0.v2().verify_password(&name, &password, hash).await;
-        right.unwrap_or(false).then_some(user)
+        right.unwrap_or(false).then_some(user).inspect(|_| self.note(&name))
     }
 }
 

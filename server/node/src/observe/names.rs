@@ -1,0 +1,8 @@
+//! The names in a plain HTTP request, for the audit log.
+
+use std::sync::{Arc, OnceLock};
+
+/// A request extension, in which the API that parses the request leaves fields and their values.
+#[doc(hidden)]
+#[derive(Clone, Debug, Default)]
+pub struct RequestNames(pub Arc<OnceLock<Vec<(&'static str, String)>>>);

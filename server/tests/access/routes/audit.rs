@@ -1,0 +1,131 @@
+//! Every route of the table that may have an effect leaves a line in the audit log, also if its client leaves first.
+
+use super::{
+    Caller, POST, PUT, World,
+    table::{self, Port, Protocol, Row, Verdict},
+};
+use crate::support::{http, http_get};
+use serde_json::{Value, json};
+use std::path::PathBuf;
+
+/// The peer routes by which members replicate and forward what another member has recorded.
+const BETWEEN_MEMBERS: [&str; 2] = ["/raft", "/leases"];
+/// They take a POST, and change nothing.
+const WITHOUT_EFFECT: [&str; 2] = ["/console", "/metrics"];
+/// The keys in the table's requests.
+const KEYS: [(&str, &str); 4] = [("L2s=", "/k"), ("L2ts", "/kl"), ("L2tl", "/ke"), ("/v2/keys/k", "/k")];
+
+struct Audited {
+    world: World,
+    dir: tempfile::TempDir,
+    failpoints: String,
+}
+
+impl Audited {
+    async fn start() -> Audited {
+        let (dir, failpoints) = (tempfile::tempdir().unwrap(), oxetcd_testkit::free_address().to_string());
+        let flag = format!("--audit-log={}", dir.path().join("audit").display());
+        let world = World::start_with(false, &[&flag], &[("GOFAIL_HTTP", &failpoints)]).await;
+        Audited { world, dir, failpoints }
+    }
+
+    fn path(&self) -> PathBuf {
+        self.dir.path().join("audit")
+    }
+
+    async fn until<T>(&self, what: &str, check: impl FnMut() -> Option<T>) -> T {
+        let found = self.world.server.process().wait_until_async(check).await;
+        found.unwrap_or_else(|_| panic!("{what}: {:?}", std::fs::read_to_string(self.path())))
+    }
+
+    /// Waits for a line, and empties the log.
+    async fn take(&self, what: &str, is_wanted: impl Fn(&Value) -> bool) -> Value {
+        let find = || {
+            std::fs::read_to_string(self.path())
+                .unwrap()
+                .lines()
+                .flat_map(serde_json::from_str)
+                .find(&is_wanted)
+        };
+        let line = self.until(what, find).await;
+        std::fs::write(self.path(), "").unwrap();
+        line
+    }
+}
+
+fn may_have_effect(row: &Row) -> bool {
+    let starts_with = |prefixes: &[&str]| prefixes.iter().any(|prefix| row.path().starts_with(prefix));
+    let is_exempt = matches!(row.protocol, Protocol::Http("GET" | "OPTIONS"))
+        || starts_with(&WITHOUT_EFFECT)
+        || row.port == Port::Peer && starts_with(&BETWEEN_MEMBERS);
+    !is_exempt && !row.verdicts.contains(&Verdict::Absent)
+}
+
+#[tokio::test]
+async fn every_route_is_recorded_with_its_user_and_keys() {
+    let (mut audited, mut rpc) = (Audited::start().await, String::new());
+    audited.world.client(Caller::Root, &audited.world.http, "").send(POST, "/v3/auth/status", "{}").await;
+    audited.take("the set-up", |line| line["method"] == "etcdserverpb.Auth/AuthStatus").await;
+    for row in table::rows().iter().filter(|row| may_have_effect(row) && !row.path().starts_with("/v3beta")) {
+        let path = row.path();
+        // A method's JSON routes follow its own row.
+        if row.protocol == Protocol::Grpc {
+            rpc = path[1..].to_owned();
+        }
+        let method = match row.protocol {
+            Protocol::Http(verb) if !path.starts_with("/v3/") => format!("{verb} {path}"),
+            _ => rpc.clone(),
+        };
+        audited.world.send(row, Caller::Root).await;
+        let line = audited.take(&method, |line| line["method"] == method).await;
+        let needs_user = row.verdicts[Caller::Anonymous as usize] == Verdict::Refused;
+        assert!(!needs_user || line["user"] == "root", "{row:?}: {line}");
+        for (_, key) in KEYS.iter().filter(|(sent, _)| row.body.contains(sent) || path == *sent) {
+            assert!(line.to_string().contains(&format!("\"{key}\"")), "{row:?}: {line}");
+        }
+        assert!(!line.to_string().contains("secret"), "{line}");
+    }
+}
+
+#[tokio::test]
+async fn a_write_is_recorded_when_its_client_leaves_first() {
+    let calls = [
+        (Protocol::Grpc, "/etcdserverpb.KV/Put"),
+        (Protocol::Grpc, "/v3lockpb.Lock/Unlock"),
+        (POST, "/v3/kv/deleterange"),
+        (PUT, "/v2/keys/k?value=secret"),
+    ];
+    for (protocol, path) in calls {
+        let audited = Audited::start().await;
+        let world = &audited.world;
+        assert_eq!(http(&audited.failpoints, "PUT", "/raftBeforeSave", "sleep(600000)").status, 204);
+        let pending = "\netcd_server_proposals_pending 1\n";
+        let is_proposed = || http_get(&world.metrics.plain, "/metrics").1.contains(pending).then_some(());
+        let client = world.client(Caller::User, &world.http, path);
+        tokio::select! {
+            response = client.send(protocol, path, r#"{"key":"L2s="}"#) => panic!("{path}: {response}"),
+            () = audited.until(path, is_proposed) => {}
+        }
+        let line = audited.take(path, |line| line["result"] == "Cancelled").await;
+        assert_eq!([&line["user"], &line["key"]], ["user", "/k"], "{line}");
+        assert!(!line.to_string().contains("secret"), "{line}");
+    }
+}
+
+#[tokio::test]
+async fn large_requests_keep_all_their_keys() {
+    let audited = Audited::start().await;
+    let client = audited.world.client(Caller::Root, &audited.world.http, "");
+    let deletes = vec![json!({"request_delete_range": {"key": "L2s="}}); 100];
+    let txn = json!({"compare": [{"key": "L2ts"}], "success": deletes, "failure": deletes});
+    client.send(POST, "/v3/kv/txn", &txn.to_string()).await;
+    let line = audited.take("Txn", |line| line["method"] == "etcdserverpb.KV/Txn").await;
+    assert_eq!(
+        (line["operations"].as_array().unwrap().len(), &line["compares"][0]["key"]),
+        (200, &json!("/kl"))
+    );
+    let campaign = json!({"name": "L2tl", "value": "dmFs".repeat(50_000)});
+    client.send(POST, "/v3/election/campaign", &campaign.to_string()).await;
+    let line = audited.take("Campaign", |line| line["method"] == "v3electionpb.Election/Campaign").await;
+    assert_eq!(line["key"], "/ke");
+}
