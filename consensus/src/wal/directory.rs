@@ -14,12 +14,6 @@ impl Wal {
         list_segments(disk, dir).is_ok_and(|segments| !segments.is_empty())
     }
 
-    /// Whether the last writer of the log in `dir` has [closed](Wal::close) it. After a crash, the preallocated segment remains.
-    #[doc(hidden)]
-    pub fn was_closed(disk: &dyn Disk, dir: &Path) -> bool {
-        disk.list(dir).is_ok_and(|names| !names.iter().any(|name| TEMPORARY.contains(&&**name)))
-    }
-
     /// The log's own files in `dir`; none if it cannot be listed.
     #[doc(hidden)]
     pub fn files(disk: &dyn Disk, dir: &Path) -> Vec<PathBuf> {

@@ -53,7 +53,7 @@ fn after_a_clean_stop_a_sole_member_loses_nothing() {
         match Server::try_start(dir.path(), &[]) {
             Ok(server) => assert_works(server, dir.path(), writes),
             Err(exited) => assert!(
-                seed % 4 == 3 && exited.output.contains("etcdutl snapshot restore"),
+                seed % 4 != 0 && exited.output.contains("etcdutl snapshot restore"),
                 "{seed}: {exited:?}"
             ),
         }
@@ -61,7 +61,7 @@ fn after_a_clean_stop_a_sole_member_loses_nothing() {
 }
 
 #[test]
-fn after_a_crash_the_operator_decides() {
+fn a_log_that_ends_before_the_database_is_refused() {
     let dir = tempfile::tempdir().unwrap();
     let server = Server::start(dir.path(), &[]);
     (0..20).for_each(|_| put(&server));
@@ -70,11 +70,12 @@ fn after_a_crash_the_operator_decides() {
     server.kill();
     let (file, end) = newest_segment(dir.path());
     file.set_len(end - 1000).unwrap();
-    for _ in 0..2 {
-        let exited = Server::try_start(dir.path(), &[]).err().expect("acknowledged writes may be lost");
-        assert!(exited.output.contains("once with --force-new-cluster"), "{}", exited.output);
+    // As in the copy of a log that was closed cleanly.
+    files(&dir.path().join("member/wal"), "tmp").iter().for_each(|file| fs::remove_file(file).unwrap());
+    for flags in [&[][..], &["--force-new-cluster"]] {
+        let exited = Server::try_start(dir.path(), flags).err().expect("acknowledged writes may be lost");
+        assert!(exited.output.contains("etcdutl snapshot restore"), "{}", exited.output);
     }
-    assert_works(Server::start(dir.path(), &["--force-new-cluster"]), dir.path(), 20);
 }
 
 #[test]

@@ -7,7 +7,6 @@ mod held_dir;
 pub(crate) mod install;
 mod metered_disk;
 mod open;
-mod short_log;
 mod stop_export;
 pub(crate) mod v2_tree;
 

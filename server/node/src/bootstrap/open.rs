@@ -5,7 +5,7 @@
 
 use super::{
     DiskTimes, HeldDir, MeteredDisk, StopExport, attributes::PublishedAttributes, force_new_cluster, install,
-    short_log, v2_tree,
+    v2_tree,
 };
 use crate::{DataError, FatalError, MembershipError};
 use oxetcd_api::etcdserverpb::Metadata;
@@ -138,13 +138,10 @@ pub(crate) fn boot(options: &BootOptions) -> Result<Booted, FatalError> {
     install::fill_conf_state(&mut log.restored, &snapshots);
     let state = install::catch_up(&home, state, &log.restored)?;
     let applied = state.applied()?.index;
-    let is_short = check_together(&log, &state.buffer, options, &wal_dir)?;
+    check_together(&log.restored, applied, &wal_dir)?;
     log.restored.conf_state = install::conf_state(&state.buffer, &log.restored)?;
     PublishedAttributes::until(&snapshots, &log.restored, applied).complete(&state.buffer)?;
     v2_tree::if_stale(&state.buffer, |buffer| v2_tree::until(&snapshots, &log.restored, applied, buffer))?;
-    if is_short {
-        short_log::continue_from_engine(&state.buffer, &snapshots, &mut log.wal, &mut log.restored)?;
-    }
     if known && options.force_new_cluster {
         force_new_cluster::rewrite(&mut log.wal, &mut log.restored, log.member_id, applied)?;
     }
@@ -204,8 +201,6 @@ struct Log {
     cluster_id: u64,
     wal: Wal,
     restored: RestoredLog,
-    /// Whether the member's last stop was clean.
-    was_closed: bool,
 }
 
 /// The initial members, sorted by id, and this member's id.
@@ -245,7 +240,7 @@ fn create(
         .map_err(|source| DataError::CreateWal { dir: dir.to_owned(), source })?;
     let restored =
         if members.is_empty() { RestoredLog::default() } else { first_entries(&mut wal, &members)? };
-    Ok(Log { member_id, cluster_id, wal, restored, was_closed: false })
+    Ok(Log { member_id, cluster_id, wal, restored })
 }
 
 fn cluster_id(members: &[Member]) -> u64 {
@@ -267,7 +262,6 @@ fn reopen(
     wal: WalOptions,
     options: &BootOptions,
 ) -> Result<Log, FatalError> {
-    let was_closed = Wal::was_closed(&**disk, dir);
     let (mut wal, replay) = Wal::open_newest(disk.clone(), dir, wal).map_err(|error| match error {
         WalError::Locked(locked) => DataError::InUse { dir: options.data_dir.clone(), locked },
         source @ WalError::Io { .. } => DataError::OpenWal { dir: dir.to_owned(), source },
@@ -289,7 +283,7 @@ fn reopen(
             restored = first_entries(&mut wal, &members)?;
         }
     }
-    Ok(Log { member_id: metadata.node_id(), cluster_id: metadata.cluster_id(), wal, restored, was_closed })
+    Ok(Log { member_id: metadata.node_id(), cluster_id: metadata.cluster_id(), wal, restored })
 }
 
 /// Removes temporary files of an interrupted snapshot transfer or defragmentation. Call it only once the engine is open:
@@ -345,21 +339,13 @@ fn check_layout(buffer: &Buffer, known: bool, wal_dir: &Path) -> Result<(), Fata
 }
 
 /// An engine and a log that were put together from different members would lose writes silently.
-/// Returns whether the log is [short](short_log).
-fn check_together(
-    log: &Log,
-    buffer: &Buffer,
-    options: &BootOptions,
-    wal_dir: &Path,
-) -> Result<bool, FatalError> {
-    let last = log.restored.entries.last().map_or(log.restored.snapshot_index, |entry| entry.index());
-    let applied = meta::applied(buffer)?.index;
-    if applied > last
-        && !short_log::may_continue(buffer, log.member_id, log.was_closed, options.force_new_cluster)?
-    {
+/// A log that has lost its end cannot be told from a stale copy, whose original holds later writes.
+fn check_together(log: &RestoredLog, applied: u64, wal_dir: &Path) -> Result<(), FatalError> {
+    let last = log.entries.last().map_or(log.snapshot_index, |entry| entry.index());
+    if applied > last {
         return Err(DataError::WalBehindEngine { dir: wal_dir.to_owned(), applied, last }.into());
     }
-    Ok(applied > last)
+    Ok(())
 }
 
 fn make_dir(dir: &Path) -> Result<(), FatalError> {

@@ -34,7 +34,8 @@ pub enum DataError {
     WalMissing { dir: PathBuf },
     #[error(
         "the engine has applied entry {applied}, but the write-ahead log in {} ends at {last}: the log has lost its end, \
-         or they do not belong together. {REPLACE_OR} start it once with --force-new-cluster",
+         or they do not belong together (check --wal-dir). {REPLACE_OR} run `etcdutl snapshot restore \
+         --skip-hash-check DATA_DIR/member/snap/db` (with another engine than bolt, see `etcdutl convert` first)",
         dir.display()
     )]
     WalBehindEngine { dir: PathBuf, applied: u64, last: u64 },
