@@ -75,6 +75,8 @@ impl NewDir {
         make_parents(wal_dir)?;
         if !can_take_wal(wal_dir) {
             new.make(wal_dir)?;
+        } else if let Some(owner) = owner {
+            check_writable(wal_dir, owner).map_err(|error| failed(wal_dir, error))?;
         }
         new.make(&member_dir.join("snap"))?;
         Ok(new)
@@ -151,6 +153,15 @@ impl Drop for NewDir {
                 if dir.starts_with(&member_dir) { fs::remove_dir_all(&dir) } else { fs::remove_dir(&dir) };
         }
     }
+}
+
+/// An existing WAL directory keeps its owner. A member that cannot create files in it would stop at the next segment.
+fn check_writable(dir: &Path, user: Ownership) -> io::Result<()> {
+    let Ownership { uid, gid, mode } = Ownership::of(&dir.metadata()?);
+    if uid == user.uid || (gid == user.gid && mode & 0o020 != 0) || mode & 0o002 != 0 {
+        return Ok(());
+    }
+    Err(io::Error::other(format!("it must be writable by user {}, who owns the data directory", user.uid)))
 }
 
 /// Whether `path` is a directory without a WAL.
