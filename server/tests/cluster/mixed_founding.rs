@@ -16,7 +16,7 @@ async fn found(programs: [&Path; 3], is_late: bool) {
         if is_late && *index == indices[2] {
             cluster.member(indices[0]).ready().await;
             cluster.member(indices[1]).ready().await;
-            ask::put(&cluster.member(indices[0]).url(), "early", "1").await.expect("a quorum");
+            ask::put(&cluster.member(indices[0]).url(), "early", "early").await.expect("a quorum");
         }
         cluster.member(*index).program = program.to_owned();
         cluster.member(*index).launch();
