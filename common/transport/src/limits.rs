@@ -26,6 +26,9 @@ pub(crate) mod server {
     pub(crate) const TLS_HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
     /// For an HTTP/1 request header, from its first byte on. As in etcd.
     pub(crate) const HEADER_TIMEOUT: Duration = Duration::from_secs(300);
+    /// For silence within an HTTP/1 request body on a peer or metrics port. Snapshots are chunked, and may stall for longer.
+    pub(crate) const BODY_TIMEOUT: Duration = Duration::from_secs(10);
+    pub(crate) const CHUNKED_BODY_TIMEOUT: Duration = Duration::from_secs(30);
     /// As in grpc-go.
     pub(crate) const MIN_PING_INTERVAL: Duration = Duration::from_secs(1);
     /// The headers of a request in either protocol, as in Go's net/http.

@@ -12,6 +12,7 @@ use std::{
 type Outcome = Result<(), Box<dyn std::error::Error>>;
 
 const DEADLINE: Duration = Duration::from_secs(60);
+const HALF_A_BODY: &str = "POST /leases HTTP/1.1\r\nHost: localhost\r\nContent-Length: 9\r\n\r\nhalf";
 
 /// Asks for the version over a connection that is kept.
 fn ask(socket: &mut TcpStream) -> std::io::Result<String> {
@@ -262,7 +263,9 @@ async fn idle_peer_and_metrics_connections_keep_nobody_out() -> Outcome {
         Server::start_after("ulimit -n 200", dir.path(), &["--listen-metrics-urls=http://127.0.0.1:0"]);
     let (peer, metrics) = (server.peer(), server.metrics().ok_or("a metrics port")?);
     let mut idle = Vec::new();
-    for sent in ["", "GET /version HT", "GET /livez HTTP/1.1\r\nHost: localhost\r\n\r\n"].repeat(40) {
+    for sent in
+        ["", "GET /version HT", "GET /livez HTTP/1.1\r\nHost: localhost\r\n\r\n", HALF_A_BODY].repeat(40)
+    {
         for address in [peer, metrics] {
             let mut socket = TcpStream::connect(address)?;
             socket.write_all(sent.as_bytes())?;
@@ -282,5 +285,16 @@ async fn idle_peer_and_metrics_connections_keep_nobody_out() -> Outcome {
     drop(idle);
     let log = server.terminate_and_read();
     assert!(log.contains("open_files") && !log.contains("Too many open files"), "{log}");
+    Ok(())
+}
+
+#[test]
+fn half_a_body_on_the_peer_port_times_out() -> Outcome {
+    let dir = tempfile::tempdir()?;
+    let server = Server::start(dir.path(), &[]);
+    let mut socket = TcpStream::connect(server.peer())?;
+    socket.set_read_timeout(Some(DEADLINE))?;
+    socket.write_all(HALF_A_BODY.as_bytes())?;
+    socket.read_to_end(&mut Vec::new())?;
     Ok(())
 }

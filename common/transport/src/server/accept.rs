@@ -112,7 +112,7 @@ async fn accept(listener: Listener, server: Arc<Server>, stop: CancellationToken
         let (server, shutdown) = (server.clone(), Some(graceful.watcher()));
         let (tls, allows_plaintext, stop) = (listener.tls.clone(), listener.plain, stop.clone());
         let (permit, log) = (connection.permit.as_ref(), server.log.clone());
-        let activity = permit.map_or_else(Activity::new, |permit| permit.activity.clone());
+        let activity = permit.map_or_else(|| Activity::new(false), |permit| permit.activity.clone());
         let evicted = permit.and_then(|permit| permit.evicted.clone());
         let serve = async move {
             if server.budget.is_some() {

@@ -1,6 +1,6 @@
-//! Whether a connection has a request in progress, for the header timeout and for [eviction](super::descriptors).
+//! Whether a connection has a request in progress, for the timeouts of headers and bodies and for [eviction](super::descriptors).
 
-use crate::limits::server::HEADER_TIMEOUT;
+use crate::limits::server::{BODY_TIMEOUT, CHUNKED_BODY_TIMEOUT, HEADER_TIMEOUT};
 use http::{Response, StatusCode};
 use http_body_util::BodyExt;
 use parking_lot::Mutex;
@@ -23,23 +23,64 @@ struct State {
     last_io: Instant,
     /// When the first byte of an incomplete request header arrived.
     header_began: Option<Instant>,
-    header_timer: Option<Pin<Box<Sleep>>>,
+    /// The last eight bytes of input.
+    tail: u64,
+    /// The bytes received since the end of the current request's header; `None` before that.
+    past_header_bytes: Option<u64>,
+    /// The declared length of its body; `None` if that is chunked.
+    body_bytes: Option<u64>,
+    /// Clients stream requests in HTTP/1 bodies; peers and scrapers do not.
+    has_body_timeout: bool,
+    timer: Option<Pin<Box<Sleep>>>,
+}
+
+impl State {
+    fn received(&mut self, mut bytes: &[u8]) {
+        self.last_io = Instant::now();
+        self.header_began = self.header_began.or((self.requests == 0).then_some(self.last_io));
+        let shift = |tail: u64, byte: &u8| tail << 8 | u64::from(*byte);
+        while let (None, [byte, rest @ ..]) = (self.past_header_bytes, bytes) {
+            (self.tail, bytes) = (shift(self.tail, byte), rest);
+            let is_blank_line =
+                matches!(self.tail.to_be_bytes(), [.., b'\n', b'\n'] | [.., b'\n', b'\r', b'\n']);
+            self.past_header_bytes = is_blank_line.then_some(0);
+        }
+        self.past_header_bytes = self.past_header_bytes.map(|count| count + bytes.len() as u64);
+        self.tail = bytes[bytes.len().saturating_sub(8)..].iter().fold(self.tail, shift);
+    }
+
+    /// The limit on silence, if a part of the request's body is missing.
+    fn body_timeout(&self) -> Option<Duration> {
+        let received = self.past_header_bytes.filter(|_| self.has_body_timeout && self.requests > 0)?;
+        match self.body_bytes {
+            Some(declared) => (received < declared).then_some(BODY_TIMEOUT),
+            None => (!self.tail.to_be_bytes().ends_with(b"\n0\r\n\r\n")).then_some(CHUNKED_BODY_TIMEOUT),
+        }
+    }
 }
 
 /// A request, until its response has been sent.
 pub(super) struct InProgress(Activity);
 
 impl Activity {
-    pub(super) fn new() -> Self {
-        let state = State { requests: 0, last_io: Instant::now(), header_began: None, header_timer: None };
-        Activity(Arc::new(Mutex::new(state)))
+    pub(super) fn new(has_body_timeout: bool) -> Self {
+        Activity(Arc::new(Mutex::new(State {
+            requests: 0,
+            last_io: Instant::now(),
+            header_began: None,
+            tail: 0,
+            past_header_bytes: None,
+            body_bytes: None,
+            has_body_timeout,
+            timer: None,
+        })))
     }
 
-    /// A request's header is complete.
-    pub(super) fn begin(&self) -> InProgress {
+    /// A request's header is complete. `body_bytes` is `None` for a chunked body.
+    pub(super) fn begin(&self, body_bytes: Option<u64>) -> InProgress {
         let mut state = self.0.lock();
         state.requests += 1;
-        (state.header_began, state.header_timer) = (None, None);
+        (state.header_began, state.timer, state.body_bytes) = (None, None, body_bytes);
         InProgress(self.clone())
     }
 
@@ -47,30 +88,33 @@ impl Activity {
         self.0.lock().last_io = Instant::now();
     }
 
-    /// Records the outcome of a read. One that waits fails when a header is overdue.
+    /// Records the outcome of a read, which gave `bytes`. One that waits fails when a header or a body is overdue.
     pub(super) fn read(
         &self,
         outcome: Poll<io::Result<()>>,
+        bytes: &[u8],
         context: &mut Context<'_>,
     ) -> Poll<io::Result<()>> {
         let state = &mut *self.0.lock();
         if outcome.is_ready() {
-            state.last_io = Instant::now();
-            state.header_began = state.header_began.or((state.requests == 0).then_some(state.last_io));
+            state.received(bytes);
+            state.timer = None;
             return outcome;
         }
-        let Some(began) = state.header_began else { return outcome };
-        let timer = state.header_timer.get_or_insert_with(|| Box::pin(sleep_until(began + HEADER_TIMEOUT)));
+        let for_header = state.header_began.map(|began| began + HEADER_TIMEOUT);
+        let for_body = state.body_timeout().map(|limit| state.last_io + limit);
+        let Some(deadline) = for_header.or(for_body) else { return outcome };
+        let timer = state.timer.get_or_insert_with(|| Box::pin(sleep_until(deadline)));
         timer
             .as_mut()
             .poll(context)
-            .map(|()| Err(io::Error::new(io::ErrorKind::TimedOut, "incomplete request header")))
+            .map(|()| Err(io::Error::new(io::ErrorKind::TimedOut, "incomplete request")))
     }
 
-    /// Whether no request is in progress, and the time since the last byte.
+    /// Whether the member is working on no request, and the time since the last byte.
     pub(super) fn idleness(&self) -> (bool, Duration) {
         let state = self.0.lock();
-        (state.requests == 0, state.last_io.elapsed())
+        (state.requests == 0 || state.body_timeout() == Some(BODY_TIMEOUT), state.last_io.elapsed())
     }
 }
 
@@ -92,6 +136,11 @@ impl InProgress {
 
 impl Drop for InProgress {
     fn drop(&mut self) {
-        self.0.0.lock().requests -= 1;
+        let state = &mut *self.0.0.lock();
+        state.requests -= 1;
+        // What has arrived beyond this request begins the next one.
+        let has_surplus =
+            state.past_header_bytes.take().zip(state.body_bytes).is_some_and(|(got, due)| got > due);
+        (state.header_began, state.timer) = ((has_surplus && state.requests == 0).then(Instant::now), None);
     }
 }

@@ -17,7 +17,7 @@ const RESERVED: u64 = 150;
 /// The parts of that for the peer listeners and the metrics listeners.
 const PEER_RESERVE: usize = 40;
 const METRICS_RESERVE: usize = 4;
-/// The silence after which a connection may be evicted: without a request in progress, and with one. Raft's streams are never
+/// The silence after which a connection may be evicted: without a whole request, and with one. Raft's streams are never
 /// silent for that long.
 const IDLE_AFTER: Duration = Duration::from_millis(250);
 const STALLED_AFTER: Duration = Duration::from_secs(5);
@@ -122,7 +122,8 @@ impl Share {
             permit = common.clone().acquire_owned() => permit.ok()?,
             never = evict => never,
         };
-        let (activity, evicted) = (Activity::new(), self.reserve.as_ref().map(|_| CancellationToken::new()));
+        let evicted = self.reserve.as_ref().map(|_| CancellationToken::new());
+        let activity = Activity::new(evicted.is_some());
         let entry = evicted.clone().map(|evicted| {
             let candidate =
                 Candidate { activity: activity.clone(), pool: permit.semaphore().clone(), evicted };

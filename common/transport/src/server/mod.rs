@@ -158,7 +158,7 @@ impl Server {
         identity: Option<Identity>,
         shutdown: Option<Watcher>,
     ) {
-        self.serve_tracked(stream, remote, identity, shutdown, Activity::new()).await;
+        self.serve_tracked(stream, remote, identity, shutdown, Activity::new(false)).await;
     }
 
     async fn serve_tracked<S: AsyncRead + AsyncWrite + Unpin + Send + 'static>(
@@ -181,7 +181,8 @@ impl Server {
             }
             arrivals.expect(Placement::of(&request, server.inline_paths));
             let account = account.clone();
-            let in_progress = (request.version() < http::Version::HTTP_2).then(|| activity.begin());
+            let in_progress = (request.version() < http::Version::HTTP_2)
+                .then(|| activity.begin(http_body::Body::size_hint(request.body()).exact()));
             let response = (server.handler)(request, remote, account.clone());
             counter.count(response.map_ok(|response| {
                 let response = match in_progress {

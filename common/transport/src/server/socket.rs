@@ -134,7 +134,8 @@ impl<S: AsyncRead + Unpin> AsyncRead for Filtered<S> {
                 return Poll::Pending;
             }
             let read = poll_read_at_most(&mut this.stream, context, buffer, this.read_limit_bytes);
-            ready!(if this.filter.is_http2() { read } else { this.activity.read(read, context) })?;
+            let bytes = &buffer.filled()[start..];
+            ready!(if this.filter.is_http2() { read } else { this.activity.read(read, bytes, context) })?;
             let read_bytes = buffer.filled().len() - start;
             if read_bytes == 0 {
                 return Poll::Ready(Ok(()));

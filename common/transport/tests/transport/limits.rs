@@ -125,3 +125,19 @@ async fn half_a_header_times_out_but_idle_connections_and_slow_bodies_do_not() -
     }
     Ok(())
 }
+
+#[tokio::test(start_paused = true)]
+async fn half_a_header_that_arrives_with_a_whole_request_times_out() {
+    for whole in ["GET / HTTP/1.1\r\nHost: m\r\n\r\n", "POST / HTTP/1.1\r\nContent-Length: 4\r\n\r\n\r\n\r\n"]
+    {
+        for (half, closed_after_s) in [("", None), ("G", Some(300)), ("GET / HTTP/1.1\r\n", Some(300))] {
+            let (mut peer, mut response, began) =
+                (Peer::connect(describing(), 1 << 16), Vec::new(), Instant::now());
+            peer.send(format!("{whole}{half}").as_bytes()).await;
+            let end =
+                tokio::time::timeout(Duration::from_secs(3600), peer.input.read_to_end(&mut response)).await;
+            assert!(response.starts_with(b"HTTP/1.1 200"));
+            assert_eq!(end.ok().map(|_| began.elapsed().as_secs()), closed_after_s, "{whole}{half}");
+        }
+    }
+}
