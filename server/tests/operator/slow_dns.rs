@@ -3,6 +3,7 @@
 //! The test runs again in network and mount namespaces of its own, where it replaces `/etc/resolv.conf`.
 
 use crate::support::{Server, http};
+use oxetcd_datadir::{Member, Restore};
 use oxetcd_testkit::{Process, free_port, http::is_healthy, require_program};
 use std::{
     net::UdpSocket,
@@ -47,6 +48,10 @@ fn member(dir: &Path, number: usize, ports: &[u16], state: &str) -> Process {
     ]);
     command.args(["--initial-advertise-peer-urls", &url(number), "--initial-cluster", &all.join(",")]);
     command.args(["--initial-cluster-state", state]).env("NO_PROXY", "*");
+    if IS_SILENT.load(Ordering::Relaxed) {
+        // A look-up then takes longer than the test waits for a start.
+        command.env("RES_OPTIONS", "timeout:30 attempts:5");
+    }
     Process::spawn(command)
 }
 
@@ -55,7 +60,7 @@ fn a_cluster_forms_grows_and_reconnects() {
     let dir = tempfile::tempdir().unwrap();
     if std::env::var_os(INSIDE).is_none() {
         if require_program("unshare", &["-rnm", "ip", "link", "set", "lo", "up"]) {
-            let setup = r#"ip link set lo up && echo nameserver 127.0.0.1 >"$0" && mount --bind "$0" /etc/resolv.conf && exec "$@""#;
+            let setup = r#"ip link set lo up && yes nameserver 127.0.0.1 | head -n 3 >"$0" && mount --bind "$0" /etc/resolv.conf && exec "$@""#;
             let mut again = Command::new("unshare");
             again.args(["-rnm", "sh", "-c", setup]).arg(dir.path().join("resolv.conf")).env(INSIDE, "1");
             let output = again.arg(std::env::current_exe().unwrap()).arg("slow_dns::").output().unwrap();
@@ -85,4 +90,21 @@ fn a_cluster_forms_grows_and_reconnects() {
     let address = first.endpoint().parse().unwrap();
     first.process().wait_until(|| is_healthy(address, "/health").then_some(())).unwrap();
     assert!(third.terminate().success());
+
+    // A restored sole member still has the old --initial-cluster.
+    first.kill();
+    let (data_dir, peer_urls) =
+        (dir.join("restored/0"), vec![format!("http://m0.cluster.test:{}", ports[0])]);
+    let restore = Restore {
+        snapshot: dir.join("2/member/snap/db"),
+        wal_dir: data_dir.join("member/wal"),
+        data_dir,
+        members: vec![Member { id: 1, name: "m0".into(), peer_urls, ..Member::default() }],
+        me: 1,
+        skip_hash_check: true,
+        bump_revision: 0,
+        backend: None,
+    };
+    restore.execute(&mut |_| {}).unwrap();
+    assert!(ready(member(&dir.join("restored"), 0, &ports, "new")).terminate().success());
 }

@@ -16,7 +16,7 @@
 use super::{
     corruption::has_lost_revision,
     join::other_urls,
-    lists::{ask_for_lists, has_served, of_cluster},
+    lists::{GRACE, ask_for_lists, has_served, of_cluster},
 };
 use crate::{
     DataLoss, Divergence, FatalError, MembershipError,
@@ -63,7 +63,11 @@ impl Returning {
         let id = self.id;
         // A member that has served has logged a leader's term; new and restored data dirs are in term 1.
         if self.term <= 1 {
-            let lists = ask_for_lists(client, &self.others(config), config.raft.election_timeout() / 2).await;
+            let (others, limit) = (self.others(config), config.raft.election_timeout() / 2);
+            // A sole member votes in no other member's election, so it does not wait for a resolver.
+            let patience = if self.members.len() < 2 { limit + GRACE } else { Duration::MAX };
+            let lists = tokio::time::timeout(patience, ask_for_lists(client, &others, limit)).await;
+            let lists = lists.unwrap_or_default();
             if has_served(id, of_cluster(&lists, self.cluster_id)) {
                 return Err(MembershipError::DataLoss { id, kind: DataLoss::Restored }.into());
             }

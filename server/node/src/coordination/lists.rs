@@ -20,7 +20,7 @@ use std::{
 use tokio::time::{Instant, timeout_at};
 
 /// How long to wait for the other peers after the first response.
-const GRACE: Duration = Duration::from_millis(300);
+pub(super) const GRACE: Duration = Duration::from_millis(300);
 
 /// One peer's view of its cluster.
 #[derive(Clone, Debug)]
