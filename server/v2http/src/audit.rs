@@ -20,7 +20,7 @@ const FIELDS: [(&str, &str); 5] = [
 /// Records the names, if the request is audited. Those of members, users and roles are in its path.
 pub(crate) fn note(request: &Request<Received>, route: &Route) {
     let Some(names) = request.extensions().get::<RequestNames>() else { return };
-    names.0.get_or_init(|| match (route.area, request.body()) {
+    names.0.lock().extend(match (route.area, request.body()) {
         (Area::Keys, _) => vec![("key", route.rest.clone())],
         (Area::Members | Area::Auth, Ok(body)) => in_json(body),
         _ => Vec::new(),

@@ -6,7 +6,7 @@ use crate::{
 };
 use http::{Method, header};
 use hyper::{Request, Response};
-use oxetcd_node::{Node, unix_nanos};
+use oxetcd_node::{Node, RequestNames, unix_nanos};
 use oxetcd_transport::server::Account;
 use oxetcd_v2::{Action, Code, Event, V2Error};
 use std::sync::Arc;
@@ -41,6 +41,7 @@ async fn answered(
     let method = request.method().clone();
     let caller = Caller::of(&request);
     let account = request.extensions().get::<Account>().cloned();
+    let names = request.extensions().get::<RequestNames>().filter(|_| method == Method::POST).cloned();
 
     let query = request.uri().query().unwrap_or_default().to_owned();
     let body = body_form(request).map_err(invalid_form)?;
@@ -65,6 +66,10 @@ async fn answered(
         }
         _ => {
             let event = member.v2().write(request).await.map_err(to_v2)?;
+            if let (Some(names), Some(node)) = (names, &event.node) {
+                let created = node.key.strip_prefix(PREFIX).unwrap_or(&node.key);
+                names.0.lock().push(("created_key", created.to_owned()));
+            }
             (event_response(Arc::unwrap_or_clone(event), no_value), None)
         }
     };

@@ -4,16 +4,28 @@ use std::sync::{Arc, OnceLock};
 
 /// A slot for the user name, shared by the call and the code that authenticates it.
 #[derive(Clone, Debug, Default)]
-pub struct UserSlot(Arc<OnceLock<String>>);
+pub struct UserSlot(Arc<Noted>);
+
+#[derive(Debug, Default)]
+struct Noted {
+    user: OnceLock<String>,
+    granted_lease: OnceLock<i64>,
+}
 
 impl UserSlot {
     /// Records `user` as the caller. Only the first call has an effect.
     pub fn note(&self, user: &str) {
-        self.0.get_or_init(|| user.to_owned());
+        self.0.user.get_or_init(|| user.to_owned());
     }
 
     /// The user, if the caller has been identified.
     pub fn user(&self) -> Option<&str> {
-        self.0.get().map(String::as_str)
+        self.0.user.get().map(String::as_str)
+    }
+
+    /// The id of a lease that the call has proposed to grant. The server may have chosen it.
+    #[doc(hidden)]
+    pub fn granted_lease(&self) -> &OnceLock<i64> {
+        &self.0.granted_lease
     }
 }

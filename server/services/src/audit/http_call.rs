@@ -67,9 +67,3 @@ impl Drop for HttpCall {
         self.audit.record(record, &[]);
     }
 }
-
-impl HttpDetails {
-    pub(super) fn names(&self) -> impl Iterator<Item = &(&'static str, String)> {
-        self.names.0.get().into_iter().flatten()
-    }
-}

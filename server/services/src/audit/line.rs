@@ -39,8 +39,11 @@ impl Lines {
         }
         name(lines, "method", record.path.trim_start_matches('/').as_bytes());
         details::push(lines, &record.path, request);
+        if let Some(lease) = record.user.as_ref().and_then(|seen| seen.granted_lease().get()) {
+            id(lines, "granted_lease", lease.cast_unsigned());
+        }
         if let Some(http) = &record.http {
-            http.names().for_each(|(field, value)| name(lines, field, value.as_bytes()));
+            http.names.0.lock().iter().for_each(|(field, value)| name(lines, field, value.as_bytes()));
             number(lines, "status", http.status.map_or(0, |status| status.as_u16().into()));
         }
         lines.extend_from_slice(b",\"result\":\"");
@@ -169,20 +172,22 @@ mod tests {
                 let remote = Remote::Tcp((address, port).into());
                 let seen = oxetcd_node::UserSlot::default();
                 seen.note(&user);
+                seen.granted_lease().get_or_init(|| 0xab);
                 let record = Record {
                     ended,
                     remote,
                     user: Some(seen),
                     path: "/a/B".into(),
                     code: Code::Ok,
-                    took: Duration::from_micros(took.into()), http: None,
+                    took: Duration::from_micros(took.into()),
+                    http: None,
                 };
                 lines.text.clear();
                 lines.push(&record, &[]);
                 let line: serde_json::Value = serde_json::from_slice(&lines.text).expect("JSON");
                 let expected = serde_json::json!({
                     "time": time_stamp(ended), "remote": remote.to_string(), "user": user,
-                    "method": "a/B", "result": "Ok", "took_us": took
+                    "method": "a/B", "granted_lease": "ab", "result": "Ok", "took_us": took
                 });
                 prop_assert_eq!(line, expected);
             }

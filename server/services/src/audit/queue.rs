@@ -75,7 +75,8 @@ impl Records {
 
     fn push(&mut self, record: Record, request: &[u8]) {
         if let Some(http) = &record.http {
-            self.http_bytes += record.path.len() + http.names().map(|(_, name)| name.len()).sum::<usize>();
+            self.http_bytes +=
+                record.path.len() + http.names.0.lock().iter().map(|(_, name)| name.len()).sum::<usize>();
         }
         let begin = self.requests.len();
         if record.path == "/etcdserverpb.KV/Put" {

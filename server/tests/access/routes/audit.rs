@@ -129,3 +129,12 @@ async fn large_requests_keep_all_their_keys() {
     let line = audited.take("Campaign", |line| line["method"] == "v3electionpb.Election/Campaign").await;
     assert_eq!(line["key"], "/ke");
 }
+
+#[tokio::test]
+async fn names_that_the_server_chose_are_recorded() {
+    let audited = Audited::start().await;
+    let client = audited.world.client(Caller::Root, &audited.world.http, "/v2/keys/queue");
+    client.send(POST, "/v2/keys/queue?noValueOnSuccess=true", "").await;
+    let line = audited.take("POST", |line| line["method"] == "POST /v2/keys/queue").await;
+    assert!(line["created_key"].as_str().is_some_and(|key| key.starts_with("/queue/0")), "{line}");
+}
