@@ -62,17 +62,33 @@ fn foreign_files_stay() {
     let dir = dir.path();
     let files = [
         "wal/a/b",
+        "wal/0.tmp",
+        "wal/2.tmp/a",
         "wal.tmp/a",
+        "wal2/1.tmp",
         "wal2/a",
         "wal2.tmp/a",
         "data/member/snap/tmp-notes",
         "data/member/snap/db.tmp.bak",
+        "data/member/snap/db.tmp.20261228",
+        "data/member/snap/tmp20261228",
+        "data/member/snap/tmp2026-12",
+        "data/member/snap/0.snap.db",
+        "s.db.part",
         "a:1",
     ];
     for file in files {
         succeeds(dir, &format!("mkdir -p $(dirname {file}); echo mine >{file}"));
     }
     serve(dir, "data", &["--wal-dir=wal"], "$CTL snapshot save s.db");
+    // What killed programs have left goes.
+    let leftovers = "t.db.part wal/1.tmp wal/3.tmp data/member/snap/tmp-db";
+    succeeds(
+        dir,
+        "head -c 99 s.db | tee t.db.part >data/member/snap/tmp-db; : >wal/1.tmp; head -c 99 wal/*.wal >wal/3.tmp",
+    );
+    serve(dir, "data", &["--wal-dir=wal"], "$CTL snapshot save t.db");
+    assert_eq!(succeeds(dir, &format!("ls {leftovers} *.oxetcd || true")), "");
     fails(dir, "$UTL snapshot restore s.db --data-dir new --wal-dir wal", "exists");
     fails(dir, "$UTL snapshot restore s.db --data-dir new --wal-dir wal2 --backend memory", "memory");
     succeeds(dir, "$UTL snapshot restore s.db --data-dir new --wal-dir wal2");
@@ -81,5 +97,22 @@ fn foreign_files_stay() {
     assert!(Server::launch(on_socket).is_err_and(|exited| exited.output.contains("a:1")));
     for file in files {
         assert_eq!(fs::read_to_string(dir.join(file)).expect(file), "mine\n");
+    }
+}
+
+#[test]
+fn a_restore_takes_volumes_inside_the_data_directory() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let dir = dir.path();
+    serve(dir, "data", &[], "$CTL put k v && $CTL snapshot save s.db");
+    for (name, volume) in [("a", "a/member/lost+found"), ("b", "b/member/wal/lost+found")] {
+        let restore = format!("$UTL snapshot restore s.db --data-dir {name}");
+        let before = succeeds(dir, &format!("mkdir -p {volume}; find {name}"));
+        fails(dir, &format!("{restore} --backend memory"), "memory");
+        assert_eq!(succeeds(dir, &format!("find {name}")), before);
+        succeeds(dir, &restore);
+        fails(dir, &restore, "not empty");
+        assert_eq!(serve(dir, name, &[], "$CTL get k"), "k\nv\n");
+        assert!(dir.join(volume).is_dir());
     }
 }

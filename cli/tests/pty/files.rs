@@ -240,7 +240,7 @@ fn a_saved_snapshot_keeps_link_owner_and_mode() {
         server.dir.path(),
         "mkdir -p backups/real && cd backups && echo old >real/s.db && ln real/s.db kept",
     );
-    succeeds(&dir, "ln -s real/s.db latest && ln kept real/s.db.part");
+    succeeds(&dir, "ln -s real/s.db latest && : >empty && ln empty real/s.db.part");
     let owner = give_away(&dir);
     let save = format!("$CTL --endpoints {} snapshot save latest", server.endpoint());
 
@@ -253,6 +253,7 @@ fn a_saved_snapshot_keeps_link_owner_and_mode() {
     succeeds(&dir, &save);
     assert!(dir.join("latest").is_symlink());
     assert_eq!(fs::read(dir.join("kept")).expect("read"), b"old\n");
+    assert_eq!(fs::read(dir.join("empty")).expect("read"), b"");
     assert_given_away(&dir, owner, "a save");
     let before = fingerprint(&dir);
     succeeds(&dir, "$UTL snapshot status real/s.db && $UTL hashkv real/s.db");
@@ -292,6 +293,27 @@ fn a_restore_onto_a_fresh_volume_belongs_to_its_owner() {
     fs::create_dir(dir.join("apart")).expect("made");
     let owner = give_away(&dir.join("apart"));
     succeeds(dir, "$UTL snapshot restore s.db --data-dir apart --wal-dir logs/new/wal");
+    for (path, about) in tree(&dir.join("logs")) {
+        assert_eq!((about.uid(), about.gid()), owner, "{path:?}");
+    }
+}
+
+#[test]
+fn a_restore_refuses_a_directory_that_its_member_cannot_write() {
+    if !can_chown() {
+        return;
+    }
+    let server = Server::start();
+    let dir = server.dir.path();
+    succeeds(dir, &format!("$CTL --endpoints {} snapshot save s.db; mkdir new logs", server.endpoint()));
+    give_away(&dir.join("new"));
+    let restore = "$UTL snapshot restore s.db --data-dir new --wal-dir logs";
+    fails(dir, restore, "must be writable by user 1234");
+    assert_eq!([tree(&dir.join("new")).len(), tree(&dir.join("logs")).len()], [1, 1]);
+    give_away(&dir.join("logs"));
+    fails(dir, &format!("mkdir new/member; {restore}"), "must be writable by user 1234");
+    let owner = give_away(&dir.join("new"));
+    succeeds(dir, restore);
     for (path, about) in tree(&dir.join("logs")) {
         assert_eq!((about.uid(), about.gid()), owner, "{path:?}");
     }

@@ -147,7 +147,7 @@ impl SnapStore {
     pub fn release_databases(&self, index: u64) -> Result<usize, SnapError> {
         let names = self.list()?;
         let old = |name: &&String| {
-            let hex = name.strip_suffix(DATABASE_SUFFIX);
+            let hex = name.strip_suffix(DATABASE_SUFFIX).filter(|hex| hex.len() == 16);
             hex.and_then(|hex| u64::from_str_radix(hex, 16).ok()).is_some_and(|found| found < index)
         };
         self.remove(names.iter().filter(old))

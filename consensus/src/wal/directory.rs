@@ -3,7 +3,7 @@
 use super::{
     Wal,
     name::{SegmentName, list_segments},
-    segments::TEMPORARY,
+    segments::temporaries,
 };
 use crate::disk::Disk;
 use std::path::{Path, PathBuf};
@@ -17,7 +17,9 @@ impl Wal {
     /// The log's own files in `dir`; none if it cannot be listed.
     #[doc(hidden)]
     pub fn files(disk: &dyn Disk, dir: &Path) -> Vec<PathBuf> {
-        let is_own = |name: &String| SegmentName::parse(name).is_some() || TEMPORARY.contains(&&**name);
-        disk.list(dir).into_iter().flatten().filter(is_own).map(|name| dir.join(name)).collect()
+        let (names, temporaries) = (disk.list(dir).unwrap_or_default(), temporaries(disk, dir));
+        let is_own =
+            |name: &&String| SegmentName::parse(name).is_some() || temporaries.contains(&dir.join(name));
+        names.iter().filter(is_own).map(|name| dir.join(name)).collect()
     }
 }

@@ -7,8 +7,21 @@ use super::error::{WalError, io_error};
 use super::name::{SegmentName, list_segments};
 use crate::disk::{Disk, DiskFile, Open};
 
-/// The names of the preallocated segment, in turn.
-pub(super) const TEMPORARY: [&str; 2] = ["0.tmp", "1.tmp"];
+/// The two paths under which this program and etcd preallocate segments: `0.tmp` and `1.tmp`, or later numbers in place of
+/// other people's files.
+pub(super) fn temporaries(disk: &dyn Disk, dir: &Path) -> [PathBuf; 2] {
+    let names = disk.list(dir).unwrap_or_default();
+    let is_free = |name: &String| !names.contains(name) || is_unfinished_segment(disk, &dir.join(name));
+    let mut free = (0u64..).map(|number| format!("{number}.tmp")).filter(is_free);
+    [(); 2].map(|()| dir.join(free.next().unwrap_or_default()))
+}
+
+/// Whether a file is empty, or begins with zeros or with the frame of a checksum record.
+fn is_unfinished_segment(disk: &dyn Disk, path: &Path) -> bool {
+    let mut head = [0; 512];
+    disk.open(path, Open::Read).and_then(|file| file.read_at(&mut head, 0)).is_ok()
+        && (head == [0; 512] || matches!(head, [_, 0, 0, 0, 0, 0, 0, _, 0x08, 0x04, 0x10, ..]))
+}
 
 /// A segment that is held open, and so locked.
 pub(super) struct Segment {
@@ -40,7 +53,6 @@ pub(super) struct Segments {
     held: Vec<Segment>,
     /// An empty file of full size, under a temporary name.
     next: Option<(PathBuf, Box<dyn DiskFile>)>,
-    prepared: usize,
 }
 
 impl Segments {
@@ -53,8 +65,7 @@ impl Segments {
         let segment =
             |(name, file): (SegmentName, _)| Segment { name, path: dir.join(name.file_name()), file };
         let held = files.into_iter().map(segment).collect();
-        let mut segments =
-            Segments { disk, dir: dir.to_owned(), segment_bytes, held, next: None, prepared: 0 };
+        let mut segments = Segments { disk, dir: dir.to_owned(), segment_bytes, held, next: None };
         segments.prepare_or_warn();
         segments
     }
@@ -64,11 +75,10 @@ impl Segments {
         self.held.last_mut().ok_or_else(|| WalError::NotFound(self.dir.clone()))
     }
 
-    fn prepare(&mut self) -> Result<(PathBuf, Box<dyn DiskFile>), WalError> {
-        let path = self.dir.join(TEMPORARY[self.prepared % 2]);
+    fn prepare(&self) -> Result<(PathBuf, Box<dyn DiskFile>), WalError> {
+        let [path, _] = temporaries(self.disk.as_ref(), &self.dir);
         let mut file = self.disk.open(&path, Open::Create).map_err(io_error("create", &path))?;
         file.allocate(self.segment_bytes).map_err(io_error("allocate", &path))?;
-        self.prepared += 1;
         Ok((path, file))
     }
 
@@ -96,7 +106,7 @@ impl Segments {
     /// Removes the preallocated file, and one that a crash has left.
     pub(super) fn drop_next(&mut self) {
         self.next = None;
-        for path in TEMPORARY.map(|name| self.dir.join(name)) {
+        for path in temporaries(self.disk.as_ref(), &self.dir) {
             if let Err(error) = self.disk.remove_file(&path)
                 && error.kind() != std::io::ErrorKind::NotFound
             {

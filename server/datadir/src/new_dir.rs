@@ -1,14 +1,14 @@
 //! Exclusive creation of a data directory, and detection of an incomplete one.
 //!
 //! ```text
-//!   <data dir>/member/             created exclusively: a second process fails
-//!   <data dir>/member/unfinished   locked by that process; removed once everything else is synced
+//!   <data dir>/member/unfinished   created exclusively and locked; removed once everything else is synced
+//!   <data dir>/member/snap/        created exclusively, for a process that comes after that
 //! ```
 //!
 //! A killed process leaves the marker behind, unlocked. The server checks for it, or it would take the directory for a
 //! new member's and start an empty cluster.
 
-use crate::{DatadirError, make_dir, ownership::hand_over, sync_name};
+use crate::{DatadirError, dirs::LOST_AND_FOUND, make_dir, ownership::hand_over, sync_name};
 use oxetcd_consensus::{OsDisk, Wal, WalOptions};
 use oxetcd_storage::Ownership;
 use rustix::{
@@ -40,14 +40,14 @@ pub(crate) struct NewDir {
     /// Owner of the new files: that of the existing data directory, when running as root.
     owner: Option<Ownership>,
     /// Holds the marker's lock.
-    _mark: Option<File>,
+    mark: Option<File>,
 }
 
 impl NewDir {
     /// Starts a data directory with its WAL in `wal_dir`.
     ///
     /// # Errors
-    /// When the member directory or a WAL exists, or a directory cannot be created.
+    /// When the member directory is in use, a WAL exists, or a directory cannot be created.
     pub(crate) fn begin(data_dir: &Path, wal_dir: &Path) -> Result<Self, DatadirError> {
         // `mkdir` refuses a closing `/.`.
         let (data_dir, wal_dir) = (data_dir.components().as_path(), wal_dir.components().as_path());
@@ -60,7 +60,7 @@ impl NewDir {
             has_made_wal: false,
             wal_parents: Vec::new(),
             owner,
-            _mark: None,
+            mark: None,
         };
         if !data_dir.exists() {
             make_parents(data_dir)?;
@@ -68,8 +68,15 @@ impl NewDir {
             new.make(data_dir).or_else(|error| if data_dir.is_dir() { Ok(()) } else { Err(error) })?;
         }
         let member_dir = data_dir.join("member");
-        new.make(&member_dir)?;
-        new._mark = Some(mark(&member_dir).map_err(|error| failed(&member_dir.join(MARK), error))?);
+        if !is_vacant(&member_dir, wal_dir) {
+            new.make(&member_dir)?;
+        } else if let Some(owner) = owner {
+            check_writable(&member_dir, owner).map_err(|error| failed(&member_dir, error))?;
+        }
+        new.mark = Some(mark(&member_dir).map_err(|error| match error.kind() {
+            io::ErrorKind::AlreadyExists => DatadirError::AlreadyExists { path: member_dir.clone() },
+            _ => failed(&member_dir.join(MARK), error),
+        })?);
         let is_missing = |dir: &&Path| !dir.as_os_str().is_empty() && !dir.exists();
         new.wal_parents = wal_dir.ancestors().skip(1).take_while(is_missing).map(Path::to_owned).collect();
         make_parents(wal_dir)?;
@@ -123,8 +130,7 @@ impl NewDir {
             sync_name(&mark)
         };
         finish().map_err(|error| failed(&self.data_dir, error))?;
-        self.made.clear();
-        self.has_made_wal = false;
+        (self.made, self.wal_parents, self.mark, self.has_made_wal) = Default::default();
         Ok(())
     }
 
@@ -146,16 +152,31 @@ impl Drop for NewDir {
     fn drop(&mut self) {
         self.wal_files().iter().for_each(|file| drop(fs::remove_file(file)));
         let member_dir = self.data_dir.join("member");
-        for dir in self.made.drain(..).rev() {
-            // Other processes may have put files into the data or WAL directory, so those are removed only if empty. The marker
-            // flags anything that cannot be removed.
-            let _ =
-                if dir.starts_with(&member_dir) { fs::remove_dir_all(&dir) } else { fs::remove_dir(&dir) };
+        let is_inside = |dir: &&PathBuf| dir.starts_with(&member_dir) && **dir != member_dir;
+        let mut inside = self.made.iter().rev().chain(&self.wal_parents).filter(is_inside);
+        // The marker flags anything that cannot be removed.
+        if inside.all(|dir| crate::engine_home::remove(dir).is_ok()) && self.mark.is_some() {
+            let _ = fs::remove_file(member_dir.join(MARK));
         }
+        // Other processes may have put files into the other directories, so those are removed only if empty.
+        self.made.iter().rev().for_each(|dir| drop(fs::remove_dir(dir)));
     }
 }
 
-/// An existing WAL directory keeps its owner. A member that cannot create files in it would stop at the next segment.
+/// Whether `dir` is a directory with nothing but what mounting volumes leaves: `lost+found`, `wal_dir`, and a `member` that
+/// holds no more than those.
+pub(crate) fn is_vacant(dir: &Path, wal_dir: &Path) -> bool {
+    let real_wal_dir = wal_dir.canonicalize().ok();
+    let is_expected = |entry: fs::DirEntry| {
+        let (name, path) = (entry.file_name(), entry.path());
+        name == LOST_AND_FOUND && entry.file_type().is_ok_and(|kind| kind.is_dir())
+            || real_wal_dir.is_some() && path.canonicalize().ok() == real_wal_dir
+            || name == "member" && !dir.ends_with("member") && is_vacant(&path, wal_dir)
+    };
+    fs::read_dir(dir).is_ok_and(|mut entries| entries.all(|entry| entry.is_ok_and(is_expected)))
+}
+
+/// An existing directory keeps its owner. A member that cannot create files in it would stop at its next WAL segment.
 fn check_writable(dir: &Path, user: Ownership) -> io::Result<()> {
     let Ownership { uid, gid, mode } = Ownership::of(&dir.metadata()?);
     if uid == user.uid || (gid == user.gid && mode & 0o020 != 0) || mode & 0o002 != 0 {

@@ -16,7 +16,7 @@ use rustix::{
 use std::{
     ffi::OsString,
     fs::{self, File, Metadata},
-    io,
+    io::{self, Read},
     os::unix::fs::{MetadataExt, OpenOptionsExt},
     path::{Path, PathBuf},
 };
@@ -25,6 +25,8 @@ use std::{
 const LINKS_MAX: usize = 40;
 /// The mode bits of a directory that is sticky and writable by all.
 const SHARED: u32 = 0o1002;
+/// It follows the header of a database's first page.
+const BOLT_MAGIC: u32 = 0xED0C_DAED;
 
 /// The new version of a file, which need not exist yet. Dropped before [`Replacement::commit`], it is removed.
 #[derive(Debug)]
@@ -36,6 +38,7 @@ pub struct Replacement {
 
 impl Replacement {
     /// Creates the temporary file `<prefix><file name><suffix>` beside `path`, removing one left by a killed process.
+    /// A file of that name which is no database stays, and the name gets the further suffix `.oxetcd`.
     ///
     /// # Errors
     /// When the file is a mount point or being replaced already, or its directory cannot be written.
@@ -44,8 +47,11 @@ impl Replacement {
         if old.is_some() && is_mount_point(&target) {
             return Err(ReplaceError::MountPoint(target));
         }
-        let name =
+        let mut name =
             OsString::from_iter([prefix.as_ref(), target.file_name().unwrap_or_default(), suffix.as_ref()]);
+        if is_foreign(&target.with_file_name(&name)) {
+            name.push(".oxetcd");
+        }
         let temporary = target.with_file_name(name);
         let file = match create(&temporary) {
             Ok(file) => file,
@@ -124,7 +130,7 @@ pub(crate) fn write_and_commit<E: From<ReplaceError>>(
     path: &Path,
     write: impl FnOnce(&File) -> Result<(), E>,
 ) -> Result<(), E> {
-    // At start-up, both oxetcd and etcd remove files with this prefix from `member/snap`.
+    // A start removes `member/snap/tmp-db`.
     let new = Replacement::begin(path, "tmp-", "")?;
     write(new.file())?;
     Ok(new.commit()?)
@@ -150,6 +156,14 @@ fn is_trusted(path: &Path, entry: &Metadata) -> bool {
             .with_file_name(".")
             .metadata()
             .is_ok_and(|dir| dir.mode() & SHARED != SHARED || dir.uid() == entry.uid())
+}
+
+/// Whether `path` is a regular file that cannot be a partly written database, which begins with bbolt's header or with zeros.
+fn is_foreign(path: &Path) -> bool {
+    let mut head = [0; 20];
+    path.symlink_metadata().is_ok_and(|file| file.is_file())
+        && !(File::open(path).and_then(|mut file| file.read(&mut head)).is_ok()
+            && (head == [0; 20] || head.ends_with(&BOLT_MAGIC.to_le_bytes())))
 }
 
 /// Creates and locks a file. Fails with `WouldBlock` if another process has done so.

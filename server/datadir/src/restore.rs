@@ -8,9 +8,8 @@ use crate::{
     Altered, DatadirError, EngineHome, EngineOptions,
     altered::Progress,
     checksum::check_hash,
-    dirs::LOST_AND_FOUND,
     ensure_complete,
-    new_dir::{NewDir, can_take_wal},
+    new_dir::{NewDir, can_take_wal, is_vacant},
     new_log::InitialCluster,
 };
 use oxetcd_api::Revision;
@@ -19,7 +18,6 @@ use oxetcd_storage::{Batch, Buffer, Durability, Engine, Memory, Table};
 use oxetcd_storage_bolt::Reader;
 use oxetcd_v2::Tree;
 use std::{
-    fs, io,
     ops::ControlFlow,
     path::{Path, PathBuf},
     sync::Arc,
@@ -35,8 +33,8 @@ const FINISHED: &[u8] = b"finishedCompactRev";
 pub struct Restore {
     /// The snapshot.
     pub snapshot: PathBuf,
-    /// The data directory to create. It may exist if it holds nothing but `lost+found`; its owner then owns the new
-    /// files.
+    /// The data directory to create. It may exist if it holds nothing but `lost+found` and the WAL directory, also in
+    /// `member`; its owner then owns the new files.
     pub data_dir: PathBuf,
     /// The WAL directory. It may exist if it holds no WAL.
     pub wal_dir: PathBuf,
@@ -70,17 +68,8 @@ impl Restore {
     }
 
     fn check_target(&self) -> Result<(), DatadirError> {
-        // The WAL's volume may be mounted inside the data directory.
-        let wal_dir = self.wal_dir.canonicalize().ok();
-        let is_expected = |entry: fs::DirEntry| {
-            is_lost_and_found(&entry) || wal_dir.is_some() && entry.path().canonicalize().ok() == wal_dir
-        };
-        let in_use = |dir: &Path| match fs::read_dir(dir) {
-            Ok(mut entries) => entries.any(|entry| !entry.is_ok_and(is_expected)),
-            Err(error) => error.kind() != io::ErrorKind::NotFound,
-        };
         ensure_complete(&self.data_dir)?;
-        if in_use(&self.data_dir) {
+        if self.data_dir.try_exists().unwrap_or(true) && !is_vacant(&self.data_dir, &self.wal_dir) {
             return Err(DatadirError::DataDirNotEmpty { data_dir: self.data_dir.clone() });
         }
         if self.wal_dir.exists() && !can_take_wal(&self.wal_dir) {
@@ -142,10 +131,6 @@ pub(crate) fn bump(
     altered.add_key(key.clone(), Vec::new());
     altered.table(Table::Meta).map_err(damaged)?.insert(SCHEDULED.to_vec(), key);
     Ok(())
-}
-
-fn is_lost_and_found(entry: &fs::DirEntry) -> bool {
-    entry.file_name() == LOST_AND_FOUND && entry.file_type().is_ok_and(|kind| kind.is_dir())
 }
 
 /// The v2 tree stored in the snapshot.

@@ -20,13 +20,13 @@ async fn is_installed(backend: &str) {
     let flags = ["--backend", backend];
     let (state, index) = go_data_dir(dir.path(), &flags).await;
     let database = kill_before_install(dir.path(), index);
-    fs::write(snap(dir.path()).join("tmp0123"), "half of a database").expect("written");
+    fs::write(snap(dir.path()).join("db.tmp.received-1-0"), "half of a database").expect("written");
     for _ in 0..2 {
         let server = Server::start(dir.path(), &flags);
         assert_eq!(state_of(&server).await, state, "{backend}");
         server.kill();
         let names = names(dir.path());
-        assert!(!names.contains(&"tmp0123".to_owned()), "{names:?}");
+        assert!(!names.contains(&"db.tmp.received-1-0".to_owned()), "{names:?}");
         // Memory has it nowhere else.
         assert_eq!(names.contains(&database), backend == "memory", "{names:?}");
     }

@@ -201,7 +201,8 @@ async fn create(directory: &Path) -> io::Result<(File, TempFile)> {
     fs::create_dir_all(directory).await?;
     loop {
         let number = NEXT.fetch_add(1, Ordering::Relaxed);
-        let path = directory.join(format!("tmp{}-{number}", std::process::id()));
+        // A start removes files with this prefix, and so does etcd's.
+        let path = directory.join(format!("db.tmp.received-{}-{number}", std::process::id()));
         let mut options = File::options();
         match options.write(true).create_new(true).mode(0o600).open(&path).await {
             Ok(file) => return Ok((file, TempFile { path: Some(path) })),

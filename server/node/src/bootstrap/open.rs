@@ -301,11 +301,9 @@ fn remove_interrupted(snap_dir: &Path) -> Result<(), FatalError> {
     Ok(())
 }
 
-/// Whether this program or etcd gives that name to a temporary file.
+/// Whether this program gives that name to a temporary file. etcd's names, such as `tmp20261228`, could be anybody's.
 fn is_temporary(name: &str) -> bool {
-    let number = name.strip_prefix("tmp").or(name.strip_prefix("db.tmp."));
-    let is_number = |text: &str| text.splitn(2, '-').all(|part| part.parse::<u64>().is_ok());
-    ["tmp-db", "db.tmp"].contains(&name) || number.is_some_and(is_number)
+    name == "tmp-db" || name.starts_with("db.tmp.received-")
 }
 
 /// Defragments before any request is served, if that frees at least `threshold_mb`.
