@@ -8,8 +8,10 @@
 //! etcd treats as torn any length that points beyond the file, and any bad record with a zero sector. A
 //! corrupt length field often looks like that, and everything after it would be cut off silently. But an
 //! aligned length cannot tear, and the record's header repeats it. So here the zeros must precede the first
-//! invalid byte, or the record counts as corrupt. Bytes that are no frame at all are **junk** after the end, and are cut off
-//! like a torn record, if the rest of the file holds no record's header.
+//! invalid byte, or the record counts as corrupt.
+//!
+//! Bytes that are no frame at all may have replaced acknowledged records. They are cut off as **junk** only after a **seal**: a
+//! checksum record that marks the end of a stopped member's log, and that the next start removes.
 
 use std::path::{Path, PathBuf};
 
@@ -52,14 +54,15 @@ pub(crate) struct SegmentReader {
     window_start: u64,
     crc: u32,
     offset: u64,
+    seal: Option<u64>,
 }
 
 impl SegmentReader {
     /// Starts at the file's beginning, after records whose checksum is `crc` (0: not known).
     pub(crate) fn new(file: Box<dyn DiskFile>, path: &Path, crc: u32) -> Result<SegmentReader, WalError> {
         let len = file.len().map_err(io_error("read", path))?;
-        let window = Vec::new();
-        Ok(SegmentReader { file, path: path.to_owned(), len, window, window_start: 0, crc, offset: 0 })
+        let (path, window) = (path.to_owned(), Vec::new());
+        Ok(SegmentReader { file, path, len, window, window_start: 0, crc, offset: 0, seal: None })
     }
 
     /// The checksum after the last good record.
@@ -67,9 +70,9 @@ impl SegmentReader {
         self.crc
     }
 
-    /// Where the last good record ends.
+    /// Where the last good record ends, not counting a seal.
     pub(crate) fn offset(&self) -> u64 {
-        self.offset
+        self.seal.unwrap_or(self.offset)
     }
 
     pub(crate) fn into_file(self) -> Box<dyn DiskFile> {
@@ -120,6 +123,7 @@ impl SegmentReader {
             return if torn { Ok(Next::Torn) } else { Err(error) };
         }
         self.offset = start + padded_len;
+        self.seal = (found.kind == CRC && offset > 0).then_some(offset);
         Ok(Next::Record(Record { kind: found.kind, data: &self.window[data], offset }))
     }
 
@@ -151,8 +155,11 @@ impl SegmentReader {
         }
     }
 
-    /// Handles an invalid length. It is corruption if its own record or a later one is recognizable.
+    /// Handles an invalid length. It is junk if it follows a seal, and no record after it is recognizable: etcd appends to a seal.
     fn junk_or_corrupt(&mut self, reason: &'static str) -> Result<Next<'_>, WalError> {
+        if self.seal.is_none() {
+            return Err(self.corrupt(self.offset, reason));
+        }
         for at in (self.offset + FRAME_BYTES as u64..self.len).step_by(FRAME_BYTES) {
             let range = self.bytes(at, 2 * FRAME_BYTES)?;
             // The type, the checksum, and the tag of the data.

@@ -12,7 +12,7 @@
 //! **Segments.** A segment is cut when it has reached its size: the file is truncated to what was written and
 //! synced, the next one gets its header under a temporary name, is synced and then renamed. So a segment
 //! with a real name is always whole up to its header, and only the last one can have a torn end. The next
-//! file is preallocated in advance (`0.tmp` and `1.tmp` in turn), so that a full disk is met at a cut, not in
+//! file is preallocated in advance (as `0.tmp`), so that a full disk is met at a cut, not in
 //! the middle of a batch, and a sync has no new file length to write.
 //!
 //! **Failure.** After a failed write or sync the disk's contents are unknown: the page cache may have dropped the bytes
@@ -300,6 +300,16 @@ impl Wal {
         self.sync()?;
         self.segments.drop_next();
         Ok(())
+    }
+
+    /// As [`Wal::close`], but marks the end first, so that the next start can cut off junk after it.
+    ///
+    /// # Errors
+    /// As [`Wal::close`].
+    #[doc(hidden)]
+    pub fn seal(mut self) -> Result<(), WalError> {
+        self.encoder.crc_record();
+        self.close()
     }
 
     /// The commit index never moves back: one from before the last snapshot would void that snapshot's record.

@@ -75,7 +75,7 @@ fn written(last: u64) -> MemDisk {
     let disk = MemDisk::new();
     let mut wal = create(&disk, SEGMENT_BYTES);
     (1..=last).for_each(|index| write(&mut wal, index));
-    wal.close().unwrap();
+    wal.seal().unwrap();
     disk
 }
 
@@ -98,8 +98,14 @@ proptest! {
         let contents = || segments(&disk).iter().map(|path| disk.contents(path)).collect::<Vec<_>>();
         let before = contents();
         let kept = restart(&disk).map(|(_, replay)| last_index(&replay));
-        if matches!(damage, Damage::Junk(..) | Damage::NewSegment(_)) {
-            prop_assert_eq!(kept.as_ref().ok(), Some(&last), "no entry was hit: {:?}", kept);
+        match &damage {
+            Damage::NewSegment(contents) if contents.iter().any(|byte| *byte != 0) => {
+                prop_assert!(kept.is_err(), "the junk may have been entries");
+            }
+            Damage::Junk(..) | Damage::NewSegment(_) => {
+                prop_assert_eq!(kept.as_ref().ok(), Some(&last), "no entry was hit: {:?}", kept);
+            }
+            _ => {}
         }
         match kept {
             Ok(kept) => assert_keeps_working(&disk, kept),
@@ -125,4 +131,25 @@ fn an_empty_segment_whose_name_proves_a_loss_is_refused() {
     let disk = written(3);
     add_segment(&disk, 5, &[]);
     assert!(matches!(restart(&disk), Err(WalError::Corrupt { offset: 0, .. })));
+}
+
+#[test]
+fn junk_in_place_of_the_last_records_is_refused() {
+    for is_sealed in [false, true] {
+        let disk = written(3);
+        let path = &segments(&disk)[0];
+        let (mut wal, _) = restart(&disk).unwrap();
+        write(&mut wal, 4);
+        if is_sealed { wal.seal() } else { wal.close() }.unwrap();
+        let bytes = disk.contents(path).unwrap();
+        let starts = frames(&bytes);
+        let end = starts[starts.len() - 1];
+        for &at in &starts[1..starts.len() - 1] {
+            disk.corrupt(path, |found| {
+                found.copy_from_slice(&bytes);
+                found[at..end].fill(0xa5);
+            });
+            assert!(matches!(restart(&disk), Err(WalError::Corrupt { .. })), "{at}");
+        }
+    }
 }

@@ -10,7 +10,9 @@ pub(crate) fn replace_member(id: u64) -> String {
     )
 }
 
-/// The ways out of a damaged log. A command follows that continues from the database.
-pub(crate) const REPLACE_OR: &str = "Keep a copy of the data dir. If the other members have a quorum, run `etcdctl member remove` \
+/// The ways out of a damaged log.
+pub(crate) const DAMAGED_LOG: &str = "Keep a copy of the data dir. If the other members have a quorum, run `etcdctl member remove` \
      and `etcdctl member add`, and start it with a new data dir and --initial-cluster-state=existing. Otherwise, to continue \
-     alone from its database, which may lack the last writes,";
+     alone from its database, which may lack the last writes, make a new data dir with `etcdutl snapshot restore \
+     --skip-hash-check DATA_DIR/member/snap/db` (with lmdb, sled or rocksdb, run `etcdutl convert --backend bolt` first). The \
+     memory engine has no database: restore a backup";

@@ -90,3 +90,19 @@ fn an_empty_newest_segment_is_continued() {
     fs::write(dir.path().join(format!("member/wal/{:016x}-{:016x}.wal", 1, last + 1)), "").unwrap();
     assert_works(Server::start(dir.path(), &[]), dir.path(), 1);
 }
+
+#[test]
+fn junk_after_a_crash_is_refused_with_a_way_out_for_each_engine() {
+    for (engine, advice) in
+        [("bolt", "etcdutl snapshot restore"), ("memory", "memory engine has no database")]
+    {
+        let (dir, flags) = (tempfile::tempdir().unwrap(), ["--backend", engine]);
+        let server = Server::start(dir.path(), &flags);
+        put(&server);
+        server.kill();
+        let (file, end) = newest_segment(dir.path());
+        file.write_all_at(&[0xa5; 200], end).unwrap();
+        let exited = Server::try_start(dir.path(), &flags).err().expect("the junk may have been a write");
+        assert!(exited.output.contains(advice), "{}", exited.output);
+    }
+}

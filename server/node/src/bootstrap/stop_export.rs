@@ -87,7 +87,7 @@ impl StopExport {
             let written = export.write(layout, TimedFile { file, unflushed_bytes: 0, end });
             Ok(written.map(drop)?)
         })?;
-        log.close()?;
+        log.seal()?;
         Ok(Some(index))
     }
 }

@@ -1,6 +1,6 @@
 //! Errors in a member's own files.
 
-use crate::advice::{REPLACE_OR, replace_member};
+use crate::advice::{DAMAGED_LOG, replace_member};
 use oxetcd_consensus::WalError;
 use oxetcd_datadir::DatadirError;
 use oxetcd_logging::system_text;
@@ -34,8 +34,7 @@ pub enum DataError {
     WalMissing { dir: PathBuf },
     #[error(
         "the engine has applied entry {applied}, but the write-ahead log in {} ends at {last}: the log has lost its end, \
-         or they do not belong together (check --wal-dir). {REPLACE_OR} run `etcdutl snapshot restore \
-         --skip-hash-check DATA_DIR/member/snap/db` (with another engine than bolt, see `etcdutl convert` first)",
+         or they do not belong together (check --wal-dir). {DAMAGED_LOG}",
         dir.display()
     )]
     WalBehindEngine { dir: PathBuf, applied: u64, last: u64 },
@@ -69,10 +68,7 @@ pub enum DataError {
     ExportNoSpace { path: PathBuf, needed: u64, free: u64 },
     #[error("there was not enough time to write it")]
     ExportTimeout,
-    #[error(
-        "cannot open the write-ahead log in {}: {source}. {REPLACE_OR} make a new data dir with `etcdutl snapshot restore \
-         --skip-hash-check DATA_DIR/member/snap/db` (with another engine than bolt, see `etcdutl convert` first)", dir.display()
-    )]
+    #[error("cannot open the write-ahead log in {}: {source}. {DAMAGED_LOG}", dir.display())]
     WalDamaged { dir: PathBuf, source: WalError },
 }
 

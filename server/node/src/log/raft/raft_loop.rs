@@ -55,7 +55,7 @@ impl RaftLoop {
             sink.fail(explain(self.replica.node(), error));
         }
         sink.report(Event::LocalReads(false));
-        if let Err(error) = self.wal.close() {
+        if let Err(error) = self.wal.seal() {
             tracing::error!(error = %error, "failed to close the write-ahead log");
         }
     }
