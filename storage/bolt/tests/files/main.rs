@@ -5,6 +5,7 @@ mod damage;
 mod engine;
 mod export;
 mod golden;
+mod power;
 mod reads;
 mod replacement;
 mod round_trip;

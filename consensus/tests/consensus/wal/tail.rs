@@ -1,6 +1,6 @@
 //! Damage to the log's end: it is refused and stays as it was, or it works from then on.
 
-use crate::support::*;
+use super::support::*;
 use oxetcd_consensus::{
     Disk, Replay, Wal, WalError,
     disk::{MemDisk, Open},

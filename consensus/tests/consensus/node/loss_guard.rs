@@ -4,7 +4,7 @@ use oxetcd_consensus::node::LostEntries;
 use oxetcd_consensus::raftpb::{Entry, Message, MessageType};
 use oxetcd_consensus::{Node, NodeConfig, NodeError, RestoredLog};
 
-use crate::support::*;
+use super::support::*;
 
 fn heartbeat(term: u64, commit: u64) -> Message {
     Message { commit: Some(commit), ..message(MessageType::MsgHeartbeat, 2, term) }

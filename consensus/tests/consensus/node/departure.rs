@@ -7,7 +7,7 @@ use oxetcd_consensus::raftpb::{
 use oxetcd_consensus::{Node, NodeConfig, NodeError, RestoredLog};
 use prost::Message as _;
 
-use crate::support::*;
+use super::support::*;
 
 fn log(members: ConfState) -> RestoredLog {
     RestoredLog {

@@ -4,7 +4,7 @@ use oxetcd_consensus::raftpb::{ConfState, EntryType, Message, MessageType, Snaps
 use oxetcd_consensus::{Node, NodeError};
 use proptest::prelude::*;
 
-use crate::support::*;
+use super::support::*;
 
 #[track_caller]
 fn check(change: impl FnOnce(&mut Message), kind: MessageType) {

@@ -6,7 +6,7 @@ use oxetcd_consensus::disk::MemDisk;
 use oxetcd_consensus::raftpb::{Entry, EntryType, HardState};
 use oxetcd_consensus::{Disk, OsDisk, Wal, WalError, WalOptions, walpb};
 
-use crate::support::*;
+use super::support::*;
 
 /// CRC-32C, bit by bit: slow, and unrelated to what the log uses.
 fn crc32c(mut crc: u32, bytes: &[u8]) -> u32 {

@@ -5,7 +5,7 @@ use oxetcd_consensus::driver::{Driver, LogStore, Outcome};
 use oxetcd_consensus::raftpb::{ConfState, Entry, HardState, Message, MessageType};
 use oxetcd_consensus::{Node, NodeConfig, RestoredLog, Transport};
 
-use crate::machine::Machine;
+use super::machine::Machine;
 
 /// Keeps messages until the test takes them.
 #[derive(Default)]

@@ -9,8 +9,8 @@ use oxetcd_consensus::node::{Role, bootstrap};
 use oxetcd_consensus::raftpb::{ConfChange, ConfChangeType};
 use oxetcd_consensus::{Disk, Node, NodeConfig, NodeError, RestoredLog, Wal, WalOptions};
 
-use crate::machine::Machine;
-use crate::support::*;
+use super::machine::Machine;
+use super::support::*;
 
 const ID: u64 = 0xb71f_7532_0dc0_6a6c;
 

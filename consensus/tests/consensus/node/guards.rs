@@ -3,7 +3,7 @@
 use oxetcd_consensus::Node;
 use oxetcd_consensus::raftpb::{Entry, Message, MessageType};
 
-use crate::support::*;
+use super::support::*;
 
 /// Member 1 as the leader of term 2. Its first entry, 6, is not committed.
 fn new_leader() -> Node {

@@ -7,7 +7,7 @@ use oxetcd_consensus::disk::MemDisk;
 use oxetcd_consensus::raftpb::Entry;
 use proptest::prelude::*;
 
-use crate::support::*;
+use super::support::*;
 
 const SEGMENT_BYTES: u64 = 4096;
 

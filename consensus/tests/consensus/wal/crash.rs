@@ -8,7 +8,7 @@ use oxetcd_consensus::raftpb::{Entry, HardState};
 use oxetcd_consensus::{Disk, Replay, Wal};
 use proptest::prelude::*;
 
-use crate::support::*;
+use super::support::*;
 
 const SEGMENT_BYTES: u64 = 6000;
 

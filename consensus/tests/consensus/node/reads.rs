@@ -5,8 +5,8 @@ use oxetcd_consensus::node::{ReadState, bootstrap};
 use oxetcd_consensus::raftpb::MessageType;
 use oxetcd_consensus::{Node, NodeConfig, NodeError};
 
-use crate::machine::Machine;
-use crate::support::*;
+use super::machine::Machine;
+use super::support::*;
 
 #[test]
 fn a_leader_answers_once_it_has_committed_an_entry_of_its_term() {

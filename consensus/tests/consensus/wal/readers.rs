@@ -10,7 +10,7 @@ use nix::libc;
 use oxetcd_consensus::disk::MemDisk;
 use oxetcd_consensus::{Disk, OsDisk, Wal, WalError};
 
-use crate::support::*;
+use super::support::*;
 
 /// A log whose last record is just being written: a reader sees only its beginning.
 fn half_written() -> MemDisk {

@@ -16,8 +16,8 @@ use proptest::prelude::*;
 use rand_xoshiro::SplitMix64;
 use rand_xoshiro::rand_core::{RngCore, SeedableRng};
 
-use crate::machine::Machine;
-use crate::support::*;
+use super::machine::Machine;
+use super::support::*;
 
 /// SplitMix64.
 struct Random(SplitMix64);

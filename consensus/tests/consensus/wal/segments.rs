@@ -6,7 +6,7 @@ use oxetcd_consensus::disk::{Fault, MemDisk};
 use oxetcd_consensus::raftpb::{Entry, HardState};
 use oxetcd_consensus::{Disk, Wal, WalError, walpb};
 
-use crate::support::*;
+use super::support::*;
 
 /// A log of entries 1 to `last` over several segments.
 fn long_log(disk: &MemDisk, last: u64) -> Wal {
