@@ -146,7 +146,7 @@ mod tests {
     use super::script;
     use std::{fs, path::Path};
 
-    /// The packages ship these files; `OXETCD_WRITE_DOCS=1` regenerates them.
+    /// The packages ship these files; `OXETCD_BLESS=1` regenerates them.
     #[test]
     fn the_scripts_in_packages_are_those_that_the_programs_write() {
         let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("../packaging/completions");
@@ -158,7 +158,7 @@ mod tests {
             ];
             for (shell, name) in files {
                 let file = dir.join(name);
-                if std::env::var_os("OXETCD_WRITE_DOCS").is_some() {
+                if std::env::var_os("OXETCD_BLESS").is_some() {
                     fs::write(&file, script(shell, program)).expect("the checkout is writable");
                 }
                 let text = fs::read_to_string(&file).unwrap_or_default();

@@ -1,5 +1,5 @@
 //! Golden test: every kind of response in every format, against `golden.txt`. The file was compared with the output of
-//! etcd's own etcdctl for the same responses; `UPDATE_GOLDEN=1 cargo test -p oxetcd-cli` writes it anew.
+//! etcd's own etcdctl for the same responses; `OXETCD_BLESS=1 cargo test -p oxetcd-cli` writes it anew.
 
 use super::*;
 use oxetcd_api::{
@@ -233,7 +233,7 @@ fn every_answer_in_every_format() {
         part(&mut text);
     }
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/src/print/golden.txt");
-    if std::env::var_os("UPDATE_GOLDEN").is_some() {
+    if std::env::var_os("OXETCD_BLESS").is_some() {
         std::fs::write(path, &text).expect("the golden file can be written");
     }
     let golden = std::fs::read_to_string(path).expect("the golden file is there");

@@ -14,7 +14,7 @@ const INTRODUCTION: &str = "\
 # Configuration of `etcd`
 
 This page is generated from the table of flags in `server/config`. After changing the table, run
-`OXETCD_WRITE_DOCS=1 cargo test -p oxetcd-config`.
+`OXETCD_BLESS=1 cargo test -p oxetcd-config`.
 
 A setting is a flag (`--name=x`, with one hyphen or two), an environment variable, or a key of the YAML file that `--config-file`
 names. With a file, all other flags and variables are ignored. Setting both a flag and its variable is an error. An unknown flag, a

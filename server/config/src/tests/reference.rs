@@ -1,20 +1,20 @@
 //! docs/configuration.md and packaging/etcd.conf.yml match the table of flags, and the sample is valid.
 //!
-//! `OXETCD_WRITE_DOCS=1` regenerates both.
+//! `OXETCD_BLESS=1` regenerates both.
 
 use super::{load, load_file};
 use crate::{Config, file, reference, sample};
 
 fn check(path: &str, expected: &str) {
     let path = format!("{}/../../{path}", env!("CARGO_MANIFEST_DIR"));
-    if std::env::var_os("OXETCD_WRITE_DOCS").is_some() {
+    if std::env::var_os("OXETCD_BLESS").is_some() {
         std::fs::write(&path, expected).expect("the repository is writable");
     }
     let found = std::fs::read_to_string(&path).unwrap_or_default();
     let differ = found.lines().zip(expected.lines()).find(|(found, expected)| found != expected);
     assert!(
         found == expected,
-        "{path} is not what the table of flags gives ({differ:?}): OXETCD_WRITE_DOCS=1 cargo test -p oxetcd-config \
+        "{path} is not what the table of flags gives ({differ:?}): OXETCD_BLESS=1 cargo test -p oxetcd-config \
          reference"
     );
 }
