@@ -1,10 +1,9 @@
 //! Changes of users and roles. A rejected change has no effect, not even on the revision.
 
 use crate::{
-    AuthError, AuthStore,
+    AuthChange, AuthError, AuthStorage, AuthStore,
     rights::{ROOT, has_root_role},
     store::Result,
-    stored,
 };
 use base64::{Engine, engine::general_purpose::STANDARD};
 use oxetcd_api::{
@@ -12,7 +11,6 @@ use oxetcd_api::{
     etcdserverpb::AuthUserAddRequest,
     limits,
 };
-use oxetcd_storage::Step;
 use std::sync::atomic::Ordering;
 
 /// Whether a permission's range is non-empty.
@@ -25,34 +23,47 @@ fn check_length(name: &str) -> Result {
     if name.len() > limits::AUTH_NAME_BYTES { Err(AuthError::InvalidManagement) } else { Ok(()) }
 }
 
+/// Changes an [`AuthStore`], and passes each change to an [`AuthStorage`]; see [`AuthStore::edit`].
+pub struct AuthEditor<'a> {
+    auth: &'a AuthStore,
+    storage: &'a mut dyn AuthStorage,
+}
+
 impl AuthStore {
+    /// An editor whose changes go to `storage`. They take effect at once. Use one editor at a time.
+    pub fn edit<'a>(&'a self, storage: &'a mut dyn AuthStorage) -> AuthEditor<'a> {
+        AuthEditor { auth: self, storage }
+    }
+}
+
+impl AuthEditor<'_> {
     /// Enables auth.
     ///
     /// # Errors
     /// When there is no user root with the role root.
-    pub fn enable(&self, step: &Step<'_>) -> Result {
-        if self.is_enabled() {
+    pub fn enable(&mut self) -> Result {
+        if self.auth.is_enabled() {
             return Ok(());
         }
-        let state = self.state.read();
+        let state = self.auth.state.read();
         let root = state.users.get(ROOT).ok_or(AuthError::RootUserMissing)?;
         if !has_root_role(root) {
             return Err(AuthError::RootRoleMissing);
         }
-        stored::set_enabled(step, true);
-        self.enabled.store(true, Ordering::Release);
+        self.storage.save(AuthChange::Enabled(true));
+        self.auth.enabled.store(true, Ordering::Release);
         Ok(())
     }
 
     /// Disables auth. `false` if it was already disabled.
-    pub fn disable(&self, step: &Step<'_>) -> bool {
-        if !self.is_enabled() {
+    pub fn disable(&mut self) -> bool {
+        if !self.auth.is_enabled() {
             return false;
         }
-        let _state = self.state.write();
-        stored::set_enabled(step, false);
-        self.advance(step);
-        self.enabled.store(false, Ordering::Release);
+        let _state = self.auth.state.write();
+        self.storage.save(AuthChange::Enabled(false));
+        self.auth.advance(self.storage);
+        self.auth.enabled.store(false, Ordering::Release);
         true
     }
 
@@ -60,12 +71,12 @@ impl AuthStore {
     ///
     /// # Errors
     /// When the name is empty, taken or too long, or the hash is not Base64.
-    pub fn user_add(&self, step: &Step<'_>, request: &AuthUserAddRequest) -> Result {
+    pub fn user_add(&mut self, request: &AuthUserAddRequest) -> Result {
         if request.name.is_empty() {
             return Err(AuthError::UserEmpty);
         }
         check_length(&request.name)?;
-        self.change(step, |state| {
+        self.auth.change(self.storage, |state, storage| {
             if state.users.contains_key(&request.name) {
                 return Err(AuthError::UserExists);
             }
@@ -77,7 +88,7 @@ impl AuthStore {
                 roles: Vec::new(),
                 options: Some(options),
             };
-            stored::put_user(step, &user);
+            storage.save(AuthChange::PutUser(&user));
             state.users.insert(request.name.clone(), user);
             state.rights.add_user(&request.name);
             Ok(())
@@ -88,14 +99,14 @@ impl AuthStore {
     ///
     /// # Errors
     /// When there is no such user, or it is root and auth is on.
-    pub fn user_delete(&self, step: &Step<'_>, name: &str) -> Result {
-        if self.is_enabled() && name == ROOT {
+    pub fn user_delete(&mut self, name: &str) -> Result {
+        if self.auth.is_enabled() && name == ROOT {
             return Err(AuthError::InvalidManagement);
         }
-        self.change(step, |state| {
+        self.auth.change(self.storage, |state, storage| {
             let user = state.users.remove(name).ok_or(AuthError::UserNotFound)?;
             state.rights.remove_user(name, &user.roles);
-            stored::delete_user(step, name);
+            storage.save(AuthChange::DeleteUser(name));
             Ok(())
         })
     }
@@ -104,12 +115,12 @@ impl AuthStore {
     ///
     /// # Errors
     /// When there is no such user, or the hash is not Base64.
-    pub fn change_password(&self, step: &Step<'_>, name: &str, hash: &str) -> Result {
-        self.change(step, |state| {
+    pub fn change_password(&mut self, name: &str, hash: &str) -> Result {
+        self.auth.change(self.storage, |state, storage| {
             let user = state.users.get_mut(name).ok_or(AuthError::UserNotFound)?;
             let has_none = user.options.is_some_and(|options| options.no_password);
             user.password = if has_none { Vec::new() } else { decode(hash)? }.into();
-            stored::put_user(step, user);
+            storage.save(AuthChange::PutUser(user));
             Ok(())
         })
     }
@@ -118,12 +129,13 @@ impl AuthStore {
     ///
     /// # Errors
     /// When there is no such user or role.
-    pub fn grant_role(&self, step: &Step<'_>, name: &str, role: &str) -> Result {
-        if self.state.read().users.get(name).is_some_and(|user| user.roles.iter().any(|has| has == role)) {
-            let known = role == ROOT || self.state.read().roles.contains_key(role);
+    pub fn grant_role(&mut self, name: &str, role: &str) -> Result {
+        if self.auth.state.read().users.get(name).is_some_and(|user| user.roles.iter().any(|has| has == role))
+        {
+            let known = role == ROOT || self.auth.state.read().roles.contains_key(role);
             return if known { Ok(()) } else { Err(AuthError::RoleNotFound) };
         }
-        self.change(step, |state| {
+        self.auth.change(self.storage, |state, storage| {
             let user = state.users.get_mut(name).ok_or(AuthError::UserNotFound)?;
             if role != ROOT && !state.roles.contains_key(role) {
                 return Err(AuthError::RoleNotFound);
@@ -131,7 +143,7 @@ impl AuthStore {
             user.roles.push(role.to_owned());
             user.roles.sort();
             state.rights.grant_role(name, role);
-            stored::put_user(step, user);
+            storage.save(AuthChange::PutUser(user));
             Ok(())
         })
     }
@@ -140,11 +152,11 @@ impl AuthStore {
     ///
     /// # Errors
     /// When there is no such user, or it does not have the role, or root would lose its own while auth is on.
-    pub fn revoke_role(&self, step: &Step<'_>, name: &str, role: &str) -> Result {
-        if self.is_enabled() && name == ROOT && role == ROOT {
+    pub fn revoke_role(&mut self, name: &str, role: &str) -> Result {
+        if self.auth.is_enabled() && name == ROOT && role == ROOT {
             return Err(AuthError::InvalidManagement);
         }
-        self.change(step, |state| {
+        self.auth.change(self.storage, |state, storage| {
             let user = state.users.get_mut(name).ok_or(AuthError::UserNotFound)?;
             let before = user.roles.len();
             user.roles.retain(|has| has != role);
@@ -152,7 +164,7 @@ impl AuthStore {
                 return Err(AuthError::RoleNotGranted);
             }
             state.rights.revoke_role(name, role);
-            stored::put_user(step, user);
+            storage.save(AuthChange::PutUser(user));
             Ok(())
         })
     }
@@ -161,17 +173,17 @@ impl AuthStore {
     ///
     /// # Errors
     /// When the name is empty, taken or too long.
-    pub fn role_add(&self, step: &Step<'_>, name: &str) -> Result {
+    pub fn role_add(&mut self, name: &str) -> Result {
         if name.is_empty() {
             return Err(AuthError::RoleEmpty);
         }
         check_length(name)?;
-        self.change(step, |state| {
+        self.auth.change(self.storage, |state, storage| {
             if state.roles.contains_key(name) {
                 return Err(AuthError::RoleExists);
             }
             let role = Role { name: name.to_owned().into(), key_permission: Vec::new() };
-            stored::put_role(step, &role);
+            storage.save(AuthChange::PutRole(&role));
             state.roles.insert(name.to_owned(), role);
             Ok(())
         })
@@ -181,17 +193,17 @@ impl AuthStore {
     ///
     /// # Errors
     /// When there is no such role, or it is root and auth is on.
-    pub fn role_delete(&self, step: &Step<'_>, name: &str) -> Result {
-        if self.is_enabled() && name == ROOT {
+    pub fn role_delete(&mut self, name: &str) -> Result {
+        if self.auth.is_enabled() && name == ROOT {
             return Err(AuthError::InvalidManagement);
         }
-        self.change(step, |state| {
+        self.auth.change(self.storage, |state, storage| {
             state.roles.remove(name).ok_or(AuthError::RoleNotFound)?;
-            stored::delete_role(step, name);
+            storage.save(AuthChange::DeleteRole(name));
             for holder in state.rights.remove_role(name) {
                 if let Some(user) = state.users.get_mut(&holder) {
                     user.roles.retain(|has| has != name);
-                    stored::put_user(step, user);
+                    storage.save(AuthChange::PutUser(user));
                 }
             }
             Ok(())
@@ -202,12 +214,12 @@ impl AuthStore {
     ///
     /// # Errors
     /// When the permission is missing, its range is invalid, or there is no such role.
-    pub fn grant_permission(&self, step: &Step<'_>, role: &str, permission: Option<&Permission>) -> Result {
+    pub fn grant_permission(&mut self, role: &str, permission: Option<&Permission>) -> Result {
         let permission = permission.ok_or(AuthError::PermissionNotGiven)?;
         if !is_valid_range(&permission.key, &permission.range_end) {
             return Err(AuthError::InvalidManagement);
         }
-        self.change(step, |state| {
+        self.auth.change(self.storage, |state, storage| {
             let (name, role) = (role, state.roles.get_mut(role).ok_or(AuthError::RoleNotFound)?);
             state.rights.role_changed(name);
             let has = &mut role.key_permission;
@@ -219,7 +231,7 @@ impl AuthStore {
                 }
                 _ => has.insert(has.partition_point(|has| has.key <= permission.key), permission.clone()),
             }
-            stored::put_role(step, role);
+            storage.save(AuthChange::PutRole(role));
             Ok(())
         })
     }
@@ -228,8 +240,8 @@ impl AuthStore {
     ///
     /// # Errors
     /// When there is no such role, or it has no such permission.
-    pub fn revoke_permission(&self, step: &Step<'_>, role: &str, key: &[u8], range_end: &[u8]) -> Result {
-        self.change(step, |state| {
+    pub fn revoke_permission(&mut self, role: &str, key: &[u8], range_end: &[u8]) -> Result {
+        self.auth.change(self.storage, |state, storage| {
             let (name, role) = (role, state.roles.get_mut(role).ok_or(AuthError::RoleNotFound)?);
             let before = role.key_permission.len();
             role.key_permission.retain(|has| has.key != key || has.range_end != range_end);
@@ -237,7 +249,7 @@ impl AuthStore {
                 return Err(AuthError::PermissionNotGranted);
             }
             state.rights.role_changed(name);
-            stored::put_role(step, role);
+            storage.save(AuthChange::PutRole(role));
             Ok(())
         })
     }

@@ -1,15 +1,13 @@
 //! The replicated store of users and roles.
 //!
-//! Everything is held in memory, and the tables persist it. The enabled flag and the revision are atomics, so with auth
+//! Everything is held in memory, and an `AuthStorage` persists it. The enabled flag and the revision are atomics, so with auth
 //! disabled a request costs one load.
 
 use crate::{
-    AuthError, Caller,
+    AuthChange, AuthError, AuthStorage, Caller, StoredAuth,
     rights::{ROOT, Rights, RightsIndex, has_root_role},
-    stored,
 };
 use oxetcd_api::authpb::{Permission, Role, User, permission::Type};
-use oxetcd_storage::{Buffer, Result as StorageResult, Step};
 use parking_lot::RwLock;
 use std::{
     collections::BTreeMap,
@@ -43,23 +41,16 @@ impl State {
 }
 
 impl AuthStore {
-    /// Loads the store. A new one gets its first revision, which official members expect to find.
-    ///
-    /// # Errors
-    /// When the tables cannot be read or are damaged.
-    pub fn open(buffer: &Buffer) -> StorageResult<Self> {
-        let mut revision = stored::revision(buffer)?;
-        if revision == 0 {
-            revision = FIRST_REVISION;
-            stored::set_revision(&buffer.begin(), revision);
-        }
-        let (users, roles) = (stored::users(buffer)?, stored::roles(buffer)?);
+    /// A store with the state that an [`AuthStorage`] holds. The default has no users, and auth is disabled.
+    pub fn restore(stored: StoredAuth) -> Self {
+        let StoredAuth { enabled, revision, users, roles } = stored;
+        let revision = revision.max(FIRST_REVISION);
         let state = State { rights: RightsIndex::new(&users, revision), users, roles };
-        Ok(AuthStore {
-            enabled: AtomicBool::new(stored::is_enabled(buffer)?),
+        AuthStore {
+            enabled: AtomicBool::new(enabled),
             revision: AtomicU64::new(revision),
             state: RwLock::new(state),
-        })
+        }
     }
 
     /// Whether auth is on.
@@ -73,21 +64,21 @@ impl AuthStore {
     }
 
     /// Increments the revision. Called with the state lock held, so that permissions and revision stay consistent.
-    pub(crate) fn advance(&self, step: &Step<'_>) {
+    pub(crate) fn advance(&self, storage: &mut dyn AuthStorage) {
         let next = self.revision() + 1;
-        stored::set_revision(step, next);
+        storage.save(AuthChange::Revision(next));
         self.revision.store(next, Ordering::Release);
     }
 
     pub(crate) fn change<T>(
         &self,
-        step: &Step<'_>,
-        change: impl FnOnce(&mut State) -> Result<T>,
+        storage: &mut dyn AuthStorage,
+        change: impl FnOnce(&mut State, &mut dyn AuthStorage) -> Result<T>,
     ) -> Result<T> {
         let mut state = self.state.write();
         state.rights.begin_change(self.revision() + 1);
-        let done = change(&mut state)?;
-        self.advance(step);
+        let done = change(&mut state, storage)?;
+        self.advance(storage);
         Ok(done)
     }
 }
