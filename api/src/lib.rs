@@ -10,6 +10,8 @@ mod pb;
 mod range;
 mod requests;
 mod revision;
+#[cfg(feature = "proptest")]
+pub mod testing;
 
 pub use event::{Event, EventBatch, EventKind};
 pub use pb::{authpb, etcdserverpb, leasepb, membershippb, mvccpb, v3electionpb, v3lockpb};

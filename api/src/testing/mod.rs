@@ -1,0 +1,23 @@
+//! Property-based testing with [proptest] (feature `proptest`).
+//!
+//! [`strategy`] generates keys, ranges and transactions. [`check_steps`] runs random sequences of steps, and shrinks one
+//! that fails. The suites of `oxetcd-mvcc`, `oxetcd-lease` and `oxetcd-watch` are built from both.
+//!
+//! ```
+//! use oxetcd_api::testing::{check_steps, proptest::collection::vec, same, strategy};
+//!
+//! // A wrong claim: that no key is put twice.
+//! let failure = check_steps(Default::default(), vec(strategy::key(), 0..30), |keys| {
+//!     let distinct: std::collections::BTreeSet<_> = keys.iter().collect();
+//!     same("the number of keys", distinct.len(), keys.len())
+//! });
+//! assert_eq!(failure.unwrap_err().steps.len(), 2);
+//! ```
+
+mod brief;
+mod runner;
+pub mod strategy;
+
+pub use brief::Brief;
+pub use proptest;
+pub use runner::{Failure, Mismatch, check_steps, holds, same};
