@@ -1,17 +1,14 @@
 //! The replicated half of the book: the leases and their attached keys.
 
 use crate::{
-    LeaseConfig, LeaseError, LeaseKeys, LeaseSnapshot, MAX_TTL_S,
+    LeaseConfig, LeaseError, LeaseKeys, LeaseSnapshot, LeaseStore, MAX_TTL_S, StoredLease,
     attached::Attached,
     lease::{FOREVER, Lease},
     schedule::{Schedule, UNSCHEDULED},
     snapshot,
     table::LeaseTable,
 };
-use oxetcd_api::{LeaseId, leasepb};
-use oxetcd_storage::{Buffer, Error, Step, Table};
-use prost::Message;
-use std::ops::ControlFlow;
+use oxetcd_api::LeaseId;
 
 /// All leases of a member. See the crate's header.
 #[derive(Debug)]
@@ -36,30 +33,20 @@ pub struct TimeToLive {
 }
 
 impl LeaseBook {
-    /// Reads the leases that are stored. No keys are attached yet: the caller attaches them as it loads the keys. The
-    /// book is not primary.
-    ///
-    /// # Errors
-    /// When the table cannot be read, or holds an invalid record.
-    pub fn open(buffer: &Buffer, config: LeaseConfig) -> oxetcd_storage::Result<Self> {
+    /// An empty book. It is not primary, so nothing expires before [`LeaseBook::promote`].
+    pub fn new(config: LeaseConfig) -> Self {
+        LeaseBook::restore(config, [])
+    }
+
+    /// A book with the leases that a [`LeaseStore`] holds. It is not primary, and no keys are attached yet: the caller
+    /// attaches them as it loads the keys.
+    pub fn restore(config: LeaseConfig, stored: impl IntoIterator<Item = StoredLease>) -> Self {
         let mut leases = LeaseTable::default();
-        let mut damaged = None;
-        buffer.scan(Table::Lease, &[], None, &mut |key, value| match read(key, value) {
-            Some((id, stored)) => {
-                let ttl_s = stored.ttl.max(config.min_ttl_s).max(1);
-                leases.insert(id, Lease::new(ttl_s, stored.remaining_ttl));
-                ControlFlow::Continue(())
-            }
-            None => {
-                damaged = Some(format!("table lease holds an invalid record under key {key:02x?}"));
-                ControlFlow::Break(())
-            }
-        })?;
-        if let Some(damaged) = damaged {
-            return Err(Error::Corrupt(damaged));
+        for StoredLease { id, ttl_s, remaining_s } in stored {
+            leases.insert(id, Lease::new(ttl_s.max(config.min_ttl_s).max(1), remaining_s));
         }
         let (expiry, checkpoints) = (Schedule::default(), Schedule::default());
-        Ok(LeaseBook { config, leases, primary: false, expiry, checkpoints, attached: Attached::default() })
+        LeaseBook { config, leases, primary: false, expiry, checkpoints, attached: Attached::default() }
     }
 
     /// Grants a lease of `ttl_s` seconds, raised to the configured minimum, and stores it. Returns the TTL that
@@ -67,9 +54,9 @@ impl LeaseBook {
     ///
     /// # Errors
     /// [`LeaseError::NotFound`] for id 0, [`LeaseError::TtlTooLarge`], [`LeaseError::Exists`].
-    pub fn grant(
+    pub fn grant_in(
         &mut self,
-        step: &Step<'_>,
+        store: &mut impl LeaseStore,
         now_ms: u64,
         id: LeaseId,
         ttl_s: i64,
@@ -84,8 +71,8 @@ impl LeaseBook {
             return Err(LeaseError::Exists);
         }
         let lease = Lease::new(ttl_s.max(self.config.min_ttl_s).max(1), 0);
-        store(step, id, &lease);
         let granted_s = lease.ttl_s;
+        store.save(StoredLease { id, ttl_s: granted_s, remaining_s: 0 });
         self.leases.insert(id, lease);
         if self.primary {
             self.refresh(now_ms, id, granted_s.unsigned_abs().saturating_mul(1000));
@@ -94,13 +81,17 @@ impl LeaseBook {
     }
 
     /// Revokes a lease. Detaches its keys and returns them sorted, so that every member deletes them in the same order.
-    /// The caller deletes them in the same step.
+    /// The caller deletes them atomically with the lease.
     ///
     /// # Errors
     /// [`LeaseError::NotFound`].
-    pub fn revoke(&mut self, step: &Step<'_>, id: LeaseId) -> Result<Vec<Box<[u8]>>, LeaseError> {
+    pub fn revoke_in(
+        &mut self,
+        store: &mut impl LeaseStore,
+        id: LeaseId,
+    ) -> Result<Vec<Box<[u8]>>, LeaseError> {
         let mut lease = self.leases.remove(id).ok_or(LeaseError::NotFound)?;
-        step.delete(Table::Lease, id.to_be_bytes().to_vec());
+        store.remove(id);
         self.expiry.forget(&mut lease.expiry_slot);
         self.checkpoints.forget(&mut lease.checkpoint_slot);
         self.sweep();
@@ -122,10 +113,10 @@ impl LeaseBook {
     /// Stores a lease's remaining TTL from a checkpoint, in seconds of either sign (see [`LeaseBook::checkpoint_due`]);
     /// 0 clears the last checkpoint. The deadline is unchanged: the value takes effect at the next promotion. An
     /// unknown lease is ignored, since a revocation may have preceded the checkpoint.
-    pub fn apply_checkpoint(&mut self, step: &Step<'_>, id: LeaseId, remaining_s: i64) {
+    pub fn apply_checkpoint_in(&mut self, store: &mut impl LeaseStore, id: LeaseId, remaining_s: i64) {
         if let Some(lease) = self.leases.get_mut(id) {
             lease.remaining_s = remaining_s;
-            store(step, id, lease);
+            store.save(StoredLease { id, ttl_s: lease.ttl_s, remaining_s });
         }
     }
 
@@ -243,16 +234,4 @@ impl LeaseBook {
         self.expiry.clear();
         self.checkpoints.clear();
     }
-}
-
-/// Decodes a record of the table; `None` if it is invalid.
-fn read(key: &[u8], value: &[u8]) -> Option<(LeaseId, leasepb::Lease)> {
-    let id = LeaseId::from_be_bytes(key.try_into().ok()?);
-    let lease = leasepb::Lease::decode(value).ok()?;
-    (lease.id == id && id != 0).then_some((id, lease))
-}
-
-fn store(step: &Step<'_>, id: LeaseId, lease: &Lease) {
-    let record = leasepb::Lease { id, ttl: lease.ttl_s, remaining_ttl: lease.remaining_s };
-    step.put(Table::Lease, id.to_be_bytes().to_vec(), record.encode_to_vec());
 }

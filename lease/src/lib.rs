@@ -1,12 +1,33 @@
 //! The lease book: grants, renewals, attached keys, and expiry as data.
 //!
+//! ```
+//! use oxetcd_lease::{LeaseBook, LeaseConfig, NoStore};
+//!
+//! let mut book = LeaseBook::new(LeaseConfig::default());
+//! book.promote(0, 0); // From now on this book decides about expiry.
+//! let (id, ttl_s) = (7, 10);
+//! book.grant_in(&mut NoStore, 0, id, ttl_s)?;
+//! book.attach(id, b"workers/1")?;
+//!
+//! book.renew(8_000, id)?; // Times are milliseconds of your clock.
+//! assert!(book.expired(17_999, 100).is_empty());
+//! assert_eq!(book.expired(18_000, 100), [id]);
+//! let keys_to_delete = book.revoke_in(&mut NoStore, id)?;
+//! assert_eq!(&*keys_to_delete[0], b"workers/1");
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! ```
+//!
+//! To keep leases across restarts, pass your own [`LeaseStore`] instead of [`NoStore`]. The feature `contract` has a test
+//! suite for it, and the reference model.
+//!
+//! # State
 //! A lease is a time to live. Keys attached to it are deleted when it expires or is revoked. The book separates two
 //! kinds of state:
 //!
 //! * **Replicated state**, equal on every member: the leases, their TTL, their last checkpointed remaining TTL, and
-//!   their keys. It changes only while a log entry is applied ([`LeaseBook::grant`], [`LeaseBook::revoke`],
-//!   [`LeaseBook::apply_checkpoint`], [`LeaseBook::attach`], [`LeaseBook::detach`]). All but the keys are stored in the
-//!   table `lease`, in the caller's step.
+//!   their keys. It changes only while a log entry is applied ([`LeaseBook::grant_in`], [`LeaseBook::revoke_in`],
+//!   [`LeaseBook::apply_checkpoint_in`], [`LeaseBook::attach`], [`LeaseBook::detach`]). All but the keys go to the
+//!   caller's [`LeaseStore`].
 //! * **Deadlines**, which only the primary has, between [`LeaseBook::promote`] and [`LeaseBook::demote`]. Renewals
 //!   change nothing else, so a keep-alive costs one hash lookup and no log entry.
 //!
@@ -26,13 +47,17 @@
 
 mod attached;
 mod book;
+mod buffered;
 mod config;
+#[cfg(feature = "contract")]
+pub mod contract;
 mod error;
 mod expiry;
 mod lease;
 mod nodes;
 mod schedule;
 mod snapshot;
+mod store;
 mod table;
 
 pub use book::{LeaseBook, TimeToLive};
@@ -40,6 +65,7 @@ pub use config::LeaseConfig;
 pub use error::LeaseError;
 pub use expiry::Renewal;
 pub use snapshot::{LeaseKeys, LeaseSnapshot};
+pub use store::{LeaseStore, NoStore, StoredLease};
 
 /// The longest TTL that can be granted, in seconds.
 pub const MAX_TTL_S: i64 = 9_000_000_000;

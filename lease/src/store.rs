@@ -1,0 +1,35 @@
+//! The book's interface to storage.
+
+use oxetcd_api::LeaseId;
+
+/// What is stored of a lease. Its keys are not: each key's record names its lease.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct StoredLease {
+    /// Its id; never 0.
+    pub id: LeaseId,
+    /// Granted TTL in seconds.
+    pub ttl_s: i64,
+    /// Remaining TTL at the last checkpoint, in seconds of either sign; 0 if there is none.
+    pub remaining_s: i64,
+}
+
+/// Receives the changes that must survive a restart; [`LeaseBook::restore`](crate::LeaseBook::restore) takes them back.
+///
+/// Neither method can fail. Collect the changes in a batch or transaction, and discard the book if its commit fails.
+pub trait LeaseStore {
+    /// Adds a lease, or replaces the one with its id.
+    fn save(&mut self, lease: StoredLease);
+
+    /// Deletes a lease.
+    fn remove(&mut self, id: LeaseId);
+}
+
+/// Stores nothing: for leases that end with the process.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct NoStore;
+
+impl LeaseStore for NoStore {
+    fn save(&mut self, _lease: StoredLease) {}
+
+    fn remove(&mut self, _id: LeaseId) {}
+}

@@ -1,0 +1,6 @@
+//! The crate through its public interface.
+
+mod model;
+mod rules;
+mod snapshots;
+mod successors;

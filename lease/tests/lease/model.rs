@@ -1,0 +1,53 @@
+//! The book on the write buffer against the model, and the exported suite against broken stores.
+
+use oxetcd_lease::{
+    LeaseBook, LeaseConfig, LeaseStore, StoredLease,
+    contract::{Subject, check_store},
+};
+use oxetcd_storage::{Buffer, Durability, Memory};
+use std::sync::Arc;
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Fault {
+    KeepsRevoked,
+    LosesCheckpoints,
+}
+
+struct Buffered(Buffer, Option<Fault>);
+
+fn buffered(fault: Option<Fault>) -> Buffered {
+    Buffered(Buffer::new(Arc::new(Memory::new())), fault)
+}
+
+impl LeaseStore for Buffered {
+    fn save(&mut self, lease: StoredLease) {
+        if self.1 != Some(Fault::LosesCheckpoints) || lease.remaining_s == 0 {
+            (&self.0.begin()).save(lease);
+        }
+    }
+
+    fn remove(&mut self, id: i64) {
+        if self.1 != Some(Fault::KeepsRevoked) {
+            (&self.0.begin()).remove(id);
+        }
+    }
+}
+
+impl Subject for Buffered {
+    fn reopen(&mut self, config: LeaseConfig) -> LeaseBook {
+        self.0.commit(Durability::Buffered).unwrap();
+        self.0 = Buffer::new(self.0.engine().clone());
+        LeaseBook::open(&self.0, config).unwrap()
+    }
+}
+
+oxetcd_lease::store_suite!(|| buffered(None));
+
+#[test]
+fn broken_stores_are_found() {
+    for (fault, most_steps) in [(Fault::KeepsRevoked, 2), (Fault::LosesCheckpoints, 10)] {
+        let failure = check_store(|| buffered(Some(fault))).expect_err("the suite must find the fault");
+        println!("{failure}");
+        assert!((1..=most_steps).contains(&failure.steps.len()), "{fault:?}: {failure}");
+    }
+}
