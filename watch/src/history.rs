@@ -24,7 +24,7 @@ pub enum HistoryError {
     Unavailable(String),
 }
 
-/// The store's committed history, implemented by the server.
+/// The store's committed history: [`MemoryHistory`](crate::MemoryHistory), or your own.
 ///
 /// The two revision getters are called with the hub's lock held: they must be quick (an atomic load) and must not call
 /// the hub. The other methods are called without it and may read from disk.

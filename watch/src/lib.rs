@@ -1,5 +1,34 @@
 //! The watch hub: committed events fanned out to watchers, synced and catching up.
 //!
+//! ```
+//! use oxetcd_api::etcdserverpb::WatchCreateRequest;
+//! use oxetcd_watch::{CatchUp, Hub, MemoryHistory, ReplyQueue};
+//! use std::sync::Arc;
+//!
+//! let history = Arc::new(MemoryHistory::new()); // Or your own `History`.
+//! let hub = Hub::new(history.clone(), || {});
+//! hub.publish([history.put("jobs/1", "queued")]); // Revision 2: an empty history is at 1.
+//!
+//! let replies = Arc::new(ReplyQueue::new(Default::default()));
+//! let stream = hub.open(replies.clone());
+//! stream.create_watcher(&WatchCreateRequest { start_revision: 2, ..WatchCreateRequest::prefix("jobs/") });
+//! while hub.catch_up(1) == CatchUp::More {} // The past comes from the history.
+//! hub.publish([history.put("other", "ignored"), history.put("jobs/1", "done")]);
+//!
+//! let mut taken = Vec::new();
+//! replies.take(usize::MAX, &mut taken);
+//! stream.drained();
+//! let mut values = Vec::new();
+//! for (event, _previous) in taken.iter().filter_map(|reply| reply.events()).flat_map(|events| events.iter()) {
+//!     values.push(event.key_value()?.value);
+//! }
+//! assert_eq!(values, ["queued", "done"]);
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! ```
+//!
+//! For watches over a store that is ready to use, see `oxetcd-db`. The feature `contract` tests your own [`History`].
+//!
+//! # Callers
 //! A watcher requests the events of a [`KeyRange`](oxetcd_api::KeyRange) from some revision on, and gets each exactly
 //! once, in order, however slowly it reads. The hub has three kinds of callers:
 //!
@@ -26,11 +55,14 @@ mod budget;
 mod catch_up;
 mod chunk;
 mod cohort;
+#[cfg(feature = "contract")]
+pub mod contract;
 mod deprecated;
 mod frame;
 mod history;
 mod hub;
 mod index;
+mod memory;
 mod publish;
 mod queue;
 mod reply;
@@ -46,6 +78,7 @@ pub use chunk::EventSet;
 pub use frame::{Frame, Frames, Header};
 pub use history::{History, HistoryError, ReadLimit};
 pub use hub::{CatchUp, Hub, Stats};
+pub use memory::MemoryHistory;
 pub use queue::{QueueLimit, ReplyQueue};
 pub use reply::{ReplyBody, WatchReply};
 pub use sink::{Sink, SinkError};

@@ -1,9 +1,7 @@
 //! A writer, the catch-up thread and readers that sleep until they are woken, all at once. A wake-up that gets
 //! lost shows as a test that does not end, a race as an event lost or doubled.
 
-mod common;
-
-use common::{Store, request};
+use crate::common::{Store, request};
 use oxetcd_watch::{CatchUp, Hub, QueueLimit, ReplyQueue, WatchReply};
 use std::{
     sync::{

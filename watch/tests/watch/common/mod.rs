@@ -1,22 +1,20 @@
 //! A store that remembers everything, and a client that decodes what it is sent.
-#![allow(dead_code, unreachable_pub, reason = "each test file uses its part")]
+#![allow(unreachable_pub)]
 
 use bytes::{Bytes, BytesMut};
 use oxetcd_api::{
-    Event, EventBatch, EventKind, KeyRange, Revision,
+    Event, EventBatch, KeyRange,
     etcdserverpb::{WatchCreateRequest, WatchResponse},
-    mvccpb::{KeyValue, event::EventType},
+    mvccpb::event::EventType,
 };
 use oxetcd_watch::{
     CatchUp, Header, History, HistoryError, Hub, QueueLimit, ReadLimit, ReplyQueue, Sink, Stream,
+    contract::Model,
 };
 use prost::Message;
-use std::{
-    collections::BTreeMap,
-    sync::{
-        Arc, Mutex, MutexGuard,
-        atomic::{AtomicBool, AtomicUsize, Ordering},
-    },
+use std::sync::{
+    Arc, Mutex, MutexGuard,
+    atomic::{AtomicBool, AtomicUsize, Ordering},
 };
 
 /// Header of every reply in the tests.
@@ -50,9 +48,8 @@ pub struct Store {
 
 #[derive(Default)]
 struct Past {
-    batches: Vec<EventBatch>,
+    model: Model,
     compacted: i64,
-    live: BTreeMap<String, KeyValue>,
 }
 
 impl Store {
@@ -66,37 +63,15 @@ impl Store {
 
     /// Applies a transaction without publishing it. Deleting what is not there changes nothing.
     pub fn txn(&self, ops: &[Op<'_>]) -> EventBatch {
-        let mut past = self.past();
-        let revision = past.batches.len() as i64 + 2;
-        let mut events = Vec::new();
-        for op in ops {
-            let at = Revision::new(revision, events.len() as i64);
-            match op {
-                Op::Put(key, value) => {
-                    let old = past.live.get(*key);
-                    let record = KeyValue {
-                        key: Bytes::copy_from_slice(key.as_bytes()),
-                        create_revision: old.map_or(revision, |kv| kv.create_revision),
-                        mod_revision: revision,
-                        version: old.map_or(1, |kv| kv.version + 1),
-                        value: Bytes::copy_from_slice(value.as_bytes()),
-                        lease: 0,
-                    };
-                    events.push(event(EventKind::Put, at, &record));
-                    past.live.insert((*key).into(), record);
-                }
-                Op::Delete(key) => {
-                    if let Some(old) = past.live.remove(*key) {
-                        let mark = KeyValue { key: old.key, mod_revision: revision, ..Default::default() };
-                        events.push(event(EventKind::Delete, at, &mark));
-                    }
-                }
-            }
-        }
-        assert!(!events.is_empty(), "a transaction of the tests changes something");
-        let batch = EventBatch { revision, events };
-        past.batches.push(batch.clone());
-        batch
+        let bytes = |text: &str| Bytes::copy_from_slice(text.as_bytes());
+        let changes = ops.iter().map(|op| match op {
+            Op::Put(key, value) => (bytes(key), Some(bytes(value))),
+            Op::Delete(key) => (bytes(key), None),
+        });
+        self.past()
+            .model
+            .write(&Vec::from_iter(changes))
+            .expect("a transaction of the tests changes something")
     }
 
     pub fn put(&self, key: &str, value: &str) -> EventBatch {
@@ -107,34 +82,15 @@ impl Store {
         self.txn(&[Op::Delete(key)])
     }
 
-    pub fn holds(&self, key: &str) -> bool {
-        self.past().live.contains_key(key)
-    }
-
     pub fn compact(&self, revision: i64) {
         let mut past = self.past();
         past.compacted = past.compacted.max(revision);
-    }
-
-    /// All events ever, compacted ones too.
-    pub fn all(&self) -> Vec<Event> {
-        self.past().batches.iter().flat_map(|batch| batch.events.clone()).collect()
-    }
-}
-
-fn event(kind: EventKind, revision: Revision, record: &KeyValue) -> Event {
-    Event {
-        kind,
-        key: record.key.clone(),
-        revision,
-        created: kind == EventKind::Put && record.create_revision == record.mod_revision,
-        kv: record.encode_to_vec().into(),
     }
 }
 
 impl History for Store {
     fn current_revision(&self) -> i64 {
-        self.past().batches.len() as i64 + 1
+        self.past().model.revision()
     }
 
     fn compacted_revision(&self) -> i64 {
@@ -169,7 +125,7 @@ impl History for Store {
             if revision - from_rev >= step || revisions >= limit.revisions || size_bytes >= limit.size_bytes {
                 return Ok(revision);
             }
-            let Some(batch) = usize::try_from(revision - 2).ok().and_then(|at| past.batches.get(at)) else {
+            let Some(batch) = past.model.batch(revision) else {
                 continue;
             };
             let mut found = false;
@@ -202,9 +158,7 @@ impl History for Store {
         if mod_rev - 1 < past.compacted {
             return None;
         }
-        let before = past.batches.iter().take_while(|batch| batch.revision < mod_rev);
-        let last = before.flat_map(|batch| &batch.events).filter(|event| event.key == key).last()?;
-        (last.kind == EventKind::Put).then(|| last.kv.clone())
+        past.model.previous(key, mod_rev)
     }
 }
 

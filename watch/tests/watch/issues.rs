@@ -1,8 +1,6 @@
 //! Bugs that etcd had, each under its number: the situation that showed it, and what must happen.
 
-mod common;
-
-use common::{Op, World, request};
+use crate::common::{Op, World, request};
 use oxetcd_api::etcdserverpb::WatchCreateRequest;
 
 const STEP: usize = 3;

@@ -1,8 +1,6 @@
 //! What a client of one stream sees: creation, events, filters, previous values, fragments, progress.
 
-mod common;
-
-use common::{Client, Op, Store, World, request};
+use crate::common::{Client, Op, Store, World, request};
 use oxetcd_api::etcdserverpb::{WatchCreateRequest, watch_create_request::FilterType};
 use oxetcd_watch::{Hub, progress_period};
 use prost::Message;

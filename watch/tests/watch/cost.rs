@@ -1,8 +1,6 @@
 //! The work and the memory that lagging watchers cost: revisions examined and bytes held.
 
-mod common;
-
-use common::{Client, World, request};
+use crate::common::{Client, World, request};
 use std::sync::atomic::Ordering;
 
 fn key(number: usize) -> String {

@@ -1,9 +1,7 @@
 //! A watcher that is created while the store advances.
 
-mod common;
-
+use crate::common::{Store, request};
 use bytes::Bytes;
-use common::{Store, request};
 use oxetcd_api::{Event, KeyRange};
 use oxetcd_watch::{CatchUp, History, HistoryError, Hub, QueueLimit, ReadLimit, ReplyQueue};
 use std::sync::Arc;

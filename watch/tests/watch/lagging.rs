@@ -1,8 +1,6 @@
 //! Watchers that are behind: chunks, full sinks, fairness, compaction.
 
-mod common;
-
-use common::{Op, World, request};
+use crate::common::{Op, World, request};
 use oxetcd_api::etcdserverpb::WatchCreateRequest;
 use oxetcd_watch::{CatchUp, QueueLimit, ReplyQueue, Sink, SinkError, WatchReply};
 use std::{

@@ -1,0 +1,154 @@
+//! A slow client that checks every response: the events of its range from its start on, each once and in order, whole
+//! revisions at a time.
+
+use super::model::Model;
+use crate::{Header, Hub, QueueLimit, ReplyQueue, Stream};
+use oxetcd_api::{
+    Event, EventKind, KeyRange,
+    etcdserverpb::{WatchCreateRequest, WatchResponse, watch_create_request::FilterType},
+    mvccpb::{KeyValue, event::EventType},
+    testing::{Mismatch, holds, same},
+};
+use prost::Message;
+use std::{
+    collections::{BTreeMap, VecDeque},
+    sync::Arc,
+};
+
+pub(super) type Check = Result<(), Mismatch>;
+
+const HEADER: Header = Header { cluster_id: 1, member_id: 2, raft_term: 3 };
+const FRAGMENT_BYTES: usize = 60;
+
+/// What one watcher has asked for and got.
+struct Expected {
+    request: WatchCreateRequest,
+    /// Everything before this revision was received, and the first `within` of its events.
+    next: i64,
+    within: usize,
+}
+
+impl Expected {
+    /// Events not received yet, up to revision `last`.
+    fn missing(&self, model: &Model, last: i64) -> VecDeque<Event> {
+        let range = KeyRange::new(self.request.key.clone(), self.request.range_end.clone());
+        let is_wanted = |event: &&Event| {
+            let filter = if event.kind == EventKind::Put { FilterType::Noput } else { FilterType::Nodelete };
+            event.revision.main <= last && !self.request.filters.contains(&filter.into())
+        };
+        model.events(&range, self.next).filter(is_wanted).skip(self.within).cloned().collect()
+    }
+
+    fn receive(&mut self, model: &Model, compacted: i64, response: &WatchResponse) -> Check {
+        let (mut missing, mut last) = (self.missing(model, i64::MAX), 0);
+        for found in &response.events {
+            let event = missing.pop_front();
+            let expected =
+                event.as_ref().map(|event| (event.kind == EventKind::Delete, event.key_value().ok()));
+            same(
+                "a watcher's next event",
+                Some((found.r#type() == EventType::Delete, found.kv.clone())),
+                expected,
+            )?;
+            let Some(event) = event else { break };
+            last = event.revision.main;
+            // A compaction may have removed the previous value.
+            if found.prev_kv.is_some() || last > compacted {
+                let previous = model.previous(&event.key, last).filter(|_| self.request.prev_kv);
+                same("a previous value", &found.prev_kv, &previous.map(KeyValue::decode).transpose()?)?;
+            }
+            (self.next, self.within) = (last, if last == self.next { self.within + 1 } else { 1 });
+        }
+        holds("a header is not older than its events", response.header.unwrap_or_default().revision >= last)?;
+        if response.fragment {
+            return holds("fragments come only on request", self.request.fragment);
+        }
+        (self.next, self.within) = (last + 1, 0);
+        holds("a revision is not split", missing.front().is_none_or(|event| event.revision.main != last))
+    }
+}
+
+/// One stream, and its watchers according to its replies.
+pub(super) struct Reader {
+    pub(super) stream: Stream,
+    pub(super) queue: Arc<ReplyQueue>,
+    /// Created, but the reply is not read yet.
+    asked: VecDeque<(i64, Expected)>,
+    watchers: BTreeMap<i64, Expected>,
+}
+
+impl Reader {
+    pub(super) fn new(hub: &Arc<Hub>) -> Reader {
+        let queue = Arc::new(ReplyQueue::new(QueueLimit { replies: 2, size_bytes: 400 }));
+        Reader { stream: hub.open(queue.clone()), queue, asked: VecDeque::new(), watchers: BTreeMap::new() }
+    }
+
+    pub(super) fn create(&mut self, model: &Model, request: WatchCreateRequest) -> Check {
+        let id = self.stream.create_watcher(&request).ok_or(Mismatch::new("a valid watcher was refused"))?;
+        let next = if request.start_revision == 0 { model.revision() + 1 } else { request.start_revision };
+        self.asked.push_back((id, Expected { request, next, within: 0 }));
+        Ok(())
+    }
+
+    /// Takes up to `max` replies, and checks them as decoded from their bytes.
+    pub(super) fn take(&mut self, model: &Model, max: usize) -> Check {
+        let mut replies = Vec::new();
+        self.queue.take(max, &mut replies);
+        self.stream.drained();
+        for reply in replies {
+            reply.look_up_previous(self.stream.history());
+            for frame in reply.into_frames(HEADER, FRAGMENT_BYTES) {
+                let mut bytes = Vec::new();
+                frame.encode(&mut bytes);
+                same("a frame's length", frame.encoded_len(), bytes.len())?;
+                let response = WatchResponse::decode(&bytes[..])?;
+                self.receive(model, &response)?;
+                same("a frame's encoding", bytes, response.encode_to_vec())?;
+            }
+        }
+        Ok(())
+    }
+
+    fn receive(&mut self, model: &Model, response: &WatchResponse) -> Check {
+        let (id, revision) = (response.watch_id, response.header.unwrap_or_default().revision);
+        let unknown = || Mismatch::new(format!("a reply for the unknown watcher {id}"));
+        if response.created {
+            let (asked, expected) = self.asked.pop_front().ok_or_else(unknown)?;
+            same("a new watcher", (id, response.canceled), (asked, false))?;
+            holds("ids are unique", self.watchers.insert(id, expected).is_none())
+        } else if response.canceled {
+            let gone = self.watchers.remove(&id);
+            let is_due =
+                response.compact_revision == 0 || gone.ok_or_else(unknown)?.next < response.compact_revision;
+            holds("a compaction ends only watchers that are behind it", is_due)
+        } else if !response.events.is_empty() {
+            let compacted = self.stream.history().compacted_revision();
+            self.watchers.get_mut(&id).ok_or_else(unknown)?.receive(model, compacted, response)
+        } else {
+            for (_, watcher) in self.watchers.iter().filter(|(other, _)| id == -1 || **other == id) {
+                holds(
+                    "progress follows the events that it covers",
+                    watcher.missing(model, revision).is_empty(),
+                )?;
+                holds("no progress precedes the start", watcher.request.start_revision <= revision)?;
+            }
+            holds("progress is for a live watcher", id == -1 || self.watchers.contains_key(&id))
+        }
+    }
+
+    /// Checks a reader that has caught up and taken everything.
+    pub(super) fn finish(&self, model: &Model) -> Check {
+        holds("every creation gets a reply", self.asked.is_empty())?;
+        for watcher in self.watchers.values() {
+            same("the event that a watcher still lacks", watcher.missing(model, i64::MAX).front(), None)?;
+        }
+        // Progress is due at once, unless a watcher waits for the future.
+        let is_due = self.watchers.values().all(|watcher| watcher.request.start_revision <= model.revision());
+        self.stream.request_progress();
+        same(
+            "the number of progress replies",
+            self.queue.len(),
+            usize::from(is_due && !self.watchers.is_empty()),
+        )
+    }
+}

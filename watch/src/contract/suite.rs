@@ -1,0 +1,250 @@
+//! Runs a history, and a hub over it, beside the model.
+
+use super::{
+    model::{Change, Model},
+    reader::{Check, Reader},
+    step::{Flag, Range, STREAMS, Step, steps},
+};
+use crate::{CatchUp, History, HistoryError, Hub, MemoryHistory, ReadLimit};
+use bytes::Bytes;
+use oxetcd_api::{
+    Event, EventBatch, KeyRange,
+    etcdserverpb::{WatchCreateRequest, watch_create_request::FilterType},
+    testing::{Failure, check_steps, holds, same},
+};
+use parking_lot::Mutex;
+use std::sync::Arc;
+
+/// Far more than any sequence needs to catch up.
+const MAX_ROUNDS: usize = 100_000;
+
+/// A history under test. It must begin empty, at revision 1.
+pub trait Subject: History + 'static {
+    /// Applies changes in the next revision. There is at least one; no key occurs twice, and each deleted key exists.
+    /// Their events must be those of [`Model::write`].
+    fn write(&self, changes: &[Change]);
+
+    /// Compacts at `revision`, which is above the compacted one and not in the future.
+    fn compact(&self, revision: i64);
+}
+
+impl Subject for MemoryHistory {
+    fn write(&self, changes: &[Change]) {
+        MemoryHistory::write(self, changes.to_vec());
+    }
+
+    fn compact(&self, revision: i64) {
+        MemoryHistory::compact(self, revision);
+    }
+}
+
+/// The test of [`history_suite!`](crate::history_suite).
+///
+/// # Errors
+/// When a read or a watcher's reply differs from the model.
+pub fn check_history<S: Subject>(new: impl Fn() -> S) -> Result<(), Failure> {
+    check_steps(Default::default(), steps(), |steps| {
+        let faults = Mutex::new(Faults { indexed: true, read_revisions: 1000, failing: false });
+        let history = Arc::new(Faulty { subject: Box::new(new()), faults });
+        let hub = Hub::new(history.clone(), || {});
+        let readers = (0..STREAMS).map(|_| Reader::new(&hub)).collect();
+        let mut test = Test { history, hub, readers, model: Model::default(), compacted: 0 };
+        steps.iter().try_for_each(|step| test.run(step))?;
+        test.finish()
+    })
+}
+
+#[derive(Clone, Copy)]
+struct Faults {
+    indexed: bool,
+    read_revisions: i64,
+    failing: bool,
+}
+
+/// The subject as the hub sees it.
+struct Faulty {
+    subject: Box<dyn Subject>,
+    faults: Mutex<Faults>,
+}
+
+impl Faulty {
+    /// The last revision of a read, unless it fails.
+    fn end(&self, from_rev: i64, to_rev: i64) -> Result<i64, HistoryError> {
+        let faults = *self.faults.lock();
+        if faults.failing {
+            return Err(HistoryError::Unavailable("injected fault".into()));
+        }
+        Ok(to_rev.min(from_rev + faults.read_revisions - 1))
+    }
+}
+
+impl History for Faulty {
+    fn current_revision(&self) -> i64 {
+        self.subject.current_revision()
+    }
+
+    fn compacted_revision(&self) -> i64 {
+        self.subject.compacted_revision()
+    }
+
+    fn events(
+        &self,
+        range: &KeyRange,
+        from_rev: i64,
+        to_rev: i64,
+        limit: ReadLimit,
+        visit: &mut dyn FnMut(Event),
+    ) -> Result<i64, HistoryError> {
+        self.subject.events(range, from_rev, self.end(from_rev, to_rev)?, limit, visit)
+    }
+
+    fn indexed_events(
+        &self,
+        range: &KeyRange,
+        from_rev: i64,
+        to_rev: i64,
+        limit: ReadLimit,
+        visit: &mut dyn FnMut(Event),
+    ) -> Option<Result<i64, HistoryError>> {
+        if !self.faults.lock().indexed {
+            return None;
+        }
+        let end = self.end(from_rev, to_rev);
+        end.map_or_else(
+            |error| Some(Err(error)),
+            |end| self.subject.indexed_events(range, from_rev, end, limit, visit),
+        )
+    }
+
+    fn previous(&self, key: &[u8], mod_rev: i64) -> Option<Bytes> {
+        self.subject.previous(key, mod_rev)
+    }
+}
+
+struct Test {
+    history: Arc<Faulty>,
+    hub: Arc<Hub>,
+    readers: Vec<Reader>,
+    model: Model,
+    compacted: i64,
+}
+
+impl Test {
+    fn run(&mut self, step: &Step) -> Check {
+        let now = self.model.revision();
+        match *step {
+            Step::Write(ref changes) => {
+                let batch = self.write(changes);
+                self.hub.publish(batch);
+            }
+            Step::UnpublishedWrite(ref changes) => drop(self.write(changes)),
+            Step::Compact { back } if now - back > self.compacted => {
+                self.compacted = now - back;
+                self.history.subject.compact(self.compacted);
+            }
+            Step::Compact { .. } => {}
+            Step::Read { range: (key, end), back, span, max_revisions, max_bytes } => {
+                let (from, limit) =
+                    ((now - back).max(1), ReadLimit { revisions: max_revisions, size_bytes: max_bytes });
+                self.read(&KeyRange::new(key.into(), end.into()), from, now.min(from + span), limit)?;
+            }
+            Step::Watch { stream, range, back, ref flags } => {
+                let start = back.map_or(0, |back| (now - back).max(1));
+                self.readers[stream].create(&self.model, request(range, start, flags))?;
+            }
+            Step::Cancel { stream, watcher } => drop(self.readers[stream].stream.cancel(watcher)),
+            Step::Take { stream, max } => self.readers[stream].take(&self.model, max)?,
+            Step::CatchUp { rounds } => drop(self.hub.catch_up(rounds)),
+            Step::Progress { stream } => self.readers[stream].stream.request_progress(),
+            Step::Tick { stream } => self.readers[stream].stream.tick(),
+            Step::Close { stream } => self.readers[stream] = Reader::new(&self.hub),
+            Step::Reset => self.hub.reset(),
+            Step::Configure { indexed, tight, read_revisions } => {
+                self.hub.set_memory_limit(if tight { 0 } else { usize::MAX });
+                let mut faults = self.history.faults.lock();
+                (faults.indexed, faults.read_revisions) = (indexed, read_revisions);
+            }
+            Step::FailReads(failing) => self.history.faults.lock().failing = failing,
+        }
+        same("the current revision", self.history.current_revision(), self.model.revision())?;
+        same("the compacted revision", self.history.compacted_revision().max(0), self.compacted)
+    }
+
+    fn write(&mut self, changes: &[Change]) -> Option<EventBatch> {
+        let mut changes = changes.to_vec();
+        changes.retain(|(key, value)| value.is_some() || self.model.get(key).is_some());
+        self.model.write(&changes).inspect(|_| self.history.subject.write(&changes))
+    }
+
+    /// Checks one read by a scan and, if the history has one, through its index.
+    fn read(&self, range: &KeyRange, from: i64, to: i64, limit: ReadLimit) -> Check {
+        let subject = &*self.history.subject;
+        for is_indexed in [false, true] {
+            let mut found = Vec::new();
+            let visit = &mut |event: Event| found.extend(range.contains(&event.key).then_some(event));
+            let read = match is_indexed {
+                true => subject.indexed_events(range, from, to, limit, visit),
+                false => Some(subject.events(range, from, to, limit, visit)),
+            };
+            let Some(read) = read else { continue };
+            if from < self.compacted {
+                same("a read of compacted events", read, Err(HistoryError::Compacted(self.compacted)))?;
+                continue;
+            }
+            let next = read?;
+            holds(
+                "a read covers at least one revision, and none after its last",
+                from < next && next <= to + 1,
+            )?;
+            let expected = self.model.events(range, from).filter(|event| event.revision.main < next);
+            same("the events of a read", &found, &expected.cloned().collect())?;
+            for Event { key, revision, .. } in
+                found.iter().filter(|event| event.revision.main > self.compacted)
+            {
+                same(
+                    "a previous value",
+                    subject.previous(key, revision.main),
+                    self.model.previous(key, revision.main),
+                )?;
+            }
+            found.dedup_by_key(|event| event.revision.main);
+            holds("a read stops at its limit of revisions", found.len() <= limit.revisions)?;
+        }
+        Ok(())
+    }
+
+    /// Catches up completely, and checks that no watcher lacks an event.
+    fn finish(mut self) -> Check {
+        self.history.faults.lock().failing = false;
+        self.hub.reset();
+        let mut is_quiet = false;
+        for _ in 0..MAX_ROUNDS {
+            if self.hub.catch_up(1) == CatchUp::More {
+                continue;
+            }
+            is_quiet = self.readers.iter().all(|reader| reader.queue.is_empty());
+            self.readers.iter_mut().try_for_each(|reader| reader.take(&self.model, usize::MAX))?;
+            if is_quiet {
+                break;
+            }
+        }
+        holds("watchers catch up", is_quiet && self.hub.stats().slow_watchers == 0)?;
+        same("the memory of queued events", self.hub.memory_bytes(), 0)?;
+        self.readers.iter().try_for_each(|reader| reader.finish(&self.model))
+    }
+}
+
+fn request((key, end): Range, start_revision: i64, flags: &[Flag]) -> WatchCreateRequest {
+    let mut request =
+        WatchCreateRequest { range_end: end.into(), start_revision, ..WatchCreateRequest::key(key) };
+    for flag in flags {
+        match flag {
+            Flag::NoPut => request.filters.push(FilterType::Noput.into()),
+            Flag::NoDelete => request.filters.push(FilterType::Nodelete.into()),
+            Flag::Progress => request.progress_notify = true,
+            Flag::PrevKv => request.prev_kv = true,
+            Flag::Fragment => request.fragment = true,
+        }
+    }
+    request
+}

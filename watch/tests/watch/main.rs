@@ -1,0 +1,10 @@
+//! The crate through its public interface.
+
+mod common;
+mod cost;
+mod create;
+mod issues;
+mod lagging;
+mod model;
+mod semantics;
+mod threads;
