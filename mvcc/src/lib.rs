@@ -7,19 +7,27 @@
 //! write, or periodically if you have a log to replay. Compactions are yours to run, too: [`Compaction::run_batch`].
 //!
 //! ```
-//! use oxetcd_api::etcdserverpb::PutRequest;
+//! use oxetcd_api::etcdserverpb::{PutRequest, RangeRequest};
 //! use oxetcd_mvcc::{NoLeases, Store};
 //! use oxetcd_storage::{Buffer, Durability, Memory};
 //! use std::sync::Arc;
 //!
 //! let buffer = Arc::new(Buffer::new(Arc::new(Memory::new())));
 //! let (store, _interrupted_compaction) = Store::open(buffer.clone(), &mut |_key, _lease| {})?;
-//! let step = buffer.begin();
-//! store.apply_put(&step, &PutRequest::new("greeting", "hello"), &mut NoLeases)?;
-//! drop(step);
+//! for value in ["hello", "goodbye"] {
+//!     store.apply_put(&buffer.begin(), &PutRequest::new("greeting", value), &mut NoLeases)?;
+//! }
 //! buffer.commit(Durability::Synced)?;
-//! # Ok::<(), oxetcd_mvcc::Error>(())
+//!
+//! let now = store.range(&RangeRequest::key("greeting"))?.to_message()?;
+//! assert_eq!((&now.kvs[0].value[..], now.kvs[0].mod_revision), (&b"goodbye"[..], 3));
+//! let before = store.range(&RangeRequest { revision: 2, ..RangeRequest::key("greeting") })?.to_message()?;
+//! assert_eq!(before.kvs[0].value, "hello");
+//! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
+//!
+//! `oxetcd-db` does both for you, and adds watches and leases. The feature `contract` has the reference model, and test
+//! suites for your engine or your own store.
 //!
 //! # The model
 //!
@@ -70,6 +78,8 @@ mod bump;
 pub mod check;
 mod compaction;
 mod compare;
+#[cfg(feature = "contract")]
+pub mod contract;
 mod cursor;
 mod deferred;
 mod encoded;

@@ -1,9 +1,7 @@
 //! What reads cost: records read from the engine, engine calls, and batches of the index.
 
-mod common;
-
+use crate::common::Leases;
 use bytes::Bytes;
-use common::Leases;
 use oxetcd_api::etcdserverpb::{
     Compare, DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest,
     compare::{CompareResult, CompareTarget, TargetUnion},

@@ -1,8 +1,6 @@
 //! The scripts of `scripts/`, whose answers the official etcd 3.7.1 gave, run against this store.
 
-mod common;
-
-use common::{World, script};
+use crate::common::{World, script};
 use std::{env, fs, path::Path};
 
 /// What happens between two commands.
@@ -39,7 +37,7 @@ fn run(path: &Path, between: Between) {
             Between::Reopen => world = world.reopen(),
         }
     }
-    if env::var_os("REWRITE").is_some() && between == Between::Nothing {
+    if env::var_os("OXETCD_BLESS").is_some() && between == Between::Nothing {
         fs::write(path, script::print(&paragraphs)).expect("a writable script");
     }
     assert!(wrong.is_empty(), "{}:\n{}", path.display(), wrong.join("\n"));

@@ -1,7 +1,8 @@
 //! The model: every revision's full content, and rules written down as plainly as possible.
 
-use super::Answer;
+use crate::Error;
 use oxetcd_api::{
+    LeaseId,
     etcdserverpb::{self as pb, request_op::Request, response_op::Response},
     mvccpb::KeyValue,
 };
@@ -11,22 +12,58 @@ use pb::{
 };
 use std::collections::{BTreeMap, BTreeSet};
 
+/// The keys that exist at one revision.
 pub type Content = BTreeMap<Vec<u8>, KeyValue>;
 
-const COMPACTED: &str = "etcdserver: mvcc: required revision has been compacted";
-const FUTURE: &str = "etcdserver: mvcc: required revision is a future revision";
+type Answer<T> = Result<T, Refusal>;
 
-/// The whole history. `contents[n]` is what revision `n` sees.
+/// Why etcd refuses a valid request, in etcd's words. Nothing is changed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Refusal {
+    /// The revision is below the compacted one.
+    #[error("etcdserver: mvcc: required revision has been compacted")]
+    Compacted,
+    /// The revision is above the current one.
+    #[error("etcdserver: mvcc: required revision is a future revision")]
+    FutureRevision,
+    /// A put with `ignore_value` or `ignore_lease` names a key that does not exist.
+    #[error("etcdserver: key not found")]
+    KeyNotFound,
+    /// A put names a lease that does not exist.
+    #[error("etcdserver: requested lease not found")]
+    LeaseNotFound,
+}
+
+impl TryFrom<Error> for Refusal {
+    /// A failure of the engine.
+    type Error = Error;
+
+    fn try_from(error: Error) -> Result<Self, Error> {
+        match error {
+            Error::Compacted => Ok(Refusal::Compacted),
+            Error::FutureRevision => Ok(Refusal::FutureRevision),
+            Error::KeyNotFound => Ok(Refusal::KeyNotFound),
+            Error::LeaseNotFound => Ok(Refusal::LeaseNotFound),
+            Error::Storage(_) | Error::Corrupt(_) => Err(error),
+        }
+    }
+}
+
+/// etcd's key-value semantics, with a copy of all keys for every revision. It begins at revision 1, without leases.
+///
+/// Requests must pass [`check`](crate::check), and their operations and comparisons must not be empty, or it may panic.
+/// Response headers hold only the revision.
 #[derive(Clone, Debug)]
 pub struct Model {
-    pub contents: Vec<Content>,
-    pub compacted: i64,
-    pub leases: BTreeSet<i64>,
+    /// By revision.
+    contents: Vec<Content>,
+    compacted: i64,
+    leases: BTreeSet<LeaseId>,
 }
 
 impl Default for Model {
     fn default() -> Self {
-        Model { contents: vec![Content::new(); 2], compacted: -1, leases: BTreeSet::from([1, 2]) }
+        Model { contents: vec![Content::new(); 2], compacted: -1, leases: BTreeSet::new() }
     }
 }
 
@@ -50,35 +87,56 @@ struct Work<'a> {
 }
 
 impl Model {
+    /// The current revision.
     pub fn revision(&self) -> i64 {
         self.contents.len() as i64 - 1
     }
 
+    /// The compacted revision; -1 before the first compaction.
+    pub fn compacted(&self) -> i64 {
+        self.compacted
+    }
+
+    /// Makes a lease exist from now on.
+    pub fn grant(&mut self, lease: LeaseId) {
+        self.leases.insert(lease);
+    }
+
+    /// The keys at any revision that has happened, even a compacted one.
+    pub fn at(&self, revision: i64) -> Option<&Content> {
+        self.contents.get(usize::try_from(revision).ok()?)
+    }
+
+    /// The current keys.
     pub fn now(&self) -> &Content {
         self.contents.last().expect("never empty")
     }
 
+    /// The current keys that have a lease.
     pub fn keys_with_lease(&self) -> BTreeMap<Vec<u8>, i64> {
         let leased = self.now().iter().filter(|(_, kv)| kv.lease != 0);
         leased.map(|(key, kv)| (key.clone(), kv.lease)).collect()
     }
 
-    pub fn range(&self, request: &pb::RangeRequest) -> Answer<pb::RangeResponse> {
+    /// Reads a range.
+    pub fn range(&self, request: &pb::RangeRequest) -> Result<pb::RangeResponse, Refusal> {
         self.work().range(request)
     }
 
-    pub fn compact(&mut self, revision: i64) -> Answer<()> {
+    /// Makes the revisions below `revision` unreadable.
+    pub fn compact(&mut self, revision: i64) -> Result<(), Refusal> {
         if revision <= self.compacted {
-            return Err(COMPACTED.into());
+            return Err(Refusal::Compacted);
         }
         if revision > self.revision() {
-            return Err(FUTURE.into());
+            return Err(Refusal::FutureRevision);
         }
         self.compacted = revision;
         Ok(())
     }
 
-    pub fn put(&mut self, request: &pb::PutRequest) -> Answer<pb::PutResponse> {
+    /// Sets a key.
+    pub fn put(&mut self, request: &pb::PutRequest) -> Result<pb::PutResponse, Refusal> {
         let mut work = self.work();
         work.check_put(request)?;
         let response = work.put(request);
@@ -86,6 +144,7 @@ impl Model {
         Ok(response)
     }
 
+    /// Deletes a range.
     pub fn delete(&mut self, request: &pb::DeleteRangeRequest) -> pb::DeleteRangeResponse {
         let mut work = self.work();
         let response = work.delete(request);
@@ -93,7 +152,8 @@ impl Model {
         response
     }
 
-    pub fn txn(&mut self, request: &pb::TxnRequest) -> Answer<pb::TxnResponse> {
+    /// Runs a transaction.
+    pub fn txn(&mut self, request: &pb::TxnRequest) -> Result<pb::TxnResponse, Refusal> {
         let mut work = self.work();
         work.check(request)?;
         let mut response = work.txn(request)?;
@@ -151,12 +211,12 @@ impl Work<'_> {
     fn check(&self, request: &pb::TxnRequest) -> Answer<()> {
         self.model.branch(request).1.iter().try_for_each(|operation| match operation.request.as_ref() {
             Some(Request::RequestRange(range)) if range.revision > self.model.revision() => {
-                Err(FUTURE.into())
+                Err(Refusal::FutureRevision)
             }
             Some(Request::RequestRange(range))
                 if range.revision != 0 && range.revision < self.model.compacted =>
             {
-                Err(COMPACTED.into())
+                Err(Refusal::Compacted)
             }
             Some(Request::RequestPut(put)) => self.check_put(put),
             Some(Request::RequestTxn(nested)) => self.check(nested),
@@ -166,11 +226,11 @@ impl Work<'_> {
 
     fn check_put(&self, request: &pb::PutRequest) -> Answer<()> {
         if request.lease != 0 && !self.model.leases.contains(&request.lease) {
-            return Err("etcdserver: requested lease not found".into());
+            return Err(Refusal::LeaseNotFound);
         }
         let needs_old = request.ignore_lease || request.ignore_value;
         if needs_old && !self.model.now().contains_key(&request.key[..]) {
-            return Err("etcdserver: key not found".into());
+            return Err(Refusal::KeyNotFound);
         }
         Ok(())
     }
@@ -227,10 +287,10 @@ impl Work<'_> {
     fn range(&self, request: &pb::RangeRequest) -> Answer<pb::RangeResponse> {
         let at = if request.revision > 0 { request.revision } else { self.revision() };
         if at > self.revision() {
-            return Err(FUTURE.into());
+            return Err(Refusal::FutureRevision);
         }
         if at < self.model.compacted {
-            return Err(COMPACTED.into());
+            return Err(Refusal::Compacted);
         }
         let content = if at == self.revision() { &self.content } else { &self.model.contents[at as usize] };
         let found = content.values().filter(|kv| inside(&kv.key, &request.key, &request.range_end));

@@ -1,9 +1,7 @@
 //! A store over damaged tables: an error or some answer, never a panic.
 
-mod common;
-
+use crate::common::{Leases, World, finish};
 use bytes::Bytes;
-use common::{Leases, World, finish};
 use oxetcd_api::{KeyRange, etcdserverpb as pb};
 use oxetcd_mvcc::{Error, HistoryLimit, Store};
 use oxetcd_storage::{Batch, Buffer, Durability, Engine, Memory, Op, Table};

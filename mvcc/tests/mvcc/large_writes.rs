@@ -1,14 +1,13 @@
 //! Writes that compare or delete many keys, against the model.
 
-mod common;
-
+use crate::common::World;
 use bytes::Bytes;
-use common::{World, model::Model};
 use oxetcd_api::etcdserverpb::{
     Compare, DeleteRangeRequest, PutRequest, RangeRequest, TxnRequest, compare::TargetUnion,
     range_request::SortTarget, response_op::Response,
 };
 use oxetcd_mvcc::Budget;
+use oxetcd_mvcc::contract::Model;
 use proptest::prelude::*;
 
 const KEYS: usize = 1200;
@@ -24,11 +23,12 @@ fn deletion(start: usize, end: usize) -> DeleteRangeRequest {
 /// Every other key below `keys`, a hundred per revision.
 fn filled(keys: usize) -> (World, Model) {
     let (mut world, mut model) = (World::default(), Model::default());
-    world.leases.granted = model.leases.clone();
+    world.leases.granted = [1, 2].into();
+    world.leases.granted.iter().for_each(|lease| model.grant(*lease));
     for first in (0..keys).step_by(200) {
         let puts = (first..first + 200).step_by(2).map(|number| PutRequest::new(key(number), &[7; 1000][..]));
         let txn = puts.fold(TxnRequest::default(), TxnRequest::and_then);
-        assert_eq!(world.txn(&txn), model.txn(&txn));
+        assert_eq!(world.txn(&txn), model.txn(&txn).map_err(|refusal| refusal.to_string()));
     }
     (world, model)
 }
@@ -68,12 +68,12 @@ proptest! {
                 0 => TxnRequest::default().and_then(deletion(number, number + width)),
                 _ => TxnRequest::default().and_then(PutRequest::new(key(number), "").with_lease(i64::from(kind == 1))),
             };
-            prop_assert_eq!(world.txn(&txn), model.txn(&txn));
+            prop_assert_eq!(world.txn(&txn), model.txn(&txn).map_err(|refusal| refusal.to_string()));
             if kind == 2 {
                 world.compact(model.revision()).unwrap();
             }
             for txn in comparisons(&range, model.revision()) {
-                prop_assert_eq!(world.txn(&txn), model.txn(&txn), "{:?}", txn);
+                prop_assert_eq!(world.txn(&txn), model.txn(&txn).map_err(|refusal| refusal.to_string()), "{:?}", txn);
             }
         }
     }
@@ -93,7 +93,7 @@ proptest! {
             .or_else(PutRequest::new("a", ""))
             .or_else(nested)
             .or_else(deletion(0, KEYS));
-        prop_assert_eq!(world.deferring_txn(&txn), model.txn(&txn));
+        prop_assert_eq!(world.deferring_txn(&txn), model.txn(&txn).map_err(|refusal| refusal.to_string()));
     }
 
     #[test]
@@ -131,7 +131,10 @@ fn a_comparison_visits_only_the_keys_of_leaves_that_have_changed() {
 fn a_large_deletion_is_applied_without_its_previous_values() {
     let (mut world, mut model) = filled(KEYS);
     let mut txn = TxnRequest::default().and_then(deletion(0, KEYS));
-    let (expected, deferred) = (model.txn(&txn), world.store.defer_ranges(&mut txn).expect("large"));
+    let (expected, deferred) = (
+        model.txn(&txn).map_err(|refusal| refusal.to_string()),
+        world.store.defer_ranges(&mut txn).expect("large"),
+    );
     let mut response = world.txn(&txn).unwrap();
     assert!(
         matches!(&response.responses[0].response, Some(Response::ResponseDeleteRange(delete)) if delete.prev_kvs.is_empty())

@@ -1,7 +1,6 @@
 //! A store with its surroundings, for tests: memory engine, leases, and what a server does around a request.
-#![allow(dead_code, missing_docs, unreachable_pub)]
+#![allow(unreachable_pub)]
 
-pub mod model;
 pub mod script;
 
 use oxetcd_api::{EventBatch, LeaseId, etcdserverpb as pb};
@@ -110,18 +109,6 @@ impl World {
         let mut response = self.txn(&request)?;
         deferred.iter().try_for_each(|deferred| deferred.complete(&mut response, &|| {})).map_err(words)?;
         Ok(response)
-    }
-
-    /// As [`World::range`], read part by part.
-    pub fn range_in_parts(&self, request: &pb::RangeRequest) -> Answer<pb::RangeResponse> {
-        check::range(request).map_err(|invalid| invalid.to_string())?;
-        let mut reader = self.store.open_range(request, &|| {}).map_err(words)?;
-        let (end, mut kvs) = (reader.totals(), Vec::new());
-        while let Some(part) = reader.next_part(&|| {}).map_err(words)? {
-            kvs.extend(part.decode().map_err(words)?);
-        }
-        let header = Some(pb::ResponseHeader { revision: end.revision, ..Default::default() });
-        Ok(pb::RangeResponse { header, kvs, more: end.more, count: end.count })
     }
 
     pub fn range(&self, request: &pb::RangeRequest) -> Answer<pb::RangeResponse> {

@@ -1,7 +1,5 @@
 //! Readers, a writer, compactions and commits at once: every reader must see exactly one revision, whole.
 
-mod common;
-
 use bytes::Bytes;
 use oxetcd_api::{EventKind, KeyRange, etcdserverpb::RangeRequest};
 use oxetcd_mvcc::{Error, HistoryLimit, NoLeases, Progress, Store};
@@ -192,7 +190,7 @@ fn readers_see_whole_revisions_whatever_goes_on() {
 
 #[test]
 fn a_pin_keeps_its_revision_until_it_is_dropped() {
-    let mut world = common::World::default();
+    let mut world = crate::common::World::default();
     let put = |value: &'static str| oxetcd_api::etcdserverpb::PutRequest {
         key: "k".into(),
         value: value.into(),

@@ -2,7 +2,7 @@
 //!
 //! A paragraph is a command (a transaction goes over several lines, nested ones by indentation), `----`, and
 //! the answer. Words: `+flag`, `name=value`, the rest are keys and values in order; `\0` is a zero byte and
-//! `\e` an empty string. Files can be made afresh with `REWRITE=1`.
+//! `\e` an empty string. Files can be made afresh with `OXETCD_BLESS=1`.
 
 use super::World;
 use bytes::Bytes;

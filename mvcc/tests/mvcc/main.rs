@@ -1,0 +1,11 @@
+//! The crate through its public interface.
+
+mod common;
+mod concurrent;
+mod damage;
+mod golden;
+mod hash;
+mod large;
+mod large_writes;
+mod model;
+mod work;

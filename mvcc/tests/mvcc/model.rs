@@ -1,0 +1,89 @@
+//! The store against the model, and the exported suites against broken implementations.
+
+use bytes::Bytes;
+use oxetcd_api::etcdserverpb::{RangeRequest, RangeResponse, TxnRequest, TxnResponse};
+use oxetcd_mvcc::contract::{
+    Failure, Model, Refusal, Subject, check_durable_engine, check_engine, check_subject,
+};
+use oxetcd_storage::{Batch, Checkpoint, Durability, Engine, Memory, Op, Result, Size, Table, Visit};
+
+oxetcd_mvcc::engine_suite!(|_| Ok(Memory::new()));
+
+fn assert_short(outcome: Result<(), Failure>, most_steps: usize) {
+    let failure = outcome.expect_err("the suite must find the fault");
+    println!("{failure}");
+    assert!((1..=most_steps).contains(&failure.steps.len()) && failure.to_string().len() < 2000, "{failure}");
+}
+
+/// An engine that changes each batch.
+struct Broken(Memory, fn(&mut Vec<Op>));
+
+impl Engine for Broken {
+    fn name(&self) -> &'static str {
+        "broken"
+    }
+
+    fn get(&self, table: Table, key: &[u8]) -> Result<Option<Bytes>> {
+        self.0.get(table, key)
+    }
+
+    fn scan(&self, table: Table, from: &[u8], to: Option<&[u8]>, visit: &mut Visit<'_>) -> Result<()> {
+        self.0.scan(table, from, to, visit)
+    }
+
+    fn commit(&self, batch: &Batch, durability: Durability) -> Result<()> {
+        let mut ops = batch.ops().to_vec();
+        self.1(&mut ops);
+        self.0.commit(&ops.into_iter().collect(), durability)
+    }
+
+    fn size(&self) -> Result<Size> {
+        self.0.size()
+    }
+
+    fn checkpoint(&self) -> Result<Box<dyn Checkpoint>> {
+        self.0.checkpoint()
+    }
+}
+
+#[test]
+fn an_engine_that_loses_writes_is_found() {
+    assert_short(check_engine(|_| Ok(Broken(Memory::new(), |ops| ops.truncate(2)))), 4);
+}
+
+#[test]
+fn an_engine_that_cuts_keys_is_found() {
+    // A tombstone's key is one byte longer than a put's.
+    let cut = |ops: &mut Vec<Op>| {
+        ops.iter_mut().filter(|op| op.table == Table::Key).for_each(|op| op.key.truncate(17))
+    };
+    assert_short(check_engine(|_| Ok(Broken(Memory::new(), cut))), 4);
+}
+
+#[test]
+fn a_volatile_engine_is_not_durable() {
+    assert_short(check_durable_engine(|_| Ok(Memory::new())), 1);
+}
+
+/// A store that always reads the current revision.
+struct Forgetful(Model);
+
+impl Subject for Forgetful {
+    fn txn(&mut self, request: &TxnRequest) -> Result<TxnResponse, Refusal> {
+        self.0.txn(request)
+    }
+
+    fn range(&mut self, request: &RangeRequest) -> Result<RangeResponse, Refusal> {
+        self.0.range(request)?;
+        self.0.range(&RangeRequest { revision: 0, ..request.clone() })
+    }
+
+    fn compact(&mut self, revision: i64) -> Result<(), Refusal> {
+        self.0.compact(revision)
+    }
+}
+
+#[test]
+fn a_store_without_history_is_found() {
+    assert_short(check_subject(|| Forgetful(Model::default())), 5);
+}
