@@ -1,0 +1,110 @@
+//! Watches: a stream of responses, and a blocking iterator over their events.
+
+use crate::{Error, Result, committed::header, shared::Shared, wait::wait};
+use futures::{
+    StreamExt,
+    stream::{self, BoxStream},
+};
+use oxetcd_api::{
+    EventKind,
+    etcdserverpb::{WatchCreateRequest, WatchResponse},
+    mvccpb::{Event, KeyValue, event::EventType},
+};
+use oxetcd_watch::{QueueLimit, ReplyBody, ReplyQueue, WatchReply};
+use prost::Message;
+use std::{
+    sync::Arc,
+    task::{Poll, ready},
+    time::{Duration, Instant},
+    vec,
+};
+
+/// The changes of a range of keys, each once and in order; see [`Db::watch`](crate::Db::watch).
+///
+/// `next` blocks until there is one. An error is the last item: [`Error::Compacted`] if the watch needs a revision that
+/// was compacted, [`Error::Closed`], or [`Error::Storage`]. A slow reader delays no write, and catches up from the engine.
+pub struct Watch {
+    responses: Responses,
+    events: vec::IntoIter<Event>,
+}
+
+pub(crate) type Responses = BoxStream<'static, Result<WatchResponse>>;
+
+impl Watch {
+    pub(crate) fn new(responses: Responses) -> Self {
+        Watch { responses, events: Vec::new().into_iter() }
+    }
+
+    /// As `next`, but also returns `None` when nothing has changed within `timeout`. The watch stays usable.
+    pub fn next_timeout(&mut self, timeout: Duration) -> Option<Result<Event>> {
+        self.next_before(Instant::now().checked_add(timeout))
+    }
+
+    fn next_before(&mut self, deadline: Option<Instant>) -> Option<Result<Event>> {
+        loop {
+            if let Some(event) = self.events.next() {
+                return Some(Ok(event));
+            }
+            match wait(self.responses.next(), deadline)?? {
+                Ok(response) if response.canceled => return Some(Err(Error::Compacted)),
+                Ok(response) => self.events = response.events.into_iter(),
+                Err(error) => return Some(Err(error)),
+            }
+        }
+    }
+}
+
+impl Iterator for Watch {
+    type Item = Result<Event>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        self.next_before(None)
+    }
+}
+
+/// Creates a watcher. Its stream ends after an error, or after the response that reports a compaction.
+pub(crate) fn responses(shared: &Shared, request: &WatchCreateRequest) -> Result<Responses> {
+    let (committed, queue) = (shared.committed.clone(), Arc::new(ReplyQueue::new(QueueLimit::default())));
+    committed.check()?;
+    let watcher = shared.hub.open(queue.clone());
+    watcher.create_watcher(request).ok_or(Error::InvalidWatch)?;
+    let (mut stopped, mut taken, mut has_ended) = (committed.stopped(), Vec::new(), false);
+    let next = move |context: &mut std::task::Context<'_>| {
+        while !has_ended {
+            let polled = queue.poll_take(context, 1, &mut taken);
+            watcher.drained();
+            if polled.is_pending() {
+                ready!(stopped.as_mut().poll(context));
+            }
+            let reply = taken.pop().inspect(|reply| reply.look_up_previous(watcher.history()));
+            // Checked last: a failure to read a previous value must not pass for its absence.
+            let response = committed.check().and_then(|()| reply.map_or(Ok(None), response_of));
+            if let Some(response) = response.transpose() {
+                has_ended = !response.as_ref().is_ok_and(|response| !response.canceled);
+                return Poll::Ready(Some(response));
+            }
+        }
+        Poll::Ready(None)
+    };
+    Ok(stream::poll_fn(next).boxed())
+}
+
+/// `None` for a reply that has neither events nor a compaction to report.
+fn response_of(reply: WatchReply) -> Result<Option<WatchResponse>> {
+    let mut response = WatchResponse { header: header(reply.revision), ..WatchResponse::default() };
+    let decode = |record: &bytes::Bytes| {
+        KeyValue::decode(record.clone()).map_err(|error| oxetcd_mvcc::Error::Corrupt(error.to_string()))
+    };
+    match reply.body {
+        ReplyBody::Compacted(revision) => (response.canceled, response.compact_revision) = (true, revision),
+        ReplyBody::Events(events) => {
+            for (event, previous) in events.iter() {
+                let kind = if event.kind == EventKind::Put { EventType::Put } else { EventType::Delete };
+                let (kv, prev_kv) = (Some(decode(&event.kv)?), previous.map(decode).transpose()?);
+                response.events.push(Event { r#type: kind.into(), kv, prev_kv });
+            }
+        }
+        _ => return Ok(None),
+    }
+    Ok(Some(response))
+}

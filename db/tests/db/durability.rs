@@ -1,0 +1,117 @@
+//! What is visible before a commit, and what remains after a failure or reopening.
+
+use bytes::Bytes;
+use oxetcd_db::{Db, Engine, Error, Memory, WatchCreateRequest};
+use oxetcd_storage::{Batch, Checkpoint, Durability, Size, Table, Visit};
+use parking_lot::Mutex;
+use std::{
+    sync::{Arc, Barrier},
+    thread,
+    time::Duration,
+};
+
+type Stored<T> = oxetcd_storage::Result<T>;
+type Hook = Box<dyn FnMut() -> Stored<()> + Send>;
+
+/// An engine that calls a hook before each commit.
+#[derive(Default)]
+struct Hooked(Memory, Mutex<Option<Hook>>);
+
+impl Engine for Hooked {
+    fn name(&self) -> &'static str {
+        "hooked"
+    }
+
+    fn get(&self, table: Table, key: &[u8]) -> Stored<Option<Bytes>> {
+        self.0.get(table, key)
+    }
+
+    fn scan(&self, table: Table, from: &[u8], to: Option<&[u8]>, visit: &mut Visit<'_>) -> Stored<()> {
+        self.0.scan(table, from, to, visit)
+    }
+
+    fn commit(&self, batch: &Batch, durability: Durability) -> Stored<()> {
+        assert_eq!(durability, Durability::Synced);
+        self.1.lock().as_mut().map_or(Ok(()), |hook| hook())?;
+        self.0.commit(batch, durability)
+    }
+
+    fn size(&self) -> Stored<Size> {
+        self.0.size()
+    }
+
+    fn checkpoint(&self) -> Stored<Box<dyn Checkpoint>> {
+        self.0.checkpoint()
+    }
+}
+
+fn full() -> oxetcd_storage::Error {
+    oxetcd_storage::Error::Full("injected".into())
+}
+
+#[test]
+fn a_write_that_fails_to_commit_is_never_seen() -> Result<(), Error> {
+    let (engine, barrier) = (Arc::new(Hooked::default()), Arc::new(Barrier::new(2)));
+    let db = Db::open_dyn(engine.clone())?;
+    db.put("key", "old")?;
+    let (mut watch, committer) = (db.watch(WatchCreateRequest::key("key"))?, barrier.clone());
+    *engine.1.lock() = Some(Box::new(move || {
+        committer.wait();
+        committer.wait();
+        Err(full())
+    }));
+    let (during, written) = thread::scope(|scope| {
+        let writer = scope.spawn(|| db.put("key", "new"));
+        barrier.wait();
+        let during = (db.get("key"), db.get_at("key", 3), watch.next_timeout(Duration::ZERO));
+        barrier.wait();
+        (during, writer.join().unwrap())
+    });
+    assert!(
+        matches!(&during, (Ok(Some(kv)), Err(Error::FutureRevision), None) if kv.value == "old"),
+        "{during:?}"
+    );
+    for error in [written.err(), db.get("key").err(), db.put("other", "").err(), watch.next().unwrap().err()]
+    {
+        assert!(matches!(error, Some(Error::Storage(_))), "{error:?}");
+    }
+    assert!(watch.next().is_none());
+    drop(db);
+    assert_eq!(Db::open_dyn(engine)?.get("key")?.unwrap().value, "old");
+    Ok(())
+}
+
+#[test]
+fn dropping_releases_the_engine_and_ends_watches() -> Result<(), Error> {
+    let engine = Arc::new(Memory::new());
+    let db = Db::open_dyn(engine.clone())?;
+    let lease = db.grant(3600)?;
+    db.put_with_lease("leased", "", lease)?;
+    let (mut watch, _kv) = (db.watch(WatchCreateRequest::key("leased"))?, db.kv());
+    let watcher = thread::spawn(move || watch.next());
+    drop(db);
+    assert_eq!(Arc::strong_count(&engine), 1);
+    assert!(matches!(watcher.join().unwrap(), Some(Err(Error::Closed))));
+
+    let db = Db::open_dyn(engine)?;
+    assert!(db.time_to_live(lease)? > 1800 && db.list("lease")?.len() == 1);
+    db.revoke(lease)?;
+    assert_eq!(db.get("leased")?, None);
+    Ok(())
+}
+
+#[test]
+fn an_interrupted_compaction_is_finished_at_the_next_opening() -> Result<(), Error> {
+    let engine = Arc::new(Hooked::default());
+    let db = Db::open_dyn(engine.clone())?;
+    let (old, new) = (db.put("key", vec![1; 100_000])?, db.put("key", "new")?);
+    let mut outcomes = [Ok(()), Err(full())].into_iter();
+    *engine.1.lock() = Some(Box::new(move || outcomes.next().unwrap_or(Ok(()))));
+    assert!(matches!(db.compact(new), Err(Error::Storage(_))));
+    drop(db);
+    assert!(engine.size()?.in_use_bytes > 100_000);
+    let db = Db::open_dyn(engine.clone())?;
+    assert!(matches!(db.get_at("key", old), Err(Error::Compacted)));
+    assert!(engine.size()?.in_use_bytes < 100_000);
+    Ok(())
+}
