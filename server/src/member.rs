@@ -29,7 +29,7 @@ use tokio_util::sync::CancellationToken;
 /// requests off, but loses no acknowledged write. Both wait up to ten seconds for work that cannot be cancelled, such as
 /// a defragmentation, and log a warning if it goes on.
 pub struct Member {
-    node: Node,
+    pub(crate) node: Node,
     running: RunningNode,
     addresses: Addresses,
     servers: JoinSet<()>,

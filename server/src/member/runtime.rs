@@ -18,8 +18,8 @@ const MAX_CONTROL_WORKERS: usize = 4;
 
 /// Stops the member's threads and tasks when it is dropped.
 pub(crate) struct MemberRuntime {
-    pub(super) handle: Handle,
-    pub(super) control: Handle,
+    pub(crate) handle: Handle,
+    pub(crate) control: Handle,
     runtimes: Option<[Runtime; 2]>,
     /// Set once the member's threads run.
     pub(super) closer: Option<Closer>,
