@@ -1,10 +1,14 @@
 //! Small programs, each over the public interface of a crate or two.
 
 mod client;
+mod db;
 mod embedded;
+mod faults;
+mod lease;
 mod locks;
 mod mvcc;
 mod raft;
 mod test_member;
+mod watch;
 
 type Outcome<T = ()> = Result<T, Box<dyn std::error::Error>>;

@@ -7,6 +7,9 @@ use oxetcd_mvcc::{NoLeases, Progress, Store};
 use oxetcd_storage::{Buffer, Durability, Engine, Memory};
 use std::sync::Arc;
 
+// Random requests, compactions and crashes on an outside engine, against the reference model.
+oxetcd_mvcc::engine_suite!(Redb::open, durable);
+
 fn open(engine: impl Engine) -> Outcome<Store> {
     Ok(Store::open(Arc::new(Buffer::new(Arc::new(engine))), &mut |_, _| {})?.0)
 }
