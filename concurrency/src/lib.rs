@@ -10,6 +10,22 @@
 //! * An [`Election`] is a mutex whose holder publishes a value, which others can observe.
 //! * [`transact`] runs a function as a transaction, at one of four levels of [`Isolation`].
 //!
+//! ```
+//! # use futures::executor::block_on;
+//! use oxetcd_concurrency::{Error, MemoryKv, Mutex, Session};
+//!
+//! # block_on(async {
+//! // With tokio: `MemoryKv::new(tokio::spawn)`.
+//! let store = MemoryKv::new(|work| std::thread::spawn(|| block_on(work)));
+//! let (first, second) = (Session::new(store.clone(), 60).await?, Session::new(store, 60).await?);
+//! let (mut holder, mut waiter) = (Mutex::new(&first, "jobs"), Mutex::new(&second, "jobs"));
+//! holder.lock().await?;
+//! assert!(matches!(waiter.try_lock().await, Err(Error::Locked)));
+//! first.close().await?; // As when its process dies, and its lease expires.
+//! waiter.lock().await?;
+//! # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
+//! ```
+//!
 //! # Cancellation
 //! Every future may be dropped at any await, for example by a timeout, and the session remains usable. Keys left by a
 //! dropped call, or by one whose response was lost, are deleted in the background or by the next call, but never once a

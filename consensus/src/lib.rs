@@ -1,5 +1,16 @@
 //! Consensus: the raft algorithm with its files, but without network, clock or threads.
 //!
+//! ```
+//! use oxetcd_consensus::{Node, NodeConfig, node::bootstrap};
+//!
+//! let config = NodeConfig { applied: 1, ..NodeConfig::new(1) };
+//! let mut node = Node::new(&config, bootstrap(&[(1, "first".into())])).unwrap();
+//! node.campaign().unwrap();
+//! node.propose(vec!["hello".into()]).unwrap();
+//! // The node does no I/O: it returns the entry that the caller must store.
+//! assert_eq!(node.ready().unwrap().entries.last().unwrap().data(), b"hello");
+//! ```
+//!
 //! * [`node`]: one member of a raft group, as a state machine. Input goes in, work comes out as data.
 //! * [`wal`]: the write-ahead log. [`snap`]: the snapshot files. Both in etcd's format, byte for byte.
 //! * [`replica`]: a node with everything that a server needs around it, still as a state machine.
