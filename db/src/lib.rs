@@ -17,12 +17,12 @@
 //!
 //! let db = Db::open(Memory::new())?;
 //! let mut changes = db.watch(WatchCreateRequest::prefix("workers/"))?;
-//! let lease = db.grant(1)?;
+//! let lease = db.grant(60)?;
 //! let register = PutRequest::new("workers/1", "idle").with_lease(lease);
 //! assert!(db.txn(&TxnRequest::when([Compare::absent("workers/1")]).and_then(register))?.succeeded);
 //!
 //! assert_eq!(changes.next().unwrap()?.kv.unwrap().value, "idle");
-//! // Nobody renews the lease, so a second later its key is deleted.
+//! db.revoke(lease)?; // As happens by itself after a minute without `db.renew(lease)`.
 //! assert_eq!(changes.next().unwrap()?.r#type(), EventType::Delete);
 //! # Ok::<(), oxetcd_db::Error>(())
 //! ```

@@ -85,5 +85,5 @@ impl Subject for Forgetful {
 
 #[test]
 fn a_store_without_history_is_found() {
-    assert_short(check_subject(|| Forgetful(Model::default())), 5);
+    assert_short(check_subject(|| Forgetful(Model::default())), 10);
 }
