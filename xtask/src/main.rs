@@ -13,6 +13,7 @@ mod cuts;
 mod dial;
 mod differential;
 mod dist;
+mod judge;
 mod kube;
 mod life;
 mod manual;
@@ -84,6 +85,8 @@ enum Task {
     Cuts(cuts::Options),
     /// Send random requests to the official server and to ours, and compare all responses.
     Differential(differential::Options),
+    /// Run random well-behaved clients against the official server and ours: what completes there must complete here.
+    Judge(judge::Options),
     /// Package all crates, and run the examples and READMEs against the packages, outside the checkout.
     Packages(packages::Options),
     /// Measure request latency during a defragmentation, or during full scans by another client.
@@ -115,6 +118,7 @@ fn main() -> ExitCode {
         Task::Compat(options) => compat::run(&options),
         Task::Cuts(options) => cuts::run(&options),
         Task::Differential(options) => differential::run(&options),
+        Task::Judge(options) => judge::run(&options),
         Task::Packages(options) => packages::run(&options),
         Task::Pauses(options) => pauses::run(&options),
         Task::Soak(options) => soak::run(&options),

@@ -251,7 +251,7 @@ pub(crate) async fn in_background<T: Send + 'static>(
 }
 
 /// The position of the leader.
-async fn leader(servers: &[Server]) -> Result<usize> {
+pub(crate) async fn leader(servers: &[Server]) -> Result<usize> {
     for (at, server) in servers.iter().enumerate() {
         let channel = connect(&format!("http://{}", server.client())).await?;
         let status = MaintenanceClient::new(channel).status(StatusRequest {}).await?.into_inner();

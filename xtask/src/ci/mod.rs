@@ -6,7 +6,8 @@
 mod runner;
 
 use crate::{
-    build, chains, checks, command, compat, differential, kube, life, manual, mixed, official, packages, tidy,
+    build, chains, checks, command, compat, differential, judge, kube, life, manual, mixed, official,
+    packages, tidy,
 };
 use anyhow::{Result, ensure};
 use clap::{Args, ValueEnum, builder::PossibleValuesParser};
@@ -100,6 +101,7 @@ const FOREGROUND: [&[Step]; 2] = [
         normal("contend", || checks::contend(false, 60)),
         comparison("mixed", || mixed::run_all(&compat::official()?)),
         comparison("life", || life::run_briefly(&current()?)),
+        comparison("judge", || judge::run_briefly(&current()?)),
     ],
     &[
         comparison("differential", || differential::run_briefly(&current()?)),

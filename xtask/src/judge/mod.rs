@@ -1,0 +1,116 @@
+//! `cargo xtask judge`: random well-behaved clients must fare as well with ours as with the official server.
+//!
+//! A seed draws a [`scenario`]. Each [`side`] plays it on fresh [`members`], both at the same time, and the [`verdict`]
+//! compares what the clients got. Times are printed, but not judged.
+
+mod client;
+mod data;
+mod gateway;
+mod members;
+mod relay;
+mod scenario;
+mod side;
+mod verdict;
+mod work;
+
+use crate::{build, official, process::Addresses};
+use anyhow::{Context, Result, ensure};
+use clap::Args;
+use scenario::Scenario;
+use std::{
+    array,
+    path::{Path, PathBuf},
+    sync::{Mutex, mpsc},
+    thread,
+};
+use verdict::Verdict;
+
+#[derive(Args)]
+pub(crate) struct Options {
+    /// The first seed.
+    #[arg(long, default_value_t = 1)]
+    seed: u64,
+    /// The number of seeds.
+    #[arg(long, default_value_t = 1)]
+    seeds: u64,
+    /// Seeds that run at the same time. They mostly wait.
+    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..))]
+    jobs: u16,
+    /// Folder of the official programs; by default the release whose behaviour ours follows, built with Go.
+    #[arg(long)]
+    official: Option<PathBuf>,
+    /// Our server; built by default.
+    #[arg(long, value_name = "PROGRAM")]
+    ours: Option<PathBuf>,
+}
+
+/// A few fixed seeds, for under a minute.
+pub(crate) fn run_briefly(official: &Path) -> Result<()> {
+    run(&Options { seed: 1, seeds: 7, jobs: 3, official: Some(official.to_owned()), ours: None })
+}
+
+pub(crate) fn run(options: &Options) -> Result<()> {
+    let official =
+        options.official.clone().map_or_else(|| official::release(official::CURRENT), Ok)?.join("etcd");
+    let ours = options.ours.clone().map_or_else(|| Ok(build::debug()?.join("etcd")), anyhow::Ok)?;
+    let seeds = Mutex::new((options.seed..=u64::MAX).take(options.seeds as usize));
+    let next = || seeds.lock().ok()?.next();
+    let (done, results) = mpsc::channel();
+    thread::scope(|scope| {
+        for _ in 0..options.jobs {
+            scope.spawn(|| {
+                // Each port is reserved with an open file until the process ends, so a job keeps its own.
+                let ports = array::from_fn(|_| array::from_fn(|_| Addresses::free()));
+                while let Some(seed) = next() {
+                    let _ = done.send((seed, judge(seed, [&official, &ours], &ports)));
+                }
+            });
+        }
+    });
+    summarise(&results.try_iter().collect::<Vec<_>>())
+}
+
+/// Prints the seed's line, with remarks below it. `None` if a side could not be set up.
+fn judge(seed: u64, programs: [&Path; 2], ports: &[[Addresses; 3]; 2]) -> Option<Verdict> {
+    let scenario = Scenario::draw(seed);
+    let play = |side: usize| side::play(&scenario, programs[side], &ports[side]);
+    let (official, ours) = thread::scope(|scope| {
+        // On a busy machine, the official server may time out on the first values.
+        let (official, ours) = (scope.spawn(|| play(0).or_else(|_| play(0))), play(1));
+        (official.join().expect("a side does not panic"), ours)
+    });
+    match (official.context("etcd"), ours.context("ours")) {
+        (Ok(official), Ok(ours)) => {
+            let verdict = Verdict::of(scenario.is_crowded(), &official, &ours);
+            let word = if verdict.failed { "FAILED" } else { "ok" };
+            let ratio = verdict.ratio.map_or("none".to_owned(), |ratio| format!("{ratio:.2}"));
+            let times = format!("etcd {:.1} s, ours {:.1} s, ratio {ratio}", official.seconds, ours.seconds);
+            let remarks: String = verdict.remarks.iter().map(|remark| format!("\n    {remark}")).collect();
+            println!("seed {seed}: {word}, {times}: {scenario}{remarks}");
+            Some(verdict)
+        }
+        (Err(error), _) | (_, Err(error)) => {
+            println!("seed {seed}: FAILED to set up: {scenario}\n    {error:#}");
+            None
+        }
+    }
+}
+
+fn summarise(results: &[(u64, Option<Verdict>)]) -> Result<()> {
+    let mut ratios: Vec<_> =
+        results.iter().filter_map(|(seed, verdict)| Some((verdict.as_ref()?.ratio?, seed))).collect();
+    ratios.sort_by(|a, b| a.0.total_cmp(&b.0));
+    let failed = results.iter().filter(|(_, verdict)| verdict.as_ref().is_none_or(|verdict| verdict.failed));
+    let mut failed: Vec<_> = failed.map(|(seed, _)| seed).collect();
+    failed.sort();
+    println!("{} of {} seeds passed", results.len() - failed.len(), results.len());
+    if let Some((worst, seed)) = ratios.last() {
+        let (count, median) = (ratios.len(), ratios[ratios.len() / 2].0);
+        println!("{count} completed on both: median ratio {median:.2}, worst {worst:.2} (seed {seed})");
+    }
+    ensure!(
+        failed.is_empty(),
+        "these seeds failed: {failed:?}; repeat one with `cargo xtask judge --seed N`"
+    );
+    Ok(())
+}
