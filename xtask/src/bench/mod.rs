@@ -63,17 +63,10 @@ pub(crate) struct Options {
     /// Also writes the results to this file, tab-separated.
     #[arg(long)]
     out: Option<PathBuf>,
-    /// Measures all parts of this page, and rewrites their figures and plots.
-    /// Without `--server`: the current official release, and ours with bolt and with LMDB.
+    /// Measures the current official release and ours, and rewrites the tables of this page.
     #[arg(long, value_name = "FILE", num_args = 0..=1, default_missing_value = "docs/performance.md")]
     #[arg(conflicts_with_all = ["endpoint", "scenario", "out"])]
     page: Option<PathBuf>,
-    /// Measures and rewrites only this part of the page.
-    #[arg(long, requires = "page")]
-    part: Option<page::Part>,
-    /// Omits request rates from the page.
-    #[arg(long, requires = "page")]
-    maintenance_only: bool,
     /// Our server, instead of building it with the `dist` profile.
     #[arg(long, value_name = "PROGRAM", conflicts_with_all = ["server", "endpoint"])]
     ours: Option<PathBuf>,
@@ -174,11 +167,5 @@ fn usual_sources(options: &Options) -> Result<Vec<Source>> {
         ]);
     }
     let theirs = official::release(official::CURRENT)?.join("etcd");
-    let mut sources = vec![Source::program(&format!("etcd {}", official::CURRENT), theirs)];
-    for engine in ["bolt", "lmdb"] {
-        let mut source = Source::program(&format!("oxetcd {engine}"), &ours);
-        source.extra.push(format!("--backend={engine}"));
-        sources.push(source);
-    }
-    Ok(sources)
+    Ok(vec![Source::program(&format!("etcd {}", official::CURRENT), theirs), Source::program("oxetcd", ours)])
 }

@@ -1,4 +1,4 @@
-//! The figures of the page: a row for each load and figure, a column for each server.
+//! The figures of the page: a row for each load, a column for each figure and server.
 
 use std::fmt;
 
@@ -10,10 +10,8 @@ pub(super) enum Figure {
     Longest,
     Cpu,
     Memory,
-    AddedMemory,
     UntilHealthy,
     Seconds,
-    Slowdown,
     Failed,
 }
 
@@ -21,13 +19,11 @@ impl Figure {
     fn label(self) -> &'static str {
         match self {
             Figure::Rate => "requests/s",
-            Figure::GreedyRate => "greedy client's requests/s",
+            Figure::GreedyRate => "greedy requests/s",
             Figure::P99 => "p99, ms",
             Figure::Longest => "longest, ms",
             Figure::Cpu => "CPU, µs/request",
             Figure::Memory => "peak memory, MiB",
-            Figure::AddedMemory => "added memory, MiB",
-            Figure::Slowdown => "times its p99 alone",
             Figure::Failed => "failed requests",
             Figure::Seconds => "time, s",
             Figure::UntilHealthy => "until healthy, s",
@@ -35,81 +31,82 @@ impl Figure {
     }
 }
 
-pub(super) struct Row {
-    pub(super) load: String,
-    pub(super) figure: Figure,
+struct Cells {
+    load: String,
+    figure: Figure,
     /// For each server, the values of all rounds, sorted.
     rounds: Vec<Vec<f64>>,
 }
 
-impl Row {
-    pub(super) fn medians(&self) -> impl Iterator<Item = f64> {
-        // Failures are recorded only where there are some.
-        let none = if self.figure == Figure::Failed { 0.0 } else { f64::NAN };
-        self.rounds.iter().map(move |values| values.get(values.len() / 2).copied().unwrap_or(none))
+impl Cells {
+    /// Only failures can be missing for one server: they are recorded where there are some.
+    fn medians(&self) -> Vec<f64> {
+        self.rounds.iter().map(|values| values.get(values.len() / 2).copied().unwrap_or(0.0)).collect()
     }
 }
 
 pub(super) struct Table {
-    pub(super) servers: Vec<String>,
-    pub(super) rows: Vec<Row>,
+    servers: Vec<String>,
+    cells: Vec<Cells>,
 }
 
 impl Table {
     pub(super) fn new(servers: Vec<String>) -> Table {
-        Table { servers, rows: Vec::new() }
+        Table { servers, cells: Vec::new() }
     }
 
     pub(super) fn add(&mut self, load: &str, figure: Figure, column: usize, value: f64) {
-        let known = self.rows.iter().position(|row| row.load == load && row.figure == figure);
-        let at = known.unwrap_or_else(|| {
-            self.rows.push(Row {
+        let at = self.position(load, figure).unwrap_or_else(|| {
+            self.cells.push(Cells {
                 load: load.to_owned(),
                 figure,
                 rounds: vec![Vec::new(); self.servers.len()],
             });
-            self.rows.len() - 1
+            self.cells.len() - 1
         });
-        let values = &mut self.rows[at].rounds[column];
+        let values = &mut self.cells[at].rounds[column];
         values.push(value);
         values.sort_by(f64::total_cmp);
     }
 
-    /// A paragraph for each server that names the row in which it compares worst with the first.
-    pub(super) fn worst_rows(&self) -> String {
-        let mut text = String::new();
-        for (column, server) in self.servers.iter().enumerate().skip(1) {
-            let compared = self.rows.iter().filter(|row| row.figure != Figure::Slowdown).filter_map(|row| {
-                let (base, own) = (row.medians().next()?, row.medians().nth(column)?);
-                let handicap = if matches!(row.figure, Figure::Rate | Figure::GreedyRate) {
-                    base / own
-                } else {
-                    own / base
-                };
-                (!handicap.is_nan()).then_some((handicap, row, base, own))
-            });
-            if let Some((_, row, base, own)) = compared.max_by(|a, b| a.0.total_cmp(&b.0)) {
-                let (load, figure, first) = (&row.load, row.figure.label(), &self.servers[0]);
-                let (own, base) = (number(own), number(base));
-                text += &format!(
-                    "**Worst row of {server}:** {load} ({figure}): {own}, where {first} has {base}.\n\n"
-                );
-            }
-        }
-        text
+    fn position(&self, load: &str, figure: Figure) -> Option<usize> {
+        self.cells.iter().position(|cells| cells.load == load && cells.figure == figure)
+    }
+
+    /// Names each figure in which another server beats the last.
+    pub(super) fn where_last_is_worse(&self) -> impl Iterator<Item = String> {
+        self.cells.iter().filter_map(|cells| {
+            let mut values = cells.medians();
+            let sign = if matches!(cells.figure, Figure::Rate | Figure::GreedyRate) { -1.0 } else { 1.0 };
+            let (own, best) =
+                (values.pop()?, values.into_iter().min_by(|a, b| (sign * a).total_cmp(&(sign * b)))?);
+            let text = || {
+                format!("{} ({}), {} against {}", cells.load, cells.figure.label(), number(own), number(best))
+            };
+            (sign * own > sign * best).then(text)
+        })
+    }
+
+    /// The values of `key`, in the order of their first appearance.
+    fn distinct<'a, T: PartialEq>(&'a self, key: impl Fn(&'a Cells) -> T) -> Vec<T> {
+        self.cells.iter().map(key).fold(Vec::new(), |mut all, value| {
+            all.extend((!all.contains(&value)).then_some(value));
+            all
+        })
     }
 }
 
 impl fmt::Display for Table {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(out, "| Load | Figure | {} |", self.servers.join(" | "))?;
-        writeln!(out, "|---|---|{}", "--:|".repeat(self.servers.len()))?;
-        let mut above = "";
-        for row in &self.rows {
-            let cells: Vec<String> = row.medians().map(number).collect();
-            let load = if row.load == above { "" } else { &row.load };
-            writeln!(out, "| {load} | {} | {} |", row.figure.label(), cells.join(" | "))?;
-            above = &row.load;
+        let (figures, servers) = (self.distinct(|cells| cells.figure), self.servers.join("|"));
+        let heads: Vec<_> = figures.iter().map(|figure| format!("{}: {servers}", figure.label())).collect();
+        writeln!(out, "| |{}|\n|---|{}", heads.join("|"), "--:|".repeat(figures.len() * self.servers.len()))?;
+        for load in self.distinct(|cells| &cells.load) {
+            let cells = figures.iter().flat_map(|figure| match self.position(load, *figure) {
+                Some(at) => self.cells[at].medians().into_iter().map(number).collect(),
+                None => vec![String::new(); self.servers.len()],
+            });
+            writeln!(out, "|{load}|{}|", cells.collect::<Vec<_>>().join("|"))?;
         }
         Ok(())
     }
@@ -141,12 +138,9 @@ mod tests {
             table.add("put", Figure::Rate, 0, a);
             table.add("put", Figure::Rate, 1, b);
         }
-        assert_eq!(table.to_string().lines().last(), Some("| put | requests/s | 1,234,567 | 0.25 |"));
-        table.add("put", Figure::Cpu, 0, 1.0);
+        assert_eq!(table.to_string().lines().last(), Some("|put|1,234,567|0.25|"));
+        table.add("put", Figure::Cpu, 0, 3.0);
         table.add("put", Figure::Cpu, 1, 2.0);
-        assert_eq!(
-            table.worst_rows(),
-            "**Worst row of b:** put (requests/s): 0.25, where a has 1,234,567.\n\n"
-        );
+        assert!(table.where_last_is_worse().eq(["put (requests/s), 0.25 against 1,234,567"]));
     }
 }

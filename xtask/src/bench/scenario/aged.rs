@@ -16,7 +16,7 @@ use oxetcd_api::etcdserverpb::{
 use oxetcd_grpc::etcdserverpb::kv_client::KvClient;
 use tonic::{Status, transport::Channel};
 
-pub(in crate::bench) const KEYS: usize = 50_000;
+pub(super) const KEYS: usize = 50_000;
 /// Keys in a page of a list, as kube-apiserver asks for them.
 const PAGE: usize = 500;
 const PREFIX: &str = "/registry/pods/";

@@ -9,7 +9,7 @@ use super::{
     logins,
 };
 use crate::{bench::drive::Meter, dial::connect, paced::pace, target::in_background};
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use futures::{
     future::{join_all, try_join_all},
     stream,
@@ -25,7 +25,7 @@ use std::{
 use tokio_util::sync::CancellationToken;
 use tonic::{Request, Status, metadata::AsciiMetadataValue, transport::Channel};
 
-pub(in crate::bench) const POLITE_PER_S: u32 = 500;
+const POLITE_PER_S: u32 = 500;
 const LEASE_TTL_S: i64 = 2;
 /// How long the greedy client runs before the measurement.
 const LEAD_IN: Duration = Duration::from_millis(500);
@@ -95,7 +95,8 @@ pub(super) fn run(target: &Target, greed: Greed, seconds: f64) -> Result<Sample>
             polite.token = Some(logins::prepare(&polite.channel, 2).await?.parse()?);
         }
         let grant = polite.request(LeaseGrantRequest::new(LEASE_TTL_S));
-        polite.lease = LeaseClient::new(polite.channel.clone()).lease_grant(grant).await?.into_inner().id;
+        let granted = LeaseClient::new(polite.channel.clone()).lease_grant(grant).await?.into_inner();
+        polite.lease = granted.id;
         let (uri, over) = (target.uri().to_owned(), CancellationToken::new());
         let ending = over.clone().drop_guard();
         let measure = async {
@@ -115,6 +116,11 @@ pub(super) fn run(target: &Target, greed: Greed, seconds: f64) -> Result<Sample>
                 .await?;
         }
         greed::clean_up(&polite.channel).await?;
+        let after =
+            KvClient::new(polite.channel.clone()).range(RangeRequest::key("polite")).await?.into_inner();
+        let [first_term, last_term] =
+            [granted.header, after.header].map(|header| header.unwrap_or_default().raft_term);
+        ensure!(first_term == last_term, "there was an election: term {first_term} became {last_term}");
         let (waits, (wall, cpu_us)) = measured?;
         let (requests, latencies_us, rss_kib) = (waits.all.len(), waits.sorted_us(), target.peak_rss_kib()?);
         Ok(Sample {

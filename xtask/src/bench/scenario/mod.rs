@@ -11,9 +11,6 @@ mod range;
 mod txn;
 mod watch;
 
-pub(super) use aged::KEYS as AGED_KEYS;
-pub(super) use beside::POLITE_PER_S;
-
 use super::{
     drive::{self, Client, Load},
     sample::Sample,
