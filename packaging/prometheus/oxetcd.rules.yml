@@ -32,6 +32,12 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} rejects {{ $value }} requests per second."
+      - alert: OxetcdShortOfMemory
+        expr: sum without (client, reason) (rate(oxetcd_held_back_total{reason=~"memory.*|stalled"}[5m])) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "Clients of {{ $labels.instance }} wait for memory: find them in its log, or raise --memory-budget-bytes."
       - alert: OxetcdEngineTooSlow
         expr: rate(oxetcd_apply_held_back_total[5m]) > 0
         for: 10m

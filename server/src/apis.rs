@@ -65,6 +65,11 @@ impl Apis {
         tracing::info!(url = format!("{scheme}://{address}/console/"), "serving the console");
     }
 
+    /// See [`Handler::inline_paths`].
+    pub(crate) fn inline_paths(&self) -> &'static [&'static str] {
+        self.grpc.inline_paths()
+    }
+
     /// Serves a gRPC call.
     pub(crate) fn rpc(
         &self,

@@ -144,8 +144,8 @@ impl Member {
             if speaks != Speaks::Grpc {
                 apis.announce_console(&listener);
             }
-            let (budget, scheduler) = (self.node.budget().clone(), self.node.scheduler().clone());
-            let port = Arc::new(Port { apis: apis.clone(), speaks, budget, scheduler });
+            let (memory, renewals) = (self.node.memory().clone(), self.runtime.renewals.clone());
+            let port = Arc::new(Port { apis: apis.clone(), speaks, memory, renewals });
             self.servers.spawn(serve(listener, port, limits, self.closing.clone()));
         }
         // Scripts wait for both lines: see docs/operations.md.

@@ -3,8 +3,10 @@
 use crate::{apis::Apis, http::Text};
 use http::{StatusCode, header::CONTENT_TYPE};
 use hyper::{Request, body::Incoming};
-use oxetcd_transport::server::{Account, Budget, Drained, Handler, Remote, ResponseFuture, Scheduler, boxed};
+use oxetcd_admission::Memory;
+use oxetcd_transport::server::{Account, Drained, Handler, Remote, ResponseFuture, boxed};
 use std::sync::Arc;
+use tokio::runtime::Handle;
 
 /// The protocols that a port serves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,8 +31,9 @@ impl Speaks {
 pub(crate) struct Port {
     pub(crate) apis: Arc<Apis>,
     pub(crate) speaks: Speaks,
-    pub(crate) budget: Arc<Budget>,
-    pub(crate) scheduler: Arc<Scheduler>,
+    pub(crate) memory: Arc<Memory>,
+    /// The runtime for lease renewals.
+    pub(crate) renewals: Handle,
 }
 
 impl Handler for Port {
@@ -60,11 +63,15 @@ impl Handler for Port {
         }
     }
 
-    fn budget(&self) -> Option<Arc<Budget>> {
-        Some(self.budget.clone())
+    fn inline_paths(&self) -> &'static [&'static str] {
+        self.apis.inline_paths()
     }
 
-    fn scheduler(&self) -> Option<Arc<Scheduler>> {
-        Some(self.scheduler.clone())
+    fn urgent_paths(&self) -> Option<(&'static [&'static str], Handle)> {
+        Some((&["/etcdserverpb.Lease/LeaseKeepAlive"], self.renewals.clone()))
+    }
+
+    fn memory(&self) -> Option<Arc<Memory>> {
+        Some(self.memory.clone())
     }
 }

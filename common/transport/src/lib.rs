@@ -7,6 +7,9 @@ pub mod client;
 mod cork;
 mod corked;
 #[cfg(feature = "server")]
+#[allow(deprecated)]
+mod deprecated;
+#[cfg(feature = "server")]
 mod http2;
 mod limits;
 pub mod messages;

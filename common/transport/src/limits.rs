@@ -45,8 +45,6 @@ pub(crate) mod server {
     pub(crate) const SEND_BUFFER_BYTES: usize = 400 << 10;
     /// The same under a small memory budget.
     pub(crate) const MIN_SEND_BUFFER_BYTES: usize = 32 << 10;
-    /// The usual frame of a bulk response under a small budget. It is held until its last byte has been written.
-    pub(crate) const BULK_FRAME_BYTES: usize = 64 << 10;
 
     /// Unread bytes of one request.
     pub(crate) const STREAM_WINDOW_BYTES: u32 = 1 << 20;
@@ -59,40 +57,23 @@ pub(crate) mod server {
     const _: () =
         assert!(STREAM_WINDOW_BYTES as usize / 5 * SMALL_FRAME_BYTES < CONNECTION_WINDOW_BYTES as usize / 2);
 
-    /// The stream window under a small memory budget: the protocol's default.
-    pub(crate) const MIN_STREAM_WINDOW_BYTES: u32 = (64 << 10) - 1;
-
     /// Smaller messages and frames are not charged to the memory budget.
     pub(crate) const CHARGED_BYTES: usize = 2 << 10;
     /// Beyond this many open calls on a connection, all its requests are charged.
     pub(crate) const UNCHARGED_CALLS: usize = 2048;
     /// The memory of an open call, without its messages.
     pub(crate) const CALL_BYTES: usize = 4 << 10;
-    /// What a connection may reserve even when the budget is exhausted.
-    pub(crate) const ALLOWANCE_BYTES: usize = 64 << 10;
-    /// How much of a body without a declared length is read before it needs a reservation.
-    pub(crate) const UNDECLARED_BYTES: usize = ALLOWANCE_BYTES;
     /// What the kernel holds for a client beyond the bytes in flight. By default it is megabytes, which count against a cgroup's
     /// limit, and hide a slow reader's progress.
     #[cfg(target_os = "linux")]
     pub(crate) const UNSENT_BYTES: u32 = 128 << 10;
     /// What the waiting calls of one connection may hold. Their unread data must not fill its window, or none could proceed.
     pub(crate) const WAITING_BYTES: usize = CONNECTION_WINDOW_BYTES as usize / 4 * 3;
-    /// How often an exhausted budget looks for stalled connections.
-    pub(crate) const RECLAIM_INTERVAL: Duration = Duration::from_millis(100);
-    /// A transfer is stalled after this many such intervals without progress.
-    pub(crate) const STALL_TICKS: u32 = 20;
-    /// The same for a response, while demand exceeds twice the budget.
-    pub(crate) const HASTY_STALL_TICKS: u32 = 5;
-    /// The least that counts as progress.
-    pub(crate) const PROGRESS_BYTES: usize = 32 << 10;
 
     /// Reading pauses after this many frames until other tasks have run.
     pub(crate) const FRAMES_PER_BATCH: usize = 64;
     /// It stays paused while so many requests of the connection have not started.
     pub(crate) const UNSTARTED_TASKS: usize = 512;
-    /// The most such requests that all connections with lease renewals may have beyond that.
-    pub(crate) const READ_AHEAD_CALLS: usize = 128 << 10;
     /// Streams that were reset before hyper accepted them (`too_many_resets`). A batch and one more read hold far fewer.
     pub(crate) const PENDING_RESETS: usize = 16 << 10;
     /// Reading pauses when this many more frames were read than written while the client was not reading.

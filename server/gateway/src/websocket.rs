@@ -71,7 +71,7 @@ pub(crate) fn open(gateway: Arc<Gateway>, mut request: Request<Body>, remote: Re
     }
     let upgrade = hyper::upgrade::on(&mut request);
     let account = request.extensions().get::<Account>().cloned();
-    oxetcd_transport::server::spawn(async move {
+    tokio::spawn(async move {
         match upgrade.await {
             Ok(connection) => {
                 let limit = gateway.max_message_bytes.saturating_mul(MAX_JSON_FACTOR);

@@ -35,7 +35,7 @@ impl OverloadMetrics {
         }
     }
 
-    /// Counts that `client`, a user or an IP address, was held back.
+    /// Counts that `client`, an IP address, was held back.
     pub fn held_back(&self, client: &str, reason: &'static str) {
         let mut series = self.series.lock();
         let known = series.iter().rposition(|labels| labels.0 == client && labels.1 == reason);

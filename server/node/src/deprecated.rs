@@ -10,7 +10,6 @@ use crate::{
     authn::passwords::Passwords,
     authz::Credentials,
     coordination::data_loss::Returning,
-    overload::{Admission, Client, ClientId, Permit},
     peer::PeerClient,
     shared::{ReadBarrier, Shared, Shutdown},
     tls::Secure,
@@ -238,23 +237,14 @@ impl Passwords {
     }
 }
 
-impl Admission {
-    #[deprecated(note = "use `Keys::range`, which takes turns")]
-    #[doc(hidden)]
-    pub async fn turn(&self, client: net::Remote) -> Permit<ClientId> {
-        self.acquire(Client::new(None, client.into()).id()).await
-    }
-}
-
 #[deprecated(note = "use `Context` and the handles of `Node`")]
 #[doc(hidden)]
 pub mod access;
 
-#[deprecated(note = "the handles of `Node` pace their own work")]
+#[deprecated(note = "the handles of `Node` admit their own work")]
 #[doc(hidden)]
-pub mod admission {
-    pub use crate::overload::{Admission, Pacer};
-}
+pub mod admission;
+pub(crate) use admission::Wrappers;
 
 #[deprecated(note = "use `oxetcd_server::Member`")]
 #[doc(hidden)]

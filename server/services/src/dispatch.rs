@@ -2,52 +2,35 @@
 
 use crate::{
     audit::Audit,
-    call::{Audited, Call, CallMemory, Direction, Ended, Metered, StreamMemory, Until, serve_buffered},
+    call::{Audited, Call, CallMemory, Direction, Ended, Metered, Until},
     service::{
-        AuthService, ClusterService, ElectionService, HealthService, KvService, LocalKv, LockService,
-        MaintenanceService, Reflection, WatchService, gate, lease, snapshot,
-        unary::{
-            DeleteRange, Grant, HealthCheck, HealthList, Leases, Method, Put, Range, Revoke, TimeToLive, Txn,
-        },
+        HealthService, Reflection, WatchService, election, gate, lease,
+        methods::{self, Received, Serve},
+        range_stream, snapshot,
     },
     status,
 };
 use bytes::Bytes;
 use hyper::{Request, Response, body::Incoming};
-use oxetcd_grpc::{
-    etcdserverpb::{
-        auth_server::AuthServer, cluster_server::ClusterServer, kv_server::KvServer,
-        maintenance_server::MaintenanceServer,
-    },
-    v3electionpb::election_server::ElectionServer,
-    v3lockpb::lock_server::LockServer,
-};
+use oxetcd_admission::Memory;
 use oxetcd_node::{Context, Credentials, Node, UserSlot};
 use oxetcd_transport::server::{
-    Account, Budget, Handler, Remote, ResponseFuture, Scheduler, boxed, inflated, inflated_unary,
-    is_compressed, timeout,
+    Account, Handler, Remote, ResponseFuture, boxed, inflated, inflated_unary, is_compressed, timeout,
 };
 use parking_lot::Mutex;
 use std::{borrow::Cow, fmt::Display, sync::Arc};
 use tokio_util::sync::CancellationToken;
 use tonic::{Code, Status, body::Body};
-use tower::Service;
 
 const KEEP_ALIVE: &str = "/etcdserverpb.Lease/LeaseKeepAlive";
-/// Streams that stay open until the client or the server ends them.
-const LONG_LIVED: [&str; 3] = ["/etcdserverpb.Watch/Watch", KEEP_ALIVE, "/v3electionpb.Election/Observe"];
+const WATCH: &str = "/etcdserverpb.Watch/Watch";
+const OBSERVE: &str = "/v3electionpb.Election/Observe";
 
 /// All gRPC services of a member.
 pub struct Dispatch {
     node: Node,
     audit: Option<Arc<Audit>>,
-    kv: KvServer<KvService>,
     watch: WatchService,
-    cluster: ClusterServer<ClusterService>,
-    maintenance: MaintenanceServer<MaintenanceService>,
-    auth: AuthServer<AuthService>,
-    lock: LockServer<LockService>,
-    election: ElectionServer<ElectionService>,
     health: HealthService,
     reflection: Reflection,
     /// Cancelled when the member stops.
@@ -57,24 +40,11 @@ pub struct Dispatch {
 impl Dispatch {
     /// The services over `node`. Streams end when `closing` is cancelled.
     pub fn for_node(node: Node, closing: CancellationToken, audit: Option<Arc<Audit>>) -> Self {
-        let limit = node.limits().max_message_bytes();
-        macro_rules! server {
-            ($kind:ident, $service:expr) => {
-                $kind::new($service).max_decoding_message_size(limit).max_encoding_message_size(usize::MAX)
-            };
-        }
-        let local = LocalKv::new(node.clone(), closing.clone());
         Dispatch {
-            lock: server!(LockServer, LockService(local.clone())),
-            election: server!(ElectionServer, ElectionService(local)),
-            kv: server!(KvServer, KvService(node.clone())),
             watch: WatchService { node: node.clone(), closing: closing.clone() },
             health: HealthService::new(closing.clone()),
             reflection: Reflection::default(),
             closing,
-            cluster: server!(ClusterServer, ClusterService(node.clone())),
-            maintenance: server!(MaintenanceServer, MaintenanceService(node.clone())),
-            auth: server!(AuthServer, AuthService(node.clone())),
             audit,
             node,
         }
@@ -85,6 +55,7 @@ impl Dispatch {
         &self,
         request: &Request<B>,
         remote: Remote,
+        account: Option<&Account>,
         call: &mut Call,
         path: impl FnOnce() -> Cow<'static, str>,
     ) -> Context {
@@ -94,12 +65,13 @@ impl Dispatch {
             let user = credentials.seen.clone();
             call.audit(Audited { audit, path: path(), remote, user, message: None, kept: Vec::new() });
         }
-        Context::new(credentials).with_client(remote).with_span(call.parent_span())
+        let context = Context::new(credentials).with_client(remote).with_span(call.parent_span());
+        context.with_account(account.map(|account| account.inner().clone()))
     }
 
-    /// Serves a call without tonic's streaming machinery.
-    fn unary<M: Method, B>(
+    fn unary<B>(
         self: &Arc<Self>,
+        (path, serve): (&'static str, Serve),
         mut request: Request<B>,
         remote: Remote,
         account: Option<Account>,
@@ -108,22 +80,23 @@ impl Dispatch {
         B: http_body::Body<Data = Bytes, Error: Display> + Send + Unpin + 'static,
     {
         // Outside the future, which would otherwise have room for the request's head until the call ends.
-        let mut call = Call::begin(self.node.metrics(), M::PATH, request.headers());
+        let mut call = Call::begin(self.node.metrics(), path, request.headers());
         let admitted =
-            gate::admit(&self.node, M::PATH, request.headers()).and(timeout::deadline(request.headers()));
-        let context = self.context(&request, remote, &mut call, || M::PATH.into());
+            gate::admit(&self.node, path, request.headers()).and(timeout::deadline(request.headers()));
+        let context = self.context(&request, remote, account.as_ref(), &mut call, || path.into());
         let mut memory = CallMemory::take(account, request.extensions_mut());
         let (this, body) = (self.clone(), request.into_body());
         boxed(async move {
             let limits = this.node.limits();
-            let (message, outcome) = match memory.read(body, limits.max_message_bytes()).await {
+            let (message, outcome) = match memory.receive(body, limits.max_message_bytes()).await {
                 Ok(message) => {
                     call.received(1, message.len());
                     call.observe_message(&message);
                     let outcome = match admitted {
                         Ok(deadline) => {
-                            let serve = || M::serve(&this.node, &context, &message);
-                            timeout::within(deadline, memory.serve(&message, M::IS_READ, serve)).await
+                            let Dispatch { node, closing, .. } = &*this;
+                            let received = Received { node, closing, context: &context, message: &message };
+                            timeout::within(deadline, serve(received, &mut memory)).await
                         }
                         Err(status) => Err(status),
                     };
@@ -137,34 +110,32 @@ impl Dispatch {
             }
             let code = outcome.as_ref().map_or_else(Status::code, |_| Code::Ok);
             let took = call.end(code);
-            Ended { path: M::PATH, request: message, response_bytes, remote, took }.log(limits.warn_request);
+            Ended { path, request: message, response_bytes, remote, took }.log(limits.warn_request);
             outcome.map_or_else(Status::into_http, |reply| memory.respond(reply))
         })
     }
 
-    /// Serves any other call.
+    /// Serves a stream, or refuses a method that does not exist.
     fn streaming(self: &Arc<Self>, mut request: Request<Body>, remote: Remote) -> ResponseFuture {
         let this = self.clone();
         Box::pin(async move {
             let path = request.uri().path().to_owned();
             let mut call = Call::begin(this.node.metrics(), &path, request.headers());
-            let is_stream = call.is_stream();
-            // Renewals never wait for memory.
-            let account =
-                request.extensions().get::<Account>().filter(|_| is_stream && path != KEEP_ALIVE).cloned();
-            let interrupted = LONG_LIVED
+            let account = request.extensions().get::<Account>().cloned();
+            // These stay open until the client or the server ends them.
+            let interrupted = [WATCH, KEEP_ALIVE, OBSERVE]
                 .contains(&&*path)
                 .then(|| gate::end_of_stream(&this.node, request.headers(), this.closing.clone()));
             let deadline = timeout::deadline(request.headers());
             let end = timeout::end(interrupted, deadline.as_ref().ok().copied().flatten());
-            let context = this.context(&request, remote, &mut call, || path.clone().into());
+            let context = this.context(&request, remote, account.as_ref(), &mut call, || path.clone().into());
             request.extensions_mut().insert(context);
             let admitted = gate::admit(&this.node, &path, request.headers());
             let call = Arc::new(Mutex::new(call));
             let request =
                 request.map(|body| Body::new(Metered::new(body, Direction::Requests, call.clone())));
             let served = match admitted.and(deadline) {
-                Ok(deadline) => timeout::within(deadline, this.route_charged(&path, &call, request)).await,
+                Ok(deadline) => timeout::within(deadline, this.route(&path, request)).await,
                 Err(status) => Err(status),
             };
             let response = served.map_or_else(Status::into_http, status::as_grpc_go);
@@ -173,18 +144,13 @@ impl Dispatch {
                 let status = Status::from_header_map(response.headers());
                 call.lock().end(status.map_or(Code::Unknown, |status| status.code()));
             }
-            if !is_stream {
-                let took = call.lock().elapsed();
-                let ended = Ended { path: &path, request: Bytes::new(), response_bytes: None, remote, took };
-                ended.log(this.node.limits().warn_request);
-            }
             Ok(response.map(|body| {
                 let body = match end {
                     Some(end) => Body::new(Until::new(body, end)),
                     None => body,
                 };
-                // Outside `Until`, which takes a pause for the end of a message.
-                let body = match account {
+                // Outside `Until`, which takes a pause for the end of a message. Renewals never wait for memory.
+                let body = match account.filter(|_| path != KEEP_ALIVE) {
                     Some(account) => account.pausing(body),
                     None => body,
                 };
@@ -193,55 +159,28 @@ impl Dispatch {
         })
     }
 
-    async fn route_charged(
-        &self,
-        path: &str,
-        call: &Mutex<Call>,
-        mut request: Request<Body>,
-    ) -> Result<Response<Body>, Status> {
-        if call.lock().is_unary() {
-            return serve_buffered(request, call, self.node.limits().max_message_bytes(), |request| {
-                self.route(request)
-            })
-            .await;
-        }
-        let memory = StreamMemory::reserve(path, request.extensions_mut()).await?;
-        let Ok(response) = self.route(request).await;
-        Ok(match memory {
-            Some(memory) => memory.respond(response),
-            None => response,
-        })
-    }
-
-    fn route(&self, request: Request<Body>) -> ResponseFuture {
-        let path = request.uri().path();
-        match path.trim_start_matches('/').split_once('/').map_or(path, |(service, _)| service) {
-            "etcdserverpb.KV" => self.kv.clone().call(request),
-            "etcdserverpb.Watch" if path.ends_with("/Watch") => boxed(self.watch.clone().serve(request)),
-            "etcdserverpb.Lease" if path == KEEP_ALIVE => {
-                boxed(lease::keep_alive(self.node.clone(), request))
+    async fn route(&self, path: &str, request: Request<Body>) -> Result<Response<Body>, Status> {
+        let node = self.node.clone();
+        let (service, method) = path.trim_start_matches('/').split_once('/').unwrap_or((path, ""));
+        let served = match (path, service) {
+            (WATCH, _) => boxed(self.watch.clone().serve(request)),
+            (KEEP_ALIVE, _) => boxed(lease::keep_alive(node, request)),
+            // Boxed to keep the future of every stream small.
+            (OBSERVE, _) => return Box::pin(election::observe(node, self.closing.clone(), request)).await,
+            ("/etcdserverpb.KV/RangeStream", _) => return Box::pin(range_stream::serve(node, request)).await,
+            ("/etcdserverpb.Maintenance/Snapshot", _) => {
+                return Box::pin(snapshot::serve(node, request)).await;
             }
-            "etcdserverpb.Cluster" => self.cluster.clone().call(request),
-            "etcdserverpb.Maintenance" if path == "/etcdserverpb.Maintenance/Snapshot" => {
-                boxed(snapshot::serve(self.node.clone(), request))
+            ("/grpc.health.v1.Health/Watch", _) => boxed(self.health.clone().watch(request)),
+            (_, "grpc.reflection.v1.ServerReflection") => self.reflection.v1(request),
+            (_, "grpc.reflection.v1alpha.ServerReflection") => self.reflection.v1alpha(request),
+            _ if service == "etcdserverpb.Watch" || methods::SERVICES.contains(&service) => {
+                return Err(Status::unimplemented(format!("unknown method {method} for service {service}")));
             }
-            "etcdserverpb.Maintenance" => self.maintenance.clone().call(request),
-            "etcdserverpb.Auth" => self.auth.clone().call(request),
-            "v3lockpb.Lock" => self.lock.clone().call(request),
-            "v3electionpb.Election" => self.election.clone().call(request),
-            "grpc.reflection.v1.ServerReflection" => self.reflection.v1(request),
-            "grpc.reflection.v1alpha.ServerReflection" => self.reflection.v1alpha(request),
-            "grpc.health.v1.Health" if path.ends_with("/Watch") => boxed(self.health.clone().watch(request)),
-            service => {
-                let unknown = Status::unimplemented(match (service, path.rsplit_once('/')) {
-                    ("etcdserverpb.Lease" | "etcdserverpb.Watch", Some((_, method))) => {
-                        format!("unknown method {method} for service {service}")
-                    }
-                    _ => format!("unknown service {service}"),
-                });
-                boxed(async move { unknown.into_http::<Body>() })
-            }
-        }
+            _ => return Err(Status::unimplemented(format!("unknown service {service}"))),
+        };
+        let Ok(response) = served.await;
+        Ok(response)
     }
 
     /// Serves a call that was made inside this process.
@@ -251,7 +190,7 @@ impl Dispatch {
 
     fn rpc<B>(
         self: &Arc<Self>,
-        request: Request<B>,
+        mut request: Request<B>,
         remote: Remote,
         account: Option<Account>,
     ) -> ResponseFuture
@@ -259,36 +198,21 @@ impl Dispatch {
         B: http_body::Body<Data = Bytes> + Send + Unpin + 'static,
         B::Error: Display + Into<Box<dyn std::error::Error + Send + Sync>>,
     {
+        let method = methods::find(request.uri().path());
+        let account = account.or_else(|| request.extensions_mut().remove());
         if is_compressed(request.headers()) {
-            let limit_bytes = self.node.limits().max_message_bytes();
-            let is_unary = self
-                .node
-                .metrics()
-                .grpc
-                .method(request.uri().path())
-                .is_some_and(|method| !method.is_stream());
-            let this = self.clone();
+            let (this, limit_bytes) = (self.clone(), self.node.limits().max_message_bytes());
             return match account {
-                Some(account) if is_unary => Box::pin(async move {
+                Some(account) if method.is_some() => Box::pin(async move {
                     let request = inflated_unary(request, limit_bytes, &account).await;
                     this.rpc(request, remote, Some(account)).await
                 }),
                 _ => self.rpc(inflated(request, limit_bytes), remote, account),
             };
         }
-        self.node.record_call();
-        match request.uri().path() {
-            Put::PATH => self.unary::<Put, B>(request, remote, account),
-            Txn::PATH => self.unary::<Txn, B>(request, remote, account),
-            Range::PATH => self.unary::<Range, B>(request, remote, account),
-            DeleteRange::PATH => self.unary::<DeleteRange, B>(request, remote, account),
-            Grant::PATH => self.unary::<Grant, B>(request, remote, account),
-            Revoke::PATH => self.unary::<Revoke, B>(request, remote, account),
-            TimeToLive::PATH => self.unary::<TimeToLive, B>(request, remote, account),
-            Leases::PATH => self.unary::<Leases, B>(request, remote, account),
-            HealthCheck::PATH => self.unary::<HealthCheck, B>(request, remote, account),
-            HealthList::PATH => self.unary::<HealthList, B>(request, remote, account),
-            _ => self.streaming(Account::attach(account, request).map(Body::new), remote),
+        match method {
+            Some(method) => self.unary(method, request, remote, account),
+            None => self.streaming(Account::attach(account, request).map(Body::new), remote),
         }
     }
 }
@@ -307,11 +231,22 @@ impl Handler for Dispatch {
         self.rpc(request, remote, account)
     }
 
-    fn budget(&self) -> Option<Arc<Budget>> {
-        Some(self.node.budget().clone())
+    /// These writes only wait for the log.
+    fn inline_paths(&self) -> &'static [&'static str] {
+        &[
+            "/etcdserverpb.KV/Put",
+            "/etcdserverpb.KV/DeleteRange",
+            "/etcdserverpb.Lease/LeaseGrant",
+            "/etcdserverpb.Lease/LeaseRevoke",
+        ]
     }
 
-    fn scheduler(&self) -> Option<Arc<Scheduler>> {
-        Some(self.node.scheduler().clone())
+    fn memory(&self) -> Option<Arc<Memory>> {
+        Some(self.node.memory().clone())
+    }
+
+    #[expect(deprecated, reason = "handlers of earlier releases pass it on")]
+    fn budget(&self) -> Option<Arc<oxetcd_transport::server::Budget>> {
+        Some(self.node.budget().clone())
     }
 }

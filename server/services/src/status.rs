@@ -10,6 +10,23 @@ pub(crate) fn of(error: Error) -> Status {
     Status::new(Code::from(error.kind() as i32), error.to_string())
 }
 
+/// An error that ends a call.
+pub(crate) trait IntoStatus {
+    fn into_status(self) -> Status;
+}
+
+impl IntoStatus for Error {
+    fn into_status(self) -> Status {
+        of(self)
+    }
+}
+
+impl IntoStatus for Status {
+    fn into_status(self) -> Status {
+        self
+    }
+}
+
 /// Replaces tonic's status for an oversized message by grpc-go's.
 pub(crate) fn as_grpc_go(response: http::Response<Body>) -> http::Response<Body> {
     if !response.headers().contains_key(Status::GRPC_STATUS) {

@@ -4,7 +4,8 @@
 //! shutting it down releases files and sockets, even while the caller's runtime is blocked in `drop`.
 //!
 //! A second runtime, `control`, carries the peers' connections and the member's own tasks, such as lease expiry. No client's
-//! request runs on it, so heartbeats and votes never queue behind one.
+//! request runs on it, so heartbeats and votes never queue behind one. A third, `renewals`, does the same for
+//! streams of lease renewals, which must not delay heartbeats either.
 
 use crate::Error;
 use oxetcd_node::Closer;
@@ -20,7 +21,8 @@ const MAX_CONTROL_WORKERS: usize = 4;
 pub(crate) struct MemberRuntime {
     pub(crate) handle: Handle,
     pub(crate) control: Handle,
-    runtimes: Option<[Runtime; 2]>,
+    pub(super) renewals: Handle,
+    runtimes: Option<[Runtime; 3]>,
     /// Set once the member's threads run.
     pub(super) closer: Option<Closer>,
 }
@@ -33,22 +35,21 @@ impl MemberRuntime {
             builder.worker_threads(workers);
         }
         let runtime = builder.enable_all().build().map_err(Error::Runtime)?;
-        let control = Builder::new_multi_thread()
-            .worker_threads((runtime.metrics().num_workers() / 4).clamp(1, MAX_CONTROL_WORKERS))
-            .thread_name("control")
-            .enable_all()
-            .build();
-        let control = match control {
-            Ok(control) => control,
-            Err(error) => {
-                runtime.shutdown_background();
+        let workers = (runtime.metrics().num_workers() / 4).clamp(1, MAX_CONTROL_WORKERS);
+        let small =
+            |name| Builder::new_multi_thread().worker_threads(workers).thread_name(name).enable_all().build();
+        let (control, renewals) = match (small("control"), small("renewals")) {
+            (Ok(control), Ok(renewals)) => (control, renewals),
+            (Err(error), other) | (other, Err(error)) => {
+                other.into_iter().chain([runtime]).for_each(Runtime::shutdown_background);
                 return Err(Error::Runtime(error));
             }
         };
         Ok(MemberRuntime {
             handle: runtime.handle().clone(),
             control: control.handle().clone(),
-            runtimes: Some([runtime, control]),
+            renewals: renewals.handle().clone(),
+            runtimes: Some([runtime, renewals, control]),
             closer: None,
         })
     }
@@ -85,6 +86,6 @@ impl Drop for MemberRuntime {
 }
 
 /// Returns whether the engine was released.
-fn close(runtimes: [Runtime; 2], closer: Option<Closer>) -> bool {
+fn close(runtimes: [Runtime; 3], closer: Option<Closer>) -> bool {
     closer.is_none_or(|closer| closer.close(|| drop(runtimes), CLOSE_TIMEOUT))
 }

@@ -106,7 +106,7 @@ async fn queries_find_their_series_and_the_page_names_them_all() -> Outcome {
     assert!(panels["panels"].as_array().is_some_and(|panels| panels.len() > 10));
     for name in names(&dashboard).into_iter().chain(names(&page("packaging/prometheus/oxetcd.rules.yml"))) {
         assert!(rows.contains(family(name)), "the dashboard or a rule asks for {name}, which nobody shows");
-        let labels = ["etcd_network_", "grpc_server_handling"];
+        let labels = ["etcd_network_", "grpc_server_handling", "oxetcd_held_back_"];
         if !labels.iter().any(|start| name.starts_with(start)) {
             assert!(
                 text.contains(name),

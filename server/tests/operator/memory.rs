@@ -6,9 +6,9 @@ use futures::{SinkExt, StreamExt, future::join_all, stream};
 use http_body_util::{BodyExt, Full, StreamBody};
 use hyper::body::Frame;
 use oxetcd_api::etcdserverpb::{
-    CompactionRequest, DeleteRangeRequest, LeaseGrantRequest, LeaseTimeToLiveRequest, PutRequest,
-    RangeRequest, TxnRequest, WatchCreateRequest, WatchRequest, range_request::SortTarget,
-    response_op::Response, watch_request::RequestUnion,
+    CompactionRequest, DeleteRangeRequest, DeleteRangeResponse, LeaseGrantRequest, LeaseTimeToLiveRequest,
+    PutRequest, RangeRequest, RangeResponse, TxnRequest, WatchCreateRequest, WatchRequest,
+    range_request::SortTarget, response_op::Response, watch_request::RequestUnion,
 };
 use oxetcd_grpc::etcdserverpb::{kv_client::KvClient, lease_client::LeaseClient};
 use prost::Message;
@@ -108,7 +108,7 @@ async fn large_responses_of_other_methods_wait() {
 }
 
 #[tokio::test]
-async fn large_responses_that_tonic_encodes_wait() {
+async fn large_responses_of_elections_wait() {
     let (_dir, server) = start(0).await;
     KvClient::new(connect(&server).await).put(PutRequest::new("e/1", vec![0; MIB])).await.unwrap();
     let message = oxetcd_api::v3electionpb::LeaderRequest { name: "e".into() }.encode_to_vec();
@@ -126,7 +126,7 @@ async fn large_requests_of_other_methods_wait() {
             let request = http::Request::post(method).header("content-type", "application/grpc");
             connect(&server).await.oneshot(request.body(Body::new(StreamBody::new(frames))).unwrap()).await
         };
-        beside(join_all((0..6).map(send_half)), until(method, || metric(&server, DELAYED) > 0)).await;
+        beside(join_all((0..12).map(send_half)), until(method, || metric(&server, DELAYED) > 0)).await;
     }
 }
 
@@ -141,7 +141,7 @@ async fn http_requests_and_v2_listings_wait() {
             let mut response = Vec::new();
             send(&server, &v2_put(key, MIB / 2, MIB / 2)).await.read_to_end(&mut response).await.unwrap();
         }
-        let clients = join_all((0..6).map(|_| send(&server, &request)));
+        let clients = join_all((0..20).map(|_| send(&server, &request)));
         beside(clients, until(&request[..16], || metric(&server, DELAYED) > 0)).await;
     }
 }
@@ -242,7 +242,7 @@ async fn compressed_requests_wait_and_keep_their_limit() {
     }
     assert_eq!(metric(&server, DELAYED), 0);
     let send_half = |_| send(stream::iter([put(MIB, 0).slice(..MIB / 2)]).chain(stream::pending()).boxed());
-    beside(join_all((0..6).map(send_half)), until("a delay", || metric(&server, DELAYED) > 0)).await;
+    beside(join_all((0..12).map(send_half)), until("a delay", || metric(&server, DELAYED) > 0)).await;
 }
 
 #[tokio::test]
@@ -271,7 +271,7 @@ async fn the_responses_of_writes_overdraw_the_budget_by_a_few_at_most() {
 async fn stuck_websockets_are_closed_to_free_their_memory() {
     let (_dir, server) = start(3).await;
     let mut sockets = Vec::new();
-    for _ in 0..3 {
+    for _ in 0..5 {
         let url = format!("ws://{}/v3/kv/range", server.endpoint());
         let (mut socket, _) =
             client_async(url, TcpStream::connect(server.endpoint()).await.unwrap()).await.unwrap();
@@ -287,13 +287,51 @@ async fn stuck_websockets_are_closed_to_free_their_memory() {
 }
 
 #[tokio::test]
-async fn a_stalled_response_that_exceeds_the_budget_fails_instead_of_holding_back_a_compaction() {
+async fn paused_responses_beyond_the_budget_hold_no_compaction_back_and_are_finished() {
+    let delete = DeleteRangeRequest { prev_kv: true, ..DeleteRangeRequest::prefix("k") };
     let (_dir, server) = start(16).await;
-    let stalled = unread(&server, "KV/Range", &RangeRequest::prefix("k").encode_to_vec()).await.unwrap();
+    let list = unread(&server, "KV/Range", &RangeRequest::prefix("k").encode_to_vec()).await.unwrap();
+    let deleted = unread(&server, "KV/DeleteRange", &delete.encode_to_vec()).await.unwrap();
     let mut kv = KvClient::new(connect(&server).await);
     let revision = kv.put(PutRequest::new("a", "")).await.unwrap().into_inner().header.unwrap().revision;
     kv.compact(CompactionRequest { revision, physical: true }).await.unwrap();
-    assert!(stalled.collect().await.is_err());
+    let message = async |body: Body| body.collect().await.unwrap().to_bytes().split_off(5);
+    let (listed, previous) = tokio::join!(message(list), message(deleted));
+    let listed = RangeResponse::decode(listed).unwrap().kvs;
+    assert!(listed.len() == 16 && listed == DeleteRangeResponse::decode(previous).unwrap().prev_kvs);
+}
+
+#[tokio::test]
+async fn a_write_with_a_previous_value_does_not_wait_for_itself() {
+    let dir = tempfile::tempdir().unwrap();
+    let server =
+        Server::start(dir.path(), &["--memory-budget-bytes=16777216", "--max-request-bytes=8388608"]);
+    let mut kv = KvClient::new(connect(&server).await).max_decoding_message_size(usize::MAX);
+    let put = PutRequest { prev_kv: true, ..PutRequest::new("k", vec![1; 7 * MIB]) };
+    kv.put(put.clone()).await.unwrap();
+    assert!(kv.put(put.clone()).await.unwrap().into_inner().prev_kv.unwrap().value == put.value);
+    assert_eq!(metric(&server, DELAYED), 0);
+}
+
+#[tokio::test]
+async fn small_calls_pass_on_a_connection_whose_uploads_fill_the_memory() {
+    let (_dir, server) = start(0).await;
+    let channel = connect(&server).await;
+    let send_start = async |_| {
+        let start = Bytes::from([&[0][..], &(MIB as u32).to_be_bytes()].concat());
+        let frames = stream::iter([Ok::<_, tonic::Status>(Frame::data(start))]).chain(stream::pending());
+        let request = http::Request::post("/etcdserverpb.KV/Put").header("content-type", "application/grpc");
+        channel.clone().oneshot(request.body(Body::new(StreamBody::new(frames))).unwrap()).await
+    };
+    let small = async {
+        until("a delay", || metric(&server, DELAYED) > 0).await;
+        let mut kv = KvClient::new(channel.clone());
+        for _ in 0..100 {
+            kv.put(PutRequest::new("k", vec![0; 20_000])).await.unwrap();
+            kv.range(RangeRequest::key("k")).await.unwrap();
+        }
+    };
+    beside(join_all((0..10).map(send_start)), small).await;
 }
 
 #[tokio::test]

@@ -1,8 +1,8 @@
-//! The memory budget and fair shares, with greedy and stuck clients.
+//! The memory budget and the threads for long reads, with greedy and stuck clients.
 
 use crate::support::{Server, http_get};
 use bytes::Bytes;
-use futures::future::join_all;
+use futures::{FutureExt, future::join_all};
 use http_body_util::Full;
 use oxetcd_api::etcdserverpb::{
     PutRequest, RangeRequest, TxnRequest,
@@ -64,17 +64,26 @@ async fn stuck_readers_and_large_writers_stay_within_the_budget_and_starve_nobod
     join_all((0..3).map(|number| put(format!("large{number}")))).await;
     let before_mib = usage::peak_resident_kib(server.pid()).unwrap() >> 10;
 
-    let stuck = join_all((0..CLIENTS).map(|_| get_stuck(&server)));
-    let writers = join_all((0..CLIENTS).map(|_| put("written".to_owned())));
-    let (stuck, _) = tokio::time::timeout(PATIENCE, async { tokio::join!(stuck, writers) }).await.unwrap();
-    let found = persist(&server, async |mut kv| kv.range(RangeRequest::prefix("large")).await).await;
-    assert_eq!(found.into_inner().kvs.len(), 3);
+    let stuck = join_all((0..CLIENTS).map(|_| get_stuck(&server))).then(|unread| async {
+        let _unread = unread;
+        std::future::pending::<()>().await;
+    });
+    let others = async {
+        while held_back(&server, "127.0.0.1", "memory").is_none() {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+        join_all((0..CLIENTS).map(|_| put("written".to_owned()))).await;
+        persist(&server, async |mut kv| kv.range(RangeRequest::key("large0")).await).await
+    };
+    let found = tokio::select! {
+        () = stuck => unreachable!(),
+        found = tokio::time::timeout(PATIENCE, others) => found.unwrap(),
+    };
+    assert_eq!(found.into_inner().kvs[0].value, MEGABYTE[..]);
 
     let grown_mib = (usage::peak_resident_kib(server.pid()).unwrap() >> 10).saturating_sub(before_mib);
     println!("grew by {grown_mib} MiB");
     assert!(grown_mib < 256, "400 MiB of requests and responses took {grown_mib} MiB");
-    assert!(held_back(&server, "127.0.0.1", "stalled").is_some());
-    drop(stuck);
     let released = async {
         while metric(&server, "oxetcd_memory_connections_bytes") != Some(0) {
             tokio::time::sleep(Duration::from_millis(10)).await;
@@ -84,7 +93,7 @@ async fn stuck_readers_and_large_writers_stay_within_the_budget_and_starve_nobod
 }
 
 #[tokio::test]
-async fn small_puts_that_keep_a_large_value_count_as_large() {
+async fn small_puts_that_keep_a_large_value_take_bounded_memory() {
     let dir = tempfile::tempdir().unwrap();
     let server = Server::start(dir.path(), &["--memory-budget-bytes=67108864", "--unsafe-no-fsync"]);
     let mut kv = KvClient::new(connect(&server).await);
@@ -96,14 +105,13 @@ async fn small_puts_that_keep_a_large_value_count_as_large() {
     assert!(join_all((0..400).map(keep)).await.iter().any(Result::is_ok));
     let grown_mib = (usage::peak_resident_kib(server.pid()).unwrap() >> 10).saturating_sub(before_mib);
     assert!(grown_mib < 200, "400 MiB of writes took {grown_mib} MiB");
-    assert!(held_back(&server, "127.0.0.1", "writes").is_some());
 }
 
 #[tokio::test]
-async fn a_greedy_user_is_held_back_across_connections_and_named() -> Result<(), etcd_client::Error> {
+async fn a_user_who_is_held_back_is_named_in_the_log_only() -> Result<(), etcd_client::Error> {
     use etcd_client::{Client, ConnectOptions};
     let dir = tempfile::tempdir()?;
-    let server = Server::start(dir.path(), &["--bcrypt-cost=4", "--memory-budget-bytes=1073741824"]);
+    let server = Server::start(dir.path(), &["--bcrypt-cost=4", "--memory-budget-bytes=16777216"]);
     let mut admin = Client::connect([server.url()], None).await?;
     admin.role_add("root").await?;
     for user in ["root", "greedy"] {
@@ -111,24 +119,31 @@ async fn a_greedy_user_is_held_back_across_connections_and_named() -> Result<(),
         admin.user_grant_role(user, "root").await?;
     }
     admin.auth_enable().await?;
-    let log_in =
-        |user| Client::connect([server.url()], Some(ConnectOptions::new().with_user(user, "secret")));
-    let mut polite = log_in("root").await?;
-    let greedy = futures::future::try_join_all((0..40).map(|_| log_in("greedy"))).await?;
+    let mut greedy =
+        Client::connect([server.url()], Some(ConnectOptions::new().with_user("greedy", "secret"))).await?;
+    greedy.put("greedy", "", None).await?;
     let floods = async {
-        while held_back(&server, "greedy", "writes").is_none() {
-            polite.put("polite", "", None).await?;
-            // More than the two largest windows together.
-            let put = async |client: &Client| client.kv_client().put("greedy", &MEGABYTE[..], None).await;
-            futures::future::join_all(greedy.iter().map(put)).await;
+        while held_back(&server, "127.0.0.1", "memory").is_none() {
+            join_all((0..20).map(async |_| greedy.kv_client().put("greedy", &MEGABYTE[..], None).await))
+                .await;
         }
-        Ok::<_, etcd_client::Error>(())
     };
-    tokio::time::timeout(PATIENCE, floods).await.expect("held back")?;
-    assert_eq!(held_back(&server, "root", "writes"), None);
-    let line = server.wait_for_log(r#""reason":"writes""#);
+    tokio::time::timeout(PATIENCE, floods).await.expect("held back");
+    let line = server.wait_for_log(r#""reason":"memory""#);
     assert!(line.contains("held back a client") && line.contains(r#""user":"greedy""#), "{line}");
+    assert!(!http_get(server.endpoint(), "/metrics").1.contains("greedy"));
     Ok(())
+}
+
+#[tokio::test]
+async fn another_clients_presence_holds_no_write_back() {
+    let dir = tempfile::tempdir().unwrap();
+    let server = Server::start(dir.path(), &["--memory-budget-bytes=1073741824", "--unsafe-no-fsync"]);
+    let (writer, mut prober) = (KvClient::new(connect(&server).await), KvClient::new(connect(&server).await));
+    prober.range(RangeRequest::key("health")).await.unwrap();
+    let put = async |_| writer.clone().put(PutRequest::new("k", &MEGABYTE[..100_000])).await.unwrap();
+    join_all((0..200).map(put)).await;
+    assert!(!http_get(server.endpoint(), "/metrics").1.contains("oxetcd_held_back_total{"));
 }
 
 #[tokio::test]

@@ -4,14 +4,16 @@
 //! and connections still open after a grace period are closed.
 
 use super::{
-    Account, Budget, Remote, Scheduler, Server, activity::Activity, connection::Connection,
+    Account, Remote, Server, activity::Activity, connection::Connection, executor::Placements,
     listener::Listener, refusals::Refusal,
 };
 use futures::{FutureExt, future::BoxFuture};
 use hyper::{Request, Response, body::Incoming};
 use hyper_util::server::graceful::GracefulShutdown;
+use oxetcd_admission::Memory;
 use oxetcd_tls::{Accepted, ServerTls};
 use std::{convert::Infallible, future::Future, sync::Arc, time::Duration};
+use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 use tonic::body::Body;
 
@@ -39,23 +41,33 @@ pub trait Handler: Send + Sync + 'static {
         "client"
     }
 
-    /// The paths of requests that only wait, and so need no task of their own. By default a member's puts, deletes, grants and revocations.
+    /// The paths of HTTP/2 requests that only wait, and so need no task of their own.
     fn inline_paths(&self) -> &'static [&'static str] {
-        &[
-            "/etcdserverpb.KV/Put",
-            "/etcdserverpb.KV/DeleteRange",
-            "/etcdserverpb.Lease/LeaseGrant",
-            "/etcdserverpb.Lease/LeaseRevoke",
-        ]
+        &[]
     }
 
-    /// The memory budget of the listener's connections, if there is one.
-    fn budget(&self) -> Option<Arc<Budget>> {
+    /// The paths of HTTP/2 requests that must not queue behind others, and the runtime for them.
+    #[doc(hidden)]
+    fn urgent_paths(&self) -> Option<(&'static [&'static str], Handle)> {
         None
     }
 
-    /// The scheduler of the listener's connections. Without one, tokio runs their tasks first come, first served.
-    fn scheduler(&self) -> Option<Arc<Scheduler>> {
+    /// The memory that the listener's connections are charged to, if there is one.
+    fn memory(&self) -> Option<Arc<Memory>> {
+        crate::deprecated::memory_of(self)
+    }
+
+    #[deprecated(note = "use `Handler::memory`")]
+    #[doc(hidden)]
+    #[expect(deprecated, reason = "its type is deprecated with it")]
+    fn budget(&self) -> Option<Arc<super::Budget>> {
+        None
+    }
+
+    #[deprecated(note = "tokio schedules the tasks of connections")]
+    #[doc(hidden)]
+    #[expect(deprecated, reason = "its type is deprecated with it")]
+    fn scheduler(&self) -> Option<Arc<super::Scheduler>> {
         None
     }
 }
@@ -84,15 +96,14 @@ pub fn serve<H: Handler>(
     // etcd ignores the interval unless there is a timeout.
     let interval =
         if limits.keepalive_timeout.is_zero() { Duration::ZERO } else { limits.keepalive_interval };
-    let (inline_paths, budget) = (handler.inline_paths(), handler.budget());
-    let (audience, scheduler) = (handler.audience(), handler.scheduler());
+    let placements = Placements { inline: handler.inline_paths(), urgent: handler.urgent_paths() };
+    let (audience, memory) = (handler.audience(), handler.memory());
     let handle = move |request, remote, account| handler.handle_with_account(request, remote, account);
     let server = Server::with_handler(audience, Box::new(handle))
         .with_max_concurrent_streams(limits.max_concurrent_streams)
         .with_keepalive(interval, limits.keepalive_timeout)
-        .with_inline_paths(inline_paths)
-        .with_budget(budget);
-    serve_erased(listener, Arc::new(Server { scheduler, ..server }), stop)
+        .with_memory(memory);
+    serve_erased(listener, Arc::new(Server { placements, ..server }), stop)
 }
 
 /// Without generics, and behind a box, the HTTP server is compiled once and in this crate.
@@ -108,14 +119,14 @@ async fn accept(listener: Listener, server: Arc<Server>, stop: CancellationToken
             connection = listener.accept() => connection,
             () = stop.cancelled() => break,
         };
-        let (remote, scheduler) = (connection.remote(), server.scheduler.as_ref());
+        let remote = connection.remote();
         let (server, shutdown) = (server.clone(), Some(graceful.watcher()));
         let (tls, allows_plaintext, stop) = (listener.tls.clone(), listener.plain, stop.clone());
         let (permit, log) = (connection.permit.as_ref(), server.log.clone());
         let activity = permit.map_or_else(|| Activity::new(false), |permit| permit.activity.clone());
         let evicted = permit.and_then(|permit| permit.evicted.clone());
         let serve = async move {
-            if server.budget.is_some() {
+            if server.memory.is_some() {
                 connection.limit_unsent();
             }
             let established = tokio::select! {
@@ -141,10 +152,7 @@ async fn accept(listener: Listener, server: Arc<Server>, stop: CancellationToken
                 }
             });
         }
-        match scheduler {
-            Some(scheduler) => scheduler.spawn(remote, serve),
-            None => drop(tokio::spawn(serve)),
-        }
+        tokio::spawn(serve);
     }
     drop(listener);
     let _ = tokio::time::timeout(GRACE, graceful.shutdown()).await;

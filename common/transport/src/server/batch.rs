@@ -5,10 +5,7 @@
 //! accepted its requests and few tasks have yet to run once, which ends the cancelled ones. The rest waits in the socket.
 //!
 //! Batches are small, so that connections take turns whatever their requests are.
-//!
-//! A renewal must not wait in the socket, so its connection [reads ahead](scheduler::read_ahead) instead of pausing.
 
-use super::scheduler;
 use crate::limits::server::{FRAMES_PER_BATCH, UNSTARTED_TASKS};
 use futures::task::AtomicWaker;
 use std::{
@@ -44,11 +41,9 @@ impl Batch {
     /// Counts the task of a request until it starts.
     pub(super) fn count<F: Future>(&self, request: F) -> impl Future<Output = F::Output> + use<F> {
         let counts = self.0.clone();
-        let would_pause = counts.unstarted.load(Ordering::Acquire) + 1 >= UNSTARTED_TASKS;
-        let mut ahead = would_pause.then(scheduler::read_ahead).flatten();
-        counts.unstarted.fetch_add(usize::from(ahead.is_none()), Ordering::AcqRel);
+        counts.unstarted.fetch_add(1, Ordering::AcqRel);
         async move {
-            if ahead.take().is_none() && counts.unstarted.fetch_sub(1, Ordering::AcqRel) == UNSTARTED_TASKS {
+            if counts.unstarted.fetch_sub(1, Ordering::AcqRel) == UNSTARTED_TASKS {
                 counts.connection.wake();
             }
             request.await

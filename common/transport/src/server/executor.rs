@@ -1,9 +1,9 @@
 //! Where the requests of an HTTP/2 connection run.
 //!
-//! A put or delete does little but wait for the log, so it runs within its connection's task. That spares it a task, and the
-//! apply loop wakes a connection once for all its responses. Other requests may compute, and get tasks to use all cores.
+//! A request that does little but wait runs within its connection's task. That spares it a task, and the connection is woken once for
+//! all such responses. Other requests may compute, and get tasks to use all cores: the urgent ones on a runtime where no others queue.
 
-use super::{batch::Batch, is_compressed, scheduler};
+use super::{batch::Batch, is_compressed};
 use futures::{StreamExt, future::BoxFuture, stream::FuturesUnordered};
 use parking_lot::Mutex;
 use std::{
@@ -12,27 +12,33 @@ use std::{
     sync::Arc,
     task::{Context, Poll},
 };
-use tokio::task::coop::unconstrained;
+use tokio::{runtime::Handle, task::coop::unconstrained};
 
 type Running = FuturesUnordered<BoxFuture<'static, ()>>;
 
-const KEEP_ALIVE: &str = "/etcdserverpb.Lease/LeaseKeepAlive";
+/// The paths of the requests that do not get an ordinary task.
+#[derive(Default)]
+pub(super) struct Placements {
+    pub(super) inline: &'static [&'static str],
+    pub(super) urgent: Option<(&'static [&'static str], Handle)>,
+}
 
 /// Where a request runs.
-#[derive(Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Default)]
 pub(super) enum Placement {
     Inline,
     #[default]
     Task,
-    PriorityTask,
+    TaskOn(Handle),
 }
 
-impl Placement {
-    /// Only renewals get priority: neither decompression, nor the writes of their connection.
-    pub(super) fn of<B>(request: &http::Request<B>, inline_paths: &[&str]) -> Self {
-        let placement = match request.uri().path() {
-            KEEP_ALIVE => Placement::PriorityTask,
-            path if inline_paths.contains(&path) && !scheduler::has_priority() => Placement::Inline,
+impl Placements {
+    /// Decompression computes, so it always gets an ordinary task.
+    pub(super) fn of<B>(&self, request: &http::Request<B>) -> Placement {
+        let path = request.uri().path();
+        let placement = match &self.urgent {
+            _ if self.inline.contains(&path) => Placement::Inline,
+            Some((paths, runtime)) if paths.contains(&path) => Placement::TaskOn(runtime.clone()),
             _ => return Placement::Task,
         };
         if is_compressed(request.headers()) { Placement::Task } else { placement }
@@ -83,10 +89,8 @@ impl<F: Future<Output = ()> + Send + 'static> hyper::rt::Executor<F> for Executo
         let mut arrivals = self.0.lock();
         match std::mem::take(&mut arrivals.next) {
             Placement::Inline => arrivals.inline.push(Box::pin(request)),
-            placement => scheduler::spawn_as(
-                placement == Placement::PriorityTask,
-                arrivals.batch.count(Box::pin(request)),
-            ),
+            Placement::Task => drop(tokio::spawn(arrivals.batch.count(Box::pin(request)))),
+            Placement::TaskOn(runtime) => drop(runtime.spawn(arrivals.batch.count(Box::pin(request)))),
         }
     }
 }

@@ -87,7 +87,7 @@ where
             charge = Some(account.reserve(max_bytes.saturating_mul(COPIES), length).await?);
         }
         if let Some(plain) = inflate(&message, max_bytes)? {
-            charge.iter().for_each(|charge| charge.resize(plain.len() * COPIES + CALL_BYTES));
+            charge.iter().for_each(|charge| charge.lock().resize(plain.len() * COPIES + CALL_BYTES));
             return Ok((plain, charge));
         }
     }
@@ -177,10 +177,11 @@ impl<B: Body<Data = Bytes, Error: Display> + Unpin> Body for Inflated<B> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::server::{Budget, Remote};
+    use crate::server::Remote;
     use flate2::{Compression, write::GzEncoder};
     use futures::FutureExt;
     use http_body_util::{BodyExt, StreamBody};
+    use oxetcd_admission::Memory;
     use std::{convert::Infallible, io::Write};
 
     fn framed(flag: u8, bytes: &[u8]) -> Vec<u8> {
@@ -211,8 +212,9 @@ mod tests {
 
     #[tokio::test]
     async fn a_large_message_is_decompressed_only_with_a_reservation() {
-        let (budget, plain) = (Budget::new(1 << 20, |_, _| {}), vec![0; 200_000]);
-        let (full, account) = (budget.open(Remote::Unix).charge(1 << 20), budget.open(Remote::Unix));
+        let (memory, plain) = (Memory::new(1 << 20, |_, _| {}), vec![0; 200_000]);
+        let [other, account] = [(); 2].map(|()| Account::open(&memory, Remote::Unix));
+        let full = other.charge(1 << 20);
         let read = |plain| read_inflated(Full::new(Bytes::from(framed(1, &gzip(plain)))), 400_000, &account);
         assert!(read(&plain[..1000]).now_or_never().is_some());
         let mut large = Box::pin(read(&plain));
@@ -220,7 +222,7 @@ mod tests {
         drop(full);
         let (message, _charge) = large.await.expect("a good message");
         assert_eq!(message, framed(0, &plain));
-        assert!((400_000..410_000).contains(&budget.used_bytes()));
+        assert!((400_000..410_000).contains(&memory.used_bytes()));
         let members = Full::new(Bytes::from(framed(1, &[gzip(&plain[1..]), gzip(&[0])].concat())));
         assert_eq!(read_inflated(members, 200_000, &account).await.expect("two members").0, message);
     }

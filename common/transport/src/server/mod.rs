@@ -8,7 +8,6 @@ mod accept;
 mod activity;
 mod batch;
 mod bind_error;
-mod budget;
 mod burst;
 mod coalesce;
 mod connection;
@@ -18,37 +17,37 @@ mod executor;
 mod half_close;
 mod inflated;
 mod listener;
+mod memory;
 mod probe;
 mod refusals;
 mod remote;
-mod scheduler;
 mod socket;
 pub mod streaming;
 pub mod tcp;
 pub mod timeout;
 pub mod unary;
 
+#[allow(deprecated)]
+pub use crate::deprecated::{Budget, Scheduler, Shortage, spawn};
 pub use crate::limits::DEFAULT_PING_TIMEOUT;
 pub use crate::messages::message_too_large;
 pub use accept::{ConnectionLimits, Handler, ResponseFuture, boxed, serve};
 pub use bind_error::BindError;
-pub use budget::{Account, BodyError, Budget, Charge, Exhausted, Shortage, read_body};
 pub use burst::Burst;
 pub use connection::Connection;
 pub use descriptors::{FileLimitError, connection_permits, raise_limit, share_descriptors};
 pub use drained::Drained;
 pub use inflated::{inflated, inflated_unary, is_compressed};
 pub use listener::{Listener, bind_all};
+pub use memory::{Account, BodyError, Charge, Exhausted, read_body};
 pub use refusals::refusal_counts;
 pub use remote::Remote;
-pub use scheduler::{Scheduler, spawn};
 
 use crate::limits::{self, server::*};
 use activity::Activity;
 use batch::Batch;
-use budget::Outgoing;
 use coalesce::OpenRequests;
-use executor::{Executor, Placement};
+use executor::{Executor, Placements};
 use futures::{FutureExt, TryFutureExt};
 use half_close::HalfClose;
 use hyper::{
@@ -60,6 +59,8 @@ use hyper_util::{
     rt::{TokioIo, TokioTimer},
     server::{conn::auto, graceful::Watcher},
 };
+use memory::Outgoing;
+use oxetcd_admission::Memory;
 use oxetcd_tls::{Identity, Rejected, ServerTls};
 use refusals::{Refusal, RefusalLog};
 use socket::Filtered;
@@ -81,9 +82,8 @@ pub struct Server {
     max_concurrent_streams: u32,
     ping_interval: Option<Duration>,
     ping_timeout: Duration,
-    inline_paths: &'static [&'static str],
-    budget: Option<Arc<Budget>>,
-    scheduler: Option<Arc<Scheduler>>,
+    placements: Placements,
+    memory: Option<Arc<Memory>>,
 }
 
 impl Server {
@@ -105,9 +105,8 @@ impl Server {
             max_concurrent_streams: u32::MAX,
             ping_interval: None,
             ping_timeout: Duration::ZERO,
-            inline_paths: &[],
-            budget: None,
-            scheduler: None,
+            placements: Placements::default(),
+            memory: None,
         }
     }
 
@@ -125,16 +124,10 @@ impl Server {
         Server { ping_interval, ping_timeout: timeout, ..self }
     }
 
-    /// Runs HTTP/2 requests for these paths in their connection's task. They must do little but wait.
+    /// Charges responses to `memory`, and gives each request its connection's [`Account`].
     #[must_use]
-    fn with_inline_paths(self, inline_paths: &'static [&'static str]) -> Self {
-        Server { inline_paths, ..self }
-    }
-
-    /// Charges responses to `budget`, and gives each request its connection's [`Account`].
-    #[must_use]
-    pub fn with_budget(self, budget: Option<Arc<Budget>>) -> Self {
-        Server { budget, ..self }
+    pub(crate) fn with_memory(self, memory: Option<Arc<Memory>>) -> Self {
+        Server { memory, ..self }
     }
 
     /// Does the TLS handshake. A failure is logged and counted, and gives `None`.
@@ -172,14 +165,14 @@ impl Server {
         let (identity, open, batch) = (identity.map(Arc::new), OpenRequests::default(), Batch::default());
         let executor = Executor::new(batch.clone());
         let (server, counter, arrivals) = (self.clone(), open.clone(), executor.clone());
-        let account = self.budget.as_ref().map(|budget| budget.open(remote));
+        let account = self.memory.as_ref().map(|memory| Account::open(memory, remote));
         let evicted = account.clone();
         let stream = Filtered::new(stream, remote, self.log.clone(), batch.clone(), activity.clone());
         let service = hyper::service::service_fn(move |mut request: Request<Incoming>| {
             if let Some(identity) = &identity {
                 request.extensions_mut().insert(identity.clone());
             }
-            arrivals.expect(Placement::of(&request, server.inline_paths));
+            arrivals.expect(server.placements.of(&request));
             let account = account.clone();
             let in_progress = (request.version() < http::Version::HTTP_2)
                 .then(|| activity.begin(http_body::Body::size_hint(request.body()).exact()));
@@ -200,7 +193,7 @@ impl Server {
             None => connection.boxed(),
         };
         let connection = poll_fn(|context| match &evicted {
-            Some(account) if account.poll_evicted(context).is_ready() => Poll::Ready(Ok(())),
+            Some(account) if account.inner().poll_closed(context).is_ready() => Poll::Ready(Ok(())),
             _ => {
                 let outcome = connection.poll_unpin(context);
                 owed_flush.wake_if_owed(context);
@@ -221,6 +214,7 @@ impl Server {
     }
 
     fn builder(&self, executor: Executor) -> auto::Builder<Executor> {
+        let send_buffer_bytes = self.memory.as_ref().map_or(usize::MAX, |memory| memory.limit_bytes() / 1024);
         let mut builder = auto::Builder::new(executor);
         builder
             .http2()
@@ -229,10 +223,8 @@ impl Server {
             .max_concurrent_streams(self.max_concurrent_streams)
             .max_frame_size(FRAME_BYTES as u32)
             .max_header_list_size(HEADER_LIST_BYTES)
-            .max_send_buf_size(self.budget.as_deref().map_or(SEND_BUFFER_BYTES, Budget::send_buffer_bytes))
-            .initial_stream_window_size(
-                self.budget.as_deref().map_or(STREAM_WINDOW_BYTES, Budget::stream_window_bytes),
-            )
+            .max_send_buf_size(send_buffer_bytes.clamp(MIN_SEND_BUFFER_BYTES, SEND_BUFFER_BYTES))
+            .initial_stream_window_size(STREAM_WINDOW_BYTES)
             .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
             .keep_alive_interval(self.ping_interval)
             .keep_alive_timeout(limits::ping_timeout(self.ping_timeout))

@@ -17,8 +17,12 @@ pub enum Remote {
 impl Remote {
     /// The IP address of a TCP client.
     pub(super) fn ip(self) -> Option<IpAddr> {
+        self.address().map(|address| address.ip())
+    }
+
+    pub(super) fn address(self) -> Option<SocketAddr> {
         match self {
-            Remote::Tcp(address) => Some(address.ip()),
+            Remote::Tcp(address) => Some(address),
             Remote::Unix => None,
         }
     }

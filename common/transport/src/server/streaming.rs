@@ -136,7 +136,9 @@ impl<M: Outgoing + Unpin> http_body::Body for Pieces<M> {
         let piece = self.next_piece(context);
         if !piece.is_empty() {
             if let Some(charge) = self.current.as_ref().and_then(M::charge) {
-                charge.sent(piece.len());
+                let mut charge = charge.lock();
+                charge.progress();
+                charge.set_awaits_client(true);
             }
             return Poll::Ready(Some(Ok(Frame::data(piece))));
         }

@@ -4,7 +4,7 @@
 //! same form with the status in trailers. That is read and written here directly; a response may be several
 //! buffers, so that a large one never exists twice.
 
-use super::{Account, Burst, Charge, message_too_large};
+use super::{Account, Burst, Charge, memory::Upload, message_too_large};
 use bytes::{BufMut, Bytes, BytesMut};
 use http::{HeaderMap, HeaderName, HeaderValue, header::CONTENT_TYPE};
 use http_body_util::BodyExt;
@@ -12,6 +12,7 @@ use prost::Message;
 use std::{
     collections::VecDeque,
     pin::Pin,
+    sync::Arc,
     task::{Context, Poll, ready},
 };
 use tokio::sync::mpsc;
@@ -66,49 +67,33 @@ pub(super) async fn read_framed<B>(
 where
     B: http_body::Body<Data = Bytes, Error: std::fmt::Display> + Unpin,
 {
-    let mut charge: Option<Charge> = None;
-    let mut first = Bytes::new();
-    let mut all = BytesMut::new();
+    let mut upload = Upload::new(account);
     let failed = |error: B::Error| Status::internal(error.to_string());
     loop {
         let Some(frame) = body.frame().await.transpose().map_err(failed)? else { break };
-        // tonic ends a request with an empty frame, for which the message need not be copied.
-        let Some(data) = frame.into_data().ok().filter(|data| !data.is_empty()) else { continue };
-        if let Some(charge) = &charge {
-            charge.progress(data.len());
-        }
-        if first.is_empty() {
-            first = data;
-        } else {
-            if all.is_empty() {
-                all.extend_from_slice(&first);
-            }
-            all.extend_from_slice(&data);
-        }
-        let declared = declared_length(if all.is_empty() { &first } else { &all });
-        if let Some(length) = declared.filter(|length| *length > limit_bytes) {
+        upload.push(frame.into_data().unwrap_or_default());
+        let Some(length) = declared_length(upload.received()) else { continue };
+        if length > limit_bytes {
             return Err(message_too_large(length, limit_bytes));
         }
-        if first.len().max(all.len()) > limit_bytes.saturating_add(PREFIX_BYTES) {
+        if upload.received().len() > PREFIX_BYTES + length {
             return Err(Status::internal("grpc: the request is not one message"));
         }
-        if let (None, Some(account), Some(length)) = (&charge, account, declared)
-            && account.counts(length)
-        {
+        if !upload.has_room(PREFIX_BYTES + length) {
             // Boxed to keep the future of every call small.
-            charge = Some(Box::pin(account.reserve_request(length, COPIES)).await?);
-            if first.len() < PREFIX_BYTES + length {
-                all.reserve((PREFIX_BYTES + length).saturating_sub(all.len()));
-            }
-        }
-        if let (Some(_), Some(length)) = (&charge, declared)
-            && all.len() > PREFIX_BYTES + length
-        {
-            return Err(Status::internal("grpc: the request is not one message"));
+            Box::pin(upload.expect(PREFIX_BYTES + length)).await?;
         }
     }
-    charge.iter().for_each(Charge::received);
-    Ok((if all.is_empty() { first } else { all.freeze() }, charge))
+    Ok(upload.finish(COPIES).await?)
+}
+
+/// Marks the error of a response that has begun as one that clients retry.
+///
+/// No status can follow half a message. The stream is reset instead, and gRPC's clients derive `Unavailable` from this code only.
+#[doc(hidden)]
+pub fn retryable(mut status: Status) -> Status {
+    status.set_source(Arc::new(h2::Error::from(h2::Reason::REFUSED_STREAM)));
+    status
 }
 
 /// Strips the prefix from a complete request body.

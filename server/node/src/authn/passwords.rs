@@ -5,10 +5,8 @@
 //! hash it matched; so the next login costs microseconds, and a password change invalidates the entry. Logins queued
 //! with the same password find the cached result when their turn comes.
 
-use crate::{
-    Error,
-    overload::{ClientId, Permit, Permits, background::with_low_priority},
-};
+use crate::{Error, overload::background::with_low_priority};
+use oxetcd_admission::{ClientId, Permit, Pool};
 use oxetcd_auth::password;
 use parking_lot::Mutex;
 use sha2::{Digest, Sha256};
@@ -35,7 +33,7 @@ pub struct Passwords {
     /// By user: the stored hash, and the digest of the password that matched it.
     verified: Mutex<HashMap<String, (Vec<u8>, Mac)>>,
     /// Limits the number of concurrent bcrypt threads.
-    threads: Arc<Permits<ClientId>>,
+    threads: Arc<Pool>,
     waiting: AtomicUsize,
 }
 
@@ -52,7 +50,7 @@ impl Passwords {
     pub(crate) fn new(cost: u32) -> Self {
         let threads = std::thread::available_parallelism().map_or(1, |count| count.get() / 2).max(1);
         let (key, verified, waiting) = (rand::random(), Mutex::default(), AtomicUsize::new(0));
-        Passwords { cost, key, verified, threads: Arc::new(Permits::new(threads, threads)), waiting }
+        Passwords { cost, key, verified, threads: Pool::new(threads), waiting }
     }
 
     fn digest(&self, password: &str) -> Mac {
@@ -102,20 +100,20 @@ impl Passwords {
         Ok(hashed?)
     }
 
-    async fn acquire(&self, user: &str) -> Result<Permit<ClientId>, Error> {
+    async fn acquire(&self, user: &str) -> Result<Permit, Error> {
         let user = ClientId::of(user);
         if self.waiting.fetch_add(1, Ordering::Relaxed) >= MAX_QUEUED && self.threads.is_waiting(user) {
             self.waiting.fetch_sub(1, Ordering::Relaxed);
             return Err(Error::TooManyRequests);
         }
         let _waiting = Waiting(&self.waiting);
-        Ok(self.threads.take(user).await)
+        Ok(self.threads.acquire(user, 1).await)
     }
 }
 
 /// Runs `work` on its own thread. The permit is held until it finishes, even if the caller is gone.
 async fn run_bcrypt<T: Send + 'static>(
-    permit: Permit<ClientId>,
+    permit: Permit,
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, Error> {
     let (sender, done) = oneshot::channel();

@@ -2,9 +2,11 @@
 
 use super::{Credentials, identify::root};
 use crate::{Error, shared::Shared};
+use oxetcd_admission::Account;
 use oxetcd_auth::{AuthError, Caller};
 use oxetcd_metrics::ParentSpan;
 use oxetcd_transport::server::Remote;
+use std::sync::Arc;
 
 /// The caller of a request, and its trace. The default is an anonymous local caller.
 ///
@@ -16,6 +18,8 @@ pub struct Context {
     pub(crate) credentials: Option<Credentials>,
     pub(crate) client: Remote,
     pub(crate) span: Option<ParentSpan>,
+    /// It learns the user's name, for its reports.
+    account: Option<Arc<Account>>,
 }
 
 impl Default for Context {
@@ -27,15 +31,15 @@ impl Default for Context {
 impl Context {
     /// A request with these credentials.
     pub fn new(credentials: Credentials) -> Self {
-        Context { credentials: Some(credentials), client: Remote::Unix, span: None }
+        Context { credentials: Some(credentials), client: Remote::Unix, span: None, account: None }
     }
 
     /// A request that its protocol has authorized by rules of its own. It runs as root.
     pub fn trusted() -> Self {
-        Context { credentials: None, client: Remote::Unix, span: None }
+        Context { credentials: None, client: Remote::Unix, span: None, account: None }
     }
 
-    /// Sets the client's address. It identifies a client without a user, for fair shares.
+    /// Sets the client's address. It identifies a client without a user, where clients take turns.
     #[must_use]
     pub fn with_client(self, client: Remote) -> Self {
         Context { client, ..self }
@@ -47,12 +51,21 @@ impl Context {
         Context { span, ..self }
     }
 
+    /// Sets the account of the request's connection.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_account(self, account: Option<Arc<Account>>) -> Self {
+        Context { account, ..self }
+    }
+
     /// The authenticated user; `None` for an anonymous caller, and while auth is disabled.
     pub(crate) async fn caller(&self, shared: &Shared) -> Result<Option<Caller>, Error> {
-        match &self.credentials {
-            Some(credentials) => super::identify(shared, credentials).await,
-            None => Ok(root(&shared.machine())),
+        let Some(credentials) = &self.credentials else { return Ok(root(&shared.machine())) };
+        let caller = super::identify(shared, credentials).await?;
+        if let (Some(caller), Some(account)) = (&caller, &self.account) {
+            account.note_user(&caller.name);
         }
+        Ok(caller)
     }
 
     /// As [`Context::caller`], but rejects anonymous callers while auth is enabled.

@@ -7,7 +7,7 @@ use super::{
     segments,
     txn::{Encoded, EncodedTxn, Form},
 };
-use crate::{Error, overload::ClientId, shared::Shared};
+use crate::{Error, overload::Client, shared::Shared};
 use bytes::Bytes;
 use oxetcd_api::etcdserverpb::{TxnRequest, TxnResponse};
 use oxetcd_machine::Machine;
@@ -34,7 +34,7 @@ impl Deferred {
         mut self: Box<Self>,
         shared: &Arc<Shared>,
         mut response: TxnResponse,
-        client: ClientId,
+        client: Client,
         form: Form,
     ) -> Result<EncodedTxn, Error> {
         if self.machine.store().revision() < response.header.as_ref().map_or(0, |header| header.revision) {
@@ -48,7 +48,7 @@ impl Deferred {
             return Ok(Encoded::whole(response));
         }
         if form == Form::Message {
-            let whole = read::in_background(shared, client, move |shared, pause| {
+            let whole = read::in_background(shared, &client, move |shared, pause| {
                 let completed = self.ranges.complete(&mut response, pause);
                 Ok(completed.map(|()| Encoded::whole(response)).map_err(|error| failed(shared, error)))
             });
@@ -72,7 +72,7 @@ struct Applied {
     shared: Arc<Shared>,
     deferred: Deferred,
     response: TxnResponse,
-    client: ClientId,
+    client: Client,
     form: Form,
 }
 
@@ -88,7 +88,7 @@ impl Reread {
     /// When the engine fails, or the member stops.
     pub async fn run(&self) -> Result<(Vec<Bytes>, Option<RangeRemainder>), Error> {
         let applied = self.0.clone();
-        let begun = read::in_background(&self.0.shared, self.0.client, move |shared, pause| {
+        let begun = read::in_background(&self.0.shared, &self.0.client, move |shared, pause| {
             let (Deferred { machine, ranges }, mut response) = (&applied.deferred, applied.response.clone());
             let begun = ranges.open(&mut response, pause).and_then(|readers| {
                 let segments = match applied.form {
@@ -97,7 +97,7 @@ impl Reread {
                     }
                     _ => segments::of_operations(response.responses, &mut readers.into_iter()),
                 };
-                large_range::begin(shared, applied.client, machine.clone(), segments, pause)
+                large_range::begin(shared, applied.client.clone(), machine.clone(), segments, pause)
             });
             Ok(begun.map_err(|error| failed(shared, error)))
         });

@@ -1,8 +1,8 @@
 //! The handle for keys.
 
 use super::{
-    cost::Cost,
     deferred::Deferred,
+    previous_len,
     range::{self, EncodedRange},
     range_stream::{self, RangePages},
     read::{Query, for_each_executed_range, read},
@@ -15,11 +15,13 @@ use crate::{
     observe::spans::{self, Traced},
     overload::Client,
     shared::Shared,
+    space::quota,
 };
 use oxetcd_api::etcdserverpb::{
     CompactionRequest, CompactionResponse, DeleteRangeRequest, DeleteRangeResponse, PutRequest, PutResponse,
     RangeRequest, RangeResponse, TxnRequest, TxnResponse, response_op::Response,
 };
+use oxetcd_auth::Caller;
 use oxetcd_mvcc::check;
 use std::sync::Arc;
 
@@ -43,7 +45,7 @@ impl Keys<'_> {
     ) -> Result<EncodedRange, Error> {
         check::range(request)?;
         let _span = spans::range(context.span.as_ref(), request);
-        let execute = |client| range::execute(self.0, request, client);
+        let execute = |caller| range::execute(self.0, request, client_of(caller, context));
         Ok(read(self.0, context, Query::Range(request), execute).await?.0)
     }
 
@@ -55,16 +57,15 @@ impl Keys<'_> {
             self.0.machine().store().range_stream(request.clone()).map_err(|error| self.0.read_failed(error))
         };
         let (stream, caller) = read(self.0, context, Query::Stream(request), open).await?;
-        let client = Client::new(caller.as_ref(), context.client).id();
+        let client = Client::new(caller.as_ref(), context.client);
         Ok(range_stream::pages(self.0.clone(), client, caller, stream, span))
     }
 
     /// Writes a key.
     pub async fn put(self, context: &Context, request: PutRequest) -> Result<PutResponse, Error> {
         check::put(&request)?;
-        let (cost, mut span) = (Cost::of_put(self.0, &request), spans::put(context.span.as_ref(), &request));
-        let _turn = cost.turn(self.0, context).await?;
-        response!(self.0, Put, write(self.0, context, cost, &mut span, entry!(put: request)).await?)
+        let (bytes, mut span) = (quota::of_put(&request), spans::put(context.span.as_ref(), &request));
+        response!(self.0, Put, write(self.0, context, bytes, &mut span, entry!(put: request)).await?)
     }
 
     /// Deletes a range.
@@ -103,9 +104,7 @@ impl Keys<'_> {
                 );
             }
         }
-        let cost = Cost::of_delete(self.0, &request);
-        let _turn = cost.turn(self.0, context).await?;
-        let applied = write(self.0, context, cost, &mut span, entry!(delete_range: request)).await?;
+        let applied = write(self.0, context, 0, &mut span, entry!(delete_range: request)).await?;
         response!(self.0, DeleteRange, applied).map(Encoded::whole)
     }
 
@@ -129,7 +128,7 @@ impl Keys<'_> {
         let read_only = check::is_read_only(&request);
         let mut span = spans::txn(context.span.as_ref(), &request, read_only);
         if read_only {
-            let execute = |client| txn::read(self.0, &request, client, form);
+            let execute = |caller| txn::read(self.0, &request, client_of(caller, context), form);
             // Boxed to keep the future of every transaction small.
             let (mut response, _) = Box::pin(read(self.0, context, Query::Txn(&request), execute)).await?;
             response.head.header = self.0.complete_header(response.head.header);
@@ -148,11 +147,7 @@ impl Keys<'_> {
         span: &mut Traced,
     ) -> Result<EncodedTxn, Error> {
         let counted = self.0.metrics().prefixes.get().map(|prefixes| (prefixes, request.clone()));
-        let cost = Cost::of_txn(self.0, &request);
-        let turn = cost.turn(self.0, context).await?;
-        let applied = write(self.0, context, cost, span, entry!(txn: request)).await?;
-        // Deferred reads wait for memory by themselves.
-        drop(turn);
+        let applied = write(self.0, context, quota::of_txn(&request), span, entry!(txn: request)).await?;
         let response = response!(self.0, Txn, applied)?;
         if let Some((prefixes, request)) = counted {
             for_each_executed_range(&request, &response, &mut |range| prefixes.read(&range.key));
@@ -161,11 +156,29 @@ impl Keys<'_> {
             Some(deferred) => {
                 // The write has happened, so a token that has expired since must not fail it.
                 let caller = Box::pin(context.caller(self.0)).await.ok().flatten();
-                let client = Client::new(caller.as_ref(), context.client).id();
+                let client = Client::new(caller.as_ref(), context.client);
                 Box::pin(deferred.complete(self.0, response, client, form)).await
             }
             None => Ok(EncodedTxn::whole(response)),
         }
+    }
+
+    /// The size of the previous value that a put would return now, in bytes.
+    #[doc(hidden)]
+    pub fn previous_len_of_put(self, request: &PutRequest) -> usize {
+        previous_len::of_put(self.0.machine().store(), request)
+    }
+
+    /// The same for the deletion of a single key.
+    #[doc(hidden)]
+    pub fn previous_len_of_delete(self, request: &DeleteRangeRequest) -> usize {
+        previous_len::of_delete(self.0.machine().store(), request)
+    }
+
+    /// The same for the single keys of a transaction.
+    #[doc(hidden)]
+    pub fn previous_len_of_txn(self, request: &TxnRequest) -> usize {
+        previous_len::of_txn(self.0.machine().store(), request)
     }
 
     /// Discards the history before a revision. Needs the root role.
@@ -176,12 +189,17 @@ impl Keys<'_> {
     ) -> Result<CompactionResponse, Error> {
         context.require_admin(self.0).await?;
         let mut span = spans::compact(context.span.as_ref(), &request);
-        write(self.0, context, Cost::default(), &mut span, entry!(compaction: request)).await?;
+        write(self.0, context, 0, &mut span, entry!(compaction: request)).await?;
         if request.physical {
             self.0.compaction_finished(request.revision).await?;
         }
         Ok(CompactionResponse { header: self.0.complete_header(None) })
     }
+}
+
+/// Only long reads need it, so it is made late.
+fn client_of(caller: Option<Caller>, context: &Context) -> impl FnOnce() -> Client {
+    move || Client::new(caller.as_ref(), context.client)
 }
 
 /// The response to a deletion that ran as a transaction.

@@ -1,7 +1,6 @@
 //! The handle for leases. Grants and revocations are replicated; renewals are served by the leader (see [`lessor`]).
 
 use super::{
-    cost::Cost,
     read,
     write::{entry, response, write},
 };
@@ -10,8 +9,9 @@ use crate::{
     authz::{self, Context},
     lessor::{self, LessorError, TimeToLive},
     observe::spans,
-    overload::{Client, ClientId},
+    overload::Client,
     shared::Shared,
+    space::quota,
 };
 use oxetcd_api::{
     LeaseId,
@@ -22,6 +22,7 @@ use oxetcd_api::{
     },
 };
 use oxetcd_auth::{AuthError, Caller};
+use oxetcd_transport::server::Remote;
 use std::sync::Arc;
 
 /// A read of more keys or leases than this runs in the background.
@@ -52,7 +53,7 @@ impl Leases<'_> {
             request.id = self.0.next_id().cast_signed() & LeaseId::MAX;
         }
         let mut span = spans::lease_grant(context.span.as_ref(), &request);
-        let applied = write(self.0, context, Cost::OF_GRANT, &mut span, entry!(lease_grant: request));
+        let applied = write(self.0, context, quota::LEASE_BYTES, &mut span, entry!(lease_grant: request));
         response!(self.0, LeaseGrant, applied.await?)
     }
 
@@ -60,10 +61,7 @@ impl Leases<'_> {
     pub async fn revoke(self, context: &Context, id: LeaseId) -> Result<LeaseRevokeResponse, Error> {
         context.require_user(self.0).await?;
         let mut span = spans::lease_revoke(context.span.as_ref(), id);
-        let cost = Cost::of_revoke(self.0, id);
-        let _turn = cost.turn(self.0, context).await?;
-        let applied =
-            write(self.0, context, cost, &mut span, entry!(lease_revoke: LeaseRevokeRequest { id }));
+        let applied = write(self.0, context, 0, &mut span, entry!(lease_revoke: LeaseRevokeRequest { id }));
         response!(self.0, LeaseRevoke, applied.await?)
     }
 
@@ -96,14 +94,11 @@ impl Leases<'_> {
         }
         let header = self.0.complete_header(None);
         let client = Client::new(caller.as_ref(), context.client);
-        let response = match lessor::time_to_live(self.0, request, client.id()).await {
+        let response = match lessor::time_to_live(self.0, request, client.id).await {
             Err(LessorError::NotFound) => {
                 LeaseTimeToLiveResponse { id: request.id, ttl: -1, ..Default::default() }
             }
-            found => {
-                let found = found?;
-                self.0.admission().read_in_turn(client, |client| self.with_keys(found, client)).await?
-            }
+            found => self.with_keys(found?, &client).await?,
         };
         let caller = caller.filter(|_| request.keys).map(|caller| Caller { revision: checked_at, ..caller });
         authz::check_unchanged(&self.0.machine(), caller.as_ref())?;
@@ -113,17 +108,14 @@ impl Leases<'_> {
     /// Lists all leases. Needs read permission on their keys.
     pub async fn list(self, context: &Context) -> Result<LeaseLeasesResponse, Error> {
         let caller = context.require_user(self.0).await?;
-        let list = async |client| {
-            let machine = self.0.machine();
-            let reader = caller.clone().filter(|caller| machine.auth().may_administer(caller).is_err());
-            let items = {
-                let book = machine.leases().lock();
-                book.len() + if reader.is_some() { book.attached_len() } else { 0 }
-            };
-            self.sized(client, items, move |shared, pause| readable_leases(shared, reader, pause)).await
+        let (client, machine) = (Client::new(caller.as_ref(), context.client), self.0.machine());
+        let reader = caller.filter(|caller| machine.auth().may_administer(caller).is_err());
+        let items = {
+            let book = machine.leases().lock();
+            book.len() + if reader.is_some() { book.attached_len() } else { 0 }
         };
         let leases =
-            self.0.admission().read_in_turn(Client::new(caller.as_ref(), context.client), list).await??;
+            self.sized(&client, items, move |shared, pause| readable_leases(shared, reader, pause)).await??;
         Ok(LeaseLeasesResponse { header: self.0.complete_header(None), leases })
     }
 
@@ -137,19 +129,22 @@ impl Leases<'_> {
         self,
         request: LeaseTimeToLiveRequest,
     ) -> Result<LeaseTimeToLiveResponse, Error> {
-        self.with_keys(lessor::time_to_live_here(self.0, request).await?, ClientId::of(("lease", request.id)))
-            .await
+        self.with_keys(
+            lessor::time_to_live_here(self.0, request).await?,
+            &Client::named(("lease", request.id), Remote::Unix),
+        )
+        .await
     }
 
     /// Completes a response with its keys.
-    async fn with_keys(self, found: TimeToLive, client: ClientId) -> Result<LeaseTimeToLiveResponse, Error> {
+    async fn with_keys(self, found: TimeToLive, client: &Client) -> Result<LeaseTimeToLiveResponse, Error> {
         self.sized(client, found.keys_to_copy(), |_, pause| found.into_response(pause)).await
     }
 
     /// Runs `work` on `items` keys or leases: at once if they are few, and otherwise as a large read.
     async fn sized<T: Send + 'static>(
         self,
-        client: ClientId,
+        client: &Client,
         items: usize,
         work: impl FnOnce(&Shared, &dyn Fn()) -> T + Send + 'static,
     ) -> Result<T, Error> {

@@ -1,7 +1,6 @@
 //! The handle for operations on one member.
 
 use super::{
-    cost::Cost,
     snapshot::{self, SnapshotStream},
     write::{entry, response, write},
 };
@@ -41,11 +40,7 @@ impl Maintenance<'_> {
         if request.action() != AlarmAction::Get {
             authz::permissions(&self.0.machine(), caller).admin()?;
         }
-        response!(
-            self.0,
-            Alarm,
-            write(self.0, context, Cost::default(), &mut None, entry!(alarm: request)).await?
-        )
+        response!(self.0, Alarm, write(self.0, context, 0, &mut None, entry!(alarm: request)).await?)
     }
 
     /// Returns this member's status to any user.
@@ -116,7 +111,7 @@ impl Maintenance<'_> {
     /// Streams the database as a bbolt file, followed by its SHA-256.
     pub async fn snapshot(self, context: &Context) -> Result<SnapshotStream, Error> {
         context.require_admin(self.0).await?;
-        snapshot::stream(self.blocking(|shared| Ok(OpenView::paced(shared)?)).await?)
+        snapshot::stream(self.blocking(|shared| Ok(OpenView::guarded(shared)?)).await?)
     }
 
     /// Transfers leadership to the voter `target`. This member must be the leader.

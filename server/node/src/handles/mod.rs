@@ -6,17 +6,19 @@
 //! * Every client's read of keys passes [`read::read`], and every v3 write [`write::write`].
 
 mod cluster;
-mod cost;
 mod deferred;
 mod keys;
 mod large_range;
 mod leases;
 mod maintenance;
+mod previous_len;
 mod range;
 mod range_stream;
 mod read;
 mod segments;
+mod sender;
 mod snapshot;
+mod spool;
 mod txn;
 mod users;
 mod v2;
@@ -39,8 +41,8 @@ pub use v2::V2;
 pub use watches::{WatchStream, Watches};
 
 use crate::shared::{Progress, RequestLimits, Shared};
+use oxetcd_admission::Memory;
 use oxetcd_metrics::Metrics;
-use oxetcd_transport::server::{Budget, Scheduler};
 use std::{sync::Arc, time::Instant};
 
 /// A running member. Clones refer to the same member; after it has stopped, requests fail.
@@ -119,22 +121,13 @@ impl Node {
     }
 
     /// The memory that client connections may hold.
-    pub fn budget(&self) -> &Arc<Budget> {
+    #[doc(hidden)]
+    pub fn memory(&self) -> &Arc<Memory> {
         &self.0.admission.connections
-    }
-
-    /// The scheduler of client connections.
-    pub fn scheduler(&self) -> &Arc<Scheduler> {
-        &self.0.admission.scheduler
     }
 
     /// This member's metrics.
     pub fn metrics(&self) -> &Arc<Metrics> {
         &self.0.metrics
-    }
-
-    /// Records that a client's call has arrived. Long-running work pauses while calls keep arriving.
-    pub fn record_call(&self) {
-        self.0.admission().called();
     }
 }

@@ -1,11 +1,11 @@
 //! Executes a range. Records are stored in wire format, so they reach the socket without being decoded.
 
 use super::{
-    large_range::{self, Amount, RangeRemainder},
+    large_range::{self, RangeRemainder},
     read::{self, INLINE, Outcome},
     segments,
 };
-use crate::{Error, overload::ClientId, shared::Shared};
+use crate::{Error, overload::Client, shared::Shared};
 use bytes::Bytes;
 use oxetcd_api::etcdserverpb::{RangeRequest, RangeResponse, ResponseHeader};
 use oxetcd_mvcc::{Budget, PageEnd, RangeResult};
@@ -38,7 +38,7 @@ impl EncodedRange {
     pub(super) async fn decode(self, shared: &Shared) -> Result<RangeResponse, Error> {
         let EncodedRange { header, mut kvs, remainder, more, count } = self;
         if let Some(remainder) = remainder {
-            kvs.extend(remainder.read_part(Amount::All).await?.0);
+            kvs.extend(remainder.read(usize::MAX, usize::MAX).await?.0);
         }
         let response = RangeResponse::decode(Bytes::from(kvs.concat()));
         let response =
@@ -51,7 +51,7 @@ impl EncodedRange {
 pub(super) async fn execute(
     shared: &Arc<Shared>,
     request: &RangeRequest,
-    client: ClientId,
+    client: impl FnOnce() -> Client,
 ) -> Result<EncodedRange, Error> {
     // One record is no larger than the request that wrote it.
     let budget = if request.range_end.is_empty() { Budget::of_records(usize::MAX) } else { INLINE };
@@ -59,13 +59,14 @@ pub(super) async fn execute(
     if let Some(result) = result.map_err(|error| shared.read_failed(error))? {
         return Ok(EncodedRange::complete(shared, result));
     }
-    let request = request.clone();
-    let large = read::in_background(shared, client, move |shared, pause| {
+    let (request, client) = (request.clone(), client());
+    let own = client.clone();
+    let large = read::in_background(shared, &client, move |shared, pause| {
         let machine = shared.machine().clone();
         let reader = machine.store().open_range(&request, pause)?;
         let PageEnd { revision, count, more } = reader.totals();
         let segments = vec![segments::of_records(reader)];
-        let (kvs, remainder) = large_range::begin(shared, client, machine, segments, pause)?;
+        let (kvs, remainder) = large_range::begin(shared, own, machine, segments, pause)?;
         Ok(EncodedRange {
             header: ResponseHeader { revision, ..shared.header() },
             kvs,

@@ -7,7 +7,7 @@
 //! or roles, the stream fails and must be requested again.
 
 use super::read::{self, INLINE, Outcome};
-use crate::{Error, authz, observe::spans::Traced, overload::ClientId, shared::Shared};
+use crate::{Error, authz, observe::spans::Traced, overload::Client, shared::Shared};
 use futures::{StreamExt, stream::BoxStream};
 use oxetcd_api::etcdserverpb::{RangeResponse, RangeStreamResponse, ResponseHeader};
 use oxetcd_auth::Caller;
@@ -23,7 +23,7 @@ impl Outcome for RangeStream {}
 
 struct Pager {
     shared: Arc<Shared>,
-    client: ClientId,
+    client: Client,
     caller: Option<Caller>,
     stream: RangeStream,
     /// The number of keys in the next page.
@@ -34,7 +34,7 @@ struct Pager {
 /// Pages through `stream`, which `caller` is authorized to read.
 pub(super) fn pages(
     shared: Arc<Shared>,
-    client: ClientId,
+    client: Client,
     caller: Option<Caller>,
     stream: RangeStream,
     span: Traced,
@@ -51,8 +51,8 @@ impl Pager {
         if let Some(page) = self.stream.try_next_page(self.keys, INLINE).transpose() {
             return self.answer(page, began);
         }
-        let (shared, client) = (self.shared.clone(), self.client);
-        read::in_background(&shared, client, move |_, pause| {
+        let (shared, client) = (self.shared.clone(), self.client.clone());
+        read::in_background(&shared, &client, move |_, pause| {
             let page = self.stream.next_page_with_pauses(self.keys, pause);
             Ok(self.answer(page, began))
         })

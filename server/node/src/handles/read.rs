@@ -7,7 +7,7 @@ use crate::{
     Error,
     authz::{self, Context},
     observe::describe,
-    overload::{Client, ClientId, Pacer, background},
+    overload::{Client, background},
     shared::Shared,
 };
 use oxetcd_api::etcdserverpb::{
@@ -18,11 +18,12 @@ use oxetcd_metrics::Op;
 use oxetcd_mvcc::{Budget, check};
 use prost::Message;
 use std::{
+    cell::RefCell,
     sync::Arc,
     time::{Duration, Instant},
 };
 
-/// What a read may do on an async worker: about as much as one slice of paced work.
+/// What a read may do on an async worker: a fraction of a millisecond.
 pub(super) const INLINE: Budget = Budget::of_records(1000);
 
 /// A valid request that only reads keys.
@@ -46,15 +47,14 @@ pub(super) trait Outcome {
 /// and must hold no lock then: other reads run meanwhile, and it ends there if the caller has gone.
 pub(super) async fn in_background<T: Send + 'static>(
     shared: &Arc<Shared>,
-    client: ClientId,
+    client: &Client,
     work: impl FnOnce(&Arc<Shared>, &dyn Fn()) -> oxetcd_mvcc::Result<T> + Send + 'static,
 ) -> Result<T, Error> {
-    let (permit, shared) = (shared.admission().acquire(client).await, shared.clone());
+    let (turn, shared) = (RefCell::new(shared.admission().thread_for(client).await), shared.clone());
     let done = background::cancellable(move |end_if_cancelled| {
-        let (_permit, pacer) = (permit, Pacer::for_read(shared.admission(), client));
         let pause = || {
             end_if_cancelled();
-            pacer.pause();
+            turn.borrow_mut().yield_if_due();
         };
         work(&shared, &pause).map_err(|error| shared.read_failed(error))
     });
@@ -66,7 +66,7 @@ pub(super) async fn read<T: Outcome, F: Future<Output = Result<T, Error>>>(
     shared: &Shared,
     context: &Context,
     query: Query<'_>,
-    execute: impl FnOnce(ClientId) -> F,
+    execute: impl FnOnce(Option<Caller>) -> F,
 ) -> Result<(T, Option<Caller>), Error> {
     let began = Instant::now();
     let result = async {
@@ -79,8 +79,7 @@ pub(super) async fn read<T: Outcome, F: Future<Output = Result<T, Error>>>(
         let caller = context.caller(shared).await?;
         query.authorize(shared, caller.clone())?;
         let executing = Instant::now();
-        let result =
-            shared.admission().read_in_turn(Client::new(caller.as_ref(), context.client), execute).await;
+        let result = execute(caller.clone()).await;
         authz::check_unchanged(&shared.machine(), caller.as_ref())?;
         query.count(shared, result.as_ref().ok(), executing);
         Ok((result?, caller))

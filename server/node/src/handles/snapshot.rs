@@ -4,6 +4,7 @@
 //! which gives its size; the second pass sends its bytes in order. At the end comes the SHA-256 of all of them.
 //! Both passes read the engine only: writers are not delayed.
 
+use super::sender::UNREAD_TIMEOUT;
 use crate::{Error, overload::background, shared::OpenView};
 use bytes::Bytes;
 use futures::Stream;
@@ -31,10 +32,6 @@ const BLOCK_CHUNKS: usize = 2;
 /// Send queue capacity, in chunks.
 const QUEUE_CHUNKS: usize = 2 * BLOCK_CHUNKS;
 
-/// A client that reads nothing for this long is dropped. While it is served, the engine cannot reuse the snapshot's pages,
-/// so concurrent writes grow the file.
-const SEND_TIMEOUT: Duration = Duration::from_secs(60);
-
 type Chunk = Result<SnapshotResponse, Error>;
 
 /// The chunks of a snapshot. The stream ends after an error.
@@ -60,9 +57,9 @@ impl Stream for SnapshotStream {
     }
 }
 
-/// Streams a database from a thread of its own.
+/// Streams a database from a thread of its own. Until the end, the engine cannot reuse its pages, so concurrent writes grow the file.
 pub(super) fn stream(export: OpenView) -> Result<SnapshotStream, Error> {
-    stream_with_timeout(export, SEND_TIMEOUT)
+    stream_with_timeout(export, UNREAD_TIMEOUT)
 }
 
 fn stream_with_timeout(export: OpenView, timeout: Duration) -> Result<SnapshotStream, Error> {

@@ -6,7 +6,7 @@ use super::{
     read::{self, INLINE, Outcome},
     segments,
 };
-use crate::{Error, overload::ClientId, shared::Shared};
+use crate::{Error, overload::Client, shared::Shared};
 use oxetcd_api::etcdserverpb::{ResponseHeader, TxnRequest, TxnResponse};
 use oxetcd_mvcc::TxnReader;
 use std::sync::Arc;
@@ -53,22 +53,23 @@ pub(super) enum Form {
 pub(super) async fn read(
     shared: &Arc<Shared>,
     request: &TxnRequest,
-    client: ClientId,
+    client: impl FnOnce() -> Client,
     form: Form,
 ) -> Result<EncodedTxn, Error> {
     let response = shared.machine().store().try_read_txn(request, INLINE);
     if let Some(response) = response.map_err(|error| shared.read_failed(error))? {
         return Ok(EncodedTxn::whole(response));
     }
-    let request = request.clone();
-    let large = read::in_background(shared, client, move |shared, pause| {
+    let (request, client) = (request.clone(), client());
+    let own = client.clone();
+    let large = read::in_background(shared, &client, move |shared, pause| {
         let machine = shared.machine().clone();
         if form == Form::Message {
             return machine.store().read_txn_with_pauses(&request, pause).map(EncodedTxn::whole);
         }
         let TxnReader { revision, succeeded, ranges, .. } = machine.store().open_read_txn(&request, pause)?;
         let segments = ranges.into_iter().flat_map(segments::of_range).collect();
-        let (rest, remainder) = large_range::begin(shared, client, machine, segments, pause)?;
+        let (rest, remainder) = large_range::begin(shared, own, machine, segments, pause)?;
         let head = TxnResponse { header: header(revision), succeeded, responses: Vec::new() };
         Ok(EncodedTxn { head, rest, remainder, reread: None })
     });

@@ -3,10 +3,7 @@
 //! Every request goes through the log, reads too, and is authorized when it is applied. Passwords are hashed or verified
 //! here first, so that only hashes are proposed.
 
-use super::{
-    cost::Cost,
-    write::{entry, response, write},
-};
+use super::write::{entry, response, write};
 use crate::{
     Error,
     authz::{self, Context},
@@ -31,7 +28,7 @@ macro_rules! proposed {
     ($(#[$doc:meta] $method:ident($request:ident) -> $response:ident, $field:ident $(, $kind:ident => $name:ident)?;)*) => {
         $(#[$doc]
         pub async fn $method(self, context: &Context, request: pb::$request) -> Result<pb::$response, Error> {
-            let _applied = write(self.0, context, Cost::default(), &mut None, entry!($field: request)).await?;
+            let _applied = write(self.0, context, 0, &mut None, entry!($field: request)).await?;
             $(let Response::$kind($name) = _applied else { return Err(Error::UnexpectedResponse) };)?
             Ok(pb::$response { header: self.0.complete_header(None) $(, $name)? })
         })*
@@ -77,7 +74,7 @@ impl Users<'_> {
         response!(
             self.0,
             AuthStatus,
-            write(self.0, context, Cost::default(), &mut None, entry!(auth_status: request)).await?
+            write(self.0, context, 0, &mut None, entry!(auth_status: request)).await?
         )
     }
 
@@ -88,7 +85,7 @@ impl Users<'_> {
         request: pb::AuthRoleAddRequest,
     ) -> Result<pb::AuthRoleAddResponse, Error> {
         check_length("role", &request.name)?;
-        write(self.0, context, Cost::default(), &mut None, entry!(auth_role_add: request)).await?;
+        write(self.0, context, 0, &mut None, entry!(auth_role_add: request)).await?;
         Ok(pb::AuthRoleAddResponse { header: self.0.complete_header(None) })
     }
 
@@ -103,7 +100,7 @@ impl Users<'_> {
         if !request.options.is_some_and(|options| options.no_password) {
             request.hashed_password = self.hash(context, password).await?;
         }
-        write(self.0, context, Cost::default(), &mut None, entry!(auth_user_add: request)).await?;
+        write(self.0, context, 0, &mut None, entry!(auth_user_add: request)).await?;
         Ok(pb::AuthUserAddResponse { header: self.0.complete_header(None) })
     }
 
@@ -116,8 +113,7 @@ impl Users<'_> {
         if !request.password.is_empty() {
             request.hashed_password = self.hash(context, std::mem::take(&mut request.password)).await?;
         }
-        write(self.0, context, Cost::default(), &mut None, entry!(auth_user_change_password: request))
-            .await?;
+        write(self.0, context, 0, &mut None, entry!(auth_user_change_password: request)).await?;
         Ok(pb::AuthUserChangePasswordResponse { header: self.0.complete_header(None) })
     }
 
@@ -138,8 +134,7 @@ impl Users<'_> {
                 ..Default::default()
             };
             let applied =
-                write(self.0, &Context::default(), Cost::default(), &mut None, entry!(authenticate: login))
-                    .await?;
+                write(self.0, &Context::default(), 0, &mut None, entry!(authenticate: login)).await?;
             let Response::Login { token, revision } = applied else { return Err(Error::UnexpectedResponse) };
             // Otherwise the password may have changed since it was verified.
             if revision == verified_at {

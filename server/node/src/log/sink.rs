@@ -40,8 +40,8 @@ pub(crate) trait Sink: Send + Sync {
     /// The applied state, for reading.
     fn state(&self) -> Guard<Arc<Machine>>;
 
-    /// A consistent view of the applied state. Scans of a `paced` one pause while the member serves requests.
-    fn view(&self, paced: bool) -> Result<View, FatalError>;
+    /// A consistent view of the applied state. Scans of a `guarded` one stop the member if they find damage.
+    fn view(&self, guarded: bool) -> Result<View, FatalError>;
 
     /// Stops the member, because the log cannot continue.
     fn fail(&self, error: FatalError);

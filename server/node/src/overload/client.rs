@@ -1,12 +1,12 @@
-//! The unit of fairness: a user, or a connection if there is no user.
+//! Who takes turns on the threads, and the reports of those who were held back.
 
+use oxetcd_admission::{Account, ClientId, Shortage};
 use oxetcd_auth::Caller;
 use oxetcd_metrics::Metrics;
 use oxetcd_transport::server::Remote;
 use parking_lot::Mutex;
 use std::{
     collections::HashMap,
-    hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hasher},
     sync::Arc,
     time::{Duration, Instant},
 };
@@ -14,53 +14,28 @@ use std::{
 /// At most one line per reason is logged in this time.
 const LOG_INTERVAL: Duration = Duration::from_secs(10);
 
-/// The sender of a request.
-#[derive(Clone, Copy)]
-pub(crate) struct Client<'a> {
-    user: Option<&'a str>,
+/// The sender of a request: a user, or a connection if there is no user.
+#[derive(Clone)]
+pub(crate) struct Client {
+    pub(crate) id: ClientId,
+    user: Option<Arc<str>>,
     remote: Remote,
 }
 
-/// Identifies a [`Client`]. In the unlikely case of a collision, two clients have one share.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub struct ClientId(pub(super) u64);
-
-impl<'a> Client<'a> {
-    pub(crate) fn new(caller: Option<&'a Caller>, remote: Remote) -> Self {
-        Client { user: caller.map(|caller| caller.name.as_str()).filter(|name| !name.is_empty()), remote }
+impl Client {
+    pub(crate) fn new(caller: Option<&Caller>, remote: Remote) -> Self {
+        let user = caller.map(|caller| caller.name.as_str()).filter(|name| !name.is_empty());
+        let id = user.map_or_else(|| ClientId::of(remote), ClientId::of);
+        Client { id, user: user.map(Arc::from), remote }
     }
 
-    pub(crate) fn id(self) -> ClientId {
-        self.user.map_or_else(|| ClientId::of(self.remote), ClientId::of)
-    }
-}
-
-impl ClientId {
-    pub(crate) fn of(name: impl std::hash::Hash) -> Self {
-        ClientId(BuildHasherDefault::<DefaultHasher>::default().hash_one(name))
+    /// A client that has turns of its own under `name`.
+    pub(crate) fn named(name: impl std::hash::Hash, remote: Remote) -> Self {
+        Client { id: ClientId::of((name, remote)), user: None, remote }
     }
 }
 
-/// Hashes ids that clients cannot choose: counters, and hashes.
-#[derive(Default)]
-pub(crate) struct IdHasher(u64);
-
-impl Hasher for IdHasher {
-    fn finish(&self) -> u64 {
-        self.0
-    }
-    fn write(&mut self, bytes: &[u8]) {
-        for byte in bytes {
-            self.0 = self.0.rotate_left(8) ^ u64::from(*byte);
-        }
-    }
-    fn write_u64(&mut self, id: u64) {
-        // The table uses the top bits too.
-        self.0 = id.wrapping_mul(0x9e37_79b9_7f4a_7c15);
-    }
-}
-
-/// Names the clients that are held back, in the metrics and in the log.
+/// Names the clients that are held back. Only the log has their users, because the metrics need no login.
 pub(super) struct Reporter {
     metrics: Arc<Metrics>,
     /// By reason: when it was last logged, and the number of events since.
@@ -72,12 +47,24 @@ impl Reporter {
         Reporter { metrics, logged: Mutex::default() }
     }
 
-    pub(super) fn held_back(&self, Client { user, remote }: Client<'_>, reason: &'static str) {
+    pub(super) fn waited_for_thread(&self, client: &Client) {
+        self.held_back(client.user.as_deref(), client.remote, "reads");
+    }
+
+    pub(super) fn short_of_memory(&self, account: &Account, shortage: Shortage) {
+        let reason = match shortage {
+            Shortage::Delayed => "memory",
+            Shortage::Refused => "memory_refused",
+            Shortage::Disconnected => "stalled",
+        };
+        self.held_back(account.user(), account.address().map_or(Remote::Unix, Remote::Tcp), reason);
+    }
+
+    fn held_back(&self, user: Option<&str>, remote: Remote, reason: &'static str) {
         let overload = &self.metrics.queues.overload;
-        match (user, remote) {
-            (Some(user), _) => overload.held_back(user, reason),
-            (None, Remote::Tcp(address)) => overload.held_back(&address.ip().to_string(), reason),
-            (None, Remote::Unix) => overload.held_back("@", reason),
+        match remote {
+            Remote::Tcp(address) => overload.held_back(&address.ip().to_string(), reason),
+            Remote::Unix => overload.held_back("@", reason),
         }
         let mut logged = self.logged.lock();
         if let Some((at, suppressed)) = logged.get_mut(reason)

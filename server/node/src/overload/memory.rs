@@ -34,23 +34,18 @@ impl MemoryBudget {
         self.total_bytes / 2
     }
 
-    /// How far the responses of writes in flight may overdraw that, in KiB.
-    pub(crate) fn returning_kib(self) -> u32 {
-        (self.connections_bytes() >> 11).min(1 << 28) as u32
-    }
-
     /// For the scattered records that one large read fetches together. Larger parts take fewer passes over the engine.
     pub(crate) fn part_bytes(self) -> usize {
         (self.total_bytes / 32).clamp(16 << 20, 64 << 20)
     }
 
-    /// The least that a large response reads at a time. It holds three times as much, however slow its client is.
+    /// The least that a large response reads at a time. It holds about three times as much, however slow its client is.
     pub(crate) fn min_part_bytes(self) -> usize {
         (self.total_bytes / 1024).clamp(64 << 10, 1 << 20)
     }
 
-    /// The number of large reads that may be in progress, each with a part and the space to sort it.
-    pub(crate) fn large_reads(self) -> usize {
+    /// The number of long reads that may have given up their thread, each with a part and the space to sort it.
+    pub(crate) fn suspended_reads(self) -> usize {
         (self.total_bytes / (4 * self.part_bytes())).clamp(4, 32)
     }
 

@@ -8,12 +8,13 @@ use bytes::Bytes;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, header};
 use http_body_util::{BodyExt, Full, LengthLimitError, Limited};
 use hyper_util::{
-    client::legacy::Client,
+    client::legacy::{Builder, Client},
     rt::{TokioExecutor, TokioTimer},
 };
 use oxetcd_dns::Traffic;
 use oxetcd_peer::{PeerUrl, Proxies};
 use std::{fmt, time::Duration};
+use tokio::runtime::Handle;
 
 /// A connection that is idle for this long is closed.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
@@ -25,6 +26,15 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 /// Sends HTTP requests to other members.
 #[derive(Clone)]
 pub struct PeerClient(Client<Dialer, Full<Bytes>>);
+
+#[derive(Clone)]
+struct Executor(Handle);
+
+impl<F: Future<Output = ()> + Send + 'static> hyper::rt::Executor<F> for Executor {
+    fn execute(&self, task: F) {
+        self.0.spawn(task);
+    }
+}
 
 /// A request, without its destination.
 #[derive(Clone, Debug)]
@@ -130,7 +140,15 @@ impl PeerRequest {
 impl PeerClient {
     /// A client without connections yet.
     pub fn new(dialer: Dialer) -> Self {
-        let mut builder = Client::builder(TokioExecutor::new());
+        PeerClient::with(Client::builder(TokioExecutor::new()), dialer)
+    }
+
+    /// A client whose connections run on the current runtime, whoever opens them. Renewals share them with clients' calls.
+    pub(crate) fn on_this_runtime(dialer: Dialer) -> Self {
+        PeerClient::with(Client::builder(Executor(Handle::current())), dialer)
+    }
+
+    fn with(mut builder: Builder, dialer: Dialer) -> Self {
         builder.pool_timer(TokioTimer::new()).pool_idle_timeout(IDLE_TIMEOUT);
         PeerClient(builder.build(dialer))
     }

@@ -1,10 +1,7 @@
 //! Proposing: changes of the state go through the replicated log.
 
 use super::{Shared, waiters::Settled};
-use crate::{
-    Error,
-    overload::{ClientId, is_vital},
-};
+use crate::Error;
 use bytes::Bytes;
 use oxetcd_api::etcdserverpb::{InternalRaftRequest, Request, RequestHeader};
 use oxetcd_machine::{MemberChange, Response};
@@ -23,7 +20,7 @@ const APPLY_BACKLOG_LIMIT: u64 = 5000;
 /// How a proposal is treated when the member cannot keep up.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Class {
-    /// Never refused.
+    /// Never refused, because it frees space or ends what has expired. Renewals bypass the log.
     Vital,
     /// A change of keys: dropped if its client gives up while it waits for a leader or a stalled disk.
     Write,
@@ -34,7 +31,11 @@ impl Class {
     fn of(request: &InternalRaftRequest) -> Class {
         if request.put.is_some() || request.txn.is_some() || request.delete_range.is_some() {
             Class::Write
-        } else if is_vital(request) {
+        } else if request.compaction.is_some()
+            || request.lease_revoke.is_some()
+            || request.lease_checkpoint.is_some()
+            || request.alarm.is_some()
+        {
             Class::Vital
         } else {
             Class::Other
@@ -48,19 +49,7 @@ impl Shared {
     /// # Errors
     /// When the request is too large, the apply backlog is too long, or the member is stopping.
     pub(crate) fn submit(&self, mut request: InternalRaftRequest) -> Result<Proposal, Error> {
-        self.submit_for(&mut request, None)
-    }
-
-    /// As [`Shared::submit`]; `client` is charged if the entry is slow to apply.
-    ///
-    /// # Errors
-    /// Those of [`Shared::submit`].
-    pub(crate) fn submit_for(
-        &self,
-        request: &mut InternalRaftRequest,
-        client: Option<ClientId>,
-    ) -> Result<Proposal, Error> {
-        self.enqueue(Class::of(request), || self.encode(request), None, client)
+        self.enqueue(Class::of(&request), || self.encode(&mut request), None)
     }
 
     /// As [`Shared::submit`], for a leader's own decisions: the proposal fails unless this member still leads in `term`
@@ -73,7 +62,7 @@ impl Shared {
         mut request: InternalRaftRequest,
         term: u64,
     ) -> Result<Proposal, Error> {
-        self.enqueue(Class::of(&request), || self.encode(&mut request), Some(term), None)
+        self.enqueue(Class::of(&request), || self.encode(&mut request), Some(term))
     }
 
     /// Proposes a v2 request, with `term` as in [`Shared::submit_in_term`].
@@ -86,7 +75,7 @@ impl Shared {
             request.id = Some(id);
             (id, request.encode_to_vec())
         };
-        self.enqueue(Class::Other, encode, term, None)
+        self.enqueue(Class::Other, encode, term)
     }
 
     /// Proposes a membership change. The proposal resolves when this member has applied it.
@@ -98,7 +87,7 @@ impl Shared {
             return Err(Error::Stopped);
         }
         let id = self.ids.next();
-        let answer = self.waiters.register(id, false, None);
+        let answer = self.waiters.register(id, false);
         if self.log.propose_change(id, change).is_err() {
             self.waiters.forget(id);
             return Err(Error::Stopped);
@@ -124,7 +113,6 @@ impl Shared {
         class: Class,
         encode: impl FnOnce() -> (u64, Vec<u8>),
         term: Option<u64>,
-        client: Option<ClientId>,
     ) -> Result<Proposal, Error> {
         if self.shutdown.is_over() || self.shutdown.is_removed() {
             return Err(Error::Stopped);
@@ -143,7 +131,7 @@ impl Shared {
             self.metrics.queues.refuse(Refused::Size);
             return Err(Error::RequestTooLarge);
         }
-        let answer = self.waiters.register(id, class == Class::Write, client);
+        let answer = self.waiters.register(id, class == Class::Write);
         if self.log.propose(id, Bytes::from(data), term).is_err() {
             self.waiters.forget(id);
             self.metrics.server.proposals_failed.inc();

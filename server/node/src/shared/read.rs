@@ -1,12 +1,7 @@
 //! Reading the member's state, and waiting until it is current.
 
 use super::{RequestLimits, Shared};
-use crate::{
-    Error,
-    authn::Logins,
-    leader::Leadership,
-    overload::{Admission, Pacer},
-};
+use crate::{Error, authn::Logins, leader::Leadership, overload::Admission};
 use arc_swap::Guard;
 use futures::{FutureExt, future::BoxFuture};
 use oxetcd_api::etcdserverpb::ResponseHeader;
@@ -69,7 +64,7 @@ impl Shared {
         .boxed()
     }
 
-    /// [`oxetcd_mvcc::Store::hash_kv`], with pauses while the member serves requests. It blocks.
+    /// [`oxetcd_mvcc::Store::hash_kv`]. It blocks.
     ///
     /// # Errors
     /// When the revision is compacted or in the future, or the engine fails.
@@ -82,8 +77,7 @@ impl Shared {
     /// # Errors
     /// As [`Shared::hash_kv`].
     pub(crate) fn hash_pair(&self, revision: i64) -> oxetcd_mvcc::Result<(HashPair, i64)> {
-        let pacer = Pacer::begin(&self.admission);
-        let hashed = self.machine().store().hash_pair(revision, &|| pacer.pause());
+        let hashed = self.machine().store().hash_pair(revision, &|| {});
         hashed.inspect_err(|error| self.check_read(error))
     }
 

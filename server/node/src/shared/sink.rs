@@ -78,9 +78,12 @@ impl Sink for Shared {
         self.machine.load()
     }
 
-    fn view(&self, paced: bool) -> Result<View, FatalError> {
-        let view =
-            if paced { OpenView::paced(self) } else { OpenView::of(self.machine().buffer(), &self.metrics) };
+    fn view(&self, guarded: bool) -> Result<View, FatalError> {
+        let view = if guarded {
+            OpenView::guarded(self)
+        } else {
+            OpenView::of(self.machine().buffer(), &self.metrics)
+        };
         Ok(Box::new(view?))
     }
 

@@ -4,7 +4,6 @@
 //! open, and for how long.
 
 use super::{Shared, Shutdown, damage};
-use crate::overload::{Admission, Pacer};
 use oxetcd_datadir::Export;
 use oxetcd_metrics::Metrics;
 use oxetcd_storage::{Buffer, Checkpoint, Table, Visit};
@@ -30,19 +29,18 @@ impl OpenView {
         OpenView::over(buffer.checkpoint()?, buffer, metrics)
     }
 
-    /// A view of the member's state whose scans pause while the member serves requests, and stop it if they find damage.
+    /// A view of the member's state whose scans stop it if they find damage.
     ///
     /// # Errors
     /// When the engine fails.
-    pub fn paced(member: &Shared) -> oxetcd_storage::Result<OpenView> {
+    pub(crate) fn guarded(member: &Shared) -> oxetcd_storage::Result<OpenView> {
         let buffer = member.machine().buffer().clone();
-        let paced = Paced {
+        let guarded = Guarded {
             checkpoint: buffer.checkpoint()?,
-            admission: member.admission.clone(),
             shutdown: member.shutdown.clone(),
             member_id: member.member_id,
         };
-        OpenView::over(Box::new(paced), &buffer, member.metrics())
+        OpenView::over(Box::new(guarded), &buffer, member.metrics())
     }
 
     fn over(
@@ -73,27 +71,15 @@ impl Drop for OpenView {
     }
 }
 
-struct Paced {
+struct Guarded {
     checkpoint: Box<dyn Checkpoint>,
-    admission: Arc<Admission>,
     shutdown: Shutdown,
     member_id: u64,
 }
 
-impl Checkpoint for Paced {
+impl Checkpoint for Guarded {
     fn scan(&self, table: Table, from: &[u8], visit: &mut Visit<'_>) -> oxetcd_storage::Result<()> {
-        /// Bytes read between two calls of the pacer, each of which is a system call.
-        const STRIDE_BYTES: usize = 32 << 10;
-        let (pacer, mut bytes) = (Pacer::begin(&self.admission), 0);
-        let scanned = self.checkpoint.scan(table, from, &mut |key, value| {
-            bytes += key.len() + value.len();
-            if bytes >= STRIDE_BYTES {
-                bytes = 0;
-                pacer.pause();
-            }
-            visit(key, value)
-        });
-        scanned.inspect_err(|error| {
+        self.checkpoint.scan(table, from, visit).inspect_err(|error| {
             if damage::is_engine_damage(error) {
                 damage::stop(&self.shutdown, self.member_id, error);
             }

@@ -3,13 +3,14 @@
 //! A proposal goes to the log under its request id; the apply loop completes the waiter with that id. Proposals that
 //! are never applied (an entry lost in a leader change) are failed by [`Waiters::expire`].
 
-use crate::{
-    leader::Lost,
-    overload::{ClientId, IdHasher},
-};
+use crate::leader::Lost;
 use oxetcd_machine::Outcome;
 use parking_lot::Mutex;
-use std::{collections::HashMap, hash::BuildHasherDefault, time::Instant};
+use std::{
+    collections::HashMap,
+    hash::{BuildHasherDefault, Hasher},
+    time::Instant,
+};
 use tokio::sync::oneshot;
 
 /// A proposal's result.
@@ -19,8 +20,28 @@ struct Waiter {
     since: Instant,
     /// A client's write, which need not enter the log once the client has gone.
     is_cancellable: bool,
-    client: Option<ClientId>,
     answer: oneshot::Sender<Settled>,
+}
+
+/// Hashes request ids, which clients cannot choose.
+#[derive(Default)]
+struct IdHasher(u64);
+
+impl Hasher for IdHasher {
+    fn finish(&self) -> u64 {
+        self.0
+    }
+
+    fn write(&mut self, bytes: &[u8]) {
+        for byte in bytes {
+            self.0 = self.0.rotate_left(8) ^ u64::from(*byte);
+        }
+    }
+
+    fn write_u64(&mut self, id: u64) {
+        // The table uses the top bits too.
+        self.0 = id.wrapping_mul(0x9e37_79b9_7f4a_7c15);
+    }
 }
 
 /// Open proposals of this member by request id.
@@ -29,20 +50,10 @@ pub(crate) struct Waiters(Mutex<HashMap<u64, Waiter, BuildHasherDefault<IdHasher
 
 impl Waiters {
     /// Waits for the outcome of request `id`.
-    pub(crate) fn register(
-        &self,
-        id: u64,
-        is_cancellable: bool,
-        client: Option<ClientId>,
-    ) -> oneshot::Receiver<Settled> {
+    pub(crate) fn register(&self, id: u64, is_cancellable: bool) -> oneshot::Receiver<Settled> {
         let (answer, receiver) = oneshot::channel();
-        self.0.lock().insert(id, Waiter { since: Instant::now(), is_cancellable, client, answer });
+        self.0.lock().insert(id, Waiter { since: Instant::now(), is_cancellable, answer });
         receiver
-    }
-
-    /// The client that waits for request `id`.
-    pub(crate) fn client(&self, id: u64) -> Option<ClientId> {
-        self.0.lock().get(&id)?.client
     }
 
     /// Completes request `id` if it has a local waiter, and returns when the wait began.

@@ -150,7 +150,7 @@ fn share(
         applied_waits: Default::default(),
         position: Default::default(),
         leadership: Leadership::new(config.raft.election_timeout()),
-        peer_client: PeerClient::new(dialer.clone()),
+        peer_client: PeerClient::on_this_runtime(dialer.clone()),
         shutdown: Shutdown::default(),
         logins,
         archiver,
@@ -223,8 +223,8 @@ fn spawn_tasks(config: &Config, shared: &Arc<Shared>) {
     let leases = LeaseLoop { shared: shared.clone(), extend_ms: config.raft.election_ms };
     tokio::spawn(leases.run());
     tokio::spawn(watch_leader(shared.clone()));
-    let (budget, over) = (shared.admission.connections.clone(), shared.shutdown.token());
-    tokio::spawn(async move { over.run_until_cancelled(budget.reclaim()).await });
+    let (admission, over) = (shared.admission.clone(), shared.shutdown.token());
+    tokio::spawn(async move { over.run_until_cancelled(admission.close_stalled()).await });
     tokio::spawn(maintain_logins(shared.clone()));
     let check_compacted = config.features.enabled("CompactHashCheck");
     let check = CorruptionCheck {

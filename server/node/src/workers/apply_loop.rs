@@ -8,7 +8,6 @@ use super::{CommitLoop, CompactLoop, apply_meter::ApplyMeter};
 use crate::{
     FatalError,
     log::{Committed, DecidedChange, Entry, Payload, Snapshot},
-    overload::OffCpu,
     shared::{Shared, damage::is_unavailable},
 };
 use crossbeam_channel::Receiver;
@@ -32,8 +31,6 @@ const TURN_BYTES: u64 = 4 << 20;
 const TURN_ENTRY_TIME: Duration = Duration::from_millis(1);
 /// A remote engine has a backlog of its own, so applying waits for it at this many bytes at the latest.
 const REMOTE_PENDING_LIMIT_BYTES: usize = 64 << 20;
-/// An entry that takes longer to apply counts against its client's share.
-const SLOW_ENTRY: Duration = Duration::from_micros(200);
 /// The log is notified after this many applied entries, so that it can free them.
 const NOTIFY_AFTER: u64 = 256;
 
@@ -79,8 +76,6 @@ impl ApplyLoop {
     }
 
     fn apply(&mut self, entries: Vec<Entry>) -> Result<(), FatalError> {
-        // A follower is busy even if no client calls it.
-        self.shared.admission.called();
         let (bytes, mut entries) = (Entry::total_bytes(&entries), entries.into_iter());
         while entries.len() > 0 {
             self.prefetch(&entries.as_slice()[..entries.len().min(TURN_LIMIT)])?;
@@ -148,7 +143,6 @@ impl ApplyLoop {
         let mut turn = machine.begin(shared.clock.now_ms());
         let mut archived = shared.archiver.as_ref().map(|archiver| archiver.batch(&machine));
         let mut meter = ApplyMeter::new(&shared.metrics, machine.store(), shared.limits.warn_apply);
-        let mut off_cpu = OffCpu::start();
         let full_at = machine.store().put_bytes() + TURN_BYTES;
         for entry in entries {
             let at = Applied { index: entry.index, term: entry.term };
@@ -167,14 +161,12 @@ impl ApplyLoop {
             #[cfg(feature = "failpoints")]
             oxetcd_failpoints::hit("beforeApplyOneEntryNormal");
             let awaited = |id| shared.waiters.has(id);
-            let put_before = machine.store().put_bytes();
             let applied = turn.apply(at, data.clone(), &awaited);
             let (id, outcome, effects) = applied?;
             if let Some(batch) = &mut archived {
                 batch.entry(at, &data, id, &outcome, &effects);
             }
             let op = meter.note(&data, &outcome, &effects);
-            self.charge(id, op, meter.took, machine.store().put_bytes() - put_before, &mut off_cpu);
             self.apply_effects(&machine, effects, &mut events);
             if id != 0 {
                 answers.push((id, op, outcome));
@@ -235,17 +227,6 @@ impl ApplyLoop {
         shared.applied_waits.reached(last);
         if !events.is_empty() {
             self.hub.publish(events);
-        }
-    }
-
-    /// Charges a slow entry to its client, unless its size already tells its cost. Preemption is not the client's fault.
-    fn charge(&self, id: u64, op: Op, took: Duration, put_bytes: u64, off_cpu: &mut OffCpu) {
-        let took = if took > SLOW_ENTRY { took.saturating_sub(off_cpu.lap()) } else { took };
-        if (took > SLOW_ENTRY || put_bytes > TURN_BYTES)
-            && matches!(op, Op::Txn | Op::DeleteRange | Op::LeaseRevoke)
-            && let Some(client) = self.shared.waiters.client(id)
-        {
-            self.shared.admission.applied_slowly(client, took, put_bytes);
         }
     }
 

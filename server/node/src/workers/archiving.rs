@@ -99,7 +99,7 @@ impl Source for Member {
     }
 
     fn view(&self) -> oxetcd_storage::Result<View> {
-        Ok(Box::new(OpenView::paced(&self.0)?))
+        Ok(Box::new(OpenView::guarded(&self.0)?))
     }
 
     fn spawn_background(&self, work: Box<dyn FnOnce() + Send>) -> io::Result<()> {

@@ -1,7 +1,7 @@
 //! The compaction loop: removes superseded records in small batches with pauses between, so that requests are not
 //! delayed.
 
-use crate::{FatalError, overload::Pacer, shared::Shared, space::defrag};
+use crate::{FatalError, shared::Shared, space::defrag};
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, unbounded};
 use oxetcd_config::Config;
 use oxetcd_machine::Machine;
@@ -15,7 +15,7 @@ use std::{
     time::{Duration, Instant, SystemTime, UNIX_EPOCH},
 };
 
-/// Records between two calls of the pacer.
+/// Records that are removed under one lock.
 const SLICE_RECORDS: usize = 100;
 /// A batch with this many deletions is committed at once. The commit loop would write ten such batches together.
 const COMMIT_RECORDS: u64 = 50;
@@ -99,7 +99,6 @@ impl Worker {
         machine: &Machine,
         job: &mut Compaction,
     ) -> Result<Progress, FatalError> {
-        let pacer = Pacer::begin(shared.admission());
         let (limit, removed) = (self.batch_limit.max(1), job.removed());
         let (mut progress, mut worked) = (Progress::More, Duration::ZERO);
         for done in (0..limit).step_by(SLICE_RECORDS) {
@@ -109,7 +108,6 @@ impl Worker {
             if progress != Progress::More {
                 break;
             }
-            pacer.pause();
         }
         shared.metrics.mvcc.compaction_pause_ms.observe(worked.as_secs_f64() * 1e3);
         if progress == Progress::More && job.removed() - removed >= COMMIT_RECORDS {

@@ -1,7 +1,7 @@
-//! The memory of a call, charged to its connection's account.
+//! The memory of a unary call, charged to its connection's account.
 //!
-//! The size of a response is known only when it exists. If the budget has no room for it then, a read drops it, waits for that
-//! much, and runs again. A write repeats only its deferred reads; any other response of a write overdraws the budget.
+//! The size of a response is known only when it exists. If there is no room for it then, a read drops it, waits for that
+//! much, and runs again. A write repeats only its deferred reads, and has reserved its other previous values beforehand.
 
 use crate::status;
 use bytes::Bytes;
@@ -14,9 +14,6 @@ use oxetcd_transport::server::{
 };
 use std::fmt::Display;
 use tonic::{Status, body::Body};
-
-/// A longer response that is read as it is sent counts as [bulk](Account::try_reserve_bulk).
-const BULK_BYTES: usize = 2 << 20;
 
 /// The response to a unary call.
 pub(crate) struct Encoded {
@@ -34,9 +31,8 @@ impl From<Reply> for Encoded {
 }
 
 impl Encoded {
-    /// The memory that it needs for as long as it reads more records.
-    fn working_bytes(&self) -> usize {
-        self.later.as_ref().map_or(0, |later| later.0.working_bytes())
+    fn held_bytes(&self) -> usize {
+        self.reply.buffered_bytes() + self.later.as_ref().map_or(0, |later| later.0.working_bytes())
     }
 }
 
@@ -48,124 +44,107 @@ pub(crate) struct CallMemory {
     charge: Option<Charge>,
     /// Why a compressed request could not be read.
     failure: Option<Status>,
+    request_bytes: usize,
+    has_written: bool,
 }
 
 impl CallMemory {
-    /// Without `account`, it is in `extensions`. So is the charge of a request that was translated from JSON, or decompressed.
+    /// `extensions` hold the charge of a request that was translated from JSON, or decompressed.
     pub(crate) fn take(account: Option<Account>, extensions: &mut Extensions) -> Self {
-        CallMemory {
-            account: account.or_else(|| extensions.remove()),
-            charge: extensions.remove(),
-            failure: extensions.remove(),
-        }
+        let (charge, failure) = (extensions.remove(), extensions.remove());
+        CallMemory { account, charge, failure, request_bytes: 0, has_written: false }
     }
 
     /// Reads the request's message.
-    pub(crate) async fn read<B>(&mut self, body: B, limit_bytes: usize) -> Result<Bytes, Status>
+    pub(crate) async fn receive<B>(&mut self, body: B, limit_bytes: usize) -> Result<Bytes, Status>
     where
         B: http_body::Body<Data = Bytes, Error: Display> + Unpin,
     {
         self.failure.take().map_or(Ok(()), Err)?;
         let account = self.account.as_ref().filter(|_| self.charge.is_none());
         let (message, charge) = unary::read_charged(body, limit_bytes, account).await?;
-        self.charge = self.charge.take().or(charge);
+        (self.charge, self.request_bytes) = (self.charge.take().or(charge), message.len());
         Ok(message)
     }
 
-    /// Releases the request's memory early.
-    pub(crate) fn release(&mut self) {
-        self.charge.take().iter().for_each(Charge::release);
+    /// Releases the request's memory, and returns its size. No call may wait for memory, or for another client, while it holds some.
+    pub(crate) fn release(&mut self) -> usize {
+        let Some(charge) = self.charge.take() else { return 0 };
+        let bytes = charge.lock().bytes();
+        charge.release();
+        bytes
     }
 
-    /// Runs `serve`, and charges its response instead of the request. `is_read` tells whether it may run twice.
-    pub(crate) async fn serve<F: Future<Output = Result<Encoded, Status>>>(
+    /// Reserves the `previous_bytes` that a write will return. It can still be refused, since nothing is written yet.
+    pub(crate) async fn expect(&mut self, previous_bytes: usize) -> Result<(), Status> {
+        let account =
+            self.account.as_ref().filter(|account| previous_bytes > 0 && account.counts(previous_bytes));
+        if let Some(account) = account.cloned() {
+            let bytes = self.release() + previous_bytes;
+            self.charge = Some(Box::pin(account.reserve(bytes, self.request_bytes)).await?);
+        }
+        Ok(())
+    }
+
+    /// Runs a read, perhaps twice, and charges its response instead of the request.
+    pub(crate) async fn read<F: Future<Output = Result<Encoded, Status>>>(
         &mut self,
-        message: &Bytes,
-        is_read: fn(&Bytes) -> bool,
-        serve: impl Fn() -> F,
+        read: impl Fn() -> F,
     ) -> Result<Encoded, Status> {
-        let mut is_reserved = false;
-        loop {
-            let mut reply = serve().await?;
-            if is_reserved {
-                return Ok(reply);
-            }
-            // No call may wait for memory while it holds some.
-            self.release();
-            let bytes = reply.reply.buffered_bytes() + reply.working_bytes();
-            let Some(account) = self.account.as_ref().filter(|account| account.counts(bytes)) else {
-                return Ok(reply);
-            };
-            let (is_bulk, again) =
-                (reply.later.is_some() && reply.reply.message_bytes() > BULK_BYTES, reply.again.take());
-            let reserved = match is_bulk {
-                true if again.is_some() => account.try_reserve_applied(bytes),
-                true => account.try_reserve_bulk(bytes),
-                false => account.try_reserve(bytes),
-            };
-            self.charge =
-                reserved.or_else(|| (again.is_none() && !is_read(message)).then(|| account.charge(bytes)));
-            if self.charge.is_some() {
-                return Ok(reply);
-            }
-            drop(reply);
-            let idle_bytes = message.len() + again.as_ref().map_or(0, |(held_bytes, _)| *held_bytes);
-            let reserved = match is_bulk {
-                true => Box::pin(account.reserve_bulk(bytes, idle_bytes)).await,
-                false => Box::pin(account.reserve(bytes, idle_bytes)).await,
-            };
-            if let Some((_, again)) = again {
-                // The write has been applied, so the error must not say that it was refused.
-                self.charge = Some(reserved.map_err(|_| status::of(Error::Timeout))?);
-                return again.await;
-            }
-            self.charge = Some(reserved?);
-            is_reserved = true;
-        }
+        let request = self.charge.take();
+        let read = || async {
+            let encoded = read().await;
+            request.iter().for_each(Charge::release);
+            encoded
+        };
+        let (encoded, charge) =
+            Account::build(self.account.as_ref(), self.request_bytes, read, Encoded::held_bytes).await?;
+        self.charge = charge;
+        Ok(encoded)
     }
 
-    /// The HTTP response for the result of [`CallMemory::serve`].
-    pub(crate) fn respond(self, encoded: Encoded) -> Response<Body> {
-        let (working_bytes, Encoded { mut reply, later, .. }) = (encoded.working_bytes(), encoded);
-        if let Some((remainder, tail)) = later.map(|later| *later) {
-            reply.later = Some(remainder.charged_to(self.charge.clone()).send(tail, status::of));
+    /// Charges the response of a write instead of its request. It is never refused.
+    pub(crate) async fn written(&mut self, mut encoded: Encoded) -> Result<Encoded, Status> {
+        let (bytes, request) = (encoded.held_bytes(), self.charge.take());
+        self.has_written = true;
+        let account = self.account.as_ref().filter(|account| account.counts(bytes));
+        let (Some(account), Some((idle_bytes, again))) = (account, encoded.again.take()) else {
+            self.charge = account.map(|account| account.charge(bytes));
+            request.iter().for_each(Charge::release);
+            return Ok(encoded);
+        };
+        request.iter().for_each(Charge::release);
+        self.charge = account.try_reserve(bytes);
+        if self.charge.is_some() {
+            return Ok(encoded);
         }
-        match self.charge {
+        drop(encoded);
+        self.charge = Some(Box::pin(account.wait(bytes, self.request_bytes + idle_bytes)).await);
+        again.await
+    }
+
+    /// The HTTP response for the result of [`CallMemory::read`] or [`CallMemory::written`].
+    pub(crate) fn respond(self, Encoded { mut reply, later, .. }: Encoded) -> Response<Body> {
+        let later = later.map(|later| *later);
+        let charge = self.charge.or_else(|| Some(self.account.filter(|_| later.is_some())?.charge(0)));
+        if let Some((remainder, tail)) = later {
+            let convert = if self.has_written { not_retried } else { retried };
+            reply.later = Some(remainder.charged_to(charge.clone()).send(tail, convert));
+        }
+        match charge {
             Some(charge) => {
                 let buffered_bytes = reply.buffered_bytes();
-                charge.sending(reply.into_response(), buffered_bytes, working_bytes)
+                charge.sending(reply.into_response(), buffered_bytes, 0)
             }
             None => reply.into_response(),
         }
     }
 }
 
-/// The memory of a stream that sends much data at once. It is reserved before the stream opens.
-pub(crate) struct StreamMemory {
-    charge: Charge,
-    first_bytes: usize,
-    working_bytes: usize,
+fn retried(error: Error) -> Status {
+    unary::retryable(status::of(error))
 }
 
-impl StreamMemory {
-    /// Waits for the memory of a call to `path`; `None` for any other method.
-    pub(crate) async fn reserve(path: &str, extensions: &mut Extensions) -> Result<Option<Self>, Status> {
-        let (first_bytes, working_bytes) = match path {
-            // The first page has ten keys of any size; later pages have about the size of a request.
-            "/etcdserverpb.KV/RangeStream" => (8 << 20, 4 << 20),
-            // Its thread, and the queue of chunks.
-            "/etcdserverpb.Maintenance/Snapshot" => (0, 2 << 20),
-            _ => return Ok(None),
-        };
-        // No call may wait for memory while it holds some.
-        extensions.remove::<Charge>().iter().for_each(Charge::release);
-        let Some(account) = extensions.get::<Account>() else { return Ok(None) };
-        let charge = account.reserve(first_bytes + working_bytes, 0).await?;
-        Ok(Some(StreamMemory { charge, first_bytes, working_bytes }))
-    }
-
-    /// Keeps the memory for as long as `response` lasts.
-    pub(crate) fn respond(self, response: Response<Body>) -> Response<Body> {
-        self.charge.streaming(response, self.first_bytes, self.working_bytes)
-    }
+fn not_retried(error: Error) -> Status {
+    Status::internal(format!("the write was applied, but its response could not be sent: {error}"))
 }

@@ -1,18 +1,16 @@
 //! One gRPC call, from its first byte to its status: its metrics, and its log line if it was slow.
 //!
-//! Frequent unary calls hold a [`Call`] on the stack of their future and count by atomics alone. All others have their
+//! Unary calls hold a [`Call`] on the stack of their future and count by atomics alone. Streams have their
 //! bodies wrapped ([`Metered`]), which also sees when a stream ends, however it ends.
 
 mod audited;
-mod buffered;
 mod memory;
 mod metered;
 mod proxy_meter;
 mod until;
 
 pub(crate) use audited::Audited;
-pub(crate) use buffered::serve_buffered;
-pub(crate) use memory::{CallMemory, Encoded, StreamMemory};
+pub(crate) use memory::{CallMemory, Encoded};
 pub(crate) use metered::{Direction, Metered};
 pub use proxy_meter::ProxyMeter;
 pub(crate) use until::Until;
@@ -77,16 +75,6 @@ impl Call {
         self.span.as_deref().map(Span::as_parent)
     }
 
-    /// Whether the method streams in either direction.
-    pub(crate) fn is_stream(&self) -> bool {
-        self.method.as_ref().is_some_and(|method| method.is_stream())
-    }
-
-    /// Whether the method exists, and streams in neither direction.
-    pub(crate) fn is_unary(&self) -> bool {
-        self.method.as_ref().is_some_and(|method| !method.is_stream())
-    }
-
     /// Counts received messages and their total size.
     pub(crate) fn received(&self, messages: u64, bytes: usize) {
         if let Some(method) = &self.method {
@@ -101,11 +89,6 @@ impl Call {
             method.sent(messages);
         }
         self.metrics.network.client_sent_bytes.inc_by(bytes as u64);
-    }
-
-    /// How long it has taken so far.
-    pub(crate) fn elapsed(&self) -> Duration {
-        self.began.elapsed()
     }
 
     /// Records the call in the audit log when it ends.

@@ -1,22 +1,11 @@
 //! The Cluster service.
 
-use super::{Reply, reply, unpack};
 use oxetcd_api::etcdserverpb::{
     Member, MemberAddRequest, MemberAddResponse, MemberListRequest, MemberListResponse, MemberPromoteRequest,
     MemberPromoteResponse, MemberRemoveRequest, MemberRemoveResponse, MemberUpdateRequest,
-    MemberUpdateResponse, ResponseHeader,
+    MemberUpdateResponse,
 };
-use oxetcd_grpc::etcdserverpb::cluster_server::Cluster;
-use oxetcd_node::Node;
-use tonic::Request;
-
-pub(crate) struct ClusterService(pub(crate) Node);
-
-impl ClusterService {
-    fn header(&self) -> Option<ResponseHeader> {
-        Some(self.0.cluster().header())
-    }
-}
+use oxetcd_node::{Context, Error, Node};
 
 fn message(member: oxetcd_machine::Member) -> Member {
     Member {
@@ -32,39 +21,51 @@ fn messages(members: Vec<oxetcd_machine::Member>) -> Vec<Member> {
     members.into_iter().map(message).collect()
 }
 
-#[tonic::async_trait]
-impl Cluster for ClusterService {
-    async fn member_list(&self, request: Request<MemberListRequest>) -> Reply<MemberListResponse> {
-        let (context, request) = unpack(request);
-        let members = self.0.cluster().list(&context, request.linearizable).await.map(messages);
-        reply(members.map(|members| MemberListResponse { header: self.header(), members }))
-    }
+pub(super) async fn list(
+    node: &Node,
+    context: &Context,
+    request: MemberListRequest,
+) -> Result<MemberListResponse, Error> {
+    let members = messages(node.cluster().list(context, request.linearizable).await?);
+    Ok(MemberListResponse { header: Some(node.cluster().header()), members })
+}
 
-    async fn member_add(&self, request: Request<MemberAddRequest>) -> Reply<MemberAddResponse> {
-        let (context, request) = unpack(request);
-        let added = self.0.cluster().add(&context, &request.peer_ur_ls, request.is_learner).await;
-        reply(added.map(|(added, members)| MemberAddResponse {
-            header: self.header(),
-            member: Some(message(added)),
-            members: messages(members),
-        }))
-    }
+pub(super) async fn add(
+    node: &Node,
+    context: &Context,
+    request: MemberAddRequest,
+) -> Result<MemberAddResponse, Error> {
+    let (added, members) = node.cluster().add(context, &request.peer_ur_ls, request.is_learner).await?;
+    Ok(MemberAddResponse {
+        header: Some(node.cluster().header()),
+        member: Some(message(added)),
+        members: messages(members),
+    })
+}
 
-    async fn member_remove(&self, request: Request<MemberRemoveRequest>) -> Reply<MemberRemoveResponse> {
-        let (context, request) = unpack(request);
-        let members = self.0.cluster().remove(&context, request.id).await.map(messages);
-        reply(members.map(|members| MemberRemoveResponse { header: self.header(), members }))
-    }
+pub(super) async fn remove(
+    node: &Node,
+    context: &Context,
+    request: MemberRemoveRequest,
+) -> Result<MemberRemoveResponse, Error> {
+    let members = messages(node.cluster().remove(context, request.id).await?);
+    Ok(MemberRemoveResponse { header: Some(node.cluster().header()), members })
+}
 
-    async fn member_update(&self, request: Request<MemberUpdateRequest>) -> Reply<MemberUpdateResponse> {
-        let (context, request) = unpack(request);
-        let members = self.0.cluster().update(&context, request.id, request.peer_ur_ls).await.map(messages);
-        reply(members.map(|members| MemberUpdateResponse { header: self.header(), members }))
-    }
+pub(super) async fn update(
+    node: &Node,
+    context: &Context,
+    request: MemberUpdateRequest,
+) -> Result<MemberUpdateResponse, Error> {
+    let members = messages(node.cluster().update(context, request.id, request.peer_ur_ls).await?);
+    Ok(MemberUpdateResponse { header: Some(node.cluster().header()), members })
+}
 
-    async fn member_promote(&self, request: Request<MemberPromoteRequest>) -> Reply<MemberPromoteResponse> {
-        let (context, request) = unpack(request);
-        let members = self.0.cluster().promote(&context, request.id).await.map(messages);
-        reply(members.map(|members| MemberPromoteResponse { header: self.header(), members }))
-    }
+pub(super) async fn promote(
+    node: &Node,
+    context: &Context,
+    request: MemberPromoteRequest,
+) -> Result<MemberPromoteResponse, Error> {
+    let members = messages(node.cluster().promote(context, request.id).await?);
+    Ok(MemberPromoteResponse { header: Some(node.cluster().header()), members })
 }

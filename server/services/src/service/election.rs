@@ -3,28 +3,26 @@
 //! No state is kept here between calls. The winner gets a leader key in the response, and presents it to any
 //! member to proclaim or resign.
 
-use super::local::{LocalKv, failure};
-use futures::{
-    StreamExt as _,
-    stream::{self, BoxStream},
+use super::{
+    Whole,
+    local::{LocalKv, failure},
+    only_request,
 };
+use futures::{StreamExt as _, stream};
+use http::{Request, Response};
 use oxetcd_api::v3electionpb::{
     CampaignRequest, CampaignResponse, LeaderKey, LeaderRequest, LeaderResponse, ProclaimRequest,
     ProclaimResponse, ResignRequest, ResignResponse,
 };
-use oxetcd_concurrency::{Election as Candidacy, Proclamation, Session};
-use oxetcd_grpc::v3electionpb::election_server::Election;
-use tonic::{Request, Response, Status};
+use oxetcd_concurrency::{Election, Proclamation, Session};
+use oxetcd_node::Node;
+use oxetcd_transport::server::streaming;
+use tokio_util::sync::CancellationToken;
+use tonic::{Status, body::Body};
 
-/// The election service over a member.
-pub(crate) struct ElectionService(pub(crate) LocalKv);
-
-impl ElectionService {
-    /// The election, for callers that only observe it.
-    fn observed(&self, request: Request<LeaderRequest>) -> Candidacy<LocalKv> {
-        let (kv, request) = self.0.for_caller(request);
-        Candidacy::new(&Session::detached(kv, 0), request.name)
-    }
+/// The election, for callers that only observe it.
+fn observed(kv: LocalKv, request: LeaderRequest) -> Election<LocalKv> {
+    Election::new(&Session::detached(kv, 0), request.name)
 }
 
 fn required(leader: Option<LeaderKey>) -> Result<LeaderKey, Status> {
@@ -35,61 +33,44 @@ fn response(proclamation: Proclamation) -> LeaderResponse {
     LeaderResponse { header: Some(proclamation.header), kv: Some(proclamation.kv) }
 }
 
-#[tonic::async_trait]
-impl Election for ElectionService {
-    /// Waits until the election is won. If the caller cancels, its key is deleted.
-    async fn campaign(
-        &self,
-        request: Request<CampaignRequest>,
-    ) -> Result<Response<CampaignResponse>, Status> {
-        let (kv, request) = self.0.for_caller(request);
-        let session = kv.session(request.lease).await?;
-        let mut election = Candidacy::new(&session, &request.name);
-        election.campaign(request.value).await.map_err(failure)?;
-        let (header, leader) = (election.header().cloned(), election.leader_key().cloned());
-        Ok(Response::new(CampaignResponse { header, leader }))
-    }
+/// Waits until the election is won. If the caller cancels, its key is deleted.
+pub(super) async fn campaign(kv: LocalKv, request: CampaignRequest) -> Result<CampaignResponse, Status> {
+    let session = kv.session(request.lease).await?;
+    let mut election = Election::new(&session, &request.name);
+    election.campaign(request.value).await.map_err(failure)?;
+    Ok(CampaignResponse { header: election.header().cloned(), leader: election.leader_key().cloned() })
+}
 
-    async fn proclaim(
-        &self,
-        request: Request<ProclaimRequest>,
-    ) -> Result<Response<ProclaimResponse>, Status> {
-        let (kv, request) = self.0.for_caller(request);
-        let leader = required(request.leader)?;
-        let session = kv.session(leader.lease).await?;
-        let mut election = Candidacy::resume(&session, leader);
-        election.proclaim(request.value).await.map_err(failure)?;
-        Ok(Response::new(ProclaimResponse { header: election.header().cloned() }))
-    }
+pub(super) async fn proclaim(kv: LocalKv, request: ProclaimRequest) -> Result<ProclaimResponse, Status> {
+    let leader = required(request.leader)?;
+    let session = kv.session(leader.lease).await?;
+    let mut election = Election::resume(&session, leader);
+    election.proclaim(request.value).await.map_err(failure)?;
+    Ok(ProclaimResponse { header: election.header().cloned() })
+}
 
-    async fn leader(&self, request: Request<LeaderRequest>) -> Result<Response<LeaderResponse>, Status> {
-        let election = self.observed(request);
-        let proclamation = election.leader().await.map_err(failure)?;
-        Ok(Response::new(response(proclamation)))
-    }
+pub(super) async fn leader(kv: LocalKv, request: LeaderRequest) -> Result<LeaderResponse, Status> {
+    observed(kv, request).leader().await.map(response).map_err(failure)
+}
 
-    type ObserveStream = BoxStream<'static, Result<LeaderResponse, Status>>;
+pub(super) async fn resign(kv: LocalKv, request: ResignRequest) -> Result<ResignResponse, Status> {
+    let leader = required(request.leader)?;
+    let mut election = Election::resume(&Session::detached(kv, leader.lease), leader);
+    election.resign().await.map_err(failure)?;
+    Ok(ResignResponse { header: election.header().cloned() })
+}
 
-    async fn observe(
-        &self,
-        request: Request<LeaderRequest>,
-    ) -> Result<Response<Self::ObserveStream>, Status> {
-        let observer = self.observed(request).observe();
-        let responses = stream::unfold(Some(observer), |observer| async move {
-            let mut observer = observer?;
-            match observer.next().await {
-                Ok(proclamation) => Some((Ok(response(proclamation)), Some(observer))),
-                Err(error) => Some((Err(failure(error)), None)),
-            }
-        });
-        Ok(Response::new(responses.boxed()))
-    }
-
-    async fn resign(&self, request: Request<ResignRequest>) -> Result<Response<ResignResponse>, Status> {
-        let (kv, request) = self.0.for_caller(request);
-        let leader = required(request.leader)?;
-        let mut election = Candidacy::resume(&Session::detached(kv, leader.lease), leader);
-        election.resign().await.map_err(failure)?;
-        Ok(Response::new(ResignResponse { header: election.header().cloned() }))
-    }
+/// Serves one call of `Observe`.
+pub(crate) async fn observe(
+    node: Node,
+    closing: CancellationToken,
+    request: Request<Body>,
+) -> Result<Response<Body>, Status> {
+    let (context, _, request) = only_request(&node, request).await?;
+    let observer = observed(LocalKv::new(node, closing, context), request).observe();
+    let responses = stream::try_unfold(observer, |mut observer| async move {
+        let proclamation = observer.next().await.map_err(failure)?;
+        Ok(Some((Whole::of(&response(proclamation)), observer)))
+    });
+    Ok(streaming::respond(responses.boxed()))
 }

@@ -2,9 +2,7 @@
 //!
 //! It knows only the empty service name, which stands for the whole server. That is `SERVING` until the member stops.
 
-use bytes::Bytes;
 use futures::{Stream, StreamExt, future::BoxFuture, stream};
-use oxetcd_transport::server::unary::{self, Reply};
 use std::{collections::HashMap, pin::Pin};
 use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status, server::ServerStreamingService};
@@ -18,19 +16,19 @@ pub(crate) struct HealthService {
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
-struct CheckRequest {
+pub(super) struct CheckRequest {
     #[prost(string, tag = "1")]
     service: String,
 }
 
 #[derive(Clone, Copy, PartialEq, prost::Message)]
-struct CheckResponse {
+pub(super) struct CheckResponse {
     #[prost(int32, tag = "1")]
     status: i32,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
-struct ListResponse {
+pub(super) struct ListResponse {
     #[prost(map = "string, message", tag = "1")]
     statuses: HashMap<String, CheckResponse>,
 }
@@ -48,17 +46,16 @@ impl HealthService {
     ///
     /// # Errors
     /// When the service name is unknown.
-    pub(crate) fn check(message: Bytes) -> Result<Reply, Status> {
-        let request: CheckRequest = unary::decode(message)?;
+    pub(super) fn check(request: &CheckRequest) -> Result<CheckResponse, Status> {
         if request.service.is_empty() {
-            return Ok(Reply::of(&SERVING));
+            return Ok(SERVING);
         }
         Err(Status::not_found("unknown service"))
     }
 
     /// Serves `List`.
-    pub(crate) fn list() -> Reply {
-        Reply::of(&ListResponse { statuses: HashMap::from([(String::new(), SERVING)]) })
+    pub(super) fn list() -> ListResponse {
+        ListResponse { statuses: HashMap::from([(String::new(), SERVING)]) }
     }
 
     /// Serves `Watch`: sends the current state, and ends when the member stops.

@@ -1,4 +1,4 @@
-//! The stream of the Lease service. Its other methods are [unary](super::unary).
+//! The stream of the Lease service. Its other methods are [unary](super::methods).
 
 use crate::status;
 use bytes::{Bytes, BytesMut};

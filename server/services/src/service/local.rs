@@ -3,7 +3,6 @@
 //! [`oxetcd_concurrency`] runs over any store. Here each of its requests calls a handle of this member with the context of
 //! the outer call, so locks are authorized like the keys that they consist of.
 
-use super::unpack;
 use futures::{
     FutureExt as _, StreamExt as _, TryFutureExt as _, TryStreamExt as _,
     future::{self, BoxFuture},
@@ -20,7 +19,7 @@ use oxetcd_concurrency::{Kv, Session};
 use oxetcd_node::{Context, Node};
 use std::convert::Infallible;
 use tokio_util::sync::CancellationToken;
-use tonic::{Request, Status};
+use tonic::Status;
 
 /// The TTL of the lease that is granted for a caller without one, in seconds.
 const TTL_S: i64 = 60;
@@ -44,15 +43,8 @@ pub(crate) struct LocalKv {
 }
 
 impl LocalKv {
-    /// A store for an anonymous caller; see [`LocalKv::for_caller`].
-    pub(crate) fn new(node: Node, closing: CancellationToken) -> Self {
-        LocalKv { node, closing, context: Context::default() }
-    }
-
-    /// Returns the store on behalf of the sender of `request`, and the request's message.
-    pub(super) fn for_caller<T>(&self, request: Request<T>) -> (Self, T) {
-        let (context, message) = unpack(request);
-        (LocalKv { context, ..self.clone() }, message)
+    pub(super) fn new(node: Node, closing: CancellationToken, context: Context) -> Self {
+        LocalKv { node, closing, context }
     }
 
     /// A session over the caller's lease, or over a new one if it has none. The server does not keep it alive: that

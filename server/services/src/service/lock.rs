@@ -6,27 +6,16 @@
 use super::local::{LocalKv, failure};
 use oxetcd_api::v3lockpb::{LockRequest, LockResponse, UnlockRequest, UnlockResponse};
 use oxetcd_concurrency::Mutex;
-use oxetcd_grpc::v3lockpb::lock_server::Lock;
-use tonic::{Request, Response, Status};
+use tonic::Status;
 
-/// The lock service over a member.
-pub(crate) struct LockService(pub(crate) LocalKv);
+/// Waits for the lock. If the caller cancels, dropping the future deletes its key from the queue.
+pub(super) async fn lock(kv: LocalKv, request: LockRequest) -> Result<LockResponse, Status> {
+    let session = kv.session(request.lease).await?;
+    let mut mutex = Mutex::new(&session, &request.name);
+    mutex.lock().await.map_err(failure)?;
+    Ok(LockResponse { header: mutex.header().cloned(), key: mutex.key().cloned().unwrap_or_default() })
+}
 
-#[tonic::async_trait]
-impl Lock for LockService {
-    /// Waits for the lock. If the caller cancels, dropping the future deletes its key from the queue.
-    async fn lock(&self, request: Request<LockRequest>) -> Result<Response<LockResponse>, Status> {
-        let (kv, request) = self.0.for_caller(request);
-        let session = kv.session(request.lease).await?;
-        let mut mutex = Mutex::new(&session, &request.name);
-        mutex.lock().await.map_err(failure)?;
-        let key = mutex.key().cloned().unwrap_or_default();
-        Ok(Response::new(LockResponse { header: mutex.header().cloned(), key }))
-    }
-
-    async fn unlock(&self, request: Request<UnlockRequest>) -> Result<Response<UnlockResponse>, Status> {
-        let (kv, request) = self.0.for_caller(request);
-        let deleted = kv.delete(request.key).await?;
-        Ok(Response::new(UnlockResponse { header: deleted.header }))
-    }
+pub(super) async fn unlock(kv: LocalKv, request: UnlockRequest) -> Result<UnlockResponse, Status> {
+    Ok(UnlockResponse { header: kv.delete(request.key).await?.header })
 }

@@ -1,5 +1,6 @@
 //! `Maintenance.Snapshot`, whose chunks are sent without tonic's copy.
 
+use super::only_request;
 use crate::status;
 use bytes::{Bytes, BytesMut};
 use futures::{StreamExt, TryStreamExt};
@@ -16,19 +17,22 @@ use tonic::{Status, body::Body};
 /// The number of the field `blob`.
 const BLOB: u32 = 3;
 
-/// Serves one call.
-pub(crate) async fn serve(node: Node, request: Request<Body>) -> Response<Body> {
-    open(node, request).await.unwrap_or_else(Status::into_http)
-}
+/// The memory of the thread that writes a snapshot, and of its queue of chunks.
+const WORKING_BYTES: usize = 2 << 20;
 
-async fn open(node: Node, request: Request<Body>) -> Result<Response<Body>, Status> {
-    let (mut head, body) = request.into_parts();
-    let mut requests =
-        streaming::requests::<SnapshotRequest>(&head.headers, body, node.limits().max_message_bytes())?;
-    requests.next().await.ok_or_else(|| Status::internal("Missing request message."))??;
-    let context = head.extensions.remove().unwrap_or_default();
+/// Serves one call.
+pub(crate) async fn serve(node: Node, request: Request<Body>) -> Result<Response<Body>, Status> {
+    let (context, account, SnapshotRequest {}) = only_request(&node, request).await?;
+    let mut charge = None;
+    if let Some(account) = account {
+        charge = Some(account.reserve(WORKING_BYTES, 0).await?);
+    }
     let chunks = node.maintenance().snapshot(&context).await.map_err(status::of)?;
-    Ok(streaming::respond(chunks.map_ok(|chunk| Chunk(Some(chunk))).map_err(status::of).boxed()))
+    let response = streaming::respond(chunks.map_ok(|chunk| Chunk(Some(chunk))).map_err(status::of).boxed());
+    Ok(match charge {
+        Some(charge) => charge.sending(response, 0, WORKING_BYTES),
+        None => response,
+    })
 }
 
 /// `None` once it is written.

@@ -44,17 +44,18 @@ impl WatchService {
         let context = head.extensions.remove().unwrap_or_default();
         let frames = self.node.watches().open(context, requests, self.closing).map_err(status::of)?;
         let (node, account) = (self.node, head.extensions.remove::<Account>().map(Account::detached));
-        let responses = frames.map_ok(move |frame| {
-            let length = frame.encoded_len();
-            // Events have a budget of their own. Beyond it they count as the connection's, which is closed if it stalls.
-            let account = account.as_ref().filter(|_| length >= LARGE_BYTES && node.watches().is_overdrawn());
-            WatchFrame {
-                length,
-                writer: frame.into_writer(),
-                charge: account.map(|account| account.charge(length)),
+        let responses = frames.map_err(status::of).and_then(move |frame| {
+            let (length, writer) = (frame.encoded_len(), frame.into_writer());
+            // Events have a budget of their own. Beyond it, large ones wait for the memory of connections.
+            let account =
+                account.as_ref().filter(|_| length >= LARGE_BYTES && node.watches().is_overdrawn()).cloned();
+            async move {
+                let Some(account) = account else { return Ok(WatchFrame { length, writer, charge: None }) };
+                // Boxed to keep every stream small.
+                Ok(WatchFrame { length, writer, charge: Some(Box::pin(account.wait(length, 0)).await) })
             }
         });
-        Ok(streaming::respond(responses.map_err(status::of).boxed()))
+        Ok(streaming::respond(responses.boxed()))
     }
 }
 

@@ -65,7 +65,7 @@ impl Watches<'_> {
         let done = CancellationToken::new();
         let lookups = Lookups::new(self.0.clone(), context.client);
         let receiver = Receiver::new(self.0.clone(), context, session.clone(), done.clone());
-        oxetcd_transport::server::spawn(receiver.run(requests.map_err(drop).boxed()));
+        tokio::spawn(receiver.run(requests.map_err(drop).boxed()));
         let (cluster_id, member_id) = (self.0.cluster_id, self.0.member_id);
         Ok(WatchStream {
             session,

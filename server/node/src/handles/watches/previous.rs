@@ -3,7 +3,7 @@
 //! Those of a small reply are read one by one on the async worker. Those of a large one, such as the deletion of a prefix, are a
 //! large read: one pass over the engine, in the background.
 
-use crate::{Error, handles::read, overload::ClientId, shared::Shared};
+use crate::{Error, handles::read, overload::Client, shared::Shared};
 use futures::future::BoxFuture;
 use oxetcd_transport::server::Remote;
 use oxetcd_watch::{History, WatchReply};
@@ -22,7 +22,7 @@ const SMALL_EVENTS: usize = 1024;
 /// The progress of one stream.
 pub(super) struct Lookups {
     shared: Arc<Shared>,
-    client: ClientId,
+    client: Client,
     /// The events of the first reply whose previous values were looked up.
     done: usize,
     left_in_turn: usize,
@@ -34,7 +34,7 @@ pub(super) struct Lookups {
 impl Lookups {
     pub(super) fn new(shared: Arc<Shared>, remote: Remote) -> Self {
         // A client of its own, so that events do not wait for the connection's reads.
-        let client = ClientId::of(("watch", remote));
+        let client = Client::named("watch", remote);
         Lookups {
             shared,
             client,
@@ -84,7 +84,7 @@ impl Lookups {
 
     fn poll_large(&mut self, context: &mut Context<'_>, reply: &WatchReply) -> Poll<Result<(), Error>> {
         let lookup = self.in_background.get_or_insert_with(|| {
-            let (shared, client, reply) = (self.shared.clone(), self.client, reply.clone());
+            let (shared, client, reply) = (self.shared.clone(), self.client.clone(), reply.clone());
             Box::pin(async move {
                 // Watchers of the same events wait for the first one's lookup.
                 let first = reply
@@ -95,7 +95,7 @@ impl Lookups {
                 if !reply.lacks_previous() {
                     return Ok(());
                 }
-                let lookup = read::in_background(&shared, client, move |shared, pause| {
+                let lookup = read::in_background(&shared, &client, move |shared, pause| {
                     reply.look_up_previous_with(|events| {
                         shared.machine().store().previous_of_all(events, pause)
                     })

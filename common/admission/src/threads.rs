@@ -1,0 +1,89 @@
+//! The threads for long reads, which clients share by time.
+
+use crate::{ClientId, Permit, Pool, Ticket};
+use std::{
+    pin::pin,
+    sync::Arc,
+    task::{Context, Wake, Waker},
+    thread::{self, Thread},
+    time::{Duration, Instant},
+};
+
+/// How long a read keeps its thread while others wait.
+const QUANTUM: Duration = Duration::from_millis(5);
+
+/// Limits the long reads that run at once.
+pub struct Threads {
+    running: Arc<Pool>,
+    /// A read that gives up its turn keeps its stack and its buffers, so only so many may.
+    suspended: Arc<Pool>,
+}
+
+/// A read's right to run, until it is dropped.
+pub struct Turn {
+    threads: Arc<Threads>,
+    /// Kept, so that a client finishes its reads before it begins others.
+    ticket: Ticket,
+    permit: Permit,
+    since: Instant,
+}
+
+impl Threads {
+    /// `running` reads run at once, and up to `suspended` more have begun.
+    pub fn new(running: usize, suspended: usize) -> Arc<Self> {
+        Arc::new(Threads { running: Pool::new(running), suspended: Pool::new(suspended) })
+    }
+
+    /// Waits for `client`'s turn. Cancel-safe.
+    pub async fn turn(self: &Arc<Self>, client: ClientId) -> Turn {
+        let ticket = self.running.ticket(client);
+        let mut permit = self.running.request(1, |_| ticket);
+        permit.granted().await;
+        Turn { threads: self.clone(), ticket, permit, since: Instant::now() }
+    }
+}
+
+impl Turn {
+    /// Lets others go first if their turn has come, and blocks meanwhile. Call it often, with no lock held.
+    pub fn yield_if_due(&mut self) {
+        if self.since.elapsed() < QUANTUM {
+            return;
+        }
+        self.charge();
+        let Threads { running, suspended } = &*self.threads;
+        if running.has_waiters()
+            && let Some(_suspended) = suspended.try_acquire(self.ticket.client(), 1)
+        {
+            // It queues before it releases its thread, and so may well go next.
+            self.permit = running.request(1, |_| self.ticket);
+            block_on(self.permit.granted());
+        }
+        self.since = Instant::now();
+    }
+
+    fn charge(&self) {
+        let took_us = u64::try_from(self.since.elapsed().as_micros()).unwrap_or(u64::MAX);
+        self.threads.running.charge(self.ticket.client(), took_us);
+    }
+}
+
+impl Drop for Turn {
+    fn drop(&mut self) {
+        self.charge();
+    }
+}
+
+struct Unpark(Thread);
+
+impl Wake for Unpark {
+    fn wake(self: Arc<Self>) {
+        self.0.unpark();
+    }
+}
+
+fn block_on(future: impl Future<Output = ()>) {
+    let (mut future, waker) = (pin!(future), Waker::from(Arc::new(Unpark(thread::current()))));
+    while future.as_mut().poll(&mut Context::from_waker(&waker)).is_pending() {
+        thread::park();
+    }
+}

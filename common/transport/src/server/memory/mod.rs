@@ -1,0 +1,158 @@
+//! Ties the bodies of requests and responses to the memory of [`oxetcd_admission`], which has the rules.
+
+mod body;
+mod upload;
+
+pub(super) use body::Outgoing;
+pub(super) use upload::Upload;
+pub use upload::{BodyError, read_body};
+
+use super::Remote;
+use crate::limits::server::{CALL_BYTES, CHARGED_BYTES, UNCHARGED_CALLS, WAITING_BYTES};
+use oxetcd_admission::{self as admission, Memory, Reservation};
+use parking_lot::Mutex;
+use std::{future::poll_fn, sync::Arc};
+use tonic::Status;
+
+/// The memory is exhausted, and too many calls wait for it.
+#[derive(Debug, thiserror::Error)]
+#[error("etcdserver: too many requests")]
+#[non_exhaustive]
+pub struct Exhausted;
+
+impl From<Exhausted> for Status {
+    /// etcd sends this error without a code.
+    fn from(error: Exhausted) -> Status {
+        Status::unknown(error.to_string())
+    }
+}
+
+/// One connection's access to the memory. It comes with each request, and its clones count the open calls.
+#[derive(Clone)]
+#[expect(clippy::redundant_allocation, reason = "reservations hold the inner one, and are no calls")]
+pub struct Account(Arc<Arc<admission::Account>>);
+
+impl Account {
+    pub(super) fn open(memory: &Arc<Memory>, remote: Remote) -> Self {
+        Account(Arc::new(memory.open(remote.address(), WAITING_BYTES)))
+    }
+
+    /// Adds `account`, if there is one, to the extensions of `request`.
+    pub fn attach<B>(account: Option<Self>, mut request: http::Request<B>) -> http::Request<B> {
+        if let Some(account) = account {
+            request.extensions_mut().insert(account);
+        }
+        request
+    }
+
+    /// The account behind it.
+    #[doc(hidden)]
+    pub fn inner(&self) -> &Arc<admission::Account> {
+        &self.0
+    }
+
+    /// Whether a message is worth a charge. The smallest are, once the connection has very many open calls.
+    pub fn counts(&self, message_bytes: usize) -> bool {
+        message_bytes >= CHARGED_BYTES || Arc::strong_count(&self.0) > UNCHARGED_CALLS
+    }
+
+    /// Whether the memory is overdrawn.
+    pub fn is_congested(&self) -> bool {
+        self.0.memory().is_overdrawn()
+    }
+
+    /// The same account, whose clones do not count as open calls.
+    #[must_use]
+    pub fn detached(self) -> Account {
+        Account(Arc::new(self.inner().clone()))
+    }
+
+    /// Charges memory that is allocated already.
+    pub fn charge(&self, bytes: usize) -> Charge {
+        self.0.charge(bytes).into()
+    }
+
+    /// Reserves `bytes` if that needs no wait.
+    pub fn try_reserve(&self, bytes: usize) -> Option<Charge> {
+        self.0.try_reserve(bytes).map(Charge::from)
+    }
+
+    /// Waits until `bytes` are reserved. `idle_bytes` is what the call holds meanwhile. Cancel-safe.
+    ///
+    /// # Errors
+    /// When the waiting calls hold too much.
+    pub async fn reserve(&self, bytes: usize, idle_bytes: usize) -> Result<Charge, Exhausted> {
+        let reserved = self.0.reserve(bytes, idle_bytes.saturating_add(CALL_BYTES)).await;
+        reserved.map(Charge::from).map_err(|_| Exhausted)
+    }
+
+    /// As [`Account::reserve`], for a call that is too far along to be refused.
+    #[doc(hidden)]
+    pub async fn wait(&self, bytes: usize, idle_bytes: usize) -> Charge {
+        self.0.wait(bytes, idle_bytes).await.into()
+    }
+
+    /// Builds a response whose `size` is known only afterwards, and reserves that. If there is no room, it drops the response,
+    /// waits for as much, and builds it again. `idle_bytes` is as for [`Account::reserve`].
+    ///
+    /// # Errors
+    /// Those of `build`, and as [`Account::reserve`].
+    #[doc(hidden)]
+    pub async fn build<T, E: From<Exhausted>, F: Future<Output = Result<T, E>>>(
+        account: Option<&Self>,
+        idle_bytes: usize,
+        build: impl Fn() -> F,
+        size: fn(&T) -> usize,
+    ) -> Result<(T, Option<Charge>), E> {
+        let mut reserved: Option<Charge> = None;
+        loop {
+            let response = build().await?;
+            let bytes = size(&response);
+            if let Some(charge) = reserved {
+                charge.resize(bytes);
+                return Ok((response, Some(charge)));
+            }
+            let Some(account) = account.filter(|account| account.counts(bytes)) else {
+                return Ok((response, None));
+            };
+            if let Some(charge) = account.try_reserve(bytes) {
+                return Ok((response, Some(charge)));
+            }
+            drop(response);
+            // Boxed to keep the future of every read small.
+            reserved = Some(Box::pin(account.reserve(bytes, idle_bytes)).await?);
+        }
+    }
+
+    /// Resolves when the connection must close. For the task that has taken over an upgraded connection.
+    pub async fn evicted(&self) {
+        poll_fn(|context| self.0.poll_closed(context)).await;
+    }
+}
+
+/// A reservation that several hold. It lasts until the last clone is dropped.
+#[derive(Clone)]
+pub struct Charge(Arc<Mutex<Reservation>>);
+
+impl From<Reservation> for Charge {
+    fn from(reservation: Reservation) -> Self {
+        Charge(Arc::new(Mutex::new(reservation)))
+    }
+}
+
+impl Charge {
+    /// Releases the memory now, for all clones.
+    pub fn release(&self) {
+        self.resize(0);
+    }
+
+    /// The reservation behind it.
+    #[doc(hidden)]
+    pub fn lock(&self) -> parking_lot::MutexGuard<'_, Reservation> {
+        self.0.lock()
+    }
+
+    fn resize(&self, bytes: usize) {
+        self.lock().resize(bytes);
+    }
+}

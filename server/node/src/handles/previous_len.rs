@@ -1,0 +1,26 @@
+//! The previous values of single keys that a write will return. They can be far larger than its request, and cannot be read later.
+
+use oxetcd_api::etcdserverpb::{DeleteRangeRequest, PutRequest, TxnRequest, request_op::Request};
+use oxetcd_mvcc::Store;
+
+pub(super) fn of_put(store: &Store, put: &PutRequest) -> usize {
+    if put.prev_kv { store.record_len(&put.key) } else { 0 }
+}
+
+pub(super) fn of_delete(store: &Store, delete: &DeleteRangeRequest) -> usize {
+    if delete.prev_kv && delete.range_end.is_empty() { store.record_len(&delete.key) } else { 0 }
+}
+
+/// That of the larger branch.
+pub(super) fn of_txn(store: &Store, txn: &TxnRequest) -> usize {
+    let branches = [&txn.success, &txn.failure].map(|branch| {
+        let lengths = branch.iter().map(|operation| match &operation.request {
+            Some(Request::RequestPut(put)) => of_put(store, put),
+            Some(Request::RequestDeleteRange(delete)) => of_delete(store, delete),
+            Some(Request::RequestTxn(nested)) => of_txn(store, nested),
+            _ => 0,
+        });
+        lengths.sum::<usize>()
+    });
+    branches[0].max(branches[1])
+}

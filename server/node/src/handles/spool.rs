@@ -1,0 +1,84 @@
+//! A file without a name that holds the rest of a response, so that a slow client delays no compaction.
+
+use bytes::Bytes;
+use std::{
+    fs::File,
+    io::{self, Write},
+    os::unix::fs::FileExt,
+    path::Path,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
+};
+
+/// What spools leave free in any case: a few segments of the log.
+const RESERVE_BYTES: u64 = 256 << 20;
+
+/// It is written whole, and then read.
+pub(super) struct Spool {
+    file: File,
+    len: usize,
+    read_len: usize,
+    all_bytes: Arc<AtomicU64>,
+}
+
+impl Spool {
+    /// A spool for `len` bytes in `dir`. `all_bytes` counts all spools, which take at most half of the free space.
+    ///
+    /// # Errors
+    /// When there is no room for it, or it cannot be created.
+    pub(super) fn create(dir: &Path, len: usize, all_bytes: &Arc<AtomicU64>) -> io::Result<Self> {
+        let file = tempfile::tempfile_in(dir)?;
+        let space = rustix::fs::fstatvfs(&file)?;
+        let others_bytes = all_bytes.fetch_add(len as u64, Ordering::Relaxed);
+        let spool = Spool { file, len, read_len: 0, all_bytes: all_bytes.clone() };
+        let needed_bytes = others_bytes + 2 * len as u64 + RESERVE_BYTES;
+        if space.f_bavail.saturating_mul(space.f_frsize) < needed_bytes {
+            return Err(io::ErrorKind::StorageFull.into());
+        }
+        Ok(spool)
+    }
+
+    pub(super) fn write(&mut self, buffers: &[Bytes]) -> io::Result<()> {
+        buffers.iter().try_for_each(|buffer| self.file.write_all(buffer))
+    }
+
+    pub(super) fn remaining_len(&self) -> usize {
+        self.len - self.read_len
+    }
+
+    pub(super) fn read(&mut self, max_len: usize) -> io::Result<Bytes> {
+        let mut part = vec![0; self.remaining_len().min(max_len)];
+        self.file.read_exact_at(&mut part, self.read_len as u64)?;
+        self.read_len += part.len();
+        Ok(part.into())
+    }
+}
+
+impl Drop for Spool {
+    fn drop(&mut self) {
+        self.all_bytes.fetch_sub(self.len as u64, Ordering::Relaxed);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn spools_leave_half_of_the_free_space() -> io::Result<()> {
+        let (dir, all_bytes) = (tempfile::tempdir()?, Arc::default());
+        let space = rustix::fs::statvfs(dir.path())?;
+        let third = usize::try_from(space.f_bavail * space.f_frsize / 3).unwrap_or(usize::MAX);
+        let create = |len| Spool::create(dir.path(), len, &all_bytes);
+        assert!(create(2 * third).is_err_and(|error| error.kind() == io::ErrorKind::StorageFull));
+        let mut spool = create(5)?;
+        spool.write(&["ab".into(), "cde".into()])?;
+        assert_eq!([spool.read(3)?, spool.read(3)?], ["abc", "de"]);
+        assert_eq!(std::fs::read_dir(dir.path())?.count(), 0);
+        drop(spool);
+        assert_eq!(all_bytes.load(Ordering::Relaxed), 0);
+        Ok(())
+    }
+}

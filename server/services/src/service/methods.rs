@@ -1,0 +1,226 @@
+//! The table of unary methods. Each decodes its request, calls a handle of the member, and encodes the result.
+
+use super::{
+    HealthService, LocalKv, cluster, election, lock,
+    range::{encode_parts, encode_range},
+};
+use crate::{
+    call::{CallMemory, Encoded},
+    status,
+};
+use bytes::Bytes;
+use futures::{TryFutureExt, future::BoxFuture};
+use oxetcd_api::etcdserverpb as pb;
+use oxetcd_node::{Context, Node};
+use oxetcd_transport::server::unary::{self, Reply};
+use prost::Message;
+use tokio_util::sync::CancellationToken;
+use tonic::Status;
+
+/// A call whose request has arrived.
+#[derive(Clone, Copy)]
+pub(crate) struct Received<'a> {
+    pub(crate) node: &'a Node,
+    pub(crate) closing: &'a CancellationToken,
+    pub(crate) context: &'a Context,
+    pub(crate) message: &'a Bytes,
+}
+
+impl Received<'_> {
+    fn decode<M: Message + Default>(self) -> Result<M, Status> {
+        unary::decode(self.message.clone())
+    }
+
+    fn local(self) -> LocalKv {
+        LocalKv::new(self.node.clone(), self.closing.clone(), self.context.clone())
+    }
+}
+
+pub(crate) type Serve =
+    for<'a> fn(Received<'a>, &'a mut CallMemory) -> BoxFuture<'a, Result<Encoded, Status>>;
+
+/// Makes [`find`] of rows `"service" { "Method" => serve; }`.
+macro_rules! table {
+    ($($service:literal { $($method:literal => $serve:expr;)* })*) => {
+        /// The services that have unary methods.
+        pub(crate) const SERVICES: &[&str] = &[$($service),*];
+
+        /// The unary method at `path`, with that path.
+        pub(crate) fn find(path: &str) -> Option<(&'static str, Serve)> {
+            match path {
+                $($(concat!("/", $service, "/", $method) => {
+                    Some((concat!("/", $service, "/", $method), |call, memory| Box::pin($serve(call, memory))))
+                })*)*
+                _ => None,
+            }
+        }
+    };
+}
+
+/// A method that changes nothing, and so may run twice.
+macro_rules! read {
+    (|$call:ident, $request:pat_param| $response:expr) => {
+        async |$call: Received<'_>, memory: &mut CallMemory| {
+            let read = || async move {
+                let $request = $call.decode()?;
+                encode($response.await)
+            };
+            memory.read(read).await
+        }
+    };
+}
+
+/// A method that runs once.
+macro_rules! write {
+    (|$call:ident, $request:pat_param| $response:expr) => {
+        async |$call: Received<'_>, memory: &mut CallMemory| {
+            let $request = $call.decode()?;
+            memory.written(encode($response.await)?).await
+        }
+    };
+}
+
+/// A method that waits for another client, who may need memory to let it go on.
+macro_rules! blocking {
+    ($serve:path) => {
+        async |call: Received<'_>, memory: &mut CallMemory| {
+            memory.release();
+            memory.written(encode($serve(call.local(), call.decode()?).await)?).await
+        }
+    };
+}
+
+table! {
+    "etcdserverpb.KV" {
+        "Put" => put;
+        "Txn" => txn;
+        "Range" => range;
+        "DeleteRange" => delete_range;
+        "Compact" => write!(|call, request| call.node.keys().compact(call.context, request));
+    }
+    "etcdserverpb.Lease" {
+        "LeaseGrant" => write!(|call, request| call.node.leases().grant(call.context, request));
+        "LeaseRevoke" => write!(|call, pb::LeaseRevokeRequest { id }| call.node.leases().revoke(call.context, id));
+        "LeaseTimeToLive" => time_to_live;
+        "LeaseLeases" => leases;
+    }
+    "etcdserverpb.Cluster" {
+        "MemberList" => read!(|call, request| cluster::list(call.node, call.context, request));
+        "MemberAdd" => write!(|call, request| cluster::add(call.node, call.context, request));
+        "MemberRemove" => write!(|call, request| cluster::remove(call.node, call.context, request));
+        "MemberUpdate" => write!(|call, request| cluster::update(call.node, call.context, request));
+        "MemberPromote" => write!(|call, request| cluster::promote(call.node, call.context, request));
+    }
+    "etcdserverpb.Maintenance" {
+        "Alarm" => write!(|call, request| call.node.maintenance().alarm(call.context, request));
+        "Status" => read!(|call, pb::StatusRequest {}| call.node.maintenance().status(call.context));
+        "Defragment" => write!(|call, pb::DefragmentRequest {}| {
+            call.node.maintenance().defragment(call.context).map_ok(|()| pb::DefragmentResponse::default())
+        });
+        "Hash" => write!(|call, pb::HashRequest {}| call.node.maintenance().hash(call.context));
+        "HashKV" => write!(|call, pb::HashKvRequest { revision }| call.node.maintenance().hash_kv(call.context, revision));
+        "MoveLeader" => write!(|call, pb::MoveLeaderRequest { target_id }| {
+            call.node.maintenance().move_leader(call.context, target_id).map_ok(|()| pb::MoveLeaderResponse::default())
+        });
+        "Downgrade" => write!(|call, request| call.node.maintenance().downgrade(call.context, request));
+    }
+    "etcdserverpb.Auth" {
+        "Authenticate" => write!(|call, pb::AuthenticateRequest { name, password }| call.node.users().authenticate(&name, &password));
+        "AuthEnable" => write!(|call, request| call.node.users().auth_enable(call.context, request));
+        "AuthDisable" => write!(|call, request| call.node.users().auth_disable(call.context, request));
+        "AuthStatus" => write!(|call, request| call.node.users().auth_status(call.context, request));
+        "UserAdd" => write!(|call, request| call.node.users().user_add(call.context, request));
+        "UserGet" => read!(|call, request| call.node.users().user_get(call.context, request));
+        "UserList" => read!(|call, request| call.node.users().user_list(call.context, request));
+        "UserDelete" => write!(|call, request| call.node.users().user_delete(call.context, request));
+        "UserChangePassword" => write!(|call, request| call.node.users().user_change_password(call.context, request));
+        "UserGrantRole" => write!(|call, request| call.node.users().user_grant_role(call.context, request));
+        "UserRevokeRole" => write!(|call, request| call.node.users().user_revoke_role(call.context, request));
+        "RoleAdd" => write!(|call, request| call.node.users().role_add(call.context, request));
+        "RoleGet" => read!(|call, request| call.node.users().role_get(call.context, request));
+        "RoleList" => read!(|call, request| call.node.users().role_list(call.context, request));
+        "RoleDelete" => write!(|call, request| call.node.users().role_delete(call.context, request));
+        "RoleGrantPermission" => write!(|call, request| call.node.users().role_grant_permission(call.context, request));
+        "RoleRevokePermission" => write!(|call, request| call.node.users().role_revoke_permission(call.context, request));
+    }
+    "v3lockpb.Lock" {
+        "Lock" => blocking!(lock::lock);
+        "Unlock" => write!(|call, request| lock::unlock(call.local(), request));
+    }
+    "v3electionpb.Election" {
+        "Campaign" => blocking!(election::campaign);
+        "Proclaim" => write!(|call, request| election::proclaim(call.local(), request));
+        "Leader" => read!(|call, request| election::leader(call.local(), request));
+        "Resign" => write!(|call, request| election::resign(call.local(), request));
+    }
+    "grpc.health.v1.Health" {
+        "Check" => read!(|call, request| std::future::ready(HealthService::check(&request)));
+        "List" => read!(|call, ()| std::future::ready(Ok::<_, Status>(HealthService::list())));
+    }
+}
+
+fn encode(response: Result<impl Message, impl status::IntoStatus>) -> Result<Encoded, Status> {
+    response.map(|response| Reply::of(&response).into()).map_err(status::IntoStatus::into_status)
+}
+
+/// Encodes a response that may have very many `items`.
+async fn encode_many<M: Message + 'static>(response: M, items: usize) -> Result<Encoded, Status> {
+    let reply = oxetcd_node::offload_unless_small(items, move || Reply::of(&response)).await;
+    Ok(reply.map_err(status::of)?.into())
+}
+
+async fn put(call: Received<'_>, memory: &mut CallMemory) -> Result<Encoded, Status> {
+    let (keys, request) = (call.node.keys(), call.decode()?);
+    memory.expect(keys.previous_len_of_put(&request)).await?;
+    let encoded = encode(keys.put(call.context, request).await)?;
+    memory.written(encoded).await
+}
+
+async fn delete_range(call: Received<'_>, memory: &mut CallMemory) -> Result<Encoded, Status> {
+    let (keys, request) = (call.node.keys(), call.decode()?);
+    memory.expect(keys.previous_len_of_delete(&request)).await?;
+    let encoded = encode_parts(keys.delete_range_encoded(call.context, request).await.map_err(status::of)?)?;
+    memory.written(encoded).await
+}
+
+async fn txn(call: Received<'_>, memory: &mut CallMemory) -> Result<Encoded, Status> {
+    let (keys, request) = (call.node.keys(), call.decode()?);
+    let run = |request| async move {
+        encode_parts(keys.txn_encoded(call.context, request).await.map_err(status::of)?)
+    };
+    if oxetcd_mvcc::check::is_read_only(&request) {
+        // Boxed to keep the future of every write small.
+        return Box::pin(memory.read(|| run(request.clone()))).await;
+    }
+    memory.expect(keys.previous_len_of_txn(&request)).await?;
+    let encoded = run(request).await?;
+    memory.written(encoded).await
+}
+
+async fn range(call: Received<'_>, memory: &mut CallMemory) -> Result<Encoded, Status> {
+    let request = call.decode()?;
+    let read = || async {
+        encode_range(call.node.keys().range_encoded(call.context, &request).await.map_err(status::of)?)
+    };
+    memory.read(read).await
+}
+
+async fn time_to_live(call: Received<'_>, memory: &mut CallMemory) -> Result<Encoded, Status> {
+    let read = || async {
+        let response =
+            call.node.leases().time_to_live(call.context, call.decode()?).await.map_err(status::of)?;
+        let items = response.keys.len();
+        encode_many(response, items).await
+    };
+    memory.read(read).await
+}
+
+async fn leases(call: Received<'_>, memory: &mut CallMemory) -> Result<Encoded, Status> {
+    let pb::LeaseLeasesRequest {} = call.decode()?;
+    let read = || async {
+        let response = call.node.leases().list(call.context).await.map_err(status::of)?;
+        let items = response.leases.len();
+        encode_many(response, items).await
+    };
+    memory.read(read).await
+}
