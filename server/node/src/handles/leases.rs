@@ -52,6 +52,9 @@ impl Leases<'_> {
             // Clients expect positive ids.
             request.id = self.0.next_id().cast_signed() & LeaseId::MAX;
         }
+        if let Some(seen) = context.credentials.as_ref().and_then(|credentials| credentials.seen.as_ref()) {
+            seen.granted_lease().get_or_init(|| request.id);
+        }
         let mut span = spans::lease_grant(context.span.as_ref(), &request);
         let applied = write(self.0, context, quota::LEASE_BYTES, &mut span, entry!(lease_grant: request));
         response!(self.0, LeaseGrant, applied.await?)

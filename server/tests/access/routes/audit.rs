@@ -137,4 +137,8 @@ async fn names_that_the_server_chose_are_recorded() {
     client.send(POST, "/v2/keys/queue?noValueOnSuccess=true", "").await;
     let line = audited.take("POST", |line| line["method"] == "POST /v2/keys/queue").await;
     assert!(line["created_key"].as_str().is_some_and(|key| key.starts_with("/queue/0")), "{line}");
+    let client = audited.world.client(Caller::Root, &audited.world.http, "");
+    client.send(POST, "/v3/lease/grant", r#"{"TTL":77}"#).await;
+    let line = audited.take("LeaseGrant", |line| line["ttl_s"] == 77).await;
+    assert!(line["granted_lease"].is_string(), "{line}");
 }
