@@ -290,6 +290,13 @@ fn a_restore_onto_a_fresh_volume_belongs_to_its_owner() {
         "not empty",
     );
 
+    fs::create_dir_all(dir.join("above/member")).expect("made");
+    let owner = give_away(&dir.join("above/member"));
+    succeeds(dir, "$UTL snapshot restore s.db --data-dir above");
+    for (path, about) in tree(&dir.join("above/member")) {
+        assert_eq!((about.uid(), about.gid()), owner, "{path:?}");
+    }
+
     fs::create_dir(dir.join("apart")).expect("made");
     let owner = give_away(&dir.join("apart"));
     succeeds(dir, "$UTL snapshot restore s.db --data-dir apart --wal-dir logs/new/wal");

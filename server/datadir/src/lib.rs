@@ -65,7 +65,7 @@ pub use offline::{Offline, open_reader, read_applied_index};
 pub use ownership::keep_ownership;
 pub use oxetcd_machine::Member;
 pub use recovery::{Loss, Recovery, Window};
-pub use replacement::{Replacement, replace_file};
+pub use replacement::{Replacement, is_foreign, replace_file};
 pub use restore::Restore;
 pub use restore_source::RestoreSource;
 pub use survivor::Survivor;

@@ -25,7 +25,8 @@ use std::{
 };
 
 const MARK: &str = "unfinished";
-const MARK_TEXT: &str = "This data directory is incomplete. Remove it and create it again.\n";
+const MARK_TEXT: &str =
+    "This data directory is incomplete. Remove this file, snap and the .wal files, and create it again.\n";
 
 /// A data directory under construction. If dropped unfinished, it removes exactly what it created.
 pub(crate) struct NewDir {
@@ -37,7 +38,7 @@ pub(crate) struct NewDir {
     has_made_wal: bool,
     /// Parent directories created for the WAL.
     wal_parents: Vec<PathBuf>,
-    /// Owner of the new files: that of the existing data directory, when running as root.
+    /// Owner of the new files: that of the existing member or data directory, when running as root.
     owner: Option<Ownership>,
     /// Holds the marker's lock.
     mark: Option<File>,
@@ -51,8 +52,10 @@ impl NewDir {
     pub(crate) fn begin(data_dir: &Path, wal_dir: &Path) -> Result<Self, DatadirError> {
         // `mkdir` refuses a closing `/.`.
         let (data_dir, wal_dir) = (data_dir.components().as_path(), wal_dir.components().as_path());
-        let owner = data_dir.metadata().ok().map(|metadata| Ownership::of(&metadata));
-        let owner = owner.filter(|owner| geteuid().is_root() && owner.uid != 0);
+        // A volume may be mounted at either.
+        let existing = [data_dir.join("member").metadata(), data_dir.metadata()];
+        let mut owners = existing.iter().flatten().map(Ownership::of);
+        let owner = owners.find(|owner| geteuid().is_root() && owner.uid != 0);
         let mut new = NewDir {
             data_dir: data_dir.to_owned(),
             made: Vec::new(),

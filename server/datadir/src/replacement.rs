@@ -159,7 +159,8 @@ fn is_trusted(path: &Path, entry: &Metadata) -> bool {
 }
 
 /// Whether `path` is a regular file that cannot be a partly written database, which begins with bbolt's header or with zeros.
-fn is_foreign(path: &Path) -> bool {
+#[doc(hidden)]
+pub fn is_foreign(path: &Path) -> bool {
     let mut head = [0; 20];
     path.symlink_metadata().is_ok_and(|file| file.is_file())
         && !(File::open(path).and_then(|mut file| file.read(&mut head)).is_ok()

@@ -21,8 +21,11 @@ async fn is_installed(backend: &str) {
     let (state, index) = go_data_dir(dir.path(), &flags).await;
     let database = kill_before_install(dir.path(), index);
     fs::write(snap(dir.path()).join("db.tmp.received-1-0"), "half of a database").expect("written");
+    let others = ["tmp4711-0", "db.tmp.123456789"].map(|name| snap(dir.path()).join(name));
+    others.iter().for_each(|path| fs::write(path, [0; 4096]).expect("written"));
     for _ in 0..2 {
         let server = Server::start(dir.path(), &flags);
+        assert!(!others.iter().any(|path| path.exists()));
         assert_eq!(state_of(&server).await, state, "{backend}");
         server.kill();
         let names = names(dir.path());

@@ -237,8 +237,8 @@ pub enum DatadirError {
     },
     /// The creation of the data directory was interrupted.
     #[error(
-        "the data dir {} is incomplete: the command that created it was interrupted. Remove the directory (and the .wal \
-         files in its --wal-dir, if that is elsewhere), and run the command again",
+        "the data dir {} is incomplete: the command that created it was interrupted. Remove the directory and the .wal \
+         files of its log, but keep any files of your own there, and run the command again",
         .data_dir.display()
     )]
     Incomplete {

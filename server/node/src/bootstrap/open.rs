@@ -292,18 +292,27 @@ fn remove_interrupted(snap_dir: &Path) -> Result<(), FatalError> {
     let failed = |source| DataError::CleanUp { dir: snap_dir.to_owned(), source };
     for entry in fs::read_dir(snap_dir).map_err(failed)? {
         let entry = entry.map_err(failed)?;
-        if entry.file_name().to_str().is_some_and(is_temporary)
-            && entry.file_type().map_err(failed)?.is_file()
-        {
-            fs::remove_file(entry.path()).map_err(failed)?;
+        let (name, path) = (entry.file_name().to_string_lossy().into_owned(), entry.path());
+        if !entry.file_type().map_err(failed)?.is_file() {
+            continue;
+        }
+        let has_numbers = |prefix, count| {
+            let numbers = name
+                .strip_prefix(prefix)
+                .map(|rest| rest.split('-').map(str::parse::<u64>).collect::<Result<Vec<_>, _>>());
+            matches!(numbers, Some(Ok(numbers)) if numbers.len() == count)
+        };
+        let is_ours = name == "tmp-db" || name.starts_with("db.tmp.received-");
+        // The names of etcd's defragmentations, and of the snapshots that earlier releases received.
+        let is_shared = has_numbers("db.tmp.", 1) || has_numbers("tmp", 2);
+        if is_ours || (is_shared && !oxetcd_datadir::is_foreign(&path)) {
+            fs::remove_file(path).map_err(failed)?;
+        } else if has_numbers("tmp", 1) || has_numbers("tmp-db.", 1) {
+            let bytes = entry.metadata().map_or(0, |file| file.len());
+            tracing::warn!(path = %path.display(), bytes, "kept a file that may be left over from an interrupted transfer; delete it unless it is yours");
         }
     }
     Ok(())
-}
-
-/// Whether this program gives that name to a temporary file. etcd's names, such as `tmp20261228`, could be anybody's.
-fn is_temporary(name: &str) -> bool {
-    name == "tmp-db" || name.starts_with("db.tmp.received-")
 }
 
 /// Defragments before any request is served, if that frees at least `threshold_mb`.

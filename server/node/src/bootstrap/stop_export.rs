@@ -77,6 +77,12 @@ impl StopExport {
         }
         // Hold the WAL's lock: the official etcd may be waiting for this process to exit.
         let (log, _) = Wal::open_newest(self.disk.clone(), &self.wal_dir, self.wal_options)?;
+        let written = self.write_file(path, &export, end);
+        log.seal()?;
+        written.map(|()| Some(index))
+    }
+
+    fn write_file(&self, path: &Path, export: &Export, end: Instant) -> Result<(), FatalError> {
         let layout = export.plan()?;
         let room = rustix::fs::statvfs(self.snap_dir.path()).map_err(std::io::Error::from)?;
         let (needed, free) = (layout.bytes() + SPARE_BYTES, room.f_bavail * room.f_frsize);
@@ -87,8 +93,7 @@ impl StopExport {
             let written = export.write(layout, TimedFile { file, unflushed_bytes: 0, end });
             Ok(written.map(drop)?)
         })?;
-        log.seal()?;
-        Ok(Some(index))
+        Ok(())
     }
 }
 
