@@ -1,13 +1,9 @@
 //! One connection's use of the [`Memory`].
 
 use crate::{ClientId, Memory, Permit, Pool, Shortage};
-use futures::{
-    future::{Either, select},
-    task::AtomicWaker,
-};
+use futures::{future::select_all, task::AtomicWaker};
 use std::{
     net::SocketAddr,
-    pin::pin,
     sync::{
         Arc, OnceLock,
         atomic::{AtomicBool, AtomicU32, AtomicUsize, Ordering::Relaxed},
@@ -19,6 +15,9 @@ use std::{
 const SMALL_BYTES: usize = 64 << 10;
 /// What the small reservations of one connection may hold beyond the limit.
 const ALLOWANCE_BYTES: usize = 256 << 10;
+
+/// One reservation takes at most this fraction of the [reserve](Memory::reserve).
+const RESERVE_DIVISOR: usize = 8;
 
 /// The memory is exhausted, and the calls that wait for it hold too much.
 #[derive(Debug, thiserror::Error)]
@@ -47,8 +46,8 @@ pub struct Account {
 pub struct Reservation {
     account: Arc<Account>,
     shared: Permit,
-    /// Set if it did not fit, and was small.
-    allowance: Option<Permit>,
+    /// Set if it did not fit, and came out of a [fallback](Account::fallback).
+    fallback: Option<Permit>,
     awaits_client: bool,
 }
 
@@ -105,10 +104,17 @@ impl Account {
     pub fn try_reserve(self: &Arc<Self>, bytes: usize) -> Option<Reservation> {
         match self.memory.pool.try_acquire(self.client, bytes) {
             Some(shared) => Some(self.hold(shared, None)),
-            None if bytes < SMALL_BYTES => {
-                Some(self.overdraw(self.allowance.try_acquire(self.client, bytes)?))
-            }
-            None => None,
+            None => Some(self.overdraw(self.fallback(bytes)?.try_acquire(self.client, bytes)?)),
+        }
+    }
+
+    /// The pool that lets a reservation of `bytes` overdraw the limit, and so pass the larger ones that wait.
+    fn fallback(&self, bytes: usize) -> Option<&Arc<Pool>> {
+        let reserve = &self.memory.reserve;
+        if bytes < SMALL_BYTES {
+            Some(&self.allowance)
+        } else {
+            (bytes <= reserve.capacity() / RESERVE_DIVISOR).then_some(reserve)
         }
     }
 
@@ -135,30 +141,28 @@ impl Account {
         Ok(self.wait(bytes, idle_bytes).await)
     }
 
-    /// As [`Account::reserve`], for a call that is too far along to be refused.
+    /// As [`Account::reserve`], for a call that is too far along to be refused. Keep polling it: what it is granted meanwhile belongs
+    /// to no connection.
     pub async fn wait(self: &Arc<Self>, bytes: usize, idle_bytes: usize) -> Reservation {
         if let Some(reservation) = self.try_reserve(bytes) {
             return reservation;
         }
         (self.memory.report)(self, Shortage::Delayed);
         let _waiting = Waiting::begin(self, idle_bytes);
-        let shared = pin!(self.memory.pool.acquire(self.client, bytes));
-        if bytes >= SMALL_BYTES {
-            return self.hold(shared.await, None);
-        }
-        match select(shared, pin!(self.allowance.acquire(self.client, bytes))).await {
-            Either::Left((shared, _)) => self.hold(shared, None),
-            Either::Right((allowance, _)) => self.overdraw(allowance),
+        let pools = std::iter::once(&self.memory.pool).chain(self.fallback(bytes));
+        match select_all(pools.map(|pool| Box::pin(pool.acquire(self.client, bytes)))).await {
+            (shared, 0, _) => self.hold(shared, None),
+            (fallback, ..) => self.overdraw(fallback),
         }
     }
 
-    fn overdraw(self: &Arc<Self>, allowance: Permit) -> Reservation {
-        self.hold(self.memory.pool.force(allowance.amount()), Some(allowance))
+    fn overdraw(self: &Arc<Self>, fallback: Permit) -> Reservation {
+        self.hold(self.memory.pool.force(fallback.amount()), Some(fallback))
     }
 
-    fn hold(self: &Arc<Self>, shared: Permit, allowance: Option<Permit>) -> Reservation {
+    fn hold(self: &Arc<Self>, shared: Permit, fallback: Option<Permit>) -> Reservation {
         self.held_bytes.fetch_add(shared.amount(), Relaxed);
-        Reservation { account: self.clone(), shared, allowance, awaits_client: false }
+        Reservation { account: self.clone(), shared, fallback, awaits_client: false }
     }
 
     /// Is ready when the connection must close.
@@ -227,7 +231,7 @@ impl Reservation {
     pub fn resize(&mut self, bytes: usize) {
         self.account.held_bytes.fetch_add(bytes.wrapping_sub(self.bytes()), Relaxed);
         self.shared.resize(bytes);
-        self.allowance.iter_mut().for_each(|allowance| allowance.resize(bytes));
+        self.fallback.iter_mut().for_each(|fallback| fallback.resize(bytes));
     }
 
     /// Says whether its transfer waits for the client to send or read, rather than for the member.

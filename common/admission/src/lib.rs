@@ -16,7 +16,7 @@
 //!   waiting calls hold too much themselves.
 //! * A buffer that exists already is [charged](Account::charge), which may overdraw the memory. Reservations then wait longer.
 //! * A small reservation that does not fit comes out of its connection's own allowance. So small calls wait neither for other
-//!   connections nor for large calls. Lease renewals reserve nothing.
+//!   connections nor for large calls. One of medium size comes out of a common reserve. Lease renewals reserve nothing.
 //!
 //! This cannot deadlock as long as a call that waits holds only memory that its client can free by reading. Every reservation then
 //! ends by the member's own work, by its client's progress, or with its connection.

@@ -32,6 +32,8 @@ type Report = Box<dyn Fn(&Account, Shortage) + Send + Sync>;
 /// The memory that requests and responses may hold together.
 pub struct Memory {
     pub(crate) pool: Arc<Pool>,
+    /// Another eighth, for reservations of medium size. A crowd of large ones can block the queue for minutes.
+    pub(crate) reserve: Arc<Pool>,
     /// What the calls that wait for it hold meanwhile.
     pub(crate) waiting_bytes: AtomicUsize,
     pub(crate) accounts: Mutex<HashMap<u64, Weak<Account>>>,
@@ -47,6 +49,7 @@ impl Memory {
     pub fn new(limit_bytes: usize, report: impl Fn(&Account, Shortage) + Send + Sync + 'static) -> Arc<Self> {
         Arc::new(Memory {
             pool: Pool::new(limit_bytes),
+            reserve: Pool::new(limit_bytes / 8),
             waiting_bytes: AtomicUsize::new(0),
             accounts: Mutex::default(),
             next_account: AtomicU64::new(0),

@@ -174,6 +174,19 @@ fn connections_take_turns_and_small_calls_wait_only_for_their_own_kind() {
 }
 
 #[test]
+fn medium_calls_pass_a_crowd_of_large_ones_within_a_bound() {
+    let (memory, [crowd, light]) = accounts(32 * MIB);
+    let _stuck = unread(&crowd, 32 * MIB);
+    let _crowd: Vec<_> = (0..100).map(|_| waiting(&crowd, MIB, 0)).collect();
+    assert!((0..1000).all(|_| light.try_reserve(100_000).is_some()));
+    let mut held: Vec<_> = std::iter::from_fn(|| light.try_reserve(MIB / 2)).take(100).collect();
+    assert_eq!(memory.used_bytes(), 36 * MIB);
+    let next = waiting(&light, MIB / 2, 0);
+    held.pop();
+    assert!(next.now_or_never().is_some());
+}
+
+#[test]
 fn calls_are_refused_once_the_waiting_ones_hold_more_than_the_limit() {
     let (_memory, [writer, reader]) = accounts(4 * MIB);
     let _full = writer.charge(4 * MIB);

@@ -163,7 +163,7 @@ impl Shared {
     #[deprecated(note = "use the handles of `Node`")]
     #[doc(hidden)]
     pub fn propose(&self, request: InternalRaftRequest) -> Result<state::Proposal, Status> {
-        Ok(state::Proposal(self.submit(request).map_err(to_status)?.0))
+        Ok(state::Proposal(self.submit(request).map_err(to_status)?.answer))
     }
 
     #[deprecated(note = "use the handles of `Node`")]
@@ -173,13 +173,13 @@ impl Shared {
         request: InternalRaftRequest,
         term: u64,
     ) -> Result<state::Proposal, Status> {
-        Ok(state::Proposal(self.submit_in_term(request, term).map_err(to_status)?.0))
+        Ok(state::Proposal(self.submit_in_term(request, term).map_err(to_status)?.answer))
     }
 
     #[deprecated(note = "use `V2::write`")]
     #[doc(hidden)]
     pub fn propose_v2(&self, request: Request, term: Option<u64>) -> Result<state::Proposal, Status> {
-        Ok(state::Proposal(self.submit_v2(request, term).map_err(to_status)?.0))
+        Ok(state::Proposal(self.submit_v2(request, term).map_err(to_status)?.answer))
     }
 
     #[deprecated(note = "use the handles of `Node`")]

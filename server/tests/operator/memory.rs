@@ -335,6 +335,67 @@ async fn small_calls_pass_on_a_connection_whose_uploads_fill_the_memory() {
 }
 
 #[tokio::test]
+async fn unread_json_responses_keep_their_charge() {
+    let (_dir, server) = start(1).await;
+    let request =
+        format!("POST /v3/kv/range HTTP/1.0\r\ncontent-length: {}\r\n\r\n{JSON_RANGE}", JSON_RANGE.len());
+    beside(
+        join_all((0..20).map(|_| send(&server, &request))),
+        until("a delay", || metric(&server, DELAYED) > 0),
+    )
+    .await;
+}
+
+#[tokio::test]
+async fn an_event_that_many_watchers_share_fills_no_memory() {
+    let (_dir, server) = start(0).await;
+    let create = WatchCreateRequest { key: "k".into(), ..Default::default() };
+    let watch = WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) }.encode_to_vec();
+    let mut watchers = join_all((0..100).map(|_| unread(&server, "Watch/Watch", &watch))).await;
+    for watcher in watchers.iter_mut().flatten() {
+        watcher.frame().await.expect("its creation").unwrap();
+    }
+    let mut kv = KvClient::new(connect(&server).await);
+    kv.put(PutRequest::new("k", vec![0; MIB])).await.unwrap();
+    for watcher in watchers.iter_mut().flatten() {
+        watcher.frame().await.expect("the beginning of the event").unwrap();
+    }
+    kv.put(PutRequest::new("other", vec![0; MIB])).await.unwrap();
+    assert_eq!(metric(&server, DELAYED), 0);
+}
+
+#[tokio::test]
+async fn unread_range_streams_of_one_connection_block_nobody_for_good() {
+    let (_dir, server) = start(0).await;
+    let mut kv = KvClient::new(connect(&server).await);
+    for number in 0..200 {
+        kv.put(PutRequest::new(format!("k{number:03}"), vec![0; 50_000])).await.unwrap();
+    }
+    let stuck = KvClient::new(connect(&server).await);
+    let streams =
+        join_all((0..40).map(async |_| stuck.clone().range_stream(RangeRequest::prefix("k")).await));
+    let other = async {
+        until("a delay", || metric(&server, DELAYED) > 0).await;
+        tokio::time::timeout(PATIENCE, kv.put(PutRequest::new("other", vec![0; MIB]))).await
+    };
+    beside(streams, other).await.expect("it is served").unwrap();
+}
+
+#[tokio::test]
+async fn cancelled_writes_hold_their_memory_while_their_entries_do() {
+    let dir = tempfile::tempdir().unwrap();
+    let server = Server::start(dir.path(), &["--strict-reconfig-check=false", "--election-timeout=30000"]);
+    // Without that member there is no quorum.
+    let mut client = etcd_client::Client::connect([server.url()], None).await.unwrap();
+    client.member_add(["http://127.0.0.1:1"], None).await.unwrap();
+    tokio::select! {
+        put = client.put("k", vec![0; MIB], None) => panic!("{put:?}"),
+        () = until("a proposal", || metric(&server, CHARGED) > 2 * MIB) => {}
+    }
+    until("the entry's charge alone", || (MIB..2 * MIB).contains(&metric(&server, CHARGED))).await;
+}
+
+#[tokio::test]
 async fn watchers_that_are_stuck_in_different_large_events_are_disconnected() {
     const WATCHERS: i64 = 20;
     let (_dir, server) = start(WATCHERS as usize).await;

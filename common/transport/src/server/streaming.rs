@@ -3,7 +3,7 @@
 //! tonic encodes each message whole, into a buffer that never shrinks. Here a response is written in bounded pieces as
 //! the connection asks for them, and large shared bytes are sent without a copy.
 
-use super::{Charge, burst, unary};
+use super::{Charge, burst, memory::SharesBytes, unary};
 use crate::messages::Messages;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use futures::{Stream, StreamExt, stream::BoxStream};
@@ -67,6 +67,7 @@ pub fn respond<M: Outgoing + Unpin>(messages: BoxStream<'static, Result<M, Statu
     let pieces = Pieces { messages: Some(messages), current: None, shared: Bytes::new(), end: None };
     let mut response = http::Response::new(Body::new(pieces));
     response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/grpc"));
+    response.extensions_mut().insert(SharesBytes);
     response
 }
 

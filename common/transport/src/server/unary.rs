@@ -67,7 +67,7 @@ pub(super) async fn read_framed<B>(
 where
     B: http_body::Body<Data = Bytes, Error: std::fmt::Display> + Unpin,
 {
-    let mut upload = Upload::new(account);
+    let mut upload = Upload::new(account, COPIES);
     let failed = |error: B::Error| Status::internal(error.to_string());
     loop {
         let Some(frame) = body.frame().await.transpose().map_err(failed)? else { break };
@@ -84,7 +84,7 @@ where
             Box::pin(upload.expect(PREFIX_BYTES + length)).await?;
         }
     }
-    Ok(upload.finish(COPIES).await?)
+    Ok(upload.finish().await?)
 }
 
 /// Marks the error of a response that has begun as one that clients retry.

@@ -18,8 +18,8 @@ pub struct Context {
     pub(crate) credentials: Option<Credentials>,
     pub(crate) client: Remote,
     pub(crate) span: Option<ParentSpan>,
-    /// It learns the user's name, for its reports.
-    account: Option<Arc<Account>>,
+    /// That of the connection. It learns the user's name, for its reports.
+    pub(crate) account: Option<Arc<Account>>,
 }
 
 impl Default for Context {

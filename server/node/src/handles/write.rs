@@ -24,9 +24,14 @@ pub(super) async fn write(
     quota::check(shared, quota_bytes).await?;
     let caller = context.caller(shared).await?;
     let proposal = shared.submit(entry().by(caller))?;
+    // A call that is cancelled frees its memory, but its entry stays in the log.
+    let cancelled = scopeguard::guard((proposal.id, proposal.entry_bytes), |(id, bytes)| {
+        context.account.iter().for_each(|account| shared.waiters.keep(id, account.charge(bytes)));
+    });
     let mut event = |name| span.iter_mut().for_each(|span| span.event(name));
     event("Send raft proposal");
     let response = proposal.await;
+    scopeguard::ScopeGuard::into_inner(cancelled);
     event("Receive raft result");
     response
 }

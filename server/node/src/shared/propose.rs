@@ -92,7 +92,7 @@ impl Shared {
             self.waiters.forget(id);
             return Err(Error::Stopped);
         }
-        Ok(Proposal(answer))
+        Ok(Proposal { answer, id, entry_bytes: 0 })
     }
 
     /// An id that no other request, lease or member has.
@@ -131,24 +131,28 @@ impl Shared {
             self.metrics.queues.refuse(Refused::Size);
             return Err(Error::RequestTooLarge);
         }
-        let answer = self.waiters.register(id, class == Class::Write);
+        let (answer, entry_bytes) = (self.waiters.register(id, class == Class::Write), data.len());
         if self.log.propose(id, Bytes::from(data), term).is_err() {
             self.waiters.forget(id);
             self.metrics.server.proposals_failed.inc();
             return Err(Error::Stopped);
         }
-        Ok(Proposal(answer))
+        Ok(Proposal { answer, id, entry_bytes })
     }
 }
 
 /// A pending proposal.
-pub(crate) struct Proposal(pub(crate) oneshot::Receiver<Settled>);
+pub(crate) struct Proposal {
+    pub(crate) answer: oneshot::Receiver<Settled>,
+    pub(crate) id: u64,
+    pub(crate) entry_bytes: usize,
+}
 
 impl Future for Proposal {
     type Output = Result<Response, Error>;
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
-        Poll::Ready(match ready!(Pin::new(&mut self.0).poll(context)) {
+        Poll::Ready(match ready!(Pin::new(&mut self.answer).poll(context)) {
             Ok(Ok(Ok(response))) => Ok(response),
             Ok(Ok(Err(error))) => Err(Error::from(error)),
             Ok(Err(lost)) => Err(Error::from(lost)),

@@ -4,6 +4,7 @@
 //! are never applied (an entry lost in a leader change) are failed by [`Waiters::expire`].
 
 use crate::leader::Lost;
+use oxetcd_admission::Reservation;
 use oxetcd_machine::Outcome;
 use parking_lot::Mutex;
 use std::{
@@ -21,6 +22,8 @@ struct Waiter {
     /// A client's write, which need not enter the log once the client has gone.
     is_cancellable: bool,
     answer: oneshot::Sender<Settled>,
+    /// For the entry, once its call no longer holds any memory.
+    reservation: Option<Box<Reservation>>,
 }
 
 /// Hashes request ids, which clients cannot choose.
@@ -52,8 +55,15 @@ impl Waiters {
     /// Waits for the outcome of request `id`.
     pub(crate) fn register(&self, id: u64, is_cancellable: bool) -> oneshot::Receiver<Settled> {
         let (answer, receiver) = oneshot::channel();
-        self.0.lock().insert(id, Waiter { since: Instant::now(), is_cancellable, answer });
+        self.0.lock().insert(id, Waiter { since: Instant::now(), is_cancellable, answer, reservation: None });
         receiver
+    }
+
+    /// Keeps `reservation` until request `id` is applied or has timed out.
+    pub(crate) fn keep(&self, id: u64, reservation: Reservation) {
+        if let Some(waiter) = self.0.lock().get_mut(&id) {
+            waiter.reservation = Some(Box::new(reservation));
+        }
     }
 
     /// Completes request `id` if it has a local waiter, and returns when the wait began.

@@ -25,7 +25,7 @@ pub(crate) async fn serve(node: Node, request: Request<Body>) -> Result<Response
         let mut charge = None;
         if let Some(account) = &account {
             // Pages grow by a factor of two at most, while their records are alike.
-            charge = Some(account.wait(2 * last_bytes, 0).await);
+            charge = Some(account.wait_in_body(2 * last_bytes).await);
         }
         let Some(Page { message, rest }) = next_page(pages).await? else { return Ok(None) };
         let bytes = message.len();

@@ -52,7 +52,7 @@ impl WatchService {
             async move {
                 let Some(account) = account else { return Ok(WatchFrame { length, writer, charge: None }) };
                 // Boxed to keep every stream small.
-                Ok(WatchFrame { length, writer, charge: Some(Box::pin(account.wait(length, 0)).await) })
+                Ok(WatchFrame { length, writer, charge: Some(Box::pin(account.wait_in_body(length)).await) })
             }
         });
         Ok(streaming::respond(responses.boxed()))

@@ -20,11 +20,17 @@ type Polled<T> = Poll<Option<Result<Frame<T>, Status>>>;
 pub(in crate::server) struct Outgoing {
     body: Body,
     account: Option<Account>,
+    shares_bytes: bool,
 }
+
+/// The extension of a response whose frames may be slices of bytes that are charged elsewhere, such as an event for many watchers.
+#[derive(Clone, Copy)]
+pub(in crate::server) struct SharesBytes;
 
 impl Outgoing {
     pub(in crate::server) fn wrap(response: Response<Body>, account: Option<Account>) -> Response<Self> {
-        response.map(|body| Outgoing { body, account })
+        let shares_bytes = response.extensions().get::<SharesBytes>().is_some();
+        response.map(|body| Outgoing { body, account, shares_bytes })
     }
 }
 
@@ -60,7 +66,8 @@ impl HttpBody for Outgoing {
         let frame = ready!(Pin::new(&mut self.body).poll_frame(context));
         let unsent = |data: Bytes| {
             let account = self.account.as_ref().filter(|_| data.len() >= CHARGED_BYTES);
-            let mut charge = account.map(|account| Box::new(account.0.charge(data.len())));
+            let bytes = if self.shares_bytes && !data.is_unique() { 0 } else { data.len() };
+            let mut charge = account.map(|account| Box::new(account.0.charge(bytes)));
             charge.iter_mut().for_each(|charge| charge.set_awaits_client(true));
             Unsent { data, charge }
         };
@@ -77,16 +84,17 @@ impl HttpBody for Outgoing {
 }
 
 impl Charge {
-    /// Wraps a response that holds `buffered_bytes` now, and `working_bytes` for as long as it lasts. The charge shrinks by each frame
-    /// that the connection takes. Whoever produces more frames meanwhile adds them to it.
+    /// Wraps a response that holds `buffered_bytes` now, and `working_bytes` for as long as it lasts. Each frame takes its part of the
+    /// charge along, also into a translator to JSON. Whoever produces more frames meanwhile adds them to it.
     pub fn sending(
         self,
-        response: Response<Body>,
+        mut response: Response<Body>,
         buffered_bytes: usize,
         working_bytes: usize,
     ) -> Response<Body> {
         self.resize(buffered_bytes + working_bytes);
         self.lock().set_awaits_client(true);
+        response.extensions_mut().insert(SharesBytes);
         response.map(|body| Body::new(Sending { body, charge: self, working_bytes }))
     }
 }
@@ -105,12 +113,18 @@ impl HttpBody for Sending {
         let frame = Pin::new(&mut self.body).poll_frame(context);
         let mut charge = self.charge.lock();
         charge.set_awaits_client(frame.is_ready());
-        if let Poll::Ready(Some(Ok(frame))) = &frame {
-            let bytes = charge.bytes().saturating_sub(frame.data_ref().map_or(0, Bytes::len));
-            charge.resize(bytes.max(self.working_bytes));
-            charge.progress();
-        }
-        frame
+        frame.map_ok(|frame| {
+            frame.map_data(|data| {
+                let reservation = (data.len() >= CHARGED_BYTES).then(|| charge.account().charge(data.len()));
+                let bytes = charge.bytes().saturating_sub(data.len());
+                charge.resize(bytes.max(self.working_bytes));
+                charge.progress();
+                match reservation {
+                    Some(reservation) => Bytes::from_owner(Reserved { data, _reservation: reservation }),
+                    None => data,
+                }
+            })
+        })
     }
 
     fn is_end_stream(&self) -> bool {
@@ -162,6 +176,9 @@ impl HttpBody for Pausing {
         self.waiting = None;
         Pin::new(&mut self.body).poll_frame(context).map_ok(|frame| {
             frame.map_data(|data| {
+                if !data.is_unique() {
+                    return data;
+                }
                 reservation.resize(data.len());
                 Bytes::from_owner(Reserved { data, _reservation: reservation })
             })

@@ -3,7 +3,7 @@
 mod body;
 mod upload;
 
-pub(super) use body::Outgoing;
+pub(super) use body::{Outgoing, SharesBytes};
 pub(super) use upload::Upload;
 pub use upload::{BodyError, read_body};
 
@@ -12,6 +12,7 @@ use crate::limits::server::{CALL_BYTES, CHARGED_BYTES, UNCHARGED_CALLS, WAITING_
 use oxetcd_admission::{self as admission, Memory, Reservation};
 use parking_lot::Mutex;
 use std::{future::poll_fn, sync::Arc};
+use tokio::sync::oneshot;
 use tonic::Status;
 
 /// The memory is exhausted, and too many calls wait for it.
@@ -90,6 +91,29 @@ impl Account {
     #[doc(hidden)]
     pub async fn wait(&self, bytes: usize, idle_bytes: usize) -> Charge {
         self.0.wait(bytes, idle_bytes).await.into()
+    }
+
+    /// As [`Account::wait`], inside a response body. That is polled only as its client reads, so a task does the waiting, and memory
+    /// that it is granted counts as the client's until the body takes it.
+    #[doc(hidden)]
+    pub async fn wait_in_body(&self, bytes: usize) -> Charge {
+        if let Some(charge) = self.try_reserve(bytes) {
+            return charge;
+        }
+        let (account, (mut sender, granted)) = (self.inner().clone(), oneshot::channel());
+        tokio::spawn(async move {
+            tokio::select! {
+                () = sender.closed() => {}
+                mut reservation = account.wait(bytes, 0) => {
+                    reservation.set_awaits_client(true);
+                    drop(sender.send(reservation));
+                }
+            }
+        });
+        // It fails only when the runtime stops.
+        let mut reservation = granted.await.unwrap_or_else(|_| self.0.charge(bytes));
+        reservation.set_awaits_client(false);
+        reservation.into()
     }
 
     /// Builds a response whose `size` is known only afterwards, and reserves that. If there is no room, it drops the response,

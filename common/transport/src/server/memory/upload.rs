@@ -1,15 +1,18 @@
-//! The memory of a request: first its buffer, and once that is full, the copies that the member makes of it.
+//! The memory of a request, and of the copies that the member makes of it.
+//!
+//! Half of that is reserved while it arrives. The rest may overdraw the memory, so that a request waits only once.
 
 use super::{Account, Charge, Exhausted};
 use crate::limits::server::CALL_BYTES;
 use bytes::{Bytes, BytesMut};
 use http_body::Body as _;
-use http_body_util::BodyExt;
+use http_body_util::{BodyExt, Limited};
 use tonic::{Status, body::Body};
 
 /// A request body that is being received. Flow control stops its client while it waits for memory.
 pub(in crate::server) struct Upload<'a> {
     account: Option<&'a Account>,
+    copies: usize,
     /// The only frame so far. Most requests have no other, and need no copy.
     first: Bytes,
     all: BytesMut,
@@ -17,8 +20,8 @@ pub(in crate::server) struct Upload<'a> {
 }
 
 impl<'a> Upload<'a> {
-    pub(in crate::server) fn new(account: Option<&'a Account>) -> Self {
-        Upload { account, first: Bytes::new(), all: BytesMut::new(), charge: None }
+    pub(in crate::server) fn new(account: Option<&'a Account>, copies: usize) -> Self {
+        Upload { account, copies, first: Bytes::new(), all: BytesMut::new(), charge: None }
     }
 
     pub(in crate::server) fn received(&self) -> &[u8] {
@@ -48,7 +51,10 @@ impl<'a> Upload<'a> {
         // No call may wait for memory while it holds some.
         self.charge = None;
         if let Some(account) = self.account.filter(|account| account.counts(length)) {
-            self.charge.insert(account.reserve(length, length).await?).lock().set_awaits_client(true);
+            self.charge
+                .insert(account.reserve(length.saturating_mul(self.copies.div_ceil(2)), length).await?)
+                .lock()
+                .set_awaits_client(true);
         }
         let mut all = BytesMut::with_capacity(length);
         all.extend_from_slice(self.received());
@@ -56,21 +62,21 @@ impl<'a> Upload<'a> {
         Ok(())
     }
 
-    /// The body, and the charge for `copies` of it.
-    pub(in crate::server) async fn finish(self, copies: usize) -> Result<(Bytes, Option<Charge>), Exhausted> {
+    /// The body, and the charge for its copies.
+    pub(in crate::server) async fn finish(self) -> Result<(Bytes, Option<Charge>), Exhausted> {
         let body = if self.all.is_empty() { self.first } else { self.all.freeze() };
-        let Some(account) = self.account.filter(|account| account.counts(body.len())) else {
-            return Ok((body, None));
+        let bytes = body.len().saturating_mul(self.copies) + CALL_BYTES;
+        if let Some(mut charge) = self.charge.as_ref().map(Charge::lock) {
+            charge.resize(bytes);
+            charge.set_awaits_client(false);
+        }
+        let charge = match self.account.filter(|account| self.charge.is_none() && account.counts(body.len()))
+        {
+            // Boxed to keep the future of every call small.
+            Some(account) => Some(Box::pin(account.reserve(bytes, body.len())).await?),
+            None => self.charge,
         };
-        let (bytes, was_admitted) = (body.len().saturating_mul(copies) + CALL_BYTES, self.charge.is_some());
-        drop(self.charge);
-        // Boxed to keep the future of every call small.
-        let charge = match account.try_reserve(bytes) {
-            Some(charge) => charge,
-            None if was_admitted => Box::pin(account.wait(bytes, body.len())).await,
-            None => Box::pin(account.reserve(bytes, body.len())).await?,
-        };
-        Ok((body, Some(charge)))
+        Ok((body, charge))
     }
 }
 
@@ -100,7 +106,7 @@ pub async fn read_body(
     account: Option<&Account>,
 ) -> Result<(Bytes, Option<Charge>), BodyError> {
     let declared = body.size_hint().lower().min(limit_bytes as u64) as usize;
-    let mut upload = Upload::new(account);
+    let mut upload = Upload::new(account, copies);
     while let Some(frame) = body.frame().await.transpose()? {
         let data = frame.into_data().unwrap_or_default();
         let length = upload.received().len() + data.len();
@@ -109,9 +115,18 @@ pub async fn read_body(
         }
         if !body.is_end_stream() && !upload.has_room(length) {
             // The buffer of a body without a declared length doubles.
-            upload.expect(if length <= declared { declared } else { (2 * length).min(limit_bytes) }).await?;
+            let expected = upload
+                .expect(if length <= declared { declared } else { (2 * length).min(limit_bytes) })
+                .await;
+            if let Err(refusal) = expected {
+                drop(upload);
+                // An HTTP/1 client reads the refusal only after it has sent its body.
+                let mut rest = Limited::new(body, limit_bytes);
+                while let Some(Ok(_)) = rest.frame().await {}
+                return Err(refusal.into());
+            }
         }
         upload.push(data);
     }
-    Ok(upload.finish(copies).await?)
+    Ok(upload.finish().await?)
 }
