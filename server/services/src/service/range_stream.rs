@@ -4,6 +4,7 @@ use super::{Whole, only_request};
 use crate::status;
 use futures::{StreamExt, TryStreamExt, stream};
 use http::{Request, Response};
+use oxetcd_api::etcdserverpb::RangeStreamResponse;
 use oxetcd_node::{Node, RangePages};
 use oxetcd_transport::server::{Account, streaming};
 use prost::Message;
@@ -15,28 +16,32 @@ pub(crate) async fn serve(node: Node, request: Request<Body>) -> Result<Response
     // Only the first page can be dropped and read again.
     let open =
         || async { next_page(node.keys().range_stream(&context, &request).await.map_err(status::of)?).await };
-    let size = |first: &Option<Page>| first.as_ref().map_or(0, |first| first.message.len());
+    let size = |first: &Option<Page>| first.as_ref().map_or(0, |first| first.message.encoded_len());
     let (first, charge) = Account::build(account.as_ref(), request.encoded_len(), open, size).await?;
     let Some(Page { message, rest }) = first else {
         return Ok(streaming::respond::<Whole>(stream::empty().boxed()));
     };
-    let rest = stream::try_unfold((rest, message.len(), account), |(rest, last_bytes, account)| async move {
-        let Some(pages) = rest else { return Ok(None) };
-        let mut charge = None;
-        if let Some(account) = &account {
-            // Pages grow by a factor of two at most, while their records are alike.
-            charge = Some(account.wait_in_body(2 * last_bytes).await);
-        }
-        let Some(Page { message, rest }) = next_page(pages).await? else { return Ok(None) };
-        let bytes = message.len();
-        charge.iter().for_each(|charge| charge.lock().resize(bytes));
-        Ok(Some((message.charged_to(charge), (rest, bytes, account))))
-    });
-    Ok(streaming::respond(stream::iter([Ok(message.charged_to(charge))]).chain(rest).boxed()))
+    let rest = stream::try_unfold(
+        (rest, message.encoded_len(), account),
+        |(rest, last_bytes, account)| async move {
+            let Some(pages) = rest else { return Ok(None) };
+            let mut charge = None;
+            if let Some(account) = &account {
+                // Pages grow by a factor of two at most, while their records are alike.
+                charge = Some(account.wait_in_body(2 * last_bytes).await);
+            }
+            let Some(Page { message, rest }) = next_page(pages).await? else { return Ok(None) };
+            let bytes = message.encoded_len();
+            charge.iter().for_each(|charge| charge.lock().resize(bytes));
+            Ok(Some((Whole::of(&message).charged_to(charge), (rest, bytes, account))))
+        },
+    );
+    Ok(streaming::respond(stream::iter([Ok(Whole::of(&message).charged_to(charge))]).chain(rest).boxed()))
 }
 
 struct Page {
-    message: Whole,
+    /// It is encoded only once it has its memory.
+    message: RangeStreamResponse,
     /// `None` after the last page, which has the header.
     rest: Option<RangePages>,
 }
@@ -44,6 +49,6 @@ struct Page {
 async fn next_page(mut pages: RangePages) -> Result<Option<Page>, Status> {
     Ok(pages.try_next().await.map_err(status::of)?.map(|page| {
         let is_last = page.range_response.as_ref().is_some_and(|response| response.header.is_some());
-        Page { message: Whole::of(&page), rest: (!is_last).then_some(pages) }
+        Page { message: page, rest: (!is_last).then_some(pages) }
     }))
 }

@@ -43,15 +43,11 @@ impl Whole {
     pub(super) fn charged_to(self, charge: Option<Charge>) -> Self {
         Whole { charge, ..self }
     }
-
-    pub(super) fn len(&self) -> usize {
-        self.encoded.as_ref().map_or(0, Bytes::len)
-    }
 }
 
 impl Outgoing for Whole {
     fn encoded_len(&self) -> usize {
-        self.len()
+        self.encoded.as_ref().map_or(0, Bytes::len)
     }
 
     fn write_next(&mut self, _: &mut BytesMut) -> Option<Bytes> {
