@@ -36,7 +36,7 @@
 //! lease has expired and another client holds the lock. No lock service can prevent that. The remedy is *fencing*: the
 //! protected resource must reject a stale holder.
 //!
-//! * For data in the store itself, put [`Mutex::is_owner`] among the comparisons of every transaction: it
+//! * For data in the store itself, put [`Mutex::fence`] among the comparisons of every transaction: it
 //!   fails as soon as the lock is lost.
 //! * For anything else, send [`Mutex::revision`] as a fencing token. Each holder has a higher one than those before it,
 //!   so the resource keeps the highest that it has seen and refuses lower ones.

@@ -92,15 +92,20 @@ impl<K: Kv> Mutex<K> {
     }
 
     /// Whether the lock is held according to local state: see [`Session::is_alive`]. Useful for aborting early; safety
-    /// requires [`is_owner`](Mutex::is_owner) or [`revision`](Mutex::revision).
+    /// requires [`fence`](Mutex::fence) or [`revision`](Mutex::revision).
     pub fn is_held(&self) -> bool {
         self.held.as_ref().is_some_and(|held| !held.released) && self.session.is_alive()
     }
 
     /// A comparison that holds while the lock is held, for the transactions that it protects. `None` when the lock
-    /// was not taken.
+    /// was not taken, which as a list of comparisons would always hold: prefer [`fence`](Mutex::fence).
     pub fn is_owner(&self) -> Option<Compare> {
         self.held.as_ref().map(|held| ops::created_at(held.key.clone(), held.revision))
+    }
+
+    /// A comparison that holds only while the lock is held: also not before it was taken, or after its release.
+    pub fn fence(&self) -> Compare {
+        self.is_owner().unwrap_or_else(|| ops::created_at(self.queue.clone(), -1))
     }
 
     /// The fencing token, which is higher for each later holder. `None` when the lock was not taken.

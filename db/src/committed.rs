@@ -67,7 +67,7 @@ impl Committed {
         result
     }
 
-    fn stop(&self, error: Error) {
+    pub(crate) fn stop(&self, error: Error) {
         self.failure.get_or_init(|| error);
         self.running.lock().take();
     }

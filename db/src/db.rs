@@ -19,8 +19,8 @@ use std::{
 
 /// An open database. Share it between threads by reference, or in an [`Arc`].
 ///
-/// Dropping it closes the engine, and ends its watches and sessions. Any call can fail with [`Error::Storage`], and one
-/// with an empty key fails with [`Error::Invalid`].
+/// Dropping it closes the engine, and ends its watches and sessions. Any call can fail with [`Error::Storage`], and a read
+/// or write with an empty key fails with [`Error::Invalid`].
 pub struct Db {
     shared: Arc<Shared>,
     worker: Option<JoinHandle<()>>,
@@ -31,7 +31,8 @@ fn copy(bytes: impl AsRef<[u8]>) -> Bytes {
 }
 
 impl Db {
-    /// Opens the database in `engine`, reading all of it once. Every lease starts again with its full TTL.
+    /// Opens the database in `engine`, reading all of it once. Every lease starts again with its full TTL, so it never
+    /// expires in a program that runs for less.
     ///
     /// # Errors
     /// When the engine cannot be read or is damaged.
@@ -39,7 +40,8 @@ impl Db {
         Db::open_dyn(Arc::new(engine))
     }
 
-    /// As [`Db::open`], for an engine that is chosen at run time. Nothing else may write to it.
+    /// As [`Db::open`], for an engine that is chosen at run time. Nothing else may write to it, but a clone of the `Arc`
+    /// may ask for its size, defragment it, or take a checkpoint.
     ///
     /// # Errors
     /// The same.
@@ -55,6 +57,11 @@ impl Db {
     /// The revision of the last write; 1 for a new database.
     pub fn revision(&self) -> i64 {
         self.shared.committed.current_revision()
+    }
+
+    /// The revision of the last compaction, from which a watch can start; -1 if there was none.
+    pub fn compacted_revision(&self) -> i64 {
+        self.shared.committed.compacted_revision()
     }
 
     /// Sets a key, and returns the new revision.
@@ -158,6 +165,7 @@ impl Db {
     }
 
     /// Removes the history before `revision`, and returns when the engine can reuse its space. Other calls continue.
+    /// It first finishes a compaction that was interrupted.
     ///
     /// # Errors
     /// [`Error::Compacted`] if that revision or a later one was compacted already; [`Error::FutureRevision`].

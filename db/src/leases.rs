@@ -31,15 +31,31 @@ impl Shared {
     }
 
     pub(crate) fn renew(&self, id: LeaseId) -> Result<Renewal> {
+        self.write(|write| self.renew_in(write, id))
+    }
+
+    fn renew_in(&self, write: &mut Write<'_>, id: LeaseId) -> Result<Renewal> {
+        // Before the book's time, which is rounded down.
+        let began = Instant::now();
+        let renewal = write.book.renew(self.now_ms() + 1, id).map_err(|_| Error::LeaseNotFound)?;
+        // Only a database that a server wrote has checkpoints.
+        if renewal.clear_checkpoint {
+            write.book.apply_checkpoint(&write.step(), id, 0);
+        }
+        Ok(Renewal { valid_until: began + Duration::from_secs(renewal.ttl_s.unsigned_abs()) })
+    }
+
+    /// Renews all sessions in one turn of the writer's lock.
+    pub(crate) fn renew_sessions(&self) -> Result<()> {
         self.write(|write| {
-            // Before the book's time, which is rounded down.
-            let began = Instant::now();
-            let renewal = write.book.renew(self.now_ms() + 1, id).map_err(|_| Error::LeaseNotFound)?;
-            // Only a database that a server wrote has checkpoints.
-            if renewal.clear_checkpoint {
-                write.book.apply_checkpoint(&write.step(), id, 0);
-            }
-            Ok(Renewal { valid_until: began + Duration::from_secs(renewal.ttl_s.unsigned_abs()) })
+            self.sessions.lock().retain_mut(|(lease, session)| {
+                !session.is_closed()
+                    && self.renew_in(write, *lease).is_ok_and(|renewal| {
+                        // A full channel means only that nobody has read the last renewal.
+                        session.try_send(renewal).err().is_none_or(|error| error.is_full())
+                    })
+            });
+            Ok(())
         })
     }
 

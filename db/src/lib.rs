@@ -27,13 +27,15 @@
 //! # Ok::<(), oxetcd_db::Error>(())
 //! ```
 //!
-//! [`Db::kv`] gives the sessions, locks, elections and STM of [`concurrency`].
+//! [`Db::kv`] gives the sessions, locks, elections and STM of [`concurrency`]. They are async: without a runtime, use `block_on` of the
+//! crate `futures`.
 //!
 //! # Guarantees
 //! * A write is synced to the engine when its call returns. No read or watcher sees it earlier.
 //! * Writes run one at a time, each with its own sync; a transaction writes many keys with one. Reads do not wait for them.
 //! * Every revision is kept until [`Db::compact`] removes it. The index of all keys is in memory.
 //! * After the engine has failed, every call returns [`Error::Storage`]. Drop the database, and open it again.
+//!   If its disk is full, free some space on it first: deletions need some too.
 //!
 //! Calls block. One background thread expires leases and serves watchers that are behind.
 

@@ -31,8 +31,8 @@ pub(crate) struct Shared {
     pub(crate) book: Mutex<LeaseBook>,
     /// The leases that the worker renews, each for as long as its receiver exists.
     pub(crate) sessions: Mutex<Vec<(LeaseId, Sender<Renewal>)>>,
-    /// Compactions must run in the order in which they were scheduled.
-    compacting: Mutex<()>,
+    /// Compactions run in order. One that was interrupted goes before the next, so that a full disk does not prevent opening.
+    compacting: Mutex<Option<Compaction>>,
     worker: SyncSender<()>,
     opened: Instant,
 }
@@ -57,17 +57,15 @@ impl Shared {
         let (store, interrupted) = Store::open(buffer, &mut |key, id| _ = book.attach(id, key))?;
         let (committed, waker) = (Arc::new(Committed::new(store)), worker.clone());
         book.promote(0, 0);
-        let shared = Shared {
+        Ok(Shared {
             hub: Hub::new(committed.clone(), move || _ = waker.try_send(())),
             committed,
             book: Mutex::new(book),
             sessions: Mutex::default(),
-            compacting: Mutex::default(),
+            compacting: Mutex::new(interrupted),
             worker,
             opened: Instant::now(),
-        };
-        interrupted.map(|compaction| shared.finish(compaction)).transpose()?;
-        Ok(shared)
+        })
     }
 
     pub(crate) fn now_ms(&self) -> u64 {
@@ -106,7 +104,8 @@ impl Shared {
     }
 
     pub(crate) fn compact(&self, revision: i64) -> Result<()> {
-        let _one = self.compacting.lock();
+        let mut interrupted = self.compacting.lock();
+        interrupted.take().map(|compaction| self.finish(compaction)).transpose()?;
         self.finish(self.write(|write| Ok(write.store.compact(&write.step(), revision)?))?)
     }
 

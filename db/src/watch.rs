@@ -22,22 +22,23 @@ use std::{
 /// The changes of a range of keys, each once and in order; see [`Db::watch`](crate::Db::watch).
 ///
 /// `next` blocks until there is one. An error is the last item: [`Error::Compacted`] if the watch needs a revision that
-/// was compacted, [`Error::Closed`], or [`Error::Storage`]. A slow reader delays no write, and catches up from the engine.
+/// was compacted, [`Error::Closed`], or [`Error::Storage`]; those two discard unread events. A slow reader delays no write, and catches up from the engine.
 pub struct Watch {
     responses: Responses,
     events: vec::IntoIter<Event>,
+    end: Option<Error>,
 }
 
 pub(crate) type Responses = BoxStream<'static, Result<WatchResponse>>;
 
 impl Watch {
     pub(crate) fn new(responses: Responses) -> Self {
-        Watch { responses, events: Vec::new().into_iter() }
+        Watch { responses, events: Vec::new().into_iter(), end: None }
     }
 
-    /// As `next`, but also returns `None` when nothing has changed within `timeout`. The watch stays usable.
+    /// As `next`, but `None` means only that nothing has changed within `timeout`. A watch that has ended repeats its error.
     pub fn next_timeout(&mut self, timeout: Duration) -> Option<Result<Event>> {
-        self.next_before(Instant::now().checked_add(timeout))
+        self.next_before(Instant::now().checked_add(timeout)).or_else(|| self.end.clone().map(Err))
     }
 
     fn next_before(&mut self, deadline: Option<Instant>) -> Option<Result<Event>> {
@@ -45,11 +46,15 @@ impl Watch {
             if let Some(event) = self.events.next() {
                 return Some(Ok(event));
             }
-            match wait(self.responses.next(), deadline)?? {
-                Ok(response) if response.canceled => return Some(Err(Error::Compacted)),
-                Ok(response) => self.events = response.events.into_iter(),
-                Err(error) => return Some(Err(error)),
-            }
+            let error = match wait(self.responses.next(), deadline)?? {
+                Ok(response) if response.canceled => Error::Compacted,
+                Ok(response) => {
+                    self.events = response.events.into_iter();
+                    continue;
+                }
+                Err(error) => error,
+            };
+            return Some(Err(self.end.insert(error).clone()));
         }
     }
 }

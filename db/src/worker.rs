@@ -3,6 +3,7 @@
 use crate::shared::Shared;
 use oxetcd_watch::CatchUp;
 use std::{
+    panic::{AssertUnwindSafe, catch_unwind},
     sync::mpsc::Receiver,
     time::{Duration, Instant},
 };
@@ -14,11 +15,18 @@ const CATCH_UP_ROUNDS: usize = 16;
 
 /// Runs until the database is closed or fails.
 pub(crate) fn run(shared: &Shared, wake_ups: &Receiver<()>) {
+    if catch_unwind(AssertUnwindSafe(|| work(shared, wake_ups))).is_err() {
+        shared.committed.stop(oxetcd_mvcc::Error::Corrupt("the background thread panicked".into()).into());
+    }
+}
+
+fn work(shared: &Shared, wake_ups: &Receiver<()>) {
     let mut renewed = Instant::now();
     loop {
         if renewed.elapsed() >= RENEWAL_PERIOD {
             renewed = Instant::now();
-            renew_sessions(shared);
+            // A failure ends the loop below.
+            _ = shared.renew_sessions();
         }
         let Ok(mut idle) = shared.expire() else { break };
         if !shared.sessions.lock().is_empty() {
@@ -28,14 +36,4 @@ pub(crate) fn run(shared: &Shared, wake_ups: &Receiver<()>) {
             _ = wake_ups.recv_timeout(idle);
         }
     }
-}
-
-fn renew_sessions(shared: &Shared) {
-    shared.sessions.lock().retain_mut(|(lease, session)| {
-        !session.is_closed()
-            && shared.renew(*lease).is_ok_and(|renewal| {
-                // A full channel means only that nobody has read the last renewal.
-                session.try_send(renewal).err().is_none_or(|error| error.is_full())
-            })
-    });
 }

@@ -165,8 +165,13 @@ fn a_lock_is_not_held_by_an_ended_lease() {
     run(&memory, &mut scheduler, async move {
         let session = Session::with_lease(store.clone(), lease).await.unwrap();
         let mut mutex = Mutex::new(&session, "l");
+        let holds = async |compare| {
+            let txn = oxetcd_api::etcdserverpb::TxnRequest::when([compare]);
+            oxetcd_concurrency::Kv::txn(&store, txn).await.unwrap().succeeded
+        };
+        assert!(!holds(mutex.fence()).await);
         mutex.lock().await.unwrap();
-        assert!(mutex.is_held());
+        assert!(mutex.is_held() && holds(mutex.fence()).await);
         store.expire(lease);
         session.done().await;
         assert!(!mutex.is_held() && !session.is_alive());

@@ -82,6 +82,23 @@ fn a_write_that_fails_to_commit_is_never_seen() -> Result<(), Error> {
 }
 
 #[test]
+fn a_panic_in_the_background_stops_the_database() -> Result<(), Error> {
+    let engine = Arc::new(Hooked::default());
+    let db = Db::open_dyn(engine.clone())?;
+    let mut watch = db.watch(WatchCreateRequest::key("key"))?;
+    let caller = thread::current().id();
+    *engine.1.lock() = Some(Box::new(move || {
+        assert_eq!(thread::current().id(), caller, "injected");
+        Ok(())
+    }));
+    db.grant(1)?;
+    assert!(matches!(watch.next(), Some(Err(Error::Storage(_)))));
+    assert!(matches!(watch.next_timeout(Duration::ZERO), Some(Err(Error::Storage(_)))));
+    assert!(matches!(db.put("key", ""), Err(Error::Storage(_))));
+    Ok(())
+}
+
+#[test]
 fn dropping_releases_the_engine_and_ends_watches() -> Result<(), Error> {
     let engine = Arc::new(Memory::new());
     let db = Db::open_dyn(engine.clone())?;
@@ -101,7 +118,7 @@ fn dropping_releases_the_engine_and_ends_watches() -> Result<(), Error> {
 }
 
 #[test]
-fn an_interrupted_compaction_is_finished_at_the_next_opening() -> Result<(), Error> {
+fn an_interrupted_compaction_does_not_prevent_opening_and_is_finished_before_the_next() -> Result<(), Error> {
     let engine = Arc::new(Hooked::default());
     let db = Db::open_dyn(engine.clone())?;
     let (old, new) = (db.put("key", vec![1; 100_000])?, db.put("key", "new")?);
@@ -110,8 +127,12 @@ fn an_interrupted_compaction_is_finished_at_the_next_opening() -> Result<(), Err
     assert!(matches!(db.compact(new), Err(Error::Storage(_))));
     drop(db);
     assert!(engine.size()?.in_use_bytes > 100_000);
+    *engine.1.lock() = Some(Box::new(|| Err(full())));
     let db = Db::open_dyn(engine.clone())?;
     assert!(matches!(db.get_at("key", old), Err(Error::Compacted)));
+    assert_eq!(db.get("key")?.unwrap().value, "new");
+    *engine.1.lock() = None;
+    assert!(matches!(db.compact(new), Err(Error::Compacted)));
     assert!(engine.size()?.in_use_bytes < 100_000);
     Ok(())
 }

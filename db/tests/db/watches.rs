@@ -37,5 +37,6 @@ fn a_watch_of_compacted_revisions_ends_with_an_error() -> Result<(), Error> {
     let items: Vec<_> =
         db.watch(WatchCreateRequest { start_revision, ..WatchCreateRequest::key("key") })?.collect();
     assert!(matches!(items[..], [Err(Error::Compacted)]), "{items:?}");
+    assert_eq!(db.compacted_revision(), start_revision + 1);
     Ok(())
 }

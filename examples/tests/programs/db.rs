@@ -21,8 +21,7 @@ async fn run<E: Engine>(open: impl Fn(&Path) -> oxetcd_storage::Result<E>) -> Ou
     let session = Session::new(db.kv(), 3600).await?;
     let mut mutex = Mutex::new(&session, "locks/jobs");
     mutex.lock().await?;
-    let finish =
-        TxnRequest::when([mutex.is_owner().ok_or("not locked")?, Compare::value_eq("jobs/1", "queued")]);
+    let finish = TxnRequest::when([mutex.fence(), Compare::value_eq("jobs/1", "queued")]);
     assert!(db.txn(&finish.and_then(PutRequest::new("jobs/1", "done")))?.succeeded);
     session.close().await?;
     drop(db);
