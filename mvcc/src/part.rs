@@ -47,9 +47,9 @@ impl Part {
         Part { large_bytes, records: None, locations, metas, len: 0, bytes: 0, seeks: 0 }
     }
 
-    /// A part of `records` records, unless those are too large.
-    pub(crate) fn of_records(records: usize) -> Self {
-        Part { records: Some(records.max(1)), ..Part::new(LARGE_BYTES) }
+    /// A part of `records` records, unless those exceed `max_bytes`.
+    pub(crate) fn of_records(records: usize, max_bytes: usize) -> Self {
+        Part { records: Some(records.max(1)), ..Part::new(max_bytes.clamp(SMALL_BYTES, LARGE_BYTES)) }
     }
 
     pub(crate) fn is_full(&self) -> bool {

@@ -44,6 +44,7 @@ pub struct RangeStream {
     /// Records sent so far.
     sent: i64,
     done: bool,
+    page_bytes: usize,
     /// The remaining pages of a sorted result.
     sorted: Option<Sorted>,
 }
@@ -72,11 +73,27 @@ impl Store {
             ..request
         };
         let (store, cursor) = (self.clone(), Cursor::new(&request, at.into(), false));
-        Ok(RangeStream { store, request, at, revision, cursor, sent: 0, done: false, sorted: None })
+        Ok(RangeStream {
+            store,
+            request,
+            at,
+            revision,
+            cursor,
+            sent: 0,
+            done: false,
+            page_bytes: usize::MAX,
+            sorted: None,
+        })
     }
 }
 
 impl RangeStream {
+    /// Ends each page in key order with the record that reaches `page_bytes`, from 1 to 16 MiB.
+    #[must_use]
+    pub fn with_page_bytes(self, page_bytes: usize) -> Self {
+        RangeStream { page_bytes, ..self }
+    }
+
     /// The revision that is read: the one to pin.
     pub fn read_revision(&self) -> i64 {
         self.at
@@ -168,7 +185,7 @@ impl RangeStream {
             return Ok(Some(RangePage { kvs, end: self.done.then_some(sorted.end) }));
         }
         let (_pin, shared) = (self.pin_unless(is_pinned)?, &self.store.shared);
-        let mut part = Part::of_records(keys_max);
+        let mut part = Part::of_records(keys_max, self.page_bytes);
         let more = if self.request.count_only {
             Some(false)
         } else {

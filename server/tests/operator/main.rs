@@ -30,6 +30,7 @@ mod probes;
 mod proxies;
 mod quota;
 mod readiness;
+mod rightful_clients;
 mod slow;
 mod slow_dns;
 mod sockets;

@@ -6,9 +6,9 @@ use futures::{SinkExt, StreamExt, future::join_all, stream};
 use http_body_util::{BodyExt, Full, StreamBody};
 use hyper::body::Frame;
 use oxetcd_api::etcdserverpb::{
-    CompactionRequest, DeleteRangeRequest, DeleteRangeResponse, LeaseGrantRequest, LeaseTimeToLiveRequest,
-    PutRequest, RangeRequest, RangeResponse, TxnRequest, WatchCreateRequest, WatchRequest,
-    range_request::SortTarget, response_op::Response, watch_request::RequestUnion,
+    DeleteRangeRequest, LeaseGrantRequest, LeaseTimeToLiveRequest, PutRequest, RangeRequest, TxnRequest,
+    WatchCreateRequest, WatchRequest, range_request::SortTarget, response_op::Response,
+    watch_request::RequestUnion,
 };
 use oxetcd_grpc::etcdserverpb::{kv_client::KvClient, lease_client::LeaseClient};
 use prost::Message;
@@ -21,20 +21,20 @@ use tokio_tungstenite::{client_async, tungstenite};
 use tonic::{body::Body, transport::Channel};
 use tower::ServiceExt;
 
-const MIB: usize = 1 << 20;
-const PATIENCE: Duration = Duration::from_secs(120);
-const DELAYED: &str = r#"oxetcd_held_back_total{client="127.0.0.1",reason="memory"}"#;
+pub(crate) const MIB: usize = 1 << 20;
+pub(crate) const PATIENCE: Duration = Duration::from_secs(120);
+pub(crate) const DELAYED: &str = r#"oxetcd_held_back_total{client="127.0.0.1",reason="memory"}"#;
 const STALLED: &str = r#"oxetcd_held_back_total{client="127.0.0.1",reason="stalled"}"#;
-const CHARGED: &str = "oxetcd_memory_connections_bytes";
+pub(crate) const CHARGED: &str = "oxetcd_memory_connections_bytes";
 /// All keys that begin with `k`.
-const JSON_RANGE: &str = r#"{"key":"aw==","range_end":"bA=="}"#;
+pub(crate) const JSON_RANGE: &str = r#"{"key":"aw==","range_end":"bA=="}"#;
 
-async fn connect(server: &Server) -> Channel {
+pub(crate) async fn connect(server: &Server) -> Channel {
     Channel::from_shared(server.url()).unwrap().initial_stream_window_size(1 << 16).connect().await.unwrap()
 }
 
 /// A member with 8 MiB for its connections, and `mib` keys of 1 MiB under lease 1.
-async fn start(mib: usize) -> (tempfile::TempDir, Server) {
+pub(crate) async fn start(mib: usize) -> (tempfile::TempDir, Server) {
     let dir = tempfile::tempdir().unwrap();
     let server =
         Server::start(dir.path(), &["--memory-budget-bytes=16777216", "--unsafe-no-fsync", "--enable-v2"]);
@@ -47,13 +47,13 @@ async fn start(mib: usize) -> (tempfile::TempDir, Server) {
     (dir, server)
 }
 
-fn metric(server: &Server, series: &str) -> usize {
+pub(crate) fn metric(server: &Server, series: &str) -> usize {
     let text = http_get(server.endpoint(), "/metrics").1;
     let value = text.lines().find_map(|line| line.strip_prefix(series));
     value.map_or(0, |value| value.trim().parse::<f64>().unwrap() as usize)
 }
 
-async fn until(what: &str, mut holds: impl FnMut() -> bool) {
+pub(crate) async fn until(what: &str, mut holds: impl FnMut() -> bool) {
     let polls = async {
         while !holds() {
             tokio::time::sleep(Duration::from_millis(10)).await;
@@ -63,7 +63,7 @@ async fn until(what: &str, mut holds: impl FnMut() -> bool) {
 }
 
 /// Makes a call, and leaves the body of its response unread.
-async fn unread(server: &Server, method: &str, message: &[u8]) -> Option<Body> {
+pub(crate) async fn unread(server: &Server, method: &str, message: &[u8]) -> Option<Body> {
     let path = if method.contains('.') { format!("/{method}") } else { format!("/etcdserverpb.{method}") };
     let framed = Bytes::from([&[0, 0, 0, 0, message.len() as u8], message].concat());
     let request = http::Request::post(path).header("content-type", "application/grpc");
@@ -72,7 +72,7 @@ async fn unread(server: &Server, method: &str, message: &[u8]) -> Option<Body> {
 }
 
 /// Runs `clients`, and keeps their results, until `observer` is done.
-async fn beside<T>(clients: impl Future, observer: impl Future<Output = T>) -> T {
+pub(crate) async fn beside<T>(clients: impl Future, observer: impl Future<Output = T>) -> T {
     let clients = async {
         let _kept = clients.await;
         std::future::pending().await
@@ -81,7 +81,7 @@ async fn beside<T>(clients: impl Future, observer: impl Future<Output = T>) -> T
 }
 
 /// Sends as much of `request` as the member takes.
-async fn send(server: &Server, request: &str) -> TcpStream {
+pub(crate) async fn send(server: &Server, request: &str) -> TcpStream {
     let mut socket = TcpStream::connect(server.endpoint()).await.unwrap();
     // It may be disconnected as stalled.
     let _ = socket.write_all(request.as_bytes()).await;
@@ -99,10 +99,15 @@ async fn large_responses_of_other_methods_wait() {
     for (method, message) in [
         ("Lease/LeaseTimeToLive", LeaseTimeToLiveRequest { id: 1, keys: true }.encode_to_vec()),
         ("KV/RangeStream", RangeRequest::prefix("k").encode_to_vec()),
+        (
+            "KV/RangeStream",
+            RangeRequest { sort_target: SortTarget::Value.into(), ..RangeRequest::prefix("k") }
+                .encode_to_vec(),
+        ),
         ("Maintenance/Snapshot", Vec::new()),
     ] {
         let (_dir, server) = start(3).await;
-        let clients = join_all((0..6).map(|_| unread(&server, method, &message)));
+        let clients = join_all((0..12).map(|_| unread(&server, method, &message)));
         beside(clients, until(method, || metric(&server, DELAYED) > 0)).await;
     }
 }
@@ -284,115 +289,6 @@ async fn stuck_websockets_are_closed_to_free_their_memory() {
         while KvClient::new(connect(&server).await).range(RangeRequest::prefix("k")).await.is_err() {}
     };
     tokio::time::timeout(PATIENCE, read).await.expect("it is served");
-}
-
-#[tokio::test]
-async fn paused_responses_beyond_the_budget_hold_no_compaction_back_and_are_finished() {
-    let delete = DeleteRangeRequest { prev_kv: true, ..DeleteRangeRequest::prefix("k") };
-    let (_dir, server) = start(16).await;
-    let list = unread(&server, "KV/Range", &RangeRequest::prefix("k").encode_to_vec()).await.unwrap();
-    let deleted = unread(&server, "KV/DeleteRange", &delete.encode_to_vec()).await.unwrap();
-    let mut kv = KvClient::new(connect(&server).await);
-    let revision = kv.put(PutRequest::new("a", "")).await.unwrap().into_inner().header.unwrap().revision;
-    kv.compact(CompactionRequest { revision, physical: true }).await.unwrap();
-    let message = async |body: Body| body.collect().await.unwrap().to_bytes().split_off(5);
-    let (listed, previous) = tokio::join!(message(list), message(deleted));
-    let listed = RangeResponse::decode(listed).unwrap().kvs;
-    assert!(listed.len() == 16 && listed == DeleteRangeResponse::decode(previous).unwrap().prev_kvs);
-}
-
-#[tokio::test]
-async fn a_write_with_a_previous_value_does_not_wait_for_itself() {
-    let dir = tempfile::tempdir().unwrap();
-    let server =
-        Server::start(dir.path(), &["--memory-budget-bytes=16777216", "--max-request-bytes=8388608"]);
-    let mut kv = KvClient::new(connect(&server).await).max_decoding_message_size(usize::MAX);
-    let put = PutRequest { prev_kv: true, ..PutRequest::new("k", vec![1; 7 * MIB]) };
-    kv.put(put.clone()).await.unwrap();
-    assert!(kv.put(put.clone()).await.unwrap().into_inner().prev_kv.unwrap().value == put.value);
-    assert_eq!(metric(&server, DELAYED), 0);
-}
-
-#[tokio::test]
-async fn small_calls_pass_on_a_connection_whose_uploads_fill_the_memory() {
-    let (_dir, server) = start(0).await;
-    let channel = connect(&server).await;
-    let send_start = async |_| {
-        let start = Bytes::from([&[0][..], &(MIB as u32).to_be_bytes()].concat());
-        let frames = stream::iter([Ok::<_, tonic::Status>(Frame::data(start))]).chain(stream::pending());
-        let request = http::Request::post("/etcdserverpb.KV/Put").header("content-type", "application/grpc");
-        channel.clone().oneshot(request.body(Body::new(StreamBody::new(frames))).unwrap()).await
-    };
-    let small = async {
-        until("a delay", || metric(&server, DELAYED) > 0).await;
-        let mut kv = KvClient::new(channel.clone());
-        for _ in 0..100 {
-            kv.put(PutRequest::new("k", vec![0; 20_000])).await.unwrap();
-            kv.range(RangeRequest::key("k")).await.unwrap();
-        }
-    };
-    beside(join_all((0..10).map(send_start)), small).await;
-}
-
-#[tokio::test]
-async fn unread_json_responses_keep_their_charge() {
-    let (_dir, server) = start(1).await;
-    let request =
-        format!("POST /v3/kv/range HTTP/1.0\r\ncontent-length: {}\r\n\r\n{JSON_RANGE}", JSON_RANGE.len());
-    beside(
-        join_all((0..20).map(|_| send(&server, &request))),
-        until("a delay", || metric(&server, DELAYED) > 0),
-    )
-    .await;
-}
-
-#[tokio::test]
-async fn an_event_that_many_watchers_share_fills_no_memory() {
-    let (_dir, server) = start(0).await;
-    let create = WatchCreateRequest { key: "k".into(), ..Default::default() };
-    let watch = WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) }.encode_to_vec();
-    let mut watchers = join_all((0..100).map(|_| unread(&server, "Watch/Watch", &watch))).await;
-    for watcher in watchers.iter_mut().flatten() {
-        watcher.frame().await.expect("its creation").unwrap();
-    }
-    let mut kv = KvClient::new(connect(&server).await);
-    kv.put(PutRequest::new("k", vec![0; MIB])).await.unwrap();
-    for watcher in watchers.iter_mut().flatten() {
-        watcher.frame().await.expect("the beginning of the event").unwrap();
-    }
-    kv.put(PutRequest::new("other", vec![0; MIB])).await.unwrap();
-    assert_eq!(metric(&server, DELAYED), 0);
-}
-
-#[tokio::test]
-async fn unread_range_streams_of_one_connection_block_nobody_for_good() {
-    let (_dir, server) = start(0).await;
-    let mut kv = KvClient::new(connect(&server).await);
-    for number in 0..200 {
-        kv.put(PutRequest::new(format!("k{number:03}"), vec![0; 50_000])).await.unwrap();
-    }
-    let stuck = KvClient::new(connect(&server).await);
-    let streams =
-        join_all((0..40).map(async |_| stuck.clone().range_stream(RangeRequest::prefix("k")).await));
-    let other = async {
-        until("a delay", || metric(&server, DELAYED) > 0).await;
-        tokio::time::timeout(PATIENCE, kv.put(PutRequest::new("other", vec![0; MIB]))).await
-    };
-    beside(streams, other).await.expect("it is served").unwrap();
-}
-
-#[tokio::test]
-async fn cancelled_writes_hold_their_memory_while_their_entries_do() {
-    let dir = tempfile::tempdir().unwrap();
-    let server = Server::start(dir.path(), &["--strict-reconfig-check=false", "--election-timeout=30000"]);
-    // Without that member there is no quorum.
-    let mut client = etcd_client::Client::connect([server.url()], None).await.unwrap();
-    client.member_add(["http://127.0.0.1:1"], None).await.unwrap();
-    tokio::select! {
-        put = client.put("k", vec![0; MIB], None) => panic!("{put:?}"),
-        () = until("a proposal", || metric(&server, CHARGED) > 2 * MIB) => {}
-    }
-    until("the entry's charge alone", || (MIB..2 * MIB).contains(&metric(&server, CHARGED))).await;
 }
 
 #[tokio::test]

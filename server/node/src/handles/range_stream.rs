@@ -1,7 +1,7 @@
 //! A range in pages, all of one revision, so that neither side holds all of it.
 //!
-//! The first page is small, for a quick first response; later ones grow or shrink towards half to twice the
-//! request limit. The header, `more` and `count` come with the last page.
+//! The first page is small, for a quick first response; later ones grow towards the request limit, at which any page
+//! ends. The header, `more` and `count` come with the last page.
 //!
 //! A stream lasts as long as its reader takes, so permissions are checked again for each page: after any change to users
 //! or roles, the stream fails and must be requested again.
@@ -39,6 +39,7 @@ pub(super) fn pages(
     stream: RangeStream,
     span: Traced,
 ) -> RangePages {
+    let stream = stream.with_page_bytes(shared.limits().max_request_bytes);
     let pager = Pager { shared, client, caller, stream, keys: FIRST_PAGE_KEYS, _span: span };
     futures::stream::try_unfold(pager, Pager::step).boxed()
 }
@@ -78,8 +79,6 @@ impl Pager {
         let size = page.kvs.encoded_len();
         if size < target / 2 {
             self.keys = self.keys.saturating_mul(2);
-        } else if size > target.saturating_mul(2) {
-            self.keys = (self.keys / 2).max(1);
         }
         let kvs = page.kvs.decode().map_err(|error| self.shared.read_failed(error))?;
         let mut response = RangeResponse { kvs, ..Default::default() };

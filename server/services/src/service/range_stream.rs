@@ -4,15 +4,21 @@ use super::{Whole, only_request};
 use crate::status;
 use futures::{StreamExt, TryStreamExt, stream};
 use http::{Request, Response};
-use oxetcd_api::etcdserverpb::RangeStreamResponse;
-use oxetcd_node::{Node, RangePages};
-use oxetcd_transport::server::{Account, streaming};
+use oxetcd_api::etcdserverpb::{RangeRequest, RangeStreamResponse, range_request::SortTarget};
+use oxetcd_node::{Context, Node, RangePages};
+use oxetcd_transport::server::{
+    Account,
+    streaming::{self, Outgoing},
+};
 use prost::Message;
 use tonic::{Status, body::Body};
 
 /// Serves one call.
 pub(crate) async fn serve(node: Node, request: Request<Body>) -> Result<Response<Body>, Status> {
-    let (context, account, request) = only_request(&node, request).await?;
+    let (context, account, request) = only_request::<RangeRequest>(&node, request).await?;
+    if request.sort_target() != SortTarget::Key {
+        return sorted(&node, &context, account.as_ref(), &request).await;
+    }
     // Only the first page can be dropped and read again.
     let open =
         || async { next_page(node.keys().range_stream(&context, &request).await.map_err(status::of)?).await };
@@ -37,6 +43,27 @@ pub(crate) async fn serve(node: Node, request: Request<Body>) -> Result<Response
         },
     );
     Ok(streaming::respond(stream::iter([Ok(Whole::of(&message).charged_to(charge))]).chain(rest).boxed()))
+}
+
+/// A sorted result is built whole, and so has all its memory from the start.
+async fn sorted(
+    node: &Node,
+    context: &Context,
+    account: Option<&Account>,
+    request: &RangeRequest,
+) -> Result<Response<Body>, Status> {
+    let build = || async {
+        let pages = node.keys().range_stream(context, request).await.map_err(status::of)?;
+        pages.map_ok(|page| Whole::of(&page)).map_err(status::of).try_collect::<Vec<_>>().await
+    };
+    let size = |pages: &Vec<Whole>| pages.iter().map(Outgoing::encoded_len).sum();
+    let (pages, charge) = Account::build(account, request.encoded_len(), build, size).await?;
+    let bytes = size(&pages);
+    let response = streaming::respond(stream::iter(pages).map(Ok).boxed());
+    Ok(match charge {
+        Some(charge) => charge.sending(response, bytes, 0),
+        None => response,
+    })
 }
 
 struct Page {
