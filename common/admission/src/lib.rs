@@ -25,14 +25,16 @@
 //! A long read needs one of as many threads as there are cores. While others wait, it gives the thread up every few milliseconds
 //! and queues again, so a short read does not wait for the end of a long one.
 
-mod account;
 mod memory;
 mod pool;
 mod queue;
 mod threads;
 
-pub use account::{Account, Exhausted, Reservation};
-pub use memory::{Memory, Shortage};
+#[doc(hidden)]
+pub use memory::{Account, Exhausted, Memory, Reservation, Shortage};
+#[doc(hidden)]
 pub use pool::{Permit, Pool};
+#[doc(hidden)]
 pub use queue::{ClientId, FairQueue, Ticket};
+#[doc(hidden)]
 pub use threads::{Threads, Turn};

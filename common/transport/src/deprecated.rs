@@ -78,7 +78,7 @@ pub fn spawn(work: impl Future<Output = ()> + Send + 'static) {
 }
 
 impl Server {
-    #[deprecated(note = "use `Handler::memory`")]
+    #[deprecated(note = "a `Handler` supplies the memory of its listener")]
     #[doc(hidden)]
     #[must_use]
     pub fn with_budget(self, budget: Option<Arc<Budget>>) -> Self {

@@ -1,6 +1,7 @@
 //! One connection's use of the [`Memory`].
 
-use crate::{ClientId, Memory, Permit, Pool, Shortage};
+use super::{Memory, Shortage};
+use crate::{ClientId, Permit, Pool};
 use futures::{future::select_all, task::AtomicWaker};
 use std::{
     net::SocketAddr,
@@ -52,7 +53,7 @@ pub struct Reservation {
 }
 
 impl Account {
-    pub(crate) fn new(
+    pub(super) fn new(
         memory: Arc<Memory>,
         id: u64,
         address: Option<SocketAddr>,
@@ -172,18 +173,18 @@ impl Account {
     }
 
     /// Returns whether it was open.
-    pub(crate) fn close(&self) -> bool {
+    pub(super) fn close(&self) -> bool {
         let was_open = !self.is_closed.swap(true, Relaxed);
         self.task.wake();
         was_open
     }
 
-    pub(crate) fn held_bytes(&self) -> usize {
+    pub(super) fn held_bytes(&self) -> usize {
         self.held_bytes.load(Relaxed)
     }
 
     /// Returns the number of intervals in a row that ended with the member waiting for the client, and saw no progress.
-    pub(crate) fn count_interval(&self) -> u32 {
+    pub(super) fn count_interval(&self) -> u32 {
         if self.awaiting_client.load(Relaxed) == 0 {
             self.stalled_intervals.store(0, Relaxed);
             return 0;

@@ -1,6 +1,10 @@
 //! The memory of all client connections, and the rule that closes stalled ones. It reads no clock.
 
-use crate::{Account, Pool};
+mod account;
+
+pub use account::{Account, Exhausted, Reservation};
+
+use crate::Pool;
 use parking_lot::Mutex;
 use std::{
     cmp::Reverse,
@@ -31,14 +35,14 @@ type Report = Box<dyn Fn(&Account, Shortage) + Send + Sync>;
 
 /// The memory that requests and responses may hold together.
 pub struct Memory {
-    pub(crate) pool: Arc<Pool>,
+    pool: Arc<Pool>,
     /// Another eighth, for reservations of medium size. A crowd of large ones can block the queue for minutes.
-    pub(crate) reserve: Arc<Pool>,
+    reserve: Arc<Pool>,
     /// What the calls that wait for it hold meanwhile.
-    pub(crate) waiting_bytes: AtomicUsize,
-    pub(crate) accounts: Mutex<HashMap<u64, Weak<Account>>>,
+    waiting_bytes: AtomicUsize,
+    accounts: Mutex<HashMap<u64, Weak<Account>>>,
     next_account: AtomicU64,
-    pub(crate) report: Report,
+    report: Report,
 }
 
 impl Memory {

@@ -53,6 +53,7 @@ pub trait Handler: Send + Sync + 'static {
     }
 
     /// The memory that the listener's connections are charged to, if there is one.
+    #[doc(hidden)]
     fn memory(&self) -> Option<Arc<Memory>> {
         crate::deprecated::memory_of(self)
     }
