@@ -1,24 +1,10 @@
 //! The API of earlier releases, over today's. Nothing in this workspace uses it.
 
-use crate::server::{Account, Charge, Exhausted, Handler, Remote, Server};
+use crate::server::{Account, Budget, Charge, Exhausted, Handler, Remote, Scheduler, Server, Shortage};
 use http::Response;
 use oxetcd_admission::{self as admission, Memory};
 use std::sync::Arc;
 use tonic::body::Body;
-
-#[deprecated(note = "use `oxetcd_admission::Shortage`")]
-#[doc(hidden)]
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum Shortage {
-    Delayed,
-    Refused,
-    Disconnected,
-}
-
-#[deprecated(note = "use `oxetcd_admission::Memory`")]
-#[doc(hidden)]
-pub struct Budget(Arc<Memory>);
 
 #[deprecated(note = "use `oxetcd_admission::Memory`")]
 #[doc(hidden)]
@@ -58,10 +44,6 @@ impl Budget {
 pub(crate) fn memory_of(handler: &(impl Handler + ?Sized)) -> Option<Arc<Memory>> {
     handler.budget().map(|budget| budget.0.clone())
 }
-
-#[deprecated(note = "tokio schedules the tasks of connections")]
-#[doc(hidden)]
-pub struct Scheduler(());
 
 #[deprecated(note = "tokio schedules the tasks of connections")]
 #[doc(hidden)]

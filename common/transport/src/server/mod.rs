@@ -21,6 +21,7 @@ mod memory;
 mod probe;
 mod refusals;
 mod remote;
+mod retired;
 mod socket;
 pub mod streaming;
 pub mod tcp;
@@ -28,7 +29,7 @@ pub mod timeout;
 pub mod unary;
 
 #[allow(deprecated)]
-pub use crate::deprecated::{Budget, Scheduler, Shortage, spawn};
+pub use crate::deprecated::spawn;
 pub use crate::limits::DEFAULT_PING_TIMEOUT;
 pub use crate::messages::message_too_large;
 pub use accept::{ConnectionLimits, Handler, ResponseFuture, boxed, serve};
@@ -42,6 +43,8 @@ pub use listener::{Listener, bind_all};
 pub use memory::{Account, BodyError, Charge, Exhausted, read_body};
 pub use refusals::refusal_counts;
 pub use remote::Remote;
+#[expect(deprecated, reason = "earlier releases have them here")]
+pub use retired::{Budget, Scheduler, Shortage};
 
 use crate::limits::{self, server::*};
 use activity::Activity;
