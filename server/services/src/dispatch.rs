@@ -174,7 +174,7 @@ impl Dispatch {
             ("/grpc.health.v1.Health/Watch", _) => boxed(self.health.clone().watch(request)),
             (_, "grpc.reflection.v1.ServerReflection") => self.reflection.v1(request),
             (_, "grpc.reflection.v1alpha.ServerReflection") => self.reflection.v1alpha(request),
-            _ if service == "etcdserverpb.Watch" || methods::SERVICES.contains(&service) => {
+            _ if service == "etcdserverpb.Watch" || methods::has_service(service) => {
                 return Err(Status::unimplemented(format!("unknown method {method} for service {service}")));
             }
             _ => return Err(Status::unimplemented(format!("unknown service {service}"))),

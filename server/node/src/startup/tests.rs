@@ -117,19 +117,18 @@ async fn a_member_serves_over_another_log() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_revocation_overtakes_writes_that_wait_for_their_turn() -> Outcome {
+async fn writes_that_are_lost_on_the_way_hold_nobody_up() -> Outcome {
     with_member(async |node, log| {
         let context = Context::trusted();
-        node.leases().grant(&context, LeaseGrantRequest { id: 1, ttl: 600 }).await?;
         log.drops_large.store(true, Ordering::Relaxed);
         let put = PutRequest::new("key", vec![0; 1 << 20]);
         let puts = (0..100).map(|_| Box::pin(node.keys().put(&context, put.clone())));
         tokio::select! {
             biased;
             (ended, ..) = futures::future::select_all(puts) => panic!("a put ended first: {ended:?}"),
-            revoked = node.leases().revoke(&context, 1) => drop(revoked?),
+            small = node.keys().put(&context, PutRequest::new("small", "")) => drop(small?),
         }
-        assert!((1..50).contains(&log.dropped.load(Ordering::Relaxed)), "most puts still wait");
+        assert_eq!(log.dropped.load(Ordering::Relaxed), 100);
         Ok(())
     })
     .await

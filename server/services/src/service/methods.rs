@@ -39,18 +39,18 @@ impl Received<'_> {
 pub(crate) type Serve =
     for<'a> fn(Received<'a>, &'a mut CallMemory) -> BoxFuture<'a, Result<Encoded, Status>>;
 
-/// Makes [`find`] of rows `"service" { "Method" => serve; }`.
+/// Makes [`find`] of rows `"path" => serve;`.
 macro_rules! table {
-    ($($service:literal { $($method:literal => $serve:expr;)* })*) => {
-        /// The services that have unary methods.
-        pub(crate) const SERVICES: &[&str] = &[$($service),*];
+    ($($path:literal => $serve:expr;)*) => {
+        /// Whether `service` has unary methods.
+        pub(crate) fn has_service(service: &str) -> bool {
+            [$($path),*].iter().any(|path| path.split('/').nth(1) == Some(service))
+        }
 
         /// The unary method at `path`, with that path.
         pub(crate) fn find(path: &str) -> Option<(&'static str, Serve)> {
             match path {
-                $($(concat!("/", $service, "/", $method) => {
-                    Some((concat!("/", $service, "/", $method), |call, memory| Box::pin($serve(call, memory))))
-                })*)*
+                $($path => Some(($path, |call, memory| Box::pin($serve(call, memory)))),)*
                 _ => None,
             }
         }
@@ -91,72 +91,90 @@ macro_rules! blocking {
 }
 
 table! {
-    "etcdserverpb.KV" {
-        "Put" => put;
-        "Txn" => txn;
-        "Range" => range;
-        "DeleteRange" => delete_range;
-        "Compact" => write!(|call, request| call.node.keys().compact(call.context, request));
-    }
-    "etcdserverpb.Lease" {
-        "LeaseGrant" => write!(|call, request| call.node.leases().grant(call.context, request));
-        "LeaseRevoke" => write!(|call, pb::LeaseRevokeRequest { id }| call.node.leases().revoke(call.context, id));
-        "LeaseTimeToLive" => time_to_live;
-        "LeaseLeases" => leases;
-    }
-    "etcdserverpb.Cluster" {
-        "MemberList" => read!(|call, request| cluster::list(call.node, call.context, request));
-        "MemberAdd" => write!(|call, request| cluster::add(call.node, call.context, request));
-        "MemberRemove" => write!(|call, request| cluster::remove(call.node, call.context, request));
-        "MemberUpdate" => write!(|call, request| cluster::update(call.node, call.context, request));
-        "MemberPromote" => write!(|call, request| cluster::promote(call.node, call.context, request));
-    }
-    "etcdserverpb.Maintenance" {
-        "Alarm" => write!(|call, request| call.node.maintenance().alarm(call.context, request));
-        "Status" => read!(|call, pb::StatusRequest {}| call.node.maintenance().status(call.context));
-        "Defragment" => write!(|call, pb::DefragmentRequest {}| {
-            call.node.maintenance().defragment(call.context).map_ok(|()| pb::DefragmentResponse::default())
-        });
-        "Hash" => write!(|call, pb::HashRequest {}| call.node.maintenance().hash(call.context));
-        "HashKV" => write!(|call, pb::HashKvRequest { revision }| call.node.maintenance().hash_kv(call.context, revision));
-        "MoveLeader" => write!(|call, pb::MoveLeaderRequest { target_id }| {
-            call.node.maintenance().move_leader(call.context, target_id).map_ok(|()| pb::MoveLeaderResponse::default())
-        });
-        "Downgrade" => write!(|call, request| call.node.maintenance().downgrade(call.context, request));
-    }
-    "etcdserverpb.Auth" {
-        "Authenticate" => write!(|call, pb::AuthenticateRequest { name, password }| call.node.users().authenticate(&name, &password));
-        "AuthEnable" => write!(|call, request| call.node.users().auth_enable(call.context, request));
-        "AuthDisable" => write!(|call, request| call.node.users().auth_disable(call.context, request));
-        "AuthStatus" => write!(|call, request| call.node.users().auth_status(call.context, request));
-        "UserAdd" => write!(|call, request| call.node.users().user_add(call.context, request));
-        "UserGet" => read!(|call, request| call.node.users().user_get(call.context, request));
-        "UserList" => read!(|call, request| call.node.users().user_list(call.context, request));
-        "UserDelete" => write!(|call, request| call.node.users().user_delete(call.context, request));
-        "UserChangePassword" => write!(|call, request| call.node.users().user_change_password(call.context, request));
-        "UserGrantRole" => write!(|call, request| call.node.users().user_grant_role(call.context, request));
-        "UserRevokeRole" => write!(|call, request| call.node.users().user_revoke_role(call.context, request));
-        "RoleAdd" => write!(|call, request| call.node.users().role_add(call.context, request));
-        "RoleGet" => read!(|call, request| call.node.users().role_get(call.context, request));
-        "RoleList" => read!(|call, request| call.node.users().role_list(call.context, request));
-        "RoleDelete" => write!(|call, request| call.node.users().role_delete(call.context, request));
-        "RoleGrantPermission" => write!(|call, request| call.node.users().role_grant_permission(call.context, request));
-        "RoleRevokePermission" => write!(|call, request| call.node.users().role_revoke_permission(call.context, request));
-    }
-    "v3lockpb.Lock" {
-        "Lock" => blocking!(lock::lock);
-        "Unlock" => write!(|call, request| lock::unlock(call.local(), request));
-    }
-    "v3electionpb.Election" {
-        "Campaign" => blocking!(election::campaign);
-        "Proclaim" => write!(|call, request| election::proclaim(call.local(), request));
-        "Leader" => read!(|call, request| election::leader(call.local(), request));
-        "Resign" => write!(|call, request| election::resign(call.local(), request));
-    }
-    "grpc.health.v1.Health" {
-        "Check" => read!(|call, request| std::future::ready(HealthService::check(&request)));
-        "List" => read!(|call, ()| std::future::ready(Ok::<_, Status>(HealthService::list())));
-    }
+    "/etcdserverpb.KV/Put" => put;
+    "/etcdserverpb.KV/Txn" => txn;
+    "/etcdserverpb.KV/Range" => range;
+    "/etcdserverpb.KV/DeleteRange" => delete_range;
+    "/etcdserverpb.KV/Compact" => write!(|call, request| call.node.keys().compact(call.context, request));
+
+    "/etcdserverpb.Lease/LeaseGrant" =>
+        write!(|call, request| call.node.leases().grant(call.context, request));
+    "/etcdserverpb.Lease/LeaseRevoke" =>
+        write!(|call, pb::LeaseRevokeRequest { id }| call.node.leases().revoke(call.context, id));
+    "/etcdserverpb.Lease/LeaseTimeToLive" => time_to_live;
+    "/etcdserverpb.Lease/LeaseLeases" => leases;
+
+    "/etcdserverpb.Cluster/MemberList" =>
+        read!(|call, request| cluster::list(call.node, call.context, request));
+    "/etcdserverpb.Cluster/MemberAdd" =>
+        write!(|call, request| cluster::add(call.node, call.context, request));
+    "/etcdserverpb.Cluster/MemberRemove" =>
+        write!(|call, request| cluster::remove(call.node, call.context, request));
+    "/etcdserverpb.Cluster/MemberUpdate" =>
+        write!(|call, request| cluster::update(call.node, call.context, request));
+    "/etcdserverpb.Cluster/MemberPromote" =>
+        write!(|call, request| cluster::promote(call.node, call.context, request));
+
+    "/etcdserverpb.Maintenance/Alarm" =>
+        write!(|call, request| call.node.maintenance().alarm(call.context, request));
+    "/etcdserverpb.Maintenance/Status" =>
+        read!(|call, pb::StatusRequest {}| call.node.maintenance().status(call.context));
+    "/etcdserverpb.Maintenance/Defragment" => write!(|call, pb::DefragmentRequest {}| {
+        call.node.maintenance().defragment(call.context).map_ok(|()| pb::DefragmentResponse::default())
+    });
+    "/etcdserverpb.Maintenance/Hash" =>
+        write!(|call, pb::HashRequest {}| call.node.maintenance().hash(call.context));
+    "/etcdserverpb.Maintenance/HashKV" =>
+        write!(|call, pb::HashKvRequest { revision }| call.node.maintenance().hash_kv(call.context, revision));
+    "/etcdserverpb.Maintenance/MoveLeader" => write!(|call, pb::MoveLeaderRequest { target_id }| {
+        call.node.maintenance().move_leader(call.context, target_id).map_ok(|()| pb::MoveLeaderResponse::default())
+    });
+    "/etcdserverpb.Maintenance/Downgrade" =>
+        write!(|call, request| call.node.maintenance().downgrade(call.context, request));
+
+    "/etcdserverpb.Auth/Authenticate" =>
+        write!(|call, pb::AuthenticateRequest { name, password }| call.node.users().authenticate(&name, &password));
+    "/etcdserverpb.Auth/AuthEnable" =>
+        write!(|call, request| call.node.users().auth_enable(call.context, request));
+    "/etcdserverpb.Auth/AuthDisable" =>
+        write!(|call, request| call.node.users().auth_disable(call.context, request));
+    "/etcdserverpb.Auth/AuthStatus" =>
+        write!(|call, request| call.node.users().auth_status(call.context, request));
+    "/etcdserverpb.Auth/UserAdd" => write!(|call, request| call.node.users().user_add(call.context, request));
+    "/etcdserverpb.Auth/UserGet" => read!(|call, request| call.node.users().user_get(call.context, request));
+    "/etcdserverpb.Auth/UserList" =>
+        read!(|call, request| call.node.users().user_list(call.context, request));
+    "/etcdserverpb.Auth/UserDelete" =>
+        write!(|call, request| call.node.users().user_delete(call.context, request));
+    "/etcdserverpb.Auth/UserChangePassword" =>
+        write!(|call, request| call.node.users().user_change_password(call.context, request));
+    "/etcdserverpb.Auth/UserGrantRole" =>
+        write!(|call, request| call.node.users().user_grant_role(call.context, request));
+    "/etcdserverpb.Auth/UserRevokeRole" =>
+        write!(|call, request| call.node.users().user_revoke_role(call.context, request));
+    "/etcdserverpb.Auth/RoleAdd" => write!(|call, request| call.node.users().role_add(call.context, request));
+    "/etcdserverpb.Auth/RoleGet" => read!(|call, request| call.node.users().role_get(call.context, request));
+    "/etcdserverpb.Auth/RoleList" =>
+        read!(|call, request| call.node.users().role_list(call.context, request));
+    "/etcdserverpb.Auth/RoleDelete" =>
+        write!(|call, request| call.node.users().role_delete(call.context, request));
+    "/etcdserverpb.Auth/RoleGrantPermission" =>
+        write!(|call, request| call.node.users().role_grant_permission(call.context, request));
+    "/etcdserverpb.Auth/RoleRevokePermission" =>
+        write!(|call, request| call.node.users().role_revoke_permission(call.context, request));
+
+    "/v3lockpb.Lock/Lock" => blocking!(lock::lock);
+    "/v3lockpb.Lock/Unlock" => write!(|call, request| lock::unlock(call.local(), request));
+
+    "/v3electionpb.Election/Campaign" => blocking!(election::campaign);
+    "/v3electionpb.Election/Proclaim" => write!(|call, request| election::proclaim(call.local(), request));
+    "/v3electionpb.Election/Leader" => read!(|call, request| election::leader(call.local(), request));
+    "/v3electionpb.Election/Resign" => write!(|call, request| election::resign(call.local(), request));
+
+    "/grpc.health.v1.Health/Check" =>
+        read!(|call, request| std::future::ready(HealthService::check(&request)));
+    "/grpc.health.v1.Health/List" =>
+        read!(|call, ()| std::future::ready(Ok::<_, Status>(HealthService::list())));
 }
 
 fn encode(response: Result<impl Message, impl status::IntoStatus>) -> Result<Encoded, Status> {
