@@ -21,6 +21,8 @@ use std::{
 const STEP_BYTES: u64 = 1 << 20;
 /// Files up to this size are freed at once.
 const SMALL_BYTES: u64 = 16 << 20;
+/// Files of one directory tree that are freed gradually. Each takes a descriptor and a thread.
+const HELD_FILES: usize = 8;
 /// Bounds of the pause between steps, which is as long as the step took.
 const REST_MIN: Duration = Duration::from_millis(2);
 const REST_MAX: Duration = Duration::from_millis(50);
@@ -38,24 +40,32 @@ impl UnlinkedFile {
     /// When it cannot be removed.
     pub fn unlink(path: &Path) -> io::Result<UnlinkedFile> {
         // If it cannot be opened, it is freed at once.
-        let file = OpenOptions::new().write(true).open(path).ok();
+        let is_large = path.metadata().is_ok_and(|metadata| metadata.len() > SMALL_BYTES);
+        let file = is_large.then(|| OpenOptions::new().write(true).open(path).ok()).flatten();
         fs::remove_file(path)?;
         Ok(UnlinkedFile(file))
     }
 
-    /// Unlinks all files below the directory at `path` and removes the directory, ignoring errors.
+    /// Unlinks all files below the directory at `path` and removes the directory, ignoring errors. Only a few stay open;
+    /// the others are freed at once.
     pub fn unlink_all(path: &Path) -> Vec<UnlinkedFile> {
         let mut unlinked = Vec::new();
-        for entry in fs::read_dir(path).into_iter().flatten().flatten() {
-            if entry.file_type().is_ok_and(|kind| kind.is_dir()) {
-                unlinked.extend(UnlinkedFile::unlink_all(&entry.path()));
-            } else {
-                unlinked.extend(UnlinkedFile::unlink(&entry.path()));
-            }
-        }
-        let _ = fs::remove_dir(path);
+        unlink_tree(path, &mut unlinked, &mut 0);
         unlinked
     }
+}
+
+fn unlink_tree(path: &Path, unlinked: &mut Vec<UnlinkedFile>, held: &mut usize) {
+    for entry in fs::read_dir(path).into_iter().flatten().flatten() {
+        if entry.file_type().is_ok_and(|kind| kind.is_dir()) {
+            unlink_tree(&entry.path(), unlinked, held);
+        } else if let Ok(mut file) = UnlinkedFile::unlink(&entry.path()) {
+            file.0.take_if(|_| *held == HELD_FILES);
+            *held += usize::from(file.0.is_some());
+            unlinked.push(file);
+        }
+    }
+    let _ = fs::remove_dir(path);
 }
 
 /// Takes an unlinked file that is open for writing. Its clones must no longer be used.
@@ -147,6 +157,18 @@ mod tests {
         assert_eq!(file.metadata()?.len(), LARGE_BYTES);
         unlinked.into_iter().try_for_each(finish)?;
         assert_eq!(file.metadata()?.len(), STEP_BYTES);
+        Ok(())
+    }
+
+    #[test]
+    fn a_directory_of_many_files_takes_few_descriptors() -> io::Result<()> {
+        for (bytes, expected) in [(1, 0), (LARGE_BYTES, HELD_FILES)] {
+            let dir = tempfile::tempdir()?;
+            (0..50).try_for_each(|number| create(&dir.path().join(number.to_string()), bytes).map(drop))?;
+            let unlinked = UnlinkedFile::unlink_all(dir.path());
+            assert_eq!(unlinked.iter().filter(|file| file.0.is_some()).count(), expected);
+            assert!(!dir.path().exists());
+        }
         Ok(())
     }
 
