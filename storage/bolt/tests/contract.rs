@@ -21,7 +21,7 @@ impl Subject for OnBolt {
     }
 }
 
-oxetcd_storage::engine_contract!(OnBolt, durable, strict);
+oxetcd_storage::engine_contract!(OnBolt, durable, strict, robust);
 
 /// Numbers without order, the same each time.
 fn random(seed: u64) -> impl FnMut(u64) -> u64 {

@@ -15,4 +15,4 @@ impl Subject for OnLmdb {
     }
 }
 
-oxetcd_storage::engine_contract!(OnLmdb, durable, strict);
+oxetcd_storage::engine_contract!(OnLmdb, durable, strict, robust);

@@ -3,22 +3,29 @@
 use crate::{
     Options,
     error::{NAME, engine, from_rocksdb},
-    files::Dir,
-    space::{COMPACTION_BYTES, Space},
+    files::{self, Dir},
+    open::{self, SyncedMark},
+    space::Space,
 };
 use bytes::Bytes;
 use oxetcd_storage::{Batch, Checkpoint, Durability, Engine, Error, Result, Size, Table, Visit, VisitFound};
 use parking_lot::Mutex;
 use rocksdb::{
-    BlockBasedOptions, BottommostLevelCompaction, Cache, ColumnFamilyDescriptor, CompactOptions, DB,
-    DBRawIterator, DEFAULT_COLUMN_FAMILY_NAME, ReadOptions, Snapshot, WaitForCompactOptions, WriteBatch,
-    WriteOptions,
+    BottommostLevelCompaction, CompactOptions, DB, DBRawIterator, DEFAULT_COLUMN_FAMILY_NAME, ReadOptions,
+    Snapshot, WaitForCompactOptions, WriteBatch, WriteOptions,
 };
 use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::ControlFlow,
     path::{Path, PathBuf},
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
 };
 
+/// Key of the total size of all keys and values. RocksDB's estimate counts deleted records until it compacts them.
+const LIVE: &[u8] = b"\xfflive";
 /// Keys per multi-get: few enough to stop early, enough to read their blocks together.
 const LOOKUP_KEYS: usize = 64;
 
@@ -26,7 +33,9 @@ const LOOKUP_KEYS: usize = 64;
 pub struct RocksDb {
     shared: Arc<Shared>,
     options: Options,
-    writer: Mutex<()>,
+    writer: Mutex<SyncedMark>,
+    /// Cached value of the record [`LIVE`].
+    live_bytes: AtomicU64,
 }
 
 /// The database and the lock on its directory, kept as long as any reader exists.
@@ -45,24 +54,6 @@ fn full_key(table: Table, key: &[u8]) -> Vec<u8> {
     full
 }
 
-fn open(path: &Path, options: &Options, is_new: bool) -> Result<DB> {
-    let mut table = BlockBasedOptions::default();
-    table.set_block_cache(&Cache::new_lru_cache(options.cache_bytes));
-    table.set_bloom_filter(10.0, false);
-    let mut config = rocksdb::Options::default();
-    config.create_if_missing(is_new);
-    config.set_block_based_table_factory(&table);
-    config.set_write_buffer_size(options.write_buffer_bytes);
-    config.set_max_write_buffer_number(2);
-    config.set_max_total_wal_size(2 * options.write_buffer_bytes as u64);
-    config.set_keep_log_file_num(2);
-    config.set_max_open_files(256);
-    config.set_max_compaction_bytes(COMPACTION_BYTES);
-    // The only column family is named, because batched lookups need its handle.
-    let family = ColumnFamilyDescriptor::new(DEFAULT_COLUMN_FAMILY_NAME, config.clone());
-    DB::open_cf_descriptors(&config, path, [family]).map_err(|error| from_rocksdb(&error, path))
-}
-
 impl RocksDb {
     /// Opens the engine in the directory `path`, creating it if necessary.
     ///
@@ -72,13 +63,35 @@ impl RocksDb {
     /// damaged.
     pub fn open(path: impl AsRef<Path>, options: Options) -> Result<Self> {
         let dir = Dir::lock(path.as_ref())?;
-        let path = dir.database(|path| open(path, &options, true).map(drop))?;
-        let db = open(&path, &options, false)?;
-        Ok(RocksDb { shared: Arc::new(Shared { db, path, _dir: dir }), options, writer: Mutex::new(()) })
+        let path = dir.database(|path| open::open(path, &options, true).map(drop))?;
+        open::check(&path, &options)?;
+        files::raise_format(&path)?;
+        let (db, synced) = (open::open(&path, &options, false)?, SyncedMark::open(&path)?);
+        let shared = Arc::new(Shared { db, path, _dir: dir });
+        let live_bytes = AtomicU64::new(shared.read_live_bytes()?);
+        Ok(RocksDb { shared, options, writer: Mutex::new(synced), live_bytes })
     }
-}
 
-impl RocksDb {
+    /// The changes of `batch`, and the size of all records after them.
+    fn encode(&self, batch: &Batch) -> Result<(WriteBatch, u64)> {
+        let last: BTreeMap<_, _> =
+            batch.ops().iter().map(|op| (full_key(op.table, &op.key), &op.value)).collect();
+        let (mut changes, mut live_bytes) = (WriteBatch::default(), self.live_bytes.load(Ordering::Relaxed));
+        for (key, value) in last {
+            let old = self.shared.db.get_pinned(&key).map_err(|error| self.shared.failed(error))?;
+            live_bytes = live_bytes.saturating_sub(old.map_or(0, |old| (key.len() + old.len()) as u64));
+            match value {
+                Some(value) => {
+                    live_bytes += (key.len() + value.len()) as u64;
+                    changes.put(key, value);
+                }
+                None => changes.delete(key),
+            }
+        }
+        changes.put(LIVE, live_bytes.to_be_bytes());
+        Ok((changes, live_bytes))
+    }
+
     /// Checks that there is space for `batch`. A running compaction temporarily doubles its files, so a failed check is
     /// repeated after it.
     fn check_space(&self, batch: &Batch) -> Result<()> {
@@ -115,6 +128,30 @@ impl Shared {
     /// Size of the SST files and the memtables.
     fn size_bytes(&self) -> Result<u64> {
         Ok(self.property("rocksdb.total-sst-files-size")? + self.property("rocksdb.size-all-mem-tables")?)
+    }
+
+    /// The record [`LIVE`]. A database of format 1 lacks it, and is scanned.
+    fn read_live_bytes(&self) -> Result<u64> {
+        let stored = self.db.get(LIVE).map_err(|error| self.failed(error))?;
+        if let Some(stored) = stored.and_then(|stored| stored.try_into().ok()) {
+            return Ok(u64::from_be_bytes(stored));
+        }
+        let mut bytes = 0;
+        self.visit(self.db.raw_iterator(), b"", &mut |key, value| {
+            bytes += (1 + key.len() + value.len()) as u64;
+            ControlFlow::Continue(())
+        })?;
+        Ok(bytes)
+    }
+
+    fn sst_files(&self) -> Result<BTreeSet<String>> {
+        Ok(self
+            .db
+            .live_files()
+            .map_err(|error| self.failed(error))?
+            .into_iter()
+            .map(|file| file.name)
+            .collect())
     }
 
     /// Read options for a range.
@@ -181,41 +218,53 @@ impl Engine for RocksDb {
             return Err(engine("a key must not be empty"));
         }
         let shared = &self.shared;
-        let _one = self.writer.lock();
+        let (synced, is_synced) = (self.writer.lock(), durability == Durability::Synced);
         if batch.is_empty() {
-            let is_synced = durability == Durability::Synced;
-            return shared.db.flush_wal(is_synced).map_err(|error| shared.failed(error));
+            shared.db.flush_wal(is_synced).map_err(|error| shared.failed(error))?;
+        } else {
+            self.check_space(batch)?;
+            let (changes, live_bytes) = self.encode(batch)?;
+            let mut options = WriteOptions::default();
+            options.set_sync(is_synced);
+            shared.db.write_opt(changes, &options).map_err(|error| shared.failed(error))?;
+            self.live_bytes.store(live_bytes, Ordering::Relaxed);
         }
-        self.check_space(batch)?;
-        let mut changes = WriteBatch::default();
-        for op in batch.ops() {
-            let key = full_key(op.table, &op.key);
-            match &op.value {
-                Some(value) => changes.put(key, value),
-                None => changes.delete(key),
-            }
+        if is_synced {
+            synced.raise(shared.db.latest_sequence_number());
         }
-        let mut options = WriteOptions::default();
-        options.set_sync(durability == Durability::Synced);
-        shared.db.write_opt(changes, &options).map_err(|error| shared.failed(error))
+        Ok(())
     }
 
     fn size(&self) -> Result<Size> {
-        let shared = &self.shared;
-        let total_bytes = shared.size_bytes()?;
-        let live = shared.property("rocksdb.estimate-live-data-size")?;
-        let in_memory = shared.property("rocksdb.cur-size-all-mem-tables")?;
-        Ok(Size { total_bytes, in_use_bytes: (live + in_memory).min(total_bytes) })
+        // Both are upper bounds: the files hold deleted records, and the records are counted uncompressed.
+        let total_bytes = self.shared.size_bytes()?;
+        Ok(Size { total_bytes, in_use_bytes: self.live_bytes.load(Ordering::Relaxed).min(total_bytes) })
     }
 
     fn defragment(&self) -> Result<()> {
+        let shared = &self.shared;
+        let memtable_bytes = shared.property("rocksdb.cur-size-all-mem-tables")?;
+        self.space()?.check_defragment(self.size()?.in_use_bytes, memtable_bytes)?;
+        shared.db.flush().map_err(|error| shared.failed(error))?;
         let mut options = CompactOptions::default();
         options.set_exclusive_manual_compaction(false);
         options.set_bottommost_level_compaction(BottommostLevelCompaction::Force);
-        let shared = &self.shared;
-        shared.db.flush().map_err(|error| shared.failed(error))?;
+        let before = shared.sst_files()?;
         shared.db.compact_range_opt(None::<&[u8]>, None::<&[u8]>, &options);
-        Ok(())
+        // That call returns no status. If it succeeds, it has rewritten every file.
+        let after = shared.sst_files()?;
+        if let Some(kept) = before.intersection(&after).next() {
+            // Returns the error that has stopped RocksDB, if there is one.
+            shared
+                .db
+                .wait_for_compact(&WaitForCompactOptions::default())
+                .map_err(|error| shared.failed(error))?;
+            return Err(engine(format!(
+                "cannot compact {}{kept}: see the file LOG there",
+                shared.path.display()
+            )));
+        }
+        after.iter().try_for_each(|name| files::keep_ownership(&shared.path, name))
     }
 
     fn checkpoint(&self) -> Result<Box<dyn Checkpoint>> {

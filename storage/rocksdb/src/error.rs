@@ -20,6 +20,7 @@ pub(crate) fn from_rocksdb(error: &rocksdb::Error, path: &Path) -> Error {
     match error.kind() {
         _ if is_full.iter().any(|words| message.contains(words)) => Error::Full(message),
         ErrorKind::Corruption => Error::Corrupt(message),
+        ErrorKind::IOError if message.contains("No such file") => Error::Corrupt(message),
         // The `CURRENT` file is missing.
         ErrorKind::InvalidArgument if message.contains("does not exist") => Error::Corrupt(message),
         ErrorKind::IOError => Error::Io(io::Error::other(message)),

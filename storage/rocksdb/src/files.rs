@@ -2,12 +2,12 @@
 //!
 //! ```text
 //!   lock     held by the process that uses the directory
-//!   db/      RocksDB's files, and the file `format` with the format version
+//!   db/      RocksDB's files, the file `format` with the format version, and `synced` (see `open`)
 //!   db.tmp/  the same while it is created; a crash leaves it behind, and the next open removes it
 //! ```
 
 use crate::error::from_io;
-use oxetcd_storage::{Error, Result, fs::LockedDir};
+use oxetcd_storage::{Error, Result, copy_tree_ownership, fs::LockedDir};
 use std::{
     fs::{self, File},
     io::{self, Write},
@@ -15,7 +15,9 @@ use std::{
 };
 
 /// Content of the file `format`. A newer version is rejected.
-const FORMAT: &str = "oxetcd rocksdb 1\n";
+const FORMAT: &str = "oxetcd rocksdb 2\n";
+/// The format without compression, and without the size of its records. It is upgraded at open.
+const FORMAT_1: &str = "oxetcd rocksdb 1\n";
 
 /// The engine's directory, locked exclusively.
 pub(crate) struct Dir {
@@ -55,11 +57,32 @@ impl Dir {
     }
 }
 
+/// Upgrades the format version, since a program of format 1 could not read compressed blocks.
+pub(crate) fn raise_format(database: &Path) -> Result<()> {
+    let path = database.join("format");
+    let raise = || {
+        if fs::read(&path)? == FORMAT.as_bytes() {
+            return Ok(());
+        }
+        // One byte changes, so the write cannot tear.
+        let mut file = File::options().write(true).open(&path)?;
+        file.write_all(FORMAT.as_bytes())?;
+        file.sync_all()
+    };
+    raise().map_err(|error| from_io(&error, &path))
+}
+
+/// Gives a file that RocksDB has created the owner and mode of the file `format`.
+pub(crate) fn keep_ownership(database: &Path, name: &str) -> Result<()> {
+    let path = database.join(name.trim_start_matches('/'));
+    copy_tree_ownership(&database.join("format"), &path).map_err(|error| from_io(&error, &path))
+}
+
 fn check_format(database: &Path) -> Result<()> {
     let path = database.join("format");
     let corrupt = |what: &str| Error::Corrupt(format!("{}: {what}", path.display()));
     match fs::read(&path) {
-        Ok(format) if format == FORMAT.as_bytes() => Ok(()),
+        Ok(format) if format == FORMAT.as_bytes() || format == FORMAT_1.as_bytes() => Ok(()),
         Ok(format) if format.starts_with(b"oxetcd rocksdb ") => {
             Err(corrupt("was written by a newer version"))
         }

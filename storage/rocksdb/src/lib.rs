@@ -1,17 +1,17 @@
 //! The RocksDB engine: a log-structured merge tree in C++, for data far larger than memory.
 //!
 //! # Building
-//! Only with the feature `engine` (the server's feature `rocksdb` turns it on). RocksDB is compiled from source:
-//! some 12 minutes on two cores. It needs a C++17 compiler and libclang (Debian: `g++`, `libclang-dev`; set
-//! `LIBCLANG_PATH` to the directory of `libclang.so` where it is not found). Without the feature this crate is
-//! empty, so that the workspace builds and tests without any of it.
+//! Only with the feature `engine` (the server's feature `rocksdb` turns it on), which needs libclang (Debian:
+//! `libclang-dev`). It links the RocksDB 11.8 in the directory `ROCKSDB_LIB_DIR`; without that variable it compiles
+//! RocksDB, which needs C++20 and some 12 minutes on two cores. Without the feature this crate is empty.
 //!
 //! # What it does
 //! * **All tables share one key space**, distinguished by the key's first byte: ten column families would need ten
 //!   memtables.
 //! * **Views** are RocksDB's iterators and snapshots.
 //! * **Durability**: `Synced` commits sync the WAL, `Buffered` ones only write it. After a power cut RocksDB replays
-//!   the WAL up to the first damaged record.
+//!   the WAL up to the first damaged record; if synced commits would be lost, the open fails instead.
+//! * **Compression**: LZ4, in blocks of 16 KiB.
 //! * **A full disk**: RocksDB stops writing when a background job runs out of space. So free space is checked before
 //!   each batch, for the batch and for compactions, which delete their input only when done: the database's size again,
 //!   up to 512 MiB.
@@ -24,6 +24,8 @@ mod engine;
 mod error;
 #[cfg(feature = "engine")]
 mod files;
+#[cfg(feature = "engine")]
+mod open;
 #[cfg(feature = "engine")]
 mod space;
 

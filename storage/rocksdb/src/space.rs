@@ -53,6 +53,18 @@ impl Space<'_> {
         Ok(())
     }
 
+    /// Checks that there is space to flush `memtable_bytes`, and to compact files that hold `in_use_bytes`.
+    pub(crate) fn check_defragment(&self, in_use_bytes: u64, memtable_bytes: u64) -> Result<()> {
+        let (needs, left) = (in_use_bytes.min(COMPACTION_BYTES) + memtable_bytes, self.left_on_device()?);
+        if left < needs {
+            let path = self.path.display();
+            return Err(Error::Full(format!(
+                "{path}: {left} bytes left on the device, of {needs} for a compaction"
+            )));
+        }
+        Ok(())
+    }
+
     fn left_on_device(&self) -> Result<u64> {
         let device = statvfs(self.path).map_err(|error| from_io(&error.into(), self.path))?;
         Ok(device.f_bavail.saturating_mul(device.f_frsize))

@@ -1,8 +1,11 @@
 //! RocksDB keeps the contract.
 
-use oxetcd_storage::{Result, contract::Subject};
+use oxetcd_storage::{Batch, Durability, Engine, Error, Result, Table, contract::Subject};
 use oxetcd_storage_rocksdb::{Options, RocksDb};
-use std::path::Path;
+use std::{
+    fs,
+    path::{Path, PathBuf},
+};
 
 struct OnRocksDb;
 
@@ -20,4 +23,47 @@ impl Subject for OnRocksDb {
     }
 }
 
-oxetcd_storage::engine_contract!(OnRocksDb, durable);
+oxetcd_storage::engine_contract!(OnRocksDb, durable, strict, robust);
+
+/// An engine with 4 MB of repetitive records in one SST file, and that file.
+fn compacted(dir: &Path) -> (RocksDb, PathBuf) {
+    let (engine, mut batch) = (OnRocksDb.open(dir).expect("it opens"), Batch::new());
+    (0..4000_u32)
+        .for_each(|number| _ = batch.put(Table::Key, number.to_be_bytes().to_vec(), "value".repeat(200)));
+    engine.commit(&batch, Durability::Synced).and_then(|()| engine.defragment()).expect("written");
+    let mut files = fs::read_dir(dir.join("db")).expect("listed").flatten().map(|entry| entry.path());
+    (engine, files.find(|path| path.extension().is_some_and(|extension| extension == "sst")).expect("a file"))
+}
+
+#[test]
+fn records_are_compressed() {
+    let dir = tempfile::tempdir().expect("a folder");
+    assert!(compacted(dir.path()).1.metadata().expect("a file").len() < 1_000_000);
+}
+
+#[test]
+fn defragmenting_a_damaged_file_fails() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let (engine, path) = compacted(dir.path());
+    let mut bytes = fs::read(&path).expect("read");
+    let middle = bytes.len() / 2;
+    bytes[middle] ^= 1;
+    fs::write(&path, bytes).expect("written");
+    let outcome = engine.defragment();
+    assert!(matches!(&outcome, Err(Error::Corrupt(text)) if text.contains(".sst")), "{outcome:?}");
+}
+
+#[test]
+fn a_database_of_format_1_is_measured_and_upgraded() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let (path, mut options) = (dir.path().join("db"), rocksdb::Options::default());
+    options.create_if_missing(true);
+    let old = rocksdb::DB::open(&options, &path).expect("created");
+    old.put([Table::Key as u8, b'k'], [7; 998]).expect("written");
+    drop(old);
+    fs::write(path.join("format"), "oxetcd rocksdb 1\n").expect("written");
+    let engine = OnRocksDb.open(dir.path()).expect("it opens");
+    assert_eq!(engine.get(Table::Key, b"k").expect("read").as_deref(), Some(&[7; 998][..]));
+    assert_eq!(engine.size().expect("a size").in_use_bytes, 1000);
+    assert_eq!(fs::read(path.join("format")).expect("read"), b"oxetcd rocksdb 2\n");
+}

@@ -1,16 +1,17 @@
 //! Clean shutdown tracking: sled's files are trusted only if a clean close has synced them and created the file
-//! `closed`.
+//! `closed`. It holds a checksum of them and one of the journal, so that whichever is damaged is rebuilt from the other.
+//! Earlier releases left it empty.
 
 use crate::{
     error::from_io,
-    files::{FORMAT_FILE, has_journal, sync_tree, wait_for_sled},
-    journal::JOURNAL,
+    files::{FORMAT_FILE, has_journal, set_has_journal, sync_tree, wait_for_sled},
+    journal::{JOURNAL, Journal},
 };
 use oxetcd_storage::{Error, Result};
 use std::{
     fs::{self, File},
-    io,
-    path::Path,
+    io::{self, Read},
+    path::{Path, PathBuf},
 };
 
 const CLOSED: &str = "closed";
@@ -22,42 +23,97 @@ pub(crate) enum Found {
     Both,
     /// sled's files have to be built from the journal, which is empty for a new database.
     Journal,
-    /// Format 1: the journal has to be written from sled's files.
+    /// Format 1, or a damaged journal: it has to be written from sled's files.
     Sled,
 }
 
-/// Prepares the database at `path` for sled to open it.
+/// Prepares the database at `path` for sled to open it. Changes nothing unless it can be recovered.
 pub(crate) fn prepare(path: &Path) -> Result<Found> {
     let failed = |error: io::Error| from_io(&error, path);
-    if !has_journal(path).map_err(failed)? {
-        return sync_tree(path, &forget).map(|()| Found::Sled).map_err(failed);
+    let found = inspect(path).map_err(failed)?;
+    if found != Found::Both {
+        // After a failed sync the page cache may differ from the disk.
+        sync_tree(path, &forget).map_err(failed)?;
     }
-    if !path.join(JOURNAL).exists() {
-        return Err(Error::Corrupt(format!("{}: is missing", path.join(JOURNAL).display())));
+    let journal = path.join(JOURNAL);
+    match found {
+        // Until the new journal is complete, a crash must not bring the damaged one into use.
+        Found::Sled => set_has_journal(path, false).map_err(failed)?,
+        _ if !journal.exists() => return Err(Error::Corrupt(format!("{}: is missing", journal.display()))),
+        Found::Journal => Journal::open(journal)?.replay(|_| Ok(()))?,
+        Found::Both => {}
     }
-    let found = match fs::remove_file(path.join(CLOSED)) {
-        Ok(()) => File::open(path).and_then(|dir| dir.sync_all()).map(|()| Found::Both),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => keep_journal(path).map(|()| Found::Journal),
-        Err(error) => Err(error),
-    };
-    found.map_err(failed)
+    match fs::remove_file(path.join(CLOSED)) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(failed(error)),
+        _ => File::open(path).and_then(|dir| dir.sync_all()).map_err(failed)?,
+    }
+    if found == Found::Journal {
+        let remove =
+            |path: PathBuf| if path.is_dir() { fs::remove_dir_all(path) } else { fs::remove_file(path) };
+        sled_files(path).and_then(|files| files.into_iter().try_for_each(remove)).map_err(failed)?;
+    }
+    Ok(found)
 }
 
-/// Removes sled's files, and evicts the journal from the page cache, which after a failed sync may differ from the
-/// disk.
-fn keep_journal(path: &Path) -> io::Result<()> {
+fn inspect(path: &Path) -> io::Result<Found> {
     if let Ok(log) = File::open(path.join("db")) {
         wait_for_sled(&log);
     }
-    for entry in fs::read_dir(path)? {
-        let entry = entry?;
-        if entry.file_type()?.is_dir() {
-            fs::remove_dir_all(entry.path())?;
-        } else if entry.file_name() != JOURNAL && entry.file_name() != FORMAT_FILE {
-            fs::remove_file(entry.path())?;
+    if !has_journal(path)? {
+        return Ok(Found::Sled);
+    }
+    let mark = match fs::read(path.join(CLOSED)) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Found::Journal),
+        mark => mark?,
+    };
+    if mark.is_empty() {
+        return Ok(Found::Both);
+    }
+    // A file that cannot be read is as good as damaged.
+    let matches =
+        |files: Vec<PathBuf>, stated| checksum(&files, 0).is_ok_and(|sum| sum.to_le_bytes() == stated);
+    Ok(match mark.split_at_checked(4) {
+        Some((sled, journal)) if matches(sled_files(path)?, sled) => {
+            if matches(vec![path.join(JOURNAL)], journal) { Found::Both } else { Found::Sled }
+        }
+        _ => Found::Journal,
+    })
+}
+
+/// The entries of a database that are not ours.
+fn sled_files(path: &Path) -> io::Result<Vec<PathBuf>> {
+    let mut files = entries(path)?;
+    files.retain(|file| ![JOURNAL, FORMAT_FILE, CLOSED].iter().any(|ours| file.ends_with(ours)));
+    Ok(files)
+}
+
+fn entries(dir: &Path) -> io::Result<Vec<PathBuf>> {
+    let mut paths = fs::read_dir(dir)?.map(|entry| Ok(entry?.path())).collect::<io::Result<Vec<_>>>()?;
+    paths.sort_unstable();
+    Ok(paths)
+}
+
+/// Continues the CRC-32C `sum` over the names and contents of files and directory trees.
+fn checksum(paths: &[PathBuf], mut sum: u32) -> io::Result<u32> {
+    let mut buffer = vec![0; 1 << 18];
+    for path in paths {
+        sum = crc32c::crc32c_append(sum, path.file_name().unwrap_or_default().as_encoded_bytes());
+        if path.is_dir() {
+            sum = checksum(&entries(path)?, sum)?;
+            continue;
+        }
+        let mut file = File::open(path)?;
+        while let read @ 1.. = file.read(&mut buffer)? {
+            sum = crc32c::crc32c_append(sum, &buffer[..read]);
         }
     }
-    sync_tree(path, &forget)
+    Ok(sum)
+}
+
+fn mark_closed(path: &Path) -> io::Result<()> {
+    sync_tree(path, &|_| {})?;
+    let sums = [checksum(&sled_files(path)?, 0)?, checksum(&[path.join(JOURNAL)], 0)?];
+    fs::write(path.join(CLOSED), sums.map(u32::to_le_bytes).concat())
 }
 
 /// Marks the database at a path as cleanly closed when dropped. Must be dropped after sled's handle.
@@ -69,7 +125,7 @@ impl Drop for Closing {
         let Some(path) = &self.0 else { return };
         if File::open(path.join("db")).is_ok_and(|log| wait_for_sled(&log)) {
             // Without the mark the next open takes longer, and loses nothing.
-            let _ = sync_tree(path, &|_| {}).and_then(|()| File::create(path.join(CLOSED)));
+            let _ = mark_closed(path);
         }
     }
 }

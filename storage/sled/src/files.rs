@@ -138,11 +138,11 @@ pub(crate) fn has_journal(path: &Path) -> io::Result<bool> {
     Ok(fs::read(path.join(FORMAT_FILE))? != FORMAT_1.as_bytes())
 }
 
-/// Upgrades the format version of the database at `path`, since a program of format 1 would not maintain the journal.
-pub(crate) fn raise_format(path: &Path) -> io::Result<()> {
+/// Sets the format version of the database at `path`. A program of format 1 would not maintain the journal.
+pub(crate) fn set_has_journal(path: &Path, has_journal: bool) -> io::Result<()> {
     // One byte changes, so the write cannot tear.
     let mut file = OpenOptions::new().write(true).open(path.join(FORMAT_FILE))?;
-    file.write_all(FORMAT.as_bytes())?;
+    file.write_all(if has_journal { FORMAT } else { FORMAT_1 }.as_bytes())?;
     file.sync_all()
 }
 

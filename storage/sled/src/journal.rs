@@ -8,6 +8,8 @@
 //!   frame    length u64 | CRC-32C of length and changes u32 | changes        (little-endian)
 //!   change   table u8 | key length u32 | value length u32, or all ones for a deletion | key | value
 //! ```
+//!
+//! The snapshot begins and ends with the deletion of an empty key, which no record has. Those of earlier releases do not.
 
 use crate::error::from_io;
 use bytes::{Buf, BufMut, Bytes};
@@ -22,7 +24,10 @@ use std::{
 /// Its name in a database's directory.
 pub(crate) const JOURNAL: &str = "journal";
 const HEADER_BYTES: usize = 12;
+const CHANGE_HEADER_BYTES: usize = 9;
 const DELETION: u32 = u32::MAX;
+/// Bytes that are read at a time in the search for a frame.
+const WINDOW_BYTES: usize = 1 << 20;
 
 /// An open journal.
 pub(crate) struct Journal {
@@ -30,6 +35,8 @@ pub(crate) struct Journal {
     path: PathBuf,
     bytes: u64,
     synced_bytes: u64,
+    /// Whether a torn frame follows `bytes`. It stays until the next append, in case it is damage that can be repaired.
+    is_torn: bool,
 }
 
 impl Journal {
@@ -39,7 +46,7 @@ impl Journal {
         options.read(true).write(true).create(true).mode(0o600);
         let opened = options.open(&path).and_then(|file| Ok((file.metadata()?.len(), file)));
         let (bytes, file) = opened.map_err(|error| from_io(&error, &path))?;
-        Ok(Journal { file, path, bytes, synced_bytes: bytes })
+        Ok(Journal { file, path, bytes, synced_bytes: bytes, is_torn: false })
     }
 
     pub(crate) fn bytes(&self) -> u64 {
@@ -48,6 +55,9 @@ impl Journal {
 
     /// Appends a batch. It is durable after [`Journal::sync`].
     pub(crate) fn append(&mut self, ops: &[Op]) -> Result<()> {
+        if self.is_torn {
+            self.cut(self.bytes)?;
+        }
         let frame = encode(ops);
         self.named(self.file.write_all_at(&frame, self.bytes))?;
         self.bytes += frame.len() as u64;
@@ -62,24 +72,35 @@ impl Journal {
         Ok(())
     }
 
-    /// Passes every batch to `apply`, and truncates a torn last one.
+    /// Passes every batch to `apply`, except a torn last one. Does not write.
     pub(crate) fn replay(&mut self, mut apply: impl FnMut(&[Op]) -> Result<()>) -> Result<()> {
-        let mut at = 0;
+        let (mut at, mut is_in_snapshot) = (0, false);
         while let Some((end, ops)) = self.named(self.frame(at))? {
-            match ops {
-                Some(ops) => apply(&ops)?,
-                // A batch is appended only when the one before it is durable.
-                None if matches!(self.named(self.frame(end))?, Some((_, Some(_)))) => {
-                    return Err(Error::Corrupt(format!(
-                        "{}: wrong checksum at byte {at}",
-                        self.path.display()
-                    )));
-                }
-                None => break,
-            }
+            is_in_snapshot ^= ops.iter().filter(|op| op.key.is_empty()).count() == 1;
+            apply(&ops)?;
             at = end;
         }
-        self.cut(at)
+        // A snapshot is complete before it is used, and a batch is appended only when the one before it is durable.
+        if is_in_snapshot || self.named(self.has_frame_after(at))? {
+            return Err(Error::Corrupt(format!("{}: damaged at byte {at}", self.path.display())));
+        }
+        (self.is_torn, self.bytes, self.synced_bytes) = (at < self.bytes, at, at);
+        Ok(())
+    }
+
+    /// Searches byte by byte, because the length of a damaged frame says nothing.
+    fn has_frame_after(&self, damaged: u64) -> io::Result<bool> {
+        const START_BYTES: usize = HEADER_BYTES + CHANGE_HEADER_BYTES;
+        for begin in (damaged + 1..self.bytes).step_by(WINDOW_BYTES) {
+            let mut window = vec![0; (self.bytes - begin).min((WINDOW_BYTES + START_BYTES) as u64) as usize];
+            self.file.read_exact_at(&mut window, begin)?;
+            for (at, start) in (begin..).zip(window.windows(START_BYTES)) {
+                if may_begin_frame(start) && self.frame(at)?.is_some() {
+                    return Ok(true);
+                }
+            }
+        }
+        Ok(false)
     }
 
     /// Durably replaces the contents with the batches that `fill` appends.
@@ -98,12 +119,12 @@ impl Journal {
 
     fn cut(&mut self, bytes: u64) -> Result<()> {
         self.named(self.file.set_len(bytes))?;
-        self.bytes = bytes;
+        (self.bytes, self.is_torn) = (bytes, false);
         self.sync()
     }
 
-    /// The end of the frame at `at`, and its changes unless it is damaged. `None` when the file ends within it.
-    fn frame(&self, at: u64) -> io::Result<Option<(u64, Option<Vec<Op>>)>> {
+    /// The end of the frame at `at`, and its changes. `None` if it is damaged, or the file ends within it.
+    fn frame(&self, at: u64) -> io::Result<Option<(u64, Vec<Op>)>> {
         let begin = at + HEADER_BYTES as u64;
         let Some(left) = self.bytes.checked_sub(begin) else { return Ok(None) };
         let mut header = [0; HEADER_BYTES];
@@ -116,12 +137,22 @@ impl Journal {
         let mut changes = vec![0; length as usize];
         self.file.read_exact_at(&mut changes, begin)?;
         let ops = if checksum(&changes) == stated { decode(changes.into()) } else { None };
-        Ok(Some((begin + length, ops)))
+        Ok(ops.map(|ops| (begin + length, ops)))
     }
 
     fn named<T>(&self, result: io::Result<T>) -> Result<T> {
         result.map_err(|error| from_io(&error, &self.path))
     }
+}
+
+/// Whether a frame's header fits that of its first change, which spares most checksums.
+fn may_begin_frame(mut start: &[u8]) -> bool {
+    let (length, _checksum, table) = (start.get_u64_le(), start.get_u32_le(), start.get_u8());
+    let (key_bytes, value_bytes) = (start.get_u32_le(), start.get_u32_le());
+    let value_bytes = if value_bytes == DELETION { 0 } else { value_bytes };
+    usize::from(table) < Table::ALL.len()
+        && CHANGE_HEADER_BYTES as u64 + u64::from(key_bytes) + u64::from(value_bytes) <= length
+        && length <= u64::from(u32::MAX)
 }
 
 /// Covers the length too, so that a run of zeros is not a valid frame.

@@ -4,7 +4,7 @@ use crate::{
     Options,
     durable::{self, Closing, Found},
     error::{catch, from_io, from_sled},
-    files::{Cleanup, Dir, raise_format},
+    files::{Cleanup, Dir, set_has_journal},
     journal::{JOURNAL, Journal},
     undo::{Undo, View},
 };
@@ -113,10 +113,12 @@ impl Store {
             Found::Journal => store.journal.lock().replay(|ops| store.apply_to_sled(ops))?,
             Found::Sled => {
                 store.rewrite_journal()?;
-                raise_format(path).map_err(|error| from_io(&error, path))?;
+                set_has_journal(path, true).map_err(|error| from_io(&error, path))?;
             }
         }
         store.flush()?;
+        // Until a commit builds on what was recovered, the journal stays the only source: it may yet be repaired.
+        store.is_dirty.store(found == Found::Journal && !is_new, Ordering::Relaxed);
         Ok(store)
     }
 
@@ -265,9 +267,11 @@ impl Store {
         }
     }
 
-    /// Hands all records that `view` sees to `take`, in batches of bounded size.
+    /// Hands all records that `view` sees to `take`, in batches of bounded size, as a snapshot for a journal.
     pub(crate) fn each_chunk(&self, view: &View, mut take: impl FnMut(&Batch) -> Result<()>) -> Result<()> {
         let (mut chunk, mut bytes) = (Batch::new(), 0);
+        // In a batch of its own, so that any cut after it is detected.
+        take(Batch::new().delete(Table::Meta, ""))?;
         for table in Table::ALL {
             let mut taken = Ok(());
             self.scan(view, table, b"", None, &mut |key, value| {
@@ -280,7 +284,7 @@ impl Store {
             })?;
             taken?;
         }
-        take(&chunk)
+        take(chunk.delete(Table::Meta, ""))
     }
 
     /// Bytes of the files.

@@ -28,7 +28,7 @@ impl Subject for OnSled {
     }
 }
 
-oxetcd_storage::engine_contract!(OnSled, durable, strict);
+oxetcd_storage::engine_contract!(OnSled, durable, strict, robust);
 
 /// Commits `count` batches that overwrite four keys, and closes the engine.
 fn commit(dir: &Path, count: u8, value_bytes: usize) -> Model {
@@ -45,7 +45,8 @@ fn commit(dir: &Path, count: u8, value_bytes: usize) -> Model {
 
 /// Opens the engine as a power cut may leave it: not closed, and with nothing of use in sled's files.
 fn open_after_crash(dir: &Path) -> Result<Model> {
-    fs::remove_file(dir.join("db.1/closed")).expect("it was closed");
+    // It is missing if the last open was a recovery too.
+    let _ = fs::remove_file(dir.join("db.1/closed"));
     fs::write(dir.join("db.1/db"), "rubbish").expect("written");
     OnSled.open(dir).map(|engine| Model::read(&engine))
 }
@@ -60,9 +61,42 @@ fn a_torn_end_of_the_journal_is_cut_off_and_damage_before_it_is_an_error() {
         fs::write(&path, [&whole, tail].concat()).expect("written");
         assert_eq!(open_after_crash(dir.path()).expect("it opens"), model);
     }
-    whole[50] ^= 1;
-    fs::write(&path, whole).expect("written");
-    assert!(matches!(open_after_crash(dir.path()), Err(Error::Corrupt(text)) if text.contains("journal")));
+    // The first frame's length, checksum and changes.
+    for at in [0, 5, 9, 50] {
+        whole[at] ^= 1;
+        fs::write(&path, &whole).expect("written");
+        assert!(
+            matches!(open_after_crash(dir.path()), Err(Error::Corrupt(text)) if text.contains("journal"))
+        );
+        whole[at] ^= 1;
+    }
+    fs::write(&path, [&whole, &whole[..50]].concat()).expect("written");
+    let later = commit(dir.path(), 2, 10);
+    assert_eq!(open_after_crash(dir.path()).expect("the torn frame is gone"), later);
+}
+
+#[test]
+fn after_a_clean_close_a_damaged_file_is_rebuilt() {
+    for name in ["db", "journal"] {
+        let dir = tempfile::tempdir().expect("a folder");
+        let (model, path) = (commit(dir.path(), 7, 100), dir.path().join("db.1").join(name));
+        let mut bytes = fs::read(&path).expect("read");
+        bytes[400] ^= 1;
+        fs::write(&path, bytes).expect("written");
+        assert_eq!(commit(dir.path(), 0, 0), model, "{name}");
+        assert_eq!(open_after_crash(dir.path()).expect("it opens"), model, "{name}");
+    }
+}
+
+#[test]
+fn a_journal_that_ends_within_its_snapshot_is_damaged() {
+    let dir = tempfile::tempdir().expect("a folder");
+    commit(dir.path(), 7, 1 << 20);
+    OnSled.open(dir.path()).and_then(|engine| engine.defragment()).expect("defragmented");
+    fs::remove_file(dir.path().join("db.2/closed")).expect("it was closed");
+    let journal = File::options().write(true).open(dir.path().join("db.2/journal")).expect("a journal");
+    journal.set_len(3 << 19).expect("truncated");
+    assert!(matches!(OnSled.open(dir.path()), Err(Error::Corrupt(text)) if text.contains("journal")));
 }
 
 #[test]

@@ -3,7 +3,7 @@
 //! The test binary runs itself with only the test `child`, which reads its task from the environment. Its reports are
 //! prefixed, to distinguish them from the test harness's output.
 
-use super::{Subject, crashes, full, neighbours};
+use super::{Subject, crashes, full, neighbours, resources};
 use crate::Error;
 use std::{
     io::{BufRead, BufReader, Write},
@@ -47,6 +47,14 @@ impl Child {
         command.env(TASK, task).env(DIR, dir).stdin(Stdio::null()).stdout(Stdio::piped());
         command
     }
+
+    /// Runs `task` to its end. Returns whether the engine met the contract; `None` if the child did not start.
+    pub(super) fn holds(&self, task: &str, dir: &Path, shell: &str) -> Option<bool> {
+        let mut process = self.command(task, dir, Some(shell)).spawn().ok()?;
+        let answer: Vec<_> = reports(&mut process).collect();
+        process.wait().expect("the child's end");
+        (!answer.is_empty()).then(|| answer == ["started", "held"])
+    }
 }
 
 /// What a child reports, in order.
@@ -79,6 +87,8 @@ pub fn run_child<S: Subject>(subject: &S) {
         "commit" => crashes::commit_for_ever(subject, &dir),
         "defragment" => crashes::commit_beside_defragmenting(subject, &dir),
         "fill" => full::fill_up(subject, &dir),
+        "count" => resources::work_with_few_files(subject, &dir),
+        "squeeze" => resources::defragment_without_space(subject, &dir),
         "fork" => neighbours::reopen_beside_forks(subject, &dir),
         "hold" => neighbours::hold_replaced_files(subject, &dir),
         "open" => report(match subject.open(&dir) {

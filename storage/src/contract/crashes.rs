@@ -169,7 +169,7 @@ pub fn copies_of_files_between_commits_are_whole<S: Subject>(subject: &S) {
     }
 }
 
-fn copy_files(from: &Path, to: &Path) {
+pub(super) fn copy_files(from: &Path, to: &Path) {
     for entry in fs::read_dir(from).expect("list") {
         let entry = entry.expect("list");
         let to = to.join(entry.file_name());

@@ -3,10 +3,7 @@
 //! Each runs in a child process: one with a file size limit, which works everywhere, and one on a small tmpfs, if this
 //! user may mount one.
 
-use super::{
-    Child, Model, Subject,
-    child::{report, reports},
-};
+use super::{Child, Model, Subject, child::report};
 use crate::{Batch, Durability, Engine, Error, Table};
 use std::path::Path;
 
@@ -20,30 +17,22 @@ const SMALL_DEVICE: &str =
 /// reopening.
 pub fn full_devices_refuse_whole_batches<S: Subject>(subject: &S, child: &Child) {
     let dir = tempfile::tempdir().expect("a temporary directory");
-    assert_eq!(run(child, dir.path(), LIMITED_FILES), Some(true));
+    assert_eq!(child.holds("fill", dir.path(), LIMITED_FILES), Some(true));
     let found = Model::read(&subject.open(dir.path()).expect("open with space"));
     assert!(found.table(Table::Meta).contains_key(&b"committed"[..]));
     let dir = tempfile::tempdir().expect("a temporary directory");
-    match run(child, dir.path(), SMALL_DEVICE) {
+    match child.holds("fill", dir.path(), SMALL_DEVICE) {
         None => skip("cannot mount a small tmpfs in a user namespace; tested with a file size limit only"),
         result => assert_eq!(result, Some(true)),
     }
 }
 
 /// As `oxetcd_testkit::skip`, on which a published crate cannot depend.
-fn skip(reason: &str) {
+pub(super) fn skip(reason: &str) {
     let line = format!("SKIPPED {}: {reason}\n", std::thread::current().name().unwrap_or("a test"));
     let _ = std::io::Write::write_all(&mut std::io::stderr(), line.as_bytes());
     let is_required = std::env::var_os("OXETCD_REQUIRE_ALL").is_some_and(|value| value == "1");
     assert!(!is_required, "OXETCD_REQUIRE_ALL=1 forbids skipping: {reason}");
-}
-
-/// Whether the child met the contract; `None` if it did not start.
-fn run(child: &Child, dir: &Path, shell: &str) -> Option<bool> {
-    let mut process = child.command("fill", dir, Some(shell)).spawn().ok()?;
-    let answer: Vec<_> = reports(&mut process).collect();
-    process.wait().expect("the child's end");
-    (!answer.is_empty()).then(|| answer == ["started", "held"])
 }
 
 fn batch(n: u64, records: u64) -> Batch {

@@ -25,6 +25,8 @@
 //! * `crashes`, `full`, `files` (durable engines only): killed processes, full disks, locked or damaged directories.
 //!   For a child process the test binary runs itself with only the test `child`.
 //! * `neighbours` (only with `durable, strict`): forked children, other readers of the files, owners and modes.
+//! * `recovery`, `resources` (only with `durable, strict, robust`): random damage to files; the quota, the limit on
+//!   open files, and a defragmentation on a full disk.
 //!
 //! The limits that it checks: keys of 1 byte to 32 KiB, values of 0 bytes to 10 MiB. A batch with an empty key is
 //! refused, and a scan whose end is not above its start is empty. Opening a directory that is in use gives
@@ -39,6 +41,8 @@ mod full;
 mod model;
 mod neighbours;
 mod reads;
+mod recovery;
+mod resources;
 mod sizes;
 mod views;
 
@@ -58,6 +62,8 @@ pub use reads::{
     keys_and_values_have_their_limits, later_changes_of_a_batch_win, lookups_answer_in_order,
     scans_keep_their_bounds, visitors_may_read,
 };
+pub use recovery::recovery_keeps_what_it_recovers_from;
+pub use resources::{a_failed_defragmentation_says_so, deleted_records_are_not_in_use, few_files_are_open};
 pub use sizes::{
     checkpoints_do_not_count_as_in_use, commits_beside_defragmenting_are_kept,
     commits_do_not_wait_for_a_defragmentation, defragmenting_keeps_and_shrinks, sizes_are_plausible,
@@ -97,7 +103,7 @@ pub trait Subject: Sync {
 }
 
 /// Defines a test for every clause of the contract. `durable` adds those on files and crashes; `durable, strict` also
-/// those on other processes and the quota.
+/// those on other processes and the quota; `durable, strict, robust` also those on damaged files and a member's limits.
 ///
 /// The subject is an expression, usually a unit struct.
 #[macro_export]
@@ -146,6 +152,17 @@ macro_rules! engine_contract {
         $crate::engine_contract!(@with_child $subject;
             closed_engines_are_unlocked_beside_forks
             replaced_files_stay_intact_for_readers
+        );
+    };
+    ($subject:expr, durable, strict, robust) => {
+        $crate::engine_contract!($subject, durable, strict);
+        $crate::engine_contract!(@tests $subject;
+            recovery_keeps_what_it_recovers_from
+            deleted_records_are_not_in_use
+        );
+        $crate::engine_contract!(@with_child $subject;
+            few_files_are_open
+            a_failed_defragmentation_says_so
         );
     };
     (@tests $subject:expr; $($test:ident)*) => {

@@ -72,8 +72,18 @@ fn fork_and_linger() {
 pub(super) fn hold_replaced_files<S: Subject>(subject: &S, dir: &Path) {
     let engine = subject.open(dir).expect("an empty directory");
     (0..5).for_each(|part| fill_from(&engine, part << 32));
-    let mut held: Vec<_> = entries(dir).iter().filter_map(|path| File::open(path).ok()).collect();
-    held.retain(|file| length(file) > 16 << 20);
+    let open_large = || -> Vec<_> {
+        entries(dir)
+            .iter()
+            .filter_map(|path| File::open(path).ok())
+            .filter(|file| length(file) > 16 << 20)
+            .collect()
+    };
+    if open_large().is_empty() {
+        // Merges the small files of an LSM tree.
+        engine.defragment().expect("defragment");
+    }
+    let held = open_large();
     assert!(!held.is_empty(), "no file is large enough to be truncated gradually");
     let before: Vec<_> = held.iter().map(head).collect();
     engine.defragment().expect("defragment");

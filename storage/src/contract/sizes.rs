@@ -20,9 +20,8 @@ pub(super) fn fill_from(engine: &dyn Engine, start: u64) {
         let mut batch = Batch::new();
         for n in first..first + 512 {
             // Incompressible.
-            let value: Vec<u8> = (0..128_u64)
-                .flat_map(|at| (n ^ (at << 32)).wrapping_mul(0x9e37_79b9_7f4a_7c15).to_be_bytes())
-                .collect();
+            let mut value = vec![0; 1024];
+            fastrand::Rng::with_seed(n).fill(&mut value);
             batch.put(Table::Key, n.to_be_bytes().to_vec(), value);
         }
         engine.commit(&batch, Durability::Buffered).expect("commit");

@@ -2,6 +2,7 @@
 
 use crate::Error;
 use oxetcd_storage::Error as Failure;
+use std::path::Path;
 
 /// Name of the engine.
 pub(super) const NAME: &str = "bolt";
@@ -18,5 +19,13 @@ pub(super) fn failed(error: Error) -> Failure {
         },
         error if error.is_damage() => Failure::Corrupt(error.to_string()),
         error => Failure::Engine { engine: NAME, message: error.to_string() },
+    }
+}
+
+/// As [`failed`], and names the file if it is damaged.
+pub(super) fn failed_at(path: &Path, error: Error) -> Failure {
+    match failed(error) {
+        Failure::Corrupt(message) => Failure::Corrupt(format!("{}: {message}", path.display())),
+        error => error,
     }
 }

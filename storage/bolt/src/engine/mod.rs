@@ -83,6 +83,7 @@ impl Bolt {
     /// is damaged or not a bbolt file.
     pub fn open(path: impl Into<PathBuf>) -> Result<Self> {
         let path = path.into();
+        let failed = |error| error::failed_at(&path, error);
         let mut locked = LockedFile::open_or_create(&path).map_err(failed)?;
         let name = Name::new(&path)?;
         let temporary = name.temporary(&locked)?;

@@ -1,0 +1,121 @@
+//! Opens a database: RocksDB's settings, and a check that comes before its recovery.
+//!
+//! RocksDB takes damage in its WAL, or at the end of its manifest, for a crash: it opens with what precedes it, and deletes
+//! the rest. So the database is first opened read-only, and refused if it lacks a commit that is known to have been synced.
+
+use crate::{
+    Options,
+    error::{from_io, from_rocksdb},
+    space::COMPACTION_BYTES,
+};
+use oxetcd_storage::{Error, Result};
+use rocksdb::{
+    BlockBasedOptions, Cache, ColumnFamilyDescriptor, DB, DBCompressionType, DEFAULT_COLUMN_FAMILY_NAME,
+    LogLevel,
+};
+use std::{
+    fs::{self, File},
+    os::unix::fs::FileExt,
+    path::Path,
+};
+
+/// Holds the sequence number of a synced commit, and its complement.
+const SYNCED: &str = "synced";
+/// A member reserves 150 descriptors for its log, its peers and its engine.
+const OPEN_FILES: i32 = 64;
+/// Several Kubernetes objects, which compress mostly by what they share.
+const BLOCK_BYTES: usize = 16 << 10;
+
+fn settings(path: &Path, options: &Options) -> Result<(rocksdb::Options, [ColumnFamilyDescriptor; 1])> {
+    let mut table = BlockBasedOptions::default();
+    table.set_block_cache(&Cache::new_lru_cache(options.cache_bytes));
+    table.set_block_size(BLOCK_BYTES);
+    table.set_bloom_filter(10.0, false);
+    // Stops the replay at a missing WAL file, which has no setter.
+    let config = rocksdb::Options::default().get_options_from_string("track_and_verify_wals=true");
+    let mut config = config.map_err(|error| from_rocksdb(&error, path))?;
+    config.set_block_based_table_factory(&table);
+    config.set_compression_type(DBCompressionType::Lz4);
+    config.set_write_buffer_size(options.write_buffer_bytes);
+    config.set_max_write_buffer_number(2);
+    config.set_max_total_wal_size(2 * options.write_buffer_bytes as u64);
+    config.set_max_open_files(OPEN_FILES);
+    config.set_max_compaction_bytes(COMPACTION_BYTES);
+    config.set_log_level(LogLevel::Warn);
+    config.set_stats_dump_period_sec(0);
+    config.set_max_log_file_size(1 << 20);
+    config.set_keep_log_file_num(2);
+    config.set_max_manifest_file_size(4 << 20);
+    // The only column family is named, because batched lookups need its handle.
+    let family = ColumnFamilyDescriptor::new(DEFAULT_COLUMN_FAMILY_NAME, config.clone());
+    Ok((config, [family]))
+}
+
+pub(crate) fn open(path: &Path, options: &Options, is_new: bool) -> Result<DB> {
+    let (mut config, families) = settings(path, options)?;
+    config.create_if_missing(is_new);
+    DB::open_cf_descriptors(&config, path, families).map_err(|error| from_rocksdb(&error, path))
+}
+
+/// Checks that the database can be recovered with all synced commits. Does not write.
+pub(crate) fn check(path: &Path, options: &Options) -> Result<()> {
+    let (config, families) = settings(path, options)?;
+    let recovered = match DB::open_cf_descriptors_read_only(&config, path, families, false) {
+        Ok(db) => db.latest_sequence_number(),
+        Err(error) if error.as_ref().contains(".sst") => return Err(from_rocksdb(&error, path)),
+        Err(error) => {
+            return Err(match from_rocksdb(&error, path) {
+                Error::Corrupt(message) => {
+                    Error::Corrupt(format!("{message}; {}", suspects(path, &[".log", ".sst"])))
+                }
+                error => error,
+            });
+        }
+    };
+    match SyncedMark::read(path) {
+        Some(synced) if recovered < synced => Err(Error::Corrupt(format!(
+            "{}: the synced changes {} to {synced} are missing; {}. To continue without them, remove the file `{SYNCED}`",
+            path.display(),
+            recovered + 1,
+            suspects(path, &[".log"]),
+        ))),
+        _ => Ok(()),
+    }
+}
+
+/// Names the manifest and the files with these suffixes. RocksDB blames its manifest for whatever it cannot load.
+fn suspects(path: &Path, suffixes: &[&str]) -> String {
+    let names = fs::read_dir(path)
+        .into_iter()
+        .flatten()
+        .flatten()
+        .filter_map(|entry| entry.file_name().into_string().ok());
+    let mut names: Vec<_> = names
+        .filter(|name| name.starts_with("MANIFEST-") || suffixes.iter().any(|suffix| name.ends_with(suffix)))
+        .collect();
+    names.sort_unstable();
+    format!("one of CURRENT, {} is damaged, or such a file is missing", names.join(", "))
+}
+
+/// A lower bound of the sequence number that a recovery must reach. It is not synced: any older value is a bound too.
+pub(crate) struct SyncedMark(File);
+
+impl SyncedMark {
+    pub(crate) fn open(database: &Path) -> Result<Self> {
+        let path = database.join(SYNCED);
+        let file = File::options().create(true).truncate(false).write(true).open(&path);
+        file.map(SyncedMark).map_err(|error| from_io(&error, &path))
+    }
+
+    fn read(database: &Path) -> Option<u64> {
+        let bytes = fs::read(database.join(SYNCED)).ok()?;
+        let [sequence, complement] =
+            [bytes.first_chunk()?, bytes.last_chunk()?].map(|word| u64::from_le_bytes(*word));
+        (sequence == !complement).then_some(sequence)
+    }
+
+    pub(crate) fn raise(&self, sequence: u64) {
+        // On failure the older bound stays.
+        let _ = self.0.write_all_at(&[sequence, !sequence].map(u64::to_le_bytes).concat(), 0);
+    }
+}

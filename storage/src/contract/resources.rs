@@ -1,0 +1,98 @@
+//! An engine within a member's limits: the quota, open files and a disk without space.
+
+use super::{Child, Model, Subject, child::report, full::skip, sizes::fill_from};
+use crate::{Batch, Durability, Engine, Table};
+use std::{
+    fs::{self, File},
+    io::Write,
+    path::Path,
+    sync::atomic::{AtomicBool, Ordering},
+};
+
+/// A member reserves 150 descriptors, and needs about half of them for its log and its peers.
+const FEW_FILES: &str = r#"ulimit -n 80 || exit 1; exec "$@""#;
+/// A file system of 64 MiB over the directory, seen by this process alone.
+const SMALL_DEVICE: &str =
+    r#"exec unshare -rm sh -c 'mount -t tmpfs -o size=64m tmpfs "$0" && exec "$@"' "$0" "$@""#;
+
+fn delete(engine: &dyn Engine, numbers: std::ops::Range<u64>) {
+    let mut batch = Batch::new();
+    numbers.for_each(|number| _ = batch.delete(Table::Key, number.to_be_bytes().to_vec()));
+    engine.commit(&batch, Durability::Synced).expect("commit");
+}
+
+/// Deleted records stop counting against the quota without a defragmentation, and a reopening does not bring them back.
+pub fn deleted_records_are_not_in_use<S: Subject>(subject: &S) {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let in_use = |engine: &dyn Engine| engine.size().expect("size").in_use_bytes;
+    let engine = subject.open(dir.path()).expect("an empty directory");
+    fill_from(&engine, 0);
+    engine.defragment().expect("defragment");
+    let full = in_use(&engine);
+    delete(&engine, 0..3072);
+    let expected = full / 8..full / 2;
+    assert!(expected.contains(&in_use(&engine)), "{} of {full} bytes for a quarter", in_use(&engine));
+    drop(engine);
+    let reopened = in_use(&subject.open(dir.path()).expect("open again"));
+    assert!(expected.contains(&reopened), "{reopened} of {full} bytes for a quarter, after reopening");
+}
+
+/// Writing and defragmenting large values leaves descriptors for the rest of the process.
+pub fn few_files_are_open<S: Subject>(_: &S, child: &Child) {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    assert_eq!(child.holds("count", dir.path(), FEW_FILES), Some(true));
+}
+
+pub(super) fn work_with_few_files<S: Subject>(subject: &S, dir: &Path) {
+    report("started");
+    let is_over = AtomicBool::new(false);
+    std::thread::scope(|scope| {
+        scope.spawn(|| {
+            while !is_over.load(Ordering::Acquire) {
+                drop(File::open(dir).expect("a free descriptor"));
+                std::thread::yield_now();
+            }
+        });
+        let engine = subject.open(dir).expect("an empty directory");
+        let mut rng = fastrand::Rng::with_seed(1);
+        for number in 0..200_u8 {
+            let (mut batch, mut value) = (Batch::new(), vec![0; 200_000]);
+            rng.fill(&mut value);
+            engine.commit(batch.put(Table::Key, vec![number], value), Durability::Buffered).expect("commit");
+        }
+        (0..3).for_each(|_| engine.defragment().expect("defragment"));
+        is_over.store(true, Ordering::Release);
+    });
+    report("held");
+}
+
+/// A defragmentation without space for its copy fails, and the engine takes commits as soon as there is space again.
+pub fn a_failed_defragmentation_says_so<S: Subject>(_: &S, child: &Child) {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    match child.holds("squeeze", dir.path(), SMALL_DEVICE) {
+        None => skip("cannot mount a small tmpfs in a user namespace"),
+        result => assert_eq!(result, Some(true)),
+    }
+}
+
+pub(super) fn defragment_without_space<S: Subject>(subject: &S, dir: &Path) {
+    report("started");
+    let (data, ballast) = (dir.join("data"), dir.join("ballast"));
+    fs::create_dir(&data).expect("make a directory");
+    let engine = subject.open(&data).expect("an empty directory");
+    fill_from(&engine, 0);
+    delete(&engine, 0..1024);
+    let mut model = Model::read(&engine);
+    let mut file = File::create(&ballast).expect("create");
+    while file.write_all(&[0; 1 << 16]).is_ok() {}
+    // Enough to begin.
+    file.set_len(file.metadata().expect("look").len() - (3 << 19)).expect("truncate");
+    engine.defragment().expect_err("3 MiB of records were copied into 1.5 MiB");
+    file.set_len(0).expect("truncate");
+    let mut batch = Batch::new();
+    engine.commit(batch.put(Table::Meta, "after", "1"), Durability::Synced).expect("commit");
+    model.apply(&batch);
+    engine.defragment().expect("defragment with space");
+    Model::read(&engine).assert_is(&model, "after a failed defragmentation");
+    report("held");
+}
