@@ -21,15 +21,26 @@ async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
     let (dir, target) = (invocation.matches.text(&DATA_DIR), invocation.matches.text(&BACKEND));
     let bar = progress::known_bytes(0);
     let done = modify(&dir, |dir| {
-        oxetcd_datadir::convert_engine(dir, &target, wait(invocation), &mut |done, total| {
+        oxetcd_datadir::convert_and_measure(dir, &target, wait(invocation), &mut |done, total| {
             bar.set_length(total);
             bar.set_position(done);
         })
     });
     bar.finish_and_clear();
-    match done.map_err(failed)? {
-        source if source == target => invocation.out.line(format!("{dir} already uses {target}")),
-        source => invocation.out.line(format!("Converted {dir} from {source} to {target}")),
+    let converted = done.map_err(failed)?;
+    let Some((before, after)) = converted.in_use_bytes else {
+        invocation.out.line(format!("{dir} already uses {target}"));
+        return Ok(());
+    };
+    invocation.out.line(format!("Converted {dir} from {} to {target}", converted.source));
+    invocation.out.line(format!("In use: {before} bytes before, {after} bytes after"));
+    if after > before {
+        invocation.out.flush();
+        eprintln!(
+            "Warning: the data counts {}% more against the quota. Keep --quota-backend-bytes well above {after}: one \
+             member over its quota raises NOSPACE for the whole cluster",
+            ((after - before) * 100).div_ceil(before.max(1))
+        );
     }
     Ok(())
 }

@@ -232,6 +232,70 @@ fn a_failed_conversion_loses_nothing() {
     assert_serves(&dir.join("data"));
 }
 
+/// A stopped member with 3 MB in values of 2 KB, which take a page each on LMDB.
+fn filled_member(engine: &str) -> Server {
+    let mut server = Server::start_with("http", &["--backend", engine]);
+    let puts: String = (0..100).map(|number| format!("put k{number} {}\n", "v".repeat(2040))).collect();
+    fs::write(server.dir.path().join("txn"), format!("\nput k v\n{puts}\n\n")).expect("written");
+    succeeds(
+        server.dir.path(),
+        &format!("for _ in $(seq 15); do $CTL --endpoints {} txn <txn; done", server.endpoint()),
+    );
+    server.stop();
+    server
+}
+
+#[test]
+fn a_conversion_warns_of_the_quota_if_the_data_grew() {
+    let server = filled_member("bolt");
+    for (target, grows) in [("lmdb", true), ("sled", false)] {
+        let said =
+            succeeds(server.dir.path(), &format!("$UTL convert --backend {target} --data-dir data 2>&1"));
+        let sizes = said.lines().find_map(|line| line.strip_prefix("In use: ")).expect("the sizes");
+        let sizes: Vec<u64> = sizes.split(' ').filter_map(|word| word.parse().ok()).collect();
+        assert!(sizes.iter().all(|bytes| (3_000_000..7_000_000).contains(bytes)), "{said}");
+        assert_eq!((sizes[0] < sizes[1], said.contains("--quota-backend-bytes")), (grows, grows), "{said}");
+    }
+}
+
+#[test]
+fn a_swap_without_space_leaves_the_member_on_its_engine() {
+    for (source, target) in
+        [("bolt", "lmdb"), ("bolt", "sled"), ("lmdb", "sled"), ("sled", "lmdb"), ("sled", "bolt")]
+    {
+        let server = filled_member(source);
+        let dir = server.dir.path();
+        if !shell(dir, "mkdir small && unshare -rm mount -t tmpfs none small").status.success() {
+            return skip("cannot mount a tmpfs in a user namespace");
+        }
+        let before = succeeds(dir, "ls data/member/snap");
+        let stays = format!("The data stays in the {source} engine");
+        // The check of the space, and then a write that fails in spite of it.
+        let convert = format!("$UTL convert --backend {target} --data-dir data");
+        let mut attempts = vec![(2000, convert.clone(), format!("are free. {stays}"))];
+        if target != "bolt" && source != "sled" {
+            attempts.push((100_000, format!("trap \"\" XFSZ; prlimit --fsize=4500000 {convert}"), stays));
+        }
+        if source == "bolt" {
+            let (etcd, any) = (oxetcd_testkit::server_program(), "http://127.0.0.1:0");
+            let urls =
+                format!("--listen-client-urls {any} --advertise-client-urls {any} --listen-peer-urls {any}");
+            let start = format!("{} {urls} --data-dir data --backend {target}", etcd.display());
+            attempts.push((2000, start, "leave out --backend".to_owned()));
+        }
+        for (free_kib, line, message) in attempts {
+            let script = format!(
+                "mount -t tmpfs none small && cp -a data/member/snap/. small && \
+                 mount -o remount,size=$(($(du -sk small | cut -f1) + {free_kib}))k small && \
+                 mount --bind small data/member/snap && ! ({line}) 2>said && ls small"
+            );
+            assert_eq!(succeeds(dir, &format!("unshare -rm sh -c '{script}'")), before, "{source}: {line}");
+            let said = fs::read_to_string(dir.join("said")).expect("read");
+            assert!(said.contains(&message), "{source}: {line}: {said}");
+        }
+    }
+}
+
 #[test]
 fn a_saved_snapshot_keeps_link_owner_and_mode() {
     let server = Server::start();

@@ -1,109 +1,197 @@
 //! Moves the data of a stopped member to another engine.
 //!
-//! Every conversion goes through `member/snap/db`, in steps that each end with a rename:
+//! Every conversion goes through `member/snap/db`, which is kept for a return to etcd:
 //!
 //! 1. The old engine's records are written to `db`.
-//! 2. The old engine's directory is removed. The data directory now belongs to `bolt`.
-//! 3. The new engine's directory is built from `db`, which is kept for a return to etcd.
+//! 2. The new engine's directory is built from `db`, under a temporary name.
+//! 3. Two renames take the old directory out of use and put the new one in its place. Then the old one is removed.
 //!
-//! After an interruption at any point a member starts with all its data, and repeating the command completes the
-//! conversion.
+//! A failure leaves the member on the old engine. So does an interruption, except between the two renames, where it leaves
+//! it on `bolt` with all its data.
 
 use crate::{
-    Altered, DatadirError, EngineHome, EngineOptions, Export, Offline, Opened,
-    engine::{AUTO, BOLT, MEMORY},
+    Altered, DatadirError, EngineHome, Export, Offline,
+    engine::{AUTO, BOLT, MEMORY, record_footprint},
     offline::open_waiting,
-    replace_file, validate_engine,
+    remove, replace_file, validate_engine,
 };
 use oxetcd_machine::meta::{self, Notes};
-use oxetcd_storage::Table;
-use oxetcd_storage_bolt::Reader;
+use oxetcd_storage::{Engine, Table};
+use oxetcd_storage_bolt::{Layout, Reader};
 use std::{
-    fs::File,
+    fs::{self, File},
     io::{self, Write},
+    ops::ControlFlow,
     path::Path,
     time::Duration,
 };
 
-const OPTIONS: EngineOptions = EngineOptions { max_bytes: None };
+/// The outcome of a conversion.
+#[derive(Clone, Copy, Debug)]
+#[doc(hidden)]
+#[non_exhaustive]
+pub struct Converted {
+    /// The previous engine.
+    pub source: &'static str,
+    /// The bytes that the quota counts, before and after. `None` if the data was in the target engine already.
+    pub in_use_bytes: Option<(u64, u64)>,
+}
 
 /// Converts the data in `data_dir` to the engine `target`, and returns the name of the previous engine. `progress`
 /// receives the completed and total bytes of each copy.
 ///
 /// # Errors
 /// When `target` is not a persistent engine, the data is damaged or stays locked for longer than `wait`, the old
-/// engine's directory is a symbolic link or a mount point, or a copy cannot be written. The data directory stays
-/// usable.
+/// engine's directory is a symbolic link or a mount point, or a copy cannot be written. The data stays in the old engine.
 pub fn convert_engine(
     data_dir: &Path,
     target: &str,
     wait: Duration,
     progress: &mut dyn FnMut(u64, u64),
 ) -> Result<&'static str, DatadirError> {
+    convert_and_measure(data_dir, target, wait, progress).map(|converted| converted.source)
+}
+
+/// As [`convert_engine`], with the sizes.
+///
+/// # Errors
+/// As [`convert_engine`].
+#[doc(hidden)]
+pub fn convert_and_measure(
+    data_dir: &Path,
+    target: &str,
+    wait: Duration,
+    progress: &mut dyn FnMut(u64, u64),
+) -> Result<Converted, DatadirError> {
     validate_engine(target)?;
     if [AUTO, MEMORY].contains(&target) {
         return Err(DatadirError::NotPersistent { name: target.to_owned() });
     }
     let snap_dir = data_dir.join("member/snap");
-    let path = snap_dir.join("db");
-    let source = EngineHome::found_in(&snap_dir).unwrap_or(BOLT);
-    if ![BOLT, target].contains(&source)
-        && let Some(path) = EngineHome::for_engine(source, &snap_dir, OPTIONS)?.linked_folder()?
+    let current = || EngineHome::found_in(&snap_dir).unwrap_or(BOLT);
+    if ![BOLT, target].contains(&current())
+        && let Some(path) = EngineHome::beside_others(current(), &snap_dir).linked_folder()?
     {
         return Err(DatadirError::LinkedEngineDir { path, snap_dir });
     }
     let data = Offline::locate(data_dir, wait)?;
     // Another conversion may have finished before we got the lock.
-    let source = EngineHome::found_in(&snap_dir).unwrap_or(BOLT);
-    if source == target {
-        return Ok(source);
-    }
-    if let Offline::Engine(opened) = &data {
-        export(opened, &path, wait, progress)?;
-    }
-    // This lock keeps members from starting once the old engine's lock is released.
-    let database = open_waiting(&path, wait, |path| Reader::open_alone(path))?;
-    let report = database.check().map_err(DatadirError::in_database(&path))?;
-    drop(data);
-    if source != BOLT {
-        EngineHome::for_engine(source, &snap_dir, OPTIONS)?.clear()?;
-    }
-    if target != BOLT {
-        let mut done = 0;
-        import(&database, &EngineHome::for_engine(target, &snap_dir, OPTIONS)?, &mut |bytes| {
-            done += bytes;
-            progress(done, report.used_bytes);
-        })?;
-    }
-    Ok(source)
+    let source = current();
+    let mut conversion = Conversion { snap_dir: &snap_dir, source, target, wait, progress };
+    let in_use_bytes = (source != target).then(|| conversion.run(data)).transpose();
+    let failed = |error| DatadirError::NotConverted { engine: current(), source: Box::new(error) };
+    Ok(Converted { source, in_use_bytes: in_use_bytes.map_err(failed)? })
 }
 
-fn export(
-    opened: &Opened,
-    path: &Path,
+struct Conversion<'a> {
+    snap_dir: &'a Path,
+    source: &'static str,
+    target: &'a str,
     wait: Duration,
-    progress: &mut dyn FnMut(u64, u64),
-) -> Result<(), DatadirError> {
-    let old = path.exists().then(|| open_waiting(path, wait, |path| Reader::open_alone(path))).transpose()?;
-    let export = opened.engine.checkpoint().and_then(Export::new)?;
-    let layout = export.plan()?;
-    replace_file(path, |file| {
-        let progress = &mut |done| progress(done, layout.bytes());
-        export.write(layout, Counted { file, bytes: 0, progress })?;
-        Ok(())
-    })?;
-    Ok(old.map_or(Ok(()), |old| old.file().retire())?)
+    progress: &'a mut dyn FnMut(u64, u64),
 }
 
-fn import(database: &Reader, home: &EngineHome, progress: &mut dyn FnMut(u64)) -> Result<(), DatadirError> {
-    let mut altered = Altered::new(database)?;
-    let records = altered.table(Table::Meta)?;
-    if !database.is_last_commit_ours()? {
-        records.insert(meta::V2_STALE.to_vec(), Vec::new());
+impl Conversion<'_> {
+    /// Returns the bytes in use before and after.
+    fn run(&mut self, data: Offline) -> Result<(u64, u64), DatadirError> {
+        let path = self.snap_dir.join("db");
+        let target_bytes = self.target_bytes(&*data.open_engine(self.wait)?)?;
+        let engine_bytes = match &data {
+            Offline::Engine(opened) => {
+                let export = opened.engine.checkpoint().and_then(Export::new)?;
+                let layout = export.plan()?;
+                let replaced_bytes = path.metadata().map_or(0, |file| file.len());
+                self.check_space(layout.bytes() + target_bytes.saturating_sub(replaced_bytes))?;
+                self.export(&export, layout, &path)?;
+                Some(opened.engine.size()?.in_use_bytes)
+            }
+            Offline::File(_) => self.check_space(target_bytes).map(|()| None)?,
+        };
+        // This lock keeps members from starting once the old engine's lock is released.
+        let database = open_waiting(&path, self.wait, |path| Reader::open_alone(path))?;
+        let file_bytes = database.check().map_err(DatadirError::in_database(&path))?.used_bytes;
+        let old = EngineHome::beside_others(self.source, self.snap_dir);
+        let mut set_aside = None;
+        let retire = || {
+            drop(data);
+            let Some(dir) = old.generations()?.pop() else { return Ok(()) };
+            let leftover =
+                old.set_aside(&dir).map_err(|source| DatadirError::Remove { path: dir.clone(), source })?;
+            set_aside = Some((dir, leftover));
+            Ok(())
+        };
+        let after = if self.target == BOLT {
+            retire().map(|()| file_bytes)
+        } else {
+            self.import(&database, file_bytes, retire)
+        };
+        if let Some((dir, leftover)) = set_aside {
+            // If either fails, `db` has the data, and the next start removes the leftover.
+            let _ = if after.is_ok() { remove(&leftover) } else { fs::rename(&leftover, dir) };
+        }
+        Ok((engine_bytes.unwrap_or(file_bytes), after?))
     }
-    let mut notes = Notes::default();
-    records.iter().for_each(|(key, value)| notes.take(key, value));
-    home.build(notes.applied.index, |engine| altered.copy_into(engine, progress)).map(drop)
+
+    /// Estimates the size of the target's directory.
+    fn target_bytes(&self, source: &dyn Engine) -> Result<u64, DatadirError> {
+        let mut bytes = 0;
+        if self.target != BOLT {
+            source.scan(Table::Key, b"", None, &mut |key, value| {
+                bytes += record_footprint(self.target, (key.len() + value.len()) as u64);
+                ControlFlow::Continue(())
+            })?;
+        }
+        Ok(bytes)
+    }
+
+    fn check_space(&self, needed_bytes: u64) -> Result<(), DatadirError> {
+        let device = rustix::fs::statvfs(self.snap_dir).map_err(io::Error::from)?;
+        let free_bytes = device.f_bavail.saturating_mul(device.f_frsize);
+        if free_bytes < needed_bytes {
+            return Err(DatadirError::NoSpace { path: self.snap_dir.to_owned(), needed_bytes, free_bytes });
+        }
+        Ok(())
+    }
+
+    fn export(&mut self, export: &Export, layout: Layout, path: &Path) -> Result<(), DatadirError> {
+        let old = match path.exists().then(|| open_waiting(path, self.wait, |path| Reader::open_alone(path)))
+        {
+            Some(Err(error)) if error.is_damaged_file() => None,
+            old => old.transpose()?,
+        };
+        replace_file(path, |file| {
+            let progress = &mut |done| (self.progress)(done, layout.bytes());
+            export.write(layout, Counted { file, bytes: 0, progress })?;
+            Ok(())
+        })?;
+        Ok(old.map_or(Ok(()), |old| old.file().retire())?)
+    }
+
+    /// Builds the target's directory, and returns its bytes in use. Calls `retire` just before it is put in place.
+    fn import(
+        &mut self,
+        database: &Reader,
+        total_bytes: u64,
+        retire: impl FnOnce() -> Result<(), DatadirError>,
+    ) -> Result<u64, DatadirError> {
+        let mut altered = Altered::new(database)?;
+        let records = altered.table(Table::Meta)?;
+        if !database.is_last_commit_ours()? {
+            records.insert(meta::V2_STALE.to_vec(), Vec::new());
+        }
+        let mut notes = Notes::default();
+        records.iter().for_each(|(key, value)| notes.take(key, value));
+        let mut done = 0;
+        let progress = &mut |bytes| {
+            done += bytes;
+            (self.progress)(done, total_bytes);
+        };
+        let home = EngineHome::beside_others(self.target, self.snap_dir);
+        let opened =
+            home.build_then(notes.applied.index, |engine| altered.copy_into(engine, progress), retire)?;
+        // The conversion is done, whatever this returns.
+        Ok(opened.engine.size().unwrap_or_default().in_use_bytes)
+    }
 }
 
 /// A file that reports how much was written to it.

@@ -38,6 +38,21 @@ pub fn validate_engine(name: &str) -> Result<(), DatadirError> {
     if compiled { Ok(()) } else { Err(DatadirError::EngineNotCompiled { name: name.to_owned() }) }
 }
 
+/// About the disk space that a record of `bytes` takes in a new directory of the engine `name`.
+pub(crate) fn record_footprint(name: &str, bytes: u64) -> u64 {
+    const PAGE_BYTES: u64 = 4096;
+    // With its header.
+    let bytes = bytes + 16;
+    match name {
+        // A page holds several whole records, or a piece of one.
+        "lmdb" if bytes <= PAGE_BYTES / 2 => PAGE_BYTES / (PAGE_BYTES / bytes),
+        "lmdb" => bytes.next_multiple_of(PAGE_BYTES),
+        // The journal, and sled's log, in which splitting a node rewrites it.
+        "sled" => 3 * bytes,
+        _ => bytes,
+    }
+}
+
 /// Options common to all engines.
 #[derive(Clone, Copy, Debug)]
 pub struct EngineOptions {

@@ -62,6 +62,12 @@ impl EngineHome {
         home.refuse_others().map(|()| home)
     }
 
+    /// The directories of a built-in engine, beside those of any other.
+    pub(crate) fn beside_others(name: &str, snap_dir: &Path) -> Self {
+        let options = EngineOptions { max_bytes: None };
+        EngineHome { name: name.to_owned(), snap_dir: snap_dir.to_owned(), options, factory: None }
+    }
+
     /// The directories of a custom engine in `snap_dir`.
     ///
     /// # Errors
@@ -101,6 +107,15 @@ impl EngineHome {
         &self.snap_dir
     }
 
+    /// The directories of its complete generations, oldest first.
+    ///
+    /// # Errors
+    /// When they cannot be listed.
+    #[doc(hidden)]
+    pub fn generations(&self) -> Result<Vec<PathBuf>, DatadirError> {
+        generations(&self.snap_dir, &self.name)
+    }
+
     /// Opens the newest generation, or creates an empty engine. Removes older and incomplete generations.
     ///
     /// # Errors
@@ -109,7 +124,7 @@ impl EngineHome {
         if self.is_volatile() {
             return self.open_at(&self.snap_dir.join(&self.name));
         }
-        let mut generations = generations(&self.snap_dir, &self.name)?;
+        let mut generations = self.generations()?;
         let first = self.snap_dir.join(if self.is_in_place() { DATABASE } else { &self.name });
         let opened = self.open_at(&generations.pop().unwrap_or(first))?;
         // The directory entry may not be durable yet, and the WAL is about to be trimmed in reliance on it.
@@ -130,8 +145,7 @@ impl EngineHome {
 
     /// Opens a temporary copy of the newest generation for reading. The original is not modified.
     pub(crate) fn open_copy(&self) -> Result<Opened, DatadirError> {
-        let dir =
-            generations(&self.snap_dir, &self.name)?.pop().unwrap_or_else(|| self.snap_dir.join(&self.name));
+        let dir = self.generations()?.pop().unwrap_or_else(|| self.snap_dir.join(&self.name));
         let scratch = Scratch::copy(&dir)?;
         let opened = self
             .open_at(scratch.path())
@@ -141,8 +155,7 @@ impl EngineHome {
 
     /// A generation that is a symbolic link or a mount point, and so must not be removed.
     pub(crate) fn linked_folder(&self) -> Result<Option<PathBuf>, DatadirError> {
-        let folders = generations(&self.snap_dir, &self.name)?;
-        Ok(folders.into_iter().find(|path| path.is_symlink() || is_mount_point(path)))
+        Ok(self.generations()?.into_iter().find(|path| path.is_symlink() || is_mount_point(path)))
     }
 
     /// Installs the database file at `path`, which is in the same directory, as the data of `bolt`. An open engine
@@ -156,19 +169,26 @@ impl EngineHome {
         Ok(Opened { engine: Arc::new(engine), dir: None })
     }
 
-    /// Removes all generations. Each is renamed first, so that a partly deleted one is never taken for data.
-    pub(crate) fn clear(&self) -> Result<(), DatadirError> {
-        let temporary = self.temporary(&self.name);
-        for path in generations(&self.snap_dir, &self.name)? {
-            let renamed = fs::rename(&path, &temporary).and_then(|()| sync_dir(&self.snap_dir));
-            let removed = renamed.and_then(|()| remove(&temporary));
-            removed.map_err(|source| DatadirError::Remove { path, source })?;
-        }
-        Ok(())
+    /// Removes a generation. It is renamed first, so that a partly deleted one is never taken for data.
+    ///
+    /// # Errors
+    /// File system errors.
+    #[doc(hidden)]
+    pub fn discard(&self, generation: &Path) -> Result<(), DatadirError> {
+        let removed = self.set_aside(generation).and_then(|path| remove(&path));
+        removed.map_err(|source| DatadirError::Remove { path: generation.to_owned(), source })
     }
 
-    /// Builds a new generation with `fill`, syncs it and opens it. `index` is its raft index, which must exceed that of
-    /// every existing generation. An open engine keeps reading the old data.
+    /// Durably gives a generation the name of a leftover, and returns that.
+    pub(crate) fn set_aside(&self, generation: &Path) -> io::Result<PathBuf> {
+        let temporary = self.temporary(&self.name);
+        remove(&temporary)?;
+        fs::rename(generation, &temporary).and_then(|()| sync_dir(&self.snap_dir))?;
+        Ok(temporary)
+    }
+
+    /// Builds a new generation with `fill`, syncs it and opens it. `index` is its raft index. An open engine keeps reading
+    /// the old data.
     ///
     /// # Errors
     /// Those of `fill`, the engine or the file system. No new generation is left behind.
@@ -176,6 +196,16 @@ impl EngineHome {
         &self,
         index: u64,
         fill: impl FnOnce(&dyn Engine) -> Result<(), E>,
+    ) -> Result<Opened, E> {
+        self.build_then(index, fill, || Ok(()))
+    }
+
+    /// As [`EngineHome::build`]. Calls `complete` when only the rename remains to be done.
+    pub(crate) fn build_then<E: From<DatadirError>>(
+        &self,
+        index: u64,
+        fill: impl FnOnce(&dyn Engine) -> Result<(), E>,
+        complete: impl FnOnce() -> Result<(), E>,
     ) -> Result<Opened, E> {
         if self.is_volatile() {
             let opened = self.open_at(&self.snap_dir)?;
@@ -191,13 +221,18 @@ impl EngineHome {
             Ok(synced.map_err(DatadirError::Storage)?)
         });
         // The engine is closed by now.
-        let published = made.and_then(|()| {
+        let published = made.and_then(|()| complete()).and_then(|()| {
             if self.is_in_place() {
                 return Ok(self.install_file(&temporary)?);
             }
+            // A damaged generation may hold less than its name says.
+            let newest = self.generations()?.pop();
+            let newest = newest.and_then(|path| generation(path.file_name()?.to_str()?, &self.name));
+            let index = newest.map_or(index, |newest| index.max(newest.saturating_add(1)));
             let path = self.snap_dir.join(format!("{}.{index:016x}", self.name));
-            fs::rename(&temporary, &path).and_then(|()| sync_dir(&self.snap_dir)).map_err(failed)?;
-            Ok(self.open_at(&path)?)
+            fs::rename(&temporary, &path).map_err(failed)?;
+            let opened = sync_dir(&self.snap_dir).map_err(failed).and_then(|()| self.open_at(&path));
+            Ok(opened.inspect_err(|_| drop(self.discard(&path)))?)
         });
         // Anything that cannot be removed now is removed at the next start.
         published.inspect_err(|_| drop(remove(&temporary)))

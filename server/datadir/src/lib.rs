@@ -44,7 +44,7 @@ pub use altered::{Altered, Progress};
 pub use backup::Backup;
 pub use checksum::verify_checksum;
 pub use conf_state::{decode_conf_state, encode_state};
-pub use convert::convert_engine;
+pub use convert::{Converted, convert_and_measure, convert_engine};
 #[allow(deprecated)]
 pub use deprecated::{
     applied_index, check_engine, check_finished, convert, decode_state, migrate, open_database, put_in_place,

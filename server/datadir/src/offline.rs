@@ -63,10 +63,14 @@ impl Offline {
         };
         let opened = open(&EngineHome::for_engine(name, &snap_dir, EngineOptions { max_bytes: None })?)?;
         if file.exists() {
-            let in_file = Database::from_reader(open_reader(&file, wait)?, &file).read_notes()?.applied;
-            let in_engine = meta::applied_in(&*opened.engine)?;
-            if in_file.index > in_engine.index {
-                return Ok(Offline::File(file));
+            let in_file =
+                open_reader(&file, wait).and_then(|reader| Database::from_reader(reader, &file).read_notes());
+            let in_engine = meta::applied_in(&*opened.engine)?.index;
+            match in_file {
+                Ok(notes) if notes.applied.index > in_engine => return Ok(Offline::File(file)),
+                // Whatever it held beyond the engine is in the log.
+                Err(error) if error.is_damaged_file() && newest_snapshot(&snap_dir)? <= in_engine => {}
+                in_file => drop(in_file?),
             }
         }
         Ok(Offline::Engine(opened))
@@ -119,6 +123,14 @@ impl Offline {
             Offline::File(path) => rewrite(path, wait, progress),
         }
     }
+}
+
+/// The index of the newest `.snap` file, before which the log may be gone.
+fn newest_snapshot(snap_dir: &Path) -> Result<u64, DatadirError> {
+    let entries =
+        snap_dir.read_dir().map_err(|source| DatadirError::Read { path: snap_dir.to_owned(), source })?;
+    let index = |name: &str| u64::from_str_radix(name.strip_suffix(".snap")?.split_once('-')?.1, 16).ok();
+    Ok(entries.flatten().filter_map(|entry| index(entry.file_name().to_str()?)).max().unwrap_or(0))
 }
 
 /// Rewrites a database file under an exclusive lock.

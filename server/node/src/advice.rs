@@ -16,3 +16,7 @@ pub(crate) const DAMAGED_LOG: &str = "Keep a copy of the data dir. If the other 
      alone from its database, which may lack the last writes, make a new data dir with `etcdutl snapshot restore \
      --skip-hash-check DATA_DIR/member/snap/db` (with lmdb, sled or rocksdb, run `etcdutl convert --backend bolt` first). The \
      memory engine has no database: restore a backup";
+
+/// The ways out of a database that cannot be loaded.
+pub(crate) const DAMAGED_DATABASE: &str = "Keep the data dir. If the other members have a quorum, run `etcdctl member remove` and \
+     `etcdctl member add`, and start it with a new data dir and --initial-cluster-state=existing. Otherwise restore a backup";

@@ -69,6 +69,35 @@ async fn each_member_has_another_engine() {
     cluster.verify(load).await;
 }
 
+#[cfg(all(feature = "lmdb", feature = "sled"))]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn three_members_go_through_every_engine_one_by_one() {
+    if !require_ours() {
+        return;
+    }
+    let mut cluster = Cluster::start_with(&program(), 3, &["--snapshot-count", "200"]).await;
+    let mut load = cluster.load();
+    let engines = ["lmdb", "sled", "rocksdb", "bolt"];
+    for engine in engines.into_iter().filter(|engine| *engine != "rocksdb" || cfg!(feature = "rocksdb")) {
+        for index in cluster.indices() {
+            load.more(AFTERWARDS).await;
+            cluster.member(index).terminate().await;
+            let dir = cluster.member(index).data_dir();
+            let convert =
+                move || oxetcd_datadir::convert_engine(&dir, engine, Default::default(), &mut |_, _| {});
+            tokio::task::spawn_blocking(convert).await.expect("no panic").expect("converted");
+            load.more(AFTERWARDS).await;
+            cluster.restart(index).await;
+            let member = cluster.member(index);
+            assert!(member.get("/metrics").contains(&format!("oxetcd_engine_info{{engine=\"{engine}\"}} 1")));
+            assert!(!member.get("/health").contains("ALARM"), "on {engine}");
+        }
+        cluster.assert_equal_hashes().await;
+    }
+    load.more(AFTERWARDS).await;
+    cluster.verify(load).await;
+}
+
 async fn all_at_once(cluster: &mut Cluster) {
     let all = cluster.indices();
     for index in &all {

@@ -2,8 +2,9 @@
 
 use crate::{
     state::{connect, read, snap, state_of, write},
-    support::{Server, http, http_get},
+    support::{Server, engines, http, http_get},
 };
+use etcd_client::{AlarmAction, AlarmOptions, AlarmType, Client, CompactionOptions, DeleteOptions};
 use oxetcd_datadir::convert_engine;
 use std::{path::Path, time::Duration};
 
@@ -33,12 +34,12 @@ async fn a_new_member_keeps_its_data_in_etcds_file_under_bbolts_lock() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-#[cfg(all(feature = "lmdb", feature = "sled"))]
 async fn data_moves_between_all_engines_and_is_found_there() {
     let dir = tempfile::tempdir().expect("a folder");
     let mut server = Server::start(dir.path(), &FLAGS);
     let mut source = "bolt";
-    for (round, target) in ["lmdb", "sled", "bolt", "sled", "lmdb", "bolt"].into_iter().enumerate() {
+    let (there, back) = (engines().into_iter().skip(1), engines().into_iter().rev());
+    for (round, target) in there.chain(["bolt"]).chain(back).enumerate().filter(|_| engines().len() > 1) {
         let channel = connect(&server.url()).await;
         assert_eq!(http(server.endpoint(), "PUT", &format!("/v2/keys/{round}?value=v"), "").status, 201);
         write(&channel, &format!("round{round}")).await;
@@ -64,4 +65,41 @@ fn another_engine_than_the_datas_is_refused_with_the_way_there() {
     for wrong in ["memory", "auto", "clay"] {
         assert!(convert_to(dir.path(), wrong).is_err_and(|error| error.contains("lmdb, sled")), "{wrong}");
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn nospace_ends_after_delete_compact_defrag_and_disarm() -> Result<(), Box<dyn std::error::Error>> {
+    let mut rng = fastrand::Rng::with_seed(1);
+    for engine in engines() {
+        let dir = tempfile::tempdir()?;
+        let flags =
+            ["--backend", engine, "--quota-backend-bytes", "4000000", "--backend-batch-interval", "1ms"];
+        let server = Server::start(dir.path(), &flags);
+        let mut client = Client::connect([server.url()], None).await?;
+        for round in 0..2 {
+            let (mut value, mut taken) = (vec![0; 64 << 10], 0);
+            let refusal = loop {
+                rng.fill(&mut value);
+                match client.put(format!("fill/{taken}"), value.clone(), None).await {
+                    Ok(_) if taken < 1000 => taken += 1,
+                    outcome => break format!("{outcome:?}"),
+                }
+            };
+            assert!(
+                taken > 40 && refusal.contains("space exceeded"),
+                "{engine}, round {round}: {taken}, {refusal}"
+            );
+            let gone = client.delete("fill/", Some(DeleteOptions::new().with_prefix())).await?;
+            let header = gone.header().ok_or("a header")?;
+            client.compact(header.revision(), Some(CompactionOptions::new().with_physical())).await?;
+            client.defragment().await?;
+            let status = client.status().await?;
+            assert!(status.db_size() < 2_000_000, "{engine}: {status:?}");
+            let mut disarm = AlarmOptions::new();
+            disarm.with_member(header.member_id());
+            client.alarm(AlarmAction::Deactivate, AlarmType::Nospace, Some(disarm)).await?;
+        }
+        client.put("after", "", None).await?;
+    }
+    Ok(())
 }

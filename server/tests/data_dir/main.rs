@@ -3,6 +3,7 @@
 #[path = "../support/mod.rs"]
 mod support;
 
+mod engine_damage;
 mod engines;
 mod go_dir;
 mod locks;

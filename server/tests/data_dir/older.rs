@@ -2,16 +2,13 @@
 //! writes into the log.
 
 use crate::{
-    state::{go_data_dir, snap},
+    state::{contents, go_data_dir, snap},
     support::Server,
 };
 use oxetcd_datadir::{Member, Restore, member_id};
 use std::{
-    collections::BTreeMap,
-    fs,
     io::{BufRead, BufReader, Write},
     net::TcpListener,
-    path::{Path, PathBuf},
 };
 
 /// Answers every question as a member of 3.4 answers that for its version. Returns its URL.
@@ -29,16 +26,6 @@ fn old_member() -> String {
         }
     });
     url
-}
-
-fn contents(dir: &Path, found: &mut BTreeMap<PathBuf, Vec<u8>>) {
-    for entry in fs::read_dir(dir).expect("a folder").flatten() {
-        if entry.path().is_dir() {
-            contents(&entry.path(), found);
-        } else {
-            found.insert(entry.path(), fs::read(entry.path()).expect("readable"));
-        }
-    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
@@ -65,12 +52,11 @@ async fn members_of_3_4_are_not_harmed() {
         backend: None,
     };
     restore.execute(&mut |_| {}).expect("restored");
-    let (mut before, mut after) = (BTreeMap::new(), BTreeMap::new());
-    contents(&data_dir, &mut before);
+    let before = contents(&data_dir);
     let refusal = Server::try_start(&data_dir, &[]).err().expect("it does not start");
     let says = "runs etcd 3.4.45, which would crash on the log entries that this program writes";
     assert!(refusal.output.contains(says), "{}", refusal.output);
     assert!(refusal.output.contains("Upgrade all members to etcd 3.5 first"), "{}", refusal.output);
-    contents(&data_dir, &mut after);
+    let after = contents(&data_dir);
     assert!(before == after, "the data dir has changed: {:?} {:?}", before.keys(), after.keys());
 }

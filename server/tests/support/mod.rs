@@ -12,6 +12,17 @@ use std::{
     process::{Command, Stdio},
 };
 
+/// The persistent engines of this build.
+pub fn engines() -> Vec<&'static str> {
+    let built = [true, cfg!(feature = "lmdb"), cfg!(feature = "sled"), cfg!(feature = "rocksdb")];
+    ["bolt", "lmdb", "sled", "rocksdb"]
+        .into_iter()
+        .zip(built)
+        .filter(|(_, is)| *is)
+        .map(|(name, _)| name)
+        .collect()
+}
+
 /// Runs the server program with arguments that make it exit.
 pub fn run(args: &[&str]) -> Exited {
     let output = Command::new(oxetcd_testkit::server_program())

@@ -356,9 +356,24 @@ pub enum DatadirError {
     /// Another I/O operation failed.
     #[error(transparent)]
     Io(#[from] io::Error),
+    /// A conversion has failed.
+    #[error("{source}. The data stays in the {engine} engine")]
+    #[doc(hidden)]
+    NotConverted { engine: &'static str, source: Box<DatadirError> },
+    /// A conversion would run out of disk space.
+    #[error("the conversion needs about {needed_bytes} bytes in {}, and {free_bytes} are free", .path.display())]
+    #[doc(hidden)]
+    NoSpace { path: PathBuf, needed_bytes: u64, free_bytes: u64 },
 }
 
 impl DatadirError {
+    /// Whether the cause is damage in a database file of etcd's format.
+    #[doc(hidden)]
+    pub fn is_damaged_file(&self) -> bool {
+        use DatadirError::{Bolt, Database, OpenDatabase};
+        matches!(self, OpenDatabase { source, .. } | Database { source, .. } | Bolt(source) if source.is_damage())
+    }
+
     /// Adds `path` to an error of its reader.
     pub(crate) fn in_database(path: &Path) -> impl Fn(BoltError) -> Self + Copy {
         move |source| DatadirError::Database { path: path.to_owned(), source }

@@ -46,16 +46,17 @@ impl State {
         meta::applied(&self.buffer).map_err(FatalError::from)
     }
 
-    /// Closes it and removes its files. `installed` inherits their owners and modes.
+    /// Closes it. `installed` inherits the owners and modes of its files, which stay until the start has succeeded.
     fn replace_with(self, installed: Opened) -> State {
         drop(self.buffer);
         keep_ownership(self.dir.as_deref(), &installed);
-        if let Some(Err(error)) = self.dir.as_deref().map(oxetcd_datadir::remove) {
-            // It is tried again at the next start.
-            tracing::warn!(%error, "cannot remove the replaced database");
-        }
         installed.into()
     }
+}
+
+/// Where the data of an engine is, given its directory.
+pub(crate) fn location(home: &EngineHome, dir: Option<&Path>) -> PathBuf {
+    dir.map_or_else(|| go_path(home.snap_dir()), Path::to_owned)
 }
 
 /// Gives the folder of an installed engine the owners and modes of the one that it replaces.
@@ -113,7 +114,7 @@ pub(crate) fn install_snapshot(home: &EngineHome, metadata: &SnapshotMetadata) -
 /// is kept.
 ///
 /// # Errors
-/// When the engine cannot be opened, or the file is damaged or in use.
+/// When the engine cannot be opened, the file is in use, or it is damaged and the engine has no data.
 pub(crate) fn open(home: &EngineHome) -> Result<State, FatalError> {
     let path = go_path(home.snap_dir());
     if home.is_in_place() {
@@ -124,18 +125,41 @@ pub(crate) fn open(home: &EngineHome) -> Result<State, FatalError> {
         }
         return Ok(state);
     }
-    let state = State::from(home.open_latest()?);
+    // A directory decides the engine of later starts, so none is created before the import has succeeded.
+    let state = if home.generations()?.is_empty() { None } else { Some(State::from(home.open_latest()?)) };
+    let applied = state.as_ref().map(State::applied).transpose()?.unwrap_or_default().index;
+    match (import_if_ahead(home, &path, applied), state) {
+        (Ok(Some(installed)), Some(state)) => Ok(state.replace_with(installed)),
+        (Ok(Some(installed)), None) => Ok(installed.into()),
+        (Ok(None), Some(state)) => Ok(state),
+        (Ok(None), None) => Ok(home.open_latest()?.into()),
+        // The log has all that the file held beyond the engine, or `catch_up` fails.
+        (Err(FatalError::Data(DataError::Files(error))), Some(state))
+            if applied > 0 && error.is_damaged_file() =>
+        {
+            tracing::warn!(%error, "ignored the damaged database for the official etcd");
+            Ok(state)
+        }
+        (Err(error), _) => Err(error),
+    }
+}
+
+fn import_if_ahead(home: &EngineHome, path: &Path, applied: u64) -> Result<Option<Opened>, FatalError> {
     // An empty file remains if the official etcd was stopped while creating it.
     if path.metadata().map_or(0, |file| file.len()) == 0 {
-        return Ok(state);
+        return Ok(None);
     }
-    let database = Database::open_file(&path)?;
+    let database = Database::open_file(path)?;
     let notes = database.read_notes()?;
-    if notes.applied.index <= state.applied()?.index {
-        return Ok(state);
+    if notes.applied.index <= applied {
+        return Ok(None);
     }
-    let installed = install(home, database, &notes, &path)?;
-    Ok(state.replace_with(installed))
+    let installed = install(home, database, &notes, path)?;
+    let (file_bytes, in_use_bytes) = (path.metadata()?.len(), installed.engine.size()?.in_use_bytes);
+    if in_use_bytes > file_bytes {
+        tracing::warn!(file_bytes, in_use_bytes, "the data counts more against the quota in this engine");
+    }
+    Ok(Some(installed))
 }
 
 fn install(home: &EngineHome, database: Database, notes: &Notes, path: &Path) -> Result<Opened, FatalError> {
@@ -160,8 +184,14 @@ fn install(home: &EngineHome, database: Database, notes: &Notes, path: &Path) ->
 /// # Errors
 /// As [`install_snapshot`].
 pub(crate) fn catch_up(home: &EngineHome, state: State, log: &RestoredLog) -> Result<State, FatalError> {
-    if state.applied()?.index >= log.snapshot_index {
+    let (applied, index) = (state.applied()?.index, log.snapshot_index);
+    if applied >= index {
         return Ok(state);
+    }
+    let snapshot = snapshot_path(home.snap_dir(), index);
+    if !snapshot.exists() && !home.is_volatile() {
+        let path = location(home, state.dir.as_deref());
+        return Err(DataError::EngineBehindWal { path, applied, index, snapshot }.into());
     }
     let metadata = SnapshotMetadata {
         conf_state: Some(log.conf_state.clone()),

@@ -7,6 +7,7 @@ mod held_dir;
 pub(crate) mod install;
 mod metered_disk;
 mod open;
+mod rollback;
 mod stop_export;
 pub(crate) mod v2_tree;
 

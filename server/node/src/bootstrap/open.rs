@@ -5,7 +5,7 @@
 
 use super::{
     DiskTimes, HeldDir, MeteredDisk, StopExport, attributes::PublishedAttributes, force_new_cluster, install,
-    v2_tree,
+    rollback::Rollback, v2_tree,
 };
 use crate::{DataError, FatalError, MembershipError};
 use oxetcd_api::etcdserverpb::Metadata;
@@ -124,13 +124,20 @@ pub(crate) fn boot(options: &BootOptions) -> Result<Booted, FatalError> {
     let wal_options = WalOptions { fsync: options.fsync, ..WalOptions::default() };
     let known = Wal::exists(&*disk, &wal_dir);
     let home = engine_home(options, &snap_dir)?;
-    // Open the WAL first: the process that holds its lock owns the other files too.
-    let log = if known { Some(reopen(&disk, &wal_dir, wal_options, options)?) } else { None };
-    let state = install::open(&home)?;
+    // Open the WAL first: the process that holds its lock owns the other files too. It is dropped last.
+    let reopened = if known { Some(reopen(&disk, &wal_dir, wal_options, options)?) } else { None };
+    let mut log;
+    let mut rollback = Rollback::new(&home);
+    let found = home.generations()?;
+    let is_import = found.is_empty() && !home.is_in_place() && install::go_path(&snap_dir).exists();
+    let path = install::location(&home, found.last().map(PathBuf::as_path));
+    let state = install::open(&home).map_err(|error| explain(error, &path, is_import))?;
+    rollback.keep(found);
+    let path = install::location(&home, state.dir.as_deref());
+    let unreadable = |error| explain(error, &path, false);
     remove_interrupted(&snap_dir)?;
-    check_layout(&state.buffer, known, &wal_dir)?;
-    defragment_if_worth_it(&state.buffer, options.defrag_threshold_mb)?;
-    let mut log = match log {
+    check_layout(&state.buffer, known, &wal_dir).map_err(unreadable)?;
+    log = match reopened {
         Some(log) => log,
         None => create(&disk, &wal_dir, wal_options, options)?,
     };
@@ -139,9 +146,10 @@ pub(crate) fn boot(options: &BootOptions) -> Result<Booted, FatalError> {
     let state = install::catch_up(&home, state, &log.restored)?;
     let applied = state.applied()?.index;
     check_together(&log.restored, applied, &wal_dir)?;
-    log.restored.conf_state = install::conf_state(&state.buffer, &log.restored)?;
-    PublishedAttributes::until(&snapshots, &log.restored, applied).complete(&state.buffer)?;
-    v2_tree::if_stale(&state.buffer, |buffer| v2_tree::until(&snapshots, &log.restored, applied, buffer))?;
+    let (machine, compaction) =
+        load(state.buffer, applied, &mut log.restored, &snapshots, options).map_err(unreadable)?;
+    check_owner(&machine, log.member_id, options, &wal_dir)?;
+    defragment_if_worth_it(machine.buffer(), options.defrag_threshold_mb)?;
     if known && options.force_new_cluster {
         force_new_cluster::rewrite(&mut log.wal, &mut log.restored, log.member_id, applied)?;
     }
@@ -153,8 +161,7 @@ pub(crate) fn boot(options: &BootOptions) -> Result<Booted, FatalError> {
     };
     let snapshot_index = log.restored.snapshot_index;
     let node = Node::new(&config, log.restored)?;
-    let (machine, compaction) = Machine::open(state.buffer, options.leases)?;
-    check_owner(&machine, log.member_id, options, &wal_dir)?;
+    rollback.commit(state.dir.as_deref());
     // A volatile engine needs the snapshot's database again at the next start.
     let needed = if home.is_volatile() { snapshot_index } else { applied + 1 };
     snapshots.release_databases(needed)?;
@@ -175,6 +182,30 @@ pub(crate) fn boot(options: &BootOptions) -> Result<Booted, FatalError> {
         snapshots,
         snapshot_index,
     })
+}
+
+/// Completes the engine's data from the log, and builds the state machine on it.
+fn load(
+    buffer: Arc<Buffer>,
+    applied: u64,
+    log: &mut RestoredLog,
+    snapshots: &SnapStore,
+    options: &BootOptions,
+) -> Result<(Machine, Option<Compaction>), FatalError> {
+    log.conf_state = install::conf_state(&buffer, log)?;
+    PublishedAttributes::until(snapshots, log, applied).complete(&buffer)?;
+    v2_tree::if_stale(&buffer, |buffer| v2_tree::until(snapshots, log, applied, buffer))?;
+    Ok(Machine::open(buffer, options.leases)?)
+}
+
+/// Adds the way out to a failed import of the database at `path`, or to a failed read of it.
+fn explain(error: FatalError, path: &Path, is_import: bool) -> FatalError {
+    let is_read = matches!(error, FatalError::Engine(_) | FatalError::Store(_) | FatalError::Machine(_));
+    match path.to_owned() {
+        path if is_import => DataError::NotImported { path, source: Box::new(error) }.into(),
+        path if is_read => DataError::Load { path, source: Box::new(error) }.into(),
+        _ => error,
+    }
 }
 
 fn engine_home(options: &BootOptions, snap_dir: &Path) -> Result<EngineHome, FatalError> {

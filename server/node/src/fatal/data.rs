@@ -1,6 +1,9 @@
 //! Errors in a member's own files.
 
-use crate::advice::{DAMAGED_LOG, replace_member};
+use crate::{
+    FatalError,
+    advice::{DAMAGED_DATABASE, DAMAGED_LOG, replace_member},
+};
 use oxetcd_consensus::WalError;
 use oxetcd_datadir::DatadirError;
 use oxetcd_logging::system_text;
@@ -70,6 +73,19 @@ pub enum DataError {
     ExportTimeout,
     #[error("cannot open the write-ahead log in {}: {source}. {DAMAGED_LOG}", dir.display())]
     WalDamaged { dir: PathBuf, source: WalError },
+    #[error(
+        "{} is damaged, or an older copy: it ends at entry {applied}, and the write-ahead log begins after {index} (failed \
+         to find database snapshot file (snap: snapshot file doesn't exist): {}). {DAMAGED_DATABASE}",
+        path.display(), snapshot.display()
+    )]
+    #[doc(hidden)]
+    EngineBehindWal { path: PathBuf, applied: u64, index: u64, snapshot: PathBuf },
+    #[error("cannot load the data in {}: {source}. {DAMAGED_DATABASE}", path.display())]
+    #[doc(hidden)]
+    Load { path: PathBuf, source: Box<FatalError> },
+    #[error("{source}. The data stays in {}: to start on it, leave out --backend", path.display())]
+    #[doc(hidden)]
+    NotImported { path: PathBuf, source: Box<FatalError> },
 }
 
 /// What is wrong with a log entry that should hold a membership change.
