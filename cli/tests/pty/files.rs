@@ -248,13 +248,27 @@ fn filled_member(engine: &str) -> Server {
 #[test]
 fn a_conversion_warns_of_the_quota_if_the_data_grew() {
     let server = filled_member("bolt");
-    for (target, grows) in [("lmdb", true), ("sled", false)] {
+    let data_dir = server.dir.path().join("data");
+    let counted = || -> u64 {
+        let mut member = Server::start_with("http", &["--data-dir", &data_dir.to_string_lossy()]);
+        let status = member.ctl(&["endpoint", "status", "-w", "fields"]).1;
+        member.stop();
+        let bytes = status.lines().find_map(|line| line.strip_prefix("\"DBSizeInUse\" : "));
+        bytes.and_then(|bytes| bytes.parse().ok()).expect("a size")
+    };
+    let mut before = counted();
+    for (target, grows) in [("sled", false), ("lmdb", true), ("bolt", false)] {
         let said =
             succeeds(server.dir.path(), &format!("$UTL convert --backend {target} --data-dir data 2>&1"));
         let sizes = said.lines().find_map(|line| line.strip_prefix("In use: ")).expect("the sizes");
-        let sizes: Vec<u64> = sizes.split(' ').filter_map(|word| word.parse().ok()).collect();
-        assert!(sizes.iter().all(|bytes| (3_000_000..7_000_000).contains(bytes)), "{said}");
-        assert_eq!((sizes[0] < sizes[1], said.contains("--quota-backend-bytes")), (grows, grows), "{said}");
+        let (sizes, after): (Vec<u64>, _) =
+            (sizes.split(' ').filter_map(|word| word.parse().ok()).collect(), counted());
+        assert!(
+            sizes[0].abs_diff(before).max(sizes[1].abs_diff(after)) < 100_000,
+            "{before}, {after}: {said}"
+        );
+        assert_eq!(said.contains("--quota-backend-bytes"), grows, "{said}");
+        before = after;
     }
 }
 

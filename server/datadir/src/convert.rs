@@ -12,6 +12,7 @@
 use crate::{
     Altered, DatadirError, EngineHome, Export, Offline,
     engine::{AUTO, BOLT, MEMORY, record_footprint},
+    import::in_use_bytes,
     offline::open_waiting,
     remove, replace_file, validate_engine,
 };
@@ -109,7 +110,8 @@ impl Conversion<'_> {
         };
         // This lock keeps members from starting once the old engine's lock is released.
         let database = open_waiting(&path, self.wait, |path| Reader::open_alone(path))?;
-        let file_bytes = database.check().map_err(DatadirError::in_database(&path))?.used_bytes;
+        let report = database.check().map_err(DatadirError::in_database(&path))?;
+        let file_bytes = in_use_bytes(&database, &report);
         let old = EngineHome::beside_others(self.source, self.snap_dir);
         let mut set_aside = None;
         let retire = || {
@@ -123,7 +125,7 @@ impl Conversion<'_> {
         let after = if self.target == BOLT {
             retire().map(|()| file_bytes)
         } else {
-            self.import(&database, file_bytes, retire)
+            self.import(&database, report.used_bytes, retire)
         };
         if let Some((dir, leftover)) = set_aside {
             // If either fails, `db` has the data, and the next start removes the leftover.

@@ -6,7 +6,7 @@ use crate::DatadirError;
 use bytes::BytesMut;
 use oxetcd_machine::meta::Notes;
 use oxetcd_storage::{Batch, Durability, Engine, Table};
-use oxetcd_storage_bolt::Reader;
+use oxetcd_storage_bolt::{Reader, Report};
 use std::{
     ops::ControlFlow,
     path::{Path, PathBuf},
@@ -52,6 +52,16 @@ impl Database {
         Ok(notes)
     }
 
+    /// Checks the file, and returns the bytes that the bolt engine would count against the quota.
+    ///
+    /// # Errors
+    /// When the file is damaged.
+    #[doc(hidden)]
+    pub fn in_use_bytes(&self) -> Result<u64, DatadirError> {
+        let report = self.reader.check().map_err(DatadirError::in_database(&self.path))?;
+        Ok(in_use_bytes(&self.reader, &report))
+    }
+
     /// Whether the last commit of the database at `path` was made by our bolt engine rather than by etcd.
     pub fn is_ours(path: &Path) -> bool {
         Reader::open(path).and_then(|reader| reader.is_last_commit_ours()).unwrap_or(false)
@@ -88,6 +98,10 @@ impl Database {
         };
         scanned.map_err(DatadirError::in_database(&self.path))
     }
+}
+
+pub(crate) fn in_use_bytes(reader: &Reader, report: &Report) -> u64 {
+    (report.pages - report.free_pages) * reader.page_bytes()
 }
 
 /// Fills an engine, in batches of bounded size.

@@ -154,10 +154,12 @@ fn import_if_ahead(home: &EngineHome, path: &Path, applied: u64) -> Result<Optio
     if notes.applied.index <= applied {
         return Ok(None);
     }
+    // etcd serves a file that fails the check, for example with leaked pages.
+    let before_bytes = database.in_use_bytes().unwrap_or(u64::MAX);
     let installed = install(home, database, &notes, path)?;
-    let (file_bytes, in_use_bytes) = (path.metadata()?.len(), installed.engine.size()?.in_use_bytes);
-    if in_use_bytes > file_bytes {
-        tracing::warn!(file_bytes, in_use_bytes, "the data counts more against the quota in this engine");
+    let after_bytes = installed.engine.size()?.in_use_bytes;
+    if after_bytes > before_bytes {
+        tracing::warn!(before_bytes, after_bytes, "the data counts more against the quota in this engine");
     }
     Ok(Some(installed))
 }
