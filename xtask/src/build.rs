@@ -17,6 +17,15 @@ pub(crate) fn release() -> Result<PathBuf> {
     with_profile("release")
 }
 
+/// Builds the server for release with all engines, and returns its path.
+pub(crate) fn release_with_rocksdb() -> Result<PathBuf> {
+    command::run(
+        command::cargo(&["build", "--release", "--bin=etcd", "--features=oxetcd-server/rocksdb"])
+            .args(PROGRAMS),
+    )?;
+    Ok(paths::target().join("release/etcd"))
+}
+
 /// Builds them with the profile of the packages.
 pub(crate) fn dist() -> Result<PathBuf> {
     with_profile("dist")

@@ -3,7 +3,7 @@
 //! Tests are always run with `--workspace`: selecting one crate would change features, and compile dependencies again.
 
 use crate::{build, command, paths, venv};
-use anyhow::{Result, bail, ensure};
+use anyhow::{Result, ensure};
 use std::{
     env,
     process::{Command, Stdio},
@@ -89,29 +89,31 @@ pub(crate) fn contend(postgres: bool, seconds: u64) -> Result<()> {
     Ok(())
 }
 
-/// Builds and tests the engine that the default build leaves out. The target directory is in the cache, so that it
-/// outlives the checkout.
+/// Tests the engine that the default build leaves out, on the library in `ROCKSDB_LIB_DIR`. It replaces the debug programs.
 pub(crate) fn rocksdb() -> Result<()> {
-    if !has_libclang() {
-        bail!("RocksDB needs libclang and a C++ compiler: apt-get install libclang-dev g++");
+    let Some(library) = env::var_os("ROCKSDB_LIB_DIR") else {
+        oxetcd_testkit::skip("ROCKSDB_LIB_DIR is not set: see docs/engines.md");
+        return Ok(());
+    };
+    for tests in [&["--test", "rocksdb"][..], &["--test", "data_dir", "--test", "cluster", "engine"]] {
+        let mut test =
+            command::cargo(&["test", "--workspace", "--features=oxetcd-server/rocksdb", "--no-fail-fast"]);
+        command::run(test.args(tests).env("LD_LIBRARY_PATH", &library))?;
     }
-    let target = paths::cache().join("target-rocksdb");
-    let test = ["test", "-p", "oxetcd-storage-rocksdb", "--features", "engine"];
-    command::run(command::cargo(&test).env("CARGO_TARGET_DIR", &target))?;
-    let server = ["test", "-p", "oxetcd-server", "--features", "rocksdb,sled"];
-    command::run(command::cargo(&server).env("CARGO_TARGET_DIR", &target))
+    Ok(())
+}
+
+/// The crate that holds all of the engines' features, with each alone and with none; RocksDB if it needs no compiling.
+pub(crate) fn single_engines() -> Result<()> {
+    let rocksdb = env::var_os("ROCKSDB_LIB_DIR").map(|_| "rocksdb");
+    for feature in ["", "lmdb", "sled"].into_iter().chain(rocksdb) {
+        let mut check = command::cargo(&["clippy", "-p", "oxetcd-datadir", "--no-default-features"]);
+        command::run(check.args(["--features", feature, "--", "--deny=warnings"]))?;
+    }
+    Ok(())
 }
 
 fn installed(program: &str) -> bool {
     let found = Command::new(program).arg("--version").stdout(Stdio::null()).stderr(Stdio::null()).status();
     found.is_ok_and(|status| status.success())
-}
-
-/// Looks where bindgen looks first.
-fn has_libclang() -> bool {
-    if env::var_os("LIBCLANG_PATH").is_some() || installed("llvm-config") {
-        return true;
-    }
-    let cached = Command::new("ldconfig").arg("-p").output();
-    cached.is_ok_and(|output| String::from_utf8_lossy(&output.stdout).contains("libclang"))
 }

@@ -71,6 +71,8 @@ enum Task {
     Bench(bench::Options),
     /// Measure what archiving costs, and the speed and memory of a replay.
     BenchArchive(bench::archive::Options),
+    /// Compare the storage engines on Kubernetes objects.
+    BenchEngines(bench::engines::Options),
     /// Run members of the official etcd and ours in one cluster, under load.
     Mixed(mixed::Options),
     /// Generate valid and invalid certificates for testing TLS.
@@ -111,6 +113,7 @@ fn main() -> ExitCode {
         Task::Cluster(options) => cluster::run(&options),
         Task::Bench(options) => bench::run(&options),
         Task::BenchArchive(options) => bench::archive::run(&options),
+        Task::BenchEngines(options) => bench::engines::run(&options),
         Task::Mixed(options) => mixed::run(&options),
         Task::Certs(options) => certs::run(&options),
         Task::Dist(options) => dist::run(&options),

@@ -99,7 +99,7 @@ fn write(options: &Options, programs: &Path, archive: Option<&Path>) -> Result<V
 }
 
 /// Compacts at the current revision, and returns it.
-async fn compact(target: &Target) -> Result<i64> {
+pub(super) async fn compact(target: &Target) -> Result<i64> {
     let mut client = KvClient::new(target.connect().await?);
     let found = client.range(RangeRequest { key: "k".into(), ..RangeRequest::default() }).await?;
     let revision = found.into_inner().header.context("no header")?.revision;

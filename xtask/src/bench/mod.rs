@@ -6,6 +6,7 @@
 
 pub(crate) mod archive;
 mod drive;
+pub(crate) mod engines;
 mod page;
 mod report;
 mod sample;

@@ -16,9 +16,8 @@ use std::{env, ffi::OsString, path::PathBuf, process::Command};
 
 #[derive(Args)]
 pub(crate) struct Options {
-    /// Storage engines to cover: those of the default build, or all. RocksDB takes about 12 minutes to build on two
-    /// cores, once, and needs libclang and a C++ compiler.
-    #[arg(long, value_enum, default_value_t = Engines::Default)]
+    /// Storage engines to cover: those of the default build, or all. RocksDB needs libclang and ROCKSDB_LIB_DIR.
+    #[arg(long, value_enum, default_value_t = Engines::All)]
     engines: Engines,
     /// Whether to run the steps that need the official etcd or third-party clients. They fail if those cannot be installed.
     #[arg(long, value_enum, default_value_t = Compat::Always)]
@@ -80,6 +79,7 @@ const BACKGROUND: [&[Step]; 2] = [
         idle("clippy", checks::clippy),
         idle("doc", checks::doc),
         idle("reduced-builds", checks::reduced_builds),
+        idle("single-engines", checks::single_engines),
         // It compiles at idle priority by itself, and then runs servers for a few seconds.
         normal("packages", || packages::run(&packages::Options::default())),
     ],
@@ -113,7 +113,7 @@ const FOREGROUND: [&[Step]; 2] = [
     ],
 ];
 
-/// Runs last and alone, with `--engines all`.
+/// Runs last and alone, because it replaces the programs.
 const ROCKSDB: Step = normal("rocksdb", checks::rocksdb);
 
 fn steps() -> impl Iterator<Item = &'static Step> {

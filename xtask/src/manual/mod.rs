@@ -16,7 +16,7 @@ use std::{
 };
 use tempfile::TempDir;
 
-const PARTS: [&str; 10] = [
+const PARTS: [&str; 11] = [
     "links",
     "tutorial",
     "single",
@@ -24,6 +24,7 @@ const PARTS: [&str; 10] = [
     "security",
     "recovery",
     "moving",
+    "engines",
     "keys",
     "deployments",
     "packages",
