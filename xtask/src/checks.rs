@@ -103,12 +103,12 @@ pub(crate) fn rocksdb() -> Result<()> {
     Ok(())
 }
 
-/// The crate that holds all of the engines' features, with each alone and with none; RocksDB if it needs no compiling.
+/// The programs with each engine's feature alone, and with none; RocksDB if it needs no compiling.
 pub(crate) fn single_engines() -> Result<()> {
     let rocksdb = env::var_os("ROCKSDB_LIB_DIR").map(|_| "rocksdb");
     for feature in ["", "lmdb", "sled"].into_iter().chain(rocksdb) {
-        let mut check = command::cargo(&["clippy", "-p", "oxetcd-datadir", "--no-default-features"]);
-        command::run(check.args(["--features", feature, "--", "--deny=warnings"]))?;
+        let mut check = command::cargo(&["check", "--quiet", "-p", "oxetcd-server", "-p", "oxetcd-cli"]);
+        command::run(check.args(["--no-default-features", "--features", feature]))?;
     }
     Ok(())
 }
