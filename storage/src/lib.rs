@@ -44,6 +44,7 @@ mod memory;
 mod ownership;
 mod remote;
 mod sorted_map;
+mod synced_mark;
 mod table;
 mod unlinked_file;
 
@@ -59,5 +60,6 @@ pub use file_lease::is_open_for_writing;
 pub use memory::Memory;
 pub use ownership::{Ownership, copy_ownership, copy_tree_ownership, inherit_owner, without_digits};
 pub use remote::{Remote, VisitMetadata, is_retrying, retrying};
+pub use synced_mark::SyncedMark;
 pub use table::Table;
 pub use unlinked_file::UnlinkedFile;

@@ -73,6 +73,7 @@ fn inspect(dir: &Path, wait: Duration) -> Result<MemberState, ReadError> {
     }
     let buffer = Offline::find_read_only(dir, wait)?.open_buffer(wait)?;
     let applied = read_applied_index(&buffer)?;
+    Offline::check_reaches(&dir.join("member/snap"), applied, survivor.snapshot_index)?;
     let (store, _compaction) = Store::open(buffer, &mut |_, _| {})?;
     Ok(MemberState { survivor, applied, revision: store.revision() })
 }

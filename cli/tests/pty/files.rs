@@ -288,7 +288,7 @@ fn a_swap_without_space_leaves_the_member_on_its_engine() {
         let convert = format!("$UTL convert --backend {target} --data-dir data");
         let mut attempts = vec![(2000, convert.clone(), format!("are free. {stays}"))];
         if target != "bolt" && source != "sled" {
-            attempts.push((100_000, format!("trap \"\" XFSZ; prlimit --fsize=4500000 {convert}"), stays));
+            attempts.push((300_000, format!("trap \"\" XFSZ; prlimit --fsize=4500000 {convert}"), stays));
         }
         if source == "bolt" {
             let (etcd, any) = (oxetcd_testkit::server_program(), "http://127.0.0.1:0");
@@ -308,6 +308,43 @@ fn a_swap_without_space_leaves_the_member_on_its_engine() {
             assert!(said.contains(&message), "{source}: {line}: {said}");
         }
     }
+}
+
+#[test]
+fn the_leftovers_of_a_killed_conversion_do_not_block_the_next() {
+    for (source, leftover, target) in [("bolt", "lmdb.tmp/data", "lmdb"), ("lmdb", "tmp-db", "bolt")] {
+        let server = filled_member(source);
+        let dir = server.dir.path();
+        if !shell(dir, "mkdir small && unshare -rm mount -t tmpfs none small").status.success() {
+            return skip("cannot mount a tmpfs in a user namespace");
+        }
+        let script = format!(
+            "mount -t tmpfs none small && cp -a data/member/snap/. small && mkdir small/lmdb.tmp && \
+             head -c 20M /dev/zero | cat small/db - >small/{leftover} && \
+             mount -o remount,size=$(($(du -sk small | cut -f1) + 1000))k small && \
+             mount --bind small data/member/snap && $UTL convert --backend {target} --data-dir data"
+        );
+        succeeds(dir, &format!("unshare -rm sh -c '{script}'"));
+    }
+}
+
+#[test]
+fn tools_refuse_an_engine_that_has_lost_entries() {
+    let mut server = Server::start_with(
+        "http",
+        &["--backend", "lmdb", "--snapshot-count", "2", "--stop-export-timeout", "0s"],
+    );
+    while succeeds(server.dir.path(), "find data -name '*.snap'").lines().count() < 2 {
+        assert_eq!(server.ctl(&["put", "k", "v"]).0, Some(0));
+    }
+    server.stop();
+    let dir = server.dir.path();
+    succeeds(dir, "cd data/member/snap/lmdb && mv data.1.mdb misplaced");
+    for tool in ["convert --backend bolt", "defrag", "recover --dry-run"] {
+        fails(dir, &format!("$UTL {tool} --data-dir data"), "is damaged, or an older copy");
+    }
+    succeeds(dir, "cd data/member/snap/lmdb && mv misplaced data.1.mdb");
+    assert_serves(&dir.join("data"));
 }
 
 #[test]

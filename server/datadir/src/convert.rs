@@ -11,7 +11,7 @@
 
 use crate::{
     Altered, DatadirError, EngineHome, Export, Offline,
-    engine::{AUTO, BOLT, MEMORY, record_footprint},
+    engine::{AUTO, BOLT, MEMORY, record_footprint, reserve_bytes},
     import::in_use_bytes,
     offline::open_waiting,
     remove, replace_file, validate_engine,
@@ -96,13 +96,20 @@ impl Conversion<'_> {
     /// Returns the bytes in use before and after.
     fn run(&mut self, data: Offline) -> Result<(u64, u64), DatadirError> {
         let path = self.snap_dir.join("db");
-        let target_bytes = self.target_bytes(&*data.open_engine(self.wait)?)?;
+        let locked = data.open_engine(self.wait)?;
+        EngineHome::beside_others(self.source, self.snap_dir).remove_unfinished()?;
+        let target_bytes = self.target_bytes(&*locked)?;
+        drop(locked);
         let engine_bytes = match &data {
             Offline::Engine(opened) => {
                 let export = opened.engine.checkpoint().and_then(Export::new)?;
                 let layout = export.plan()?;
-                let replaced_bytes = path.metadata().map_or(0, |file| file.len());
-                self.check_space(layout.bytes() + target_bytes.saturating_sub(replaced_bytes))?;
+                // The export replaces both: the second is what a killed one has left.
+                let [old, partial] = ["db", "tmp-db"]
+                    .map(|name| self.snap_dir.join(name).metadata().map_or(0, |file| file.len()));
+                self.check_space(
+                    (layout.bytes() + target_bytes.saturating_sub(old)).saturating_sub(partial),
+                )?;
                 self.export(&export, layout, &path)?;
                 Some(opened.engine.size()?.in_use_bytes)
             }
@@ -134,7 +141,7 @@ impl Conversion<'_> {
         Ok((engine_bytes.unwrap_or(file_bytes), after?))
     }
 
-    /// Estimates the size of the target's directory.
+    /// Estimates the disk space that the target's directory needs.
     fn target_bytes(&self, source: &dyn Engine) -> Result<u64, DatadirError> {
         let mut bytes = 0;
         if self.target != BOLT {
@@ -143,7 +150,7 @@ impl Conversion<'_> {
                 ControlFlow::Continue(())
             })?;
         }
-        Ok(bytes)
+        Ok(bytes + reserve_bytes(self.target, bytes))
     }
 
     fn check_space(&self, needed_bytes: u64) -> Result<(), DatadirError> {

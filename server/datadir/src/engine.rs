@@ -48,8 +48,20 @@ pub(crate) fn record_footprint(name: &str, bytes: u64) -> u64 {
         "lmdb" if bytes <= PAGE_BYTES / 2 => PAGE_BYTES / (PAGE_BYTES / bytes),
         "lmdb" => bytes.next_multiple_of(PAGE_BYTES),
         // The journal, and sled's log, in which splitting a node rewrites it.
-        "sled" => 3 * bytes,
+        "sled" => bytes * 7 / 2,
         _ => bytes,
+    }
+}
+
+/// About the free disk space that a member on the engine `name` needs beside `data_bytes` of its files. sled and RocksDB
+/// cannot survive a failed write, so they refuse one early.
+pub(crate) fn reserve_bytes(name: &str, data_bytes: u64) -> u64 {
+    /// The next segment of the write-ahead log, which a start preallocates.
+    const SEGMENT_BYTES: u64 = 64 << 20;
+    match name {
+        "sled" => SEGMENT_BYTES + (16 << 20),
+        "rocksdb" => SEGMENT_BYTES + (52 << 20) + data_bytes.min(512 << 20),
+        _ => 0,
     }
 }
 

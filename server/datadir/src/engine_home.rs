@@ -130,9 +130,8 @@ impl EngineHome {
         // The directory entry may not be durable yet, and the WAL is about to be trimmed in reliance on it.
         sync_dir(&self.snap_dir)
             .map_err(|source| DatadirError::Sync { path: self.snap_dir.clone(), source })?;
-        // An interrupted conversion can leave another engine's temporary directory.
-        let unfinished = IN_FOLDERS.into_iter().chain([&*self.name]).map(|name| self.temporary(name));
-        for path in generations.into_iter().chain(unfinished) {
+        self.remove_unfinished()?;
+        for path in generations {
             // A mount point whose data a snapshot has superseded can only be emptied.
             if let Err(source) = remove(&path)
                 && !is_mount_point(&path)
@@ -141,6 +140,12 @@ impl EngineHome {
             }
         }
         Ok(opened)
+    }
+
+    /// Removes incomplete generations. An interrupted conversion can leave one of another engine.
+    pub(crate) fn remove_unfinished(&self) -> Result<(), DatadirError> {
+        let mut paths = IN_FOLDERS.into_iter().chain([&*self.name]).map(|name| self.temporary(name));
+        paths.try_for_each(|path| remove(&path).map_err(|source| DatadirError::Remove { path, source }))
     }
 
     /// Opens a temporary copy of the newest generation for reading. The original is not modified.

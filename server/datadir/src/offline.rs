@@ -31,7 +31,27 @@ impl Offline {
     /// # Errors
     /// When the data is missing, locked or damaged.
     pub fn locate(data_dir: &Path, wait: Duration) -> Result<Self, DatadirError> {
-        Offline::locate_with(data_dir, wait, EngineHome::open_latest)
+        let (data, snap_dir) =
+            (Offline::locate_with(data_dir, wait, EngineHome::open_latest)?, data_dir.join("member/snap"));
+        // Rewriting an engine that has lost data would destroy what is left of it.
+        if EngineHome::found_in(&snap_dir).is_some() {
+            let applied = meta::applied_in(&*data.open_engine(wait)?)?.index;
+            Offline::check_reaches(&snap_dir, applied, newest_snapshot(&snap_dir)?)?;
+        }
+        Ok(data)
+    }
+
+    /// Checks that data at `applied` can be continued by a log that begins after the snapshot at `index`.
+    ///
+    /// # Errors
+    /// When it ends earlier, and the snapshot's database is not waiting to be installed.
+    #[doc(hidden)]
+    pub fn check_reaches(snap_dir: &Path, applied: u64, index: u64) -> Result<(), DatadirError> {
+        if applied >= index || snap_dir.join(format!("{index:016x}.snap.db")).exists() {
+            return Ok(());
+        }
+        let engine = EngineHome::found_in(snap_dir).unwrap_or(crate::engine::BOLT);
+        Err(DatadirError::BehindSnapshot { engine, snap_dir: snap_dir.to_owned(), applied, index })
     }
 
     /// Locates the data in `data_dir` for reading, without writing there. An engine's directory is copied to

@@ -18,5 +18,7 @@ pub(crate) const DAMAGED_LOG: &str = "Keep a copy of the data dir. If the other 
      memory engine has no database: restore a backup";
 
 /// The ways out of a database that cannot be loaded.
-pub(crate) const DAMAGED_DATABASE: &str = "Keep the data dir. If the other members have a quorum, run `etcdctl member remove` and \
-     `etcdctl member add`, and start it with a new data dir and --initial-cluster-state=existing. Otherwise restore a backup";
+pub(crate) const DAMAGED_DATABASE: &str = "Keep a copy of the data dir. If the member last stopped cleanly on lmdb, sled or \
+     rocksdb, member/snap/db has all data: move that engine's directory out of member/snap. Else, if the other members have a \
+     quorum, run `etcdctl member remove` and `etcdctl member add`, and start it with a new data dir and \
+     --initial-cluster-state=existing. Otherwise restore a backup";

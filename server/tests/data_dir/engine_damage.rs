@@ -59,6 +59,9 @@ async fn after_a_failed_start_repairing_the_file_brings_everything_back() {
             let (case, said) =
                 (format!("{damage} at {at} of {path:?}"), refusal.output.lines().last().unwrap_or_default());
             assert!(said.contains(&*dir.path().join(&data).to_string_lossy()), "{case}: {said}");
+            if engine != "bolt" {
+                convert_engine(dir.path(), "bolt", Duration::ZERO, &mut |_, _| {}).expect_err(&case);
+            }
             fs::write(&path, bytes).unwrap_or_else(|error| panic!("{case}: {error}"));
             assert_eq!(state_of(&Server::start(dir.path(), &FLAGS)).await, state, "{case}");
             failures += 1;
@@ -119,4 +122,19 @@ async fn a_start_that_fails_after_an_import_stays_on_bolt() {
         assert_eq!(names(dir.path()), before, "{engine}");
     }
     assert_eq!(state_of(&Server::start(dir.path(), &["--backend", "bolt"])).await, state);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn after_a_clean_stop_the_advice_brings_a_damaged_engine_back() {
+    for engine in engines().into_iter().skip(1) {
+        let dir = tempfile::tempdir().expect("a folder");
+        let state = killed_member(dir.path(), engine).await;
+        assert!(Server::start(dir.path(), &FLAGS).terminate().success());
+        let path = snap(dir.path()).join(engine);
+        contents(&path).keys().for_each(|file| fs::write(file, "junk").expect("written"));
+        let refusal = Server::try_start(dir.path(), &FLAGS).err().expect("it does not start");
+        assert!(refusal.output.contains("move that engine's directory out"), "{}", refusal.output);
+        fs::rename(path, dir.path().join("damaged")).expect("moved");
+        assert_eq!(state_of(&Server::start(dir.path(), &["--backend", engine])).await, state, "{engine}");
+    }
 }

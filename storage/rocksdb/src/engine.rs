@@ -4,11 +4,13 @@ use crate::{
     Options,
     error::{NAME, engine, from_rocksdb},
     files::{self, Dir},
-    open::{self, SyncedMark},
+    open,
     space::Space,
 };
 use bytes::Bytes;
-use oxetcd_storage::{Batch, Checkpoint, Durability, Engine, Error, Result, Size, Table, Visit, VisitFound};
+use oxetcd_storage::{
+    Batch, Checkpoint, Durability, Engine, Error, Result, Size, SyncedMark, Table, Visit, VisitFound,
+};
 use parking_lot::Mutex;
 use rocksdb::{
     BottommostLevelCompaction, CompactOptions, DB, DBRawIterator, DEFAULT_COLUMN_FAMILY_NAME, ReadOptions,

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   lock     held by the process that uses the directory
-//!   db/      RocksDB's files, the file `format` with the format version, and `synced` (see `open`)
+//!   db/      RocksDB's files, the file `format` with the format version, `synced` and `manifest-sum` (see `open`)
 //!   db.tmp/  the same while it is created; a crash leaves it behind, and the next open removes it
 //! ```
 

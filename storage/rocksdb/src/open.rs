@@ -2,25 +2,22 @@
 //!
 //! RocksDB takes damage in its WAL, or at the end of its manifest, for a crash: it opens with what precedes it, and deletes
 //! the rest. So the database is first opened read-only, and refused if it lacks a commit that is known to have been synced.
+//! RocksDB notices a missing WAL file only if its successor is of the same open, so the manifest also gets a checksum at each open.
 
 use crate::{
     Options,
     error::{from_io, from_rocksdb},
     space::COMPACTION_BYTES,
 };
-use oxetcd_storage::{Error, Result};
+use oxetcd_storage::{Error, Result, SyncedMark};
 use rocksdb::{
     BlockBasedOptions, Cache, ColumnFamilyDescriptor, DB, DBCompressionType, DEFAULT_COLUMN_FAMILY_NAME,
     LogLevel,
 };
-use std::{
-    fs::{self, File},
-    os::unix::fs::FileExt,
-    path::Path,
-};
+use std::{fs, path::Path};
 
-/// Holds the sequence number of a synced commit, and its complement.
-const SYNCED: &str = "synced";
+/// Holds the name, length and checksum of the manifest as of the last open.
+const MANIFEST_SUM: &str = "manifest-sum";
 /// A member reserves 150 descriptors for its log, its peers and its engine.
 const OPEN_FILES: i32 = 64;
 /// Several Kubernetes objects, which compress mostly by what they share.
@@ -54,11 +51,40 @@ fn settings(path: &Path, options: &Options) -> Result<(rocksdb::Options, [Column
 pub(crate) fn open(path: &Path, options: &Options, is_new: bool) -> Result<DB> {
     let (mut config, families) = settings(path, options)?;
     config.create_if_missing(is_new);
-    DB::open_cf_descriptors(&config, path, families).map_err(|error| from_rocksdb(&error, path))
+    let db = DB::open_cf_descriptors(&config, path, families).map_err(|error| from_rocksdb(&error, path))?;
+    let sum = manifest_sum(path, usize::MAX).unwrap_or_default();
+    fs::write(path.join(MANIFEST_SUM), sum).map_err(|error| from_io(&error, path))?;
+    Ok(db)
+}
+
+/// Describes up to `limit_bytes` of the current manifest, to which RocksDB only appends.
+fn manifest_sum(path: &Path, limit_bytes: usize) -> Option<String> {
+    let name = fs::read_to_string(path.join("CURRENT")).ok()?;
+    let file = fs::File::open(path.join(name.trim_end())).ok()?;
+    let mut bytes = fs::read(path.join(name.trim_end())).ok()?;
+    // A compaction may be appending.
+    file.sync_all().ok()?;
+    bytes.truncate(limit_bytes);
+    Some(format!("{} {} {:08x}\n", name.trim_end(), bytes.len(), crc32c::crc32c(&bytes)))
+}
+
+fn check_manifest(path: &Path) -> Result<()> {
+    let stated = fs::read_to_string(path.join(MANIFEST_SUM)).unwrap_or_default();
+    let [name, length, _] = stated.split(' ').collect::<Vec<_>>()[..] else { return Ok(()) };
+    match length.parse().ok().and_then(|length| manifest_sum(path, length)) {
+        Some(found) if found.starts_with(name) && stated.ends_with('\n') && found != stated => {
+            Err(Error::Corrupt(format!(
+                "{} differs from its checksum in {MANIFEST_SUM}",
+                path.join(name).display()
+            )))
+        }
+        _ => Ok(()),
+    }
 }
 
 /// Checks that the database can be recovered with all synced commits. Does not write.
 pub(crate) fn check(path: &Path, options: &Options) -> Result<()> {
+    check_manifest(path)?;
     let (config, families) = settings(path, options)?;
     let recovered = match DB::open_cf_descriptors_read_only(&config, path, families, false) {
         Ok(db) => db.latest_sequence_number(),
@@ -72,15 +98,7 @@ pub(crate) fn check(path: &Path, options: &Options) -> Result<()> {
             });
         }
     };
-    match SyncedMark::read(path) {
-        Some(synced) if recovered < synced => Err(Error::Corrupt(format!(
-            "{}: the synced changes {} to {synced} are missing; {}. To continue without them, remove the file `{SYNCED}`",
-            path.display(),
-            recovered + 1,
-            suspects(path, &[".log"]),
-        ))),
-        _ => Ok(()),
-    }
+    SyncedMark::check(path, recovered, || format!("{}: {}", path.display(), suspects(path, &[".log"])))
 }
 
 /// Names the manifest and the files with these suffixes. RocksDB blames its manifest for whatever it cannot load.
@@ -95,27 +113,4 @@ fn suspects(path: &Path, suffixes: &[&str]) -> String {
         .collect();
     names.sort_unstable();
     format!("one of CURRENT, {} is damaged, or such a file is missing", names.join(", "))
-}
-
-/// A lower bound of the sequence number that a recovery must reach. It is not synced: any older value is a bound too.
-pub(crate) struct SyncedMark(File);
-
-impl SyncedMark {
-    pub(crate) fn open(database: &Path) -> Result<Self> {
-        let path = database.join(SYNCED);
-        let file = File::options().create(true).truncate(false).write(true).open(&path);
-        file.map(SyncedMark).map_err(|error| from_io(&error, &path))
-    }
-
-    fn read(database: &Path) -> Option<u64> {
-        let bytes = fs::read(database.join(SYNCED)).ok()?;
-        let [sequence, complement] =
-            [bytes.first_chunk()?, bytes.last_chunk()?].map(|word| u64::from_le_bytes(*word));
-        (sequence == !complement).then_some(sequence)
-    }
-
-    pub(crate) fn raise(&self, sequence: u64) {
-        // On failure the older bound stays.
-        let _ = self.0.write_all_at(&[sequence, !sequence].map(u64::to_le_bytes).concat(), 0);
-    }
 }

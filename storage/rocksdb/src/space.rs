@@ -47,8 +47,11 @@ impl Space<'_> {
         }
         let left = self.left_on_device()?;
         // A compaction that runs out of space stops all writes until the database is reopened.
-        if left < needs + self.size_bytes.min(COMPACTION_BYTES) {
-            return Err(Error::Full(format!("{display}: {left} bytes left on the device")));
+        let needs = needs + self.size_bytes.min(COMPACTION_BYTES);
+        if left < needs {
+            return Err(Error::Full(format!(
+                "{display}: {left} bytes left on the device, and it needs {needs}"
+            )));
         }
         Ok(())
     }

@@ -7,7 +7,7 @@ use crate::{
     files::{FORMAT_FILE, has_journal, set_has_journal, sync_tree, wait_for_sled},
     journal::{JOURNAL, Journal},
 };
-use oxetcd_storage::{Error, Result};
+use oxetcd_storage::{Error, Result, SyncedMark};
 use std::{
     fs::{self, File},
     io::{self, Read},
@@ -83,7 +83,9 @@ fn inspect(path: &Path) -> io::Result<Found> {
 /// The entries of a database that are not ours.
 fn sled_files(path: &Path) -> io::Result<Vec<PathBuf>> {
     let mut files = entries(path)?;
-    files.retain(|file| ![JOURNAL, FORMAT_FILE, CLOSED].iter().any(|ours| file.ends_with(ours)));
+    files.retain(|file| {
+        ![JOURNAL, FORMAT_FILE, CLOSED, SyncedMark::NAME].iter().any(|ours| file.ends_with(ours))
+    });
     Ok(files)
 }
 

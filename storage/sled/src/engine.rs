@@ -92,6 +92,7 @@ impl Sled {
         };
         let mut writer = catch_up(&self.writer, &self.caught_up, repeat, || new.flush())?;
         new.flush()?;
+        new.mark_synced();
         if let Err(error) = self.dir.finish(generation) {
             // The next open may prefer the copy, which would lose later commits to the old database.
             writer.is_failed = self.dir.is_complete(generation);
@@ -136,7 +137,7 @@ impl Engine for Sled {
         store.scan(&store.view(), table, from, to, visit)
     }
 
-    fn commit(&self, batch: &Batch, _durability: Durability) -> Result<()> {
+    fn commit(&self, batch: &Batch, durability: Durability) -> Result<()> {
         if batch.ops().iter().any(|op| op.key.is_empty()) {
             return Err(engine("a key must not be empty"));
         }
@@ -147,10 +148,13 @@ impl Engine for Sled {
         if writer.is_failed {
             return Err(engine("a commit has failed; the engine must be opened again"));
         }
+        let store = self.store();
+        // A member can replay the other commits from its own log, so their loss must not keep it from starting.
+        let mark = || (durability == Durability::Synced).then(|| store.mark_synced());
         if batch.is_empty() {
+            mark();
             return Ok(());
         }
-        let store = self.store();
         space::check(&store, batch, self.options.max_bytes)?;
         let result =
             store.apply(batch.ops()).and_then(|()| store.flush()).and_then(|()| store.shorten_journal());
@@ -158,7 +162,7 @@ impl Engine for Sled {
         if let (Ok(()), Some(backlog)) = (&result, &mut writer.backlog) {
             backlog.note(batch);
         }
-        result
+        result.inspect(|()| _ = mark())
     }
 
     fn size(&self) -> Result<Size> {

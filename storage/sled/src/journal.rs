@@ -8,12 +8,10 @@
 //!   frame    length u64 | CRC-32C of length and changes u32 | changes        (little-endian)
 //!   change   table u8 | key length u32 | value length u32, or all ones for a deletion | key | value
 //! ```
-//!
-//! The snapshot begins and ends with the deletion of an empty key, which no record has. Those of earlier releases do not.
 
 use crate::error::from_io;
 use bytes::{Buf, BufMut, Bytes};
-use oxetcd_storage::{Error, Op, Result, Table, copy_ownership};
+use oxetcd_storage::{Error, Op, Result, SyncedMark, Table, copy_ownership};
 use std::{
     fs::{self, File, OpenOptions},
     io,
@@ -74,16 +72,16 @@ impl Journal {
 
     /// Passes every batch to `apply`, except a torn last one. Does not write.
     pub(crate) fn replay(&mut self, mut apply: impl FnMut(&[Op]) -> Result<()>) -> Result<()> {
-        let (mut at, mut is_in_snapshot) = (0, false);
+        let mut at = 0;
         while let Some((end, ops)) = self.named(self.frame(at))? {
-            is_in_snapshot ^= ops.iter().filter(|op| op.key.is_empty()).count() == 1;
             apply(&ops)?;
             at = end;
         }
-        // A snapshot is complete before it is used, and a batch is appended only when the one before it is durable.
-        if is_in_snapshot || self.named(self.has_frame_after(at))? {
+        // A batch is appended only when the one before it is durable.
+        if self.named(self.has_frame_after(at))? {
             return Err(Error::Corrupt(format!("{}: damaged at byte {at}", self.path.display())));
         }
+        SyncedMark::check(&self.path.with_file_name(""), at, || format!("{}: damaged", self.path.display()))?;
         (self.is_torn, self.bytes, self.synced_bytes) = (at < self.bytes, at, at);
         Ok(())
     }

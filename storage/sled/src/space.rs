@@ -42,7 +42,10 @@ pub(crate) fn check(store: &Store, batch: &Batch, max_bytes: Option<u64>) -> Res
         None => space,
     };
     if space < needs {
-        return Err(Error::Full(format!("{}: {space} bytes left on the device", path.display())));
+        return Err(Error::Full(format!(
+            "{}: {space} bytes left on the device, and it needs {needs}",
+            path.display()
+        )));
     }
     Ok(())
 }

@@ -9,7 +9,7 @@ use crate::{
     undo::{Undo, View},
 };
 use bytes::Bytes;
-use oxetcd_storage::{Batch, Error, Op, Result, Table, Visit};
+use oxetcd_storage::{Batch, Error, Op, Result, SyncedMark, Table, Visit};
 use parking_lot::{Mutex, RwLock};
 use sled::{Db, IVec};
 use std::{
@@ -49,6 +49,7 @@ pub(crate) struct Store {
     live: AtomicU64,
     path: PathBuf,
     journal: Mutex<Journal>,
+    synced: SyncedMark,
     /// Length of the journal after the last attempt to rewrite it.
     rewritten_bytes: AtomicU64,
     /// Whether sled's contents may differ from the durable part of the journal.
@@ -101,6 +102,7 @@ impl Store {
             live: AtomicU64::new(live),
             path: path.to_owned(),
             journal: Mutex::new(Journal::open(path.join(JOURNAL))?),
+            synced: SyncedMark::open(path)?,
             rewritten_bytes: AtomicU64::new(0),
             is_dirty: AtomicBool::new(true),
             closing: Closing::default(),
@@ -117,6 +119,7 @@ impl Store {
             }
         }
         store.flush()?;
+        store.mark_synced();
         // Until a commit builds on what was recovered, the journal stays the only source: it may yet be repaired.
         store.is_dirty.store(found == Found::Journal && !is_new, Ordering::Relaxed);
         Ok(store)
@@ -139,7 +142,15 @@ impl Store {
     }
 
     fn rewrite_journal(&self) -> Result<()> {
-        self.journal.lock().rewrite(|new| self.each_chunk(&self.view(), |chunk| new.append(chunk.ops())))
+        self.synced.clear()?;
+        self.journal.lock().rewrite(|new| self.each_chunk(&self.view(), |chunk| new.append(chunk.ops())))?;
+        self.mark_synced();
+        Ok(())
+    }
+
+    /// From now on a recovery fails instead of losing what has been flushed.
+    pub(crate) fn mark_synced(&self) {
+        self.synced.raise(self.journal.lock().bytes());
     }
 
     /// Where the files are.
@@ -267,11 +278,9 @@ impl Store {
         }
     }
 
-    /// Hands all records that `view` sees to `take`, in batches of bounded size, as a snapshot for a journal.
+    /// Hands all records that `view` sees to `take`, in batches of bounded size.
     pub(crate) fn each_chunk(&self, view: &View, mut take: impl FnMut(&Batch) -> Result<()>) -> Result<()> {
         let (mut chunk, mut bytes) = (Batch::new(), 0);
-        // In a batch of its own, so that any cut after it is detected.
-        take(Batch::new().delete(Table::Meta, ""))?;
         for table in Table::ALL {
             let mut taken = Ok(());
             self.scan(view, table, b"", None, &mut |key, value| {
@@ -284,7 +293,7 @@ impl Store {
             })?;
             taken?;
         }
-        take(chunk.delete(Table::Meta, ""))
+        take(&chunk)
     }
 
     /// Bytes of the files.

@@ -111,7 +111,7 @@ fn the_journal_does_not_keep_what_was_overwritten() {
 fn a_database_of_format_1_gets_a_journal() {
     let dir = tempfile::tempdir().expect("a folder");
     let model = commit(dir.path(), 7, 100);
-    for name in ["journal", "closed"] {
+    for name in ["journal", "closed", "synced"] {
         fs::remove_file(dir.path().join("db.1").join(name)).expect("removed");
     }
     fs::write(dir.path().join("db.1/format"), "oxetcd sled 1\n").expect("written");

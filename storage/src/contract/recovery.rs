@@ -23,6 +23,13 @@ enum Damage {
 }
 
 impl Damage {
+    /// Prefixes of a small file, such as a manifest.
+    fn truncations(file_bytes: usize) -> impl Iterator<Item = Damage> {
+        (0..if file_bytes < SECTOR_BYTES { file_bytes } else { 0 })
+            .step_by(40)
+            .map(|at| Damage::Truncate { at })
+    }
+
     fn random(rng: &mut Rng, file_bytes: usize) -> Damage {
         // Headers and the newest records decide most.
         let at = match rng.u8(..3) {
@@ -58,7 +65,7 @@ pub fn recovery_keeps_what_it_recovers_from<S: Subject>(subject: &S) {
     let [closed, crashed] = [(); 2].map(|()| tempfile::tempdir().expect("a temporary directory"));
     let mut rng =
         Rng::with_seed(std::env::var("PROPTEST_RNG_SEED").map_or(1, |seed| seed.parse().unwrap_or(1)));
-    let engine = subject.open(closed.path()).expect("an empty directory");
+    let mut engine = subject.open(closed.path()).expect("an empty directory");
     for round in 0..24_u8 {
         let mut batch = Batch::new();
         for number in 0..10 {
@@ -68,6 +75,9 @@ pub fn recovery_keeps_what_it_recovers_from<S: Subject>(subject: &S) {
         engine.commit(&batch, Durability::Synced).expect("commit");
         if round == 11 {
             engine.defragment().expect("defragment");
+        } else if round == 17 {
+            drop(engine);
+            engine = subject.open(closed.path()).expect("open again");
         }
     }
     let model = Model::read(&engine);
@@ -75,8 +85,10 @@ pub fn recovery_keeps_what_it_recovers_from<S: Subject>(subject: &S) {
     drop(engine);
     for (state, original) in [("a clean close", closed.path()), ("a crash", crashed.path())] {
         for (name, bytes) in contents(original).iter().filter(|(_, bytes)| !bytes.is_empty()) {
-            for _ in 0..CASES {
-                let damage = Damage::random(&mut rng, bytes.len());
+            for damage in (0..CASES)
+                .map(|_| Damage::random(&mut rng, bytes.len()))
+                .chain(Damage::truncations(bytes.len()))
+            {
                 let case = format!("{damage:?} in {} after {state}", name.display());
                 let dir = tempfile::tempdir().expect("a temporary directory");
                 copy_files(original, dir.path());

@@ -360,6 +360,13 @@ pub enum DatadirError {
     #[error("{source}. The data stays in the {engine} engine")]
     #[doc(hidden)]
     NotConverted { engine: &'static str, source: Box<DatadirError> },
+    /// An engine has lost entries that the log no longer has.
+    #[error(
+        "the {engine} data in {} is damaged, or an older copy: it ends at entry {applied}, before the snapshot of entry {index}",
+        .snap_dir.display()
+    )]
+    #[doc(hidden)]
+    BehindSnapshot { engine: &'static str, snap_dir: PathBuf, applied: u64, index: u64 },
     /// A conversion would run out of disk space.
     #[error("the conversion needs about {needed_bytes} bytes in {}, and {free_bytes} are free", .path.display())]
     #[doc(hidden)]

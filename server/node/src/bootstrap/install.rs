@@ -54,11 +54,6 @@ impl State {
     }
 }
 
-/// Where the data of an engine is, given its directory.
-pub(crate) fn location(home: &EngineHome, dir: Option<&Path>) -> PathBuf {
-    dir.map_or_else(|| go_path(home.snap_dir()), Path::to_owned)
-}
-
 /// Gives the folder of an installed engine the owners and modes of the one that it replaces.
 pub(crate) fn keep_ownership(old_dir: Option<&Path>, installed: &Opened) {
     if let (Some(old_dir), Some(dir)) = (old_dir, &installed.dir)
@@ -115,7 +110,7 @@ pub(crate) fn install_snapshot(home: &EngineHome, metadata: &SnapshotMetadata) -
 ///
 /// # Errors
 /// When the engine cannot be opened, the file is in use, or it is damaged and the engine has no data.
-pub(crate) fn open(home: &EngineHome) -> Result<State, FatalError> {
+pub(crate) fn open(home: &EngineHome, log: Option<&RestoredLog>) -> Result<State, FatalError> {
     let path = go_path(home.snap_dir());
     if home.is_in_place() {
         let is_foreign = path.exists() && !Database::is_ours(&path);
@@ -128,14 +123,17 @@ pub(crate) fn open(home: &EngineHome) -> Result<State, FatalError> {
     // A directory decides the engine of later starts, so none is created before the import has succeeded.
     let state = if home.generations()?.is_empty() { None } else { Some(State::from(home.open_latest()?)) };
     let applied = state.as_ref().map(State::applied).transpose()?.unwrap_or_default().index;
-    match (import_if_ahead(home, &path, applied), state) {
+    let needed = log.map_or(0, |log| needed_index(home, log));
+    // A file that the log does not continue must not replace the engine.
+    let useful = if state.is_some() { needed.max(applied + 1) } else { 1 };
+    match (import_from(home, &path, useful), state) {
         (Ok(Some(installed)), Some(state)) => Ok(state.replace_with(installed)),
         (Ok(Some(installed)), None) => Ok(installed.into()),
         (Ok(None), Some(state)) => Ok(state),
         (Ok(None), None) => Ok(home.open_latest()?.into()),
-        // The log has all that the file held beyond the engine, or `catch_up` fails.
+        // The log has all that the file held beyond the engine.
         (Err(FatalError::Data(DataError::Files(error))), Some(state))
-            if applied > 0 && error.is_damaged_file() =>
+            if applied >= needed.max(1) && error.is_damaged_file() =>
         {
             tracing::warn!(%error, "ignored the damaged database for the official etcd");
             Ok(state)
@@ -144,14 +142,20 @@ pub(crate) fn open(home: &EngineHome) -> Result<State, FatalError> {
     }
 }
 
-fn import_if_ahead(home: &EngineHome, path: &Path, applied: u64) -> Result<Option<Opened>, FatalError> {
+/// The index that the data must have reached for `log` to continue it.
+fn needed_index(home: &EngineHome, log: &RestoredLog) -> u64 {
+    if snapshot_path(home.snap_dir(), log.snapshot_index).exists() { 0 } else { log.snapshot_index }
+}
+
+/// Imports the database at `path`, if it has reached `index`.
+fn import_from(home: &EngineHome, path: &Path, index: u64) -> Result<Option<Opened>, FatalError> {
     // An empty file remains if the official etcd was stopped while creating it.
     if path.metadata().map_or(0, |file| file.len()) == 0 {
         return Ok(None);
     }
     let database = Database::open_file(path)?;
     let notes = database.read_notes()?;
-    if notes.applied.index <= applied {
+    if notes.applied.index < index {
         return Ok(None);
     }
     // etcd serves a file that fails the check, for example with leaked pages.
@@ -181,18 +185,22 @@ fn install(home: &EngineHome, database: Database, notes: &Notes, path: &Path) ->
     Ok(opened)
 }
 
-/// Installs the log's snapshot, if the process was killed before it did so.
+/// Installs the log's snapshot, if the process was killed before it did so. `path` is where the start found the data.
 ///
 /// # Errors
 /// As [`install_snapshot`].
-pub(crate) fn catch_up(home: &EngineHome, state: State, log: &RestoredLog) -> Result<State, FatalError> {
+pub(crate) fn catch_up(
+    home: &EngineHome,
+    state: State,
+    log: &RestoredLog,
+    path: &Path,
+) -> Result<State, FatalError> {
     let (applied, index) = (state.applied()?.index, log.snapshot_index);
     if applied >= index {
         return Ok(state);
     }
-    let snapshot = snapshot_path(home.snap_dir(), index);
-    if !snapshot.exists() && !home.is_volatile() {
-        let path = location(home, state.dir.as_deref());
+    if applied < needed_index(home, log) && !home.is_volatile() {
+        let (path, snapshot) = (path.to_owned(), snapshot_path(home.snap_dir(), index));
         return Err(DataError::EngineBehindWal { path, applied, index, snapshot }.into());
     }
     let metadata = SnapshotMetadata {

@@ -14,12 +14,12 @@ use oxetcd_consensus::{
     Disk, Node, NodeConfig, OsDisk, RestoredLog, SnapStore, Wal, WalError, WalOptions, node::bootstrap,
     replica::Start,
 };
-use oxetcd_datadir::{EngineHome, EngineOptions};
+use oxetcd_datadir::{DatadirError, EngineHome, EngineOptions};
 use oxetcd_lease::LeaseConfig;
 use oxetcd_machine::{Machine, Member, meta};
 use oxetcd_metrics::Metrics;
 use oxetcd_mvcc::Compaction;
-use oxetcd_storage::{Buffer, EngineFactory};
+use oxetcd_storage::{Buffer, EngineFactory, Error};
 use prost::Message;
 use std::{
     fs,
@@ -130,10 +130,10 @@ pub(crate) fn boot(options: &BootOptions) -> Result<Booted, FatalError> {
     let mut rollback = Rollback::new(&home);
     let found = home.generations()?;
     let is_import = found.is_empty() && !home.is_in_place() && install::go_path(&snap_dir).exists();
-    let path = install::location(&home, found.last().map(PathBuf::as_path));
-    let state = install::open(&home).map_err(|error| explain(error, &path, is_import))?;
+    let path = found.last().cloned().unwrap_or_else(|| install::go_path(&snap_dir));
+    let state = install::open(&home, reopened.as_ref().map(|log| &log.restored))
+        .map_err(|error| explain(error, &path, is_import))?;
     rollback.keep(found);
-    let path = install::location(&home, state.dir.as_deref());
     let unreadable = |error| explain(error, &path, false);
     remove_interrupted(&snap_dir)?;
     check_layout(&state.buffer, known, &wal_dir).map_err(unreadable)?;
@@ -143,7 +143,7 @@ pub(crate) fn boot(options: &BootOptions) -> Result<Booted, FatalError> {
     };
     let snapshots = SnapStore::new(snap_disk, &snap_dir);
     install::fill_conf_state(&mut log.restored, &snapshots);
-    let state = install::catch_up(&home, state, &log.restored)?;
+    let state = install::catch_up(&home, state, &log.restored, &path)?;
     let applied = state.applied()?.index;
     check_together(&log.restored, applied, &wal_dir)?;
     let (machine, compaction) =
@@ -200,7 +200,12 @@ fn load(
 
 /// Adds the way out to a failed import of the database at `path`, or to a failed read of it.
 fn explain(error: FatalError, path: &Path, is_import: bool) -> FatalError {
-    let is_read = matches!(error, FatalError::Engine(_) | FatalError::Store(_) | FatalError::Machine(_));
+    let is_read = match &error {
+        FatalError::Data(DataError::Files(DatadirError::OpenEngine { source, .. })) => {
+            matches!(source, Error::Corrupt(_))
+        }
+        error => matches!(error, FatalError::Engine(_) | FatalError::Store(_) | FatalError::Machine(_)),
+    };
     match path.to_owned() {
         path if is_import => DataError::NotImported { path, source: Box::new(error) }.into(),
         path if is_read => DataError::Load { path, source: Box::new(error) }.into(),
