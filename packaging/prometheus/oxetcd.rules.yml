@@ -50,6 +50,17 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Changes on {{ $labels.instance }} have not been archived for {{ $value | humanizeDuration }}."
+      - alert: OxetcdArchiveLostObjects
+        expr: increase(oxetcd_archive_losses_total[1h]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "Objects have disappeared from the archive of {{ $labels.instance }}; run etcdutl archive verify."
+      - alert: OxetcdArchiveFailing
+        expr: increase(oxetcd_archive_failures_total[5m]) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} keeps failing to check or update its archive."
       - alert: OxetcdFewFilesLeft
         expr: process_open_fds / process_max_fds > 0.8
         for: 10m

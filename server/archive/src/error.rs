@@ -35,6 +35,19 @@ pub enum Error {
     Export(#[from] oxetcd_datadir::ExportFailure),
     #[error("the member no longer holds the log entry at which the base snapshot was taken")]
     BaseOutsideLog,
+    #[doc(hidden)]
+    #[error("the store accepted {0}, but does not list it; a WebDAV server must list folders to any depth")]
+    NotListed(String),
+    #[doc(hidden)]
+    #[error(
+        "the archive is encrypted, so this member adds nothing: set its --archive-recipients, or use another URL"
+    )]
+    Plaintext,
+    #[doc(hidden)]
+    #[error(
+        "--archive-recipients-file could not be read at the start, so this member uploads nothing until it is restarted"
+    )]
+    NoRecipients,
     #[error("there is no archive at {0}")]
     Empty(String),
     #[error("the archive at {url} has objects of format {version}, which only a newer release can read")]

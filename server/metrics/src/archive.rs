@@ -15,6 +15,9 @@ pub struct ArchiveMetrics {
     pub revision: IntGauge,
     /// Failed attempts to update the archive.
     pub failures: IntCounter,
+    /// Times that the newest state had lost an object.
+    #[doc(hidden)]
+    pub losses: IntCounter,
 }
 
 impl ArchiveMetrics {
@@ -23,13 +26,14 @@ impl ArchiveMetrics {
             enabled: to.gauge("oxetcd_archive_enabled", "1 if the member has an archive, else 0."),
             age: to.float_gauge(
                 "oxetcd_archive_age_seconds",
-                "Age of the oldest change that this member has not seen in the archive; 0 if there is none.",
+                "Age of the oldest change that this member does not know to be restorable; 0 if there is none.",
             ),
             revision: to.gauge(
                 "oxetcd_archive_revision",
                 "Newest revision that this member has seen in the archive.",
             ),
             failures: to.counter("oxetcd_archive_failures_total", "Failed attempts to update the archive."),
+            losses: to.counter("oxetcd_archive_losses_total", "Times that this member found objects missing which the newest state needed."),
         }
     }
 }

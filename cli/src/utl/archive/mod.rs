@@ -62,13 +62,13 @@ static RESTORE: Command = Command {
 
 async fn list(invocation: &mut Invocation) -> Result<(), Failure> {
     let style = supported_style(invocation, &[Format::Simple, Format::Json, Format::Table])?;
-    let histories = with_archive(invocation, |archive, _| Ok(archive.histories())).await?;
+    let histories = with_archive(invocation, None, |archive, _| Ok(archive.histories())).await?;
     show(&invocation.out, style, &report::Listing(&histories))
 }
 
 async fn verify(invocation: &mut Invocation) -> Result<(), Failure> {
     let style = supported_style(invocation, &[Format::Simple, Format::Json])?;
-    let verified = with_archive(invocation, |archive, progress| archive.verify(progress)).await?;
+    let verified = with_archive(invocation, None, |archive, progress| archive.verify(progress)).await?;
     show(&invocation.out, style, &report::Verdict(&verified))?;
     match verified.iter().map(|history| history.problems.len()).sum() {
         0 => Ok(()),
@@ -85,13 +85,21 @@ async fn restore(invocation: &mut Invocation) -> Result<(), Failure> {
     let restore = move |archive: &Archive, progress: &mut dyn FnMut(u64, u64)| {
         Ok((archive.restore(target, &path, progress)?, archive.histories().len()))
     };
-    let (restored, histories) = with_archive(invocation, restore).await?;
+    let (restored, histories) = with_archive(invocation, Some(target), restore).await?;
     for damage in &restored.bypassed {
         eprintln!("Warning: {damage}; restored without it");
     }
     if restored.log_ends_early {
         eprintln!(
-            "Warning: the archived log stops before that time; unless the cluster was idle or stopped, changes are missing"
+            "Warning: the archived log stops before that time, at revision {}; unless the cluster was idle or stopped, changes are missing",
+            restored.reached.revision
+        );
+    }
+    if let Some((first, last)) = restored.between {
+        let last = last.map_or("the end of the log or later".to_owned(), |last| last.to_string());
+        eprintln!(
+            "Warning: that time lies between revisions {first} and {last}; the archive cannot tell where, because clocks \
+             disagreed or the uploading member was behind. Check the result, or use --to-revision"
         );
     }
     if histories > 1 {
@@ -100,7 +108,19 @@ async fn restore(invocation: &mut Invocation) -> Result<(), Failure> {
             "Warning: the archive has {histories} histories, and {id} was used; see `etcdutl archive list` and --history"
         );
     }
-    show(&invocation.out, style, &report::Reached { restored: &restored, output: &output })
+    let bump = bumped_revision(restored.highest_revision, jiff::Timestamp::now()) - restored.reached.revision;
+    show(&invocation.out, style, &report::Reached { restored: &restored, output: &output, bump })
+}
+
+/// A revision above all that clients have seen. The time in microseconds outruns every cluster, also one that was restored
+/// before and is not in this archive.
+fn bumped_revision(highest: i64, now: jiff::Timestamp) -> i64 {
+    const MARGIN: i64 = 1_000_000_000;
+    if now.as_microsecond() > highest {
+        now.as_microsecond().max(MARGIN)
+    } else {
+        highest.saturating_add(MARGIN)
+    }
 }
 
 fn target(invocation: &Invocation) -> Result<Target, Failure> {
@@ -133,6 +153,7 @@ fn supported_style(invocation: &Invocation, formats: &[Format]) -> Result<Style,
 /// Opens the archive, and runs `work` with a progress bar. ^C cancels it, so that it removes its files.
 async fn with_archive<T: Send + 'static>(
     invocation: &Invocation,
+    target: Option<Target>,
     work: impl FnOnce(&Archive, &mut dyn FnMut(u64, u64)) -> Result<T, Error> + Send + 'static,
 ) -> Result<T, Failure> {
     let matches = &invocation.matches;
@@ -146,7 +167,11 @@ async fn with_archive<T: Send + 'static>(
     let (mut interrupt, history, cancelled) = (Interrupt::listen()?, matches.text(&HISTORY), store.clone());
     let mut running = tokio::task::spawn_blocking(move || {
         let mut bar = progress::clock("listing");
-        let done = Archive::open(store, identities, &history).and_then(|archive| {
+        let archive = match target {
+            Some(target) => Archive::open_at(store, identities, &history, target),
+            None => Archive::open(store, identities, &history),
+        };
+        let done = archive.and_then(|archive| {
             work(&archive, &mut |done, total| {
                 if done == total || bar.length() != Some(total) {
                     bar.finish_and_clear();

@@ -87,11 +87,14 @@ pub(super) struct Verdict<'a>(pub(super) &'a [Verified]);
 
 impl Answer for Verdict<'_> {
     fn simple(&self, page: &mut Page<'_>) {
-        for Verified { history, objects, undecrypted, problems, .. } in self.0 {
+        for Verified { history, objects, undecrypted, plaintext, problems, .. } in self.0 {
             history_lines(page, history);
             problems.iter().for_each(|problem| line!(page, "  {problem}"));
             if problems.is_empty() {
                 line!(page, "  all objects are intact ({objects} read)");
+            }
+            if *plaintext > 0 {
+                line!(page, "  {plaintext} of its objects are not encrypted");
             }
             if *undecrypted > 0 {
                 line!(
@@ -108,6 +111,7 @@ impl Answer for Verdict<'_> {
                 history_json(json, &verified.history);
                 json.name("objects").plain(verified.objects);
                 json.name("undecrypted").plain(verified.undecrypted);
+                json.name("plaintext").plain(verified.plaintext);
                 json.name("problems")
                     .list(&verified.problems, |json, problem| json.string(&problem.to_string()));
             });
@@ -120,6 +124,8 @@ impl Answer for Verdict<'_> {
 pub(super) struct Reached<'a> {
     pub(super) restored: &'a Restored,
     pub(super) output: &'a Path,
+    /// A safe value for `--bump-revision`.
+    pub(super) bump: i64,
 }
 
 impl Answer for Reached<'_> {
@@ -132,6 +138,11 @@ impl Answer for Reached<'_> {
             time(reached),
             self.output.display()
         );
+        line!(
+            page,
+            "For clients that cache by revision, restore it now with --bump-revision {} --mark-compacted",
+            self.bump
+        );
     }
 
     fn json(&self, json: &mut Json<'_, '_>) -> Result<(), Unsupported> {
@@ -139,6 +150,11 @@ impl Answer for Reached<'_> {
             json.name("history").string(&self.restored.history);
             moment_json(json, self.restored.reached);
             json.name("log_ends_early").plain(self.restored.log_ends_early);
+            if let Some((first, last)) = self.restored.between {
+                json.name("earliest_revision").plain(first);
+                last.into_iter().for_each(|last| json.name("latest_revision").plain(last));
+            }
+            json.name("bump_revision").plain(self.bump);
         });
         Ok(())
     }

@@ -2,13 +2,16 @@
 
 use crate::error::{Error, KeyError};
 use age::{pq, x25519};
-use std::path::{Path, PathBuf};
+use std::{
+    collections::BTreeMap,
+    path::{Path, PathBuf},
+};
 
 const SECRET_PREFIX: &str = "AGE-SECRET-KEY-";
 
 /// The public keys to which objects are encrypted. With none, they are not encrypted.
 #[derive(Default)]
-pub struct Recipients(Vec<Box<dyn age::Recipient + Send + Sync>>);
+pub struct Recipients(BTreeMap<String, Box<dyn age::Recipient + Send + Sync>>);
 
 impl Recipients {
     /// Parses `keys`, and those in `file`.
@@ -20,14 +23,17 @@ impl Recipients {
         let given = (1..).zip(keys).map(|(at, key)| (format!("recipient {at}"), key.trim().to_owned()));
         let mut recipients = Recipients::default();
         for (place, key) in given.chain(file.map(read_keys).transpose()?.unwrap_or_default()) {
-            recipients.0.push(match (key.parse::<x25519::Recipient>(), key.parse::<pq::Recipient>()) {
-                (Ok(recipient), _) => Box::new(recipient),
-                (_, Ok(recipient)) => Box::new(recipient),
-                _ if key.to_uppercase().contains(SECRET_PREFIX) => {
-                    return Err(KeyError::SecretAsRecipient { place }.into());
-                }
-                _ => return Err(KeyError::NotARecipient { place }.into()),
-            });
+            recipients.0.insert(
+                key.to_lowercase(),
+                match (key.parse::<x25519::Recipient>(), key.parse::<pq::Recipient>()) {
+                    (Ok(recipient), _) => Box::new(recipient),
+                    (_, Ok(recipient)) => Box::new(recipient),
+                    _ if key.to_uppercase().contains(SECRET_PREFIX) => {
+                        return Err(KeyError::SecretAsRecipient { place }.into());
+                    }
+                    _ => return Err(KeyError::NotARecipient { place }.into()),
+                },
+            );
         }
         if !recipients.is_empty() {
             // age refuses to mix post-quantum keys with others.
@@ -40,8 +46,13 @@ impl Recipients {
         self.0.is_empty()
     }
 
+    /// A short hash of the set of keys.
+    pub(crate) fn hash(&self) -> u16 {
+        super::checksum(&self.0.keys().map(String::as_str).collect::<String>(), &[]) as u16
+    }
+
     pub(super) fn encryptor(&self) -> Result<age::Encryptor, KeyError> {
-        Ok(age::Encryptor::with_recipients(self.0.iter().map(|key| key.as_ref() as &dyn age::Recipient))?)
+        Ok(age::Encryptor::with_recipients(self.0.values().map(|key| key.as_ref() as &dyn age::Recipient))?)
     }
 }
 

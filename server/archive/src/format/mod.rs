@@ -9,4 +9,4 @@ pub(crate) use codec::{checksum, decode, encode};
 pub use keys::{Identities, Recipients};
 pub(crate) use names::{HEADS, HistoryId, Part, ROOT, Segment, Sum};
 pub use record::Moment;
-pub(crate) use record::{Change, Mark, Record};
+pub(crate) use record::{Change, Mark, Record, SavedTail};

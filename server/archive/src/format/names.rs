@@ -18,14 +18,14 @@ pub(crate) struct HistoryId {
 }
 
 impl HistoryId {
-    fn parse(text: &str) -> Option<HistoryId> {
+    pub(crate) fn parse(text: &str) -> Option<HistoryId> {
         let (nonce, cluster_id) = text.split_once('-')?;
         let (nonce, cluster_id) = (u32::from_str_radix(nonce, 16), u64::from_str_radix(cluster_id, 16));
         Some(HistoryId { cluster_id: cluster_id.ok()?, nonce: nonce.ok()? })
     }
 
-    pub(crate) fn folder(self) -> String {
-        format!("{ROOT}/{self}")
+    pub(crate) fn log(self) -> String {
+        format!("{ROOT}/{self}/log")
     }
 
     pub(crate) fn bases(self) -> String {

@@ -69,6 +69,28 @@ pub(crate) struct Record {
     pub(crate) data: Bytes,
     #[prost(message, optional, boxed, tag = "7")]
     pub(crate) change: Option<Box<Change>>,
+    /// How long before `time_us` it may have been committed, if the member was behind or its clock ahead.
+    #[prost(int64, tag = "8")]
+    pub(crate) early_us: i64,
+    /// How long after `time_us` it may have been committed, if the member's clock was behind the store's.
+    #[prost(int64, tag = "9")]
+    pub(crate) late_us: i64,
+}
+
+/// The entries that a stopped member had not seen in the archive. It stays in the data directory.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct SavedTail {
+    /// The mark before them, with the anchor as its id.
+    #[prost(message, required, tag = "1")]
+    pub(crate) start: Record,
+    #[prost(message, repeated, tag = "2")]
+    pub(crate) records: Vec<Record>,
+    /// When the oldest change was applied that is not archived, by the wall clock.
+    #[prost(int64, optional, tag = "3")]
+    pub(crate) pending_us: Option<i64>,
+    /// The term of the last entry applied.
+    #[prost(uint64, tag = "4")]
+    pub(crate) term: u64,
 }
 
 /// A membership change, as the log decided it.

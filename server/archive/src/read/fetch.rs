@@ -1,9 +1,9 @@
 //! Downloads objects ahead of their use, in bounded memory, and checks them.
 
 use crate::{
-    catalog::{Catalog, Stored},
     error::{Damage, Error},
     format::{self, Identities, Mark, Part, Record, Segment, Sum},
+    protocol::{Catalog, Stored},
     store::Store,
 };
 use bytes::Bytes;
@@ -48,14 +48,14 @@ impl Object {
 
     /// Decodes it, and checks that a segment's records are those that its name promises.
     pub(super) fn check(&self, stored: &[u8], identities: &Identities) -> Result<(), Error> {
-        self.records(self.decode(stored, identities)?, |_, _| Ok(()))
+        self.records(self.decode(stored, identities)?, |_, _, _| Ok(()))
     }
 
-    /// Visits the records of a segment, each with the mark after it.
+    /// Visits the records of a segment, each with the marks around it.
     pub(super) fn records(
         &self,
         mut plain: Bytes,
-        mut visit: impl FnMut(Record, Mark) -> Result<(), Error>,
+        mut visit: impl FnMut(Mark, Record, Mark) -> Result<(), Error>,
     ) -> Result<(), Error> {
         let Some(mut mark) = self.after else { return Ok(()) };
         let malformed = || Error::from(Damage::Malformed(self.name.clone()));
@@ -64,8 +64,9 @@ impl Object {
             if record.index.checked_sub(1) != Some(mark.index) {
                 return Err(malformed());
             }
+            let before = mark;
             mark = mark.advance(&record);
-            visit(record, mark)?;
+            visit(before, record, mark)?;
         }
         if mark == self.mark { Ok(()) } else { Err(malformed()) }
     }

@@ -1,19 +1,15 @@
 //! Reading an archive: listing, verification and restore.
 
 mod fetch;
-mod plan;
 mod replay;
 
-pub use plan::Target;
-
 use crate::{
-    catalog::Catalog,
-    error::{Damage, Error},
-    format::{Identities, Moment, ROOT},
+    error::{Damage, Error, KeyError},
+    format::{Identities, Moment, Segment},
+    protocol::{self, Catalog, Cursor, Plan, Scope, Stored, Target, complete, survey},
     store::Store,
 };
 use fetch::Object;
-use plan::Plan;
 use std::path::Path;
 
 /// An archive, as one listing of its store showed it.
@@ -22,6 +18,10 @@ pub struct Archive {
     identities: Identities,
     /// Ordered by their last change.
     histories: Vec<Catalog>,
+    /// The part of them that was listed, unless that is all.
+    scope: Option<Scope>,
+    /// Of all histories in the store.
+    highest_revision: i64,
 }
 
 /// A cluster's life from its founding or restore.
@@ -60,6 +60,9 @@ pub struct Verified {
     pub objects: usize,
     /// How many of those were only checksummed, for lack of an identity.
     pub undecrypted: usize,
+    /// How many are not encrypted although others are.
+    #[doc(hidden)]
+    pub plaintext: usize,
     /// An [`Error::Unreachable`] for each unusable object.
     pub problems: Vec<Error>,
 }
@@ -77,6 +80,13 @@ pub struct Restored {
     /// Whether the log ends, or is interrupted by a restart, before the time asked for. The archive cannot tell whether the
     /// cluster was idle until then, or made changes that it did not upload.
     pub log_ends_early: bool,
+    /// The revisions between which the time asked for lies, if the archive cannot tell that it is at the one reached.
+    /// The second is `None` if there is no upper bound.
+    #[doc(hidden)]
+    pub between: Option<(i64, Option<i64>)>,
+    /// The highest revision that any history in the store has reached.
+    #[doc(hidden)]
+    pub highest_revision: i64,
 }
 
 impl Archive {
@@ -85,24 +95,48 @@ impl Archive {
     /// # Errors
     /// When the store fails, or holds no such history.
     pub fn open(store: Store, identities: Identities, history: &str) -> Result<Archive, Error> {
+        Archive::list(store, identities, history, None)
+    }
+
+    /// As [`Archive::open`], but lists only what a restore to `target` needs.
+    ///
+    /// # Errors
+    /// As [`Archive::open`].
+    #[doc(hidden)]
+    pub fn open_at(
+        store: Store,
+        identities: Identities,
+        history: &str,
+        target: Target,
+    ) -> Result<Archive, Error> {
+        Archive::list(store, identities, history, Some(Scope { target, margin: 0 }))
+    }
+
+    fn list(
+        store: Store,
+        identities: Identities,
+        history: &str,
+        scope: Option<Scope>,
+    ) -> Result<Archive, Error> {
         let url = store.url().to_owned();
-        let versions = store.folders()?.into_iter().filter_map(|name| name.strip_prefix('v')?.parse().ok());
-        for version in versions.filter(|version: &u32| *version > 1) {
-            if !store.list(&format!("v{version}/heads"))?.is_empty() && history.is_empty() {
+        let versions = store.folders("")?.into_iter().filter_map(|name| name.strip_prefix('v')?.parse().ok());
+        for version in versions.filter(|version: &u32| *version > 1 && history.is_empty()) {
+            let mut has_heads = false;
+            store.list_names(&format!("v{version}/heads"), None, &mut |_, _, _| {
+                has_heads = true;
+                protocol::Flow::Stop
+            })?;
+            if has_heads {
                 return Err(Error::NewerFormat { url, version });
             }
         }
-        let mut histories: Vec<_> = Catalog::all(store.list(ROOT)?).into_values().collect();
-        if histories.is_empty() {
-            return Err(Error::Empty(url));
-        }
-        histories.retain(|catalog| catalog.id.to_string().starts_with(history));
+        let (histories, highest_revision) = complete(survey(&store, history, scope))?;
+        let Some(highest_revision) = highest_revision else { return Err(Error::Empty(url)) };
         match histories.len() {
-            0 => return Err(Error::UnknownHistory(history.to_owned())),
-            2.. if !history.is_empty() => return Err(plan::ambiguous(histories.iter())),
-            _ => histories.sort_by_key(|catalog| catalog.newest().time_us),
+            0 => Err(Error::UnknownHistory(history.to_owned())),
+            2.. if !history.is_empty() => Err(protocol::ambiguous(histories.iter())),
+            _ => Ok(Archive { store, identities, histories, scope, highest_revision }),
         }
-        Ok(Archive { store, identities, histories })
     }
 
     /// The histories, the most recently changed one last.
@@ -135,12 +169,31 @@ impl Archive {
                 Ok(())
             })?;
             damaged.iter().for_each(|(_, damage)| intact.remove(damage.name()));
+            if damaged.iter().any(|(_, damage)| matches!(damage, Damage::Missing(_))) {
+                // Retention may have deleted them since the listing.
+                let now = self.relist(catalog, None)?;
+                let oldest = now
+                    .spans()
+                    .first()
+                    .filter(|_| now.missing().is_empty())
+                    .map_or(0, |(first, _)| first.index);
+                damaged
+                    .retain(|(mark, damage)| mark.index >= oldest || !matches!(damage, Damage::Missing(_)));
+            }
             damaged.extend(catalog.missing());
             damaged.sort_by_key(|(mark, _)| mark.index);
             let spans = intact.spans();
-            let problem = |(mark, damage)| plan::unreachable(&spans, mark, damage);
+            let problem = |(mark, damage)| protocol::unreachable(&spans, mark, damage);
             let problems = damaged.into_iter().map(problem).collect();
-            Ok(Verified { history: describe(&intact), objects: objects.len(), undecrypted, problems })
+            let encrypted = objects.iter().filter(|object| object.sum.is_encrypted).count();
+            let plaintext = if encrypted > 0 { objects.len() - encrypted } else { 0 };
+            Ok(Verified {
+                history: describe(&intact),
+                objects: objects.len(),
+                undecrypted,
+                plaintext,
+                problems,
+            })
         };
         self.histories.iter().map(&mut verify).collect()
     }
@@ -156,10 +209,36 @@ impl Archive {
         output: &Path,
         progress: &mut dyn FnMut(u64, u64),
     ) -> Result<Restored, Error> {
-        let mut catalog = plan::choose_history(&self.histories, target)?.clone();
-        let mut bypassed: Vec<Damage> = Vec::new();
+        let mut catalog = protocol::choose_history(&self.histories, target)?.clone();
+        let (mut scope, mut bypassed) = (self.scope, Vec::new());
         loop {
-            let plan = match (Plan::new(&catalog, target), bypassed.last()) {
+            let error = match self.restore_from(&mut catalog, target, &mut bypassed, output, progress) {
+                Err(error) => error,
+                restored => return restored,
+            };
+            scope = Some(scope.and_then(|scope| scope.wider(&error)).ok_or(error)?);
+            catalog = self.relist(&catalog, scope)?;
+        }
+    }
+
+    fn relist(&self, catalog: &Catalog, scope: Option<Scope>) -> Result<Catalog, Error> {
+        let id = catalog.id.to_string();
+        let (listed, _) = complete(survey(&self.store, &id, scope))?;
+        listed.into_iter().find(|listed| listed.id == catalog.id).ok_or(Error::UnknownHistory(id))
+    }
+
+    /// Tries the routes of `catalog` that avoid the objects in `bypassed`, and adds to those.
+    fn restore_from(
+        &self,
+        catalog: &mut Catalog,
+        target: Target,
+        bypassed: &mut Vec<Damage>,
+        output: &Path,
+        progress: &mut dyn FnMut(u64, u64),
+    ) -> Result<Restored, Error> {
+        loop {
+            bypassed.iter().try_for_each(|damage| avoid(catalog, damage, target))?;
+            let plan = match (Plan::new(catalog, target), bypassed.last()) {
                 (
                     Err(Error::Unreachable { reachable, .. } | Error::NotArchived { before: reachable, .. }),
                     Some(last),
@@ -169,26 +248,58 @@ impl Archive {
                 (plan, _) => plan?,
             };
             match replay::restore(&self.store, &self.identities, &plan, output, progress) {
-                Ok(reached) => {
-                    let (history, log_ends_early) = (catalog.id.to_string(), plan.ends_early(&catalog));
-                    return Ok(Restored { history, reached, bypassed, log_ends_early });
+                Ok(mut cursor) => {
+                    // The file is written. Without these segments, only the warning names a wider range.
+                    let _ = self.settle(&mut cursor, plan.following(catalog));
+                    return Ok(Restored {
+                        history: catalog.id.to_string(),
+                        reached: cursor.at.moment(),
+                        bypassed: std::mem::take(bypassed),
+                        log_ends_early: plan.ends_early,
+                        between: cursor.uncertainty(),
+                        highest_revision: self.highest_revision,
+                    });
                 }
-                Err(Error::Damaged(damage)) => {
-                    // Like a head marker, this records that the history got that far.
-                    let lost = catalog.segments.iter().find(|segment| segment.object.name() == damage.name());
-                    catalog.heads.extend(lost.map(|segment| segment.object));
-                    catalog.heads.sort_by_key(|head| head.last.index);
-                    let newest = catalog.newest();
-                    catalog.remove(damage.name());
-                    if catalog.newest().revision < newest.revision && !plan::is_before(target, newest) {
-                        return Err(plan::unreachable(&catalog.spans(), newest, damage));
-                    }
-                    bypassed.push(damage);
-                }
+                Err(Error::Damaged(damage)) => bypassed.push(damage),
+                // During a change of recipients, two members may upload the same entries.
+                Err(Error::Key(KeyError::WrongIdentity(name))) if catalog.remove_duplicate(&name) => {}
                 Err(error) => return Err(error),
             }
         }
     }
+
+    /// Reads on until an entry was certainly committed after the target.
+    fn settle(&self, cursor: &mut Cursor, following: &[Stored<Segment>]) -> Result<(), Error> {
+        for group in following.chunks(16) {
+            if cursor.is_settled() {
+                break;
+            }
+            let objects: Vec<_> = group.iter().map(Object::segment).collect();
+            let decode = |object: &Object, stored: &[u8]| object.decode(stored, &self.identities);
+            fetch::each(&self.store, &objects, decode, |segment, plain| match cursor.is_settled() {
+                true => Ok(()),
+                false => segment.records(plain?, |before, record, _| {
+                    cursor.observe(before, &record);
+                    Ok(())
+                }),
+            })?;
+        }
+        Ok(())
+    }
+}
+
+/// Removes a damaged object from `catalog`. Fails if that would silently move the end of the history before `target`.
+fn avoid(catalog: &mut Catalog, damage: &Damage, target: Target) -> Result<(), Error> {
+    // Like a head marker, this records that the history got that far.
+    let lost = catalog.segments.iter().find(|segment| segment.object.name() == damage.name());
+    catalog.heads.extend(lost.map(|segment| segment.object));
+    catalog.heads.sort_by_key(|head| head.last.index);
+    let newest = catalog.newest();
+    catalog.remove(damage.name());
+    if catalog.newest().revision < newest.revision && !protocol::is_before(target, newest) {
+        return Err(protocol::unreachable(&catalog.spans(), newest, damage.clone()));
+    }
+    Ok(())
 }
 
 fn bytes(catalog: &Catalog) -> u64 {

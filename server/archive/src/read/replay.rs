@@ -2,13 +2,11 @@
 //!
 //! The base becomes a database on disk, so memory holds only the key index, a few objects and two write batches.
 
-use super::{
-    fetch::{self, Object},
-    plan::{Plan, Target, is_before},
-};
+use super::fetch::{self, Object};
 use crate::{
     error::{Damage, Error},
-    format::{Identities, Mark, Moment, Record},
+    format::{Identities, Mark, Record},
+    protocol::{Cursor, Plan},
     store::Store,
 };
 use bytes::Bytes;
@@ -43,7 +41,7 @@ pub(super) fn restore(
     plan: &Plan,
     output: &Path,
     progress: &mut dyn FnMut(u64, u64),
-) -> Result<Moment, Error> {
+) -> Result<Cursor, Error> {
     if fs::symlink_metadata(output).is_ok_and(|found| !found.is_file()) {
         return Err(Error::NotAFile(output.to_owned()));
     }
@@ -51,7 +49,9 @@ pub(super) fn restore(
     let folder = output.parent().filter(|folder| *folder != Path::new("")).unwrap_or(Path::new("."));
     let work = tempfile::Builder::new().prefix(".etcdutl-restore-").tempdir_in(folder).map_err(failed)?;
     let (database, snapshot) = (work.path().join("db"), work.path().join("snapshot"));
-    let (mut done, total) = (0, plan.parts.iter().chain(&plan.segments).map(|object| object.bytes).sum());
+    let parts: Vec<_> = plan.parts.iter().map(Object::part).collect();
+    let segments: Vec<_> = plan.segments.iter().map(Object::segment).collect();
+    let (mut done, total) = (0, parts.iter().chain(&segments).map(|object| object.bytes).sum());
     let mut read = |objects: &[Object], visit: &mut dyn FnMut(&Object, Bytes) -> Result<(), Error>| {
         let decode = |object: &Object, stored: &[u8]| object.decode(stored, identities);
         fetch::each(store, objects, decode, |object, plain| {
@@ -62,13 +62,13 @@ pub(super) fn restore(
         })
     };
     let mut file = create(&database).map_err(failed)?;
-    read(&plan.parts, &mut |_, plain| file.write_all(&plain).map_err(failed))?;
+    read(&parts, &mut |_, plain| file.write_all(&plain).map_err(failed))?;
     let trim = |file: File| file.set_len(file.metadata()?.len().saturating_sub(TRAILER_BYTES));
     trim(file).map_err(failed)?;
     let mut replay = Replay::open(&database, plan)?;
-    read(&plan.segments, &mut |segment, plain| replay.apply(segment, plain))?;
+    read(&segments, &mut |segment, plain| replay.apply(segment, plain))?;
     replay.commits.wait()?;
-    let (reached, export) = (replay.mark.moment(), Export::new(replay.machine.buffer().checkpoint()?)?);
+    let export = Export::new(replay.machine.buffer().checkpoint()?)?;
     let file = BufWriter::with_capacity(1 << 20, create(&snapshot).map_err(failed)?);
     let written = export.write(export.plan()?, Hashing { file, sha: Sha256::new(), store });
     store.check_cancelled()?;
@@ -76,7 +76,7 @@ pub(super) fn restore(
     file.write_all(&sha.finalize()).and_then(|()| file.flush()).map_err(failed)?;
     file.get_ref().sync_all().and_then(|()| fs::rename(&snapshot, output)).map_err(failed)?;
     File::open(folder).and_then(|folder| folder.sync_all()).map_err(failed)?;
-    Ok(reached)
+    Ok(replay.cursor)
 }
 
 /// Creates a file that only its owner can read.
@@ -87,10 +87,7 @@ fn create(path: &Path) -> io::Result<File> {
 struct Replay {
     machine: Machine,
     commits: Commits,
-    target: Target,
-    /// The last entry applied.
-    mark: Mark,
-    is_done: bool,
+    cursor: Cursor,
 }
 
 impl Replay {
@@ -102,9 +99,9 @@ impl Replay {
             Machine::open(buffer, LeaseConfig { min_ttl_s: 0, ..LeaseConfig::default() })?;
         let Mark { index, revision, .. } = plan.base;
         if (machine.applied()?.index, machine.store().revision()) != (index, revision) {
-            return Err(Damage::Diverged { name: plan.parts[0].name.clone(), index }.into());
+            return Err(Damage::Diverged { name: plan.parts[0].object.name(), index }.into());
         }
-        let mut replay = Replay { machine, commits, target: plan.target, mark: plan.base, is_done: false };
+        let mut replay = Replay { machine, commits, cursor: Cursor::new(plan) };
         compaction.into_iter().try_for_each(|compaction| replay.commits.compact(compaction))?;
         Ok(replay)
     }
@@ -113,17 +110,15 @@ impl Replay {
         let diverged = |index| Error::from(Damage::Diverged { name: segment.name.clone(), index });
         // The segment may start before the base, but must pass through it.
         let is_astray = |mark: Mark, at: Mark| mark.index == at.index && mark.anchor != at.anchor;
-        if segment.after.is_some_and(|after| is_astray(after, self.mark)) {
-            return Err(diverged(self.mark.index));
+        if segment.after.is_some_and(|after| is_astray(after, self.cursor.at)) {
+            return Err(diverged(self.cursor.at.index));
         }
         let (machine, mut turn) = (&self.machine, None);
-        let (mut at, mut is_done) = (self.mark, self.is_done);
-        segment.records(plain, |record, mark| {
-            if mark.index <= at.index {
-                return if is_astray(mark, at) { Err(diverged(mark.index)) } else { Ok(()) };
+        segment.records(plain, |before, record, mark| {
+            if is_astray(mark, self.cursor.at) {
+                return Err(diverged(mark.index));
             }
-            is_done |= is_before(self.target, mark) || self.target == Target::Revision(at.revision);
-            if is_done {
+            if !self.cursor.advance(before, &record, mark) {
                 return Ok(());
             }
             let Record { index, term, data, change, .. } = record;
@@ -138,11 +133,9 @@ impl Replay {
                 turn = None;
                 self.commits.start_if_full()?;
             }
-            at = mark;
             if machine.store().revision() == mark.revision { Ok(()) } else { Err(diverged(index)) }
         })?;
         drop(turn);
-        (self.mark, self.is_done) = (at, is_done);
         self.commits.start_if_full()
     }
 }

@@ -1,41 +1,84 @@
 //! A blocking, cancellable client of a folder or an object store. It needs only put, get, list and delete.
 
+mod objects;
 #[cfg(feature = "object-stores")]
 mod remote;
 
-use crate::error::Error;
+use crate::{
+    error::Error,
+    format::{HEADS, ROOT},
+    protocol::Flow,
+};
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt};
 use object_store::{ObjectStore, ObjectStoreExt, local::LocalFileSystem, path::Path};
-use std::{fs::DirBuilder, io, os::unix::fs::DirBuilderExt, path::PathBuf, sync::Arc, time::Duration};
+use parking_lot::Mutex;
+use std::{
+    fs::DirBuilder,
+    io,
+    os::unix::fs::DirBuilderExt,
+    path::PathBuf,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
+    time::{Duration, Instant},
+};
 use tokio::runtime::{Builder, Handle, Runtime};
 use tokio_util::sync::CancellationToken;
 use url::Url;
 
-/// Limits a call with its retries. It also ends the wait for a hung network file system.
-const CALL_TIMEOUT: Duration = Duration::from_secs(300);
+/// How long a server may be silent.
+const STALL_TIMEOUT: Duration = Duration::from_secs(30);
+/// Ends the wait for a hung network file system. It limits one object, or one step of a listing.
+const FOLDER_TIMEOUT: Duration = Duration::from_secs(300);
 const PROBE_TIMEOUT: Duration = Duration::from_secs(15);
+/// The bounds of the speed that an upload's deadline assumes, in bytes per second.
+const SLOWEST_LINK: u64 = 1 << 10;
+const FASTEST_LINK: u64 = 256 << 10;
 
 /// The place of an archive. Clones share their connections and their cancellation.
 #[derive(Clone)]
 pub struct Store {
     url: String,
-    objects: Arc<dyn ObjectStore>,
+    /// Made at the first call that can, because they depend on the host's certificates and credentials.
+    clients: Arc<Mutex<Option<Clients>>>,
+    link: Arc<Link>,
     prefix: Path,
     folder: Option<PathBuf>,
     handle: Handle,
+    /// Limits every call.
     timeout: Duration,
     cancelled: CancellationToken,
     _runtime: Arc<OwnRuntime>,
 }
 
-/// An object in a listing.
-pub(crate) struct Listed {
-    /// Its name below the archive's URL.
-    pub(crate) name: String,
-    pub(crate) bytes: u64,
-    /// By the store's clock.
-    pub(crate) modified_us: i64,
+#[derive(Clone)]
+struct Clients {
+    /// Fails a request when the server has been silent for [`STALL_TIMEOUT`].
+    reader: Arc<dyn ObjectStore>,
+    /// Has no timeout, because a server is silent during an upload.
+    writer: Arc<dyn ObjectStore>,
+    /// Whether listings are in the order of names.
+    is_sorted: bool,
+}
+
+/// The assumed speed of uploads, which report no progress.
+struct Link(AtomicU64);
+
+impl Link {
+    fn deadline(&self, bytes: u64) -> Duration {
+        STALL_TIMEOUT + Duration::from_secs(bytes / self.0.load(Ordering::Relaxed))
+    }
+
+    /// Assumes a quarter of the speed that an upload had, or would have had if it had ended at its deadline.
+    fn measure(&self, bytes: u64, took: Duration) {
+        // The time of a small object says nothing about the link.
+        if bytes >= SLOWEST_LINK * STALL_TIMEOUT.as_secs() {
+            let speed = (bytes as f64 / took.as_secs_f64() / 4.0) as u64;
+            self.0.store(speed.clamp(SLOWEST_LINK, FASTEST_LINK), Ordering::Relaxed);
+        }
+    }
 }
 
 /// A runtime that may be dropped inside another.
@@ -50,20 +93,17 @@ impl Drop for OwnRuntime {
 }
 
 impl Store {
-    /// Parses a URL or a folder's path, and takes the provider's settings from the environment. Sends no request.
+    /// Parses a URL or a folder's path. The provider's settings come from the environment. Sends no request.
     ///
     /// # Errors
-    /// When the URL or those settings are invalid.
+    /// When the URL is invalid.
     pub fn open(url: &str) -> Result<Store, Error> {
         let url = url.trim();
         let folder = folder(url)?;
-        let (objects, prefix): (Arc<dyn ObjectStore>, _) = match &folder {
-            Some(folder) => {
-                let prefix = Path::from_absolute_path(folder).map_err(|error| failed(url, error))?;
-                (Arc::new(LocalFileSystem::new().with_fsync(true)), prefix)
-            }
+        let prefix = match &folder {
+            Some(folder) => Path::from_absolute_path(folder).map_err(|error| failed(url, error))?,
             #[cfg(feature = "object-stores")]
-            None => remote::open(&parse(url)?)?,
+            None => remote::prefix(&parse(url)?)?,
             #[cfg(not(feature = "object-stores"))]
             None => return Err(Error::Url("this build supports only folders")),
         };
@@ -76,11 +116,12 @@ impl Store {
             .build()?;
         Ok(Store {
             url: url.to_owned(),
-            objects,
+            clients: Arc::default(),
+            link: Arc::new(Link(FASTEST_LINK.into())),
             prefix,
-            folder,
             handle: runtime.handle().clone(),
-            timeout: CALL_TIMEOUT,
+            timeout: if folder.is_some() { FOLDER_TIMEOUT } else { Duration::MAX },
+            folder,
             cancelled: CancellationToken::new(),
             _runtime: Arc::new(OwnRuntime(Some(runtime))),
         })
@@ -97,10 +138,15 @@ impl Store {
             return tempfile::tempfile_in(existing).map(drop).map_err(|error| failed(&self.url, error));
         }
         let store = Store { timeout: PROBE_TIMEOUT, ..self.clone() };
-        let name = format!("probe-{:016x}", fastrand::u64(..));
-        store.list(crate::format::HEADS)?;
+        // As deep as a head marker.
+        let (name, mut is_listed) = (format!("{HEADS}/probe/{:016x}", fastrand::u64(..)), false);
         store.put(&name, Bytes::new())?;
-        store.delete(vec![name])
+        let listed = store.list_names(HEADS, None, &mut |listed, _, _| {
+            is_listed |= listed == name;
+            Flow::Continue
+        });
+        listed.and(store.delete_names(vec![name.clone()]))?;
+        if is_listed { Ok(()) } else { Err(Error::NotListed(name)) }
     }
 
     /// Fails all calls, also those in progress, with [`Error::Cancelled`].
@@ -136,14 +182,28 @@ impl Store {
         self.wait(self.timeout, work)?.map_err(|error| failed(&self.url, error))
     }
 
+    fn clients(&self) -> Result<Clients, Error> {
+        let mut known = self.clients.lock();
+        let clients = match known.take() {
+            Some(clients) => clients,
+            #[cfg(feature = "object-stores")]
+            None if self.folder.is_none() => remote::clients(&parse(&self.url)?)?,
+            None => {
+                let files = Arc::new(LocalFileSystem::new().with_fsync(true));
+                Clients { reader: files.clone(), writer: files, is_sorted: false }
+            }
+        };
+        Ok(known.insert(clients).clone())
+    }
+
     fn path(&self, name: &str) -> Path {
         self.prefix.parts().chain(Path::from(name).parts()).collect()
     }
 
     /// Creates a missing folder for its owner alone, because backups hold secrets.
-    pub(crate) fn prepare(&self) -> Result<(), Error> {
+    fn prepare(&self) -> Result<(), Error> {
         let Some(folder) = &self.folder else { return Ok(()) };
-        let root = folder.join(crate::format::ROOT);
+        let root = folder.join(ROOT);
         let create = move || DirBuilder::new().recursive(true).mode(0o700).create(root);
         let created = self.wait(self.timeout, self.handle.spawn_blocking(create))?;
         created
@@ -153,32 +213,58 @@ impl Store {
     }
 
     pub(crate) fn put(&self, name: &str, content: Bytes) -> Result<(), Error> {
-        self.call(self.objects.put(&self.path(name), content.into())).map(drop)
+        self.prepare()?;
+        let (writer, bytes, began) = (self.clients()?.writer, content.len() as u64, Instant::now());
+        let timeout = self.link.deadline(bytes).min(self.timeout);
+        let timeout = if self.folder.is_some() { timeout.max(self.timeout) } else { timeout };
+        let put = self.wait(timeout, writer.put(&self.path(name), content.into()));
+        if matches!(put, Ok(Ok(_)) | Err(Error::Timeout { .. })) {
+            self.link.measure(bytes, began.elapsed());
+        }
+        put?.map(drop).map_err(|error| failed(&self.url, error))
     }
 
     /// Downloads objects concurrently; `None` for one that does not exist.
     pub(crate) fn get(&self, names: &[&str]) -> Result<Vec<Option<Bytes>>, Error> {
-        let get = async |name: &&str| match self.objects.get(&self.path(name)).await {
+        let reader = self.clients()?.reader;
+        let get = async |name: &&str| match reader.get(&self.path(name)).await {
             Err(object_store::Error::NotFound { .. }) => Ok(None),
             found => found?.bytes().await.map(Some),
         };
         self.call(futures::future::try_join_all(names.iter().map(get)))
     }
 
-    /// All objects below a folder.
-    pub(crate) fn list(&self, folder: &str) -> Result<Vec<Listed>, Error> {
-        let listed = self.objects.list(Some(&self.path(folder))).map_ok(|meta| Listed {
-            name: self.relative(&meta.location),
-            bytes: meta.size,
-            modified_us: meta.last_modified.timestamp_micros(),
-        });
-        self.call(listed.try_collect())
+    /// Visits the objects below a folder, after the name `offset`, with their sizes and times.
+    pub(crate) fn list_names(
+        &self,
+        folder: &str,
+        offset: Option<&str>,
+        visit: &mut dyn FnMut(&str, u64, i64) -> Flow,
+    ) -> Result<(), Error> {
+        let (Clients { reader, is_sorted, .. }, folder) = (self.clients()?, self.path(folder));
+        let listing = match offset {
+            Some(offset) => reader.list_with_offset(Some(&folder), &self.path(offset)),
+            None => reader.list(Some(&folder)),
+        };
+        let mut pages = listing.ready_chunks(1000);
+        while let Some(page) = self.wait(self.timeout, pages.next())? {
+            for meta in page {
+                let meta = meta.map_err(|error| failed(&self.url, error))?;
+                match visit(&self.relative(&meta.location), meta.size, meta.last_modified.timestamp_micros())
+                {
+                    Flow::Stop => return Ok(()),
+                    Flow::Beyond if is_sorted => return Ok(()),
+                    _ => {}
+                }
+            }
+        }
+        Ok(())
     }
 
-    /// The top-level folders.
-    pub(crate) fn folders(&self) -> Result<Vec<String>, Error> {
-        let listed = self.call(self.objects.list_with_delimiter(Some(&self.prefix)))?;
-        Ok(listed.common_prefixes.iter().map(|path| self.relative(path)).collect())
+    /// The names of the folders in a folder.
+    pub(crate) fn folders(&self, folder: &str) -> Result<Vec<String>, Error> {
+        let listed = self.call(self.clients()?.reader.list_with_delimiter(Some(&self.path(folder))))?;
+        Ok(listed.common_prefixes.iter().filter_map(|path| Some(path.filename()?.to_owned())).collect())
     }
 
     fn relative(&self, path: &Path) -> String {
@@ -186,12 +272,12 @@ impl Store {
     }
 
     /// Deletes objects, unless they are gone already.
-    pub(crate) fn delete(&self, names: Vec<String>) -> Result<(), Error> {
+    pub(crate) fn delete_names(&self, names: Vec<String>) -> Result<(), Error> {
         /// S3's limit for one request.
         const BATCH: usize = 1000;
         for batch in names.chunks(BATCH) {
             let paths: Vec<_> = batch.iter().map(|name| Ok(self.path(name))).collect();
-            let deleted = self.objects.delete_stream(futures::stream::iter(paths).boxed());
+            let deleted = self.clients()?.reader.delete_stream(futures::stream::iter(paths).boxed());
             let deleted = deleted.map(|result| match result {
                 Err(object_store::Error::NotFound { .. }) => Ok(()),
                 other => other.map(drop),
@@ -238,4 +324,48 @@ fn folder(text: &str) -> Result<Option<PathBuf>, Error> {
         .to_file_path()
         .map_err(|()| Error::Url("file:// takes an absolute path, as in file:///backups"))?;
     Ok(Some(path.components().collect()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use object_store::{
+        memory::InMemory,
+        throttle::{ThrottleConfig, ThrottledStore},
+    };
+
+    #[test]
+    fn a_listing_may_take_longer_than_the_timeout_unless_it_stalls() {
+        let list = |per_object: Duration, timeout: Duration| {
+            let slow = ThrottleConfig { wait_list_per_entry: per_object, ..ThrottleConfig::default() };
+            let objects = Arc::new(ThrottledStore::new(InMemory::new(), slow));
+            let (store, mut count) = (Store::open(".")?, 0);
+            *store.clients.lock() =
+                Some(Clients { reader: objects.clone(), writer: objects, is_sorted: true });
+            let store = Store { folder: None, ..store };
+            (0..300).try_for_each(|number| store.put(&format!("log/{number}"), Bytes::new()))?;
+            let listed = Store { timeout, ..store }.list_names("log", None, &mut |_, _, _| {
+                count += 1;
+                Flow::Continue
+            });
+            listed.map(|()| count)
+        };
+        assert_eq!(list(Duration::from_millis(10), Duration::from_secs(2)).unwrap(), 300);
+        assert!(matches!(
+            list(Duration::from_secs(3600), Duration::from_millis(10)),
+            Err(Error::Timeout { .. })
+        ));
+    }
+
+    #[test]
+    fn the_deadline_of_an_upload_grows_until_a_slow_link_meets_it() {
+        let (link, bytes) = (Link(FASTEST_LINK.into()), 8 << 20);
+        let (first, needed) = (link.deadline(bytes), Duration::from_secs(bytes / (16 << 10)));
+        (0..2).for_each(|_| link.measure(bytes, link.deadline(bytes)));
+        assert!(first < needed && needed < link.deadline(bytes));
+        link.measure(100, Duration::from_millis(1));
+        assert!(needed < link.deadline(bytes) && link.deadline(100) == STALL_TIMEOUT);
+        link.measure(bytes, Duration::from_millis(100));
+        assert_eq!(link.deadline(bytes), first);
+    }
 }

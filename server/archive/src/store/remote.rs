@@ -1,6 +1,6 @@
 //! Clients of object stores, configured by their providers' environment variables.
 
-use super::failed;
+use super::{Clients, STALL_TIMEOUT, failed};
 use crate::error::Error;
 use object_store::{
     ClientConfigKey, ClientOptions, ObjectStore, ObjectStoreScheme, RetryConfig,
@@ -17,30 +17,50 @@ use url::Url;
 const UNSUPPORTED: Error =
     Error::Url("expected s3://BUCKET/PREFIX, gs://..., az://..., https://... or file:///FOLDER");
 
-/// The client, and the archive's prefix in its store.
-pub(super) fn open(url: &Url) -> Result<(Arc<dyn ObjectStore>, Path), Error> {
+/// The archive's prefix in its store.
+pub(super) fn prefix(url: &Url) -> Result<Path, Error> {
+    match ObjectStoreScheme::parse(url) {
+        Ok((ObjectStoreScheme::Local | ObjectStoreScheme::Memory, _)) | Err(_) => Err(UNSUPPORTED),
+        Ok((_, prefix)) => Ok(prefix),
+    }
+}
+
+pub(super) fn clients(url: &Url) -> Result<Clients, Error> {
     // reqwest panics without a default provider. One that the program has installed stays.
     let mut provider = rustls::crypto::ring::default_provider();
     provider.kx_groups.insert(0, &oxetcd_tls::X25519MlKem768);
     let _ = provider.install_default();
-    let (scheme, prefix) = ObjectStoreScheme::parse(url).map_err(|_| UNSUPPORTED)?;
+    let (scheme, _) = ObjectStoreScheme::parse(url).map_err(|_| UNSUPPORTED)?;
+    Ok(Clients {
+        reader: client(url, &scheme, Connector { read_timeout: Some(STALL_TIMEOUT) })?,
+        writer: client(url, &scheme, Connector { read_timeout: None })?,
+        // The directory buckets of S3 list in any order.
+        is_sorted: scheme != ObjectStoreScheme::Http && !url.as_str().contains("--x-s3"),
+    })
+}
+
+fn client(
+    url: &Url,
+    scheme: &ObjectStoreScheme,
+    connector: Connector,
+) -> Result<Arc<dyn ObjectStore>, Error> {
     // The archiver retries by itself, and reports failures meanwhile.
     let retry =
         RetryConfig { max_retries: 3, retry_timeout: Duration::from_secs(60), ..RetryConfig::default() };
     let client = match scheme {
         ObjectStoreScheme::AmazonS3 => {
-            s3().with_url(url.as_str()).with_retry(retry).with_http_connector(Connector).build().map(shared)
+            s3().with_url(url.as_str()).with_retry(retry).with_http_connector(connector).build().map(shared)
         }
         ObjectStoreScheme::GoogleCloudStorage => GoogleCloudStorageBuilder::from_env()
             .with_url(url.as_str())
             .with_retry(retry)
-            .with_http_connector(Connector)
+            .with_http_connector(connector)
             .build()
             .map(shared),
         ObjectStoreScheme::MicrosoftAzure => MicrosoftAzureBuilder::from_env()
             .with_url(url.as_str())
             .with_retry(retry)
-            .with_http_connector(Connector)
+            .with_http_connector(connector)
             .build()
             .map(shared),
         ObjectStoreScheme::Http => {
@@ -49,22 +69,38 @@ pub(super) fn open(url: &Url) -> Result<(Arc<dyn ObjectStore>, Path), Error> {
             builder
                 .with_client_options(options)
                 .with_retry(retry)
-                .with_http_connector(Connector)
+                .with_http_connector(connector)
                 .build()
                 .map(shared)
         }
         _ => return Err(UNSUPPORTED),
     };
-    Ok((client.map_err(|error| failed(url.as_str(), error))?, prefix))
+    client.map_err(|error| failed(url.as_str(), error))
 }
 
-/// Makes HTTP clients whose look-ups outlive their connect timeout.
-#[derive(Debug)]
-struct Connector;
+/// Makes HTTP clients whose look-ups outlive their connect timeout, and that lack object_store's limit of 30 s per request.
+#[derive(Clone, Copy, Debug)]
+struct Connector {
+    read_timeout: Option<Duration>,
+}
 
 impl HttpConnector for Connector {
     fn connect(&self, options: &ClientOptions) -> object_store::Result<HttpClient> {
-        ReqwestConnector::default().connect(&options.clone().with_dns_resolver(Arc::new(Connector)))
+        let mut options = options.clone().with_dns_resolver(Arc::new(*self)).with_timeout_disabled();
+        if let Some(timeout) =
+            self.read_timeout.filter(|_| options.get_config_value(&ClientConfigKey::ReadTimeout).is_none())
+        {
+            options = options.with_read_timeout(timeout);
+        }
+        // Plain HTTP needs no CA certificates, but reqwest refuses a host without any.
+        let allows_http =
+            options.get_config_value(&ClientConfigKey::AllowHttp).is_some_and(|allows| allows == "true");
+        match ReqwestConnector::default().connect(&options) {
+            Err(_) if allows_http => {
+                ReqwestConnector::default().connect(&options.with_no_system_certificates(true))
+            }
+            connected => connected,
+        }
     }
 }
 

@@ -14,14 +14,14 @@ use std::io::{self, Write};
 
 const PART_BYTES: usize = 8 << 20;
 
-/// Uploads `view`, which is at `mark`, into the chain of `head`. Returns the stored size.
+/// Uploads `view`, which is at `mark`, into the chain of `head`.
 pub(super) fn upload(
     store: &Store,
     recipients: &Recipients,
     head: Segment,
     mark: Mark,
-    view: View,
-) -> Result<u64, Error> {
+    view: &View,
+) -> Result<(), Error> {
     let layout = view.plan()?;
     let count = (layout.bytes() + TRAILER_BYTES).div_ceil(PART_BYTES as u64) as u32;
     let Segment { history, chain, .. } = head;
@@ -34,22 +34,20 @@ pub(super) fn upload(
         plain: Vec::new(),
         sha: Sha256::new(),
         names: Vec::new(),
-        bytes: 0,
         error: None,
     };
     let written = view.write(layout, &mut parts).map(drop);
-    drop(view);
     let finished = written.map_err(Error::from).and_then(|()| {
         let trailer = parts.sha.clone().finalize();
         parts.write_all(&trailer)?;
         parts.upload()
     });
     match finished {
-        Ok(()) => Ok(parts.bytes),
+        Ok(()) => Ok(()),
         Err(error) => {
             // If this fails too, retention deletes them. The last part may have arrived although its upload failed.
             if parts.next.number < count {
-                let _ = store.delete(parts.names.into_iter().rev().collect());
+                let _ = store.delete_names(parts.names.into_iter().rev().collect());
             }
             Err(parts.error.unwrap_or(error))
         }
@@ -64,7 +62,6 @@ struct Parts<'a> {
     sha: Sha256,
     /// Those that may be in the store.
     names: Vec<String>,
-    bytes: u64,
     /// The cause of a failed write.
     error: Option<Error>,
 }
@@ -73,7 +70,6 @@ impl Parts<'_> {
     fn upload(&mut self) -> Result<(), Error> {
         let (sum, stored) = format::encode(&self.next.stem(), &self.plain, self.recipients)?;
         let name = Part { sum, ..self.next }.name();
-        self.bytes += stored.len() as u64;
         self.names.push(name.clone());
         self.store.put(&name, stored)?;
         self.plain.clear();

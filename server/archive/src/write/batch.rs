@@ -1,12 +1,11 @@
 //! Records the entries of one turn of the apply loop.
 
-use super::{Context, tail::Held};
+use super::Context;
 use crate::format::{Change, Record};
 use bytes::{Bytes, BytesMut};
 use oxetcd_api::etcdserverpb::{InternalRaftRequest, alarm_request::AlarmAction};
 use oxetcd_machine::{Effects, Kind, Machine, MemberChange, Outcome, Response, meta::Applied};
 use prost::Message;
-use std::time::Instant;
 
 /// Applied entries on their way to the archive.
 pub struct Batch<'a> {
@@ -29,6 +28,8 @@ impl<'a> Batch<'a> {
         let is_change = self.is_change(data, outcome, effects);
         let data = match outcome {
             Ok(Response::LeaseGrant(granted)) => with_ttl(data, granted.ttl),
+            // A login changes no stored state, and its entry holds the token.
+            _ if matches!(effects.kind, Kind::Authenticate) => Bytes::new(),
             _ => data.clone(),
         };
         self.push(at, Record { id, data, ..Record::default() }, is_change);
@@ -73,17 +74,16 @@ impl<'a> Batch<'a> {
     /// Stamps the entries and hands them over. Call it before their clients get responses, so that a restore to a later
     /// time includes them.
     pub fn finish(self) {
-        let (time_us, applied) = (self.context.clock.now_us(), Instant::now());
+        let now = self.context.now();
         // A copy, because an entry may be a slice of a much larger network buffer.
         let mut copy =
             BytesMut::with_capacity(self.records.iter().map(|(record, _)| record.data.len()).sum());
         self.records.iter().for_each(|(record, _)| copy.extend_from_slice(&record.data));
         let mut copy = copy.freeze();
-        let mut tail = self.context.tail.lock();
-        for (record, is_change) in self.records {
-            let record = Record { time_us, data: copy.split_to(record.data.len()), ..record };
-            tail.push(Held::new(record, is_change.then_some(applied)));
-        }
+        let own = |(record, is_change): (Record, bool)| {
+            (Record { data: copy.split_to(record.data.len()), ..record }, is_change)
+        };
+        self.context.tail.lock().extend(self.records.into_iter().map(own), now);
     }
 }
 

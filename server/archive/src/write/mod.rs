@@ -1,34 +1,32 @@
-//! Archiving in a member. The apply loop appends to a bounded [`tail`] and never waits; the [`uploader`] thread drains it.
+//! Archiving in a member. The apply loop appends to a bounded tail and never waits; the uploader's thread drains it.
 
 mod base;
 mod batch;
-mod clock;
-mod lineage;
-mod retention;
-mod tail;
-mod uploader;
+mod member;
+mod saved;
+mod witness;
 
 pub use batch::Batch;
 
-use crate::{error::Error, format::Recipients, store::Store};
-use clock::Clock;
+use crate::{
+    error::Error,
+    format::{Recipients, SavedTail},
+    protocol::{Keys, Now, Settings, Tail, Uploader, complete},
+    store::Store,
+};
 use futures::future::BoxFuture;
+use member::Member;
 use oxetcd_datadir::Export;
 use oxetcd_machine::Machine;
 use parking_lot::Mutex;
 use std::{
     io,
     ops::Deref,
-    sync::{
-        Arc,
-        atomic::{AtomicI64, AtomicU64, Ordering},
-        mpsc,
-    },
+    path::Path,
+    sync::{Arc, mpsc},
     thread,
-    time::{Duration, Instant},
+    time::{Duration, Instant, SystemTime, UNIX_EPOCH},
 };
-use tail::Tail;
-use uploader::Uploader;
 
 /// How long a stopping member waits for its last uploads.
 const STOP_TIMEOUT: Duration = Duration::from_secs(20);
@@ -46,6 +44,12 @@ pub trait Source: Send + Sync {
 
     /// Resolves once it has applied all entries committed before the call, with its applied index; `None` without a quorum.
     fn catch_up(&self) -> BoxFuture<'static, Option<u64>>;
+
+    /// Logs its name and URLs again, which changes nothing.
+    #[doc(hidden)]
+    fn announce(&self) -> BoxFuture<'static, ()> {
+        Box::pin(async {})
+    }
 
     /// Its state machine.
     fn machine(&self) -> Arc<Machine>;
@@ -76,6 +80,28 @@ pub struct Options {
     pub recipients: Recipients,
     /// Whether this member was forced into a new cluster. The old one may still run, so its history is not continued.
     pub is_forced: bool,
+    /// Whether the recipients could not be read. Nothing is uploaded then.
+    #[doc(hidden)]
+    pub lacks_recipients: bool,
+}
+
+impl Options {
+    fn settings(&self, cluster_id: u64) -> Settings {
+        // About 70 years, which leaves room for sums.
+        let us = |duration: Duration| duration.as_micros().min(1 << 51) as i64;
+        Settings {
+            cluster_id,
+            interval_us: us(self.interval),
+            base_interval_us: us(self.base_interval),
+            retention_us: us(self.retention),
+            keys: match &self.recipients {
+                _ if self.lacks_recipients => Keys::Unreadable,
+                recipients if recipients.is_empty() => Keys::None,
+                recipients => Keys::Recipients(recipients.hash()),
+            },
+            is_forced: self.is_forced,
+        }
+    }
 }
 
 impl Default for Options {
@@ -86,6 +112,7 @@ impl Default for Options {
             retention: Duration::ZERO,
             recipients: Recipients::default(),
             is_forced: false,
+            lacks_recipients: false,
         }
     }
 }
@@ -100,18 +127,25 @@ pub struct Status {
     pub revision: i64,
     /// Failed attempts to upload or delete.
     pub failures: u64,
+    /// How often objects were found missing that the newest state needed.
+    #[doc(hidden)]
+    pub losses: u64,
 }
 
 /// The state that an archiver's threads share.
 struct Context {
     store: Store,
     options: Options,
-    clock: Clock,
+    began: Instant,
     tail: Mutex<Tail>,
-    /// Since when the uploaded log has lacked a base.
-    baseless_since: Mutex<Option<Instant>>,
-    revision: AtomicI64,
-    failures: AtomicU64,
+}
+
+impl Context {
+    fn now(&self) -> Now {
+        let wall_us =
+            SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_micros() as i64 + 1);
+        Now { wall_us, monotonic_us: self.began.elapsed().as_micros() as i64 }
+    }
 }
 
 /// Archives the log of one member. Every member runs one, and normally only the leader's uploads.
@@ -124,15 +158,7 @@ pub struct Archiver {
 impl Archiver {
     /// An archiver that collects entries, and uploads them after [`Archiver::start`].
     pub fn new(store: Store, options: Options) -> Archiver {
-        let context = Context {
-            store,
-            options,
-            clock: Clock::new(),
-            tail: Mutex::default(),
-            baseless_since: Mutex::default(),
-            revision: AtomicI64::default(),
-            failures: AtomicU64::default(),
-        };
+        let context = Context { store, options, began: Instant::now(), tail: Mutex::default() };
         Archiver { context: Arc::new(context), uploader: Mutex::default() }
     }
 
@@ -141,17 +167,61 @@ impl Archiver {
         Batch::new(&self.context, machine)
     }
 
-    /// Starts uploading. Call it once the member has joined its cluster, and before it serves: a leader takes the view for
+    /// Notes that a snapshot from the leader has replaced the state. Call it before readers see that state.
+    #[doc(hidden)]
+    pub fn skip(&self) {
+        self.context.tail.lock().skip(self.context.now());
+    }
+
+    /// Writes the entries that are not archived to `path`, after [`Archiver::finish`]. A failure is only logged.
+    #[doc(hidden)]
+    pub fn save(&self, path: &Path, machine: &Machine) {
+        let Some(tail) = self.context.tail.lock().save(self.context.now()) else { return };
+        let term = machine.applied().map_or(0, |applied| applied.term);
+        if let Err(error) = saved::write(path, &SavedTail { term, ..tail }) {
+            tracing::warn!(%error, "failed to keep the entries that are not archived");
+        }
+    }
+
+    /// Continues from the file of [`Archiver::save`], if it ends where `machine` is. Call it before the first batch.
+    #[doc(hidden)]
+    pub fn load(&self, path: &Path, machine: &Machine) {
+        let fits = |saved: &SavedTail| {
+            let last = saved.records.last().unwrap_or(&saved.start);
+            machine.applied().is_ok_and(|applied| (applied.index, applied.term) == (last.index, saved.term))
+                && machine.store().revision() == last.revision
+                && !self.context.options.is_forced
+        };
+        match saved::take(path).map(|saved| saved.filter(fits)) {
+            Ok(Some(saved)) => self.context.tail.lock().load(saved, self.context.now()),
+            Ok(None) => {}
+            Err(error) => tracing::warn!(%error, "failed to read the entries that were not archived"),
+        }
+    }
+
+    /// Starts uploading. Call it once the member has joined its cluster, and before it serves: it takes the view for
     /// its first base now, so that every later revision can be restored. Does not wait for the store.
     ///
     /// # Errors
     /// When the thread cannot be started.
     pub fn start(&self, source: Arc<dyn Source>) -> Result<(), Error> {
-        let uploader = Uploader::new(self.context.clone(), source);
+        let settings = self.context.options.settings(source.cluster_id());
+        let member = Member { context: self.context.clone(), source };
+        let mut uploader = Uploader::new(member.clone(), settings);
         let ((stop, stopping), (running, ended)) = (mpsc::channel(), mpsc::channel());
+        let (confirming, confirmed) = mpsc::channel();
+        thread::Builder::new().name("archive-clock".into()).spawn(move || member.confirm(&confirmed))?;
         thread::Builder::new().name("archive".into()).spawn(move || {
-            let _running = running;
-            uploader.run(&stopping);
+            let (_running, tick) = (running, Duration::from_micros(uploader.tick_us().unsigned_abs()));
+            complete(uploader.step());
+            while stopping.recv_timeout(tick) == Err(mpsc::RecvTimeoutError::Timeout) {
+                complete(uploader.step());
+            }
+            drop(confirming);
+            while !complete(uploader.finish()) {
+                thread::sleep(Duration::from_millis(1));
+            }
+            drop(uploader);
         })?;
         *self.uploader.lock() = Some((stop, ended));
         Ok(())
@@ -175,13 +245,13 @@ impl Archiver {
 
     /// How far the archive is.
     pub fn status(&self) -> Status {
-        let context = &self.context;
-        let pending_since = context.tail.lock().pending_since();
-        let since = pending_since.into_iter().chain(*context.baseless_since.lock()).min();
+        let tail = self.context.tail.lock();
+        let age_us = tail.age_us(self.context.now()).map_or(0, |age_us| age_us.max(1));
         Status {
-            age: since.map(|since| since.elapsed()).unwrap_or_default(),
-            revision: context.revision.load(Ordering::Relaxed),
-            failures: context.failures.load(Ordering::Relaxed),
+            age: Duration::from_micros(age_us.unsigned_abs()),
+            revision: tail.health.revision,
+            failures: tail.health.failures,
+            losses: tail.health.losses,
         }
     }
 }

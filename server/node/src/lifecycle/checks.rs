@@ -46,7 +46,10 @@ pub fn check_archive(config: &Config) -> Result<(), FatalError> {
 /// # Errors
 /// As [`check_archive`], and when the store refuses or does not answer.
 pub fn probe_archive(config: &Config) -> Result<(), FatalError> {
-    let Some((store, _)) = archiving::settings(config)? else { return Ok(()) };
+    let Some(archiving::Settings { store, unreadable, .. }) = archiving::settings(config)? else {
+        return Ok(());
+    };
+    unreadable.map_or(Ok(()), |error| Err(SettingError::from(error)))?;
     // The store blocks, which a caller's async runtime would not allow.
     let probe = std::thread::Builder::new().name("probe".into()).spawn(move || store.probe())?;
     Ok(probe.join().map_err(|_| FatalError::Panic("probe".into()))?.map_err(SettingError::from)?)

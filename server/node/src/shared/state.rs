@@ -66,8 +66,8 @@ pub struct Shared {
     pub(crate) downgrade_saved: AtomicBool,
     /// The metrics.
     pub metrics: Arc<Metrics>,
-    /// Uploads the applied entries, with `--archive-url`.
-    pub(crate) archiver: Option<Arc<oxetcd_archive::Archiver>>,
+    /// Uploads the applied entries, with `--archive-url`; and the file that keeps the rest at a stop.
+    pub(crate) archiver: Option<(Arc<oxetcd_archive::Archiver>, std::path::PathBuf)>,
     /// Admission control.
     pub(crate) admission: Arc<Admission>,
     /// Whether this member logs the remaining TTLs of leases while it leads.

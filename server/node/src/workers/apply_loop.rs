@@ -105,6 +105,7 @@ impl ApplyLoop {
         }
         #[cfg(feature = "failpoints")]
         oxetcd_failpoints::hit("applyBeforeOpenSnapshot");
+        shared.archiver.iter().for_each(|(archiver, _)| archiver.skip());
         let compaction = (self.install)(shared, snapshot)?;
         tracing::info!("applySnapshot: opened snapshot backend");
         #[cfg(feature = "failpoints")]
@@ -141,7 +142,7 @@ impl ApplyLoop {
         let mut last = done;
         let machine = shared.machine.load();
         let mut turn = machine.begin(shared.clock.now_ms());
-        let mut archived = shared.archiver.as_ref().map(|archiver| archiver.batch(&machine));
+        let mut archived = shared.archiver.as_ref().map(|(archiver, _)| archiver.batch(&machine));
         let mut meter = ApplyMeter::new(&shared.metrics, machine.store(), shared.limits.warn_apply);
         let full_at = machine.store().put_bytes() + TURN_BYTES;
         for entry in entries {

@@ -2,34 +2,57 @@
 
 use crate::{
     FatalError, SettingError,
+    coordination::publish::publish,
     overload::background,
     shared::{OpenView, Shared},
 };
 use futures::{FutureExt, future::BoxFuture};
-use oxetcd_archive::{Archiver, Options, Recipients, Source, Store, View};
+use oxetcd_archive::{Archiver, Error, KeyError, Options, Recipients, Source, Store, View};
 use oxetcd_config::Config;
 use oxetcd_machine::Machine;
 use oxetcd_metrics::Metrics;
 use parking_lot::Mutex;
-use std::{io, sync::Arc};
+use std::{io, path::PathBuf, sync::Arc};
 use tokio::task::spawn_blocking;
 
-/// The store and options that the configuration names, if any. Sends no request.
-pub(crate) fn settings(config: &Config) -> Result<Option<(Store, Options)>, SettingError> {
+/// The settings of an archive.
+pub(crate) struct Settings {
+    pub(crate) store: Store,
+    options: Options,
+    /// Why the file of recipients cannot be read. That stops the uploads, not the member.
+    pub(crate) unreadable: Option<Error>,
+}
+
+/// The archive that the configuration names, if any. Sends no request.
+pub(crate) fn settings(config: &Config) -> Result<Option<Settings>, SettingError> {
     let Some(archive) = config.features.archive() else { return Ok(None) };
     let mut options = Options::default();
     options.interval = archive.interval;
     options.base_interval = archive.base_interval;
     options.retention = archive.retention;
-    options.recipients = Recipients::load(&archive.recipients, archive.recipients_file.as_deref())?;
+    let mut unreadable = None;
+    match Recipients::load(&archive.recipients, archive.recipients_file.as_deref()) {
+        Err(error @ (Error::File { .. } | Error::Key(KeyError::NoKeys(_)))) => unreadable = Some(error),
+        loaded => options.recipients = loaded?,
+    }
+    options.lacks_recipients = unreadable.is_some();
     options.is_forced = config.member.force_new_cluster;
-    Ok(Some((Store::open(&archive.url)?, options)))
+    Ok(Some(Settings { store: Store::open(&archive.url)?, options, unreadable }))
 }
 
-/// The member's archiver, with its metrics.
-pub(crate) fn open(config: &Config, metrics: &Metrics) -> Result<Option<Arc<Archiver>>, SettingError> {
-    let Some((store, options)) = settings(config)? else { return Ok(None) };
+/// The member's archiver with its metrics, and the file that keeps its entries while the member is stopped.
+pub(crate) fn open(
+    config: &Config,
+    metrics: &Metrics,
+    machine: &Machine,
+) -> Result<Option<(Arc<Archiver>, PathBuf)>, SettingError> {
+    let Some(Settings { store, options, unreadable }) = settings(config)? else { return Ok(None) };
+    if let Some(error) = unreadable {
+        tracing::error!(%error, "cannot read the archive's recipients; this member uploads nothing");
+    }
     let archiver = Arc::new(Archiver::new(store, options));
+    let tail_file = config.member.data_dir.join("member/snap/archive.tail");
+    archiver.load(&tail_file, machine);
     let sampled = Mutex::new(Arc::downgrade(&archiver));
     metrics.archive.enabled.set(1);
     metrics.on_scrape(move |Metrics { archive, .. }| {
@@ -39,13 +62,14 @@ pub(crate) fn open(config: &Config, metrics: &Metrics) -> Result<Option<Arc<Arch
         archive.age.set(status.age.as_secs_f64());
         archive.revision.set(status.revision);
         archive.failures.inc_by(status.failures.saturating_sub(archive.failures.get()));
+        archive.losses.inc_by(status.losses.saturating_sub(archive.losses.get()));
     });
-    Ok(Some(archiver))
+    Ok(Some((archiver, tail_file)))
 }
 
 /// Starts uploading, until the member stops.
 pub(crate) async fn start(shared: &Arc<Shared>) -> Result<(), FatalError> {
-    let Some(archiver) = shared.archiver.clone() else { return Ok(()) };
+    let Some((archiver, _)) = shared.archiver.clone() else { return Ok(()) };
     let (abort, member) = (AbortOnDrop(archiver.clone()), Arc::new(Member(shared.clone())));
     spawn_blocking(move || archiver.start(member)).await?.map_err(SettingError::from)?;
     let over = shared.shutdown.token().cancelled_owned();
@@ -53,10 +77,18 @@ pub(crate) async fn start(shared: &Arc<Shared>) -> Result<(), FatalError> {
     Ok(())
 }
 
-/// Uploads the rest, after the apply loop has ended.
+/// Uploads the rest, after the apply loop has ended, and keeps what the store has not taken.
 pub(crate) async fn finish(shared: &Shared) {
-    if let Some(archiver) = shared.archiver.clone() {
-        let _ = spawn_blocking(move || archiver.finish()).await;
+    if let Some((archiver, tail_file)) = shared.archiver.clone() {
+        let (machine, has_datastore) = (shared.machine.load_full(), shared.has_datastore());
+        let finish = move || {
+            archiver.finish();
+            // A member on a database starts from the state there, not from where it stopped.
+            if !has_datastore {
+                archiver.save(&tail_file, &machine);
+            }
+        };
+        let _ = spawn_blocking(finish).await;
     }
 }
 
@@ -90,6 +122,17 @@ impl Source for Member {
                 shared.read_barrier().await.ok()?;
             }
             Some(shared.progress().applied)
+        }
+        .boxed()
+    }
+
+    fn announce(&self) -> BoxFuture<'static, ()> {
+        let shared = self.0.clone();
+        async move {
+            let own = shared.machine().members().get(shared.member_id);
+            if let Some(own) = own {
+                let _ = publish(&shared, &own.name, &own.client_urls).await;
+            }
         }
         .boxed()
     }

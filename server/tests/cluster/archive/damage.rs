@@ -98,3 +98,15 @@ async fn retention_deletes_only_what_its_own_history_no_longer_needs() {
     assert_eq!(archive.value(&[]).as_deref(), Ok("5"));
     assert_eq!(archive.value(&["--history", &stranger]).as_deref(), Ok("stranger"));
 }
+
+#[tokio::test]
+async fn a_deleted_base_shows_in_the_metrics_of_an_idle_member_and_is_replaced() {
+    let archive = Archive::new();
+    let server = archive.start("data", &[]);
+    put(&server.url(), "2").await;
+    until("all is archived", || metric(&server, AGE) == 0.0).await;
+    fs::remove_file(archive.path("objects").join(&archive.objects("/base/")[0])).expect("deleted");
+    until("the loss is counted", || metric(&server, "oxetcd_archive_losses_total") == 1.0).await;
+    until("all is archived", || metric(&server, AGE) == 0.0).await;
+    assert_eq!(archive.value(&[]).as_deref(), Ok("2"));
+}

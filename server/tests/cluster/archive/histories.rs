@@ -115,6 +115,8 @@ async fn a_restore_reports_a_time_that_the_log_does_not_cover() {
     let covered = jiff::Timestamp::now();
     put(&server.url(), "3").await;
     stop(server);
+    // As after a crash.
+    fs::remove_file(archive.path("data/member/snap/archive.tail")).expect("the member has saved its tail");
     let interrupted = jiff::Timestamp::now();
     let server = archive.start("data", &[]);
     put(&server.url(), "4").await;
@@ -123,6 +125,55 @@ async fn a_restore_reports_a_time_that_the_log_does_not_cover() {
         let printed = archive.run("restore", &["--output=restored.db", &format!("--to-time={time}")]);
         assert_eq!(printed.expect("restored")["log_ends_early"].as_bool(), Some(expected), "{time}");
     }
+}
+
+#[tokio::test]
+async fn clean_restarts_during_an_outage_leave_no_gap() {
+    for has_begun in [false, true] {
+        let archive = Archive::new();
+        archive.set_available(has_begun);
+        let mut server = archive.start("data", &[]);
+        for value in ["2", "3", "4"] {
+            if has_begun {
+                until("the first base is archived", || value != "2" || metric(&server, AGE) == 0.0).await;
+                archive.set_available(false);
+                stop(server);
+                server = archive.start("data", &[]);
+            }
+            put(&server.url(), value).await;
+        }
+        until("uploads fail", || metric(&server, FAILURES) > 0.0).await;
+        archive.set_available(true);
+        archive.reaches(4).await;
+        assert_eq!(archive.spans(), [[(1, 4)]]);
+        assert_eq!(archive.value(&["--to-revision=2"]).as_deref(), Ok("2"));
+    }
+}
+
+#[tokio::test]
+async fn the_printed_bump_passes_every_revision_also_the_second_time() {
+    let mut seen = 0;
+    let (first, second) = (Archive::new(), Archive::new());
+    let server = first.start("data", &[]);
+    for value in ["2", "3", "4"] {
+        put(&server.url(), value).await;
+    }
+    stop(server);
+    // The restored clusters write to another URL, so the first archive does not know their revisions.
+    for revision in ["4", "2"] {
+        let printed =
+            first.run("restore", &["--output=restored.db", "--to-revision", revision]).expect("restored");
+        let (file, bump) =
+            (first.path("restored.db").display().to_string(), printed["bump_revision"].to_string());
+        let args = ["snapshot", "restore", &file, "--mark-compacted", "--bump-revision", &bump];
+        etcdutl(server_program(), &args, &second.path(revision));
+        let server = second.start(revision, &[]);
+        let written = put(&server.url(), "again").await;
+        assert!(written > seen.max(4) + 1, "{written} after {seen}");
+        seen = written;
+        stop(server);
+    }
+    assert_eq!(second.restore(&[]).map(|(revision, _)| revision), Ok(seen));
 }
 
 #[tokio::test]

@@ -10,6 +10,7 @@ use crate::harness::{
     cluster::{Cluster, program},
     network::Fault,
 };
+use jiff::Timestamp;
 
 pub(super) fn words(flags: &[String]) -> Vec<&str> {
     flags.iter().map(String::as_str).collect()
@@ -94,4 +95,37 @@ async fn members_on_postgres_archive_too() {
         assert_eq!(restored.as_deref(), Ok(value));
     }
     assert_eq!(archive.value(&[]).as_deref(), Ok("third"));
+}
+
+/// The only member with an archive is cut off, and catches up by a snapshot or by the log.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_follower_that_was_cut_off_archives_what_it_missed_and_doubts_its_times() {
+    for (count, by_snapshot) in [("--snapshot-count=10", true), ("--snapshot-count=10000", false)] {
+        let (archive, common) = (Archive::new(), [count, "--snapshot-catchup-entries=2"]);
+        let flags = archive.flags(&common);
+        let mut cluster = Cluster::start_each(&program(), &[&common, &words(&flags), &common]).await;
+        cluster.move_leader(0).await;
+        let url = cluster.member(0).url();
+        archive.reaches(put(&url, "first").await).await;
+        cluster.isolate(1, Fault::Refused);
+        until("it has lost its leader", || cluster.member(1).metric("etcd_server_has_leader", "") == 0.0)
+            .await;
+        let (wanted, time) = (put(&url, "wanted").await, Timestamp::now());
+        let mut last = wanted;
+        // Until the member is behind by more than the tolerance, and the leader has dropped its entries.
+        while last < wanted + 600 && by_snapshot || Timestamp::now().duration_since(time).as_secs() < 2 {
+            last = put(&url, "later").await;
+        }
+        cluster.heal();
+        archive.reaches(last).await;
+        let printed = archive.run("restore", &["--output=restored.db", &format!("--to-time={time}")]);
+        if by_snapshot {
+            assert!(printed.unwrap_err().contains(&format!("the first revision after it is {last}")));
+        } else {
+            let printed = printed.expect("restored");
+            let latest = printed["latest_revision"].as_i64().unwrap_or(i64::MAX);
+            let earliest = printed["earliest_revision"].as_i64().expect("a warning");
+            assert!((earliest..=latest).contains(&wanted), "{wanted}: {printed}");
+        }
+    }
 }

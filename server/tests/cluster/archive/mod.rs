@@ -9,7 +9,9 @@ mod histories;
 mod members;
 mod random;
 mod s3;
+mod secrets;
 mod state;
+mod stores;
 
 use crate::harness::member::LIMIT;
 use oxetcd_api::etcdserverpb::RangeRequest;

@@ -1,9 +1,9 @@
 //! One history as its listing shows it: which states can be reached, by which objects, and what is missing.
 
+use super::objects::{Flow, Folder, Object, Objects};
 use crate::{
-    error::Damage,
+    error::{Damage, Error},
     format::{HistoryId, Mark, Part, Segment},
-    store::Listed,
 };
 use std::collections::{BTreeMap, HashMap, HashSet};
 
@@ -34,6 +34,11 @@ impl Base {
 
     pub(crate) fn bytes(&self) -> u64 {
         self.0.iter().map(|part| part.bytes).sum()
+    }
+
+    /// When the store received its last part.
+    pub(crate) fn modified_us(&self) -> i64 {
+        self.0.iter().map(|part| part.modified_us).max().unwrap_or_default()
     }
 
     /// The number of the first part that is missing.
@@ -72,30 +77,51 @@ impl Catalog {
         Catalog { id, bases: Vec::new(), segments: Vec::new(), heads: Vec::new() }
     }
 
-    /// Sorts a listing into histories.
-    pub(crate) fn all(mut listing: Vec<Listed>) -> BTreeMap<HistoryId, Catalog> {
-        // Names start with the index, and those of one base's parts differ first in their number.
-        listing.sort_unstable_by(|a, b| a.name.cmp(&b.name));
-        let mut all = BTreeMap::new();
-        for Listed { name, bytes, modified_us } in listing {
-            if let Some(object) = Segment::parse(&name) {
-                let catalog = all.entry(object.history).or_insert_with(|| Catalog::new(object.history));
-                catalog.segments.push(Stored { object, bytes, modified_us });
-            } else if let Some(head) = Segment::parse_head(&name) {
-                all.entry(head.history).or_insert_with(|| Catalog::new(head.history)).heads.push(head);
-            } else if let Some(object) = Part::parse(&name) {
-                let bases =
-                    &mut all.entry(object.history).or_insert_with(|| Catalog::new(object.history)).bases;
-                let is_same =
-                    |base: &&mut Base| (base.mark(), base.part().upload) == (object.mark, object.upload);
-                let part = Stored { object, bytes, modified_us };
-                match bases.last_mut().filter(is_same) {
-                    Some(base) => base.0.push(part),
-                    None => bases.push(Base(vec![part])),
-                }
+    /// Adds the objects of a folder for which `select` returns [`Flow::Continue`].
+    pub(super) async fn list(
+        &mut self,
+        store: &impl Objects,
+        folder: Folder,
+        select: impl Fn(&Object) -> Option<Flow>,
+    ) -> Result<(), Error> {
+        let mut parts = Vec::new();
+        let mut visit = |Stored { object, bytes, modified_us }| {
+            let flow = select(&object);
+            match object {
+                _ if flow != Some(Flow::Continue) => {}
+                Object::Segment(object) => self.segments.push(Stored { object, bytes, modified_us }),
+                Object::Part(object) => parts.push(Stored { object, bytes, modified_us }),
+                Object::Head(_) => {}
             }
-        }
-        all
+            flow.unwrap_or(Flow::Continue)
+        };
+        store.list(folder, &mut visit).await?;
+        self.segments.sort_unstable_by_key(|segment| (segment.object.last.index, segment.modified_us));
+        let upload =
+            |part: &Stored<Part>| (part.object.mark.index, part.object.mark.time_us, part.object.upload);
+        parts.sort_unstable_by_key(|part| (upload(part), part.object.number));
+        self.bases.extend(parts.chunk_by(|a, b| upload(a) == upload(b)).map(|parts| Base(parts.to_vec())));
+        self.bases.sort_by_key(|base| (base.mark().index, base.modified_us()));
+        Ok(())
+    }
+
+    /// For each chain that has complete bases before `index` and none at it, the index of the newest. Its log from `index` on
+    /// needs that one.
+    pub(super) fn bases_before(&self, index: u64) -> BTreeMap<u32, u64> {
+        let bases = self.complete_bases().map(|(_, base)| (base.chain(), base.mark().index));
+        let mut newest: BTreeMap<_, _> = bases.filter(|(_, at)| *at <= index).collect();
+        newest.retain(|_, at| *at < index);
+        newest
+    }
+
+    /// Whether the state at `head` or a later one can be restored, and so can the segments that continue it.
+    pub(super) fn restores(&self, head: &Segment) -> bool {
+        let mut routed = self.routes(|_| true).into_iter().zip(&self.segments);
+        let is_head =
+            |segment: Segment| (segment.chain, segment.last.position()) == (head.chain, head.last.position());
+        self.complete_bases()
+            .any(|(_, base)| base.chain() == head.chain && base.mark().index >= head.last.index)
+            || routed.any(|(route, segment)| route.is_some() && is_head(segment.object))
     }
 
     /// Drops the object `name`, as if it were missing.
@@ -103,6 +129,25 @@ impl Catalog {
         self.segments.retain(|segment| segment.object.name() != name);
         self.bases.iter_mut().for_each(|base| base.0.retain(|part| part.object.name() != name));
         self.bases.retain(|base| !base.0.is_empty());
+    }
+
+    /// Drops the segment `name` if the others hold its entries too. Returns whether it did.
+    pub(crate) fn remove_duplicate(&mut self, name: &str) -> bool {
+        let Some(segment) = Segment::parse(name) else { return false };
+        let mut rest = self.clone();
+        rest.remove(name);
+        let revisions = |catalog: &Catalog| -> Vec<_> {
+            catalog.spans().iter().map(|(first, last)| (first.revision, last.revision)).collect()
+        };
+        let covers = |other: &Stored<Segment>| {
+            let Segment { chain, after, last, .. } = other.object;
+            chain == segment.chain && after.index <= segment.after.index && segment.after.index < last.index
+        };
+        let is_duplicate = rest.segments.iter().any(covers) && revisions(&rest) == revisions(self);
+        if is_duplicate {
+            *self = rest;
+        }
+        is_duplicate
     }
 
     /// The complete bases, with their positions in `bases`.
@@ -130,15 +175,18 @@ impl Catalog {
 
     /// The first and last marks of each stretch that can be restored, in order.
     pub(crate) fn spans(&self) -> Vec<(Mark, Mark)> {
-        let routed = self.routes(|_| true).into_iter().zip(&self.segments);
         let mut pieces: Vec<_> = self.complete_bases().map(|(_, base)| (base.mark(), base.mark())).collect();
-        pieces.extend(
-            routed.filter_map(|(route, segment)| Some((self.bases[route?.base].mark(), segment.object.last))),
-        );
-        // A segment whose predecessor can be reached is restorable from its start, also if it holds a later base.
-        let ends: HashMap<_, _> = pieces.iter().map(|(_, last)| (last.position(), *last)).collect();
-        let log = self.segments.iter().map(|segment| segment.object);
-        pieces.extend(log.filter_map(|segment| Some((*ends.get(&segment.after.position())?, segment.last))));
+        let mut ends = HashSet::new();
+        for (route, segment) in self.routes(|_| true).into_iter().zip(&self.segments) {
+            let (Some(route), Segment { chain, after, last, .. }) = (route, segment.object) else { continue };
+            // A segment whose predecessor can be reached is restorable from its start, also if it holds a later base.
+            let is_continued = ends.contains(&(chain, after.position()));
+            let within =
+                self.bases[..=route.base].iter().rev().take_while(|base| base.mark().index >= after.index);
+            let first = within.filter(|base| base.chain() == chain && base.is_complete()).last();
+            pieces.push((first.filter(|_| !is_continued).map_or(after, Base::mark), last));
+            ends.insert((chain, last.position()));
+        }
         pieces.sort_by_key(|(first, _)| first.index);
         let mut spans: Vec<(Mark, Mark)> = Vec::new();
         for (first, last) in pieces {

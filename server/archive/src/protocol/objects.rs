@@ -1,0 +1,69 @@
+//! The store, as the core sees it.
+
+use super::catalog::Stored;
+use crate::{
+    error::Error,
+    format::{HistoryId, Part, Segment},
+};
+use futures::FutureExt;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Object {
+    Head(Segment),
+    Segment(Segment),
+    Part(Part),
+}
+
+impl Object {
+    pub(crate) fn parse(name: &str) -> Option<Object> {
+        let segment = Segment::parse(name).map(Object::Segment);
+        segment
+            .or_else(|| Segment::parse_head(name).map(Object::Head))
+            .or_else(|| Part::parse(name).map(Object::Part))
+    }
+
+    pub(crate) fn name(&self) -> String {
+        match self {
+            Object::Head(head) => head.head_name(),
+            Object::Segment(segment) => segment.name(),
+            Object::Part(part) => part.name(),
+        }
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Folder {
+    /// The head markers of all histories.
+    Heads,
+    /// The parts of a history's bases, from an index on.
+    Bases(HistoryId, u64),
+    /// A history's segments that end at an index or later.
+    Log(HistoryId, u64),
+}
+
+/// How a listing continues after an object.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Flow {
+    Continue,
+    /// No object with a higher index is needed. This ends a sorted listing.
+    Beyond,
+    Stop,
+}
+
+pub(crate) trait Objects {
+    /// The histories that have a folder.
+    async fn histories(&self) -> Result<Vec<HistoryId>, Error>;
+
+    /// Visits objects in any order. Those that are written or deleted meanwhile may be left out.
+    async fn list(&self, folder: Folder, visit: &mut dyn FnMut(Stored<Object>) -> Flow) -> Result<(), Error>;
+
+    async fn put_head(&self, head: Segment) -> Result<(), Error>;
+
+    /// Deletes objects, unless they are gone already.
+    async fn delete(&self, objects: &[Object]) -> Result<(), Error>;
+}
+
+/// Runs the core on calls that block.
+pub(crate) fn complete<T>(work: impl Future<Output = T>) -> T {
+    work.now_or_never().expect("blocking calls never yield")
+}

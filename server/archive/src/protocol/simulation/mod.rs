@@ -1,0 +1,351 @@
+//! Runs the core in clusters whose members restart, lead, stall, install snapshots and differ in their settings, with clocks
+//! that jump and a store that fails. [`oracle`] has what must hold throughout; [`Cluster::recover`] what must hold at the end.
+//!
+//! `SIM_SEEDS` and `SIM_FIRST` select the seeds, and `SIM_TRACE=1` prints the store at a violation.
+
+mod member;
+mod oracle;
+mod world;
+
+use super::{Host, Keys, Object, Rule, SECOND, Settings, Target};
+use member::{Member, spawn};
+use std::{
+    cell::Cell,
+    env,
+    rc::Rc,
+    task::{Context, Waker},
+};
+use world::{Client, Entry, Faults, Running, STEP_US, World};
+
+thread_local! {
+    pub(super) static BROKEN: Cell<Option<Rule>> = const { Cell::new(None) };
+}
+
+const START_US: i64 = 1_900_000_000 * SECOND;
+const DAY_US: i64 = 86_400 * SECOND;
+
+/// The faults that a run may have.
+#[derive(Clone, Copy)]
+struct Weather {
+    /// Crashes, snapshots and overflows, which may leave gaps.
+    has_gaps: bool,
+    has_losses: bool,
+    /// The clocks that jump. The archive needs either the members' or the store's to be right.
+    jumps_members: bool,
+    jumps_store: bool,
+}
+
+struct Cluster {
+    world: Rc<World>,
+    members: Vec<Member>,
+    running: Vec<Running>,
+    weather: Weather,
+}
+
+impl Cluster {
+    fn new(seed: u64) -> Cluster {
+        let mut rng = fastrand::Rng::with_seed(seed);
+        let founding =
+            Entry { id: 0, revision: 1, is_change: false, is_large: false, committed_us: START_US };
+        let world = Rc::new(World {
+            is_sorted: rng.bool(),
+            page: [3, 8, 1000][rng.usize(..3)],
+            retention_us: [0, 15 * SECOND][rng.usize(..2)],
+            faults: Faults { is_down: rng.u8(..4) == 0, is_slow: rng.bool(), ..Faults::default() }.into(),
+            rng: rng.into(),
+            now_us: START_US.into(),
+            log: vec![founding].into(),
+            leader: 0.into(),
+            objects: Default::default(),
+            lost_us: 0.into(),
+            wiped_us: 0.into(),
+            spawned: Default::default(),
+            violation: Default::default(),
+        });
+        world.faults.borrow_mut().is_shallow = world.one_in(30);
+        let mixed = [Keys::Recipients(1), Keys::Recipients(2), Keys::None];
+        let keys: &[Keys] = world.pick(&[&mixed[2..], &mixed[2..], &mixed[..1], &mixed]);
+        let member = |_| Member {
+            settings: Settings {
+                cluster_id: 1,
+                interval_us: world.pick(&[SECOND / 2, SECOND, 2 * SECOND]),
+                base_interval_us: world.pick(&[5 * SECOND, 20 * SECOND, DAY_US]),
+                retention_us: world.retention_us * world.pick(&[1, 1, 2]),
+                keys: world.pick(keys),
+                is_forced: false,
+            },
+            process: None,
+            applied: 0,
+            saved: None,
+            skew_us: Rc::default(),
+        };
+        let (members, clocks) = ((0..world.pick(&[1, 3, 3])).map(member).collect(), world.below(4));
+        let (has_gaps, has_losses) = (!world.one_in(3), world.one_in(3));
+        let weather = Weather { has_gaps, has_losses, jumps_members: clocks < 2, jumps_store: clocks == 2 };
+        let mut cluster = Cluster { world, members, running: Vec::new(), weather };
+        cluster.start_all();
+        cluster
+    }
+
+    fn start_all(&mut self) {
+        for (number, member) in
+            self.members.iter_mut().enumerate().filter(|(_, member)| member.process.is_none())
+        {
+            member.start(&self.world, number);
+        }
+    }
+
+    fn stop(&self, number: usize) {
+        let running =
+            self.members[number].process.iter().filter(|process| process.stopping_us.get().is_none());
+        running.for_each(|process| process.stopping_us.set(Some(self.world.now_us.get())));
+    }
+
+    fn step(&mut self, writes: bool) {
+        let world = &self.world.clone();
+        world.now_us.set(world.now_us.get() + STEP_US);
+        let is_serving = |member: &Member| {
+            member.process.as_ref().is_some_and(|process| process.stopping_us.get().is_none())
+        };
+        if writes && self.members.iter().any(is_serving) && world.one_in(3) {
+            let is_change = !world.one_in(8);
+            world.commit(i64::from(is_change), is_change, self.weather.has_gaps && world.one_in(12));
+        }
+        self.members.iter_mut().for_each(|member| member.step(world));
+        self.running.append(&mut world.spawned.borrow_mut());
+        self.running
+            .retain_mut(|work| work.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending());
+        if world.one_in(6) {
+            self.members[world.below(self.members.len())]
+                .process
+                .iter()
+                .for_each(|process| oracle::check_age(world, process));
+        }
+    }
+
+    fn run(&mut self, seconds: i64, writes: bool) {
+        (0..seconds * SECOND / STEP_US).for_each(|_| self.step(writes));
+    }
+
+    fn disturb(&mut self) {
+        let (world, weather) = (self.world.clone(), self.weather);
+        let (number, jump_us) =
+            (world.below(self.members.len()), world.pick(&[0, 0, DAY_US, -DAY_US, 600 * SECOND]));
+        let process =
+            self.members[number].process.clone().filter(|process| process.stopping_us.get().is_none());
+        match (world.below(18), process) {
+            (0, _) => world.faults.borrow_mut().is_down = world.one_in(2),
+            (1, _) => world.faults.borrow_mut().is_full = world.one_in(3),
+            (2, _) => world.faults.borrow_mut().is_slow = world.one_in(2),
+            (3, _) => self.stop(number),
+            (4, _) => (0..self.members.len()).for_each(|number| self.stop(number)),
+            (5..=7, _) => self.start_all(),
+            (8, _) => {
+                // The last one is an official member.
+                world.leader.set(world.below(self.members.len() + 1));
+                world.commit(0, false, false);
+            }
+            (9, Some(process)) => {
+                process.stalled_until_us.set(world.now_us.get() + world.pick(&[2, 12]) * SECOND)
+            }
+            (10, _) if weather.has_gaps => self.members[number].crash(&world),
+            (11, _) if weather.has_gaps => self.members.iter_mut().for_each(|member| member.crash(&world)),
+            (12, Some(process)) if weather.has_gaps => process.install_snapshot(),
+            (13, _) if weather.has_losses => self.lose(world.one_in(3)),
+            (14, _) if weather.jumps_members => self.members[number].skew_us.set(jump_us),
+            (14, _) if weather.jumps_store => world.faults.borrow_mut().skew_us = jump_us,
+            (15, _) => {
+                let store = Client { world: world.clone(), is_ideal: false, is_far: world.one_in(2) };
+                spawn(&world, async move { drop(oracle::verify(&store).await) }, || false);
+            }
+            _ => {
+                let (store, target) = (
+                    Client { world: world.clone(), is_ideal: false, is_far: world.one_in(2) },
+                    self.target(),
+                );
+                spawn(&world, async move { drop(oracle::restore(&store, target).await) }, || false);
+            }
+        }
+    }
+
+    fn target(&self) -> Target {
+        let world = &self.world;
+        let time_us = START_US + world.below((world.now_us.get() - START_US) as usize + 1) as i64;
+        world.pick(&[
+            Target::Newest,
+            Target::Revision(world.revision_at(time_us)),
+            Target::Time(time_us),
+            Target::Time(time_us),
+        ])
+    }
+
+    fn lose(&self, is_all: bool) {
+        let world = &self.world;
+        world.objects.borrow_mut().retain(|_, _| !is_all && !world.one_in(4));
+        world.lost_us.set(world.now_us.get());
+        world.wiped_us.set(if is_all { world.now_us.get() } else { 0 });
+    }
+
+    /// Runs until all members have an age of 0 and the newest revision restores, which must take no more than minutes.
+    fn settle(&mut self, after: &str) {
+        let world = self.world.clone();
+        let is_current = |member: &Member| {
+            member.process.as_ref().is_some_and(|process| process.tail().age_us(process.now()).is_none())
+        };
+        for _ in 0..100 {
+            self.start_all();
+            self.run(3, false);
+            let revision = world.revision_at(i64::MAX);
+            if self.members.iter().all(is_current)
+                && oracle::restore_now(&world, Target::Newest).contains(&revision)
+            {
+                return;
+            }
+        }
+        world.require(false, || format!("the archive does not recover after {after}"));
+    }
+
+    /// Restarts the members one by one with other recipients.
+    fn rotate(&mut self, key: u16) {
+        for number in 0..self.members.len() {
+            self.stop(number);
+            self.members[number].settings.keys = Keys::Recipients(key);
+            while self.members[number].process.is_some() {
+                self.step(true);
+            }
+            self.start_all();
+        }
+        self.settle("a change of recipients");
+        let needs_no_other = oracle::restores_with(&self.world, key);
+        self.world
+            .require(needs_no_other, || "the new key alone does not restore the newest state".to_owned());
+    }
+
+    /// Ends all faults, and checks that the archive then does its job.
+    fn recover(&mut self) {
+        let world = self.world.clone();
+        let was_shallow = world.faults.take().is_shallow;
+        self.members.iter().for_each(|member| member.skew_us.set(0));
+        let keys = self.members[0].settings.keys;
+        if self.members.iter().any(|member| member.settings.keys != keys) || world.one_in(4) {
+            self.rotate(3);
+        }
+        self.settle("the faults");
+        if !self.weather.has_gaps
+            && world.lost_us.get() == 0
+            && world.retention_us == 0
+            && self.members.len() == 1
+        {
+            let revisions: Vec<_> =
+                oracle::restorable(&world).iter().map(|index| world.entry(*index).revision).collect();
+            // The first base is of the last start before it at the latest.
+            let started_us = self.members[0].process.as_ref().map_or(0, |process| process.born_us);
+            let first = revisions.iter().copied().fold(world.revision_at(started_us), i64::min);
+            let gap = (first..=world.revision_at(i64::MAX)).find(|revision| !revisions.contains(revision));
+            world.require(gap.is_none() || was_shallow, || {
+                format!("revision {gap:?} is in a gap without a cause")
+            });
+        }
+        (0..8).for_each(|_| drop(oracle::restore_now(&world, self.target())));
+
+        self.run(15, true);
+        self.settle("writes");
+        self.run(8, true);
+        let time_us = world.now_us.get() - 3 * SECOND;
+        self.settle("writes");
+        let exact = world.revision_at(time_us - SECOND)..=world.revision_at(time_us + SECOND);
+        let restored = oracle::restore_now(&world, Target::Time(time_us));
+        let is_exact = restored.iter().any(|revision| exact.contains(revision));
+        let may_have_expired = world.now_us.get() - time_us > world.retention_us && world.retention_us > 0;
+        world.require(is_exact || may_have_expired, || "earlier faults spoil a restore to a time".to_owned());
+
+        if world.retention_us > 0 {
+            self.fill();
+        } else if self.weather.has_losses {
+            self.lose(false);
+            self.settle("a loss in an idle cluster");
+        }
+    }
+
+    /// A store that refuses all writes must still lose its expired bases.
+    fn fill(&mut self) {
+        let world = self.world.clone();
+        world.leader.set(0);
+        world.faults.borrow_mut().is_full = true;
+        self.run(90, false);
+        let objects = world.objects.borrow();
+        let is_past = |time_us| (START_US..world.now_us.get()).contains(&time_us);
+        let all =
+            || objects.values().map(|content| content.stored).filter(|stored| is_past(stored.modified_us));
+        let heads =
+            all().filter_map(|stored| if let Object::Head(head) = stored.object { Some(head) } else { None });
+        let Some(head) = heads.max_by_key(|head| head.last.index) else { return };
+        let mut bases: Vec<_> = all()
+            .filter_map(|stored| if let Object::Part(part) = stored.object { Some(part) } else { None })
+            .filter(|part| {
+                part.chain == head.chain && part.number == part.count && is_past(part.mark.time_us)
+            })
+            .map(|part| part.mark.index)
+            .collect();
+        bases.dedup();
+        world.require(bases.len() <= 1 || world.lost_us.get() > 0, || {
+            format!("a full store keeps the bases {bases:?}")
+        });
+    }
+}
+
+/// The first violation in the run of `seed`.
+fn violation(seed: u64) -> Option<String> {
+    let mut cluster = Cluster::new(seed);
+    let mut writes = true;
+    for _ in 0..50 {
+        writes ^= cluster.world.one_in(if writes { 10 } else { 4 });
+        let seconds = cluster.world.pick(&[0, 1, 2, 4]);
+        cluster.run(seconds, writes);
+        cluster.disturb();
+    }
+    cluster.recover();
+    // The tasks hold the world.
+    drop(cluster.world.spawned.take());
+    cluster.world.violation.take()
+}
+
+fn number(name: &str, default: u64) -> u64 {
+    env::var(name).ok().and_then(|text| text.parse().ok()).unwrap_or(default)
+}
+
+#[test]
+fn seeds() {
+    let first = number("SIM_FIRST", 0);
+    let seeds = first..first + number("SIM_SEEDS", 300);
+    let failed: Vec<_> =
+        seeds.filter_map(|seed| Some(format!("SIM_FIRST={seed} {}", violation(seed)?))).collect();
+    assert!(failed.is_empty(), "{} seeds fail:\n{}", failed.len(), failed[..failed.len().min(30)].join("\n"));
+}
+
+#[test]
+fn every_rule_is_needed() {
+    let rules = [
+        Rule::KeepLiveChains,
+        Rule::ArchiveSnapshots,
+        Rule::HoldFirstView,
+        Rule::SaveTail,
+        Rule::ListAsOfHead,
+        Rule::DeleteWhenFull,
+        Rule::AskStoreClock,
+        Rule::SeeInListing,
+        Rule::CheckPeriodically,
+        Rule::RecordLag,
+        Rule::RecordSkew,
+        Rule::RefuteStamps,
+        Rule::RefusePlaintext,
+        Rule::ChainPerKeys,
+    ];
+    let is_unnoticed = |rule: &Rule| {
+        BROKEN.set(Some(*rule));
+        let found = (0..3000).find_map(|seed| Some((seed, violation(seed)?)));
+        eprintln!("without {rule:?}: {found:?}");
+        found.is_none()
+    };
+    assert_eq!(rules.into_iter().filter(is_unnoticed).collect::<Vec<_>>(), []);
+}

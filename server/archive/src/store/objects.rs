@@ -1,0 +1,37 @@
+//! The core's view of a [`Store`]: names become typed objects, and other objects are neither read nor deleted.
+
+use super::Store;
+use crate::{
+    error::Error,
+    format::{HEADS, HistoryId, ROOT, Segment},
+    protocol::{Flow, Folder, Object, Objects, Stored},
+};
+use bytes::Bytes;
+
+impl Objects for Store {
+    async fn histories(&self) -> Result<Vec<HistoryId>, Error> {
+        Ok(self.folders(ROOT)?.iter().filter_map(|name| HistoryId::parse(name)).collect())
+    }
+
+    async fn list(&self, folder: Folder, visit: &mut dyn FnMut(Stored<Object>) -> Flow) -> Result<(), Error> {
+        let (folder, index) = match folder {
+            Folder::Heads => (HEADS.to_owned(), 0),
+            Folder::Bases(history, index) => (history.bases(), index),
+            Folder::Log(history, index) => (history.log(), index),
+        };
+        let offset = (index > 0).then(|| format!("{folder}/{index:020}"));
+        self.list_names(&folder, offset.as_deref(), &mut |name, bytes, modified_us| {
+            // Not all servers that speak S3 start where they are told.
+            let object = Object::parse(name).filter(|_| offset.as_deref().is_none_or(|offset| name > offset));
+            object.map_or(Flow::Continue, |object| visit(Stored { object, bytes, modified_us }))
+        })
+    }
+
+    async fn put_head(&self, head: Segment) -> Result<(), Error> {
+        self.put(&head.head_name(), Bytes::new())
+    }
+
+    async fn delete(&self, objects: &[Object]) -> Result<(), Error> {
+        self.delete_names(objects.iter().map(Object::name).collect())
+    }
+}

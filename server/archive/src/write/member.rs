@@ -1,0 +1,142 @@
+//! The uploader's [`Host`] in a real member: its clocks, its state, its store and its threads.
+
+use super::{Context, Source, View, base, witness::witness};
+use crate::{
+    error::Error,
+    format::{self, Mark, Record, Segment},
+    protocol::{Done, Host, Job, Now, Tail, complete},
+    store::Store,
+};
+use parking_lot::{Mutex, MutexGuard};
+use prost::Message;
+use std::{
+    sync::{Arc, mpsc},
+    thread,
+    time::{Duration, Instant},
+};
+
+/// The limit of a wait for the quorum.
+const QUORUM_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long the apply loop may take to hand over the entries that a view holds.
+const HANDOVER_TIMEOUT: Duration = Duration::from_secs(1);
+/// How often a member asks whether it has applied all committed entries. It is well below the tolerance of times.
+const CONFIRM_EVERY: Duration = Duration::from_millis(500);
+
+#[derive(Clone)]
+pub(super) struct Member {
+    pub(super) context: Arc<Context>,
+    pub(super) source: Arc<dyn Source>,
+}
+
+pub(super) struct Task {
+    store: Store,
+    result: mpsc::Receiver<Result<Done, Error>>,
+}
+
+impl Drop for Task {
+    fn drop(&mut self) {
+        self.store.cancel();
+    }
+}
+
+impl Member {
+    /// Keeps a lower bound of the commit times of the entries to come, until `stopping` disconnects.
+    pub(super) fn confirm(&self, stopping: &mpsc::Receiver<()>) {
+        while stopping.recv_timeout(CONFIRM_EVERY) == Err(mpsc::RecvTimeoutError::Timeout) {
+            let asked = self.now();
+            if let Ok(Some(_)) = complete(self.catch_up()) {
+                self.tail().confirm(asked);
+            }
+        }
+    }
+}
+
+impl Host for Member {
+    type Store = Store;
+    type View = Arc<Mutex<View>>;
+    type Task = Task;
+
+    fn store(&self) -> &Store {
+        &self.context.store
+    }
+
+    fn tail(&self) -> MutexGuard<'_, Tail> {
+        self.context.tail.lock()
+    }
+
+    fn now(&self) -> Now {
+        self.context.now()
+    }
+
+    fn random(&self) -> u32 {
+        fastrand::u32(..)
+    }
+
+    fn is_leader(&self) -> bool {
+        self.source.is_leader()
+    }
+
+    fn revision(&self) -> i64 {
+        self.source.machine().store().revision()
+    }
+
+    fn view(&self) -> Result<(Mark, Self::View), Error> {
+        let (view, began) = (self.source.view()?, Instant::now());
+        loop {
+            let mark = self.tail().mark(view.applied().index);
+            match mark {
+                Some(mark) => return Ok((mark, Arc::new(Mutex::new(view)))),
+                None if began.elapsed() > HANDOVER_TIMEOUT => return Err(Error::BaseOutsideLog),
+                None => thread::sleep(Duration::from_millis(1)),
+            }
+        }
+    }
+
+    fn witness(&self, revision: i64, has_value: bool) -> Result<u32, Error> {
+        Ok(witness(&self.source.machine(), revision, has_value)?)
+    }
+
+    async fn catch_up(&self) -> Result<Option<u64>, Error> {
+        match self.store().wait(QUORUM_TIMEOUT, self.source.catch_up()) {
+            Err(Error::Timeout { .. }) => Ok(None),
+            other => other,
+        }
+    }
+
+    async fn announce(&self) {
+        // The uploader asks again if no entry arrives.
+        let _ = self.store().wait(QUORUM_TIMEOUT, self.source.announce());
+    }
+
+    async fn put_segment(&self, segment: Segment, records: Vec<Record>) -> Result<(Segment, u64), Error> {
+        let mut plain = Vec::with_capacity(records.iter().map(|record| record.encoded_len() + 5).sum());
+        for record in records {
+            record.encode_length_delimited(&mut plain).expect("a vector grows");
+        }
+        let (sum, stored) = format::encode(&segment.stem(), &plain, &self.context.options.recipients)?;
+        let (segment, bytes) = (Segment { sum, ..segment }, stored.len() as u64);
+        self.store().put(&segment.name(), stored)?;
+        Ok((segment, bytes))
+    }
+
+    fn spawn(&self, job: Job<Self::View>) -> Result<Task, Error> {
+        let (context, store) = (self.context.clone(), self.store().child());
+        let ((sender, result), own) = (mpsc::channel(), store.clone());
+        let run = move || match job {
+            Job::Base { head, mark, view } => {
+                base::upload(&own, &context.options.recipients, head, mark, &view.lock()).map(|()| Done::Base)
+            }
+            Job::Check(check) => complete(check.run(&own)).map(Done::Check),
+            Job::Retention(retention) => complete(retention.run(&own)).map(|()| Done::Retention),
+        };
+        self.source.spawn_background(Box::new(move || drop(sender.send(run()))))?;
+        Ok(Task { store, result })
+    }
+
+    fn poll(&self, task: &Task) -> Option<Result<Done, Error>> {
+        match task.result.try_recv() {
+            Err(mpsc::TryRecvError::Empty) => None,
+            result => Some(result.unwrap_or(Err(Error::Cancelled))),
+        }
+    }
+}

@@ -1,0 +1,170 @@
+//! Stores with limits, as a mock on loopback; and an archive of an earlier release.
+
+use super::{AGE, Archive, FAILURES, histories::check_config, metric, put, stop, until};
+use std::{
+    collections::BTreeMap,
+    fs,
+    io::{self, BufRead, BufReader, Read, Write},
+    net::{TcpListener, TcpStream},
+    sync::{Arc, Mutex},
+    thread,
+};
+
+const PAGE: usize = 2;
+
+#[derive(Default)]
+struct Bucket {
+    objects: BTreeMap<String, Vec<u8>>,
+    /// The names that listings have returned.
+    listed: Vec<String>,
+}
+
+impl Bucket {
+    /// Speaks enough of S3. As a WebDAV server it takes objects and lists none.
+    fn answer(&mut self, method: &str, target: &str, body: Vec<u8>) -> Option<Vec<u8>> {
+        let target = target.replace("%2F", "/");
+        let (path, query) = target.split_once('?').unwrap_or((&target, ""));
+        let query: BTreeMap<_, _> = query.split('&').filter_map(|pair| pair.split_once('=')).collect();
+        let name = path.trim_start_matches("/bucket/");
+        match (method, query.get("prefix")) {
+            ("PUT", _) => {
+                self.objects.insert(name.to_owned(), body);
+                Some(Vec::new())
+            }
+            ("GET", None) => self.objects.get(name).cloned(),
+            ("GET", Some(prefix)) => Some(self.list(prefix, &query).into()),
+            ("POST", _) => {
+                let body = String::from_utf8_lossy(&body);
+                let names = body.split("<Key>").skip(1).filter_map(|rest| Some(rest.split_once('<')?.0));
+                let names = names.inspect(|name| drop(self.objects.remove(*name)));
+                let deleted: String =
+                    names.map(|name| format!("<Deleted><Key>{name}</Key></Deleted>")).collect();
+                Some(format!("<DeleteResult>{deleted}</DeleteResult>").into())
+            }
+            _ => None,
+        }
+    }
+
+    fn list(&mut self, prefix: &str, query: &BTreeMap<&str, &str>) -> String {
+        let after = query.get("continuation-token").or(query.get("start-after")).copied().unwrap_or_default();
+        let found = self.objects.iter().filter(|(name, _)| name.starts_with(prefix) && name.as_str() > after);
+        let (mut text, now) = (String::new(), jiff::Timestamp::now());
+        for (count, (name, content)) in found.enumerate() {
+            if query.contains_key("delimiter") {
+                let folder = name[prefix.len()..].split('/').next().unwrap_or_default();
+                text += &format!("<CommonPrefixes><Prefix>{prefix}{folder}/</Prefix></CommonPrefixes>");
+            } else if count == PAGE {
+                text += &format!(
+                    "<NextContinuationToken>{}</NextContinuationToken>",
+                    self.listed[self.listed.len() - 1]
+                );
+                break;
+            } else {
+                let size = content.len();
+                text += &format!(
+                    "<Contents><Key>{name}</Key><Size>{size}</Size><LastModified>{now}</LastModified></Contents>"
+                );
+                self.listed.push(name.clone());
+            }
+        }
+        format!("<ListBucketResult>{text}</ListBucketResult>")
+    }
+}
+
+fn serve_request(bucket: &Mutex<Bucket>, mut stream: &TcpStream) -> io::Result<()> {
+    let mut reader = BufReader::new(stream);
+    let head: Vec<_> =
+        reader.by_ref().lines().map_while(Result::ok).take_while(|line| !line.is_empty()).collect();
+    let length = head.iter().find_map(|line| line.strip_prefix("content-length: ")?.parse().ok());
+    let mut body = vec![0; length.unwrap_or(0)];
+    reader.read_exact(&mut body)?;
+    let words: Vec<_> = head.iter().take(1).flat_map(|line| line.split(' ')).collect();
+    let [method, target, _] = words[..] else { return Ok(()) };
+    let answer = bucket.lock().expect("no panic").answer(method, target, body);
+    let (status, body) = answer.map_or((404, Vec::new()), |body| (200, body));
+    let headers = "ETag: \"1\"\r\nLast-Modified: Thu, 31 Jan 2030 09:14:00 GMT\r\nConnection: close";
+    write!(stream, "HTTP/1.1 {status} -\r\n{headers}\r\nContent-Length: {}\r\n\r\n", body.len())?;
+    stream.write_all(&body)
+}
+
+/// An archive in a mock, on a host without CA certificates. Credentials and endpoint are explicit.
+fn mocked(scheme: &str) -> (Archive, Arc<Mutex<Bucket>>) {
+    let (mut archive, bucket) = (Archive::new(), Arc::<Mutex<Bucket>>::default());
+    let (listener, served) = (TcpListener::bind("127.0.0.1:0").expect("a port"), bucket.clone());
+    let endpoint = format!("http://{}", listener.local_addr().expect("an address"));
+    thread::spawn(move || {
+        listener.incoming().flatten().for_each(|stream| drop(serve_request(&served, &stream)))
+    });
+    archive.url = if scheme == "s3" { "s3://bucket/prod".to_owned() } else { format!("{endpoint}/prod") };
+    let path = |name| archive.path(name).display().to_string();
+    archive.env = vec![
+        ("AWS_ENDPOINT_URL", endpoint.clone()),
+        ("AWS_ENDPOINT_URL_S3", endpoint),
+        ("AWS_ACCESS_KEY_ID", "test".to_owned()),
+        ("AWS_SECRET_ACCESS_KEY", "test".to_owned()),
+        ("NO_PROXY", "127.0.0.1".to_owned()),
+        ("SSL_CERT_FILE", path("no-folder")),
+        ("SSL_CERT_DIR", path("objects")),
+    ];
+    (archive, bucket)
+}
+
+#[tokio::test]
+async fn members_and_restores_list_only_the_log_that_they_need() {
+    let (archive, bucket) = mocked("s3");
+    let server = archive.start("data", &["--archive-base-interval=1ms", "--archive-interval=10ms"]);
+    let bases =
+        || bucket.lock().expect("no panic").objects.keys().filter(|name| name.contains("/base/")).count();
+    for revision in 2..=20 {
+        until("all is archived", || metric(&server, AGE) == 0.0 && bases() >= revision - 1).await;
+        put(&server.url(), &revision.to_string()).await;
+    }
+    stop(server);
+    let segments_listed = |work: &dyn Fn()| {
+        bucket.lock().expect("no panic").listed.clear();
+        work();
+        let mut listed = std::mem::take(&mut bucket.lock().expect("no panic").listed);
+        listed.sort();
+        listed.dedup();
+        listed.iter().filter(|name| name.contains("/log/")).count()
+    };
+    assert_eq!(segments_listed(&|| assert_eq!(archive.spans(), [[(1, 20)]])), 19);
+    assert!(segments_listed(&|| assert_eq!(archive.value(&[]).as_deref(), Ok("20"))) <= 3);
+    assert!(segments_listed(&|| assert_eq!(archive.value(&["--to-revision=9"]).as_deref(), Ok("9"))) <= 6);
+    assert!(segments_listed(&|| stop(archive.start("data", &[]))) <= 4);
+}
+
+#[tokio::test]
+async fn a_store_that_does_not_list_what_it_takes_is_never_healthy() {
+    let (archive, bucket) = mocked("http");
+    let (code, output) = check_config(&archive, &[]);
+    assert!(code == Some(1) && output.contains("does not list it"), "{output}");
+    bucket.lock().expect("no panic").objects.clear();
+    let server = archive.start("data", &[]);
+    put(&server.url(), "2").await;
+    until("it has tried again", || metric(&server, FAILURES) >= 2.0).await;
+    assert!(metric(&server, AGE) > 0.0);
+    assert_eq!(bucket.lock().expect("no panic").objects.len(), 1, "only the first marker is written");
+}
+
+/// `format1.txt` has the names and the bytes of the objects that release a780eeb5 wrote in two runs of a member.
+#[test]
+fn an_archive_of_an_earlier_release_restores() {
+    let archive = Archive::new();
+    for line in include_str!("format1.txt").lines() {
+        let (name, hex) = line.split_once(' ').unwrap_or((line, ""));
+        let bytes: Result<Vec<_>, _> =
+            (0..hex.len()).step_by(2).map(|at| u8::from_str_radix(&hex[at..at + 2], 16)).collect();
+        let path = archive.path("objects").join(name);
+        fs::create_dir_all(path.parent().expect("a folder")).expect("created");
+        fs::write(path, bytes.expect("hexadecimal")).expect("written");
+    }
+    archive.run("verify", &[]).expect("all objects are intact");
+    assert_eq!(archive.spans(), [[(1, 5)]]);
+    for revision in ["2", "3", "4", "5"] {
+        assert_eq!(archive.value(&["--to-revision", revision]).as_deref(), Ok(revision));
+    }
+    let time =
+        &archive.run("restore", &["--output=restored.db", "--to-revision=4"]).expect("restored")["time"];
+    assert_eq!(archive.value(&["--to-time", time.as_str().expect("a time")]).as_deref(), Ok("4"));
+}
