@@ -23,13 +23,17 @@ pub(super) enum TimeError {
     ClockChange,
     #[error("it is later than now; add the date")]
     LaterToday,
+    #[error("a weekday needs its date; write the date as YYYY-MM-DD")]
+    WeekdayAlone,
+    #[error("{0:?} contradicts the rest of it")]
+    Contradiction(String),
 }
 
 const DATES: [&str; 7] = ["%Y-%m-%d", "%Y/%m/%d", "%Y.%m.%d", "%Y%m%d", "%d.%m.%Y", "%d/%m/%Y", "%m/%d/%Y"];
 /// For the words of a date with the name of its month.
 const NAMED_DATES: [&str; 6] = ["%b %d %Y", "%B %d %Y", "%d %b %Y", "%d %B %Y", "%d-%b-%Y", "%Y %b %d"];
 const TWELVE_HOURS: [&str; 3] = ["%I:%M:%S%.f%p", "%I:%M%p", "%I%p"];
-const WEEKDAYS: [&str; 7] = ["MON", "TUE", "WED", "THU", "FRI", "SAT", "SUN"];
+const WEEKDAYS: [&str; 7] = ["MONDAY", "TUESDAY", "WEDNESDAY", "THURSDAY", "FRIDAY", "SATURDAY", "SUNDAY"];
 
 /// Parses `text`. Without a zone it is in that of `now`, and without a time of day it is midnight.
 pub(super) fn parse(text: &str, now: &ZonedDateTime) -> Result<Timestamp, TimeError> {
@@ -64,16 +68,17 @@ fn relative(text: &str, now: &ZonedDateTime) -> Option<Timestamp> {
 
 /// A date, a time of day and a zone, each optional, in any order.
 fn civil(text: &str, now: &ZonedDateTime) -> Result<Timestamp, TimeError> {
-    let (mut date, mut time, mut zones) = (Vec::new(), None, Vec::new());
+    let (mut date, mut time, mut zones, mut weekdays) = (Vec::new(), None, Vec::new(), Vec::new());
     for word in words(text) {
         let upper = word.to_uppercase();
         let has_digit = word.contains(|letter: char| letter.is_ascii_digit());
         let is_month = ["%b", "%B"].iter().any(|format| strtime::parse(format, &word).is_ok());
-        if upper == "AT"
-            || upper.starts_with("M=")
-            || !word.contains('/') && WEEKDAYS.iter().any(|day| upper.starts_with(day))
-        {
+        let short = upper.trim_end_matches('.');
+        // Go appends its monotonic clock as `m=+0.5`.
+        if upper == "AT" || upper.strip_prefix("M=").is_some_and(|seconds| seconds.parse::<f64>().is_ok()) {
             continue;
+        } else if let Some(at) = WEEKDAYS.iter().position(|day| short.len() >= 3 && day.starts_with(short)) {
+            weekdays.push((at, word));
         } else if word.starts_with(|first: char| first.is_ascii_digit())
             && (word.contains(':') || upper.ends_with('M'))
         {
@@ -88,20 +93,49 @@ fn civil(text: &str, now: &ZonedDateTime) -> Result<Timestamp, TimeError> {
             date.push(upper);
         }
     }
+    if date.is_empty() && !weekdays.is_empty() {
+        return Err(TimeError::WeekdayAlone);
+    }
     if date.is_empty() && time.is_none() {
         return Err(TimeError::Unrecognized);
     }
-    // Go prints an offset and then an abbreviation.
-    let zone = match zones.iter().find(|zone| zone.starts_with(['+', '-'])).or(zones.last()) {
+    // `UTC+2` is one zone.
+    if matches!(&zones[..], [utc, offset] if is_utc(utc) && offset.starts_with(['+', '-'])) {
+        zones.remove(0);
+    }
+    let chosen = match zones.iter().find(|zone| zone.starts_with(['+', '-'])).or(zones.last()) {
         Some(name) => zone(name, now).ok_or_else(|| TimeError::Zone(name.clone()))?,
         None => now.time_zone().clone(),
     };
-    let day = day(&date.join(" "), now.with_time_zone(zone.clone()).date())?;
-    let found = zone.to_ambiguous_timestamp(day.to_datetime(time.unwrap_or(Time::MIN))).unambiguous();
-    match found.map_err(|_| TimeError::ClockChange)? {
-        found if date.is_empty() && found > now.timestamp() => Err(TimeError::LaterToday),
-        found => Ok(found),
+    let day = day(&date.join(" "), now.with_time_zone(chosen.clone()).date())?;
+    let found = chosen.to_ambiguous_timestamp(day.to_datetime(time.unwrap_or(Time::MIN))).unambiguous();
+    let found = found.map_err(|_| TimeError::ClockChange)?;
+    if let Some((_, word)) =
+        weekdays.into_iter().find(|(at, _)| *at as i8 != day.weekday().to_monday_zero_offset())
+    {
+        return Err(TimeError::Contradiction(word));
     }
+    for (at, name) in zones.iter().enumerate() {
+        match zone(name, now) {
+            Some(other) if other.to_offset(found) == chosen.to_offset(found) => {}
+            Some(_) => return Err(TimeError::Contradiction(name.clone())),
+            // Go prints an offset and then its abbreviation.
+            None if at == 1 && zones[0].starts_with(['+', '-']) && is_abbreviation(name) => {}
+            None => return Err(TimeError::Zone(name.clone())),
+        }
+    }
+    if date.is_empty() && found > now.timestamp() { Err(TimeError::LaterToday) } else { Ok(found) }
+}
+
+fn is_utc(word: &str) -> bool {
+    ["UTC", "GMT"].contains(&&*word.to_uppercase())
+}
+
+/// Whether a word looks like the abbreviation of a time zone.
+fn is_abbreviation(word: &str) -> bool {
+    let is_regular = word.ends_with('T') && word.bytes().all(|letter| letter.is_ascii_uppercase());
+    is_regular && (3..=4).contains(&word.len()) && !["LAST", "NEXT", "PAST"].contains(&word)
+        || ["MSK", "WIB", "WITA", "ChST"].contains(&word)
 }
 
 /// Splits at spaces, and where a date, a time and a zone are joined. Joins AM and PM to their time.
@@ -111,12 +145,11 @@ fn words(text: &str) -> Vec<String> {
     while let Some(letter) = letters.next() {
         let after_digit = word.ends_with(|last: char| last.is_ascii_digit());
         let before_digit = letters.peek().is_some_and(char::is_ascii_digit);
-        let is_utc = ["UTC", "GMT"].contains(&&*word.to_uppercase());
         match letter {
             ',' if word.contains(':') && before_digit => word.push('.'),
             ' ' | ',' => words.push(std::mem::take(&mut word)),
             'T' | 't' | '_' if after_digit && before_digit => words.push(std::mem::take(&mut word)),
-            '+' | '-' | 'Z' | 'z' | 'U' | 'u' if word.contains(':') || is_utc => {
+            '+' | '-' | 'Z' | 'z' | 'U' | 'u' if word.contains(':') || is_utc(&word) => {
                 words.push(std::mem::replace(&mut word, letter.into()));
             }
             _ => word.push(letter),
@@ -194,6 +227,30 @@ mod tests {
         }
         assert_eq!(parsed("yesterday 9:30:01.25 PM").as_deref(), Ok("2030-01-30T20:30:01.25Z"));
         assert_eq!(parsed("2029-07-01").as_deref(), Ok("2029-06-30T22:00:00Z"));
+    }
+
+    #[test]
+    fn no_word_is_ignored() {
+        assert_eq!(parsed("Thursday, 2030-01-31 10:14").as_deref(), Ok("2030-01-31T09:14:00Z"));
+        assert_eq!(parsed("Friday 9:00"), Err(TimeError::WeekdayAlone));
+        for (text, word) in [
+            ("Fri 2030-01-31 9:00", "Fri"),
+            ("monday yesterday 9:00", "monday"),
+            ("9:00 +0300 UTC", "UTC"),
+            ("9:00 +01:00 +02:00", "+02:00"),
+        ] {
+            assert_eq!(parsed(text), Err(TimeError::Contradiction(word.to_owned())));
+        }
+        for text in [
+            "month 9:00",
+            "sunset 2030-01-27",
+            "last 9:00 UTC",
+            "9:00 +0100 tomorrow",
+            "before 9:00Z",
+            "9:00 m=x",
+        ] {
+            assert!(parsed(text).is_err(), "{text}");
+        }
     }
 
     #[test]
