@@ -1,4 +1,4 @@
-//! JSON to a tree, within the budget.
+//! JSON to a tree, within the budget. Numbers keep their digits.
 
 use crate::tree::{Budget, Tree};
 use serde::de::{DeserializeSeed, Deserializer, Error, MapAccess, SeqAccess, Visitor};
@@ -7,22 +7,43 @@ use std::fmt;
 /// `None` if the input is not JSON, or exceeds the budget.
 pub(crate) fn parse(input: &[u8], depth: usize, budget: &mut Budget) -> Option<Tree> {
     let mut parser = serde_json::Deserializer::from_slice(input);
-    let tree = Node { depth, budget }.deserialize(&mut parser).ok()?;
+    let tree = Node { depth, budget, numbers: &mut Numbers(input) }.deserialize(&mut parser).ok()?;
     parser.end().ok().map(|()| tree)
 }
 
-struct Node<'a> {
-    depth: usize,
-    budget: &'a mut Budget,
-}
+/// The numbers of a document as they are written, in step with the parser, which passes on only rounded values.
+struct Numbers<'de>(&'de [u8]);
 
-impl Node<'_> {
-    fn child(&mut self) -> Node<'_> {
-        Node { depth: self.depth + 1, budget: self.budget }
+impl Numbers<'_> {
+    /// The next number. The parser has found the input valid up to its end.
+    fn next(&mut self) -> Tree {
+        let mut is_in_string = false;
+        while let [byte, rest @ ..] = self.0 {
+            self.0 = match byte {
+                b'-' | b'0'..=b'9' if !is_in_string => break,
+                b'\\' => rest.get(1..).unwrap_or_default(),
+                _ => rest,
+            };
+            is_in_string ^= *byte == b'"';
+        }
+        let length = self.0.iter().take_while(|byte| b"0123456789+-.eE".contains(byte)).count();
+        Tree::decimal(&String::from_utf8_lossy(self.0.split_off(..length).unwrap_or_default()))
     }
 }
 
-impl<'de> DeserializeSeed<'de> for Node<'_> {
+struct Node<'a, 'de> {
+    depth: usize,
+    budget: &'a mut Budget,
+    numbers: &'a mut Numbers<'de>,
+}
+
+impl<'de> Node<'_, 'de> {
+    fn child(&mut self) -> Node<'_, 'de> {
+        Node { depth: self.depth + 1, budget: self.budget, numbers: self.numbers }
+    }
+}
+
+impl<'de> DeserializeSeed<'de> for Node<'_, 'de> {
     type Value = Tree;
 
     fn deserialize<D: Deserializer<'de>>(self, parser: D) -> Result<Tree, D::Error> {
@@ -31,7 +52,7 @@ impl<'de> DeserializeSeed<'de> for Node<'_> {
     }
 }
 
-impl<'de> Visitor<'de> for Node<'_> {
+impl<'de> Visitor<'de> for Node<'_, 'de> {
     type Value = Tree;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -46,16 +67,16 @@ impl<'de> Visitor<'de> for Node<'_> {
         Ok(Tree::Bool(value))
     }
 
-    fn visit_i64<E>(self, value: i64) -> Result<Tree, E> {
-        Ok(Tree::number(value))
+    fn visit_i64<E>(self, _: i64) -> Result<Tree, E> {
+        Ok(self.numbers.next())
     }
 
-    fn visit_u64<E>(self, value: u64) -> Result<Tree, E> {
-        Ok(Tree::number(value))
+    fn visit_u64<E>(self, _: u64) -> Result<Tree, E> {
+        Ok(self.numbers.next())
     }
 
-    fn visit_f64<E>(self, value: f64) -> Result<Tree, E> {
-        Ok(Tree::float(value))
+    fn visit_f64<E>(self, _: f64) -> Result<Tree, E> {
+        Ok(self.numbers.next())
     }
 
     fn visit_str<E>(self, value: &str) -> Result<Tree, E> {

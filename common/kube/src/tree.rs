@@ -44,15 +44,16 @@ impl Tree {
             f64::NEG_INFINITY => Tree::number("-.inf"),
             _ if number.is_nan() => Tree::number(".nan"),
             _ if number == 0.0 || (1e-9..1e21).contains(&number.abs()) => Tree::number(number),
-            // YAML 1.1 requires the point and the exponent's sign.
-            _ => {
-                let text = format!("{number:e}");
-                let (digits, exponent) = text.split_once('e').unwrap_or((&text, "0"));
-                let point = if digits.contains('.') { "" } else { ".0" };
-                let sign = if exponent.starts_with('-') { "" } else { "+" };
-                Tree::Number(format!("{digits}{point}e{sign}{exponent}"))
-            }
+            _ => Tree::decimal(&format!("{number:e}")),
         }
+    }
+
+    /// A number in JSON's syntax. Before an exponent YAML 1.1 requires a point, and in it a sign.
+    pub(crate) fn decimal(text: &str) -> Tree {
+        let Some((digits, exponent)) = text.split_once(['e', 'E']) else { return Tree::number(text) };
+        let point = if digits.contains('.') { "" } else { ".0" };
+        let sign = if exponent.starts_with(['-', '+']) { "" } else { "+" };
+        Tree::Number(format!("{digits}{point}e{sign}{exponent}"))
     }
 
     /// Invalid UTF-8 is replaced, as the API server does in JSON.

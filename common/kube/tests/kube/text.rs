@@ -37,6 +37,22 @@ fn what_yaml_1_1_would_resolve_is_quoted() {
     assert_eq!(yaml_of("\x1b]0;\u{9b}\u{202e}\r\n".into()), "\"\\u001B]0;\\u009B\\u202E\\r\\n\"\n");
 }
 
+#[test]
+fn numbers_keep_every_digit() {
+    let exact = [
+        "90.49633689116597",
+        "0.1234567890123456789012",
+        "-123456789012345678901234567890",
+        "1.50",
+        "2.5e-7",
+    ];
+    for (stored, shown) in exact.map(|number| (number, number)).into_iter().chain([("1E22", "1.0e+22")]) {
+        let json = format!(r#"{{"apiVersion":"v1","kind":"A","a":["-1\\","\"2",true,3],"v":{stored}}}"#);
+        let yaml = object(json.as_bytes()).to_yaml();
+        assert!(yaml.contains("\n- 3\n") && yaml.ends_with(&format!("\nv: {shown}\n")), "{yaml}");
+    }
+}
+
 fn any_json() -> impl Strategy<Value = Value> {
     let text = || {
         prop_oneof![
