@@ -1,14 +1,17 @@
 //! Logging to stderr, one line per event, in the format of etcd's tools.
 //!
 //! The client warns of every failed call, also of one that is retried or that the command expects. Those warnings are held
-//! back, and shown only if the command fails.
+//! back, and shown only if the command fails and is one of etcd's.
 
 use std::{
     collections::VecDeque,
     fmt,
     io::{self, Write},
     path::Path,
-    sync::{Mutex, PoisonError},
+    sync::{
+        Mutex, PoisonError,
+        atomic::{AtomicBool, Ordering},
+    },
 };
 use tracing::{Event, Level, Metadata, Subscriber, field::Field, field::Visit};
 use tracing_subscriber::{
@@ -22,6 +25,7 @@ const CALLS: &str = "oxetcd_client::call";
 const HELD_LINES_MAX: usize = 100;
 
 static HELD: Mutex<VecDeque<Vec<u8>>> = Mutex::new(VecDeque::new());
+static HIDES_CALLS: AtomicBool = AtomicBool::new(false);
 
 /// Starts logging JSON, as etcdctl does. Levels from info on are shown.
 pub fn to_stderr() {
@@ -41,8 +45,16 @@ fn start(encoding: Encoding) {
         .init();
 }
 
+/// Drops the warnings of failed calls, for a command that etcd lacks: its error says all.
+pub(crate) fn hide_failed_calls() {
+    HIDES_CALLS.store(true, Ordering::Relaxed);
+}
+
 /// Prints the warnings of failed calls.
 pub(crate) fn show_failed_calls() {
+    if HIDES_CALLS.load(Ordering::Relaxed) {
+        return;
+    }
     for line in HELD.lock().unwrap_or_else(PoisonError::into_inner).drain(..) {
         let _ = io::stderr().write_all(&line);
     }

@@ -9,7 +9,7 @@ mod session;
 
 pub(crate) use commands::{API_VERSION, VERSION_NUMBER, describe_spawn_error};
 pub(crate) use discovery::discover;
-pub(crate) use password::{ask as ask_password, resolve as resolve_password};
+pub(crate) use password::{Prompt, ask as ask_password, resolve as resolve_password};
 pub(crate) use session::tls_connector;
 pub use session::{FetchError, Session};
 

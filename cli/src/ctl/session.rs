@@ -1,15 +1,22 @@
 //! Builds clients from the global flags.
 
-use super::{discovery, environment, global, password};
+use super::{
+    discovery, environment, global,
+    password::{self, Prompt},
+};
 use crate::{
     args::{Failure, Flag, Invocation, Matches},
     connectivity, exit,
     go::{dial_error, os_error},
+    log,
     print::{Answer, Format, Output, Style, show},
 };
 use oxetcd_client::{Client, Config, Credentials, Endpoint, FileTls, TlsConnector, TlsError, TlsOptions};
 use std::{sync::Arc, time::Duration};
 use tokio::time::Instant;
+
+/// The default limit of a response, for commands that work in batches.
+const BATCH_RESPONSE_BYTES: usize = 16 << 20;
 
 /// Why an HTTP request to a member failed.
 #[derive(Debug, thiserror::Error)]
@@ -41,6 +48,28 @@ impl Session {
     /// # Errors
     /// When they conflict or are invalid.
     pub fn begin(invocation: &mut Invocation) -> Result<Self, Failure> {
+        let out = invocation.out.clone();
+        Session::read(invocation, Some(Prompt::Stdio(&out)))
+    }
+
+    /// [`Session::begin`] for what etcd lacks: no prompt goes to standard output, and no log line precedes an error.
+    pub(crate) fn begin_extension(invocation: &mut Invocation) -> Result<Self, Failure> {
+        log::hide_failed_calls();
+        Session::read(invocation, Some(Prompt::BesideOutput))
+    }
+
+    /// [`Session::begin_extension`], with the credentials left to [`Session::read_credentials`].
+    pub(crate) fn begin_anonymous(invocation: &mut Invocation) -> Result<Self, Failure> {
+        log::hide_failed_calls();
+        Session::read(invocation, None)
+    }
+
+    pub(crate) fn read_credentials(&mut self, matches: &Matches, prompt: Prompt<'_>) -> Result<(), Failure> {
+        self.config.credentials = credentials(matches, prompt)?;
+        Ok(())
+    }
+
+    fn read(invocation: &mut Invocation, prompt: Option<Prompt<'_>>) -> Result<Self, Failure> {
         // Variables that `watch` reads by itself.
         let known: &[&str] = match invocation.command().name {
             "watch" => &["ETCDCTL_WATCH_KEY", "ETCDCTL_WATCH_RANGE_END"],
@@ -63,7 +92,9 @@ impl Session {
         config.keep_alive_timeout = matches.duration(&global::KEEPALIVE_TIMEOUT).wait();
         limits(matches, &mut config)?;
         config.tls = tls(matches, &config)?;
-        config.credentials = credentials(matches, out)?;
+        if let Some(prompt) = prompt {
+            config.credentials = credentials(matches, prompt)?;
+        }
         let style = style(matches)?;
         let command_timeout = matches.duration(&global::COMMAND_TIMEOUT).wait();
         Ok(Session { config, command_timeout, style, out: out.clone(), endpoints })
@@ -139,17 +170,38 @@ impl Session {
     /// A client for a command that makes many calls, each with the command timeout. Unless flags set limits, only the server
     /// limits requests, and responses that would take much memory fail, so that the caller asks for less.
     pub(crate) async fn connect_for_batches(&self) -> Result<Client, Failure> {
-        const MAX_RESPONSE_BYTES: usize = 16 << 20;
         let (mut config, default) = (self.config.clone(), Config::new(self.endpoints.clone()));
-        if config.max_receive_bytes == default.max_receive_bytes {
-            config.max_receive_bytes = MAX_RESPONSE_BYTES;
-        }
+        config.max_receive_bytes = self.batch_response_bytes();
         if config.max_send_bytes == default.max_send_bytes {
             config.max_send_bytes = default.max_receive_bytes;
         }
         let client =
             connectivity::connect(config).await.map_err(|error| Failure::new(exit::BAD_CONNECTION, error))?;
         Ok(client.with_timeout(self.deadline().duration_since(Instant::now())))
+    }
+
+    /// The largest response that a client for batches accepts.
+    pub(crate) fn batch_response_bytes(&self) -> usize {
+        let is_default =
+            self.config.max_receive_bytes == Config::new(self.endpoints.clone()).max_receive_bytes;
+        if is_default { BATCH_RESPONSE_BYTES } else { self.config.max_receive_bytes }
+    }
+
+    /// Keeps only the endpoint that answers first, if any does. Serializable reads of one revision need that, because
+    /// another member may not have it.
+    pub(crate) async fn pin_to_one_member(&mut self) {
+        if self.config.endpoints.len() < 2 {
+            return;
+        }
+        let probes = self.config.endpoints.iter().map(|endpoint| {
+            let mut config = self.config.clone();
+            (config.endpoints, config.credentials) = (vec![endpoint.clone()], None);
+            Box::pin(async move { Client::connect(config).await?.ready().await.map(|()| endpoint.clone()) })
+        });
+        let first = tokio::time::timeout_at(self.deadline(), futures::future::select_ok(probes)).await;
+        if let Some(endpoint) = first.ok().and_then(Result::ok).map(|(endpoint, _)| endpoint) {
+            self.config.endpoints = vec![endpoint];
+        }
     }
 
     /// The deadline of a short command that starts now.
@@ -258,7 +310,7 @@ pub(crate) fn tls_connector(
     }
 }
 
-fn credentials(matches: &Matches, out: &Output) -> Result<Option<Credentials>, Failure> {
+fn credentials(matches: &Matches, prompt: Prompt<'_>) -> Result<Option<Credentials>, Failure> {
     let token = matches.text(&global::AUTH_JWT_TOKEN);
     if !token.is_empty() {
         return Ok(Some(Credentials::Token(token)));
@@ -271,7 +323,7 @@ fn credentials(matches: &Matches, out: &Output) -> Result<Option<Credentials>, F
     if user.is_empty() {
         return Ok(None);
     }
-    let (user, password) = password::resolve(user, given, out, "Password: ")
+    let (user, password) = password::resolve(user, given, prompt, "Password: ")
         .map_err(|error| Failure::new(exit::ERROR, error))?;
     Ok(Some(Credentials::Password { user, password }))
 }

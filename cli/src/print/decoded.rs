@@ -10,6 +10,8 @@ pub(crate) struct Decoder {
     out: Output,
     style: Style,
     is_terminal: bool,
+    /// The output is a YAML stream, with one document for each value.
+    is_stream: bool,
     is_first: bool,
 }
 
@@ -23,7 +25,18 @@ impl Decoder {
                 "--decode is only for `--write-out=simple`, without `--hex`",
             ));
         }
-        Ok(Decoder { out: out.clone(), style, is_terminal: out.window().is_some(), is_first: true })
+        Ok(Decoder {
+            out: out.clone(),
+            style,
+            is_terminal: out.is_terminal(),
+            is_stream: false,
+            is_first: true,
+        })
+    }
+
+    /// For a range of keys, whose values are a YAML stream if they are printed alone.
+    pub(crate) fn for_range(self, is_range: bool) -> Self {
+        Decoder { is_stream: is_range && self.style.value_only, ..self }
     }
 
     pub(crate) fn event(&mut self, event: &Event) {
@@ -36,17 +49,20 @@ impl Decoder {
         if !page.value_only {
             self.raw(&mut page, &kv.key);
         }
-        match decode(&kv.value) {
+        let decoded = decode(&kv.value);
+        // A comment is a document only after a marker.
+        if self.is_stream && (!self.is_first || matches!(decoded, Ok(Decoded::Encrypted(_)))) {
+            line!(page, "---");
+        }
+        match decoded {
             Ok(Decoded::Object(mut object)) => {
-                // Without their keys, the objects are a YAML stream.
-                if page.value_only && !self.is_first {
-                    line!(page, "---");
-                }
                 object.note().into_iter().for_each(|note| line!(page, "# {note}"));
                 object.set_resource_version(kv.mod_revision);
                 page.bytes(object.to_yaml().as_bytes());
             }
             Ok(Decoded::Encrypted(how)) => line!(page, "# {how}"),
+            // Go's quoting is valid YAML. Unquoted, a value could be several documents, or none.
+            Ok(_) if self.is_stream => line!(page, "{}", quote(&kv.value)),
             Ok(_) => self.raw(&mut page, &kv.value),
             Err(error) => line!(page, "# {error}\n{}", quote(&kv.value)),
         }

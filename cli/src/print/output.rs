@@ -4,7 +4,7 @@ use super::{Style, Window};
 use std::{
     cell::{RefCell, RefMut},
     fmt,
-    io::{self, BufWriter, ErrorKind, Stdout, Write},
+    io::{self, BufWriter, ErrorKind, IsTerminal as _, Stdout, Write},
     rc::Rc,
 };
 
@@ -46,6 +46,11 @@ impl Output {
     /// The terminal that is written to, if it is one.
     pub(crate) fn window(&self) -> Option<Window> {
         self.0.borrow().window()
+    }
+
+    /// Whether a terminal is written to, even one without a size.
+    pub(crate) fn is_terminal(&self) -> bool {
+        matches!(&*self.0.borrow(), Sink::Stdout(out) if out.get_ref().is_terminal())
     }
 
     /// A writer for one response in this style. Only one may exist at a time.

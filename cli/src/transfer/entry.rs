@@ -1,18 +1,32 @@
 //! Interprets one JSON object of a file. Its fields tell which program wrote it.
 
-use super::{FORMAT, MAX_TTL_S, Problem, Record, VERSION};
-use base64::{
-    Engine as _, alphabet,
-    engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig},
+use super::{
+    Base64, Contents, FORMAT, MAX_TTL_S, Problem, Record, VERSION,
+    encoding::{Decoder, LENIENT},
 };
+use base64::Engine as _;
 use bytes::Bytes;
 use oxetcd_api::LeaseId;
 use serde_json::Value;
 
-const BASE64: GeneralPurpose = GeneralPurpose::new(
-    &alphabet::STANDARD,
-    GeneralPurposeConfig::new().with_decode_padding_mode(DecodePaddingMode::Indifferent),
-);
+/// The fields that hold keys and values.
+pub(super) const DATA_FIELDS: [&str; 6] =
+    ["key", "key_base64", "value", "value_base64", "prefix", "prefix_base64"];
+/// The other fields of all formats, beside [`REVISIONS`].
+const OTHER_FIELDS: [&str; 12] = [
+    "format",
+    "revision",
+    "end",
+    "count",
+    "lease",
+    "ttl",
+    "header",
+    "kvs",
+    "more",
+    "flags",
+    "namespace",
+    "partition",
+];
 /// The fields that only etcd's own JSON of a key has.
 const REVISIONS: [&str; 3] = ["create_revision", "mod_revision", "version"];
 
@@ -35,7 +49,7 @@ pub(super) enum Entry {
     /// A key of an export.
     Key(Record),
     /// What is left of `etcdctl get -w json` without its `kvs`.
-    Response { more: bool },
+    Response { more: bool, has_header: bool },
     /// A key of `etcdctl get -w json`, which omits empty values.
     EtcdKey(Record),
     /// A key of `consul kv export`.
@@ -60,7 +74,15 @@ impl Fields {
         Ok(())
     }
 
-    pub(super) fn into_entry(mut self, place: Place) -> Result<Entry, Problem> {
+    /// The first name that no format has, among these fields and `next`.
+    pub(super) fn first_unknown(&self, next: &str) -> Option<String> {
+        let known = [&DATA_FIELDS[..], &OTHER_FIELDS, &REVISIONS].concat();
+        let mut names = self.0.iter().map(|(name, _)| name.as_str()).chain([next]);
+        names.find(|name| !known.contains(name)).map(str::to_owned)
+    }
+
+    pub(super) fn into_entry(mut self, place: Place, contents: &mut Contents) -> Result<Entry, Problem> {
+        let stated = contents.decoder.stated;
         let entry = if self.has("format") {
             // Later releases may add fields to the header.
             return self.header();
@@ -68,40 +90,57 @@ impl Fields {
             self.discard(&["end"]);
             Entry::End { count: self.integer("count")? }
         } else if self.has("header") || self.has("kvs") {
-            self.discard(&["header", "kvs", "count"]);
-            Entry::Response { more: self.take("more").is_some_and(|more| more == true) }
-        } else if place == Place::Kvs || REVISIONS[..2].iter().any(|name| self.has(name)) {
-            self.etcd_key()?
+            let header = self.take("header").inspect(|header| contents.rounding.header(header));
+            self.discard(&["kvs", "count"]);
+            let more = self.take("more").is_some_and(|more| more == true);
+            Entry::Response { more, has_header: header.is_some() }
+        } else if place == Place::Kvs
+            || REVISIONS[..2].iter().any(|name| self.has(name))
+            || stated.is_some_and(|stated| self.is_trimmed_etcd_key(stated))
+        {
+            self.etcd_key(contents)?
         } else if self.has("flags") {
-            self.consul_key()?
-        } else if place == Place::Array && self.has("value") {
-            return Err(Problem::AmbiguousArray);
+            self.consul_key(&mut contents.decoder)?
+        } else if place == Place::Array && self.has("value") && stated.is_none() {
+            return Err(self.first_unknown("value").map_or(Problem::AmbiguousArray, Problem::UnknownField));
         } else {
-            return self.key();
+            return self.key(&mut contents.decoder);
         };
         self.finish().map(|()| entry)
+    }
+
+    /// Whether this is what jq has left of a key of `get -w json`, given the encoding that the user has stated.
+    fn is_trimmed_etcd_key(&self, stated: Base64) -> bool {
+        let is_pair = self.0.iter().all(|(name, value)| name == "key" || name == "value" || value.is_null());
+        let has_decimal_lease = self.0.iter().any(|(name, value)| name == "lease" && value.is_number());
+        self.has("version") || has_decimal_lease || stated.values && is_pair
     }
 
     fn header(mut self) -> Result<Entry, Problem> {
         let format = self.take("format").unwrap_or_default();
         if format != FORMAT {
-            return Err(Problem::Format(format));
+            return Err(Problem::Format(format.as_str().map_or_else(|| format.to_string(), str::to_owned)));
         }
         match self.integer("version")?.ok_or(Problem::Missing("version"))? {
             version if u64::try_from(version) == Ok(VERSION) => {}
             version => return Err(Problem::Version(version)),
         }
-        Ok(Entry::Header { prefix: self.text_or_base64("prefix", "prefix_base64")?.unwrap_or_default() })
+        let prefix = self.either("prefix", "prefix_base64", |text| Ok(text.into()))?;
+        Ok(Entry::Header { prefix: prefix.unwrap_or_default() })
     }
 
-    fn key(mut self) -> Result<Entry, Problem> {
-        let (key, value) =
-            (self.text_or_base64("key", "key_base64")?, self.text_or_base64("value", "value_base64")?);
+    fn key(mut self, decoder: &mut Decoder) -> Result<Entry, Problem> {
+        let key = self.either("key", "key_base64", |text| decoder.key(text, Base64::NONE))?;
+        let value = self.either("value", "value_base64", |text| decoder.value(text, Base64::NONE))?;
+        let unsettled = |problem| Problem::Unsettled(Box::new(problem));
+        if self.has("version") {
+            return Err(unsettled(Problem::UnknownField("version".to_owned())));
+        }
         let not_hex = || Problem::Type { field: "lease", expected: "a string of hexadecimal digits" };
         let lease = match self.take("lease") {
             None => 0,
             Some(Value::String(hex)) => parse_lease(&hex).ok_or_else(not_hex)?,
-            Some(_) => return Err(not_hex()),
+            Some(_) => return Err(unsettled(not_hex())),
         };
         let ttl_s = self.integer("ttl")?;
         if ttl_s.is_some_and(|ttl_s| !(-1..=MAX_TTL_S).contains(&ttl_s)) {
@@ -112,28 +151,43 @@ impl Fields {
         }
         // A misspelt field is a better report than a missing one.
         self.finish()?;
-        let (key, value) = (key.ok_or(Problem::Missing("key"))?, value.ok_or(Problem::Missing("value"))?);
-        Ok(Entry::Key(Record { key, value, lease, ttl_s: ttl_s.map(|ttl_s| ttl_s.max(0)), line: 0 }))
-    }
-
-    fn etcd_key(&mut self) -> Result<Entry, Problem> {
-        self.discard(&REVISIONS);
-        Ok(Entry::EtcdKey(Record {
-            key: self.base64("key")?.ok_or(Problem::Missing("key"))?,
-            value: self.base64("value")?.unwrap_or_default(),
-            lease: self.integer("lease")?.unwrap_or(0),
+        let key = key.ok_or(Problem::Missing("key"))?;
+        let value = value.ok_or_else(|| unsettled(Problem::Missing("value")))?;
+        Ok(Entry::Key(Record {
+            key,
+            value,
+            lease,
+            ttl_s: ttl_s.map(|ttl_s| ttl_s.max(0)),
             ..Record::default()
         }))
     }
 
-    fn consul_key(&mut self) -> Result<Entry, Problem> {
+    fn etcd_key(&mut self, Contents { decoder, rounding, .. }: &mut Contents) -> Result<Entry, Problem> {
+        self.discard(&REVISIONS);
+        let lease = self.take("lease").map_or(Some((0, false)), |lease| rounding.lease(&lease));
+        let (lease, lease_looks_rounded) =
+            lease.ok_or(Problem::Type { field: "lease", expected: "an integer" })?;
+        Ok(Entry::EtcdKey(Record {
+            key: decoder.key(self.text("key").ok_or(Problem::Missing("key"))?, Base64::BOTH)?,
+            value: decoder.value(self.text("value").unwrap_or_default(), Base64::BOTH)?,
+            lease,
+            lease_looks_rounded,
+            ..Record::default()
+        }))
+    }
+
+    fn consul_key(&mut self, decoder: &mut Decoder) -> Result<Entry, Problem> {
         self.discard(&["namespace", "partition"]);
         if !self.has("value") {
             return Err(Problem::Missing("value"));
         }
-        let key = self.text("key")?.ok_or(Problem::Missing("key"))?.into();
-        let record = Record { key, value: self.base64("value")?.unwrap_or_default(), ..Record::default() };
-        Ok(Entry::ConsulKey { record, has_flags: self.take("flags").is_some_and(|flags| flags != 0) })
+        let record = Record {
+            key: decoder.key(self.text("key").ok_or(Problem::Missing("key"))?, Base64::VALUES)?,
+            value: decoder.value(self.text("value").unwrap_or_default(), Base64::VALUES)?,
+            ..Record::default()
+        };
+        let has_flags = self.take("flags").is_some_and(|flags| flags != 0.0 && flags != "0");
+        Ok(Entry::ConsulKey { record, has_flags })
     }
 
     fn has(&self, name: &str) -> bool {
@@ -154,24 +208,26 @@ impl Fields {
         self.0.into_iter().next().map_or(Ok(()), |(name, _)| Err(Problem::UnknownField(name)))
     }
 
-    fn text(&mut self, field: &'static str) -> Result<Option<String>, Problem> {
-        match self.take(field) {
-            None => Ok(None),
-            Some(Value::String(text)) => Ok(Some(text)),
-            Some(_) => Err(Problem::Type { field, expected: "a string, in quotes" }),
-        }
+    /// One of [`DATA_FIELDS`], which are strings or null.
+    fn text(&mut self, field: &str) -> Option<String> {
+        if let Some(Value::String(text)) = self.take(field) { Some(text) } else { None }
     }
 
-    fn base64(&mut self, field: &'static str) -> Result<Option<Bytes>, Problem> {
-        let decode =
-            |text| BASE64.decode(text).map(Bytes::from).map_err(|source| Problem::Base64 { field, source });
-        self.text(field)?.map(decode).transpose()
-    }
-
-    fn text_or_base64(&mut self, text: &'static str, base64: &'static str) -> Result<Option<Bytes>, Problem> {
-        match (self.text(text)?, self.base64(base64)?) {
-            (Some(_), Some(_)) => Err(Problem::BothEncodings(text)),
-            (text, bytes) => Ok(text.map(Bytes::from).or(bytes)),
+    /// The field `plain`, through `decode`, or else the field `base64`.
+    fn either(
+        &mut self,
+        plain: &'static str,
+        base64: &'static str,
+        decode: impl FnOnce(String) -> Result<Bytes, Problem>,
+    ) -> Result<Option<Bytes>, Problem> {
+        match (self.text(plain), self.text(base64)) {
+            (Some(_), Some(_)) => Err(Problem::BothEncodings(plain)),
+            (Some(text), None) => decode(text).map(Some),
+            (None, Some(text)) => match LENIENT.decode(text) {
+                Ok(bytes) => Ok(Some(bytes.into())),
+                Err(source) => Err(Problem::Base64 { field: base64, source }),
+            },
+            (None, None) => Ok(None),
         }
     }
 

@@ -1,6 +1,6 @@
 //! Why a file cannot be imported.
 
-use super::VERSION;
+use super::{SETTLE, VERSION};
 use crate::go::{os_error, quote::quote};
 use bytes::Bytes;
 use std::io;
@@ -12,6 +12,10 @@ pub(crate) enum InputError {
     At { line: u64, problem: Problem },
     #[error("the input is empty")]
     Empty,
+    #[error(
+        "the {0} may be base64, as etcd and Consul write them, or text that is decoded already; {SETTLE}"
+    )]
+    MaybeDecoded(&'static str),
     #[error("{}", os_error(.0))]
     Read(io::Error),
     #[error("temporary file in {}: {}", std::env::temp_dir().display(), os_error(.0))]
@@ -25,9 +29,13 @@ pub(crate) enum Problem {
     Json(serde_json::Error),
     #[error("the file is not UTF-8 or UTF-16 text; decompress it, or read a snapshot with `etcdutl export`")]
     Encoding,
-    #[error("unknown field {}", quote(.0))]
+    #[error("\"{field}\" is longer than {max_bytes} bytes; for such values, raise --max-recv-bytes")]
+    ValueTooLong { field: String, max_bytes: usize },
+    #[error("more than {0} bytes that are neither a key nor a value")]
+    TooLong(usize),
+    #[error("unknown field {:.100}", quote(.0))]
     UnknownField(String),
-    #[error("the field {} appears twice", quote(.0))]
+    #[error("the field {:.100} appears twice", quote(.0))]
     RepeatedField(String),
     #[error("the field \"{0}\" is missing")]
     Missing(&'static str),
@@ -39,12 +47,12 @@ pub(crate) enum Problem {
     Base64 { field: &'static str, source: base64::DecodeError },
     #[error("the key is empty")]
     EmptyKey,
-    #[error(
-        "in a JSON array, values may be text or base64; write one object per line for text, or add \"flags\":0 for Consul's base64"
-    )]
+    #[error("in a JSON array, keys and values may be text or base64; {SETTLE}")]
     AmbiguousArray,
-    #[error("unsupported format {0}")]
-    Format(serde_json::Value),
+    #[error("{0}; if jq or the like has changed the keys and values of etcd or Consul, {SETTLE}")]
+    Unsettled(Box<Problem>),
+    #[error("unsupported format {:.100}", quote(.0))]
+    Format(String),
     #[error("unsupported version {0}; this release reads version {VERSION}")]
     Version(i64),
     #[error(
@@ -70,6 +78,11 @@ impl Problem {
 /// serde_json's message, with the usual cause.
 fn describe(error: &serde_json::Error) -> String {
     let message = error.to_string();
+    if error.is_data() {
+        // It may quote a long string.
+        let (found, expected) = message.rsplit_once(", expected ").unwrap_or((&message, "other JSON"));
+        return format!("{found:.100}, expected {expected}");
+    }
     let hint = match message.split(" at line").next().unwrap_or_default() {
         _ if error.is_eof() => "; the file may be truncated",
         "invalid unicode code point" => "; save the file as UTF-8",

@@ -2,17 +2,23 @@
 //!
 //! Everything here streams: memory depends on the largest value, not on the size of a file.
 
+mod contents;
+mod encoding;
 mod entry;
 mod error;
+mod garbling;
 mod read;
+mod rounding;
 mod spool;
 #[cfg(test)]
 mod tests;
 mod text;
 mod write;
 
+pub(crate) use contents::Contents;
+pub(crate) use encoding::Base64;
 pub(crate) use error::{InputError, Problem};
-pub(crate) use read::{Contents, read};
+pub(crate) use read::{Options, read};
 pub(crate) use spool::Spool;
 pub(crate) use write::{Writer, as_text};
 
@@ -23,6 +29,8 @@ use oxetcd_api::LeaseId;
 const FORMAT: &str = "oxetcd-export";
 /// The `version` in the first line.
 const VERSION: u64 = 1;
+/// Ends every message about a doubtful encoding.
+const SETTLE: &str = "say which are base64 with --base64=none, keys, values or both";
 /// The longest TTL that etcd grants.
 pub(crate) const MAX_TTL_S: i64 = 9_000_000_000;
 
@@ -42,6 +50,9 @@ pub(crate) struct Record {
     /// Where it begins in the file.
     #[prost(uint64, tag = "5")]
     pub(crate) line: u64,
+    /// The lease's id is wrong if the file [has rounded leases](Contents::has_rounded_leases).
+    #[prost(bool, tag = "6")]
+    pub(crate) lease_looks_rounded: bool,
 }
 
 impl Record {

@@ -3,71 +3,46 @@
 //! A file is a sequence of JSON values, laid out in any way. Arrays and the `kvs` of a response are read element by element.
 
 use super::{
-    InputError, Problem, Record,
-    entry::{Entry, Fields, Place},
-    text::Text,
+    Base64, Contents, InputError, Problem, Record,
+    encoding::Decoder,
+    entry::{DATA_FIELDS, Entry, Fields, Place},
+    text::{Position, Text},
 };
 use bytes::Bytes;
 use serde::de::{self, DeserializeSeed, Deserializer, MapAccess, SeqAccess, Visitor};
 use serde_json::Value;
 use std::{
-    cell::Cell,
     fmt,
     io::{self, ErrorKind, Read},
 };
 
-/// What a file held, beside its keys.
-#[derive(Debug, Default)]
-pub(crate) struct Contents {
-    pub(crate) keys: u64,
-    headers: u64,
-    ends: u64,
-    /// The sum of the counts in last lines.
-    announced: Option<i64>,
-    flagged_keys: u64,
-    /// Keys of `get -w json`, and those of them that have a value.
-    response_keys: u64,
-    response_values: u64,
-    is_limited: bool,
-}
+/// The most that is read at once outside keys and values. As a tree it takes a hundred times the memory.
+const MAX_OTHER_BYTES: usize = 64 << 10;
 
-impl Contents {
-    /// Whether the file may be the output of `get --keys-only`.
-    pub(crate) fn lacks_values(&self) -> bool {
-        self.response_keys > 0 && self.response_values == 0
-    }
-
-    /// What the user should know, although the file is valid.
-    pub(crate) fn warnings(&self) -> Vec<String> {
-        let (keys, flagged) = (self.keys, self.flagged_keys);
-        let edited = self.announced.filter(|announced| u64::try_from(*announced) != Ok(keys));
-        let warnings = [
-            edited.map(|count| {
-                format!("the file was edited: its last line counts {count} keys, but it has {keys}")
-            }),
-            self.is_limited.then(|| "the file is incomplete: it was written by `get --limit`".to_owned()),
-            self.lacks_values().then(|| "all values are empty, as after `get --keys-only`".to_owned()),
-            (flagged > 0)
-                .then(|| format!("etcd has no place for Consul's flags; keys that lose theirs: {flagged}")),
-        ];
-        warnings.into_iter().flatten().collect()
-    }
+/// How to read a file.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Options {
+    /// Overrides the encoding of the file's format.
+    pub(crate) base64: Option<Base64>,
+    /// The longest key or value, as JSON.
+    pub(crate) max_value_bytes: usize,
 }
 
 /// Receives each key, with the prefix of the export that it belongs to (`None` in other files).
 type Sink<'a> = dyn FnMut(Record, Option<&Bytes>) -> Result<(), InputError> + 'a;
 
 /// Reads `input` to its end, or to the first error.
-pub(crate) fn read(input: impl Read, sink: &mut Sink<'_>) -> Result<Contents, InputError> {
-    let line = Cell::new(0);
+pub(crate) fn read(input: impl Read, options: Options, sink: &mut Sink<'_>) -> Result<Contents, InputError> {
+    let position = Position { allowance: MAX_OTHER_BYTES.into(), ..Position::default() };
     let mut parser =
-        serde_json::Deserializer::from_reader(Text::new(input, &line).map_err(InputError::Read)?);
+        serde_json::Deserializer::from_reader(Text::new(input, &position).map_err(InputError::Read)?);
     let mut reader = Reader {
         sink,
-        line: &line,
+        position: &position,
+        max_value_bytes: options.max_value_bytes,
         open_line: None,
         prefix: None,
-        contents: Contents::default(),
+        contents: Contents { decoder: Decoder::new(options.base64), ..Contents::default() },
         error: None,
     };
     let mut is_empty = true;
@@ -78,16 +53,17 @@ pub(crate) fn read(input: impl Read, sink: &mut Sink<'_>) -> Result<Contents, In
             if error.is_io() { Err(error) } else { Node(&mut reader, Place::Line).deserialize(&mut parser) };
         parsed.map_err(|error| reader.explain(error))?;
     }
-    match reader.contents {
-        _ if is_empty => Err(InputError::Empty),
-        contents if contents.headers > contents.ends => Err(Problem::Truncated.at(line.get())),
-        contents => Ok(contents),
+    if is_empty {
+        return Err(InputError::Empty);
     }
+    reader.contents.check(position.line.get())?;
+    Ok(reader.contents)
 }
 
 struct Reader<'a, 'b> {
     sink: &'a mut Sink<'b>,
-    line: &'a Cell<u64>,
+    position: &'a Position,
+    max_value_bytes: usize,
     /// Where the unfinished object began. A missing brace is noticed only on the next line.
     open_line: Option<u64>,
     prefix: Option<Bytes>,
@@ -97,7 +73,7 @@ struct Reader<'a, 'b> {
 }
 
 impl Reader<'_, '_> {
-    fn accept(&mut self, entry: Entry, line: u64) -> Result<(), InputError> {
+    fn accept(&mut self, entry: Entry, place: Place, line: u64) -> Result<(), InputError> {
         let contents = &mut self.contents;
         let record = match entry {
             Entry::Header { prefix } => {
@@ -110,17 +86,20 @@ impl Reader<'_, '_> {
                 contents.announced = count.map(|count| count.saturating_add(contents.announced.unwrap_or(0)));
                 return Ok(());
             }
-            Entry::Response { more } => {
+            Entry::Response { more, has_header } => {
+                contents.is_trimmed |= !has_header;
                 contents.is_limited = more;
                 return Ok(());
             }
             Entry::Key(record) => record,
             Entry::EtcdKey(record) => {
+                contents.is_trimmed |= place != Place::Kvs;
                 contents.response_keys += 1;
                 contents.response_values += u64::from(!record.value.is_empty());
                 record
             }
             Entry::ConsulKey { record, has_flags } => {
+                contents.is_trimmed |= place != Place::Array;
                 contents.flagged_keys += u64::from(has_flags);
                 record
             }
@@ -132,6 +111,34 @@ impl Reader<'_, '_> {
         (self.sink)(Record { line, ..record }, self.prefix.as_ref())
     }
 
+    /// Reads the value of the field `name`, which follows `fields` in the object of `line`.
+    fn field<'de, A: MapAccess<'de>>(
+        &mut self,
+        map: &mut A,
+        name: &str,
+        fields: &Fields,
+        line: u64,
+    ) -> Result<Value, A::Error> {
+        let (allowance, is_data) = (&self.position.allowance, DATA_FIELDS.contains(&name));
+        allowance.set(if is_data { self.max_value_bytes } else { MAX_OTHER_BYTES });
+        let value = match name {
+            "kvs" => return map.next_value_seed(Node(self, Place::Kvs)).map(|()| Value::Null),
+            _ if is_data => map.next_value_seed(Data(name)),
+            _ => map.next_value(),
+        };
+        let is_spent = allowance.replace(MAX_OTHER_BYTES) == 0;
+        let problem = match value {
+            Err(_) if is_spent && is_data => {
+                Problem::ValueTooLong { field: name.to_owned(), max_bytes: self.max_value_bytes }
+            }
+            Err(_) if is_spent => {
+                fields.first_unknown(name).map_or(Problem::TooLong(MAX_OTHER_BYTES), Problem::UnknownField)
+            }
+            _ => return value,
+        };
+        Err(self.stop(problem.at(line)))
+    }
+
     /// Keeps `error`, and returns one that stops the parser.
     fn stop<E: de::Error>(&mut self, error: InputError) -> E {
         self.error = Some(error);
@@ -139,9 +146,10 @@ impl Reader<'_, '_> {
     }
 
     fn explain(&mut self, error: serde_json::Error) -> InputError {
-        let line = self.line.get().max(1);
+        let line = self.position.line.get().max(1);
         self.error.take().unwrap_or_else(|| match error.io_error_kind() {
             Some(ErrorKind::InvalidData) => Problem::Encoding.at(line),
+            Some(ErrorKind::FileTooLarge) => Problem::TooLong(MAX_OTHER_BYTES).at(line),
             Some(_) => InputError::Read(io::Error::from(error)),
             None => Problem::Json(error).at(self.open_line.unwrap_or(line)),
         })
@@ -180,17 +188,41 @@ impl<'de> Visitor<'de> for Node<'_, '_, '_> {
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<(), A::Error> {
         let Node(reader, place) = self;
-        let (line, mut fields) = (reader.line.get(), Fields::default());
+        let (line, mut fields) = (reader.position.line.get(), Fields::default());
         reader.open_line = Some(line);
         while let Some(name) = map.next_key::<String>()? {
-            let value = match name.as_str() {
-                "kvs" => map.next_value_seed(Node(reader, Place::Kvs)).map(|()| Value::Null)?,
-                _ => map.next_value()?,
-            };
+            let value = reader.field(&mut map, &name, &fields, line)?;
             fields.push(name, value).map_err(|problem| reader.stop(problem.at(line)))?;
         }
         reader.open_line = None;
-        let entry = fields.into_entry(place).map_err(|problem| problem.at(line));
-        entry.and_then(|entry| reader.accept(entry, line)).map_err(|error| reader.stop(error))
+        let entry = fields.into_entry(place, &mut reader.contents).map_err(|problem| problem.at(line));
+        entry.and_then(|entry| reader.accept(entry, place, line)).map_err(|error| reader.stop(error))
+    }
+}
+
+/// A string or null in the field of this name. Anything else is refused at its first byte.
+struct Data<'a>(&'a str);
+
+impl<'de> DeserializeSeed<'de> for Data<'_> {
+    type Value = Value;
+
+    fn deserialize<D: Deserializer<'de>>(self, parser: D) -> Result<Value, D::Error> {
+        parser.deserialize_any(self)
+    }
+}
+
+impl Visitor<'_> for Data<'_> {
+    type Value = Value;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "\"{}\" to be a string, in quotes", self.0)
+    }
+
+    fn visit_unit<E>(self) -> Result<Value, E> {
+        Ok(Value::Null)
+    }
+
+    fn visit_str<E>(self, text: &str) -> Result<Value, E> {
+        Ok(text.into())
     }
 }

@@ -1,6 +1,6 @@
 //! Files as people and other programs write them.
 
-use super::{InputError, Record, Spool, Writer, read};
+use super::{InputError, Options, Record, Spool, Writer, read};
 use crate::print::Output;
 use oxetcd_api::mvccpb::KeyValue;
 use proptest::prelude::*;
@@ -12,7 +12,8 @@ const END: &str = r#"{"end":true,"count":2}"#;
 
 fn load(input: &[u8]) -> Result<(Vec<Record>, Vec<String>), InputError> {
     let mut spool = Spool::new()?;
-    let contents = read(input, &mut |record, _| spool.push(&record))?;
+    let options = Options { base64: None, max_value_bytes: 100_000 };
+    let contents = read(input, options, &mut |record, _| spool.push(&record))?;
     spool.check_unique()?;
     Ok((spool.records()?.collect::<Result<_, _>>()?, contents.warnings()))
 }
@@ -128,8 +129,11 @@ fn an_export_that_is_cut_anywhere_is_refused() {
 fn the_format_is_that_of_the_manual() {
     let out = Output::memory();
     let mut writer = Writer::begin(&out, 7, b"\xff", 2);
-    writer.key(&KeyValue { key: "a".into(), value: "é\t\"\r\n".into(), ..KeyValue::default() }, 0);
-    writer.key(&KeyValue { key: "\x7f".into(), value: "\x1b".into(), lease: 255, ..KeyValue::default() }, 60);
+    writer.key(&KeyValue { key: "a".into(), value: "é\t\"\r\n".into(), ..KeyValue::default() }, None);
+    writer.key(
+        &KeyValue { key: "\x7f".into(), value: "\x1b".into(), lease: 255, ..KeyValue::default() },
+        Some(60),
+    );
     writer.finish();
     let expected = r#"{"format":"oxetcd-export","version":1,"revision":7,"prefix_base64":"/w=="}
 {"key":"a","value":"é\t\"\r\n"}
@@ -145,9 +149,9 @@ proptest! {
         let kv = KeyValue { key: format!("k{key}").into(), value: String::from_iter(value).into(), lease, ..KeyValue::default() };
         let out = Output::memory();
         let mut writer = Writer::begin(&out, 1, b"", 1);
-        writer.key(&kv, 5);
+        writer.key(&kv, Some(5));
         writer.finish();
-        let expected = Record { key: kv.key, value: kv.value, lease, ttl_s: (lease != 0).then_some(5), line: 2 };
+        let expected = Record { key: kv.key, value: kv.value, lease, ttl_s: (lease != 0).then_some(5), line: 2, ..Record::default() };
         prop_assert_eq!(load(&out.contents()).expect("valid").0, [expected]);
     }
 }

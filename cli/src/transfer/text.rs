@@ -7,17 +7,29 @@ use std::{
 
 const UTF8_MARK: [u8; 3] = [0xef, 0xbb, 0xbf];
 
+/// How far the parser has read, and may read.
+#[derive(Default)]
+pub(super) struct Position {
+    /// The line of the last byte; 0 before the first.
+    pub(super) line: Cell<u64>,
+    /// The bytes that may still be read, line ends aside. The next is [`ErrorKind::FileTooLarge`].
+    pub(super) allowance: Cell<usize>,
+}
+
 /// Yields UTF-8 one byte at a time, as serde_json reads it, and counts lines. Undecodable input is
 /// [`ErrorKind::InvalidData`].
 pub(super) struct Text<'a> {
     bytes: io::Bytes<BufReader<Box<dyn Read + 'a>>>,
-    /// The line of the last byte; 0 before the first.
     line: &'a Cell<u64>,
+    allowance: &'a Cell<usize>,
     is_line_start: bool,
 }
 
 impl<'a> Text<'a> {
-    pub(super) fn new(mut input: impl Read + 'a, line: &'a Cell<u64>) -> io::Result<Self> {
+    pub(super) fn new(
+        mut input: impl Read + 'a,
+        Position { line, allowance }: &'a Position,
+    ) -> io::Result<Self> {
         let mut head = Vec::new();
         input.by_ref().take(2).read_to_end(&mut head)?;
         let unit: Option<fn([u8; 2]) -> u16> = match head[..] {
@@ -30,7 +42,12 @@ impl<'a> Text<'a> {
             Some(unit) => Box::new(Utf16 { input: BufReader::new(input).bytes(), unit }),
             None => Box::new(input),
         };
-        Ok(Text { bytes: BufReader::with_capacity(64 << 10, utf8).bytes(), line, is_line_start: true })
+        Ok(Text {
+            bytes: BufReader::with_capacity(64 << 10, utf8).bytes(),
+            line,
+            allowance,
+            is_line_start: true,
+        })
     }
 
     /// The first byte of a line, after a byte order mark. Concatenated files have one each.
@@ -62,6 +79,9 @@ impl Read for Text<'_> {
             None => None,
         };
         let Some(byte) = byte else { return Ok(0) };
+        if !matches!(byte, b'\n' | b'\r') {
+            self.allowance.set(self.allowance.get().checked_sub(1).ok_or(ErrorKind::FileTooLarge)?);
+        }
         (*slot, self.is_line_start) = (byte, byte == b'\n');
         Ok(1)
     }

@@ -32,22 +32,24 @@ impl<'a> Writer<'a> {
         field(out, "prefix", prefix);
         out.write(b"}\n");
         // A bar would garble lines that go to the same terminal.
-        let bar = match out.window() {
-            Some(_) => ProgressBar::hidden(),
-            None => progress::phase("Exporting", total.unsigned_abs()),
+        let bar = match out.is_terminal() {
+            true => ProgressBar::hidden(),
+            false => progress::phase("Exporting", total.unsigned_abs()),
         };
         Writer { out, prefix, count: 0, bar }
     }
 
-    /// Writes a key. `ttl_s` is used if it has a lease; it is not positive if that has ended.
-    pub(crate) fn key(&mut self, kv: &KeyValue, ttl_s: i64) {
+    /// Writes a key. `ttl_s` is used if it has a lease; it is not positive if that has ended, and `None` if unknown.
+    pub(crate) fn key(&mut self, kv: &KeyValue, ttl_s: Option<i64>) {
         self.out.write(b"{");
         field(self.out, "key", &kv.key);
         self.out.write(b",");
         field(self.out, "value", &kv.value);
         if kv.lease != 0 {
-            self.out
-                .write(format!(r#","lease":"{}","ttl":{}"#, padded_hex(kv.lease), ttl_s.max(0)).as_bytes());
+            self.out.write(format!(r#","lease":"{}""#, padded_hex(kv.lease)).as_bytes());
+            if let Some(ttl_s) = ttl_s {
+                self.out.write(format!(r#","ttl":{}"#, ttl_s.max(0)).as_bytes());
+            }
         }
         self.out.write(b"}\n");
         self.count += 1;

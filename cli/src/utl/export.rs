@@ -8,6 +8,7 @@ use crate::{
     progress,
     transfer::Writer,
 };
+use indicatif::ProgressFinish;
 use oxetcd_api::{
     LeaseId,
     etcdserverpb::{InternalRaftRequest, RangeRequest},
@@ -17,10 +18,17 @@ use oxetcd_datadir::{DatadirError, Survivor, read_applied_index};
 use oxetcd_mvcc::{Error, Store};
 use oxetcd_storage::Table;
 use prost::Message as _;
-use std::{ffi::OsStr, os::unix::ffi::OsStrExt as _, path::Path};
+use std::{
+    ffi::OsStr,
+    os::unix::ffi::OsStrExt as _,
+    path::{self, Path, PathBuf},
+};
 
 /// Few, because each value may have megabytes.
 const PAGE_KEYS: usize = 16;
+/// A database is a multiple of this, and a snapshot is a database and its SHA-256.
+const SECTOR_BYTES: u64 = 512;
+const CHECKSUM_BYTES: u64 = 32;
 
 static REV: Flag = Flag::int("rev", "export the keys as they were at this revision (default: the latest)");
 static SKIP_HASH_CHECK: Flag =
@@ -45,19 +53,22 @@ async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
         return Err(usage(invocation, "--rev cannot be negative"));
     }
     let path = Path::new(OsStr::from_bytes(path));
-    let clock = progress::clock("Reading");
-    let opened = stat(path).and_then(|metadata| {
-        if metadata.is_file() && !matches.bool(&SKIP_HASH_CHECK) {
-            oxetcd_datadir::verify_checksum(path)?;
-        }
-        open_store(path, wait(invocation))
-    });
+    let clock = progress::clock("Reading").with_finish(ProgressFinish::AndClear);
+    let lacks_checksum = if matches.bool(&SKIP_HASH_CHECK) { false } else { verify(path)? };
+    let opened = open_store(path, wait(invocation));
     clock.finish_and_clear();
     let (store, revision) = (opened.map_err(failed)?, matches.int(&REV));
     export(&store, prefix, revision, &invocation.out).map_err(failed)?;
+    let data_dir = data_dir_of(path);
+    if lacks_checksum && data_dir.is_none() {
+        eprintln!(
+            "Warning: the file has no checksum, so it is not verified. It is a snapshot that lost its end, or a copy of a \
+             member's database, which may lack the last writes. --skip-hash-check reads it without this warning."
+        );
+    }
     // A revision that the database has is complete.
-    if let Some(data_dir) = data_dir_of(path).filter(|_| revision == 0) {
-        match lags_its_wal(&store, data_dir) {
+    if let Some(data_dir) = data_dir.filter(|_| revision == 0) {
+        match lags_its_wal(&store, &data_dir) {
             Ok(false) => {}
             Ok(true) => eprintln!(
                 "Warning: the export may lack the member's last writes: its WAL has entries that are not in the database. \
@@ -71,9 +82,31 @@ async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
     Ok(())
 }
 
+/// Verifies a snapshot's checksum. Returns whether `path` is a file that has none.
+fn verify(path: &Path) -> Result<bool, Failure> {
+    let metadata = stat(path).map_err(failed)?;
+    match metadata.len() % SECTOR_BYTES {
+        _ if metadata.is_dir() => Ok(false),
+        0 => Ok(true),
+        CHECKSUM_BYTES => oxetcd_datadir::verify_checksum(path).map(|()| false).map_err(failed),
+        _ => Err(failed(format!(
+            "{} is damaged, or is no snapshot: none has {} bytes, so its checksum cannot be verified; \
+             --skip-hash-check reads it anyway",
+            path.display(),
+            metadata.len()
+        ))),
+    }
+}
+
 /// The data directory that `path` is, or whose database file it is; `None` for a snapshot.
-fn data_dir_of(path: &Path) -> Option<&Path> {
-    if path.ends_with("member/snap/db") { path.ancestors().nth(3) } else { path.is_dir().then_some(path) }
+fn data_dir_of(path: &Path) -> Option<PathBuf> {
+    if path.is_dir() {
+        return Some(path.to_owned());
+    }
+    // Links may lead into a data directory, and out of it.
+    let mut spellings = [path.canonicalize(), path::absolute(path)].into_iter().flatten();
+    let database = spellings.find(|path| path.ends_with("member/snap/db"))?;
+    database.ancestors().nth(3).map(Path::to_owned)
 }
 
 /// Whether the WAL has writes that the database lacks, as after a crash.
@@ -97,7 +130,7 @@ fn export(store: &Store, prefix: &[u8], revision: i64, out: &Output) -> Result<(
     let mut writer = Writer::begin(out, pages.read_revision(), prefix, total);
     while let Some(page) = pages.next_page(PAGE_KEYS)? {
         for kv in page.kvs.decode()? {
-            writer.key(&kv, granted_s(store, kv.lease)?);
+            writer.key(&kv, Some(granted_s(store, kv.lease)?));
         }
     }
     writer.finish();

@@ -10,7 +10,7 @@ use super::{
 };
 use crate::{
     args::{Failure, Matches},
-    ctl::{discover, resolve_password, tls_connector},
+    ctl::{Prompt, discover, resolve_password, tls_connector},
     exit,
     print::Output,
 };
@@ -100,8 +100,8 @@ impl Cluster {
         let tls = tls_connector(options, true, &endpoints)
             .map_err(|failure| Failure { code: exit::ERROR, ..failure })?;
         let user = global::text(matches, &global::USERNAME, "ETCDCTL_USERNAME");
-        let credentials =
-            (!user.is_empty()).then(|| resolve_password(user, String::new(), out, "Password: "));
+        let credentials = (!user.is_empty())
+            .then(|| resolve_password(user, String::new(), Prompt::Stdio(out), "Password: "));
         let credentials = credentials.transpose().map_err(|error| Failure::new(exit::ERROR, error))?;
         Ok(Cluster {
             endpoints: RefCell::new(endpoints),

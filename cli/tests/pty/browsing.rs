@@ -1,10 +1,11 @@
 //! Folders, and Kubernetes' objects as YAML.
 //!
-//! covers: etcdctl ls --consistency --rev --separator
+//! covers: etcdctl ls --consistency --recursive -r --rev --separator
 //! covers: etcdctl get --decode
 //! covers: etcdctl watch --decode
 
 use super::{
+    server::ETCDCTL,
     store::{Store, line},
     terminal::Terminal,
 };
@@ -33,7 +34,26 @@ fn get_decodes_objects_and_leaves_other_values_alone() {
         "{shown}"
     );
     Terminal::open(&store.server, &["get", "/q/text", "--decode"]).expect(r#""\x1b[2J{}""#);
+    let script = r#"stty rows 0 cols 0; "$0" --endpoints "$1" --command-timeout 100s get /q/text --decode"#;
+    Terminal::run("sh", &["-c", script, ETCDCTL, store.server.endpoint()], store.server.dir.path(), &[])
+        .expect(r#""\x1b[2J{}""#);
     store.fails("get /p/a --decode -w json", 128, "--decode is only for");
+}
+
+#[test]
+fn each_value_of_a_stream_is_one_document() {
+    let store = Store::start(&[]);
+    store.put("/0", "k8s:enc:aesgcm:v1:first:");
+    let object = yaml('a', store.put("/1", pod('a')));
+    store.put("/2", &pod('a')[..20]);
+    store.put("/3", "data: {}\n---\na: b: c");
+    store.put("/4", "");
+    let stream = store.ok("get --prefix / --decode --print-value-only");
+    let documents: Vec<_> = stream.split("---\n").skip(1).collect();
+    assert!(documents[0].starts_with("# ") && documents[2].contains("\n\"k8s"), "{stream}");
+    assert_eq!(documents[1], object);
+    assert_eq!(documents[3..], ["\"data: {}\\n---\\na: b: c\"\n", "\"\"\n"]);
+    assert_eq!(store.ok("get /3 --decode --print-value-only"), "data: {}\n---\na: b: c\n");
 }
 
 #[test]
@@ -65,6 +85,7 @@ fn ls_lists_one_level() {
     assert_eq!(store.ok("ls /ap"), "/app\n/app/\t5 keys\n/apple\n");
     assert_eq!(store.ok("ls --separator pp -w json"), "[{\"key\":\"/app\",\"folder\":true,\"count\":7}]\n");
     assert_eq!(store.ok("ls /none/"), "");
+    assert_eq!(store.ok("ls -r /app/a"), "/app/a\n/app/a/1\n/app/a/2/x\n");
 }
 
 #[test]
@@ -87,5 +108,6 @@ fn ls_counts_across_pages_without_reading_large_folders() {
         sizes.iter().map(|(folder, size)| format!("{folder}\t{size} keys\n")).collect::<String>()
     );
     let bytes = sent() - before;
+    assert_eq!(store.ok("ls / --recursive").lines().count(), sizes.values().sum::<usize>());
     assert!((1000.0..150_000.0).contains(&bytes), "{bytes} bytes for keys of 500,000");
 }

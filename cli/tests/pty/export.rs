@@ -1,9 +1,10 @@
 //! Keys out of a cluster or a snapshot, and back in.
 //!
-//! covers: etcdctl export --rev
+//! covers: etcdctl export --consistency --rev
 //! covers: etcdutl export --rev --skip-hash-check
 
 use super::{
+    server::PATIENCE,
     store::{Store, line},
     terminal::Terminal,
 };
@@ -15,6 +16,7 @@ use std::{
     cell::Cell,
     io::{BufRead as _, BufReader, Read as _, Write as _},
     process::{Command, Stdio},
+    time::Instant,
 };
 
 fn utl(store: &Store, line: &str) -> (bool, String) {
@@ -102,6 +104,45 @@ fn a_deleted_folder_comes_back_from_history_or_a_snapshot() {
 }
 
 #[test]
+fn a_snapshot_of_another_length_is_not_read_in_silence() {
+    let store = Store::start(&[]);
+    store.put("a", "1");
+    assert!(store.command("snapshot save s.db").output().expect("it starts").status.success());
+    let whole = std::fs::read(store.server.dir.path().join("s.db")).expect("a snapshot");
+    for (file, is_read, message) in [
+        (&whole[..whole.len() - 10], false, "is damaged"),
+        (&[&whole[..], b"\n"].concat(), false, "is damaged"),
+        (&whole[..whole.len() - 32], true, "Warning: the file has no checksum"),
+    ] {
+        store.file(file);
+        let (succeeded, text) = utl(&store, "export f a");
+        assert!(succeeded == is_read && text.contains(message), "{text}");
+        assert!(utl(&store, "export f a --skip-hash-check").1.ends_with("\"count\":1}\n"));
+    }
+}
+
+#[test]
+fn a_member_without_a_quorum_exports_its_own_keys() {
+    let store = Store::start(&["--strict-reconfig-check=false"]);
+    store.file(line("a", "1") + r#"{"key":"b","value":"","lease":"a","ttl":3600}"#);
+    store.ok("import f");
+    let absent = oxetcd_testkit::free_address();
+    store.ok(&format!("member add absent --peer-urls http://{absent}"));
+    let end = Instant::now() + PATIENCE;
+    while !store.ok("endpoint status -w fields").contains("\"Leader\" : 0\n") {
+        assert!(Instant::now() < end, "the member still leads");
+    }
+    let output =
+        store.command(&format!("export  --consistency s --endpoints {absent}")).output().expect("it starts");
+    let (text, warning) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
+    assert!(
+        output.status.success() && warning.starts_with("Warning: leases are exported without"),
+        "{warning}"
+    );
+    assert!(text.ends_with("\"lease\":\"000000000000000a\"}\n{\"end\":true,\"count\":2}\n"), "{text}");
+}
+
+#[test]
 fn a_database_that_lags_its_wal_gets_a_warning() {
     let mut store = Store::start(&["--backend=bolt"]);
     let first = store.put("a", "1");
@@ -114,7 +155,8 @@ fn a_database_that_lags_its_wal_gets_a_warning() {
     // As after a crash before the second put was flushed.
     let dir = store.server.dir.path();
     std::fs::copy(dir.join("s.db"), dir.join("data/member/snap/db")).expect("a copy");
-    for path in ["data", "data/member/snap/db"] {
+    std::os::unix::fs::symlink("data/member/snap", dir.join("link")).expect("a link");
+    for path in ["data", "data/member/snap/db", "data/member/wal/../snap/db", "link/db"] {
         let (succeeded, text) = utl(&store, &format!("export {path} a"));
         assert!(succeeded && text.contains("\"count\":1}\nWarning: the export may lack"), "{text}");
     }

@@ -1,8 +1,9 @@
 //! What `import` checks, decides and reports.
 //!
-//! covers: etcdctl import --dest-prefix --dry-run --lease-ttl --leases --overwrite --prefix --skip-existing
+//! covers: etcdctl import --base64 --dest-prefix --dry-run --lease-ttl --leases --overwrite --prefix --skip-existing
 
 use super::store::{Store, line};
+use std::{io::Write as _, process::Stdio};
 
 fn many(count: usize) -> String {
     (0..count).map(|at| line(format!("/k/{at:04}"), "v")).collect()
@@ -21,6 +22,8 @@ fn a_problem_in_the_last_line_changes_nothing() {
             1,
             "line 301: key \"/large\": etcdserver: request is too large",
         ),
+        // A transaction holds the key twice, so this is larger than the longer line before it.
+        (line("/long", &"-".repeat(15_000)) + &line("-".repeat(11_000), ""), 1, "line 302: key"),
         (r#"{"key":"/l","value":"","lease":"a"}"#.to_owned(), 3, "line 301: key \"/l\" has the lease"),
     ] {
         store.file(many(300) + &last);
@@ -33,6 +36,8 @@ fn a_problem_in_the_last_line_changes_nothing() {
 #[test]
 fn a_missing_permission_changes_nothing() {
     let store = Store::start(&["--bcrypt-cost=4"]);
+    store.file(r#"{"key":"/theirs","value":"","lease":"a","ttl":3600}"#);
+    store.ok("import f");
     for setup in [
         "user add root:r",
         "user grant-role root root",
@@ -52,7 +57,16 @@ fn a_missing_permission_changes_nothing() {
     assert!(
         store.ok("import f --user u:p --dry-run").ends_with("301 to create, 0 to replace, 0 unchanged\n")
     );
-    store.ok("import f --user u:p --prefix /k/");
+
+    // The lease also holds a key that the user may not write. Its line is neither the first nor the longest.
+    store.file(
+        many(300) + r#"{"key":"/k/z","value":"","lease":"a","ttl":60}"# + &line("/k/y", &"-".repeat(50)),
+    );
+    let refused = store.command("import f --user u:p").output().expect("it starts");
+    let problem = String::from_utf8_lossy(&refused.stderr);
+    assert!(problem.contains("line 301") && problem.contains("all keys of that lease"), "{problem}");
+    assert_eq!(store.ok("ls /k/ --user u:p"), "");
+    store.ok("import f --user u:p --leases drop");
     assert_eq!(store.ok("ls /k/00 --user u:p").lines().count(), 100);
 }
 
@@ -146,4 +160,54 @@ fn a_leased_key_stays_leased_unless_the_user_says_otherwise() {
     assert!(store.ok("import f --dest-prefix /e/").contains("2 keys skipped: the lease has ended"));
     store.ok("import f --dest-prefix /e/ --lease-ttl 7200");
     assert!(store.lease_of("/e/a") == 255 && store.ok("lease timetolive ff").contains("TTL(7200s)"));
+}
+
+#[test]
+fn a_doubtful_encoding_is_named_and_settled() {
+    let store = Store::start(&[]);
+    store.file(line("L2EvbmFtZQ==", "c2hvcA=="));
+    store.fails("import f --prefix /a/", 3, "Warning: the keys and values look like base64");
+    store.fails("import f --base64 all", 4, "--base64 must be");
+    store.ok("import f --prefix /a/ --base64 both");
+    assert_eq!(store.keys("/a/name")[&b""[..]], b"shop");
+}
+
+#[test]
+fn a_rounded_lease_id_is_not_taken_for_another_lease() {
+    const OTHER: i64 = 7_587_869_785_207_165_000;
+    let store = Store::start(&[]);
+    store.file(format!(r#"{{"key":"other","value":"","lease":"{OTHER:x}","ttl":3600}}"#));
+    store.ok("import f");
+    let key = |key| format!(r#"{{"key":"{key}","value":"MQ==","mod_revision":2,"lease":{OTHER}}}"#);
+    store.file(key("YQ==") + &key("Yg=="));
+    store.fails("import f", 3, "line 1: the lease id of key \"a\" is rounded");
+    assert!(store.command("import f --lease-ttl 3600").output().expect("it starts").status.success());
+    assert!(![0, OTHER].contains(&store.lease_of("a")) && store.lease_of("a") == store.lease_of("b"));
+
+    // The header of a response shows that nothing was rounded.
+    store.file(store.ok("get other -w json").replace("\"version\"", "\"value\":\"MQ==\",\"version\""));
+    store.ok("import f --prefix= --dest-prefix an");
+    assert_eq!(store.lease_of("another"), OTHER);
+}
+
+#[test]
+fn endless_input_is_refused() {
+    let store = Store::start(&[]);
+    for (start, piece, message) in [
+        (r#"{"apiVersion":"v1","items":["#, r#"{"kind":"Pod"},"#, "unknown field \"apiVersion\""),
+        (r#"{"key":"a","value":["#, "0,", "to be a string"),
+        (r#"{"header":["#, "0,", "more than 65536 bytes"),
+        ("\"", "a", "more than 65536 bytes"),
+        (r#"{"key":"a","value":""#, "a", "\"value\" is longer than 67108864 bytes"),
+    ] {
+        let mut command = store.command("import -");
+        let mut import = command.stdin(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("it starts");
+        let (mut input, piece) =
+            (import.stdin.take().expect("a pipe"), piece.repeat((1 << 20) / piece.len()));
+        input.write_all(start.as_bytes()).expect("it reads");
+        assert!((0..100).any(|_| input.write_all(piece.as_bytes()).is_err()), "{start} is read on");
+        let output = import.wait_with_output().expect("it ends");
+        let problem = String::from_utf8_lossy(&output.stderr);
+        assert!(output.status.code() == Some(3) && problem.contains(message), "{problem:.500}");
+    }
 }

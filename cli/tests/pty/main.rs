@@ -16,6 +16,7 @@ mod hidden;
 mod import;
 mod messages;
 mod operations;
+mod prompts;
 mod proxies;
 mod screen;
 mod scripts;

@@ -21,7 +21,7 @@ pub(super) static CLUSTER_HEALTH: Command = Command {
 };
 
 async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
-    let session = Session::begin(invocation)?;
+    let session = Session::begin_extension(invocation)?;
     let client = session.connect_briefly().await?;
     // Serializable, so that a cluster without a leader can be checked too.
     let list = client.member_list(MemberListRequest { linearizable: false }).await.map_err(|error| {

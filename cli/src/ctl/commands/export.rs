@@ -1,6 +1,6 @@
 //! `export`: writes the keys of one revision as lines of JSON.
 
-use super::{bad_args, failed, paging};
+use super::{bad_args, failed, get::CONSISTENCY, is_serializable, paging};
 use crate::{
     args::{Command, Failure, Flag, Invocation},
     ctl::{KEY_VALUE, Session},
@@ -14,11 +14,16 @@ use oxetcd_api::{
     mvccpb::KeyValue,
 };
 use oxetcd_client::{Client, Error};
-use std::collections::{HashMap, HashSet};
+use std::{
+    collections::{HashMap, HashSet},
+    time::Duration,
+};
 
 const CONCURRENT_LOOKUPS: usize = 32;
 /// The cache of TTLs is cleared at this size.
 const MAX_CACHED_LEASES: usize = 100_000;
+/// How long a serializable export waits for a TTL, which only a leader knows.
+const LEADER_TIMEOUT: Duration = Duration::from_secs(3);
 
 static REV: Flag = Flag::int("rev", "export the keys as they were at this revision");
 
@@ -28,7 +33,7 @@ pub(super) static EXPORT: Command = Command {
            `import` reads it. The prefix \"\" is all keys.",
     example: "  etcdctl export /app/ > app.jsonl\n  etcdctl export /app/ --rev 41 | etcdctl import - --skip-existing",
     group: Some(KEY_VALUE),
-    flags: &[&REV],
+    flags: &[&CONSISTENCY, &REV],
     run: Some(|invocation| Box::pin(run(invocation))),
     ..Command::new("export", "Writes the keys with a prefix as lines of JSON")
 };
@@ -38,23 +43,40 @@ async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
         return Err(bad_args("export takes one prefix; \"\" is all keys"));
     };
     let prefix = Bytes::from(prefix.clone());
-    let session = Session::begin(invocation)?;
+    let mut session = Session::begin_extension(invocation)?;
+    let serializable = is_serializable(&invocation.matches.text(&CONSISTENCY))?;
     let request = RangeRequest {
         revision: paging::revision(&invocation.matches, &REV)?,
+        serializable,
         ..RangeRequest::prefix(prefix.clone())
     };
+    if serializable {
+        session.pin_to_one_member().await;
+    }
     let client = session.connect_for_batches().await?;
+    let lease_client = if serializable { client.with_timeout(LEADER_TIMEOUT) } else { client.clone() };
     let mut pages = paging::Pages::new(&client, request);
     let mut page = pages.next().await?;
     let mut writer = Writer::begin(&session.out, pages.revision(), &prefix, page.count);
-    let mut ttls_s = HashMap::new();
+    let (mut ttls_s, mut lookup_error) = (HashMap::new(), None);
     loop {
-        look_up_leases(&client, &page.kvs, &mut ttls_s).await.map_err(failed)?;
+        if lookup_error.is_none() {
+            match look_up_leases(&lease_client, &page.kvs, &mut ttls_s).await {
+                Err(error) if !serializable => return Err(failed(error)),
+                looked_up => lookup_error = looked_up.err(),
+            }
+        }
         for kv in std::mem::take(&mut page.kvs) {
-            writer.key(&kv, ttls_s.get(&kv.lease).copied().unwrap_or(0));
+            writer.key(&kv, ttls_s.get(&kv.lease).copied());
         }
         if !page.more {
             writer.finish();
+            if let Some(error) = lookup_error {
+                eprintln!(
+                    "Warning: leases are exported without their TTLs, which only a leader knows ({error}); \
+                     import them with --lease-ttl"
+                );
+            }
             return Ok(());
         }
         page = pages.next().await?;

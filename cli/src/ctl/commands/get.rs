@@ -67,11 +67,12 @@ pub(super) static GET: Command = Command {
 
 async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
     let request = range_request(&invocation.matches)?;
-    let mut session = Session::begin(invocation)?;
+    let mut session = begin(invocation)?;
     let matches = &invocation.matches;
     let client = session.connect_briefly().await?;
     let checked = check_format(matches, &mut session);
-    let mut decoder = matches.bool(&DECODE).then(|| Decoder::new(&session.out, session.style)).transpose()?;
+    let decoder = matches.bool(&DECODE).then(|| Decoder::new(&session.out, session.style)).transpose()?;
+    let mut decoder = decoder.map(|decoder| decoder.for_range(!request.range_end.is_empty()));
     let mut show = |response: &RangeResponse| match &mut decoder {
         Some(decoder) => {
             response.kvs.iter().for_each(|kv| decoder.key_value(kv));
@@ -85,6 +86,15 @@ async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
     let response = client.range(request).await.map_err(failed)?;
     checked?;
     show(&response)
+}
+
+/// With `--decode`, a command is no longer one of etcd's.
+pub(super) fn begin(invocation: &mut Invocation) -> Result<Session, Failure> {
+    if invocation.matches.bool(&DECODE) {
+        Session::begin_extension(invocation)
+    } else {
+        Session::begin(invocation)
+    }
 }
 
 /// Prints chunks as they arrive in the simple format; other formats need the whole response.

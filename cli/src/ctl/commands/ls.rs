@@ -18,6 +18,8 @@ use bytes::Bytes;
 use oxetcd_api::etcdserverpb::RangeRequest;
 use oxetcd_client::{Client, ErrorKind};
 
+static RECURSIVE: Flag =
+    Flag::switch("recursive", "list the keys of all folders below the prefix").short('r');
 static REV: Flag = Flag::int("rev", "list the keys as they were at this revision");
 static SEPARATOR: Flag = Flag::text("separator", "/", "what ends the name of a folder");
 
@@ -27,13 +29,13 @@ pub(super) static LS: Command = Command {
            A folder's name may be given without its last separator.",
     example: "  etcdctl ls /registry/",
     group: Some(KEY_VALUE),
-    flags: &[&CONSISTENCY, &REV, &SEPARATOR],
+    flags: &[&CONSISTENCY, &RECURSIVE, &REV, &SEPARATOR],
     run: Some(|invocation| Box::pin(run(invocation))),
     ..Command::new("ls", "Lists the keys and folders below a prefix")
 };
 
 async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
-    let session = Session::begin(invocation)?;
+    let mut session = Session::begin_extension(invocation)?;
     let matches = &invocation.matches;
     let separator = matches.bytes(&SEPARATOR);
     if matches.args.len() > 1 || separator.is_empty() {
@@ -45,8 +47,11 @@ async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
         keys_only: true,
         ..RangeRequest::default()
     };
-    let mut lister =
-        Lister { client: session.connect_for_batches().await?, template, separator, entries: Vec::new() };
+    if template.serializable {
+        session.pin_to_one_member().await;
+    }
+    let (client, is_recursive) = (session.connect_for_batches().await?, matches.bool(&RECURSIVE));
+    let mut lister = Lister { client, template, separator, is_recursive, entries: Vec::new() };
     let prefix = lister.resolve(matches.args.first().cloned().unwrap_or_default().into()).await?;
     lister.list(&prefix, &session).await?;
     session.show(&Listing(&lister.entries))
@@ -63,6 +68,7 @@ struct Lister {
     /// What all requests share.
     template: RangeRequest,
     separator: Vec<u8>,
+    is_recursive: bool,
     /// Those not yet printed.
     entries: Vec<Entry>,
 }
@@ -127,6 +133,7 @@ impl Lister {
     fn add(&mut self, key: &[u8], prefix_length: usize) {
         let rest = key.get(prefix_length..).unwrap_or_default();
         let found = rest.windows(self.separator.len()).position(|window| window == self.separator);
+        let found = found.filter(|_| !self.is_recursive);
         let name = found.map_or(key, |at| &key[..prefix_length + at + self.separator.len()]);
         match self.entries.last_mut() {
             Some(Entry { name: last, count: Some(count) }) if last == name => *count += 1,

@@ -86,8 +86,9 @@ fn credentials(matches: &Matches, out: &Output) -> Result<Option<Credentials>, F
     if user.is_empty() {
         return Ok(None);
     }
-    let (user, password) = password::resolve(user, given, out, "Destination Password: ")
-        .map_err(|error| Failure::new(exit::ERROR, error))?;
+    let (user, password) =
+        password::resolve(user, given, password::Prompt::Stdio(out), "Destination Password: ")
+            .map_err(|error| Failure::new(exit::ERROR, error))?;
     Ok(Some(Credentials::Password { user, password }))
 }
 

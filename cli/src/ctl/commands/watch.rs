@@ -8,7 +8,7 @@ use super::{
 };
 use crate::{
     args::{Command, Failure, Invocation},
-    ctl::{KEY_VALUE, Session},
+    ctl::KEY_VALUE,
     exit,
     go::quote::quote,
     print::{Decoder, Output, Style, WatchShown, show},
@@ -44,7 +44,7 @@ async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
         return interactive(invocation, environment).await;
     }
     let line = WatchLine::new(&invocation.matches, &environment).map_err(bad_args)?;
-    let session = Session::begin(invocation)?;
+    let session = super::get::begin(invocation)?;
     let client = session.connect().await?;
     let request = line.request().map_err(bad_args)?;
     let watch = client.require_leader().watch(request);
@@ -54,7 +54,7 @@ async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
 
 /// Starts watches from lines of standard input. They share one stream, so a progress request covers all of them.
 async fn interactive(invocation: &mut Invocation, environment: KeysFromEnvironment) -> Result<(), Failure> {
-    let session = Session::begin(invocation)?;
+    let session = super::get::begin(invocation)?;
     let watcher = session.connect().await?.require_leader().watcher();
     let mut lines = read_lines();
     loop {

@@ -11,7 +11,7 @@ mod target;
 use super::{failed, usage};
 use crate::{
     args::{Command, Failure, Flag, Invocation, Kind},
-    ctl::{resolve_password, tls_connector},
+    ctl::{Prompt, resolve_password, tls_connector},
     print::Output,
     progress,
 };
@@ -73,6 +73,7 @@ A running server does not list hidden keys (names that begin with _); --data-dir
 };
 
 async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
+    crate::log::hide_failed_calls();
     let matches = &invocation.matches;
     if !matches.args.is_empty() {
         return Err(usage(invocation, "migrate-v2 takes no arguments"));
@@ -170,5 +171,5 @@ fn user(
     if given.is_empty() {
         return Ok(None);
     }
-    resolve_password(given, String::new(), &invocation.out, prompt).map(Some).map_err(failed)
+    resolve_password(given, String::new(), Prompt::BesideOutput, prompt).map(Some).map_err(failed)
 }

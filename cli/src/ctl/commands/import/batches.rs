@@ -55,8 +55,8 @@ impl<'a> Batches<'a> {
                 }
                 Err(error) => return Err(error),
             };
-            if let [Record { line, key, .. }] = &batch[..] {
-                return Err(ImportError::Refused { line: *line, key: key.clone(), source });
+            if let [record] = &batch[..] {
+                return Err(ImportError::refused(record, source));
             }
             self.keys = batch.len() / 2;
             if source.kind() == Some(ErrorKind::TooManyOperations) {

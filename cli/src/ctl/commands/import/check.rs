@@ -15,6 +15,7 @@ use crate::{
 use bytes::Bytes;
 use oxetcd_api::etcdserverpb::{AuthStatusRequest, Compare, PutRequest, TxnRequest};
 use oxetcd_client::{Client, Error};
+use prost::Message as _;
 
 /// How many conflicts the error names.
 const CONFLICTS_NAMED: usize = 10;
@@ -35,10 +36,15 @@ pub(super) async fn check(
     let plan = async |batch: &[Record]| {
         let steps = planner.plan(batch, false).await?;
         if checks_permissions {
+            // With their leases: attaching a key needs the permission to write the lease's other keys.
             let written = batch.iter().zip(&steps).filter(|(_, step)| step.writes());
             rehearse(
                 client,
-                written.map(|(record, _)| PutRequest::new(record.key.clone(), Bytes::new())).collect(),
+                written
+                    .map(|(record, step)| {
+                        PutRequest::new(record.key.clone(), Bytes::new()).with_lease(step.lease)
+                    })
+                    .collect(),
             )
             .await?;
         }
@@ -54,13 +60,16 @@ pub(super) async fn check(
         bar.inc(batch.len() as u64);
         for (record, step) in batch.into_iter().zip(steps) {
             summary.add(&record, &step);
+            let record = Record { lease: step.lease, ..record };
             if step.action == Action::Conflict && conflicts.len() < CONFLICTS_NAMED {
                 conflicts.push(Record {
                     key: record.key.to_vec().into(),
                     line: record.line,
                     ..Record::default()
                 });
-            } else if step.writes() && largest.as_ref().is_none_or(|largest| largest.size() < record.size()) {
+            } else if step.writes()
+                && largest.as_ref().is_none_or(|largest| txn_bytes(largest) < txn_bytes(&record))
+            {
                 largest = Some(record);
             }
         }
@@ -72,9 +81,15 @@ pub(super) async fn check(
     let put = PutRequest::new(record.key.clone(), record.value.clone()).with_lease(record.lease);
     match rehearse(client, vec![put]).await {
         Err(error) if is_dry_run && !is_too_large(&error) => Ok(summary),
-        Err(source) => Err(ImportError::Refused { line: record.line, key: record.key, source }),
+        Err(source) => Err(ImportError::refused(&record, source)),
         Ok(()) => Ok(summary),
     }
+}
+
+/// What a record adds to a transaction, which holds its key twice.
+fn txn_bytes(record: &Record) -> usize {
+    let put = PutRequest::new(record.key.clone(), record.value.clone()).with_lease(record.lease);
+    put.encoded_len() + record.key.len()
 }
 
 /// Sends `puts` in a transaction whose condition is never true. The cluster still checks its size and permissions.

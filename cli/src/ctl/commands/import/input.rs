@@ -7,7 +7,7 @@ use crate::{
     go::quote::quote,
     print::{counted, one_line},
     progress,
-    transfer::{self, Contents, InputError, Problem, Record, Spool},
+    transfer::{self, Contents, InputError, Options, Problem, Record, Spool},
 };
 use bytes::Bytes;
 use std::{
@@ -39,16 +39,31 @@ impl Prefixes {
     }
 }
 
+/// Whether `path` is standard input, under any name.
+pub(super) fn is_stdin(path: &[u8]) -> bool {
+    let (named, stdin) = (rustix::fs::stat(OsStr::from_bytes(path)), rustix::fs::fstat(io::stdin()));
+    path == b"-" || matches!((named, stdin), (Ok(a), Ok(b)) if (a.st_dev, a.st_ino) == (b.st_dev, b.st_ino))
+}
+
 /// Reads the file at `path`, and prints its warnings.
-pub(super) fn load(path: &[u8], prefixes: &Prefixes, policy: Policy) -> Result<Spool, Failure> {
+pub(super) fn load(
+    path: &[u8],
+    options: Options,
+    prefixes: &Prefixes,
+    policy: Policy,
+) -> Result<(Spool, Contents), Failure> {
     let name = if path == b"-" { "standard input".to_owned() } else { one_line(path) };
     let refuse = |code, problem: &dyn std::fmt::Display| {
         Failure::new(code, format!("{name}: {problem}\nNothing was imported."))
     };
-    let (spool, contents) = parse(path, prefixes).map_err(|error| match error {
+    let (spool, contents) = parse(path, options, prefixes).map_err(|error| match error {
         InputError::Read(_) | InputError::Spool(_) => refuse(exit::IO, &error),
         _ => refuse(exit::INVALID_INPUT, &error),
     })?;
+    // First, because a wrong encoding also explains a prefix that matches nothing.
+    for warning in contents.warnings() {
+        eprintln!("Warning: {warning}");
+    }
     if let Some(prefix) = prefixes.source.as_ref().filter(|_| spool.count() == 0) {
         let problem =
             format!("the prefix {} matches none of its {}", quote(prefix), counted(contents.keys, "key"));
@@ -60,20 +75,17 @@ pub(super) fn load(path: &[u8], prefixes: &Prefixes, policy: Policy) -> Result<S
             &"it has no values, as after `get --keys-only`; --overwrite would empty the keys",
         ));
     }
-    for warning in contents.warnings() {
-        eprintln!("Warning: {warning}");
-    }
-    Ok(spool)
+    Ok((spool, contents))
 }
 
-fn parse(path: &[u8], prefixes: &Prefixes) -> Result<(Spool, Contents), InputError> {
+fn parse(path: &[u8], options: Options, prefixes: &Prefixes) -> Result<(Spool, Contents), InputError> {
     let input: Box<dyn Read> = match path {
         b"-" => Box::new(io::stdin().lock()),
         _ => Box::new(File::open(OsStr::from_bytes(path)).map_err(InputError::Read)?),
     };
     let mut spool = Spool::new()?;
     let bar = progress::counter("keys read");
-    let contents = transfer::read(input, &mut |record, exported| {
+    let contents = transfer::read(input, options, &mut |record, exported| {
         bar.inc(1);
         match prefixes.apply(record.key.clone(), exported).map_err(|problem| problem.at(record.line))? {
             Some(key) => spool.push(&Record { key, ..record }),

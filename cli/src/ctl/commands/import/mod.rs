@@ -14,13 +14,25 @@ mod write;
 use super::bad_args;
 use crate::{
     args::{Command, Failure, Flag, Invocation, Matches},
-    ctl::{KEY_VALUE, Session},
+    ctl::{KEY_VALUE, Prompt, Session},
     exit,
     print::Format,
+    transfer::{Base64, Options},
 };
 use batches::Batches;
 use plan::{Existing, Leases, Planner, Policy};
 
+/// The limit of a value in the file, at the default of `--max-recv-bytes`.
+const MAX_VALUE_BYTES: usize = 64 << 20;
+/// That limit, relative to a larger `--max-recv-bytes`: escapes and base64 make a value longer.
+const JSON_EXPANSION: usize = 4;
+
+static BASE64: Flag = Flag::text(
+    "base64",
+    "",
+    "which of the file's fields are base64: none, keys, values or both (default: by its format)",
+)
+.choices(&["none", "keys", "values", "both"]);
 static DEST_PREFIX: Flag =
     Flag::text("dest-prefix", "", "prefix that replaces --prefix, or else the prefix of the export");
 static DRY_RUN: Flag = Flag::switch("dry-run", "show the differences, and write nothing");
@@ -39,7 +51,7 @@ pub(super) static IMPORT: Command = Command {
            It checks the whole file first, deletes nothing, and can be run again after an interruption.",
     example: "  etcdctl import app.jsonl --dry-run\n  etcdctl import app.jsonl --dest-prefix /staging/app/",
     group: Some(KEY_VALUE),
-    flags: &[&DEST_PREFIX, &DRY_RUN, &LEASES, &LEASE_TTL, &OVERWRITE, &PREFIX, &SKIP_EXISTING],
+    flags: &[&BASE64, &DEST_PREFIX, &DRY_RUN, &LEASES, &LEASE_TTL, &OVERWRITE, &PREFIX, &SKIP_EXISTING],
     run: Some(|invocation| Box::pin(run(invocation))),
     ..Command::new("import", "Writes the keys of an exported file")
 };
@@ -49,7 +61,7 @@ async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
         return Err(bad_args("import takes one file; - is standard input"));
     };
     let path = path.clone();
-    let session = Session::begin(invocation)?;
+    let mut session = Session::begin_anonymous(invocation)?;
     let matches = &invocation.matches;
     let is_simple = session.style.format == Format::Simple;
     if !is_simple && session.style.format != Format::Json {
@@ -61,10 +73,13 @@ async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
     let (policy, is_dry_run) = (policy(matches)?, matches.bool(&DRY_RUN));
     let given = |flag| matches.is_set(flag).then(|| matches.bytes(flag).into());
     let prefixes = input::Prefixes { source: given(&PREFIX), destination: given(&DEST_PREFIX) };
-    let mut spool = input::load(&path, &prefixes, policy)?;
+    let (mut spool, contents) = input::load(&path, options(matches, &session)?, &prefixes, policy)?;
+    // Only now, so that in `export | import -` the two prompts do not compete for the terminal.
+    let prompt = if input::is_stdin(&path) { Prompt::BesideInput } else { Prompt::BesideOutput };
+    session.read_credentials(matches, prompt)?;
 
     let client = session.connect_for_batches().await?;
-    let planner = Planner::new(&client, policy);
+    let planner = Planner::new(&client, policy, contents.has_rounded_leases());
     let diff = (is_dry_run && is_simple).then_some(&session.out);
     let checked =
         check::check(&planner, &mut spool, is_dry_run, diff).await.map_err(|error| error.after(None))?;
@@ -73,6 +88,13 @@ async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
     }
     let batches = Batches::new(&mut spool).map_err(|error| error.after(None))?;
     session.show(&write::write(&planner, batches, &checked).await?)
+}
+
+fn options(matches: &Matches, session: &Session) -> Result<Options, Failure> {
+    let unknown = || Failure::new(exit::BAD_FEATURE, "--base64 must be none, keys, values or both");
+    let base64 = matches.is_set(&BASE64).then(|| Base64::named(&matches.text(&BASE64)).ok_or_else(unknown));
+    let max_value_bytes = session.batch_response_bytes().saturating_mul(JSON_EXPANSION).max(MAX_VALUE_BYTES);
+    Ok(Options { base64: base64.transpose()?, max_value_bytes })
 }
 
 fn policy(matches: &Matches) -> Result<Policy, Failure> {

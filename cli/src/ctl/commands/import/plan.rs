@@ -11,7 +11,10 @@ use oxetcd_api::{
     mvccpb::KeyValue,
 };
 use oxetcd_client::Client;
-use std::collections::{HashMap, hash_map::Entry};
+use std::{
+    collections::{HashMap, hash_map::Entry},
+    hash::{BuildHasher as _, RandomState},
+};
 
 /// What to do with a key that exists and differs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -74,11 +77,13 @@ impl Step {
 pub(super) struct Planner<'a> {
     pub(super) client: &'a Client,
     policy: Policy,
+    /// Draws new ids for leases whose own were rounded, and may now be those of other leases.
+    new_ids: Option<RandomState>,
 }
 
 impl<'a> Planner<'a> {
-    pub(super) fn new(client: &'a Client, policy: Policy) -> Self {
-        Planner { client, policy }
+    pub(super) fn new(client: &'a Client, policy: Policy, has_rounded_leases: bool) -> Self {
+        Planner { client, policy, new_ids: has_rounded_leases.then(RandomState::new) }
     }
 
     /// A step for each record. With `assume_absent`, the keys are not read.
@@ -103,6 +108,9 @@ impl<'a> Planner<'a> {
                 match (alive[&step.lease], record.ttl_s) {
                     (true, _) => {}
                     (false, Some(_)) => step.action = Action::SkipExpired,
+                    (false, None) if step.lease != record.lease => {
+                        return Err(ImportError::RoundedLease(record.clone()));
+                    }
                     (false, None) => return Err(ImportError::UnknownTtl(record.clone())),
                 }
             }
@@ -112,7 +120,11 @@ impl<'a> Planner<'a> {
     }
 
     fn decide(&self, record: &Record, current: Option<KeyValue>) -> Step {
-        let lease = if self.policy.leases == Leases::Drop { 0 } else { record.lease };
+        let lease = match &self.new_ids {
+            _ if self.policy.leases == Leases::Drop => 0,
+            Some(ids) if record.lease_looks_rounded => (ids.hash_one(record.lease) >> 1 | 1).cast_signed(),
+            _ => record.lease,
+        };
         let action = match (&current, self.policy.existing) {
             _ if lease != 0 && self.policy.leases == Leases::Skip => Action::SkipLeased,
             (None, _) => Action::Create,

@@ -46,7 +46,7 @@ async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
     if invocation.matches.args.len() > 1 {
         return Err(bad_args("top takes at most one prefix"));
     }
-    let session = Session::begin(invocation)?;
+    let session = Session::begin_extension(invocation)?;
     let matches = &invocation.matches;
     let prefix = matches.args.first().cloned().unwrap_or_default();
     let order = view::Order::named(&matches.text(&SORT))

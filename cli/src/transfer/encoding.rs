@@ -1,0 +1,165 @@
+//! Whether the fields `key` and `value` are text or base64.
+//!
+//! A file's format decides that, or else `--base64`; the content never does. But jq can change either without the other, so the
+//! content is tallied, to tell the user when a whole file contradicts its format.
+
+use super::{Problem, as_text, garbling::Garbling};
+use base64::{
+    Engine as _, alphabet,
+    engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig, general_purpose::STANDARD},
+};
+use bytes::Bytes;
+
+/// Accepts base64 without its padding.
+pub(super) const LENIENT: GeneralPurpose = GeneralPurpose::new(
+    &alphabet::STANDARD,
+    GeneralPurposeConfig::new().with_decode_padding_mode(DecodePaddingMode::Indifferent),
+);
+
+/// Which fields are base64.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Base64 {
+    pub(super) keys: bool,
+    pub(super) values: bool,
+}
+
+impl Base64 {
+    /// As in an export.
+    pub(super) const NONE: Base64 = Base64 { keys: false, values: false };
+    /// As in `consul kv export`.
+    pub(super) const VALUES: Base64 = Base64 { keys: false, values: true };
+    /// As in `etcdctl get -w json`.
+    pub(super) const BOTH: Base64 = Base64 { keys: true, values: true };
+
+    /// Parses the value of `--base64`.
+    pub(crate) fn named(name: &str) -> Option<Self> {
+        match name {
+            "none" => Some(Base64::NONE),
+            "keys" => Some(Base64 { keys: true, values: false }),
+            "values" => Some(Base64::VALUES),
+            "both" => Some(Base64::BOTH),
+            _ => None,
+        }
+    }
+}
+
+/// Decodes the keys and values of one file.
+#[derive(Debug, Default)]
+pub(super) struct Decoder {
+    /// `--base64`, which overrides every format.
+    pub(super) stated: Option<Base64>,
+    /// Base64 is ASCII, so this is about the fields that are text.
+    pub(super) garbling: Garbling,
+    keys: Tallies,
+    values: Tallies,
+}
+
+impl Decoder {
+    pub(super) fn new(stated: Option<Base64>) -> Self {
+        Decoder { stated, ..Decoder::default() }
+    }
+
+    pub(super) fn key(&mut self, text: String, format: Base64) -> Result<Bytes, Problem> {
+        self.garbling.add(&text);
+        self.keys.decode("key", text, format.keys, self.stated.map(|stated| stated.keys))
+    }
+
+    pub(super) fn value(&mut self, text: String, format: Base64) -> Result<Bytes, Problem> {
+        self.garbling.add(&text);
+        self.values.decode("value", text, format.values, self.stated.map(|stated| stated.values))
+    }
+
+    /// The fields that were read as text, but look like base64.
+    pub(super) fn left_encoded(&self) -> Option<&'static str> {
+        self.fields(|Tallies { text, .. }| {
+            text.invalid == 0 && text.encoded > 0 && text.encoded >= text.words
+        })
+    }
+
+    /// The fields that were read as base64, but look like text.
+    pub(super) fn decoded_twice(&self) -> Option<&'static str> {
+        self.fields(|Tallies { base64, .. }| {
+            base64.words > base64.encoded && 2 * base64.words >= base64.total
+        })
+    }
+
+    fn fields(&self, is_suspect: impl Fn(&Tallies) -> bool) -> Option<&'static str> {
+        match (is_suspect(&self.keys), is_suspect(&self.values)) {
+            (true, true) => Some("keys and values"),
+            (true, false) => Some("keys"),
+            (false, true) => Some("values"),
+            (false, false) => None,
+        }
+    }
+}
+
+/// The strings of one field, by how they were read.
+#[derive(Debug, Default)]
+struct Tallies {
+    text: Tally,
+    base64: Tally,
+}
+
+impl Tallies {
+    fn decode(
+        &mut self,
+        field: &'static str,
+        text: String,
+        is_base64: bool,
+        stated: Option<bool>,
+    ) -> Result<Bytes, Problem> {
+        let not_base64 = |source| Problem::Unsettled(Box::new(Problem::Base64 { field, source }));
+        match stated {
+            _ if text.is_empty() => Ok(Bytes::new()),
+            Some(true) => LENIENT.decode(text).map(Bytes::from).map_err(not_base64),
+            Some(false) => Ok(text.into()),
+            // etcd and Consul always pad, so a word such as "yes" is not theirs.
+            None if is_base64 => {
+                let bytes = STANDARD.decode(&text).map_err(not_base64)?;
+                self.base64.add(&text, &bytes);
+                Ok(bytes.into())
+            }
+            None => {
+                if self.text.invalid == 0 {
+                    match STANDARD.decode(&text) {
+                        Ok(bytes) => self.text.add(&text, &bytes),
+                        Err(_) => self.text.invalid += 1,
+                    }
+                }
+                Ok(text.into())
+            }
+        }
+    }
+}
+
+#[derive(Debug, Default)]
+struct Tally {
+    /// Strings that are not base64. After the first, no others are counted.
+    invalid: u64,
+    /// Strings that are valid base64.
+    total: u64,
+    /// Those of them that text would hardly be by chance.
+    encoded: u64,
+    /// Those that read as words, numbers or paths, and decode to noise.
+    words: u64,
+}
+
+impl Tally {
+    fn add(&mut self, text: &str, decoded: &[u8]) {
+        let is_text = as_text(decoded).is_some();
+        self.total += 1;
+        // Three bytes are often UTF-8 by chance: "1600" is.
+        if text.ends_with('=') || decoded.contains(&0) || is_text && (decoded.is_ascii() || decoded.len() > 3)
+        {
+            self.encoded += 1;
+        } else if !is_text && has_case_of_words(text) {
+            self.words += 1;
+        }
+    }
+}
+
+/// Two in five characters of base64 are capitals, and as many are small letters.
+fn has_case_of_words(text: &str) -> bool {
+    !text.bytes().any(|byte| byte.is_ascii_lowercase())
+        || 4 * text.bytes().filter(u8::is_ascii_uppercase).count() <= text.len()
+}
