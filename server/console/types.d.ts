@@ -24,7 +24,7 @@ type Incoming = { key: Bytes; value: Bytes; lease: string; ttl?: number; source?
 /** A row of the tree: a folder if it has `list`. */
 type Item = { key: Bytes; label: string; count?: number; v2?: boolean; list?: Lister };
 /** Loads one page of rows. `next` loads the one after it. */
-type Lister = () => Promise<{ items: Item[]; next?: Lister; note?: string }>;
+type Lister = () => Promise<{ items: Item[]; next?: Lister; heading?: string; note?: string }>;
 
 /** The gateway's JSON: 64-bit numbers are strings, bytes are base64, zero values are absent. */
 declare namespace Wire {

@@ -133,3 +133,20 @@ async fn the_history_deletes_no_version_that_it_does_not_show() -> Outcome {
     assert_eq!(member.get("a").await?, None);
     Ok(())
 }
+
+#[tokio::test]
+async fn the_focus_stays_with_the_key_after_the_shortcut() -> Outcome {
+    let Some(page) = Browser::start().await? else { return Ok(()) };
+    let member = Member::start(&[]).await?;
+    let save = format!("{}{}{}", Key::Control, Key::Enter, Key::Null);
+    member.put("a", "1").await?;
+    page.open(&member.url, "keys?key=a").await?;
+    page.click("Edit").await?;
+    page.fill("Value", &format!("2{save}")).await?;
+    page.sees_no("dialog", "Edit key").await?;
+    page.sees(".detail:focus-within", "Version 2").await?;
+    page.click("Delete").await?;
+    page.sees("dialog", "Delete this key?").await?;
+    page.press(&save).await?;
+    page.sees(".detail:focus-within", "This key does not exist").await
+}

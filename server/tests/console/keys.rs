@@ -33,6 +33,8 @@ async fn keys_are_walked_formatted_and_searched() -> Outcome {
     page.sees(".value", "legacy").await?;
     page.fill("Separator", ":").await?;
     page.sees(".tree", "/app/config cache: 1").await?;
+    page.fill("Search", "user").await?;
+    page.sees(".tree", "Names that contain it: cache:user").await?;
     page.fill("Search", "eedl").await?;
     page.sees(".tree", "No keys").await?;
     page.click("Value").await?;

@@ -57,6 +57,11 @@ async fn objects_are_yaml_and_secrets_are_hidden_until_asked() -> Outcome {
     page.sees(".detail .banner", "ncrypted").await?;
     page.click("map").await?;
     page.sees(".value", "word: after").await?;
+    page.click("Download").await?;
+    assert!(page.downloaded("value.yaml").await?.starts_with(b"apiVersion: v1\ndata:\n  word: after\n"));
+    page.click("Hex").await?;
+    page.click("Download").await?;
+    assert_eq!(page.downloaded("value").await?, object("ConfigMap", "after"));
     page.click("History").await?;
     page.sees("del, ins", "word: before word: after").await?;
     page.click("Edit").await?;

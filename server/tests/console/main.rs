@@ -5,11 +5,13 @@ mod browser;
 mod certificates;
 mod cluster;
 mod editing;
+mod files;
 mod folders;
 mod keys;
 mod kubernetes;
 mod member;
 mod proxy;
+mod samples;
 mod scale;
 mod serving;
 #[path = "../support/mod.rs"]

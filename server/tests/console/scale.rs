@@ -47,8 +47,9 @@ async fn a_hundred_thousand_keys_are_loaded_in_pages() -> Outcome {
     page.fill("Search", "/flat/04999").await?;
     page.sees(".tree", "/flat/049998 /flat/049999").await?;
     page.fill("Search", "at/002").await?;
-    page.sees(".tree", "No keys").await?;
+    page.sees(".tree", "Names that contain it").await?;
     page.click("Name").await?;
+    page.sees_no(".tree", "Names that contain it").await?;
     page.sees(".tree", "/flat/002999 Searched").await
 }
 

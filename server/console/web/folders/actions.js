@@ -8,10 +8,11 @@ import { nameField } from "../keys/editor.js";
 import { summary } from "../keys/kubernetes.js";
 import { brief, escaped } from "../text/bytes.js";
 import { keys, number, size } from "../text/units.js";
-import { ask, field, input } from "../ui/dialog.js";
+import { ask, choice, field, input } from "../ui/dialog.js";
 import { code, div, download, facts, fill, messageOf, note, toast } from "../ui/dom.js";
-import { firstLine, keyLine, lastLine, readFile } from "./file.js";
+import { firstLine, keyLine, lastLine } from "./file.js";
 import { SHOWN_KEYS, previewOfWrites, previewed, sample } from "./preview.js";
+import { readFile } from "./reader.js";
 
 /** A preview holds all keys and values in the page's memory. */
 const MAX_KEYS = 100_000;
@@ -99,23 +100,28 @@ function withPrefix(records, from, to) {
 export async function importFolder(prefix) {
   const file = input("File", { type: "file", required: true });
   const [from, to] = [nameField("Replace the prefix", ""), nameField("With", "")];
+  const base64 = choice("Base64", ["by the format", "none", "keys", "values", "both"]);
   const state = div("");
   const read = async () => {
     const chosen = file.files?.[0] ?? new Blob();
     if (chosen.size > MAX_BYTES) throw new Error(TOO_MUCH);
-    const contents = readFile(new Uint8Array(await chosen.arrayBuffer()));
-    if (contents.records.length > MAX_KEYS) throw new Error(TOO_MUCH);
+    const stated = base64.selectedIndex ? base64.value : "";
+    const contents = readFile(new Uint8Array(await chosen.arrayBuffer()), stated, MAX_KEYS);
     // Keys that are not in this folder are moved into it.
     const inside = contents.records.every(({ key }) => key.startsWith(prefix));
     // A default shows only in a field that the user has not edited.
     from.control.defaultValue = escaped(inside ? "" : contents.prefix);
     to.control.defaultValue = escaped(inside ? "" : prefix);
-    fill(state, note(`The file has ${keys(contents.records.length)}.`));
+    fill(
+      state,
+      note(`The file has ${keys(contents.records.length)}.`),
+      contents.remark && div("banner", contents.remark),
+    );
     return contents;
   };
   /** @type {ReturnType<typeof read> | undefined} */
   let reading;
-  file.onchange = () => {
+  file.onchange = base64.onchange = () => {
     fill(state);
     // The error is shown when the form is submitted.
     (reading = read()).catch(() => {});
@@ -124,7 +130,13 @@ export async function importFolder(prefix) {
   let records = [];
   const words = { past: "Imported", moved: false, remark: "" };
   const hint = "From the console or etcdctl export, etcdctl get -w json, or consul kv export.";
-  const body = [field(file, hint), state, from.element, to.element];
+  const body = [
+    field(file, hint),
+    field(base64, "Which fields are base64, if jq has changed the file."),
+    state,
+    from.element,
+    to.element,
+  ];
   const chosen = await ask({ title: "Import keys", verb: "Preview" }, body, async () => {
     const contents = await (reading ?? read());
     records = withPrefix(contents.records, from.read(), to.read());

@@ -7,7 +7,20 @@ import { repeat } from "../etcd/timing.js";
 import { Watch } from "../etcd/watch.js";
 import { brief } from "../text/bytes.js";
 import { duration, hexId, number, size } from "../text/units.js";
-import { badge, button, code, div, facts, fill, h, loading, note, polled, tabs } from "../ui/dom.js";
+import {
+  badge,
+  button,
+  code,
+  div,
+  facts,
+  fill,
+  h,
+  keepingFocus,
+  loading,
+  note,
+  polled,
+  tabs,
+} from "../ui/dom.js";
 import { copy, destroy, edit, restore } from "./edit.js";
 import { historyOf } from "./history.js";
 import { valueView } from "./value.js";
@@ -49,8 +62,9 @@ export function keyDetail(key, page, signal) {
       stale = false;
       drawn.abort();
       drawn = new AbortController();
-      buttons.forEach(
-        (each, at) => (each.hidden = !lastSeen || (at === 0) === Boolean(entry && !page.revision)),
+      const present = Boolean(entry && !page.revision);
+      keepingFocus(actions, () =>
+        buttons.forEach((each, at) => (each.hidden = !lastSeen || (at === 0) === present)),
       );
       fill(summary, entry && factsOf(entry, page.revision > 0, AbortSignal.any([signal, drawn.signal])));
       if (news && tab === "Value") showTab();

@@ -68,7 +68,8 @@ export class Tree {
       group.append(row);
     };
     try {
-      const { items, next, note: label = "Show more…" } = await list();
+      const { items, next, heading, note: label = "Show more…" } = await list();
+      if (heading && (next || items.length > 0)) group.append(note(heading));
       group.append(...(await Promise.all(items.map((item) => this.#node(item)))));
       if (next && page < (this.#pages.get(id) ?? 1)) await this.#load(group, next, id, page + 1);
       else if (next) offer(label, next, page + 1);

@@ -45,6 +45,10 @@ function formatted(value, position, { yaml, hidden, toggle } = {}) {
     text === undefined ? ["Hex", "Text"] : json ? ["JSON", "YAML", "Text", "Hex"] : ["Text", "YAML", "Hex"];
   if (yaml) formats = [...new Set(["YAML", ...(hidden ? [] : formats)])];
   const [output, pager] = [h("pre", { class: "card value", tabindex: 0 }), div("row")];
+  /** The text of the YAML tab. The other tabs only lay out the stored bytes. */
+  let shownYaml = "";
+  const save = () =>
+    position.format === "YAML" ? download("value.yaml", [shownYaml]) : download("value", [toArray(value)]);
   /** @param {string} format */
   const show = (format) => {
     position.format = format;
@@ -52,6 +56,7 @@ function formatted(value, position, { yaml, hidden, toggle } = {}) {
     let source = format === "Hex" ? value : (text ?? value);
     if (yaml && format === "YAML") source = yaml;
     else if (json && structured) source = format === "JSON" ? prettyJson(source) : jsonAsYaml(source);
+    shownYaml = source;
     const parts = Math.max(1, Math.ceil(source.length / PART_LENGTH));
     const label = note();
     const turn = (by = 0) => {
@@ -72,7 +77,7 @@ function formatted(value, position, { yaml, hidden, toggle } = {}) {
       "row heading",
       tabs(formats, first, show),
       pager,
-      div("row", toggle, !hidden && button("Download", () => download("value", [toArray(value)]))),
+      div("row", toggle, !hidden && button("Download", save)),
     ),
     output,
   ];

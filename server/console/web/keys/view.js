@@ -142,8 +142,11 @@ class KeysPage {
         await onCountChange(scope.spans, signal, () =>
           fill(this.outdated, "Keys were added or removed. Refresh to see them."),
         );
-      if (!text || mode === "Prefix") return children(scope, text, 0)();
-      return search(scope, { text, values: mode === "Value", signal })();
+      const scan = search(scope, { text, values: mode === "Value", signal });
+      if (text && mode !== "Prefix") return scan();
+      const page = await children(scope, text, 0)();
+      if (!text || page.items.length > 0 || page.next) return page;
+      return { ...(await scan()), heading: "No key begins with this. Names that contain it:" };
     };
     fill(this.outdated);
     this.tree.show(list, text || revision ? undefined : v2Root());

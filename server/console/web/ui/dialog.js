@@ -46,7 +46,7 @@ export class Question extends Error {
  */
 
 class Dialog {
-  message = div("stack");
+  message = h("div", { class: "stack", tabindex: -1 });
   /** @type {Question | undefined} */
   question;
   /** @type {AbortController | undefined} */
@@ -151,6 +151,8 @@ class Dialog {
       this.element.close("done");
     } catch (failure) {
       this.report(failure);
+      // A disabled button loses the focus. Back on it, a second Enter would answer an unread question.
+      if ([submit, document.body].some((each) => each === document.activeElement)) this.message.focus();
       submit.scrollIntoView({ block: "nearest" });
     }
     [this.running, submit.disabled, cancel.textContent] = [undefined, false, "Cancel"];

@@ -7,8 +7,19 @@ const TOAST_MS = 5000;
 /** @param {Child} child @returns {(Node | string)[]} */
 const flatten = (child) => (Array.isArray(child) ? child.flatMap(flatten) : child ? [child] : []);
 
-/** @param {Element} element @param {Child[]} children */
-export const fill = (element, ...children) => element.replaceChildren(...flatten(children));
+/** If `change` removes or hides the focused part of `element`, that takes the focus. @param {HTMLElement} element @param {() => void} change */
+export function keepingFocus(element, change) {
+  const focused = element.contains(document.activeElement);
+  change();
+  const now = document.activeElement;
+  if (!focused || (now !== document.body && !now?.closest("[hidden]"))) return;
+  if (!element.hasAttribute("tabindex")) element.tabIndex = -1;
+  element.focus({ preventScroll: true });
+}
+
+/** @param {HTMLElement} element @param {Child[]} children */
+export const fill = (element, ...children) =>
+  keepingFocus(element, () => element.replaceChildren(...flatten(children)));
 
 /**
  * @template {keyof HTMLElementTagNameMap} T
@@ -77,7 +88,11 @@ export function loading(load) {
  */
 export function polled(load, signal, everyMs = 2000) {
   const element = div("stack", note("Loading…"));
-  repeat(async () => patch(element, div("stack", await load().catch(problem))), everyMs, signal);
+  const reload = async () => {
+    const fresh = div("stack", await load().catch(problem));
+    keepingFocus(element, () => patchChildren(element, fresh));
+  };
+  repeat(reload, everyMs, signal);
   return element;
 }
 
@@ -85,7 +100,12 @@ export function polled(load, signal, everyMs = 2000) {
 function patch(shown, fresh) {
   if (shown.isEqualNode(fresh)) return;
   if (shown.nodeName === "BUTTON" || !shown.cloneNode().isEqualNode(fresh.cloneNode()))
-    return shown.replaceWith(fresh);
+    shown.replaceWith(fresh);
+  else patchChildren(shown, fresh);
+}
+
+/** @param {ChildNode} shown @param {ChildNode} fresh */
+function patchChildren(shown, fresh) {
   const [old, next] = [[...shown.childNodes], [...fresh.childNodes]];
   next.forEach((child, at) => (old[at] ? patch(old[at], child) : shown.appendChild(child)));
   old.slice(next.length).forEach((child) => child.remove());

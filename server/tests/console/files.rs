@@ -1,0 +1,115 @@
+//! The console's parser and etcdctl's read one set of files alike, however those are saved.
+
+use crate::{
+    Outcome,
+    browser::Browser,
+    member::Member,
+    samples::{self, Expected, Sample},
+};
+use serde_json::json;
+use std::process::Command;
+
+/// What a parser made of a file.
+#[derive(Debug)]
+struct Reading {
+    /// `KEY=VALUE` of each key, sorted, as ASCII with escapes. `None` if the file was refused.
+    pairs: Option<Vec<String>>,
+    /// Its warnings or its error.
+    message: String,
+}
+
+fn pair(key: &[u8], value: &[u8]) -> String {
+    format!("{}={}", key.escape_ascii(), value.escape_ascii())
+}
+
+/// A text as Unix, Notepad and PowerShell save it.
+fn saved(text: &str) -> [Vec<u8>; 3] {
+    let windows = format!("\u{feff}{}\r\n", text.replace('\n', "\r\n"));
+    [text.into(), windows.clone().into(), windows.encode_utf16().flat_map(u16::to_le_bytes).collect()]
+}
+
+#[track_caller]
+fn judge(Sample { text, base64, expected }: &Sample, reading: &Reading) {
+    let (pairs, words) = match *expected {
+        Expected::Read(pairs) => (Some(pairs), &[][..]),
+        Expected::Warned(pairs, words) => (Some(pairs), words),
+        Expected::Refused(words) => (None, words),
+    };
+    let pairs = pairs.map(|pairs| pairs.iter().map(|(key, value)| pair(key.as_bytes(), value)).collect());
+    let message = reading.message.to_lowercase();
+    assert!(
+        reading.pairs == pairs
+            && message.is_empty() == words.is_empty()
+            && words.iter().all(|word| message.contains(word)),
+        "{text:.600}\nwith base64 {base64:?} should give {pairs:?} and {words:?}, but gives {reading:?}"
+    );
+}
+
+#[tokio::test]
+async fn etcdctl_reads_the_samples() -> Outcome {
+    let member = Member::start(&["--unsafe-no-fsync"]).await?;
+    let (program, path) = (oxetcd_testkit::beside("oxetcd-cli", "etcdctl"), member.dir.path().join("file"));
+    for (at, sample) in samples::all().iter().enumerate() {
+        for (way, file) in saved(&sample.text).iter().enumerate() {
+            std::fs::write(&path, file)?;
+            let prefix = format!("{at}.{way}:");
+            let mut import = Command::new(&program);
+            import.args(["--command-timeout=100s", "--endpoints", &member.url, "import"]).arg(&path);
+            import.args(["--leases=drop", "--prefix=", "--dest-prefix", &prefix]);
+            import.args((!sample.base64.is_empty()).then(|| format!("--base64={}", sample.base64)));
+            let (output, stored) = (import.output()?, member.folder(&prefix).await?);
+            assert!(output.status.success() || stored.is_empty(), "{}", sample.text);
+            let pairs = stored.iter().map(|(key, value)| pair(key, value)).collect();
+            let message = String::from_utf8(output.stderr)?;
+            judge(sample, &Reading { pairs: output.status.success().then_some(pairs), message });
+        }
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn the_console_reads_the_samples() -> Outcome {
+    const READ: &str = r#"
+        const [bytes, base64, done] = arguments;
+        const codes = (text) => Array.from(text, (byte) => byte.charCodeAt(0));
+        import(new URL("folders/reader.js", location))
+          .then(({ readFile }) => readFile(new Uint8Array(bytes), base64, 100))
+          .then(({ records, remark }) => done([records.map(({ key, value }) => [codes(key), codes(value)]), remark]))
+          .catch((error) => done([null, error.message]));"#;
+    type Pairs = Vec<(Vec<u8>, Vec<u8>)>;
+    let Some(page) = Browser::start().await? else { return Ok(()) };
+    let member = Member::start(&[]).await?;
+    page.open(&member.url, "keys").await?;
+    for sample in samples::all() {
+        for file in saved(&sample.text) {
+            let result = page.client.execute_async(READ, vec![json!(file), json!(sample.base64)]).await?;
+            let (records, message): (Option<Pairs>, String) = serde_json::from_value(result)?;
+            let pairs = records.map(|mut records| {
+                records.sort();
+                records.iter().map(|(key, value)| pair(key, value)).collect()
+            });
+            judge(&sample, &Reading { pairs, message });
+        }
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn the_dialog_settles_an_encoding_and_uses_no_rounded_lease() -> Outcome {
+    let Some(page) = Browser::start().await? else { return Ok(()) };
+    let member = Member::start(&[]).await?;
+    member.put_leased("other", "", 7_587_869_785_207_165_000).await?;
+    page.open(&member.url, "keys?folder=").await?;
+    page.click("Import").await?;
+    page.upload("File", br#"{"key":"YQ==","value":"MQ==","lease":7587869785207165000}"#).await?;
+    page.submit(&[]).await?;
+    page.sees("dialog .problem", "which are base64").await?;
+    page.click("both").await?;
+    page.sees("dialog .banner", "rounded").await?;
+    page.click("Preview").await?;
+    page.click("Write them without a lease").await?;
+    page.submit(&[]).await?;
+    page.sees(".detail", "Imported 1 key.").await?;
+    assert_eq!((member.get("a").await?, member.lease_of("a").await?), (Some("1".into()), Some(0)));
+    Ok(())
+}

@@ -1,0 +1,203 @@
+//! Files to import, as programs write them and people change them, with what they mean.
+
+use Expected::{Read, Refused, Warned};
+
+type Pairs = &'static [(&'static str, &'static [u8])];
+/// Parts of a message, in lower case.
+type Words = &'static [&'static str];
+
+#[derive(Clone, Copy)]
+pub(crate) enum Expected {
+    Read(Pairs),
+    Warned(Pairs, Words),
+    Refused(Words),
+}
+
+pub(crate) struct Sample {
+    pub(crate) text: String,
+    /// As `--base64`; empty for none.
+    pub(crate) base64: &'static str,
+    pub(crate) expected: Expected,
+}
+
+const APP: Pairs = &[("/app/db/name", b"shop"), ("/app/db/port", b"5432")];
+const FIRST: &str = r#"{"format":"oxetcd-export","version":1,"revision":7,"prefix":"/app/"}"#;
+const NAME: &str = r#"{"key":"/app/db/name","value":"shop"}"#;
+const PORT: &str = r#"{"key":"/app/db/port","value":"5432"}"#;
+const LAST: &str = r#"{"end":true,"count":2}"#;
+const HEADER: &str = r#""header":{"cluster_id":14841639068965178418,"member_id":10276657743932975437}"#;
+const ROUNDED_HEADER: &str =
+    r#""header":{"cluster_id":14841639068965180000,"member_id":10276657743932975000}"#;
+
+const TEXT_KEYS: [&str; 2] = ["/app/db/name", "/app/db/port"];
+const BASE64_KEYS: [&str; 2] = ["L2FwcC9kYi9uYW1l", "L2FwcC9kYi9wb3J0"];
+const TEXT_VALUES: [&str; 2] = ["shop", "5432"];
+const BASE64_VALUES: [&str; 2] = ["c2hvcA==", "NTQzMg=="];
+
+fn sample(text: impl Into<String>, expected: Expected) -> Sample {
+    stated("", text, expected)
+}
+
+fn stated(base64: &'static str, text: impl Into<String>, expected: Expected) -> Sample {
+    Sample { text: text.into(), base64, expected }
+}
+
+/// Two objects with these keys and values, and `more` fields.
+fn objects(keys: [&str; 2], values: [&str; 2], more: &str) -> [String; 2] {
+    [0, 1].map(|at| format!(r#"{{"key":"{}","value":"{}"{more}}}"#, keys[at], values[at]))
+}
+
+fn response(header: &str, kvs: &[String]) -> String {
+    format!(r#"{{{header},"kvs":[{}],"count":2}}"#, kvs.join(","))
+}
+
+fn array(objects: &[String]) -> String {
+    format!("[\n{}\n]", objects.join(",\n"))
+}
+
+pub(crate) fn all() -> Vec<Sample> {
+    [exports(), bad_lines(), other_formats(), encodings(), garbled(), leases()]
+        .into_iter()
+        .flatten()
+        .collect()
+}
+
+fn exports() -> Vec<Sample> {
+    let one = LAST.replace('2', "1");
+    let secret = r#"{"key":"YQ==","value":"c2hvcA=="}"#;
+    let bytes = r#"{"key_base64":"YQ","value_base64":"/wA=","lease":"-00000000000000a","ttl":"60"}
+                   {"key":"b","value":"é\r\n\ud83d\ude00\"\\","lease":null,"ttl":null}"#;
+    vec![
+        sample([FIRST, NAME, PORT, LAST].join("\n"), Read(APP)),
+        sample([LAST, FIRST, NAME, PORT].join("\n"), Read(APP)),
+        sample([PORT, NAME, FIRST, LAST].join("\n"), Read(APP)),
+        sample([&one, &one, FIRST, FIRST, NAME, PORT].join("\n"), Read(APP)),
+        sample([FIRST, NAME, &one, &format!("\u{feff}{FIRST}"), PORT, &one, "\x1a"].join("\n"), Read(APP)),
+        sample([FIRST, NAME, PORT, LAST].concat(), Read(APP)),
+        sample(format!("[{FIRST},{NAME},{PORT},{LAST}]").replace(',', ",\n\t"), Read(APP)),
+        sample([NAME, "", PORT].join("\n"), Read(APP)),
+        sample([&FIRST.replace('}', r#","later":{"a":[1]}}"#), NAME, PORT, LAST].join("\n"), Read(APP)),
+        sample(bytes, Read(&[("a", b"\xff\0"), ("b", b"\xc3\xa9\r\n\xf0\x9f\x98\x80\"\\")])),
+        sample([FIRST, secret, &one].join("\n"), Read(&[("YQ==", b"c2hvcA==")])),
+        sample([FIRST, NAME, PORT, &one].join("\n"), Warned(APP, &["edited"])),
+        sample([FIRST, NAME, PORT].join("\n"), Refused(&["line 3", "last line"])),
+        sample([FIRST, NAME, FIRST, PORT, &one].join("\n"), Refused(&["last line"])),
+        sample(" ", Refused(&["empty"])),
+    ]
+}
+
+fn bad_lines() -> Vec<Sample> {
+    let list = format!(r#"{{"apiVersion":"v1","items":[{}0]}}"#, "{},".repeat(22_000));
+    let lines: [(&str, Words); 18] = [
+        (r#"{"key":"k","value":"v""#, &["line 2"]),
+        (r#"{"key":"k","value":"v"},"#, &["line 2", "commas"]),
+        ("# comment", &["line 2", "comments"]),
+        (r#"{"key":"k","value":"C:\x86"}"#, &["line 2"]),
+        (r#"{"key":"k","value":"\ud800"}"#, &["line 2"]),
+        (r#"{"key":"k","vaule":"v"}"#, &["line 2", "vaule"]),
+        (r#"{"key":"k","value":null}"#, &["line 2", "base64"]),
+        (r#"{"key":"k","value":8080}"#, &["line 2", "string"]),
+        (r#"{"key":"k","value":{"a":1}}"#, &["line 2", "string"]),
+        (r#"{"key":"","value":"v"}"#, &["line 2", "empty"]),
+        (r#"{"key":"k","value":"v","value":"w"}"#, &["line 2", "twice"]),
+        (r#"{"key":"k","value":"v","value_base64":""}"#, &["line 2", "value_base64"]),
+        (r#"{"key":"k","value_base64":"a b="}"#, &["line 2", "not base64"]),
+        (r#"{"key":"k","value":"v","ttl":5}"#, &["line 2", "lease"]),
+        (r#"{"key":"k","value":"v","lease":"a","ttl":9000000001}"#, &["line 2", "ttl"]),
+        (r#"{"format":"oxetcd-export","version":2}"#, &["line 2", "version"]),
+        (NAME, &["line 2", "/app/db/name"]),
+        (&list, &["line 2", "apiversion"]),
+    ];
+    lines.map(|(line, words)| sample([NAME, line, PORT].join("\n"), Refused(words))).into()
+}
+
+fn other_formats() -> Vec<Sample> {
+    let kvs = objects(BASE64_KEYS, BASE64_VALUES, r#","create_revision":2,"mod_revision":"2","version":1"#);
+    let consul = |flags: &str| objects(TEXT_KEYS, BASE64_VALUES, &format!(r#","flags":{flags}"#));
+    let binary = objects(["YQ==", "Yg=="], ["azhzAAoJ", "/wAB"], "");
+    vec![
+        sample(response(HEADER, &kvs), Read(APP)),
+        sample(format!(r#"{{"count":2,"kvs":[{}],{HEADER}}}"#, kvs.join(",")), Read(APP)),
+        sample([response(HEADER, &kvs[..1]), response(HEADER, &kvs[1..])].join("\n"), Read(APP)),
+        sample(kvs.join("\n"), Read(APP)),
+        sample(array(&kvs), Read(APP)),
+        sample(response(HEADER, &binary), Read(&[("a", b"k8s\0\n\t"), ("b", b"\xff\0\x01")])),
+        sample(response(&format!(r#"{HEADER},"more":true"#), &kvs), Warned(APP, &["--limit"])),
+        sample(response(HEADER, &[r#"{"key":"YQ=="}"#.into()]), Warned(&[("a", b"")], &["--keys-only"])),
+        sample(array(&consul("0")), Read(APP)),
+        sample(consul("0.0").join("\n"), Read(APP)),
+        sample(array(&consul("42")), Warned(APP, &["flags"])),
+        sample(r#"[{"key":"a/","flags":0,"value":null}]"#, Read(&[("a/", b"")])),
+    ]
+}
+
+/// Files that jq has trimmed or decoded.
+fn encodings() -> Vec<Sample> {
+    const UNDECODED: Pairs = &[("L2FwcC9kYi9uYW1l", b"c2hvcA=="), ("L2FwcC9kYi9wb3J0", b"NTQzMg==")];
+    const UNDECODED_VALUES: Pairs = &[("/app/db/name", b"c2hvcA=="), ("/app/db/port", b"NTQzMg==")];
+    const DECODED_TWICE: Pairs = &[("/app/db/name", b"\xb2\x1a\x29"), ("/app/db/port", b"\xe7\x8d\xf6")];
+    const SETTLE: Words = &["which are base64"];
+    let pairs = objects(BASE64_KEYS, BASE64_VALUES, "");
+    let decoded = objects(BASE64_KEYS, TEXT_VALUES, r#","mod_revision":2"#);
+    let files = [
+        (pairs.join("\n"), "both", Warned(UNDECODED, &["keys and values look like base64", "which are"])),
+        (objects(TEXT_KEYS, BASE64_VALUES, "").join("\n"), "values", Warned(UNDECODED_VALUES, SETTLE)),
+        (response(HEADER, &decoded), "keys", Warned(DECODED_TWICE, &["values look like text", "which are"])),
+        (array(&objects(TEXT_KEYS, TEXT_VALUES, r#","flags":0"#)), "none", Warned(DECODED_TWICE, SETTLE)),
+        (objects(TEXT_KEYS, TEXT_VALUES, r#","flags":0"#).join("\n"), "none", Refused(SETTLE)),
+        (format!(r#"{{"kvs":{}}}"#, array(&decoded)), "keys", Refused(SETTLE)),
+        (decoded.join("\n"), "keys", Refused(SETTLE)),
+        (objects(TEXT_KEYS, BASE64_VALUES, r#","mod_revision":2"#).join("\n"), "values", Refused(SETTLE)),
+        (objects(BASE64_KEYS, BASE64_VALUES, r#","version":1"#).join("\n"), "both", Refused(SETTLE)),
+        (objects(BASE64_KEYS, BASE64_VALUES, r#","lease":10"#).join("\n"), "both", Refused(SETTLE)),
+        (response(HEADER, &objects(BASE64_KEYS, ["c2hvcA", "NTQzMg"], "")), "both", Refused(SETTLE)),
+        (array(&pairs), "both", Refused(SETTLE)),
+        (array(&objects(TEXT_KEYS, TEXT_VALUES, "")), "none", Refused(SETTLE)),
+    ];
+    let settled =
+        |(text, base64, expected): (String, _, _)| [sample(&text, expected), stated(base64, text, Read(APP))];
+    let mut samples: Vec<_> = files.into_iter().flat_map(settled).collect();
+    let with_empty = r#"{"key":"YQ==","value":null} {"key":"Yg==","value":"MQ=="}"#;
+    samples.push(stated("both", with_empty, Read(&[("a", b""), ("b", b"1")])));
+    samples.push(stated("none", with_empty, Refused(SETTLE)));
+    samples.push(sample(response(HEADER, &objects(BASE64_KEYS, ["shop", "a b"], "")), Refused(SETTLE)));
+    samples
+}
+
+/// "é" and a binary value, through a program that took them for something else.
+fn garbled() -> Vec<Sample> {
+    let file = |values| objects(["a", "b"], values, "").join("\n");
+    let export = |values| [FIRST, &file(values), LAST].join("\n");
+    const OEM: Pairs = &[("a", "caf├⌐".as_bytes()), ("b", b"")];
+    const ANSI: Pairs = &[("a", "cafÃ©".as_bytes()), ("b", "â€“".as_bytes())];
+    const MIXED: Pairs = &[("a", "cafÃ©".as_bytes()), ("b", "café".as_bytes())];
+    const REPLACED: Pairs = &[("a", "\u{fffd}".as_bytes()), ("b", "café".as_bytes())];
+    vec![
+        sample(export(["caf├⌐", ""]), Warned(OEM, &["garbled"])),
+        sample(export(["cafÃ©", "â€“"]), Warned(ANSI, &["garbled"])),
+        sample(export(["cafÃ©", "café"]), Read(MIXED)),
+        sample(export(["\u{fffd}", "café"]), Read(REPLACED)),
+        sample(file(["\u{fffd}", "café"]), Warned(REPLACED, &["garbled"])),
+    ]
+}
+
+/// Lease ids that were rounded, or only look so.
+fn leases() -> Vec<Sample> {
+    const ROUNDED: Expected = Warned(APP, &["rounded"]);
+    let kvs = |id: &str| objects(BASE64_KEYS, BASE64_VALUES, &format!(r#","mod_revision":2,"lease":{id}"#));
+    let (exact, round) = (kvs("7587869785207165191"), kvs("7587869785207165000"));
+    vec![
+        sample(response(HEADER, &exact), Read(APP)),
+        sample(response(HEADER, &round), Read(APP)),
+        sample([&*exact[0], &round[1]].join("\n"), Read(APP)),
+        sample(kvs("\"7587869785207165191\"").join("\n"), Read(APP)),
+        sample(response(ROUNDED_HEADER, &kvs("7")), Read(APP)),
+        sample(response(ROUNDED_HEADER, &round), ROUNDED),
+        sample([response(HEADER, &exact[..1]), response(ROUNDED_HEADER, &round[1..])].join("\n"), ROUNDED),
+        sample(round.join("\n"), ROUNDED),
+        sample(kvs("7587869785207164928").join("\n"), ROUNDED),
+        sample(kvs("9223372036854776000").join("\n"), ROUNDED),
+        sample(response(HEADER, &kvs("7.587869785207165e+18")), ROUNDED),
+        sample(kvs("1.5").join("\n"), Refused(&["lease"])),
+    ]
+}
