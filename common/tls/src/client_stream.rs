@@ -3,9 +3,7 @@
 //! In TLS 1.3 the client finishes its handshake before the server has verified its certificate. A rejection therefore
 //! arrives at the first read, and must have the same message as in a handshake.
 
-use crate::{messages, x509::Certificate};
-use rustls::pki_types::alg_id;
-use sha2::{Digest, Sha256, Sha384, Sha512};
+use crate::{messages, x509::end_point};
 use std::{
     io,
     pin::Pin,
@@ -22,17 +20,7 @@ impl<S> ClientStream<S> {
     /// The channel binding `tls-server-end-point` of RFC 5929: the server's certificate, hashed with the digest of its
     /// signature. `None` if that has no digest.
     pub fn server_end_point(&self) -> Option<Vec<u8>> {
-        let der = self.0.get_ref().1.peer_certificates()?.first()?;
-        let algorithm = Certificate::parse(der).ok()?.signature_algorithm;
-        let is_one_of = |algorithms: [_; 3]| algorithms.map(Some).contains(&algorithm);
-        if is_one_of([alg_id::RSA_PKCS1_SHA384, alg_id::RSA_PSS_SHA384, alg_id::ECDSA_SHA384]) {
-            Some(Sha384::digest(der).to_vec())
-        } else if is_one_of([alg_id::RSA_PKCS1_SHA512, alg_id::RSA_PSS_SHA512, alg_id::ECDSA_SHA512]) {
-            Some(Sha512::digest(der).to_vec())
-        } else {
-            // SHA-256 also stands in for MD5 and SHA-1.
-            (algorithm != Some(alg_id::ED25519)).then(|| Sha256::digest(der).to_vec())
-        }
+        end_point::hash(self.0.get_ref().1.peer_certificates()?.first()?)
     }
 }
 

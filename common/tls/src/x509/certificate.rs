@@ -33,7 +33,7 @@ pub(crate) struct Certificate {
     /// The encoded `TBSCertificate`.
     pub(super) signed: Vec<u8>,
     /// `None` if it is insecure or unknown.
-    pub(crate) signature_algorithm: Option<AlgorithmIdentifier>,
+    pub(super) signature_algorithm: Option<AlgorithmIdentifier>,
     pub(super) signature: Vec<u8>,
 }
 

@@ -10,6 +10,7 @@ mod certificate;
 mod chain;
 mod crl;
 mod der;
+pub(crate) mod end_point;
 mod error;
 mod extensions;
 mod hostname;
