@@ -82,3 +82,43 @@ fn a_snapshot_moves_to_a_database_and_overwrites_nothing() {
     assert!(ctl(&member, &["get", "a", "-w", "json"]).contains("\"revision\":1005"));
     assert_ne!(member.ctl(&["get", "a", "--rev=1004"]).0, Some(0));
 }
+
+#[test]
+fn the_manuals_way_from_kine_keeps_every_key_and_makes_clients_reload() {
+    let Some(postgres) = Postgres::start() else { return };
+    let dir = tempfile::tempdir().unwrap();
+    let [export, snapshot] =
+        ["kine.jsonl", "kine.db"].map(|name| dir.path().join(name).display().to_string());
+    postgres.sql(
+        r#"CREATE TABLE kine (id bigserial PRIMARY KEY, name text COLLATE "C", created integer, deleted integer,
+            create_revision bigint, prev_revision bigint, lease integer, value bytea, old_value bytea);
+        INSERT INTO kine (id, name, deleted, lease, value) VALUES
+            (1, 'compact_rev_key', 0, 0, ''), (2, '/changed', 0, 0, 'old'), (3, '/deleted', 0, 0, 'v'), (4, 'gap-4', 1, 0, NULL),
+            (5, '/deleted', 1, 0, 'v'), (6, '/empty "ä"', 0, 0, NULL), (7, '/event', 0, 3600, 'e'),
+            (8, '/binary', 0, 0, decode(repeat('00ff0a', 100), 'hex')), (5000000000, '/changed', 0, 0, 'new')"#,
+    );
+
+    let manual =
+        std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/postgres.md")).unwrap();
+    let section = manual.split_once("## From kine").expect("the section").1;
+    let query = section.split("```").nth(1).and_then(|block| block.strip_prefix("sql")).expect("its query");
+    std::fs::write(&export, postgres.sql(query)).unwrap();
+    let temporary = Server::start_with("http", &[]);
+    ctl(&temporary, &["import", &export]);
+    ctl(&temporary, &["snapshot", "save", &snapshot]);
+    let (url, bump) = (postgres.url(), postgres.sql("SELECT max(id) + 1000000 FROM kine"));
+    assert!(restore(&snapshot, &url, &["--bump-revision", &bump, "--mark-compacted"]).0);
+
+    let member = Server::start_with("http", &["--datastore-endpoint", &url]);
+    let keys = ctl(&member, &["get", "", "--prefix", "--keys-only"]);
+    assert_eq!(
+        keys.split_terminator("\n\n").collect::<Vec<_>>(),
+        ["/binary", "/changed", "/empty \"ä\"", "/event"]
+    );
+    assert_eq!(ctl(&member, &["get", "/changed"]), "/changed\nnew\n");
+    assert!(ctl(&member, &["get", "/binary", "-w", "json"]).contains(&format!("\"{}\"", "AP8K".repeat(100))));
+    let lease = ctl(&member, &["lease", "timetolive", "e10", "--keys"]);
+    assert!(lease.contains("TTL(3600s)") && lease.contains("/event"), "{lease}");
+    let (_, _, error) = member.ctl(&["get", "/changed", "--rev=5000000000"]);
+    assert!(error.contains("compacted"), "{error}");
+}

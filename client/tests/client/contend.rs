@@ -14,6 +14,7 @@
 //! | `OXETCD_CONTEND_HOLD_MS` | how long a lock is held; faults slow down with it |
 //! | `OXETCD_CONTEND_FAULTS=clients` | that only clients fail |
 //! | `OXETCD_SEED` | which faults are drawn |
+//! | `OXETCD_TEST_POOLER=1` | that members reach PostgreSQL through PgBouncer |
 //! | `OXETCD_SERVER_PROGRAM`, `OXETCD_PROXY_PROGRAM` | another `etcd` for the members, or for the proxies |
 
 mod board;
@@ -115,15 +116,17 @@ impl World {
                 board.count("members paused");
                 self.members.pause(member, Duration::from_millis(random.random_range(0..2500))).await;
             }
-            kind => self.fail_database(kind == WITH_DATABASE - 1, board),
+            kind => self.fail_database(kind == WITH_DATABASE - 1, random.random_bool(0.3), board),
         }
     }
 
     /// Blocks the test's own thread, but none of its tasks.
-    fn fail_database(&mut self, fails_over: bool, board: &Board) {
+    fn fail_database(&mut self, fails_over: bool, is_fenced: bool, board: &Board) {
         let Some(database) = &mut self.database else { return };
-        if fails_over && database.fail_over() {
+        if fails_over && is_fenced && database.fail_over() {
             board.count("standbys promoted");
+        } else if fails_over && database.supersede() {
+            board.count("standbys promoted beside a running primary");
         } else {
             board.count("database connections cut");
             database.cut_connections();

@@ -21,7 +21,7 @@ mod spawn;
 pub mod usage;
 
 pub use port::{free_address, free_port};
-pub use postgres::{Backup, FaultyPostgres, Postgres};
+pub use postgres::{Backup, FaultyPostgres, Pooler, Postgres};
 pub use process::{Exited, Process, WaitError};
 pub use program::{beside, server_program};
 pub use rustix::process::Signal;

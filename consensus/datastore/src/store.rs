@@ -1,5 +1,6 @@
 //! The part of a database that holds the log: one head row, and one row per batch of entries.
 
+use crate::Evidence;
 use bytes::Bytes;
 use std::{error::Error, future::Future, pin::Pin};
 
@@ -32,6 +33,25 @@ pub trait LogStore: Send + Sync {
 
     /// Sets or clears [`Head::halted`].
     fn set_halted(&self, reason: Option<String>) -> StoreFuture<'_, ()>;
+
+    /// If the head is halted or the evidence [refutes](Evidence::refutes) it: writes [`Head::halted`], with `reason` unless
+    /// it has one, and returns it. Otherwise changes nothing. The default is not atomic, so it suits only a single server.
+    #[doc(hidden)]
+    fn halt_if_behind(&self, evidence: Evidence, reason: String) -> StoreFuture<'_, Option<String>> {
+        Box::pin(async move {
+            let head = self.head().await?;
+            let is_behind = evidence.refutes(&head, None);
+            let halted = head.halted.or(is_behind.then_some(reason));
+            if halted.is_some() {
+                self.set_halted(halted.clone()).await?;
+            }
+            Ok(halted)
+        })
+    }
+
+    /// Makes the next call look at every address of the database for a better server.
+    #[doc(hidden)]
+    fn reconnect(&self) {}
 }
 
 /// A point in the log.

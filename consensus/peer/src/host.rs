@@ -38,6 +38,19 @@ pub trait PeerHost: Send + Sync + 'static {
         false
     }
 
+    /// What identifies this start of the member, if its id does not suffice.
+    #[doc(hidden)]
+    fn session(&self) -> Option<u64> {
+        None
+    }
+
+    /// Whether a peer with this session may open a stream, which ends the last one under its id.
+    #[doc(hidden)]
+    fn admits(&self, session: Option<u64>) -> bool {
+        let _ = session;
+        true
+    }
+
     /// A peer reports that this member was removed.
     fn this_member_was_removed(&self);
 

@@ -33,6 +33,8 @@ mod postgres;
 mod postgres_cache;
 #[cfg(feature = "postgres")]
 mod postgres_chaos;
+#[cfg(feature = "postgres")]
+mod postgres_failover;
 mod replaced_dir;
 mod restarts;
 mod rollback;

@@ -17,15 +17,15 @@ use oxetcd_testkit::{Postgres, Server};
 use tokio::task::block_in_place;
 use tonic::{Code, Status};
 
-fn own_database() -> Option<Postgres> {
+pub(crate) fn own_database() -> Option<Postgres> {
     require_ours().then(Postgres::start)?
 }
 
-fn any_database() -> Option<Postgres> {
+pub(crate) fn any_database() -> Option<Postgres> {
     require_ours().then(Postgres::any)?
 }
 
-async fn value(url: &str, key: &str) -> Option<String> {
+pub(crate) async fn value(url: &str, key: &str) -> Option<String> {
     let found = ask_until(|| ask::get(url, key)).await.kvs.pop();
     found.map(|kv| String::from_utf8_lossy(&kv.value).into_owned())
 }
@@ -161,7 +161,7 @@ async fn a_start_waits_for_a_database_that_answers_only_in_part() {
     cluster.member(0).ready().await;
 }
 
-fn unknown(error: impl ToString) -> Status {
+pub(crate) fn unknown(error: impl ToString) -> Status {
     Status::unknown(error.to_string())
 }
 
@@ -184,9 +184,10 @@ async fn a_database_that_went_back_in_time_halts_the_cluster() {
         "a supervisor's restart must not hide the loss"
     );
     assert!(cluster.member(0).log().contains("--force-new-cluster"), "{}", cluster.member(0).log());
-    let mut check = std::process::Command::new(crate::harness::cluster::program());
-    let report = check.args(["check-config", "--datastore-endpoint"]).arg(&endpoint).output().unwrap();
-    assert!(String::from_utf8_lossy(&report.stdout).contains("the cluster is halted"), "{report:?}");
+    for (flags, passes) in [(&[][..], false), (&["--force-new-cluster"], true)] {
+        let report = check(&endpoint, flags);
+        assert!(report.0 == passes && report.1.contains("the cluster is halted"), "{report:?}");
+    }
     cluster.member(0).flags.push("--force-new-cluster".into());
     cluster.restart(0).await;
     assert_eq!(value(&url, "key").await.as_deref(), Some("old"));
@@ -226,17 +227,20 @@ fn raft_data_are_not_ignored() {
     assert!(format!("{exited:?}").contains("holds the data of a raft member"), "{exited:?}");
 }
 
+/// Whether `etcd check-config` passes, and its report.
+fn check(url: &str, flags: &[&str]) -> (bool, String) {
+    let mut command = std::process::Command::new(crate::harness::cluster::program());
+    let output = command.args(["check-config", "--datastore-endpoint", url]).args(flags).output().unwrap();
+    (output.status.success(), String::from_utf8_lossy(&output.stdout).into_owned())
+}
+
 #[test]
 fn check_config_tries_the_database_and_creates_nothing() {
     let Some(database) = own_database() else { return };
-    let check = |url: &str, flags: &[&str]| {
-        let mut command = std::process::Command::new(crate::harness::cluster::program());
-        let output =
-            command.args(["check-config", "--datastore-endpoint", url]).args(flags).output().unwrap();
-        (output.status.success(), String::from_utf8_lossy(&output.stdout).into_owned())
-    };
     let url = database.url();
     assert!(check(&url, &[]).0);
+    let (passes, report) = check(&url, &["--initial-cluster-state=existing"]);
+    assert!(!passes && report.contains("holds no cluster"), "{report}");
     let schemas =
         format!("SELECT count(*) FROM pg_namespace WHERE nspname = '{}'", Postgres::schema_of(&url));
     assert_eq!(database.sql(&schemas).trim(), "0");
@@ -244,6 +248,14 @@ fn check_config_tries_the_database_and_creates_nothing() {
     let (passes, report) = check(&wrong, &[]);
     assert!(!passes && report.contains("password") && !report.contains("hunter2"), "{report}");
     assert!(check(&wrong, &["--offline"]).0);
+
+    let dir = tempfile::tempdir().unwrap();
+    Server::start(dir.path(), &["--datastore-endpoint", &url]).terminate();
+    assert!(check(&url, &["--initial-cluster-state=existing"]).0);
+    database
+        .sql(&format!("UPDATE {}.progress SET record_bytes = record_bytes + 7", Postgres::schema_of(&url)));
+    let (passes, report) = check(&url, &[]);
+    assert!(!passes && report.contains("7 bytes of records are missing"), "{report}");
 }
 
 #[test]

@@ -3,7 +3,7 @@
 //!
 //! `OXETCD_SEED` selects the faults, and `OXETCD_STEPS` says how many, or `OXETCD_CHAOS_S` for how many seconds.
 //! `OXETCD_TEST_POSTGRES_URL` selects another database, which is neither restarted nor replaced, and `OXETCD_TEST_CITUS` a
-//! temporary Citus cluster.
+//! temporary Citus cluster. With `OXETCD_TEST_POOLER`, members connect through PgBouncer.
 
 #![expect(
     clippy::disallowed_methods,
@@ -12,11 +12,11 @@
 
 use crate::harness::{
     cluster::{Cluster, require_ours},
-    database::{DATABASE, Route},
+    database::DATABASE,
     network::{Fault, Index},
 };
 use fastrand::Rng;
-use oxetcd_testkit::Postgres;
+use oxetcd_testkit::{FaultyPostgres, Postgres};
 use std::{env, time::Instant};
 use tokio::task::block_in_place;
 
@@ -38,9 +38,11 @@ enum Step {
     MoveLeader,
     CrashDatabase,
     PromoteStandby,
+    /// The old primary runs on, and cannot commit.
+    SupersedePrimary,
 }
 
-const ALL: [Step; 10] = [
+const ALL: [Step; 11] = [
     Step::Kill,
     Step::Replace,
     Step::Pause,
@@ -51,26 +53,16 @@ const ALL: [Step; 10] = [
     Step::MoveLeader,
     Step::CrashDatabase,
     Step::PromoteStandby,
+    Step::SupersedePrimary,
 ];
-
-/// Replaces the primary by its synchronous standby, which gets a standby of its own. On Citus a worker follows.
-fn fail_over(primary: &mut Postgres, standby: &mut Postgres, route: &Route) {
-    primary.kill();
-    standby.promote();
-    route.redirect(standby.port());
-    let next = standby.synchronous_standby();
-    *primary = std::mem::replace(standby, next);
-    primary.fail_over_worker();
-}
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_fault_after_another() {
     let number = |name| env::var(name).ok().and_then(|text| text.parse().ok());
-    let (true, Some(mut primary)) = (require_ours(), Postgres::any()) else { return };
-    let mut standby =
-        env::var_os("OXETCD_TEST_POSTGRES_URL").is_none().then(|| primary.synchronous_standby());
+    let (true, Some(primary)) = (require_ours(), Postgres::any()) else { return };
+    let mut database = FaultyPostgres::new(primary);
     let mut rng = Rng::with_seed(number("OXETCD_SEED").unwrap_or(1));
-    let (mut cluster, route) = Cluster::start_on(&primary.url(), 3, &FLAGS).await;
+    let (mut cluster, _route) = Cluster::start_on(&database.url(), 3, &FLAGS).await;
     let (mut load, mut steps) = (cluster.load(), Vec::new());
     let (began, count) = (Instant::now(), number("OXETCD_STEPS").unwrap_or(STEPS));
     let seconds = number("OXETCD_CHAOS_S");
@@ -85,12 +77,11 @@ async fn one_fault_after_another() {
         let (leader, any) = (cluster.leader().await, rng.choice(cluster.indices()).expect("three members"));
         let victim = if rng.u8(..4) == 0 { any } else { leader };
         eprintln!("m{victim}: {step:?}");
-        match (step, &mut standby) {
-            (Step::MoveLeader, _) => cluster.move_leader(any).await,
-            (Step::CrashDatabase, Some(_)) => block_in_place(|| primary.restart()),
-            (Step::PromoteStandby, Some(standby)) => {
-                block_in_place(|| fail_over(&mut primary, standby, &route))
-            }
+        match step {
+            Step::MoveLeader => cluster.move_leader(any).await,
+            Step::CrashDatabase => block_in_place(|| database.crash()),
+            Step::PromoteStandby => _ = block_in_place(|| database.fail_over()),
+            Step::SupersedePrimary => _ = block_in_place(|| database.supersede()),
             _ => harm(&mut cluster, victim, step),
         }
         load.more(CALLS).await;
@@ -108,7 +99,7 @@ fn harm(cluster: &mut Cluster, victim: Index, step: Step) {
         Step::CutFromDatabase(fault) => cluster.network.split(&[victim], &[DATABASE], fault),
         Step::LoseResponses => cluster.network.cut_one_way(DATABASE, victim, Fault::Silent),
         Step::CutFromPeers => cluster.isolate(victim, Fault::Silent),
-        Step::MoveLeader | Step::CrashDatabase | Step::PromoteStandby => {}
+        Step::MoveLeader | Step::CrashDatabase | Step::PromoteStandby | Step::SupersedePrimary => {}
     }
 }
 

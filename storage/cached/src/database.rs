@@ -47,10 +47,13 @@ impl Shared {
         })
     }
 
-    /// Succeeds if nothing that this member needs was deleted before this call.
+    /// Succeeds if nothing that this member needs was deleted before this call. Otherwise the next heartbeat stops the
+    /// member, unless it was a stale server that lacked the registration.
     pub(crate) fn check_registered(&self) -> Result<(), Error> {
-        let session = self.call(|store| store.session(self.options.reader))?;
-        self.check_session(session).map_err(|error| self.fail_read(error))
+        self.call(|store| {
+            let checked = self.check_session(store.session(self.options.reader)?);
+            checked.map_err(|error| StoreError::new(Severity::Transient, error))
+        })
     }
 
     fn fail_read(&self, error: Error) -> Error {

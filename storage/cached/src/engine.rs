@@ -1,7 +1,7 @@
 //! The engine's interface.
 
 use crate::{
-    Error, Options, RecordStore,
+    Error, Options, Reader, RecordStore,
     audit::Audit,
     format::Data,
     local::NAME,
@@ -13,12 +13,13 @@ use crate::{
 };
 use bytes::Bytes;
 use oxetcd_api::Revision;
+use oxetcd_datastore::Registration;
 use oxetcd_storage::{
     Batch, Checkpoint, Durability, Engine, Remote, Result, Size, Table, Visit, VisitFound, VisitMetadata,
     retrying,
 };
 use parking_lot::Mutex;
-use std::{ops::ControlFlow, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, ops::ControlFlow, sync::Arc, time::Duration};
 
 /// How long closing waits for the last flush.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -54,7 +55,37 @@ impl CachedEngine {
 
     /// The registered readers at the last heartbeat, this one included, in order.
     pub fn readers(&self) -> Vec<u64> {
-        self.shared.control.lock().readers.clone()
+        self.shared.control.lock().readers.iter().map(|reader| reader.id).collect()
+    }
+
+    /// The session under which this start is registered.
+    #[doc(hidden)]
+    pub fn session(&self) -> u64 {
+        self.shared.session
+    }
+
+    /// The number of heartbeats so far, and the registrations at the last one, by their readers' ids.
+    #[doc(hidden)]
+    pub fn roster(&self) -> (u64, Vec<(u64, Registration)>) {
+        let control = self.shared.control.lock();
+        let registration = |reader: &Reader| {
+            let (session, beat, is_following) = (reader.session, reader.beat, reader.is_following());
+            (reader.id, Registration { session, beat, is_following })
+        };
+        (control.heartbeats, control.readers.iter().map(registration).collect())
+    }
+
+    /// Declares that this member follows the log, so that the leader may expect progress of it. `names` are those of the
+    /// members, by their readers' ids, for messages.
+    #[doc(hidden)]
+    pub fn set_following(&self, names: BTreeMap<u64, String>) {
+        self.shared.control.lock().names = Some(names);
+    }
+
+    /// For how long this member has tried in vain to write to the database.
+    #[doc(hidden)]
+    pub fn outage(&self) -> Duration {
+        self.shared.control.lock().unconfirmed_since.map_or(Duration::ZERO, |since| since.elapsed())
     }
 
     /// Ends all retries and waits: reads that need the database fail from now on. If it is reachable, flushes as the

@@ -20,8 +20,8 @@ pub enum Error {
     Replaced,
     /// The leader has removed this reader.
     #[error(
-        "this member was silent for too long and its registration in the database has expired, so history that it \
-         needs may be deleted; restart it"
+        "this member was silent or stalled for too long and its registration in the database has expired, so history \
+         that it needs may be deleted; restart it"
     )]
     Expired,
     /// The database has lost commits.

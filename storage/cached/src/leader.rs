@@ -1,4 +1,4 @@
-//! The leader's work: flushing, deleting what no reader needs, and expiring silent readers.
+//! The leader's work: flushing, deleting what no reader needs, and expiring silent or stalled readers.
 //!
 //! Every write can be repeated and is fenced by the term, so nothing here needs to know whether a failed one took effect.
 
@@ -44,7 +44,7 @@ pub(crate) struct Leader {
     inserted_bytes: u64,
     deletion: Option<Deletion>,
     log_deleted: u64,
-    /// Each reader as last seen, and for how long it has been seen so.
+    /// Each reader as last seen, and for how long it has been silent or stalled.
     silences: HashMap<u64, (Reader, Duration)>,
     observed_at: Instant,
 }
@@ -73,7 +73,7 @@ impl Leader {
         let mut results = Vec::new();
         if is_new {
             self.inserted_bytes = 0;
-            results.extend([self.expire(&status.readers), self.delete_log(status)]);
+            results.extend([self.expire(status), self.delete_log(status)]);
         }
         // One kind that keeps failing must not stop the others. Two deletions outpace one insert.
         results.push(self.delete_records(&status.readers).and_then(|first| match first {
@@ -168,13 +168,23 @@ impl Leader {
         Ok(Outcome::Idle)
     }
 
-    fn expire(&mut self, readers: &[Reader]) -> Result<Outcome, StoreError> {
+    fn expire(&mut self, Status { progress, readers }: &Status) -> Result<Outcome, StoreError> {
         let options = &self.shared.options;
         // A longer gap was an outage, or a pause of this process. Neither counts against the others.
         let gap = std::mem::replace(&mut self.observed_at, Instant::now()).elapsed();
         let gap = gap.min(2 * options.heartbeat_interval());
+        let compaction = self.shared.local.read().removed.oldest().map(|oldest| oldest.revision);
+        // One that loads its state, or has applied everything and sends a snapshot, makes progress that does not show.
+        let is_stalled = |seen: &Reader, reader: &Reader| {
+            *seen == Reader { beat: seen.beat, ..*reader }
+                && reader.is_following()
+                && reader.applied < progress.index
+                && compaction.is_some_and(|revision| reader.compacted < revision)
+        };
         let silence = |reader: &Reader| match self.silences.get(&reader.id) {
-            Some((seen, silence)) if seen == reader => (reader.id, (*reader, *silence + gap)),
+            Some((seen, silence)) if seen == reader || is_stalled(seen, reader) => {
+                (reader.id, (*reader, *silence + gap))
+            }
             _ => (reader.id, (*reader, Duration::ZERO)),
         };
         self.silences = readers.iter().map(silence).collect();
@@ -183,7 +193,19 @@ impl Leader {
                 if !self.shared.store.expire(self.fence, *reader)? {
                     return Ok(Outcome::Rejected);
                 }
-                tracing::warn!(reader = format!("{:x}", reader.id), ?silence, "expired a silent member");
+                let name = self
+                    .shared
+                    .control
+                    .lock()
+                    .names
+                    .as_ref()
+                    .and_then(|names| names.get(&reader.id).cloned());
+                tracing::warn!(
+                    member = name,
+                    reader = format!("{:x}", reader.id),
+                    duration = ?silence,
+                    "expired a member that is silent, or holds up a compaction without making progress"
+                );
             }
         }
         Ok(Outcome::Idle)

@@ -11,8 +11,8 @@
 //! * **Compaction.** Each member reports the newest compaction that it has finished and that none of its checkpoints
 //!   predates. When all have passed one, the leader deletes its records, oldest first. Until that is complete, a
 //!   starting member runs the compaction again, and so learns what remains to be deleted.
-//! * **Readers.** A member that stops reporting is expired by the leader. A read whose result a deletion could have
-//!   changed checks afterwards that the member is still registered.
+//! * **Readers.** A member that stops reporting, or stalls before a compaction, is expired by the leader. A read whose
+//!   result a deletion could have changed checks afterwards that the member is still registered.
 
 mod audit;
 mod cache;

@@ -11,7 +11,7 @@ use crate::{
     shared::Shared,
 };
 use oxetcd_api::Revision;
-use oxetcd_datastore::{Severity, StoreError};
+use oxetcd_datastore::{Registration, Severity, StoreError};
 use oxetcd_storage::{Batch, Durability, Engine, Memory, Table};
 use std::{
     sync::Arc,
@@ -22,7 +22,7 @@ use std::{
 const RETRY_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(crate) fn load(store: Arc<dyn RecordStore>, options: Options) -> Result<(Shared, Audit), Error> {
-    let (session, pause) = (fastrand::u64(1..), options.retry_interval());
+    let (session, pause) = (Registration::new_session(fastrand::u64(..)), options.retry_interval());
     if !retry(pause, || store.register(options.reader, session))? {
         return Err(Error::Restoring);
     }

@@ -2,7 +2,7 @@
 
 use crate::{Error, Options, Progress, Reader, RecordStore, Status, local::Local};
 use parking_lot::{Condvar, Mutex, RwLock, RwLockWriteGuard};
-use std::{collections::BTreeMap, sync::Arc};
+use std::{collections::BTreeMap, sync::Arc, time::Instant};
 
 /// Records moved or dropped per hold of the lock.
 const LOCKED_RECORDS: usize = 256;
@@ -23,8 +23,13 @@ pub(crate) struct Shared {
 #[derive(Default)]
 pub(crate) struct Control {
     pub(crate) leader_term: Option<u64>,
-    /// The ids of the readers at the last heartbeat.
-    pub(crate) readers: Vec<u64>,
+    /// The readers at the last heartbeat, in order, and the number of heartbeats.
+    pub(crate) readers: Vec<Reader>,
+    pub(crate) heartbeats: u64,
+    /// The members' names, by their readers' ids. Set once this member follows the log.
+    pub(crate) names: Option<BTreeMap<u64, String>>,
+    /// When the first heartbeat began that has not succeeded.
+    pub(crate) unconfirmed_since: Option<Instant>,
     /// Whether the background thread may have work.
     pub(crate) is_woken: bool,
     /// Whether the last heartbeat could not reach the database.
@@ -78,9 +83,11 @@ impl Shared {
         }
         let own = readers.iter().find(|reader| reader.id == self.options.reader);
         self.check_session(own.map(|reader| reader.session))?;
-        let mut ids: Vec<u64> = readers.iter().map(|reader| reader.id).collect();
-        ids.sort_unstable();
-        self.control.lock().readers = ids;
+        let mut control = self.control.lock();
+        control.readers.clone_from(readers);
+        control.readers.sort_unstable_by_key(|reader| reader.id);
+        (control.heartbeats, control.unconfirmed_since) = (control.heartbeats + 1, None);
+        drop(control);
         self.advance(*progress);
         Ok(())
     }

@@ -130,12 +130,21 @@ pub struct Reader {
     pub id: u64,
     /// Identifies its process.
     pub session: u64,
-    /// Counts its heartbeats.
+    /// Counts its heartbeats. Bit 62 is set once it follows the log.
     pub beat: u64,
     /// It needs no log entry up to this index.
     pub applied: u64,
     /// It needs no record that a compaction at this revision removes.
     pub compacted: i64,
+}
+
+impl Reader {
+    /// The flag in [`Reader::beat`]. Earlier releases only compare beats, and never count that far.
+    pub(crate) const FOLLOWING: u64 = 1 << 62;
+
+    pub(crate) fn is_following(&self) -> bool {
+        self.beat & Reader::FOLLOWING != 0
+    }
 }
 
 /// The response to a heartbeat.

@@ -1,7 +1,7 @@
 //! The background thread: heartbeats, and between them the leader's work in bounded pieces.
 
 use crate::{
-    Error, Status,
+    Error, Reader, Status,
     leader::{Leader, Outcome},
     shared::Shared,
 };
@@ -104,7 +104,11 @@ impl Worker {
 
     fn heartbeat(&mut self) -> Result<(), Error> {
         self.beat += 1;
-        let reader = self.shared.reader(self.beat);
+        let mut control = self.shared.control.lock();
+        control.unconfirmed_since.get_or_insert_with(Instant::now);
+        let flag = if control.names.is_some() { Reader::FOLLOWING } else { 0 };
+        drop(control);
+        let reader = self.shared.reader(self.beat | flag);
         let status = self.shared.store.heartbeat(reader);
         let is_transient = |error: &StoreError| error.severity == Severity::Transient;
         // One lost connection is no outage.

@@ -1,6 +1,7 @@
 //! One connection. It has no task of its own: the caller's future does its I/O, so dropping a call closes the socket.
 
 use crate::{
+    cancel::Target,
     error::{Error, Result},
     settings::{Host, Settings},
     tls::{Connector, Stream},
@@ -10,6 +11,7 @@ use std::{
     error::Error as _,
     future::poll_fn,
     io,
+    net::IpAddr,
     pin::pin,
     task::{Context, Poll, Waker},
     time::Duration,
@@ -25,6 +27,11 @@ use tokio_postgres::{
 /// A call fails once the connection has neither sent nor received anything for this long.
 pub(crate) const SILENCE_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// The pause before each request to cancel. One that arrives between two statements has no effect. They are few and not
+/// immediate, because PgBouncer 1.18 crashes if their sender exits while it forwards one.
+const CANCEL_PAUSES: [Duration; 3] =
+    [Duration::from_millis(500), Duration::from_millis(500), Duration::from_secs(4)];
+
 /// The parameters of a statement. With their types given, it needs no name and only one round trip.
 pub(crate) type Parameters<'a> = &'a [(&'a (dyn ToSql + Sync), Type)];
 
@@ -33,42 +40,58 @@ pub(crate) struct Connection {
     driver: Driver,
     /// Its prepared statements, by the keys that their callers gave.
     statements: HashMap<i64, Statement>,
+    target: Target,
+}
+
+/// How a connection's last call has ended.
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum Health {
+    Idle,
+    /// It was abandoned or has timed out, and may still be running.
+    Busy,
+    /// It failed in a way that suggests a failover.
+    Broken,
 }
 
 struct Driver {
     socket: tokio_postgres::Connection<Socket, Stream>,
     /// The server's warnings during the last call.
     warnings: Vec<DbError>,
-    /// The last call was abandoned, or failed in a way that suggests a failover.
-    is_suspect: bool,
+    health: Health,
 }
 
 impl Connection {
-    /// Connects to `host`, which must accept writes.
-    pub(crate) async fn open(settings: &Settings, host: &Host) -> Result<Connection> {
-        let mut config = settings.config_for(host, &host.addresses().await.map_err(Error::Lookup)?)?;
+    /// Connects to one address of `host`, which must accept writes.
+    pub(crate) async fn open(
+        settings: &Settings,
+        host: &Host,
+        address: Option<IpAddr>,
+    ) -> Result<Connection> {
+        let mut config = settings.config_for(host, address)?;
+        let target = || Target { host: host.clone(), address, tls: settings.ssl.client.clone() };
         let modes = if host.is_unix() { &[SslMode::Disable] } else { settings.ssl.modes };
         let is_rejected = |error: &Error| error.is(&SqlState::INVALID_AUTHORIZATION_SPECIFICATION);
-        let first = match Connection::open_with(settings, config.ssl_mode(modes[0])).await {
+        let first = match Connection::open_with(settings, config.ssl_mode(modes[0]), target()).await {
             Err(error) if is_rejected(&error) || error.io_kind() == Some(io::ErrorKind::InvalidData) => error,
             opened => return opened,
         };
         let Some(fallback) = modes.get(1) else { return Err(first) };
-        let opened = Connection::open_with(settings, config.ssl_mode(*fallback)).await;
+        let opened = Connection::open_with(settings, config.ssl_mode(*fallback), target()).await;
         opened.map_err(|second| if second.is(&SqlState::INVALID_PASSWORD) { second } else { first })
     }
 
-    async fn open_with(settings: &Settings, config: &Config) -> Result<Connection> {
+    async fn open_with(settings: &Settings, config: &Config, target: Target) -> Result<Connection> {
         let limit = 2 * settings.connect_timeout;
-        let connected = timeout(limit, config.connect(Connector::new(settings.ssl.client.clone()))).await;
+        let connected =
+            timeout(limit, config.connect(Connector::new(target.tls.clone(), &target.host.name))).await;
         // The driver has no error kind for this.
         let is_read_only = |error: &tokio_postgres::Error| {
             error.source().is_some_and(|source| source.to_string() == "database does not allow writes")
         };
         match connected.map_err(|_| Error::Timeout(limit))? {
             Ok((client, socket)) => {
-                let driver = Driver { socket, warnings: Vec::new(), is_suspect: false };
-                Ok(Connection { client, driver, statements: HashMap::new() })
+                let driver = Driver { socket, warnings: Vec::new(), health: Health::Idle };
+                Ok(Connection { client, driver, statements: HashMap::new(), target })
             }
             Err(error) if is_read_only(&error) => Err(Error::ReadOnly),
             Err(error) => Err(error.into()),
@@ -114,8 +137,10 @@ impl Connection {
         second: (&str, Parameters<'_>),
     ) -> Result<(Vec<Row>, Vec<Row>)> {
         let client = &self.client;
+        // After an error of the first, the second still runs.
         let both = async {
-            tokio::try_join!(biased; client.query_typed(first.0, first.1), client.query_typed(second.0, second.1))
+            let (first, second) = tokio::join!(biased; client.query_typed(first.0, first.1), client.query_typed(second.0, second.1));
+            Ok((first?, second?))
         };
         self.driver.run(both, SILENCE_TIMEOUT).await
     }
@@ -130,8 +155,23 @@ impl Connection {
         &self.driver.warnings
     }
 
-    pub(crate) fn is_suspect(&self) -> bool {
-        self.driver.is_suspect
+    pub(crate) fn health(&self) -> Health {
+        self.driver.health
+    }
+
+    /// Cancels the running statements, and closes the connection when they have ended. Gives up on a silent server.
+    pub(crate) async fn cancel(self) {
+        let Connection { client, mut driver, statements, target } = self;
+        let token = client.cancel_token();
+        // Without its client, the driver ends after the last response. A pooler forgets the token of a closed connection.
+        drop((statements, client));
+        for pause in CANCEL_PAUSES {
+            if timeout(pause, poll_fn(|context| driver.poll_failure(context))).await.is_ok()
+                || !matches!(timeout(SILENCE_TIMEOUT, target.cancel(&token)).await, Ok(Ok(())))
+            {
+                return;
+            }
+        }
     }
 
     /// Whether the server has not closed this idle connection.
@@ -147,7 +187,7 @@ impl Driver {
         limit: Duration,
     ) -> Result<T> {
         self.warnings.clear();
-        self.is_suspect = true;
+        self.health = Health::Busy;
         let (mut call, mut silence) = (pin!(call), pin!(sleep(limit)));
         let result = poll_fn(|context| {
             // The call queues its request for the socket, which then queues the response for the call.
@@ -167,7 +207,11 @@ impl Driver {
             silence.as_mut().poll(context).map(|()| Err(Error::Timeout(limit)))
         })
         .await;
-        self.is_suspect = result.as_ref().is_err_and(Error::suggests_failover);
+        self.health = match &result {
+            Err(Error::Timeout(_)) => Health::Busy,
+            Err(error) if error.suggests_failover() => Health::Broken,
+            _ => Health::Idle,
+        };
         result
     }
 

@@ -2,8 +2,9 @@
 
 use crate::{
     error::Error,
+    hosts::Hosts,
     log::Log,
-    pool::{Hosts, Pool},
+    pool::Pool,
     records::Records,
     schema::Schema,
     settings::Settings,
@@ -22,6 +23,19 @@ pub struct Database {
     records: Arc<Records>,
 }
 
+/// What a starting member would find.
+#[doc(hidden)]
+#[derive(Debug, Default)]
+#[non_exhaustive]
+pub struct Inspection {
+    /// What [`Database::open`] would log.
+    pub warnings: Vec<&'static str>,
+    /// [`Head::halted`](oxetcd_datastore::Head::halted).
+    pub halted: Option<String>,
+    /// The length of the records that were lost.
+    pub missing_bytes: u64,
+}
+
 impl Database {
     /// Connects and checks the schema. If it is absent or empty, creates the tables of a new cluster; several processes
     /// may do so at once. Logs a warning for each server setting that endangers the data.
@@ -30,7 +44,7 @@ impl Database {
     /// When the database is unreachable or read-only, the role lacks a privilege, or the schema holds other tables, a
     /// newer format or an unfinished restore.
     pub async fn open(settings: &Settings) -> Result<Database, StoreError> {
-        Database::open_with(settings, false).await
+        Database::open_with(settings, Needs::default()).await
     }
 
     /// Like [`Database::open`], but creates no tables.
@@ -38,11 +52,7 @@ impl Database {
     /// # Errors
     /// As [`Database::open`], and when the schema holds no cluster.
     pub async fn open_existing(settings: &Settings) -> Result<Database, StoreError> {
-        let pool = Pool::new(Hosts::new(settings));
-        if let Found::Nothing { .. } = setup::inspect(&mut *pool.get().await?, &settings.schema).await? {
-            return Err(Error::NoCluster { schema: Schema::named(&settings.schema).quoted }.into());
-        }
-        Database::open(settings).await
+        Database::open_with(settings, Needs { must_exist: true, ..Needs::default() }).await
     }
 
     /// Like [`Database::open`], but accepts an unfinished restore.
@@ -50,20 +60,23 @@ impl Database {
     /// # Errors
     /// As [`Database::open`].
     pub async fn open_for_restore(settings: &Settings) -> Result<Database, StoreError> {
-        Database::open_with(settings, true).await
+        Database::open_with(settings, Needs { accepts_restore: true, ..Needs::default() }).await
     }
 
-    async fn open_with(settings: &Settings, accepts_restore: bool) -> Result<Database, StoreError> {
+    async fn open_with(settings: &Settings, needs: Needs) -> Result<Database, StoreError> {
         let hosts = Hosts::new(settings);
-        let pool = Pool::new(hosts.clone());
+        let pool = Pool::new(hosts.clone(), 1);
         let mut connection = pool.get().await?;
-        let (schema, is_restoring) = setup::ensure(&mut connection, &settings.schema).await?;
-        if is_restoring && !accepts_restore {
-            return Err(Error::UnfinishedRestore { schema: schema.quoted }.into());
-        }
+        let schema = loop {
+            match needs.admit(setup::inspect(&mut connection, &settings.schema).await?, settings)? {
+                Some(schema) => break schema,
+                None => setup::create(&mut connection, &settings.schema).await?,
+            }
+        };
         for warning in setup::warnings(&mut connection).await? {
             tracing::warn!("{warning}");
         }
+        connection.release();
         let records = Arc::new(Records::new(hosts.clone(), schema.clone())?);
         Ok(Database { schema, hosts, records })
     }
@@ -74,21 +87,28 @@ impl Database {
     /// # Errors
     /// As [`Database::open`].
     pub async fn check(settings: &Settings) -> Result<Vec<&'static str>, StoreError> {
+        let Inspection { mut warnings, halted, .. } = Database::inspect(settings, false).await?;
+        warnings.extend(halted.map(|_| HALTED));
+        Ok(warnings)
+    }
+
+    /// Makes the checks of [`Database::open`], or with `must_exist` of [`Database::open_existing`], without writing.
+    ///
+    /// # Errors
+    /// As those.
+    #[doc(hidden)]
+    pub async fn inspect(settings: &Settings, must_exist: bool) -> Result<Inspection, StoreError> {
         let hosts = Hosts::new(settings);
-        let pool = Pool::new(hosts.clone());
+        let pool = Pool::new(hosts.clone(), 1);
         let mut connection = pool.get().await?;
-        match setup::inspect(&mut connection, &settings.schema).await? {
-            Found::Cluster { schema, is_restoring: true } => {
-                Err(Error::UnfinishedRestore { schema: schema.quoted }.into())
-            }
-            Found::Cluster { schema, .. } => {
-                let mut warnings = setup::warnings(&mut connection).await?;
-                let head = Log::new(hosts, schema).head().await?;
-                warnings.extend(head.halted.map(|_| HALTED));
-                Ok(warnings)
-            }
-            Found::Nothing { .. } => Ok(setup::warnings(&mut connection).await?),
+        let found = setup::inspect(&mut connection, &settings.schema).await?;
+        let mut inspection =
+            Inspection { warnings: setup::warnings(&mut connection).await?, ..Inspection::default() };
+        if let Some(schema) = (Needs { must_exist, ..Needs::default() }).admit(found, settings)? {
+            inspection.halted = Log::new(hosts, schema.clone()).head().await?.halted;
+            inspection.missing_bytes = setup::missing_bytes(&mut connection, &schema).await?;
         }
+        Ok(inspection)
     }
 
     /// The random id that the cluster got when its tables were created.
@@ -105,6 +125,29 @@ impl Database {
     /// The records. Calls block, and may come from any thread.
     pub fn records(&self) -> Arc<dyn RecordStore> {
         self.records.clone()
+    }
+}
+
+/// What a caller requires of a schema.
+#[derive(Clone, Copy, Default)]
+struct Needs {
+    must_exist: bool,
+    accepts_restore: bool,
+}
+
+impl Needs {
+    /// The schema, or `None` if it is to be created.
+    fn admit(self, found: Found, settings: &Settings) -> Result<Option<Schema>, Error> {
+        match found {
+            Found::Cluster { schema, is_restoring: true } if !self.accepts_restore => {
+                Err(Error::UnfinishedRestore { schema: schema.quoted })
+            }
+            Found::Cluster { schema, .. } => Ok(Some(schema)),
+            Found::Nothing { .. } if self.must_exist => {
+                Err(Error::NoCluster { schema: Schema::named(&settings.schema).quoted })
+            }
+            Found::Nothing { .. } => Ok(None),
+        }
     }
 }
 

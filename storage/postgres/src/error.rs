@@ -23,6 +23,8 @@ pub(crate) enum Error {
         "the server is a former primary: its timeline {found} precedes timeline {newest} of another host"
     )]
     FormerPrimary { found: u32, newest: u32 },
+    #[error("the server is behind: it has stored index {found}, but index {known} was committed")]
+    Stale { found: u64, known: u64 },
     #[error("the database did not respond for {0:?}")]
     Timeout(Duration),
     #[error("the database did not confirm a commit, so its outcome is unknown: {0}")]
@@ -75,6 +77,11 @@ impl Error {
         self.is(&SqlState::T_R_SERIALIZATION_FAILURE) || self.is(&SqlState::T_R_DEADLOCK_DETECTED)
     }
 
+    /// Whether the server has ended the statement at `statement_timeout` or `transaction_timeout`.
+    pub(crate) fn is_time_limit(&self) -> bool {
+        self.of_server().is_some_and(|error| matches!(error.code().code(), "57014" | "25P04"))
+    }
+
     /// Whether the server may have stopped, or may no longer be the primary.
     pub(crate) fn suggests_failover(&self) -> bool {
         self.of_server().is_none()
@@ -116,6 +123,7 @@ impl Error {
                 }
             }
             Error::FormerPrimary { .. }
+            | Error::Stale { .. }
             | Error::Lookup(_)
             | Error::Disconnected
             | Error::Timeout(_)
@@ -149,7 +157,7 @@ fn severity_of(error: &DbError) -> Severity {
         "08P01" if ["authentication failed", "no such"].iter().any(|text| error.message().contains(text)) => {
             Severity::Refused
         }
-        "25P03" => Severity::Transient,
+        "25P03" | "25P04" => Severity::Transient,
         code => match code.get(..2) {
             Some("08" | "40" | "53" | "55" | "57" | "58" | "XX") => Severity::Transient,
             _ => Severity::Refused,

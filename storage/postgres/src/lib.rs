@@ -6,14 +6,18 @@
 //! * No setting outlives its transaction, and the one prepared statement has a fallback, so a pooler in transaction mode
 //!   works.
 //! * Every call checks that the schema still holds the cluster that was opened.
+//! * A read of records fails on a server that is behind what this process has seen committed.
 //! * A write succeeds only once the synchronous standbys have it, whatever the role's `synchronous_commit` is.
 //! * Keys and values are only ever parameters.
 
+mod cancel;
 mod connection;
 mod database;
 mod error;
+mod hosts;
 mod log;
 mod pool;
+mod portion;
 mod prepared;
 mod records;
 mod schema;
@@ -21,5 +25,5 @@ mod settings;
 mod setup;
 mod tls;
 
-pub use database::Database;
+pub use database::{Database, Inspection};
 pub use settings::{Settings, SettingsError};

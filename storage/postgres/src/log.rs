@@ -6,17 +6,24 @@
 use crate::{
     connection::Parameters,
     error::{Error, Result},
-    pool::{Hosts, Pool},
+    hosts::Hosts,
+    pool::Pool,
+    portion::Portion,
     prepared::Prepared,
     schema::{FORMAT, Schema, WRITE_SETTINGS},
 };
 use bytes::Bytes;
-use oxetcd_datastore::{Batch, Claim, Head, Leader, LogStore, Position, StoreFuture};
+use oxetcd_datastore::{Batch, Claim, Evidence, Head, Leader, LogStore, Position, StoreFuture};
 use std::sync::Arc;
 use tokio_postgres::{Row, types::Type};
 
 /// With a default isolation above `READ COMMITTED`, concurrent updates of the head fail instead of waiting.
 const MAX_ATTEMPTS: usize = 50;
+
+/// One connection for each lane.
+const MAX_CONNECTIONS: usize = 2;
+/// The most batches in one response.
+const PAGE_ROWS: usize = 1000;
 
 const HEAD_COLUMNS: &str =
     "term, leader_id, leader_urls, leader_timeout_ms, beat, last_index, last_hash, halted";
@@ -42,12 +49,21 @@ const RESIGN: &str = "\
 
 const SET_HALTED: &str = "halted AS (UPDATE {s}.head SET halted = $1 WHERE (SELECT ours FROM guard))";
 
+/// The condition is [`Evidence::refutes`]. A mark that is there already is written again: it may not be durable.
+const HALT_IF_BEHIND: &str = "\
+    marked AS (UPDATE {s}.head SET halted = coalesce(halted, $5) \
+        WHERE (SELECT ours FROM guard) AND (halted IS NOT NULL OR term < $1 OR last_index < $2 \
+            OR last_index < $3 OR last_index = $3 AND last_hash <> $4 \
+            OR (SELECT previous_index <= $3 AND (previous_index, previous_hash) <> ($3, $4) \
+                FROM {s}.log WHERE log.last_index > $3 ORDER BY log.last_index LIMIT 1)) \
+        RETURNING halted)";
+
 /// The batches that start within the first 4 MiB. `octet_length` does not read the data.
 const READ: &str = "\
     SELECT oxetcd_format, id, term, previous_index, previous_hash, last_index, last_hash, data \
     FROM {s}.cluster LEFT JOIN ( \
         SELECT *, sum(octet_length(data)) OVER (ORDER BY last_index) - octet_length(data) AS start \
-        FROM (SELECT * FROM {s}.log WHERE last_index > $1 ORDER BY last_index LIMIT 1000) page \
+        FROM (SELECT * FROM {s}.log WHERE last_index > $1 ORDER BY last_index LIMIT $3) page \
     ) batches ON start < 4194304 AND last_index <= $2";
 
 pub(crate) struct Log {
@@ -59,7 +75,9 @@ pub(crate) struct Log {
     heartbeat: Prepared,
     resign: Prepared,
     set_halted: Prepared,
+    halt_if_behind: Prepared,
     read: String,
+    page: Portion,
 }
 
 impl Log {
@@ -86,8 +104,10 @@ impl Log {
             heartbeat: write(5, APPEND, beat),
             resign: write(1, RESIGN, " FROM guard"),
             set_halted: write(1, SET_HALTED, " FROM guard"),
+            halt_if_behind: write(5, HALT_IF_BEHIND, ", (SELECT halted FROM marked) FROM guard, {s}.head"),
             read: schema.sql(READ),
-            pool: Pool::new(hosts),
+            page: Portion::default(),
+            pool: Pool::new(hosts, MAX_CONNECTIONS),
             schema,
         }
     }
@@ -114,6 +134,18 @@ impl Log {
         }
         connection.release();
         self.schema.verify(&rows)?;
+        Ok(rows)
+    }
+
+    /// Not prepared: a plan made for an empty log would scan a long one.
+    async fn read_page(&self, after: u64, through: u64, limit: usize) -> Result<Vec<Row>> {
+        let [after, through, limit] =
+            [after, through, limit as u64].map(|number| i64::try_from(number).unwrap_or(i64::MAX));
+        let parameters: Parameters<'_> =
+            &[(&after, Type::INT8), (&through, Type::INT8), (&limit, Type::INT8)];
+        let mut connection = self.pool.get().await?;
+        let rows = connection.query(&self.read, parameters).await?;
+        connection.release();
         Ok(rows)
     }
 
@@ -199,11 +231,7 @@ impl LogStore for Log {
 
     fn read(&self, after: u64, through: u64) -> StoreFuture<'_, Vec<Batch>> {
         Box::pin(async move {
-            let [after, through] = [after, through].map(|index| i64::try_from(index).unwrap_or(i64::MAX));
-            // Not prepared: a plan made for an empty log would scan a long one.
-            let mut connection = self.pool.get().await?;
-            let rows = connection.query(&self.read, &[(&after, Type::INT8), (&through, Type::INT8)]).await?;
-            connection.release();
+            let (_, rows) = self.page.run(PAGE_ROWS, |limit| self.read_page(after, through, limit)).await?;
             if !self.is_found(self.schema.verify(&rows)?)? {
                 return Ok(Vec::new());
             }
@@ -215,5 +243,26 @@ impl LogStore for Log {
 
     fn set_halted(&self, reason: Option<String>) -> StoreFuture<'_, ()> {
         Box::pin(async move { Ok(self.run(&self.set_halted, &[(&reason, Type::TEXT)]).await.map(drop)?) })
+    }
+
+    fn halt_if_behind(&self, evidence: Evidence, reason: String) -> StoreFuture<'_, Option<String>> {
+        Box::pin(async move {
+            let [term, index] =
+                [evidence.term, evidence.index].map(|number| i64::try_from(number).unwrap_or(i64::MAX));
+            let known =
+                evidence.position.map(|known| (known.index.cast_signed(), known.hash.cast_signed())).unzip();
+            let parameters: Parameters<'_> = &[
+                (&term, Type::INT8),
+                (&index, Type::INT8),
+                (&known.0, Type::INT8),
+                (&known.1, Type::INT8),
+                (&reason, Type::TEXT),
+            ];
+            Ok(self.schema.get(&self.run(&self.halt_if_behind, parameters).await?[0], 2)?)
+        })
+    }
+
+    fn reconnect(&self) {
+        self.pool.hosts.suspect();
     }
 }

@@ -55,7 +55,7 @@ mod tests {
     async fn a_statement_is_prepared_once_and_another_under_its_name_has_no_effect() -> Result<()> {
         let Some(postgres) = Postgres::start() else { return Ok(()) };
         let settings = Settings::parse_with_env(&postgres.url(), None, |_| None).expect("a valid URL");
-        let mut connection = Connection::open(&settings, &settings.hosts[0]).await?;
+        let mut connection = Connection::open(&settings, &settings.hosts[0], None).await?;
         connection.execute("CREATE TABLE runs (name text)", SILENCE_TIMEOUT).await?;
         let insert = |name: &str| {
             Prepared::new(0, |guard| format!("INSERT INTO runs SELECT '{name}' WHERE {guard} RETURNING name"))

@@ -31,16 +31,25 @@ const PRIVILEGES: &str = "\
         EXISTS (SELECT FROM pg_extension WHERE extname = 'citus') \
     FROM (SELECT) one LEFT JOIN pg_namespace n ON nspname = $1";
 
+const MISSING_BYTES: &str = "\
+    WITH stored AS MATERIALIZED (SELECT coalesce(sum(octet_length(data)), 0)::bigint AS bytes FROM {s}.records) \
+    SELECT greatest(record_bytes - bytes, 0) FROM {s}.progress, stored";
+/// A commit over several shards becomes visible shard by shard.
+const SETTLE_TIME: Duration = Duration::from_secs(1);
+
 const DURABILITY: &str = "\
     SELECT current_setting('fsync') = 'off', current_setting('autovacuum') = 'off', \
         current_setting('synchronous_standby_names') = '' AND EXISTS (SELECT FROM pg_stat_replication), \
-        EXISTS (SELECT FROM pg_settings WHERE name = 'citus.recover_2pc_interval' AND setting::bigint NOT BETWEEN 1 AND 5000)";
-const DURABILITY_WARNINGS: [&str; 4] = [
+        EXISTS (SELECT FROM pg_settings WHERE name = 'citus.recover_2pc_interval' AND setting::bigint NOT BETWEEN 1 AND 5000), \
+        EXISTS (SELECT FROM pg_class c JOIN pg_attribute ON attrelid = c.oid WHERE relname = 'kine' AND attname = 'prev_revision')";
+const DURABILITY_WARNINGS: [&str; 5] = [
     "the database runs with fsync=off: a power loss can destroy acknowledged writes",
     "the database runs with autovacuum=off: its tables grow until they are vacuumed",
     "the database replicates only asynchronously: a failover loses acknowledged writes; set synchronous_standby_names",
     "Citus recovers interrupted commits slowly: after a failover, members cannot start until it has; \
      set citus.recover_2pc_interval to 2s",
+    "the database has kine's table, whose keys this cluster does not see: move them as docs/postgres.md says under \
+     \"From kine\", and then drop or rename the table",
 ];
 
 /// What a schema holds.
@@ -128,8 +137,8 @@ async fn identify(connection: &mut Connection, mut schema: Schema, tables: &[Tab
     Ok(Found::Cluster { is_restoring: schema.get(row, 1)?, schema })
 }
 
-/// Returns the schema `name`, whose tables it creates if there are none, and whether a restore into it is unfinished.
-pub(crate) async fn ensure(connection: &mut Connection, name: &str) -> Result<(Schema, bool)> {
+/// Creates the tables in the schema `name`, unless another process does.
+pub(crate) async fn create(connection: &mut Connection, name: &str) -> Result<()> {
     let lost_race = [
         SqlState::UNIQUE_VIOLATION,
         SqlState::DUPLICATE_SCHEMA,
@@ -140,7 +149,7 @@ pub(crate) async fn ensure(connection: &mut Connection, name: &str) -> Result<(S
     let mut attempts = 0;
     loop {
         let (sql, made) = match inspect(connection, name).await? {
-            Found::Cluster { schema, is_restoring } => return Ok((schema, is_restoring)),
+            Found::Cluster { .. } => return Ok(()),
             // In the schema's own transaction, Citus would need a superuser to copy the role to the workers.
             Found::Nothing { schema_exists: false, has_citus: true } => {
                 (format!("SELECT {WRITE_SETTINGS}; {}", Schema::named(name).sql(CREATE_SCHEMA)), "schema")
@@ -177,7 +186,25 @@ fn creation(name: &str, schema_exists: bool, has_citus: bool) -> String {
     sql
 }
 
-/// Settings of the server that endanger the data or its availability.
+/// The length of the records that are counted in `progress` but absent, if two reads agree on it. On Citus they do not
+/// while members write. A server that is too slow to tell counts as whole; a starting member checks that again.
+pub(crate) async fn missing_bytes(connection: &mut Connection, schema: &Schema) -> Result<u64> {
+    let sql = schema.sql(MISSING_BYTES);
+    let mut seen = None;
+    loop {
+        let rows = match connection.query(&sql, &[]).await {
+            Err(error) if error.is_time_limit() || matches!(error, Error::Timeout(_)) => return Ok(0),
+            rows => rows?,
+        };
+        let found = schema.unsigned(schema.only(&rows)?, 0)?;
+        match seen.replace(found) {
+            None if found > 0 => tokio::time::sleep(SETTLE_TIME).await,
+            first => return Ok(if first == Some(found) { found } else { 0 }),
+        }
+    }
+}
+
+/// Settings of the server that endanger the data or its availability, and data that a member would ignore.
 pub(crate) async fn warnings(connection: &mut Connection) -> Result<Vec<&'static str>> {
     let rows = connection.query(DURABILITY, &[]).await?;
     let applies = |at: &usize| rows.first().is_some_and(|row| row.try_get(*at).unwrap_or(false));

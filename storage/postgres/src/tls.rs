@@ -20,11 +20,15 @@ pub(crate) struct Connector {
     host: String,
 }
 
-pub(crate) struct Stream(ClientStream<Socket>);
+/// A stream whose shutdown waits until the server has closed it, as libpq does after a request to cancel. PgBouncer drops
+/// a request whose sender has left.
+pub(crate) struct Lingering<S>(pub(crate) S);
+
+pub(crate) type Stream<S = Socket> = Lingering<ClientStream<S>>;
 
 impl Connector {
-    pub(crate) fn new(client: Option<Arc<ClientTls>>) -> Connector {
-        Connector { client, host: String::new() }
+    pub(crate) fn new(client: Option<Arc<ClientTls>>, host: &str) -> Connector {
+        Connector { client, host: host.to_owned() }
     }
 }
 
@@ -34,30 +38,30 @@ impl MakeTlsConnect<Socket> for Connector {
     type Error = Infallible;
 
     fn make_tls_connect(&mut self, host: &str) -> Result<Connector, Infallible> {
-        Ok(Connector { client: self.client.clone(), host: host.to_owned() })
+        Ok(Connector::new(self.client.clone(), host))
     }
 }
 
-impl TlsConnect<Socket> for Connector {
-    type Stream = Stream;
+impl<S: AsyncRead + AsyncWrite + Unpin + Send + 'static> TlsConnect<S> for Connector {
+    type Stream = Stream<S>;
     type Error = io::Error;
-    type Future = Pin<Box<dyn Future<Output = io::Result<Stream>> + Send>>;
+    type Future = Pin<Box<dyn Future<Output = io::Result<Stream<S>>> + Send>>;
 
-    fn connect(self, socket: Socket) -> Self::Future {
+    fn connect(self, socket: S) -> Self::Future {
         Box::pin(async move {
             let client = self.client.ok_or(io::ErrorKind::Unsupported)?;
-            client.connect(socket, &self.host).await.map(Stream)
+            client.connect(socket, &self.host).await.map(Lingering)
         })
     }
 }
 
-impl TlsStream for Stream {
+impl<S: AsyncRead + AsyncWrite + Unpin> TlsStream for Stream<S> {
     fn channel_binding(&self) -> ChannelBinding {
         self.0.server_end_point().map_or_else(ChannelBinding::none, ChannelBinding::tls_server_end_point)
     }
 }
 
-impl AsyncRead for Stream {
+impl<S: AsyncRead + Unpin> AsyncRead for Lingering<S> {
     fn poll_read(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
@@ -67,7 +71,7 @@ impl AsyncRead for Stream {
     }
 }
 
-impl AsyncWrite for Stream {
+impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for Lingering<S> {
     fn poll_write(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
@@ -81,6 +85,7 @@ impl AsyncWrite for Stream {
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.0).poll_shutdown(context)
+        // The server sends nothing more, so whatever a read returns is the end.
+        Pin::new(&mut self.0).poll_read(context, &mut ReadBuf::new(&mut [0])).map(|_| Ok(()))
     }
 }

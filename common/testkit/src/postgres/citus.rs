@@ -29,6 +29,10 @@ impl Workers {
         Workers(Mutex::new((0..WORKERS).map(start).collect()))
     }
 
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.lock().expect("no failover has panicked").is_empty()
+    }
+
     /// Kills a worker, promotes its standby, and tells `coordinator`. Does nothing without workers.
     pub(super) fn fail_over(&self, coordinator: &Postgres) {
         let mut workers = self.0.lock().expect("no failover has panicked");

@@ -1,11 +1,14 @@
 //! A real PostgreSQL server in a temporary directory, or the database named by `OXETCD_TEST_POSTGRES_URL`.
 //! With `OXETCD_TEST_CITUS=1`, the temporary server coordinates two workers; the extension must be installed.
+//! `OXETCD_TEST_POSTGRES_BIN` names a directory with other server programs.
 
 mod citus;
 mod faulty;
+mod pooler;
 mod programs;
 
 pub use faulty::FaultyPostgres;
+pub use pooler::Pooler;
 
 use crate::{Process, Signal, free_port, skip};
 use citus::Workers;
@@ -236,6 +239,10 @@ impl Postgres {
         self.local().workers.fail_over(self);
     }
 
+    fn has_workers(&self) -> bool {
+        !self.local().workers.is_empty()
+    }
+
     /// Stops the server, copies its files, and starts it again.
     pub fn backup(&self) -> Backup {
         let backup = Backup(server_dir());
@@ -256,27 +263,9 @@ impl Postgres {
     /// Starts PgBouncer in transaction mode in front of this server, and returns it with its port. If it is not
     /// installed, calls [`skip`].
     pub fn pgbouncer(&self) -> Option<(Process, u16)> {
-        let path = env::var_os("PATH").unwrap_or_default();
-        let mut programs =
-            env::split_paths(&path).chain(["/usr/sbin".into()]).map(|dir| dir.join("pgbouncer"));
-        let Some(program) = programs.find(|program| program.is_file()) else {
-            skip("needs pgbouncer");
-            return None;
-        };
         let port = free_port();
-        let users = self.write_file("pgbouncer.users", format!("\"etcd\" \"{}\"\n", Postgres::PASSWORD));
-        let settings = format!(
-            "[databases]\netcd = host=127.0.0.1 port={}\n[pgbouncer]\nlisten_addr = 127.0.0.1\nlisten_port = {port}\n\
-             unix_socket_dir =\nauth_type = scram-sha-256\nauth_file = {}\npool_mode = transaction\n\
-             default_pool_size = 4\nserver_round_robin = 1\nserver_reset_query_always = 1\n",
-            self.port(),
-            users.display()
-        );
-        let mut pgbouncer = programs::unprivileged(&program);
-        pgbouncer.arg(self.write_file("pgbouncer.ini", settings));
-        let process = Process::spawn(pgbouncer);
-        process.wait_for_log("process up");
-        Some((process, port))
+        pooler::configure(self.socket_dir(), port, self.port(), 4);
+        Some((pooler::spawn(self.socket_dir())?, port))
     }
 }
 

@@ -2,10 +2,10 @@
 //!
 //! A row that can be read is not necessarily durable: a primary shows a commit that its standby may never get. But a
 //! leader appends only after the previous batch is confirmed. So a row is delivered once a leader has named its last
-//! position, or once another row follows it.
+//! position, or once another row follows it. The latter lets a member keep up that hears no leader.
 
 use super::{Call, Output, ReadCall, Replica, Stop};
-use crate::{Batch, Head, Position};
+use crate::{Batch, Evidence, Head, Position, evidence::extends};
 use std::collections::VecDeque;
 
 /// Delivery pauses while this many bytes or entries are not applied.
@@ -19,19 +19,14 @@ pub(super) struct Delivery {
     hash: Option<u64>,
     /// The highest position that is known to be durable.
     confirmed: Option<Position>,
+    /// The end of the log in the last head, if no leader was heard then.
+    pub(super) visible: u64,
     /// The last row read, which nothing has confirmed yet.
     held: Option<Batch>,
     /// The last index and the size of each delivered batch that is not applied.
     backlog: VecDeque<(u64, usize)>,
     backlog_bytes: usize,
     applied: u64,
-}
-
-/// What the database had confirmed before a call began, and must therefore show.
-#[derive(Clone, Copy)]
-pub(super) struct Evidence {
-    term: u64,
-    confirmed: Option<Position>,
 }
 
 impl Delivery {
@@ -41,6 +36,7 @@ impl Delivery {
             index: applied,
             hash: None,
             confirmed: None,
+            visible: 0,
             held: None,
             backlog,
             backlog_bytes: 0,
@@ -67,16 +63,18 @@ impl Delivery {
 }
 
 impl<R> Replica<R> {
-    pub(super) fn evidence(&self) -> Evidence {
-        Evidence { term: self.term, confirmed: self.delivery.confirmed }
+    /// What the database has confirmed so far, and must show to every later call.
+    #[doc(hidden)]
+    pub fn evidence(&self) -> Evidence {
+        Evidence { term: self.term, index: 0, position: self.delivery.confirmed }
     }
 
-    /// Stops the replica if `head` is halted or contradicts `evidence`. Returns whether it goes on.
+    /// Whether `head` is neither halted nor contradicts `evidence`.
     pub(super) fn check_head(&mut self, evidence: Evidence, head: &Head) -> bool {
         if let Some(stop) = self.judge(evidence, head) {
-            self.emit(Output::Stop(stop));
+            self.doubt(evidence, stop);
         }
-        !self.is_stopped
+        !self.is_stopped && !self.is_in_doubt()
     }
 
     /// Whether `head`, read after the last input, would stop the replica. For a host that stops for another reason.
@@ -85,12 +83,13 @@ impl<R> Replica<R> {
     }
 
     fn judge(&self, evidence: Evidence, head: &Head) -> Option<Stop> {
-        let is_behind =
-            head.term < evidence.term || evidence.confirmed.is_some_and(|known| !extends(head.last, known));
+        let is_behind = evidence.refutes(head, None);
         head.halted.clone().map(Stop::Halted).or_else(|| is_behind.then(|| self.rollback()))
     }
 
-    fn rollback(&self) -> Stop {
+    /// Why this member stops if its evidence is lost.
+    #[doc(hidden)]
+    pub fn rollback(&self) -> Stop {
         let index = self.delivery.confirmed.map_or(self.delivery.index, |confirmed| confirmed.index);
         Stop::RolledBack { index, term: self.term }
     }
@@ -104,7 +103,7 @@ impl<R> Replica<R> {
             return;
         }
         if known.is_some_and(|known| !extends(last, known)) {
-            return self.emit(Output::Stop(self.rollback()));
+            return self.doubt(self.evidence(), self.rollback());
         }
         self.delivery.confirmed = Some(last);
         if last.index == self.delivery.index {
@@ -116,14 +115,15 @@ impl<R> Replica<R> {
 
     fn deliver(&mut self, batch: &Batch) {
         let Delivery { index, hash, .. } = self.delivery;
-        if batch.last.index <= index {
+        if batch.last.index <= index || self.is_in_doubt() {
             return;
         }
         if batch.previous.index > index {
             return self.emit(Output::Stop(Stop::Trimmed(index)));
         }
-        if hash.is_some_and(|hash| batch.previous != Position { index, hash }) {
-            return self.emit(Output::Stop(self.rollback()));
+        let position = hash.map(|hash| Position { index, hash });
+        if position.is_some_and(|position| batch.previous != position) {
+            return self.doubt(Evidence { position, ..self.evidence() }, self.rollback());
         }
         let Ok(mut entries) = batch.entries() else {
             return self.emit(Output::Stop(Stop::Damaged(batch.last.index)));
@@ -134,22 +134,42 @@ impl<R> Replica<R> {
         delivery.held = None;
         delivery.backlog.push_back((batch.last.index, batch.data.len()));
         delivery.backlog_bytes += batch.data.len();
+        if delivery.confirmed.is_none_or(|known| known.index < batch.last.index) {
+            delivery.confirmed = Some(batch.last);
+        }
+        if batch.term > self.term {
+            self.enter_term(batch.term);
+        }
         self.emit(Output::Deliver { first_index: index + 1, term: batch.term, entries });
     }
 
     /// Reads the next page of the log if entries are missing.
     pub(super) fn catch_up(&mut self) {
-        let Some(through) = self.delivery.missing() else { return };
         let waits_for_head = self.leading.is_none() && self.following.needs_head;
-        if self.read_lane.is_free(self.now) && !self.delivery.is_full() && !waits_for_head {
-            let after = self.delivery.held.as_ref().map_or(self.delivery.index, |held| held.last.index);
-            self.read_lane.call = Some(ReadCall::Log(through));
-            self.emit(Output::Call(Call::Read { after, through: through.index }));
+        if !self.read_lane.is_free(self.now)
+            || self.delivery.is_full()
+            || waits_for_head
+            || self.is_in_doubt()
+        {
+            return;
+        }
+        let (confirmed, visible) = (self.delivery.missing(), self.delivery.visible);
+        // It may be the confirmed row, after which there is nothing to read.
+        self.delivery.held.take_if(|held| confirmed.is_some_and(|known| held.last.index >= known.index));
+        let after = self.delivery.held.as_ref().map_or(self.delivery.index, |held| held.last.index);
+        if confirmed.is_some() || self.leading.is_none() && self.leader() == 0 && visible > after {
+            self.read_lane.call = Some(ReadCall::Log(after, confirmed));
+            let through = confirmed.map_or(visible, |confirmed| confirmed.index);
+            self.emit(Output::Call(Call::Read { after, through }));
         }
     }
 
-    pub(super) fn on_page(&mut self, through: Position, batches: Vec<Batch>) {
+    pub(super) fn on_page(&mut self, after: u64, through: Option<Position>, batches: Vec<Batch>) {
         let mut held = self.delivery.held.take();
+        if held.is_none() && after > self.delivery.index {
+            // The page continues a row of a replaced primary, in whose place a shorter one was delivered.
+            return;
+        }
         let follows_held = |first: &Batch| held.as_ref().is_none_or(|held| held.last == first.previous);
         if !batches.first().is_some_and(follows_held) {
             return self.on_missing_rows(through, held.is_some());
@@ -164,23 +184,19 @@ impl<R> Replica<R> {
             held = Some(batch);
         }
         match held {
-            Some(last) if last.last == through => self.deliver(&last),
+            Some(last) if Some(last.last) == through => self.deliver(&last),
             held => self.delivery.held = held.filter(|held| held.last.index > self.delivery.index),
         }
     }
 
     /// The page was empty, or did not continue the previous one. The head shows whether commits were lost.
-    fn on_missing_rows(&mut self, through: Position, had_row: bool) {
-        if self.delivery.index >= through.index {
+    fn on_missing_rows(&mut self, through: Option<Position>, had_row: bool) {
+        self.delivery.visible = 0;
+        if through.is_none_or(|through| self.delivery.index >= through.index) {
             return;
         }
         self.read_lane.call = Some(ReadCall::Head(self.evidence(), None));
         self.read_lane.retry_at = self.now + if had_row { self.config.heartbeat } else { self.timeout };
         self.emit(Output::Call(Call::Head));
     }
-}
-
-/// Whether a log that ends at `last` can contain the position `known`.
-fn extends(last: Position, known: Position) -> bool {
-    last.index > known.index || last == known
 }

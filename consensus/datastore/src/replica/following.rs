@@ -2,8 +2,8 @@
 //!
 //! While the leader's messages arrive, they carry the head's beat, and a follower makes no call to the database.
 
-use super::{Call, Output, ReadCall, Replica, WriteCall, delivery::Evidence, reads::Round};
-use crate::{Claim, Commit, Head, Message, entry::mix};
+use super::{Call, Output, ReadCall, Replica, WriteCall, reads::Round};
+use crate::{Claim, Commit, Evidence, Head, Message, entry::mix};
 use std::time::Duration;
 
 /// A follower acknowledges at least once per this many bytes.
@@ -39,6 +39,10 @@ impl Following {
         (self.is_successor, self.needs_head) = (true, true);
     }
 
+    pub(super) fn forget_leader(&mut self) {
+        self.heard = None;
+    }
+
     /// The state of a leader that has stepped down, and last saw the head at `term` and `beat`.
     pub(super) fn after_leading(term: u64, beat: u64, claim_at: Duration) -> Self {
         Following { observed: Some(Observed { term, beat, claim_at }), ..Following::default() }
@@ -58,12 +62,13 @@ impl<R> Replica<R> {
             return;
         }
         self.confirm(&batch, is_new_term);
-        if is_new_term {
-            self.step_down();
-            self.term = term;
-            self.following = Following::default();
-            self.reads.forget_round();
+        if self.is_in_doubt() {
+            return;
         }
+        if term > self.term {
+            self.enter_term(term);
+        }
+        self.roster.yields = 0;
         self.following.heard = Some((from, self.now));
         self.following.is_unreachable = false;
         self.following.next_poll = self.now + self.poll_interval();
@@ -79,6 +84,14 @@ impl<R> Replica<R> {
         }
     }
 
+    /// Becomes a follower in a later term, whose claim is confirmed.
+    pub(super) fn enter_term(&mut self, term: u64) {
+        self.step_down();
+        self.term = term;
+        self.following = Following::default();
+        self.reads.forget_round();
+    }
+
     fn poll_interval(&self) -> Duration {
         (self.timeout / 4).max(self.config.heartbeat * 3 / 2)
     }
@@ -87,7 +100,7 @@ impl<R> Replica<R> {
     fn observe(&mut self, term: u64, beat: u64, patience: Duration) {
         // Spreads the claims of several members. It only saves failed calls.
         let jitter = patience / 8 / 256 * u32::from(mix(self.config.seed ^ term) as u8);
-        let claim_at = self.now.saturating_add(patience).saturating_add(jitter);
+        let claim_at = self.now.saturating_add(patience).saturating_add(jitter + self.handicap());
         self.following.observed = Some(Observed { term, beat, claim_at });
     }
 
@@ -105,6 +118,7 @@ impl<R> Replica<R> {
             return;
         }
         self.following.needs_head = false;
+        self.delivery.visible = head.last.index;
         let is_vacant = head.leader.id == 0;
         let is_first = self.following.observed.is_none();
         if is_vacant && (is_first || self.following.is_successor) {
@@ -118,7 +132,7 @@ impl<R> Replica<R> {
         let leader = head.leader.id;
         if !is_vacant && leader != self.config.member.id {
             self.emit(Output::Discovered(head.leader));
-            self.send(leader, Message::Ack { term: 0, offset: 0, index: self.delivery.index });
+            self.introduce(leader);
         }
     }
 

@@ -5,10 +5,8 @@
 //! half an election timeout of the start of a confirmed append, when no other member can have claimed a term. A stale
 //! read would take both a replaced primary and a clock that has stopped.
 
-use super::{
-    Call, FollowerStatus, Following, Output, ReadCall, Replica, WriteCall, delivery::Evidence, reads::Round,
-};
-use crate::{Batch, Commit, Entry, Head, Message, Position};
+use super::{Call, FollowerStatus, Following, Output, ReadCall, Replica, WriteCall, reads::Round};
+use crate::{Batch, Commit, Entry, Evidence, Head, Message, Position};
 use bytes::Bytes;
 use std::{collections::BTreeMap, time::Duration};
 
@@ -28,6 +26,11 @@ pub(super) struct Leading {
     confirmed_at: Duration,
     /// Until when no other member can claim a term.
     exclusive_until: Duration,
+    /// The failed appends that no confirmed one has made up for. On a replaced primary each may have left a beat, from
+    /// which a member counts its timeout long before the new primary has that beat.
+    unsettled: u32,
+    /// Whether the last row has proposals. A stranded member cannot deliver them until another row follows.
+    is_open_ended: bool,
     next_heartbeat: Duration,
     /// The member to hand over to.
     successor: Option<u64>,
@@ -84,7 +87,11 @@ impl<R> Replica<R> {
         }
         // A durable claim makes all earlier commits durable.
         self.confirm(&Batch::new(head.term, head.last, &[]), true);
+        if self.is_in_doubt() {
+            return;
+        }
         self.term = head.term;
+        self.roster.begin_term(self.now);
         self.leading = Some(Leading {
             last: head.last,
             beat: head.beat,
@@ -93,6 +100,8 @@ impl<R> Replica<R> {
             is_stalled: false,
             confirmed_at: self.now,
             exclusive_until: Duration::ZERO,
+            unsettled: 0,
+            is_open_ended: false,
             next_heartbeat: self.now,
             successor: None,
             offset: 0,
@@ -134,7 +143,10 @@ impl<R> Replica<R> {
         let Some((batch, reads)) = leading.pending.take() else { return };
         (leading.last, leading.beat, leading.is_established) = (batch.last, beat, true);
         leading.confirmed_at = self.now;
-        leading.exclusive_until = began + self.timeout / 2;
+        match leading.unsettled.checked_sub(1) {
+            Some(left) => leading.unsettled = left,
+            None => leading.exclusive_until = began + self.timeout / 2,
+        }
         leading.offset += batch.data.len() as u64;
         let is_stalled = leading.is_stalled;
         self.broadcast(&batch, false);
@@ -146,6 +158,13 @@ impl<R> Replica<R> {
         }
     }
 
+    /// The append is repeated unchanged. Only its response can settle whether it is durable.
+    pub(super) fn on_append_failed(&mut self) {
+        if let Some(leading) = &mut self.leading {
+            leading.unsettled = leading.unsettled.saturating_add(1);
+        }
+    }
+
     pub(super) fn on_read_failed(&mut self) {
         if let Some(leading) = &mut self.leading {
             // The next append releases the reads.
@@ -154,19 +173,23 @@ impl<R> Replica<R> {
     }
 
     pub(super) fn lead(&mut self, is_awaited: &dyn Fn(u64) -> bool) {
-        let now = self.now;
+        let (now, is_in_doubt) = (self.now, self.is_in_doubt());
         let Some(leading) = &mut self.leading else { return };
         if !leading.is_stalled && now >= leading.confirmed_at + self.timeout {
             leading.is_stalled = true;
         }
         let (last, is_serving) = (leading.last, leading.is_serving());
-        let is_exclusive = now < leading.exclusive_until;
+        let is_exclusive = now < leading.exclusive_until && !is_in_doubt;
         if is_serving && now >= leading.next_heartbeat {
             leading.next_heartbeat = now + self.config.heartbeat;
             leading
                 .followers
                 .retain(|id, follower| self.members.contains(id) || follower.silence(now) < self.timeout);
+            let is_resigning = leading.successor.is_some();
             self.broadcast(&Batch::new(self.term, last, &[]), true);
+            if !is_resigning && self.is_outnumbered() {
+                self.transfer(0);
+            }
         } else if leading.is_stalled {
             self.reject_fenced();
         }
@@ -183,7 +206,7 @@ impl<R> Replica<R> {
     /// Starts the next write, if one is due: a repeated append, a resignation, or a new batch.
     fn write(&mut self, has_reads: bool, is_awaited: &dyn Fn(u64) -> bool) {
         let Some(leading) = &self.leading else { return };
-        let (last, is_established) = (leading.last, leading.is_established);
+        let Leading { last, is_established, mut is_open_ended, .. } = *leading;
         let batch = if let Some((batch, _)) = &leading.pending {
             batch.clone()
         } else if let Some(successor) = leading.successor.or((!self.can_lead).then_some(0)) {
@@ -200,10 +223,17 @@ impl<R> Replica<R> {
             if entries.is_empty() && !has_reads && !is_beat_due {
                 return;
             }
+            if !entries.is_empty() {
+                is_open_ended = true;
+            } else if is_open_ended && !self.stranded().is_empty() {
+                entries.push(Entry::Data(Bytes::new()));
+                is_open_ended = false;
+            }
             Batch::new(self.term, last, &entries)
         };
         if let Some(leading) = &mut self.leading {
             leading.pending = Some((batch.clone(), self.reads.end()));
+            leading.is_open_ended = is_open_ended;
         }
         self.write_lane.call = Some(WriteCall::Append(self.now));
         self.emit(Output::Call(Call::Append(batch)));

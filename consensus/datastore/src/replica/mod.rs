@@ -6,15 +6,20 @@ mod interface;
 mod leading;
 mod proposals;
 mod reads;
+mod recovery;
+mod roster;
 
 pub use interface::{Call, Config, FollowerStatus, Lane, Output, Response, Stop};
+pub use recovery::Recovery;
 
-use crate::{Entry, Message};
+use crate::{Entry, Evidence, Message, Position};
 use delivery::Delivery;
 use following::Following;
 use leading::Leading;
 use proposals::Proposals;
 use reads::{Reader, Reads};
+use recovery::Recovering;
+use roster::Roster;
 use std::time::Duration;
 
 /// The protocol state of one member. `R` is the handle of a pending read, which is dropped if the read times out.
@@ -34,6 +39,8 @@ pub struct Replica<R> {
     delivery: Delivery,
     proposals: Proposals,
     reads: Reads<R>,
+    roster: Roster,
+    recovering: Recovering,
     read_lane: Slot<ReadCall>,
     write_lane: Slot<WriteCall>,
     /// The leader and term of the last [`Output::Leader`].
@@ -69,13 +76,14 @@ impl<C> Slot<C> {
 
 enum ReadCall {
     /// With what was confirmed when the call began, and the reads that it is to release.
-    Head(delivery::Evidence, Option<reads::Round>),
-    /// With the position up to which it reads.
-    Log(crate::Position),
+    Head(Evidence, Option<reads::Round>),
+    /// With the index after which it reads, and the position up to which, if that is confirmed.
+    Log(u64, Option<Position>),
+    Verify,
 }
 
 enum WriteCall {
-    Claim(delivery::Evidence),
+    Claim(Evidence),
     /// With the time at which it began.
     Append(Duration),
     /// With the successor, or 0.
@@ -96,6 +104,8 @@ impl<R> Replica<R> {
             delivery: Delivery::new(config.applied),
             proposals: Proposals::default(),
             reads: Reads::new(config.seed),
+            roster: Roster::default(),
+            recovering: Recovering::default(),
             read_lane: Slot::FREE,
             write_lane: Slot::FREE,
             reported: (0, 0),
@@ -103,6 +113,15 @@ impl<R> Replica<R> {
             outputs: Vec::new(),
             config,
         }
+    }
+
+    /// A replica that takes part in failovers. Besides its outputs, the host carries out [`Replica::take_recovery`], passes
+    /// it the [roster](Replica::set_roster), and [seals](Replica::seal) its messages. `session` is not 0.
+    #[doc(hidden)]
+    pub fn with_session(config: Config, session: u64) -> Self {
+        let mut replica = Replica::new(config);
+        replica.roster.own = session;
+        replica
     }
 
     /// Proposes `entry`, which is committed at most once. With a `term`, only if this member leads in that term.
@@ -151,7 +170,9 @@ impl<R> Replica<R> {
                 (Some(ReadCall::Head(evidence, round)), Response::Head(head)) => {
                     self.on_head(evidence, round, head)
                 }
-                (Some(ReadCall::Log(through)), Response::Read(batches)) => self.on_page(through, batches),
+                (Some(ReadCall::Log(after, through)), Response::Read(batches)) => {
+                    self.on_page(after, through, batches)
+                }
                 _ => self.on_read_failed(),
             }
             return;
@@ -166,7 +187,7 @@ impl<R> Replica<R> {
             (Some(WriteCall::Resign(successor)), _) if successor != 0 => {
                 self.send(successor, Message::Handover)
             }
-            // A failed append is repeated unchanged. Only its response can settle whether it is durable.
+            (Some(WriteCall::Append(_)), _) => self.on_append_failed(),
             _ => {}
         }
     }
@@ -193,9 +214,10 @@ impl<R> Replica<R> {
         if !self.is_stopped {
             self.reads.expire(now);
             self.expire_proposals();
+            self.recover();
             self.catch_up();
             self.lead(is_awaited);
-            if self.leading.is_none() {
+            if self.leading.is_none() && !self.is_in_doubt() {
                 self.follow(is_awaited);
             }
             self.report_leader();

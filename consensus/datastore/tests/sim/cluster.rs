@@ -1,57 +1,64 @@
 //! Members, a network and a database in simulated time.
 
 use crate::{
-    database::{Database, Sabotage},
+    database::{Database, Sabotage, Server},
     history::{History, Verdict},
+    member::Member,
 };
 use bytes::Bytes;
 use fastrand::Rng;
-use oxetcd_datastore::{Call, Config, Entry, Lane, Leader, Message, Output, Replica, Response, Stop};
-use std::{collections::BTreeMap, time::Duration};
+use oxetcd_datastore::{
+    Call, Entry, Evidence, Lane, Message, Output, Recovery, Registration, Response, Seal,
+};
+use std::collections::BTreeMap;
 
-pub(crate) const TIMEOUT_MS: u64 = 1000;
+/// The interval at which a member renews its registration.
+const RENEWAL_MS: u64 = 500;
+
+enum Request {
+    Call(Call),
+    Verify(Evidence, String),
+}
+
+impl Request {
+    fn lane(&self) -> Lane {
+        if let Request::Call(call) = self { call.lane() } else { Lane::Read }
+    }
+}
 
 enum Event {
     Wake,
-    Message(u64, Message),
+    Renew,
+    Roster(Vec<Registration>),
+    Message(u64, Seal, Message),
     Undelivered(Message),
-    /// A call reaches the database. Unless it is awaited, its caller has timed out.
+    /// A request reaches the database. Unless it is awaited, its caller has timed out.
     Execute {
-        call: Call,
+        request: Request,
         is_awaited: bool,
     },
     Response(Response),
-}
-
-/// A read carries the length of the log at its start.
-pub(crate) struct Member {
-    pub(crate) replica: Replica<u64>,
-    started_ms: u64,
-    incarnation: u64,
-    wake_ms: u64,
-    pub(crate) delivered: u64,
-    pub(crate) leader: (u64, u64),
-    pub(crate) paused_until_ms: u64,
-    pub(crate) is_cut_from_peers: bool,
-    pub(crate) is_cut_from_database: bool,
-    /// Whether it still uses the replaced primary, and whether it ever did.
-    pub(crate) is_on_replaced: bool,
-    pub(crate) was_on_replaced: bool,
-    pub(crate) stop: Option<Stop>,
+    Verified(Option<String>),
 }
 
 pub(crate) struct Cluster {
     pub(crate) rng: Rng,
     pub(crate) now_ms: u64,
+    /// The number of members on the original database. One more may follow them, on a copy.
+    pub(crate) size: usize,
     pub(crate) members: Vec<Member>,
     pub(crate) database: Database,
     pub(crate) history: History,
+    pub(crate) copy: Option<(Database, History)>,
+    /// Where a pooler sends half of all calls, whatever their connection.
+    pub(crate) pooler: Server,
     /// The share of messages and calls that go wrong, in percent.
     pub(crate) fault_percent: u32,
     pub(crate) sabotage: Option<Sabotage>,
     /// Members start from this index.
     pub(crate) flushed: u64,
     pub(crate) calls: Vec<(usize, Lane)>,
+    /// With the member's number and session.
     events: BTreeMap<(u64, u64), (usize, u64, Event)>,
     counter: u64,
 }
@@ -61,9 +68,12 @@ impl Cluster {
         let mut cluster = Cluster {
             rng: Rng::with_seed(seed),
             now_ms: 0,
+            size,
             members: Vec::new(),
             database: Database::default(),
             history: History::default(),
+            copy: None,
+            pooler: Server::Primary,
             fault_percent: 0,
             sabotage: None,
             flushed: 0,
@@ -71,55 +81,46 @@ impl Cluster {
             events: BTreeMap::new(),
             counter: 0,
         };
-        for at in 0..size {
-            let member = cluster.fresh(at, size);
-            cluster.members.push(member);
-            cluster.schedule(0, at, Event::Wake);
-        }
+        (0..size).for_each(|at| cluster.restart(at));
         cluster
     }
 
-    fn fresh(&mut self, at: usize, size: usize) -> Member {
-        // Members need not agree on the election timeout.
-        let timeout_ms = if at == 2 { TIMEOUT_MS * 2 / 5 } else { TIMEOUT_MS };
-        let mut replica = Replica::new(Config {
-            member: Leader { id: at as u64 + 1, peer_urls: Vec::new(), timeout_ms },
-            heartbeat: Duration::from_millis(timeout_ms / 10),
-            request_timeout: Duration::from_secs(7),
-            applied: self.flushed,
-            seed: self.rng.u64(..),
-        });
-        // The last member is unknown to the others, as one that joins is.
-        replica.set_members((1..size as u64).collect(), true);
-        self.counter += 1;
-        Member {
-            replica,
-            started_ms: self.now_ms,
-            incarnation: self.counter,
-            wake_ms: 0,
-            delivered: self.flushed,
-            leader: (0, 0),
-            paused_until_ms: 0,
-            is_cut_from_peers: false,
-            is_cut_from_database: false,
-            is_on_replaced: false,
-            was_on_replaced: false,
-            stop: None,
+    pub(crate) fn restart(&mut self, at: usize) {
+        self.start(at, at as u64 + 1);
+    }
+
+    /// Copies the database, and starts member `id` on the copy. It may have the id and address of a running member.
+    pub(crate) fn start_on_copy(&mut self, id: u64) {
+        if self.copy.is_none() {
+            self.copy = Some((Database::restored(&self.database.standby), self.history.clone()));
+            self.start(self.size, id);
         }
     }
 
-    pub(crate) fn restart(&mut self, at: usize) {
-        self.members[at] = self.fresh(at, self.members.len());
-        self.schedule(0, at, Event::Wake);
+    fn start(&mut self, at: usize, id: u64) {
+        let member = Member::new(id, self.size, self.flushed, self.rng.u64(..), self.now_ms);
+        let registration = member.registration;
+        match self.members.get_mut(at) {
+            Some(old) => *old = member,
+            None => self.members.push(member),
+        }
+        let roster = self.side(at).0.register(id, registration);
+        self.schedule(0, at, Event::Roster(roster));
+        self.schedule(RENEWAL_MS, at, Event::Renew);
     }
 
-    fn clock(&self, at: usize) -> Duration {
-        Duration::from_millis(self.now_ms - self.members[at].started_ms)
+    /// The database of a member, and the history of all who use it.
+    fn side(&mut self, at: usize) -> (&mut Database, &mut History) {
+        match &mut self.copy {
+            Some((database, history)) if at == self.size => (database, history),
+            _ => (&mut self.database, &mut self.history),
+        }
     }
 
     fn schedule(&mut self, after_ms: u64, at: usize, event: Event) {
         self.counter += 1;
-        self.events.insert((self.now_ms + after_ms, self.counter), (at, self.members[at].incarnation, event));
+        let session = self.members[at].registration.session;
+        self.events.insert((self.now_ms + after_ms, self.counter), (at, session, event));
     }
 
     fn is_faulty(&mut self) -> bool {
@@ -133,46 +134,46 @@ impl Cluster {
     /// Proposes at a member, and returns the proposal's id.
     pub(crate) fn propose(&mut self, at: usize, term: Option<u64>) -> u64 {
         self.counter += 1;
-        let (id, now) = (self.counter, self.clock(at));
-        self.history.fenced.extend(term.map(|term| (id, term)));
-        self.members[at].replica.propose(
-            now,
-            id,
-            Entry::Data(Bytes::copy_from_slice(&id.to_be_bytes())),
-            term,
-        );
+        let (id, now) = (self.counter, self.members[at].clock(self.now_ms));
+        self.side(at).1.proposed(id, term);
+        let entry = Entry::Data(Bytes::copy_from_slice(&id.to_be_bytes()));
+        self.members[at].replica.propose(now, id, entry, term);
         self.schedule(0, at, Event::Wake);
         id
     }
 
     pub(crate) fn read(&mut self, at: usize) {
-        let now = self.clock(at);
-        self.members[at].replica.read(now, self.history.log.len() as u64);
+        let (now, floor) = (self.members[at].clock(self.now_ms), self.side(at).1.log.len() as u64);
+        self.members[at].replica.read(now, floor);
         self.schedule(0, at, Event::Wake);
     }
 
     pub(crate) fn run_for(&mut self, ms: u64) -> Verdict {
         let end_ms = self.now_ms + ms;
         while let Some(next) = self.events.first_entry().filter(|next| next.key().0 <= end_ms) {
-            let ((time_ms, _), (at, incarnation, event)) = next.remove_entry();
+            let ((time_ms, _), (at, session, event)) = next.remove_entry();
             self.now_ms = time_ms;
-            self.handle(at, incarnation == self.members[at].incarnation, event)?;
+            self.handle(at, session == self.members[at].registration.session, event)?;
         }
         self.now_ms = end_ms;
         Ok(())
     }
 
     fn handle(&mut self, at: usize, is_same_process: bool, event: Event) -> Verdict {
-        if let Event::Execute { call, is_awaited } = event {
-            let response = self.execute(at, &call);
+        if let Event::Execute { request, is_awaited } = event {
+            let response = self.execute(at, &request);
             if is_awaited && is_same_process {
                 let delay_ms = self.delay_ms();
-                self.schedule(delay_ms, at, Event::Response(response));
+                self.schedule(
+                    delay_ms,
+                    at,
+                    response.unwrap_or(Event::Response(Response::Failed(request.lane()))),
+                );
             }
             return Ok(());
         }
-        let (now, now_ms) = (self.clock(at), self.now_ms);
-        let member = &mut self.members[at];
+        let (now_ms, member) = (self.now_ms, &mut self.members[at]);
+        let now = member.clock(now_ms);
         if member.stop.is_some() || !is_same_process && !matches!(event, Event::Message(..)) {
             return Ok(());
         }
@@ -182,15 +183,35 @@ impl Cluster {
             return Ok(());
         }
         match event {
-            Event::Message(from, message) => member.replica.step(now, from, message),
+            Event::Message(from, _, message) if self.sabotage == Some(Sabotage::SealsAreIgnored) => {
+                member.replica.step(now, from, message);
+            }
+            Event::Message(from, seal, message) => _ = member.replica.step_sealed(now, from, seal, message),
             Event::Undelivered(message) => member.replica.undelivered(now, message),
             Event::Response(response) => member.replica.completed(now, response),
+            Event::Verified(halted) => member.replica.verified(now, halted),
+            Event::Roster(roster) => member.replica.set_roster(now, &roster),
+            Event::Renew => self.renew(at),
             Event::Wake | Event::Execute { .. } => {}
         }
+        self.poll(at)
+    }
+
+    fn poll(&mut self, at: usize) -> Verdict {
+        let (now_ms, member) = (self.now_ms, &mut self.members[at]);
         member.replica.applied(member.delivered);
-        for output in member.replica.poll(now, &|_| true) {
-            self.perform(at, output)?;
+        let outputs = member.replica.poll(member.clock(now_ms), &|_| true);
+        for recovery in member.replica.take_recovery() {
+            match (recovery, self.sabotage) {
+                (Recovery::Reconnect, Some(Sabotage::NoReconnect)) => {}
+                (Recovery::Reconnect, _) => self.members[at].server = Server::Primary,
+                (Recovery::Verify(_, reason), Some(Sabotage::DoubtIsProof)) => {
+                    self.schedule(0, at, Event::Verified(Some(reason)));
+                }
+                (Recovery::Verify(evidence, reason), _) => self.call(at, Request::Verify(evidence, reason)),
+            }
         }
+        outputs.into_iter().try_for_each(|output| self.perform(at, output))?;
         let member = &mut self.members[at];
         let wake_ms = member.started_ms + member.replica.deadline().as_millis() as u64;
         if member.wake_ms <= now_ms || wake_ms < member.wake_ms {
@@ -200,83 +221,122 @@ impl Cluster {
         Ok(())
     }
 
-    fn execute(&mut self, at: usize, call: &Call) -> Response {
-        let (failed, is_write) = (Response::Failed(call.lane()), call.lane() == Lane::Write);
+    /// The server that the next call of a member reaches.
+    fn route(&mut self, at: usize) -> Server {
+        match self.members[at].server {
+            _ if at == self.size => Server::Primary,
+            _ if self.members[at].is_cut_from_database => Server::Frozen,
+            Server::Primary if self.pooler != Server::Primary && self.rng.bool() => self.pooler,
+            Server::Primary if self.database.is_down => Server::Frozen,
+            server => server,
+        }
+    }
+
+    fn renew(&mut self, at: usize) {
+        self.schedule(RENEWAL_MS, at, Event::Renew);
+        if self.route(at) == Server::Primary && !self.is_faulty() {
+            let Member { id, registration, .. } = &mut self.members[at];
+            registration.beat += 1;
+            // Without seals the leader would take all for stranded.
+            registration.is_following =
+                !matches!(self.sabotage, Some(Sabotage::NobodyIsStranded | Sabotage::SealsAreIgnored));
+            let (id, registration) = (*id, *registration);
+            let roster = self.side(at).0.register(id, registration);
+            self.schedule(1, at, Event::Roster(roster));
+        }
+    }
+
+    /// The response, or `None` for a failure.
+    fn execute(&mut self, at: usize, request: &Request) -> Option<Event> {
         let (is_unreplicated, is_response_lost) = (self.is_faulty(), self.is_faulty());
-        let (member, database) = (&self.members[at], &mut self.database);
-        if let Some(replaced) = database.replaced.as_mut().filter(|_| member.is_on_replaced) {
-            let response = replaced.execute(call, self.sabotage);
-            return if is_write { failed } else { response };
-        }
-        if database.is_down || member.is_cut_from_database {
-            return failed;
-        }
-        let response = database.primary.execute(call, self.sabotage);
-        if matches!(response, Response::Claim(Some(_)) | Response::Append(Some(_)) | Response::Resign) {
-            if is_unreplicated {
-                return failed;
+        let (server, sabotage) = (self.route(at), self.sabotage);
+        let database = self.side(at).0;
+        let tables = match server {
+            Server::Primary => &mut database.primary,
+            Server::Replaced => &mut database.replaced,
+            Server::Replaying if matches!(request, Request::Call(call) if call.lane() == Lane::Read) => {
+                &mut database.replaying
             }
-            let known = database.standby.rows.last().map_or(0, |row| row.last.index);
-            let new =
-                database.primary.rows.iter().rposition(|row| row.last.index <= known).map_or(0, |at| at + 1);
-            database.standby.rows.extend_from_slice(&database.primary.rows[new..]);
-            database.standby.head = database.primary.head.clone();
+            Server::Replaying | Server::Frozen => return None,
+        };
+        let response = match request {
+            Request::Call(call) => Event::Response(tables.execute(call, sabotage)),
+            Request::Verify(evidence, reason) => Event::Verified(tables.halt_if_behind(*evidence, reason)),
+        };
+        if let Event::Verified(Some(_))
+        | Event::Response(Response::Claim(Some(_)) | Response::Append(Some(_)) | Response::Resign) =
+            response
+        {
+            if is_unreplicated || server != Server::Primary {
+                return None;
+            }
+            database.replicate();
         }
-        if is_response_lost { failed } else { response }
+        (!is_response_lost).then_some(response)
+    }
+
+    fn call(&mut self, at: usize, request: Request) {
+        self.calls.push((at, request.lane()));
+        let (delay_ms, is_awaited) = (self.delay_ms(), !self.is_faulty());
+        if !is_awaited {
+            self.schedule(1, at, Event::Response(Response::Failed(request.lane())));
+        }
+        self.schedule(delay_ms, at, Event::Execute { request, is_awaited });
     }
 
     fn perform(&mut self, at: usize, output: Output<u64>) -> Verdict {
         match output {
-            Output::Call(call) => {
-                self.calls.push((at, call.lane()));
-                let (delay_ms, is_awaited) = (self.delay_ms(), !self.is_faulty());
-                if !is_awaited {
-                    self.schedule(1, at, Event::Response(Response::Failed(call.lane())));
-                }
-                self.schedule(delay_ms, at, Event::Execute { call, is_awaited });
-            }
-            Output::Send(to, message) => self.transmit(at, to as usize - 1, &message)?,
+            Output::Call(call) => self.call(at, Request::Call(call)),
+            Output::Send(to, message) => self.transmit(at, to, &message)?,
             Output::Discovered(_) => {}
             Output::Deliver { first_index, term, entries } => {
                 if first_index != self.members[at].delivered + 1 || entries.is_empty() {
                     return Err(format!("member {at} delivers {} entries from {first_index}", entries.len()));
                 }
                 self.members[at].delivered += entries.len() as u64;
+                let (database, history) = self.side(at);
                 for (index, entry) in (first_index..).zip(&entries) {
-                    self.history.delivered(index, term, entry)?;
+                    history.delivered(index, term, entry, database.standby.head.last.index)?;
                 }
             }
             Output::Release(index, reads) => {
-                reads.into_iter().try_for_each(|floor| self.history.read(floor, index))?
+                self.members[at].reads += reads.len() as u64;
+                reads.into_iter().try_for_each(|floor| self.side(at).1.read(floor, index))?
             }
             Output::Leader { id, term } => {
                 if term < std::mem::replace(&mut self.members[at].leader, (id, term)).1 {
                     return Err(format!("the term of member {at} falls"));
                 }
-                self.history.leads(id, term)?;
+                self.side(at).1.leads(id, term)?;
             }
-            Output::Rejected(id) => self.history.rejected(id)?,
+            Output::Rejected(id) => self.side(at).1.rejected(id)?,
             Output::Stop(stop) => self.members[at].stop = Some(stop),
         }
         Ok(())
     }
 
-    fn transmit(&mut self, from: usize, to: usize, message: &Message) -> Verdict {
+    /// Sends to every process that has the id `to`.
+    fn transmit(&mut self, from: usize, to: u64, message: &Message) -> Verdict {
         let (header, payload) = message.encode();
         let message = Message::decode(header, payload).map_err(|error| error.to_string())?;
-        let is_cut = self.members[from].is_cut_from_peers || self.members[to].is_cut_from_peers;
-        let delay_ms = self.delay_ms();
-        if !is_cut && !self.is_faulty() {
-            self.schedule(delay_ms, to, Event::Message(from as u64 + 1, message));
-        } else if self.rng.bool() {
+        let (sender, seal) = (self.members[from].id, self.members[from].replica.seal(to));
+        let (delay_ms, mut is_sent) = (self.delay_ms(), false);
+        for at in 0..self.members.len() {
+            let is_cut = self.members[from].is_mute || self.members[at].is_deaf;
+            if self.members[at].id == to && !is_cut && !self.is_faulty() {
+                self.schedule(delay_ms, at, Event::Message(sender, seal, message.clone()));
+                is_sent = true;
+            }
+        }
+        if !is_sent && self.rng.bool() {
             self.schedule(delay_ms, from, Event::Undelivered(message));
         }
         Ok(())
     }
 
-    /// The member that believes it leads in the highest term.
+    /// The member on the original database that believes it leads in the highest term.
     pub(crate) fn leader(&self) -> Option<usize> {
         let leads = |at: &usize| self.members[*at].leader.0 == *at as u64 + 1;
-        (0..self.members.len()).filter(leads).max_by_key(|at| self.members[*at].leader.1)
+        (0..self.size).filter(leads).max_by_key(|at| self.members[*at].leader.1)
     }
 }

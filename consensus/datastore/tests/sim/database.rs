@@ -1,18 +1,27 @@
-//! The log's tables on a primary with a synchronous standby, as `LogStore` specifies them.
+//! The tables on a primary with a synchronous standby, as `LogStore` specifies them, and the servers that only look like it.
 
-use oxetcd_datastore::{Batch, Call, Head, Leader, Response};
+use oxetcd_datastore::{Batch, Call, Evidence, Head, Leader, Registration, Response};
+use std::collections::BTreeMap;
 
-/// A condition that the database wrongly ignores.
+/// A condition that the database wrongly ignores, or a part of the protocol that the host leaves out.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum Sabotage {
     AppendIsUnconditional,
     ClaimIgnoresBeat,
+    /// A member stops at a contradiction, whether or not its mark commits.
+    DoubtIsProof,
+    SealsAreIgnored,
+    NoReconnect,
+    /// The leader does not learn who else reaches the database.
+    NobodyIsStranded,
 }
 
 #[derive(Clone, Default)]
 pub(crate) struct Tables {
     pub(crate) head: Head,
     pub(crate) rows: Vec<Batch>,
+    /// By member id.
+    pub(crate) readers: BTreeMap<u64, Registration>,
 }
 
 impl Tables {
@@ -52,6 +61,27 @@ impl Tables {
             }
         }
     }
+
+    pub(crate) fn halt_if_behind(&mut self, evidence: Evidence, reason: &str) -> Option<String> {
+        let next =
+            evidence.position.and_then(|known| self.rows.iter().find(|row| row.last.index > known.index));
+        if evidence.refutes(&self.head, next) {
+            self.head.halted.get_or_insert_with(|| reason.to_owned());
+        }
+        self.head.halted.clone()
+    }
+}
+
+/// Where a call arrives.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) enum Server {
+    Primary,
+    /// It answers reads, and shows writes that it cannot confirm.
+    Replaced,
+    /// A standby that is behind. It refuses writes.
+    Replaying,
+    /// It answers nothing.
+    Frozen,
 }
 
 #[derive(Default)]
@@ -59,14 +89,36 @@ pub(crate) struct Database {
     pub(crate) primary: Tables,
     /// What is durable. The primary is ahead after a write whose wait for the standby was cancelled.
     pub(crate) standby: Tables,
-    /// A replaced primary, which still answers reads and shows writes that it cannot confirm.
-    pub(crate) replaced: Option<Tables>,
+    pub(crate) replaced: Tables,
+    pub(crate) replaying: Tables,
     pub(crate) is_down: bool,
 }
 
 impl Database {
+    /// A new database with what `tables` hold.
+    pub(crate) fn restored(tables: &Tables) -> Database {
+        Database { primary: tables.clone(), standby: tables.clone(), ..Database::default() }
+    }
+
     pub(crate) fn promote_standby(&mut self) {
-        self.replaced = Some(std::mem::replace(&mut self.primary, self.standby.clone()));
+        self.replaced = std::mem::replace(&mut self.primary, self.standby.clone());
+    }
+
+    /// Makes all commits durable.
+    pub(crate) fn replicate(&mut self) {
+        let Database { primary, standby, .. } = self;
+        let known = standby.rows.last().map_or(0, |row| row.last.index);
+        let new = primary.rows.iter().rposition(|row| row.last.index <= known).map_or(0, |at| at + 1);
+        standby.rows.extend_from_slice(&primary.rows[new..]);
+        standby.head = primary.head.clone();
+    }
+
+    /// Commits a registration, and returns all.
+    pub(crate) fn register(&mut self, id: u64, registration: Registration) -> Vec<Registration> {
+        self.primary.readers.insert(id, registration);
+        self.standby.readers.insert(id, registration);
+        self.replicate();
+        self.primary.readers.values().copied().collect()
     }
 
     pub(crate) fn trim(&mut self, through: u64) {

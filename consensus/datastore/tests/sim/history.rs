@@ -5,14 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 pub(crate) type Verdict = Result<(), String>;
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct History {
     /// The term and proposal of each entry that any member has delivered. A leader's first entry is proposal 0.
     pub(crate) log: Vec<(u64, u64)>,
     pub(crate) committed: BTreeSet<u64>,
     rejected: BTreeSet<u64>,
-    /// The terms of fenced proposals.
-    pub(crate) fenced: BTreeMap<u64, u64>,
+    /// The proposals of this database's members, with their terms if they are fenced.
+    proposals: BTreeMap<u64, Option<u64>>,
     leaders: BTreeMap<u64, u64>,
     pub(crate) reads: u64,
 }
@@ -22,19 +22,26 @@ fn ensure(holds: bool, violation: impl FnOnce() -> String) -> Verdict {
 }
 
 impl History {
-    pub(crate) fn delivered(&mut self, index: u64, term: u64, entry: &Entry) -> Verdict {
+    pub(crate) fn proposed(&mut self, id: u64, term: Option<u64>) {
+        self.proposals.insert(id, term);
+    }
+
+    /// `durable` is the last index that the database could not lose.
+    pub(crate) fn delivered(&mut self, index: u64, term: u64, entry: &Entry, durable: u64) -> Verdict {
         let (Entry::Data(data) | Entry::Change(data)) = entry;
         let id = data[..].try_into().map_or(0, u64::from_be_bytes);
+        ensure(id == 0 || self.proposals.contains_key(&id), || format!("{id} is from another database"))?;
         if let Some(known) = self.log.get(index as usize - 1) {
             return ensure(*known == (term, id), || {
                 format!("entry {index} is both {known:?} and {:?}", (term, id))
             });
         }
+        ensure(index <= durable, || format!("entry {index} is not durable"))?;
         ensure(self.log.len() as u64 + 1 == index, || format!("a gap before entry {index}"))?;
         ensure(self.log.last().is_none_or(|last| last.0 <= term), || format!("the term falls at {index}"))?;
         ensure(id == 0 || self.committed.insert(id), || format!("proposal {id} is committed twice"))?;
         ensure(!self.rejected.contains(&id), || format!("proposal {id} was rejected"))?;
-        ensure(self.fenced.get(&id).is_none_or(|own| *own == term), || {
+        ensure(self.proposals.get(&id).copied().flatten().is_none_or(|own| own == term), || {
             format!("proposal {id} left its term")
         })?;
         self.log.push((term, id));

@@ -1,105 +1,168 @@
 //! The protocol under random faults, and single scenarios.
+//!
+//! No member may stop unless an acknowledged write was lost, and then all must. Members that reach each other and the
+//! database must make progress, if they are more than the others that reach it.
 
 mod cluster;
 mod database;
 mod history;
+mod member;
 mod scenarios;
 
-use cluster::{Cluster, TIMEOUT_MS};
-use database::Sabotage;
+use cluster::Cluster;
+use database::{Database, Sabotage, Server, Tables};
 use history::Verdict;
-use oxetcd_datastore::Stop;
+use member::TIMEOUT_MS;
 
 const SEEDS: u64 = 10_000;
+/// Leaders that have given way in vain take longer each time.
+const PARTITION_TIMEOUTS: u64 = 60;
+const RECOVERY_TIMEOUTS: u64 = 7;
 
 fn inject_fault(cluster: &mut Cluster) {
-    let size = cluster.members.len();
-    let any = cluster.rng.usize(..size);
+    let any = cluster.rng.usize(..cluster.size);
     let at = cluster.leader().filter(|_| cluster.rng.bool()).unwrap_or(any);
-    let member = &mut cluster.members[at];
-    match cluster.rng.u8(..9) {
+    let (member, database) = (&mut cluster.members[at], &mut cluster.database);
+    let stale = [Server::Replaced, Server::Replaying, Server::Frozen][cluster.rng.usize(..3)];
+    match cluster.rng.u8(..15) {
         0 => cluster.restart(at),
         1 => member.paused_until_ms = cluster.now_ms + cluster.rng.u64(..3 * TIMEOUT_MS),
-        2 => member.is_cut_from_peers ^= true,
-        3 => member.is_cut_from_database ^= true,
-        4 => member.replica.transfer(any as u64 + 1),
-        5 => cluster.database.is_down ^= true,
-        6 => {
-            let stays = cluster.rng.bool();
-            (member.is_on_replaced, member.was_on_replaced) = (stays, member.was_on_replaced || stays);
-            cluster.database.promote_standby();
-        }
+        2 => member.cut_from_peers(!member.is_mute),
+        3 => (member.is_mute, member.is_deaf) = (cluster.rng.bool(), cluster.rng.bool()),
+        4 => member.is_cut_from_database ^= true,
+        5 => member.replica.transfer(any as u64 + 1),
+        6 => database.is_down ^= true,
         7 => {
+            database.promote_standby();
+            for member in &mut cluster.members {
+                // Those that could not reach the old primary find the new one first.
+                if !std::mem::take(&mut member.is_cut_from_database) && cluster.rng.bool() {
+                    member.server = Server::Replaced;
+                }
+            }
+        }
+        8 => database.replaying = database.standby.clone(),
+        9 => member.server = stale,
+        10 => cluster.pooler = if cluster.pooler == Server::Primary { stale } else { Server::Primary },
+        11 => {
+            let id = if cluster.rng.bool() { at } else { cluster.size };
+            cluster.start_on_copy(id as u64 + 1);
+        }
+        12 => {
             // In the middle of a batch too.
             cluster.flushed = cluster.rng.u64(cluster.flushed..=cluster.history.log.len() as u64);
-            let needed =
-                cluster.members.iter().map(|member| member.delivered).fold(cluster.flushed, u64::min);
-            cluster.database.trim(needed);
+            let delivered = cluster.members[..cluster.size].iter().map(|member| member.delivered);
+            cluster.database.trim(delivered.fold(cluster.flushed, u64::min));
         }
         _ => heal(cluster),
     }
 }
 
+/// Restores the network and the database. A member that is connected to a useless server must leave that by itself.
 fn heal(cluster: &mut Cluster) {
-    cluster.database.is_down = false;
+    (cluster.database.is_down, cluster.pooler) = (false, Server::Primary);
     for member in &mut cluster.members {
-        (member.is_cut_from_peers, member.is_cut_from_database, member.is_on_replaced) =
-            (false, false, false);
+        member.cut_from_peers(false);
+        member.is_cut_from_database = false;
     }
 }
 
-/// Restarts the members that saw a replaced primary and stopped. Nothing else justifies a stop.
-fn restart_stopped(cluster: &mut Cluster) -> Verdict {
-    for at in 0..cluster.members.len() {
-        match &cluster.members[at].stop {
-            Some(Stop::RolledBack { .. }) if cluster.members[at].was_on_replaced => cluster.restart(at),
-            Some(stop) => return Err(format!("member {at} stopped: {stop}")),
-            None => {}
+/// Lets time pass, in which no write is lost.
+fn advance(cluster: &mut Cluster, ms: u64) -> Verdict {
+    cluster.run_for(ms)?;
+    if let Some(reason) = &cluster.database.primary.head.halted {
+        return Err(format!("a false halt: {reason}"));
+    }
+    match cluster.members.iter().find_map(|member| member.stop.as_ref()) {
+        Some(stop) => Err(format!("a false stop: {stop}")),
+        None => Ok(()),
+    }
+}
+
+/// Whether, within so many election timeouts, `count` of the members `among` write, read and deliver at the same time.
+fn serve(cluster: &mut Cluster, among: &[usize], count: usize, timeouts: u64) -> Result<bool, String> {
+    for _ in 0..2 * timeouts {
+        let begin = |at: &usize| {
+            cluster.read(*at);
+            (*at, cluster.propose(*at, None), cluster.members[*at].reads)
+        };
+        let begun: Vec<_> = among.iter().map(begin).collect();
+        advance(cluster, TIMEOUT_MS / 2)?;
+        let has_served = |(at, id, reads): &&(usize, u64, u64)| {
+            let history = cluster.copy.as_ref().filter(|_| *at == cluster.size);
+            let (member, log) =
+                (&cluster.members[*at], &history.map_or(&cluster.history, |copy| &copy.1).log);
+            member.reads > *reads && log[..member.delivered as usize].iter().any(|entry| entry.1 == *id)
+        };
+        if begun.iter().filter(has_served).count() >= count {
+            return Ok(true);
         }
     }
-    Ok(())
+    Ok(false)
 }
 
-fn run(seed: u64, sabotage: Option<Sabotage>) -> Result<Cluster, String> {
-    let size = 1 + seed as usize % 4;
-    let mut cluster = Cluster::new(seed, size);
+/// The database works again, but the members' own links stay as they are.
+fn outlast_partition(cluster: &mut Cluster) -> Verdict {
+    (cluster.database.is_down, cluster.pooler, cluster.fault_percent) = (false, Server::Primary, 0);
+    let (mut connected, mut apart) = (Vec::new(), Vec::new());
+    for (at, member) in cluster.members[..cluster.size].iter().enumerate() {
+        if !member.is_cut_from_database {
+            if member.is_mute || member.is_deaf { &mut apart } else { &mut connected }.push(at);
+        }
+    }
+    let (among, count) = match connected.len() {
+        count if count > apart.len() => (connected, count),
+        _ => ([connected, apart].concat(), 1),
+    };
+    let serves = among.is_empty() || serve(cluster, &among, count, PARTITION_TIMEOUTS)?;
+    if serves { Ok(()) } else { Err(format!("no progress of {count} of the members {among:?}")) }
+}
+
+/// Puts `backup` in the database's place, as an asynchronous failover does.
+fn lose_writes(cluster: &mut Cluster, backup: &Tables) -> Verdict {
+    let readers = cluster.database.primary.readers.clone();
+    cluster.database = Database::restored(&Tables { readers, ..backup.clone() });
+    cluster.run_for(RECOVERY_TIMEOUTS * TIMEOUT_MS)?;
+    let have_stopped = cluster.members[..cluster.size].iter().all(|member| member.stop.is_some());
+    let is_halted = cluster.database.standby.head.halted.is_some();
+    if have_stopped && is_halted { Ok(()) } else { Err("a loss goes unnoticed".into()) }
+}
+
+/// Returns the number of committed proposals, and of terms.
+fn run(seed: u64, sabotage: Option<Sabotage>) -> Result<(u64, u64), String> {
+    let mut cluster = Cluster::new(seed, 1 + seed as usize % 4);
     (cluster.sabotage, cluster.fault_percent) = (sabotage, [0, 2, 10][seed as usize % 3]);
     for _ in 0..120 {
-        let at = cluster.rng.usize(..size);
-        match cluster.rng.u8(..10) {
-            0 => inject_fault(&mut cluster),
-            1 => _ = cluster.propose(at, Some(cluster.members[at].leader.1)),
-            2..=5 => _ = cluster.propose(at, None),
+        let at = cluster.rng.usize(..cluster.members.len());
+        match cluster.rng.u8(..15) {
+            0..=1 => inject_fault(&mut cluster),
+            2 => _ = cluster.propose(at, Some(cluster.members[at].leader.1)),
+            3..=8 => _ = cluster.propose(at, None),
             _ => cluster.read(at),
         }
         let pause_ms = if cluster.rng.bool() { cluster.rng.u64(..5) } else { cluster.rng.u64(..250) };
-        cluster.run_for(pause_ms)?;
-        restart_stopped(&mut cluster)?;
+        advance(&mut cluster, pause_ms)?;
     }
+    outlast_partition(&mut cluster)?;
     heal(&mut cluster);
-    cluster.fault_percent = 0;
-    for _ in 0..2 {
-        cluster.run_for(3 * TIMEOUT_MS)?;
-        restart_stopped(&mut cluster)?;
+    let (backup, all) = (cluster.database.standby.clone(), Vec::from_iter(0..cluster.members.len()));
+    // After a long partition the searches for a server are far apart.
+    if !serve(&mut cluster, &all, all.len(), 2 * RECOVERY_TIMEOUTS)? {
+        return Err("no progress after the faults".into());
     }
-    let (ids, reads): (Vec<u64>, _) =
-        ((0..size).map(|at| cluster.propose(at, None)).collect(), cluster.history.reads);
-    (0..size).for_each(|at| cluster.read(at));
-    cluster.run_for(TIMEOUT_MS / 2)?;
-    let end = cluster.history.log.len() as u64;
-    let has_recovered = ids.iter().all(|id| cluster.history.committed.contains(id))
-        && cluster.history.reads >= reads + size as u64
-        && cluster.members.iter().all(|member| member.delivered == end);
-    if has_recovered { Ok(cluster) } else { Err("the cluster does not recover".into()) }
+    let work = (cluster.history.committed.len() as u64, cluster.database.primary.head.term);
+    if seed.is_multiple_of(5) {
+        lose_writes(&mut cluster, &backup)?;
+    }
+    Ok(work)
 }
 
 #[test]
 fn ten_thousand_clusters_agree_and_recover() {
     let (mut entries, mut terms) = (0, 0);
     for seed in 0..SEEDS {
-        let cluster = run(seed, None).unwrap_or_else(|violation| panic!("seed {seed}: {violation}"));
-        entries += cluster.history.committed.len() as u64;
-        terms += cluster.database.primary.head.term;
+        let work = run(seed, None).unwrap_or_else(|violation| panic!("seed {seed}: {violation}"));
+        (entries, terms) = (entries + work.0, terms + work.1);
     }
     assert!(
         entries > 20 * SEEDS && terms > 2 * SEEDS,
@@ -107,16 +170,33 @@ fn ten_thousand_clusters_agree_and_recover() {
     );
 }
 
-fn violations(sabotage: Sabotage) -> impl Iterator<Item = String> {
-    (0..SEEDS).filter_map(move |seed| run(seed, Some(sabotage)).err())
+#[track_caller]
+fn assert_caught(sabotage: Sabotage, violation: &str) {
+    let mut violations = (0..SEEDS).filter_map(|seed| run(seed, Some(sabotage)).err());
+    assert!(violations.any(|found| found.contains(violation)));
 }
 
 #[test]
 fn an_append_without_its_fence_is_caught() {
-    assert!(violations(Sabotage::AppendIsUnconditional).any(|violation| violation.contains("is both")));
+    assert_caught(Sabotage::AppendIsUnconditional, "is both");
 }
 
 #[test]
-fn a_claim_without_its_fence_is_caught() {
-    assert!(violations(Sabotage::ClaimIgnoresBeat).any(|violation| violation.contains("stale read")));
+fn a_stop_without_a_committed_mark_is_caught() {
+    assert_caught(Sabotage::DoubtIsProof, "a false stop");
+}
+
+#[test]
+fn orders_from_a_copy_are_caught() {
+    assert_caught(Sabotage::SealsAreIgnored, "is both");
+}
+
+#[test]
+fn staying_with_a_useless_server_is_caught() {
+    assert_caught(Sabotage::NoReconnect, "no progress");
+}
+
+#[test]
+fn a_cut_off_leader_that_keeps_its_term_is_caught() {
+    assert_caught(Sabotage::NobodyIsStranded, "no progress of");
 }

@@ -1,11 +1,13 @@
 //! Single situations, and what they cost.
 
 use crate::{
-    cluster::{Cluster, TIMEOUT_MS},
+    cluster::Cluster,
+    database::{Database, Sabotage, Server},
     history::Verdict,
+    member::TIMEOUT_MS,
 };
 use bytes::Bytes;
-use oxetcd_datastore::{Batch, Entry, Lane, Message, Position, Stop};
+use oxetcd_datastore::{Batch, Entry, Lane, Message, Position, Registration, Seal, Stop};
 use proptest::prelude::*;
 
 /// Two members with a leader, and the leader's number.
@@ -82,10 +84,101 @@ fn a_database_that_went_back_in_time_stops_every_member_that_knows_more() -> Ver
     cluster.run_for(100)?;
     (cluster.database.primary, cluster.database.standby) = (backup.clone(), backup);
     cluster.run_for(2 * TIMEOUT_MS)?;
-    assert!(
-        cluster.members.iter().all(|member| matches!(member.stop, Some(Stop::RolledBack { index: 2, .. })))
-    );
+    let loss = Stop::RolledBack { index: 2, term: 1 };
+    assert_eq!(cluster.database.standby.head.halted, Some(loss.to_string()));
+    // The second may see the mark of the first.
+    let stops = [Some(Stop::Halted(loss.to_string())), Some(loss)];
+    assert!(cluster.members.iter().all(|member| stops.contains(&member.stop)));
     Ok(())
+}
+
+#[test]
+fn a_log_that_has_grown_past_its_loss_is_halted() -> Verdict {
+    let (mut cluster, leader) = settled()?;
+    let backup = cluster.database.primary.clone();
+    cluster.propose(leader, None);
+    cluster.run_for(100)?;
+    cluster.database = Database::restored(&backup);
+    let tables = &mut cluster.database.primary;
+    for _ in 0..3 {
+        tables.rows.push(Batch::new(tables.head.term, tables.head.last, &[Entry::Data("other".into())]));
+        tables.head.last = tables.rows.last().ok_or("no row")?.last;
+    }
+    cluster.run_for(2 * TIMEOUT_MS)?;
+    assert!(cluster.members.iter().all(|member| member.stop.is_some()));
+    assert!(cluster.database.standby.head.halted.is_some());
+    Ok(())
+}
+
+#[test]
+fn a_mark_on_a_replaced_primary_stops_nobody() -> Verdict {
+    let (mut cluster, leader) = settled()?;
+    cluster.database.promote_standby();
+    cluster.database.replaced.head.halted = Some("never committed".into());
+    cluster.members.iter_mut().for_each(|member| member.server = Server::Replaced);
+    cluster.run_for(3 * TIMEOUT_MS)?;
+    let later = cluster.propose(leader, None);
+    cluster.run_for(100)?;
+    assert!(cluster.members.iter().all(|member| member.stop.is_none()));
+    assert!(cluster.history.committed.contains(&later));
+    Ok(())
+}
+
+/// A follower sees no beat on a replaced primary, and claims on the new one. The leader then reads from the replaced one.
+fn claim_early(sabotage: Option<Sabotage>) -> Verdict {
+    let (mut cluster, leader) = settled()?;
+    let other = 1 - leader;
+    cluster.sabotage = sabotage;
+    cluster.database.promote_standby();
+    cluster.members[other].cut_from_peers(true);
+    cluster.calls.clear();
+    while !cluster.calls.contains(&(other, Lane::Write)) {
+        cluster.members[other].server = Server::Replaced;
+        cluster.run_for(1)?;
+    }
+    (cluster.members[other].server, cluster.members[leader].server) = (Server::Primary, Server::Replaced);
+    cluster.run_for(50)?;
+    cluster.read(leader);
+    cluster.run_for(50)
+}
+
+#[test]
+fn a_claim_without_its_fence_is_caught() {
+    assert_eq!(claim_early(None), Ok(()));
+    assert!(claim_early(Some(Sabotage::ClaimIgnoresBeat)).is_err_and(|found| found.contains("stale read")));
+}
+
+#[test]
+fn a_stranded_minority_keeps_up_and_deposes_nobody() -> Verdict {
+    let (mut cluster, leader) = settled()?;
+    let (term, other) = (cluster.members[leader].leader, 1 - leader);
+    cluster.members[other].cut_from_peers(true);
+    let id = cluster.propose(leader, None);
+    cluster.run_for(20 * TIMEOUT_MS)?;
+    assert_eq!(cluster.members[leader].leader, term);
+    assert_eq!(cluster.members[leader].replica.stranded(), [cluster.members[other].registration.session]);
+    let delivered = &cluster.history.log[..cluster.members[other].delivered as usize];
+    assert!(delivered.iter().any(|entry| entry.1 == id));
+    assert!(cluster.history.log.len() <= delivered.len() + 1, "one empty entry is enough");
+    Ok(())
+}
+
+#[test]
+fn members_that_all_reach_nobody_change_their_leader_ever_less() -> Verdict {
+    let mut cluster = Cluster::new(1, 3);
+    cluster.members.iter_mut().for_each(|member| member.cut_from_peers(true));
+    cluster.run_for(300 * TIMEOUT_MS)?;
+    let term = cluster.database.primary.head.term;
+    cluster.run_for(300 * TIMEOUT_MS)?;
+    assert!(cluster.database.primary.head.term - term <= 10);
+    Ok(())
+}
+
+#[test]
+fn unsealed_messages_count_only_while_an_earlier_release_is_registered() {
+    let (ours, earlier) = (Registration::new_session(7), 0x1234_5678_9abc_def0);
+    assert!(Seal::default().is_from([ours, earlier].into_iter()));
+    assert!(!Seal::default().is_from([ours].into_iter()));
 }
 
 #[test]

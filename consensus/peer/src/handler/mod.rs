@@ -125,6 +125,10 @@ fn stream(inner: &Arc<Inner>, path: &str, headers: &HeaderMap) -> Answer {
         );
         return text(StatusCode::PRECONDITION_FAILED, "to field mismatch");
     }
+    if !inner.common.host.admits(headers::parse_id(headers::text(headers, &headers::SESSION))) {
+        tracing::debug!(peer = %Id(from), "rejected a stream request with an unknown session");
+        return text(StatusCode::NOT_FOUND, "error sender not found");
+    }
     peer.shows_up();
     Response::new(PeerBody::stream(Writer::attach(peer, kind)))
 }

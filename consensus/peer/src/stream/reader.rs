@@ -76,6 +76,9 @@ async fn dial(peer: &Peer, kind: Kind) -> Result<Incoming, PeerError> {
     let path = format!("{}{:x}", kind.prefix(), peer.common.id);
     let mut request = client::request(&peer.common, Method::GET, &path, None, client::empty());
     request.headers_mut().insert(headers::RAFT_TO, headers::id_value(peer.id));
+    if let Some(session) = peer.common.host.session() {
+        request.headers_mut().insert(headers::SESSION, headers::id_value(session));
+    }
     let answer = timeout(peer.common.read_timeout, connection.send(request)).await;
     let response = match answer.map_or(Err(PeerError::Timeout), |answer| Ok(answer?)) {
         Ok(response) => response,

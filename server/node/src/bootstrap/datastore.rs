@@ -5,7 +5,7 @@ use crate::{
     log::datastore::{Inbox, Mailbox, Membership, reader_id},
 };
 use oxetcd_config::Config;
-use oxetcd_datastore::{Entry, LogStore, Severity, Stop, StoreError};
+use oxetcd_datastore::{Entry, Evidence, LogStore, Severity, Stop, StoreError};
 use oxetcd_lease::LeaseConfig;
 use oxetcd_machine::Machine;
 use oxetcd_mvcc::Compaction;
@@ -16,6 +16,8 @@ use std::{sync::Arc, time::Duration};
 /// The pause between two attempts, and the number of attempts between two warnings.
 const RETRY_DELAY: Duration = Duration::from_millis(250);
 const ATTEMPTS_PER_WARNING: u64 = 20;
+/// How often rows of the log may be absent before they count as deleted.
+const STALE_READS: u32 = 40;
 
 /// A member whose state is loaded as of the last flush.
 pub(crate) struct Loaded {
@@ -46,10 +48,9 @@ pub(crate) fn peer_urls(config: &Config) -> Vec<String> {
 /// Connects, and loads the state. Waits while the database is unreachable.
 pub(crate) async fn load(config: &Config, leases: LeaseConfig) -> Result<Loaded, FatalError> {
     let Connected { cluster_id, logs: [log, store], records } = connect(config).await?;
-    if let Some(reason) = retry(|| log.head()).await?.halted {
-        if !config.member.force_new_cluster {
-            return Err(DatastoreError::Halted(reason).into());
-        }
+    // A write: the mark on a replaced primary was never durable.
+    let halted = retry(|| log.halt_if_behind(Evidence::default(), String::new())).await?;
+    if let Some(reason) = admit(config, halted)? {
         retry(|| log.set_halted(None)).await?;
         tracing::warn!(reason, "the cluster was halted, and goes on; now remove --force-new-cluster");
     }
@@ -69,6 +70,14 @@ pub(crate) async fn load(config: &Config, leases: LeaseConfig) -> Result<Loaded,
         "loaded the state from the database"
     );
     Ok(Loaded { member_id, cluster_id, machine, compaction, engine, store, mailbox, inbox })
+}
+
+/// Refuses a halted cluster. Returns the reason of a halt that this member is to lift.
+fn admit(config: &Config, halted: Option<String>) -> Result<Option<String>, DatastoreError> {
+    match halted {
+        Some(reason) if !config.member.force_new_cluster => Err(DatastoreError::Halted(reason)),
+        halted => Ok(halted),
+    }
 }
 
 /// Waits while a shard is unreachable, or a commit in doubt holds its locks.
@@ -96,13 +105,21 @@ async fn open_engine(
 /// The members at the end of the log. This member may have been added or removed since the last flush.
 async fn newest_members(log: &dyn LogStore, machine: &Machine) -> Result<Membership, FatalError> {
     let (mut membership, mut index) = (Membership::of(machine.members()), machine.applied()?.index);
-    let head = retry(|| log.head()).await?;
-    if head.last.index < index {
-        return Err(DatastoreError::from(Stop::RolledBack { index, term: machine.applied()?.term }).into());
-    }
-    while index < head.last.index {
-        let batches = retry(|| log.read(index, head.last.index)).await?;
-        if batches.first().is_none_or(|first| first.previous.index > index) {
+    let (mut evidence, term) = (Evidence::default(), machine.applied()?.term);
+    evidence.index = index;
+    let (mut end, mut misses) = (retry(|| log.head()).await?.last.index, 0);
+    while index != end {
+        let batches = retry(|| log.read(index, end)).await?;
+        if batches.is_empty() && misses < STALE_READS {
+            // One of the two servers that have answered may be stale.
+            let reason = Stop::RolledBack { index: evidence.index, term }.to_string();
+            if let Some(reason) = retry(|| log.halt_if_behind(evidence, reason.clone())).await? {
+                return Err(DatastoreError::Halted(reason).into());
+            }
+            log.reconnect();
+            tokio::time::sleep(RETRY_DELAY).await;
+            (end, misses) = (retry(|| log.head()).await?.last.index, misses + 1);
+        } else if batches.first().is_none_or(|first| first.previous.index > index) {
             return Err(DatastoreError::from(Stop::Trimmed(index)).into());
         }
         for batch in batches {
@@ -131,7 +148,18 @@ fn settings(config: &Config) -> Result<oxetcd_postgres::Settings, DatastoreError
 #[cfg(feature = "postgres")]
 pub(crate) async fn check(config: &Config, is_online: bool) -> Result<Vec<&'static str>, DatastoreError> {
     let settings = settings(config)?;
-    Ok(if is_online { oxetcd_postgres::Database::check(&settings).await? } else { Vec::new() })
+    if !is_online {
+        return Ok(Vec::new());
+    }
+    let must_exist = config.cluster.state == oxetcd_config::ClusterState::Existing;
+    let mut found = oxetcd_postgres::Database::inspect(&settings, must_exist).await?;
+    if admit(config, found.halted)?.is_some() {
+        found.warnings.push("the cluster is halted, and --force-new-cluster accepts the loss of data");
+    }
+    match found.missing_bytes {
+        0 => Ok(found.warnings),
+        bytes => Err(EngineError::MissingRecords { bytes }.into()),
+    }
 }
 
 #[cfg(not(feature = "postgres"))]

@@ -173,6 +173,9 @@ impl Maintenance<'_> {
     /// be dropped while the disk hangs.
     pub async fn check_health(self, linearizable: bool) -> Result<(), Error> {
         if linearizable {
+            if self.0.is_detached() {
+                return Err(Error::DatastoreUnavailable);
+            }
             let barrier = tokio::time::timeout(self.0.limits().request_timeout, self.0.log_barrier());
             barrier.await.map_err(|_| Error::Timeout)??;
         }

@@ -110,6 +110,8 @@ pub(crate) enum Event {
     LocalReads(bool),
     /// Whether the external database works. While it does not, requests fail at once.
     Available(bool),
+    /// Whether this member itself can write to the external database. While it cannot, it is not ready.
+    Attached(bool),
     /// A peer says that this member was removed from the cluster.
     Removed,
 }

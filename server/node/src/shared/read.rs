@@ -44,6 +44,11 @@ impl Shared {
         ReadBarrier::Waiting(receiver)
     }
 
+    /// Whether this member has lost its external database, without which it can read only what it has cached.
+    pub(crate) fn is_detached(&self) -> bool {
+        self.position.is_detached.load(Ordering::Relaxed)
+    }
+
     /// Resolves once a quorum has confirmed the leader. Unlike a read barrier, it does not wait for the apply loop.
     pub(crate) fn leader_confirmed(&self) -> ReadBarrier {
         if self.position.sole_leader.load(Ordering::Acquire) {

@@ -42,6 +42,13 @@ impl Sink for Shared {
             }
             Event::LocalReads(on) => self.position.sole_leader.store(on, Ordering::Release),
             Event::Available(is_available) => self.set_available(is_available),
+            Event::Attached(is_attached) => {
+                self.position.is_detached.store(!is_attached, Ordering::Relaxed);
+                match is_attached {
+                    true => tracing::info!("this member writes to the database again"),
+                    false => tracing::warn!("this member cannot write to the database, and is not ready"),
+                }
+            }
             Event::Removed => self.shutdown.remove(!self.has_datastore()),
         }
     }

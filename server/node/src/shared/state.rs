@@ -36,6 +36,8 @@ pub(crate) struct Position {
     pub(crate) sole_leader: AtomicBool,
     /// Set while the external database is away.
     pub(crate) is_unavailable: AtomicBool,
+    /// Set while this member cannot write to it, even if its leader can.
+    pub(crate) is_detached: AtomicBool,
     /// Whether this member is a learner.
     pub(crate) learner: AtomicBool,
 }

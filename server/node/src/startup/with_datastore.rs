@@ -25,6 +25,7 @@ pub(crate) fn run_on_datastore(
 ) -> Result<Started, FatalError> {
     let Loaded { member_id: id, cluster_id, machine, compaction, engine, store, mailbox, inbox } = loaded;
     let membership = Membership::of(machine.members());
+    let registry = engine.clone();
     let parts = Parts {
         member_id: id,
         cluster_id,
@@ -32,7 +33,7 @@ pub(crate) fn run_on_datastore(
         compaction,
         log: Arc::new(DatastoreLog { mailbox: mailbox.clone(), max_learners: config.cluster.max_learners }),
         peer_inbox: Inbox::new().0,
-        peer_host: Box::new(|member| Arc::new(DatastoreHost { member, mailbox })),
+        peer_host: Box::new(|member| Arc::new(DatastoreHost { member, mailbox, engine: registry })),
         // This log delivers no snapshots.
         install: Box::new(|_, _| Err(FatalError::Stopped)),
         snap_dir: None,
@@ -41,16 +42,16 @@ pub(crate) fn run_on_datastore(
     };
     let raft = &config.raft;
     start(config, parts, |shared| {
-        let replica = Replica::new(datastore::Config {
+        let settings = datastore::Config {
             member: Leader { id, peer_urls: peer_urls(config), timeout_ms: raft.election_ms },
             heartbeat: Duration::from_millis(raft.heartbeat_ms),
             request_timeout: raft.request_timeout(),
             applied: shared.applied(),
             seed: rand::random(),
-        });
+        };
         let log = LogLoop {
             id,
-            replica,
+            replica: Replica::with_session(settings, engine.session()),
             membership,
             calls: Calls::new(store, shared.metrics.clone(), raft.request_timeout()),
             engine,

@@ -11,26 +11,31 @@ use std::net::{Ipv4Addr, SocketAddr, ToSocketAddrs};
 pub(crate) const DATABASE: Index = 9999;
 
 /// The path from a cluster to its database.
-pub(crate) struct Route(Proxy);
+pub(crate) struct Route(Vec<Proxy>);
 
 impl Route {
-    /// Leads new connections to another server.
+    /// Leads new connections to the first address to another server.
     pub(crate) fn redirect(&self, port: u16) {
-        self.0.set_target(SocketAddr::from((Ipv4Addr::LOCALHOST, port)));
+        self.0[0].set_target(SocketAddr::from((Ipv4Addr::LOCALHOST, port)));
     }
 }
 
 impl Cluster {
-    /// Starts members, all at once, on the database at `url`, which has one host and port.
+    /// Starts members, all at once, on the database at `url`, whose hosts have ports.
     pub(crate) async fn start_on(url: &str, size: usize, flags: &[&str]) -> (Cluster, Route) {
         let mut cluster = Cluster::start(0).await;
-        let address = url.split(['@', '/', '?']).rfind(|part| part.contains(':')).expect("a host and port");
-        let proxy = Proxy::start(DATABASE, cluster.network.clone()).await;
-        proxy.set_target(address.to_socket_addrs().expect("a host and port").next().expect("an address"));
-        let endpoint = format!("--datastore-endpoint={}", url.replace(address, &proxy.address().to_string()));
+        let hosts = url.split(['@', '/', '?']).rfind(|part| part.contains(':')).expect("a host and port");
+        let mut proxies = Vec::new();
+        for host in hosts.split(',') {
+            let proxy = Proxy::start(DATABASE, cluster.network.clone()).await;
+            proxy.set_target(host.to_socket_addrs().expect("a host and port").next().expect("an address"));
+            proxies.push(proxy);
+        }
+        let addresses: Vec<String> = proxies.iter().map(|proxy| proxy.address().to_string()).collect();
+        let endpoint = format!("--datastore-endpoint={}", url.replace(hosts, &addresses.join(",")));
         cluster.flags_of_new_members(&[&[&endpoint[..]], flags].concat());
         cluster.start_empty_members(size).await;
-        (cluster, Route(proxy))
+        (cluster, Route(proxies))
     }
 
     /// Starts new members without a membership change, and waits until they serve.

@@ -157,8 +157,12 @@ fn an_expired_member_stops_instead_of_skipping_history() {
     let limit = HistoryLimit { revisions: 10, bytes: usize::MAX };
     assert!(is_unavailable(silent[0].machine.store().events(&KeyRange::From("a".into()), 2, limit)));
     assert!(is_unavailable(silent[1].get(&key(0))));
-    assert!(silent.iter().all(|member| matches!(member.fatal.lock()[..], [Error::Expired])));
+    assert!(silent.iter().all(|member| member.fatal.lock().is_empty()), "a read may be of a stale server");
     assert_eq!(leader.engine.readers(), [1]);
+    for member in &silent {
+        member.store.set_unreachable(false);
+        eventually("a fatal error", || matches!(member.fatal.lock()[..], [Error::Expired]));
+    }
 }
 
 #[test]

@@ -3,6 +3,7 @@
 mod faults;
 mod member;
 mod model;
+mod stalls;
 mod work;
 
 use oxetcd_storage_cached::{contract, memory::MemoryStore};

@@ -8,38 +8,63 @@ mod transaction;
 mod write;
 
 use crate::{
-    connection::SILENCE_TIMEOUT,
-    error::Error,
-    pool::{Hosts, Pool},
-    schema::Schema,
+    connection::SILENCE_TIMEOUT, error::Error, hosts::Hosts, pool::Pool, portion::Portion, schema::Schema,
 };
 use blocking::Executor;
 use oxetcd_api::Revision;
 use oxetcd_datastore::StoreError;
 use oxetcd_storage_cached::{Fence, Fetched, Flush, Listed, Reader, Record, RecordStore, Status, Stored};
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
+    time::Duration,
+};
 use tokio::{sync::Semaphore, time::timeout};
 
 const MAX_READS: usize = 6;
 const MAX_WRITES: usize = 4;
+/// The most rows of `state` that one statement reads.
+const STATE_ROWS: usize = 1 << 16;
 
 pub(crate) struct Records {
     pool: Pool,
     schema: Schema,
     reads: Semaphore,
     writes: Semaphore,
+    portions: Portions,
+    /// The highest flushed index that a committed transaction has shown.
+    flushed: AtomicU64,
     executor: Executor,
+}
+
+#[derive(Default)]
+struct Portions {
+    load: Portion,
+    list: Portion,
+    fetch: Portion,
+    insert: Portion,
+    flush: Portion,
+    delete: Portion,
+    trim: Portion,
 }
 
 impl Records {
     pub(crate) fn new(hosts: Arc<Hosts>, schema: Schema) -> Result<Records, Error> {
         Ok(Records {
-            pool: Pool::new(hosts),
+            pool: Pool::new(hosts, MAX_READS + MAX_WRITES),
             schema,
             reads: Semaphore::new(MAX_READS),
             writes: Semaphore::new(MAX_WRITES),
+            portions: Portions::default(),
+            flushed: AtomicU64::new(0),
             executor: Executor::new()?,
         })
+    }
+
+    fn committed(&self, flushed: u64) {
+        self.flushed.fetch_max(flushed, Ordering::AcqRel);
     }
 
     fn call<T>(
@@ -77,23 +102,28 @@ impl RecordStore for Records {
     }
 
     fn load(&self) -> Result<Stored, StoreError> {
-        self.call(&self.reads, self.read_state())
+        Ok(self.call(&self.reads, self.portions.load.run(STATE_ROWS, |limit| self.read_state(limit)))?.1)
     }
 
     fn list(&self, from: Revision, last_main: i64, limit: usize) -> Result<Vec<Listed>, StoreError> {
-        self.call(&self.reads, self.read_page(from, last_main, limit))
+        self.call(&self.reads, self.read_pages(from, last_main, limit))
     }
 
     fn fetch(&self, revisions: &[Revision], len_max: usize) -> Result<Vec<Fetched>, StoreError> {
-        self.call(&self.reads, self.read_records(revisions, len_max))
+        self.call(&self.reads, self.read_all_records(revisions, len_max))
     }
 
     fn insert(&self, fence: Fence, records: &[Record]) -> Result<bool, StoreError> {
-        self.call(&self.writes, self.insert_records(fence, records))
+        self.call(
+            &self.writes,
+            self.portions.insert.for_each(records, |part| self.insert_records(fence, part)),
+        )
     }
 
     fn flush(&self, fence: Fence, flush: &Flush) -> Result<bool, StoreError> {
-        self.call(&self.writes, self.flush_state(fence, flush))
+        let store =
+            self.portions.flush.run(flush.changes.len(), |limit| self.flush_state(fence, flush, limit));
+        Ok(self.call(&self.writes, store)?.1)
     }
 
     fn delete_records(
@@ -102,7 +132,10 @@ impl RecordStore for Records {
         compaction: i64,
         revisions: &[Revision],
     ) -> Result<bool, StoreError> {
-        self.call(&self.writes, self.compact(fence, compaction, revisions))
+        self.call(
+            &self.writes,
+            self.portions.delete.for_each(revisions, |part| self.compact(fence, compaction, part)),
+        )
     }
 
     fn delete_log(&self, fence: Fence, through: u64) -> Result<bool, StoreError> {

@@ -3,16 +3,16 @@
 use super::{Records, revision};
 use crate::{
     connection::{Parameters, SILENCE_TIMEOUT},
-    error::Result,
+    error::{Error, Result},
 };
 use bytes::Bytes;
 use oxetcd_api::Revision;
 use oxetcd_storage::Table;
 use oxetcd_storage_cached::{Fetched, Listed, Progress, Stored};
-use std::time::Duration;
+use std::{sync::atomic::Ordering, time::Duration};
 use tokio_postgres::{Row, types::Type};
 
-const CLUSTER: &str = "SELECT oxetcd_format, id FROM {s}.cluster";
+const CLUSTER: &str = "SELECT oxetcd_format, id, flushed_index FROM {s}.cluster, {s}.progress";
 
 const PROGRESS: &str = "\
     SELECT oxetcd_format, id, flushed_index, flushed_revision, compacted, record_bytes, last_deleted \
@@ -33,13 +33,21 @@ const RECOVERY_INTERVAL: &str =
     "SELECT setting::bigint FROM pg_settings WHERE name = 'citus.recover_2pc_interval'";
 
 impl Records {
-    /// Runs a query, and in the same round trip checks that the schema still holds this cluster.
+    /// Checks a result that starts with the columns of [`CLUSTER`]. A stale server would hide records without an error.
+    fn verify<'a>(&self, rows: &'a [Row], known: u64) -> Result<&'a Row> {
+        let row = self.schema.verify(rows)?;
+        let found = self.schema.unsigned(row, 2)?;
+        if found < known { Err(Error::Stale { found, known }) } else { Ok(row) }
+    }
+
+    /// Runs a query. In the same round trip it first checks the server: a standby may catch up between the two.
     async fn read(&self, template: &str, parameters: Parameters<'_>) -> Result<Vec<Row>> {
         let mut connection = self.pool.get().await?;
         let (query, cluster) = (self.schema.sql(template), self.schema.sql(CLUSTER));
-        let (rows, cluster) = connection.query_pair((&query, parameters), (&cluster, &[])).await?;
+        let known = self.flushed.load(Ordering::Acquire);
+        let (cluster, rows) = connection.query_pair((&cluster, &[]), (&query, parameters)).await?;
+        self.verify(&cluster, known)?;
         connection.release();
-        self.schema.verify(&cluster)?;
         Ok(rows)
     }
 
@@ -56,15 +64,25 @@ impl Records {
         Ok(2 * Duration::from_millis(interval_ms.max(0).unsigned_abs()))
     }
 
-    pub(super) async fn read_state(&self) -> Result<Stored> {
-        let schema = &self.schema;
+    pub(super) async fn read_state(&self, limit: usize) -> Result<Stored> {
+        let (schema, known) = (&self.schema, self.flushed.load(Ordering::Acquire));
         let mut connection = self.pool.get().await?;
         let begin = "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; \
                      SET LOCAL idle_in_transaction_session_timeout = '1min'";
         connection.execute(begin, SILENCE_TIMEOUT).await?;
         let progress = connection.query(&schema.sql(PROGRESS), &[]).await?;
-        let progress = schema.verify(&progress)?;
-        let state = connection.query(&schema.sql("SELECT bucket, key, value FROM {s}.state"), &[]).await?;
+        let progress = self.verify(&progress, known)?;
+        let declare = "DECLARE state NO SCROLL CURSOR FOR SELECT bucket, key, value FROM {s}.state";
+        connection.execute(&schema.sql(declare), SILENCE_TIMEOUT).await?;
+        let (fetch, mut state) = (format!("FETCH {limit} FROM state"), Vec::new());
+        loop {
+            let page = connection.query(&fetch, &[]).await?;
+            let is_last = page.len() < limit;
+            state.extend(page);
+            if is_last {
+                break;
+            }
+        }
         connection.execute("COMMIT", SILENCE_TIMEOUT).await?;
         connection.release();
         let entry = |row: &Row| {
@@ -82,12 +100,28 @@ impl Records {
         })
     }
 
-    pub(super) async fn read_page(
+    pub(super) async fn read_pages(
         &self,
-        from: Revision,
+        mut from: Revision,
         last_main: i64,
         limit: usize,
     ) -> Result<Vec<Listed>> {
+        let mut listed = Vec::new();
+        while listed.len() < limit {
+            let read = |size| self.read_page(from, last_main, size);
+            let (size, page) = self.portions.list.run(limit - listed.len(), read).await?;
+            let last = page.get(size - 1).map(|last| last.revision);
+            listed.extend(page);
+            from = match last {
+                Some(Revision { main, sub: i64::MAX }) if main < last_main => Revision::new(main + 1, 0),
+                Some(Revision { main, sub }) if sub < i64::MAX => Revision::new(main, sub + 1),
+                _ => break,
+            };
+        }
+        Ok(listed)
+    }
+
+    async fn read_page(&self, from: Revision, last_main: i64, limit: usize) -> Result<Vec<Listed>> {
         if last_main < from.main {
             return Ok(Vec::new());
         }
@@ -103,7 +137,22 @@ impl Records {
         rows.iter().map(listed).collect()
     }
 
-    pub(super) async fn read_records(&self, revisions: &[Revision], len_max: usize) -> Result<Vec<Fetched>> {
+    pub(super) async fn read_all_records(
+        &self,
+        mut rest: &[Revision],
+        len_max: usize,
+    ) -> Result<Vec<Fetched>> {
+        let mut fetched = Vec::new();
+        while !rest.is_empty() {
+            let read = |size| self.read_records(&rest[..size], len_max);
+            let (size, part) = self.portions.fetch.run(rest.len(), read).await?;
+            fetched.extend(part);
+            rest = &rest[size..];
+        }
+        Ok(fetched)
+    }
+
+    async fn read_records(&self, revisions: &[Revision], len_max: usize) -> Result<Vec<Fetched>> {
         let keys = revision::encode_all(revisions.iter().copied());
         let len_max = i64::try_from(len_max).unwrap_or(i64::MAX);
         let rows =

@@ -19,11 +19,13 @@ impl Records {
     pub(super) async fn insert_reader(&self, id: u64, session: u64) -> Result<bool> {
         let [id, session] = [id, session].map(u64::cast_signed);
         let mut transaction = self.begin().await?;
-        if transaction.query("SELECT FROM {s}.progress WHERE restore = 0 FOR UPDATE", &[]).await?.is_empty() {
+        let sql = "SELECT flushed_index FROM {s}.progress WHERE restore = 0 FOR UPDATE";
+        let Some(progress) = transaction.query(sql, &[]).await?.pop() else {
             return transaction.commit(false).await;
-        }
+        };
         transaction.query(REGISTER, &[(&id, Type::INT8), (&session, Type::INT8)]).await?;
-        transaction.commit(true).await
+        self.committed(transaction.commit(self.schema.unsigned(&progress, 0)?).await?);
+        Ok(true)
     }
 
     pub(super) async fn update_reader(&self, reader: Reader) -> Result<Status> {
@@ -38,8 +40,9 @@ impl Records {
         ];
         let mut transaction = self.begin().await?;
         if transaction.query(HEARTBEAT, parameters).await?.is_empty() {
-            // A transaction that writes nothing would not wait for the standbys.
-            transaction.query("UPDATE {s}.cluster SET id = id", &[]).await?;
+            // A transaction that writes nothing would not wait for the standbys. `cluster` has no key, so a publication
+            // forbids its update.
+            transaction.query("UPDATE {s}.progress SET term = term", &[]).await?;
         }
         let rows = transaction.query(STATUS, &[]).await?;
         transaction.commit(()).await?;
@@ -48,7 +51,9 @@ impl Records {
             Some(_) => rows.iter().map(|row| self.reader(row)).collect::<Result<_>>()?,
             None => Vec::new(),
         };
-        Ok(Status { progress: self.progress(first, 0)?, readers })
+        let progress = self.progress(first, 0)?;
+        self.committed(progress.index);
+        Ok(Status { progress, readers })
     }
 
     fn reader(&self, row: &Row) -> Result<Reader> {
@@ -68,7 +73,7 @@ impl Records {
     pub(super) async fn expire_reader(&self, fence: Fence, reader: Reader) -> Result<bool> {
         let [id, session, beat] = [reader.id, reader.session, reader.beat].map(u64::cast_signed);
         let sql = "DELETE FROM {s}.readers WHERE id = $1 AND session = $2 AND beat = $3";
-        self.delete_fenced(fence, sql, &[(&id, Type::INT8), (&session, Type::INT8), (&beat, Type::INT8)])
-            .await
+        let parameters: Parameters<'_> = &[(&id, Type::INT8), (&session, Type::INT8), (&beat, Type::INT8)];
+        Ok(self.delete_fenced(fence, sql, parameters).await?.is_some())
     }
 }

@@ -41,7 +41,7 @@ impl<'a> Transaction<'a> {
         Ok(Transaction { connection, schema, silence: SILENCE_TIMEOUT })
     }
 
-    /// Allows the later statements the time to delete gigabytes. If they timed out, so would every retry.
+    /// Allows the later statements the time to delete gigabytes, for one that cannot be split.
     pub(super) fn expect_bulk_deletion(&mut self) {
         self.silence = Duration::from_secs(300);
     }
@@ -74,7 +74,7 @@ impl<'a> Transaction<'a> {
         if let Some(warning) = self.connection.warnings().first() {
             return Err(Error::Unconfirmed(warning.message().to_owned()));
         }
-        self.connection.release();
+        self.connection.release_committed();
         Ok(outcome)
     }
 }

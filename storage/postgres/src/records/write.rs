@@ -5,7 +5,7 @@ use crate::{connection::Parameters, error::Result};
 use oxetcd_api::Revision;
 use oxetcd_storage::Op;
 use oxetcd_storage_cached::{Fence, Flush, Record};
-use tokio_postgres::types::Type;
+use tokio_postgres::{Row, types::Type};
 
 /// PostgreSQL limits a message to 1 GiB, and copies it several times.
 const STATEMENT_BYTES: usize = 16 << 20;
@@ -31,8 +31,11 @@ const CHANGE_STATE: &str = "\
 const SET_FLUSHED: &str = "UPDATE {s}.progress SET flushed_index = $1, flushed_revision = greatest(flushed_revision, $2), restore = 0";
 
 const DELETE_LOG: &str = "\
-    DELETE FROM {s}.log WHERE last_index <= least($1, \
-        (SELECT last_index FROM {s}.log ORDER BY last_index OFFSET 9999 LIMIT 1))";
+    WITH deleted AS (DELETE FROM {s}.log WHERE last_index <= least($1, \
+        (SELECT last_index FROM {s}.log ORDER BY last_index OFFSET $2 - 1 LIMIT 1)) RETURNING 1) \
+    SELECT count(*) FROM deleted";
+/// The most rows of the log that one call deletes.
+const LOG_ROWS: usize = 10_000;
 
 const IS_UNUSED: &str = "\
     SELECT FROM {s}.progress p, {s}.head h WHERE p.term = 0 AND flushed_revision = 0 AND h.term = 0 \
@@ -44,20 +47,19 @@ impl Records {
         Transaction::begin(self.pool.get().await?, &self.schema).await
     }
 
-    /// Runs one `DELETE` behind the fence.
+    /// Runs one `DELETE` behind the fence; `None` if that refuses.
     pub(super) async fn delete_fenced(
         &self,
         fence: Fence,
         template: &str,
         parameters: Parameters<'_>,
-    ) -> Result<bool> {
+    ) -> Result<Option<Vec<Row>>> {
         let mut transaction = self.begin().await?;
         if transaction.fence(fence).await?.is_none() {
-            return transaction.commit(false).await;
+            return transaction.commit(None).await;
         }
-        transaction.expect_bulk_deletion();
-        transaction.query(template, parameters).await?;
-        transaction.commit(true).await
+        let rows = transaction.query(template, parameters).await?;
+        transaction.commit(Some(rows)).await
     }
 
     pub(super) async fn insert_records(&self, fence: Fence, records: &[Record]) -> Result<bool> {
@@ -84,7 +86,8 @@ impl Records {
         transaction.commit(true).await
     }
 
-    pub(super) async fn flush_state(&self, fence: Fence, flush: &Flush) -> Result<bool> {
+    /// A statement takes at most `limit` changes.
+    pub(super) async fn flush_state(&self, fence: Fence, flush: &Flush, limit: usize) -> Result<bool> {
         let mut transaction = self.begin().await?;
         let Some(flushed) = transaction.fence(fence).await? else { return transaction.commit(false).await };
         if flushed.index > flush.index {
@@ -93,7 +96,7 @@ impl Records {
         let mut rest = &flush.changes[..];
         while !rest.is_empty() {
             let changes;
-            (changes, rest) = rest.split_at(fitting(rest));
+            (changes, rest) = rest.split_at(fitting(rest).min(limit));
             let buckets: Vec<&str> = changes.iter().map(|change| change.table.name()).collect();
             let (keys, values): (Vec<&[u8]>, Vec<Option<&[u8]>>) =
                 changes.iter().map(|change| (&change.key[..], change.value.as_deref())).unzip();
@@ -103,7 +106,8 @@ impl Records {
         }
         let index = flush.index.cast_signed();
         transaction.query(SET_FLUSHED, &[(&index, Type::INT8), (&flush.revision, Type::INT8)]).await?;
-        transaction.commit(true).await
+        self.committed(transaction.commit(flush.index).await?);
+        Ok(true)
     }
 
     pub(super) async fn compact(
@@ -128,7 +132,6 @@ impl Records {
             return transaction.commit(true).await;
         }
         let keys = revision::encode_all(revisions.iter().copied());
-        transaction.expect_bulk_deletion();
         let rows = transaction.query(DELETE, &[(&revision::split(&keys), Type::BYTEA_ARRAY)]).await?;
         if let Some(bytes) = self.schema.get::<Option<i64>>(self.schema.only(&rows)?, 0)? {
             let sql = "UPDATE {s}.progress SET record_bytes = record_bytes - $1, last_deleted = $2";
@@ -139,7 +142,17 @@ impl Records {
 
     pub(super) async fn trim_log(&self, fence: Fence, through: u64) -> Result<bool> {
         let through = i64::try_from(through).unwrap_or(i64::MAX);
-        self.delete_fenced(fence, DELETE_LOG, &[(&through, Type::INT8)]).await
+        let delete = |limit: usize| async move {
+            self.delete_fenced(fence, DELETE_LOG, &[(&through, Type::INT8), (&(limit as i64), Type::INT8)])
+                .await
+        };
+        let mut left = LOG_ROWS;
+        while left > 0 {
+            let (limit, Some(rows)) = self.portions.trim.run(left, delete).await? else { return Ok(false) };
+            let count = self.schema.unsigned(self.schema.only(&rows)?, 0)?;
+            left = if count < limit as u64 { 0 } else { left - limit };
+        }
+        Ok(true)
     }
 
     pub(super) async fn start_restore(&self, token: u64) -> Result<bool> {

@@ -34,4 +34,9 @@ pub enum SettingsError {
     NoRootCertificate,
     #[error("invalid TLS files for the database: {0}")]
     Tls(#[from] TlsError),
+    #[error(
+        "search_path in the database URL's options or in PGOPTIONS does not select the cluster: add schema=NAME to the \
+         URL, or schema=oxetcd for a cluster that was created without one"
+    )]
+    SearchPath,
 }

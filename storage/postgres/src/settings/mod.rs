@@ -45,9 +45,9 @@ pub struct Settings {
 #[derive(Clone, Debug)]
 pub(crate) struct Host {
     /// A host name, an IP address, or the directory of a Unix socket.
-    name: String,
+    pub(crate) name: String,
     address: Option<IpAddr>,
-    port: u16,
+    pub(crate) port: u16,
 }
 
 impl Settings {
@@ -99,15 +99,12 @@ impl Settings {
         })
     }
 
-    /// The driver's settings for one host at these `addresses`, with the current password.
-    pub(crate) fn config_for(&self, host: &Host, addresses: &[IpAddr]) -> Result<Config, SettingsError> {
+    /// The driver's settings for one host at `address`, with the current password.
+    pub(crate) fn config_for(&self, host: &Host, address: Option<IpAddr>) -> Result<Config, SettingsError> {
         let mut config = self.common.clone();
-        config.port(host.port).connect_timeout(self.connect_timeout);
-        for address in addresses {
-            config.host(&host.name).hostaddr(*address);
-        }
-        if addresses.is_empty() {
-            config.host(&host.name);
+        config.host(&host.name).port(host.port).connect_timeout(self.connect_timeout);
+        if let Some(address) = address {
+            config.hostaddr(address);
         }
         let name = if host.name == default_socket_dir() { "localhost" } else { &host.name };
         let database = self.common.get_dbname().unwrap_or(&self.login);
@@ -169,6 +166,13 @@ fn hosts(parameters: &Parameters) -> Result<Vec<Host>, SettingsError> {
 }
 
 fn schema(parameters: &Parameters) -> Result<String, SettingsError> {
+    // As `-c name=value` or `--name=value`; the server ignores case, and reads a hyphen as an underscore.
+    let options = parameters.get("options").map(|options| options.to_lowercase().replace('-', "_"));
+    let path = options.as_ref().and_then(|options| options.rsplit_once("search_path=")).map(|(_, path)| path);
+    let first = path.and_then(|path| path.split([',', ' ']).next());
+    if first.is_some_and(|first| first != DEFAULT_SCHEMA) && !parameters.contains_key("schema") {
+        return Err(SettingsError::SearchPath);
+    }
     let schema = parameters.get("schema").map_or(DEFAULT_SCHEMA, String::as_str);
     if schema.is_empty() || schema.len() > MAX_NAME_BYTES || schema.starts_with("pg_") {
         let expected = "a name of 1 to 63 bytes that does not start with pg_";

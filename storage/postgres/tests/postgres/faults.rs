@@ -6,8 +6,8 @@ use oxetcd_datastore::{
     StoreError,
 };
 use oxetcd_postgres::Database;
-use oxetcd_storage_cached::{Fence, Reader};
-use oxetcd_testkit::Postgres;
+use oxetcd_storage_cached::{Fence, Flush, Reader};
+use oxetcd_testkit::{Pooler, Postgres};
 use std::{
     io::{self, Read},
     net::{TcpListener, TcpStream},
@@ -106,6 +106,40 @@ async fn all_connections_leave_a_former_primary() {
     standby.kill();
     let _ = log.head().await.expect_err("the connection is closed");
     assert_fails(log.head().await, Transient, "former primary");
+}
+
+#[tokio::test]
+async fn a_frozen_address_hides_no_other_and_a_start_finds_the_newest_primary() {
+    let Some(old) = Postgres::start() else { return };
+    let (new, frozen) = (old.synchronous_standby(), TcpListener::bind("127.0.0.1:0").unwrap());
+    new.promote();
+    // Each attempt to connect would take an hour.
+    let url = Postgres::url_at(&[frozen.local_addr().unwrap().port(), old.port(), new.port()]);
+    let url = format!("{url}&connect_timeout=3600");
+    lead(&*retry(async || Database::open(&settings(&url)).await).await.log()).await;
+    assert_eq!(new.sql("SELECT count(*) FROM pg_tables WHERE tablename = 'head'"), "1");
+}
+
+#[tokio::test]
+async fn a_stale_server_behind_a_pooler_hides_no_record() {
+    let Some(old) = Postgres::start() else { return };
+    let (new, Some(pooler)) = (old.synchronous_standby(), Pooler::start(&old)) else { return };
+    let database = open(&Postgres::url_at(&[pooler.port()])).await;
+    let (store, revisions) = (database.records(), [record(1, 1).revision]);
+    new.promote();
+    pooler.repoint(&new);
+    while !store.insert(FIRST_TERM, &[record(1, 1)]).is_ok_and(|is_stored| is_stored) {}
+    assert!(store.flush(FIRST_TERM, &Flush { index: 1, revision: 1, changes: Vec::new() }).unwrap());
+    pooler.repoint(&old);
+    let stale = loop {
+        match store.fetch(&revisions, 1) {
+            Ok(found) => assert_eq!(found.len(), 1),
+            failed => break failed,
+        }
+    };
+    assert_fails(stale, Transient, "the server is behind");
+    assert_fails(store.list(revisions[0], 1, 1), Transient, "the server is behind");
+    assert_fails(store.load(), Transient, "the server is behind");
 }
 
 /// A proxy that forwards only the first `limit` bytes of each client.

@@ -1,7 +1,7 @@
 //! The contract of `LogStore`.
 
 use crate::{FIRST_TERM, batch, lead, open, position};
-use oxetcd_datastore::{Batch, Claim, Head, Leader, LogStore, Position};
+use oxetcd_datastore::{Batch, Claim, Evidence, Head, Leader, LogStore, Position};
 use oxetcd_postgres::Database;
 use oxetcd_testkit::Postgres;
 
@@ -63,6 +63,33 @@ async fn the_contract_holds_and_one_claim_wins() {
     let Some(postgres) = Postgres::any() else { return };
     contract(&open(&postgres.url()).await).await;
     race(&postgres.url()).await;
+}
+
+#[tokio::test]
+async fn the_mark_is_written_exactly_if_the_evidence_refutes_the_log() {
+    let Some(postgres) = Postgres::any() else { return };
+    let log = open(&postgres.url()).await.log();
+    lead(&*log).await;
+    let rows = [batch(1, 1), Batch { last: position(3), ..batch(2, 1) }, batch(4, 1)];
+    for row in &rows {
+        log.append(row.clone()).await.unwrap().expect("appended");
+    }
+    let head = log.head().await.unwrap();
+    let positions = (0..6).flat_map(|index| [position(index), Position { index, hash: 7 }]).map(Some);
+    let mut cases: Vec<_> = positions.map(|position| (1, 4, position)).collect();
+    cases.extend([(0, 0, None), (2, 0, None), (1, 5, None)]);
+    let mut halts = 0;
+    for case in cases {
+        let mut evidence = Evidence::default();
+        (evidence.term, evidence.index, evidence.position) = case;
+        let next = evidence.position.and_then(|known| rows.iter().find(|row| row.last.index > known.index));
+        let expected = evidence.refutes(&head, next).then(|| "lost".to_owned());
+        assert_eq!(log.halt_if_behind(evidence, "lost".into()).await.unwrap(), expected, "{evidence:?}");
+        assert_eq!(log.halt_if_behind(Evidence::default(), "other".into()).await.unwrap(), expected);
+        log.set_halted(None).await.unwrap();
+        halts += usize::from(expected.is_some());
+    }
+    assert_eq!(halts, 10, "all but the ends of rows, and the evidence without a position");
 }
 
 /// Of concurrent claims one wins, and concurrent heartbeats all count.

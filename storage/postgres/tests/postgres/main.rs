@@ -1,6 +1,7 @@
 //! Tests against a real PostgreSQL. Those that use `Postgres::any` run on `OXETCD_TEST_POSTGRES_URL` if it is set.
 
 mod faults;
+mod limits;
 mod log;
 mod opening;
 mod records;

@@ -72,6 +72,8 @@ async fn each_obstacle_is_named() {
     crate::log::contract(&open(&url).await).await;
 
     assert_eq!(Database::check(&settings(&url)).await.unwrap(), [""; 0]);
+    postgres.sql("CREATE TABLE kine (id bigint, name text, prev_revision bigint)");
+    assert!(Database::check(&settings(&url)).await.unwrap()[0].contains("kine's table"));
     postgres.sql("ALTER SYSTEM SET fsync = off");
     postgres.restart();
     assert!(Database::check(&settings(&url)).await.unwrap()[0].contains("fsync=off"));

@@ -5,7 +5,7 @@ use oxetcd_datastore::{Severity::Refused, StoreError};
 use oxetcd_postgres::{Database, Settings};
 use oxetcd_testkit::Postgres;
 use oxetcd_tls::{Authority, Subject};
-use std::{fs, os::unix::fs::PermissionsExt, path::Path};
+use std::{fs, os::unix::fs::PermissionsExt, path::Path, process::Command};
 
 async fn check(url: &str) -> Result<(), StoreError> {
     Database::check(&settings(url)).await.map(drop)
@@ -122,4 +122,35 @@ async fn each_sslmode_verifies_what_libpq_verifies() {
 
     serve_tls(&postgres, &authority, &subject("cn.test", &[]), "hostnossl all all all scram-sha-256");
     with("sslmode=prefer").await.unwrap();
+}
+
+#[tokio::test]
+async fn channel_binding_hashes_the_certificate_as_the_server_does() {
+    let (Some(postgres), dir) = (Postgres::start(), tempfile::tempdir().unwrap()) else { return };
+    let openssl =
+        |arguments: &str| Command::new("openssl").current_dir(dir.path()).args(arguments.split(' ')).output();
+    if openssl("genrsa -out rsa.key 2048").is_err() {
+        return oxetcd_testkit::skip("needs openssl");
+    }
+    openssl("ecparam -genkey -name prime256v1 -out ec.key").unwrap();
+    postgres.write_file("postgresql.auto.conf", "ssl = on\n");
+    for signature in [
+        "rsa.key -sha384 -sigopt rsa_padding_mode:pss -sigopt rsa_pss_saltlen:max",
+        "rsa.key -sha512 -sigopt rsa_padding_mode:pss -sigopt rsa_mgf1_md:sha256",
+        "rsa.key -sha224",
+        "rsa.key -sha3-256",
+        "ec.key -sha224",
+        "ec.key -sha512",
+    ] {
+        let made = openssl(&format!("req -new -x509 -subj /CN=db -key {signature}")).unwrap();
+        assert!(made.status.success(), "{made:?}");
+        postgres.write_file("server.crt", made.stdout);
+        postgres.write_file(
+            "server.key",
+            fs::read(dir.path().join(signature.split(' ').next().unwrap())).unwrap(),
+        );
+        postgres.restart();
+        let url = format!("{}&sslmode=require&channel_binding=require", postgres.url());
+        check(&url).await.unwrap_or_else(|error| panic!("{signature}: {error}"));
+    }
 }

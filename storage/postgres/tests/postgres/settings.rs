@@ -19,6 +19,8 @@ fn urls_are_read_as_libpq_reads_them() {
             "postgres:///e?host=/run/pg&user=me&target_session_attrs=primary\n",
             "me@/run/pg:5432/e?schema=oxetcd",
         ),
+        ("postgres://me@db/e?options=-csearch_path%3Dx&schema=y", "me@db:5432/e?schema=y"),
+        ("postgres://me@db/e?options=-csearch_path%3Doxetcd", "me@db:5432/e?schema=oxetcd"),
         ("postgres://me@/e?hostaddr=127.0.0.1", "me@127.0.0.1:5432/e?schema=oxetcd"),
     ] {
         assert_eq!(parse(url, &[]), format!("postgres://{expected}"));
@@ -46,6 +48,8 @@ fn errors_name_the_cause_and_no_part_of_a_password() {
         ("postgres://a,b,c?port=1,2", "invalid port"),
         ("postgres://db?sslmod=require", "parameter \"sslmod\""),
         ("postgres://db?search_path=x", "use schema=NAME"),
+        ("postgres://db?options=-c%20search_path%3Dx,oxetcd", "add schema=NAME"),
+        ("postgres://db?options=--Search-Path%3Dx%20-c%20a%3Db", "add schema=NAME"),
         ("postgres://db?schema=", "invalid schema"),
         (long.as_str(), "invalid schema"),
         ("postgres://db?sslmode=yes", "verify-full"),

@@ -2,9 +2,10 @@
 
 use crate::{DatastoreError, FatalError};
 use futures::{FutureExt, StreamExt, future::BoxFuture, stream::FuturesUnordered};
-use oxetcd_datastore::{Call, Lane, LogStore, Response, Severity, StoreError};
+use oxetcd_datastore::{Call, Lane, LogStore, Recovery, Response, Severity, StoreError};
 use oxetcd_metrics::Metrics;
 use std::{
+    fmt::Display,
     sync::Arc,
     time::{Duration, Instant},
 };
@@ -17,9 +18,16 @@ pub(crate) struct Calls {
     pub(super) store: Arc<dyn LogStore>,
     metrics: Arc<Metrics>,
     timeout: Duration,
-    running: FuturesUnordered<BoxFuture<'static, (Lane, Result<Response, StoreError>)>>,
+    running: FuturesUnordered<BoxFuture<'static, (Lane, Result<Outcome, StoreError>)>>,
     lanes: [LaneState; 2],
     warned_at: Option<Instant>,
+}
+
+/// How a call has ended.
+pub(super) enum Outcome {
+    Completed(Response),
+    /// With the reason, if the cluster is halted.
+    Verified(Option<String>),
 }
 
 #[derive(Default)]
@@ -42,16 +50,46 @@ impl Calls {
     }
 
     pub(super) fn start(&mut self, call: Call) {
-        let (store, lane, timeout) = (self.store.clone(), call.lane(), self.timeout);
-        let execute = async move {
-            match call {
+        let store = self.store.clone();
+        self.spawn(call.lane(), async move {
+            let response = match call {
                 Call::Head => store.head().await.map(Response::Head),
                 Call::Read { after, through } => store.read(after, through).await.map(Response::Read),
                 Call::Claim(claim) => store.claim(claim).await.map(Response::Claim),
                 Call::Append(batch) => store.append(batch).await.map(Response::Append),
                 Call::Resign { term } => store.resign(term).await.map(|()| Response::Resign),
+            };
+            response.map(Outcome::Completed)
+        });
+    }
+
+    pub(super) fn recover(&mut self, recovery: Recovery) {
+        let store = self.store.clone();
+        match recovery {
+            Recovery::Reconnect => store.reconnect(),
+            Recovery::Verify(evidence, reason) => {
+                let doubt = "a server of the database lacks confirmed commits, or is halted";
+                self.warn(&doubt, "checking whether the server is stale, or data were lost");
+                self.spawn(Lane::Read, async move {
+                    store.halt_if_behind(evidence, reason).await.map(Outcome::Verified)
+                });
             }
-        };
+        }
+    }
+
+    fn warn(&mut self, error: &dyn Display, message: &str) {
+        if self.warned_at.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL) {
+            self.warned_at = Some(Instant::now());
+            tracing::warn!(%error, "{message}");
+        }
+    }
+
+    fn spawn(
+        &mut self,
+        lane: Lane,
+        execute: impl Future<Output = Result<Outcome, StoreError>> + Send + 'static,
+    ) {
+        let timeout = self.timeout;
         let late = move |_| Err(StoreError::new(Severity::Transient, DatastoreError::Timeout(timeout)));
         self.lanes[lane as usize].began = Some(Instant::now());
         self.running.push(
@@ -60,24 +98,21 @@ impl Calls {
     }
 
     /// Waits for the next call to end. Cancel safe.
-    pub(super) async fn next(&mut self) -> Result<Response, FatalError> {
+    pub(super) async fn next(&mut self) -> Result<Outcome, FatalError> {
         let Some((lane, result)) = self.running.next().await else { return std::future::pending().await };
         let state = LaneState { began: None, has_failed: result.is_err() };
         let LaneState { began, .. } = std::mem::replace(&mut self.lanes[lane as usize], state);
         match result {
             Ok(response) => {
-                if let (Response::Append(Some(_)), Some(began)) = (&response, began) {
+                if let (Outcome::Completed(Response::Append(Some(_))), Some(began)) = (&response, began) {
                     self.metrics.disk.wal_fsync.observe(began.elapsed().as_secs_f64());
                 }
                 Ok(response)
             }
             Err(error) if error.severity == Severity::Fatal => Err(DatastoreError::Store(error).into()),
             Err(error) => {
-                if self.warned_at.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL) {
-                    self.warned_at = Some(Instant::now());
-                    tracing::warn!(%error, "a call to the database failed, and will be retried");
-                }
-                Ok(Response::Failed(lane))
+                self.warn(&error, "a call to the database failed, and will be retried");
+                Ok(Outcome::Completed(Response::Failed(lane)))
             }
         }
     }

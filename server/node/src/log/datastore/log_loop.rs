@@ -3,7 +3,10 @@
 //! It has a thread and a runtime of its own, which also drives its connections to the database. So clients' work cannot
 //! delay a heartbeat, and an append wakes no other thread.
 
-use super::{Calls, Inbox, Mail, Membership, halt, membership, peer_host::wrap, reader_id};
+use super::{
+    Calls, Inbox, Mail, Membership, calls::Outcome, halt, membership, peer_host::wrap, reader_id,
+    roster::Roster,
+};
 use crate::{
     DatastoreError, FatalError,
     log::{Committed, Entry, Event, MemberProgress, Payload, Read, Replication, Sink},
@@ -45,6 +48,7 @@ struct Worker {
     /// When a leader was last known.
     led_at: Instant,
     is_available: bool,
+    roster: Roster,
     next_eviction: Instant,
     /// Set once the member stops: how long it may take to resign.
     stop_by: Option<Instant>,
@@ -63,6 +67,7 @@ impl LogLoop {
             discovered: Leader::default(),
             led_at: now,
             is_available: true,
+            roster: Roster::new(now),
             next_eviction: now,
             stop_by: None,
         };
@@ -88,7 +93,10 @@ impl Worker {
             }
             tokio::select! {
                 biased;
-                response = self.parts.calls.next() => self.parts.replica.completed(self.started.elapsed(), response?),
+                outcome = self.parts.calls.next() => match outcome? {
+                    Outcome::Completed(response) => self.parts.replica.completed(self.started.elapsed(), response),
+                    Outcome::Verified(halted) => self.parts.replica.verified(self.started.elapsed(), halted),
+                },
                 () = inbox.receive(&mut mail) => {
                     let now = self.started.elapsed();
                     mail.drain(..).try_for_each(|mail| self.handle(now, mail))?;
@@ -103,7 +111,11 @@ impl Worker {
         match mail {
             Mail::Propose { id, entry, term } => replica.propose(now, id, entry, term),
             Mail::Read(read) => replica.read(now, read),
-            Mail::Step { from, message } => replica.step(now, from, message),
+            Mail::Step { from, seal, message } => {
+                if !replica.step_sealed(now, from, seal, message) {
+                    self.roster.refused(from, seal.from);
+                }
+            }
             Mail::Undelivered(message) => replica.undelivered(now, message),
             Mail::Transfer(to) => replica.transfer(to),
             Mail::Replication(response) => drop(response.send(self.replication())),
@@ -122,13 +134,18 @@ impl Worker {
             self.next_eviction = now + EVICTION_INTERVAL;
             self.evict();
         }
-        let LogLoop { replica, sink, .. } = &mut self.parts;
+        self.roster.refresh(&mut self.parts, now, now - self.started);
+        let LogLoop { replica, sink, calls, .. } = &mut self.parts;
         replica.applied(sink.applied());
         let mut messages = Vec::new();
-        for output in replica.poll(now - self.started, &|id| sink.is_awaited(id)) {
+        let outputs = replica.poll(now - self.started, &|id| sink.is_awaited(id));
+        replica.take_recovery().into_iter().for_each(|recovery| calls.recover(recovery));
+        for output in outputs {
             match output {
                 Output::Call(call) => self.parts.calls.start(call),
-                Output::Send(to, message) => messages.push(wrap(self.parts.id, to, &message)),
+                Output::Send(to, message) => {
+                    messages.push(wrap(self.parts.id, to, self.parts.replica.seal(to), &message))
+                }
                 Output::Discovered(leader) => self.discover(leader),
                 Output::Deliver { first_index, term, entries } => {
                     // First: a change may remove their recipient.

@@ -7,6 +7,7 @@ mod halt;
 mod log_loop;
 mod membership;
 mod peer_host;
+mod roster;
 
 pub(crate) use calls::Calls;
 pub(crate) use log_loop::LogLoop;
@@ -16,7 +17,7 @@ pub(crate) use peer_host::DatastoreHost;
 use super::{Log, Read, ReadWaiter, Replication, Sink, Stopped};
 use crate::FatalError;
 use bytes::Bytes;
-use oxetcd_datastore::{Entry, Message};
+use oxetcd_datastore::{Entry, Message, Seal};
 use oxetcd_machine::MemberChange;
 use std::sync::{
     Arc,
@@ -34,6 +35,7 @@ enum Mail {
     Read(Read),
     Step {
         from: u64,
+        seal: Seal,
         message: Message,
     },
     Undelivered(Message),

@@ -1,15 +1,17 @@
-//! Carries the protocol's messages over etcd's peer transport, as raft messages of two types.
+//! Carries the protocol's messages over etcd's peer transport, as raft messages of two types. `log_term` and `index`
+//! hold the seal.
 
 use super::{Mail, Mailbox};
 use crate::log::raft::MemberHost;
 use futures::{FutureExt, future::BoxFuture};
 use oxetcd_consensus::raftpb::{self, MessageType};
-use oxetcd_datastore::Message;
+use oxetcd_datastore::{Message, Seal};
 use oxetcd_peer::{OutgoingSnapshot, PeerHost, PeerObserver};
+use oxetcd_storage_cached::CachedEngine;
 use std::{io, path::PathBuf, sync::Arc};
 
 /// Wraps a message. The transport returns those of type `MsgProp` if it cannot send them.
-pub(super) fn wrap(from: u64, to: u64, message: &Message) -> raftpb::Message {
+pub(super) fn wrap(from: u64, to: u64, seal: Seal, message: &Message) -> raftpb::Message {
     let kind = if matches!(message, Message::Propose { .. }) {
         MessageType::MsgProp
     } else {
@@ -21,6 +23,8 @@ pub(super) fn wrap(from: u64, to: u64, message: &Message) -> raftpb::Message {
         r#type: Some(kind.into()),
         from: Some(from),
         to: Some(to),
+        log_term: Some(seal.from),
+        index: Some(seal.to),
         context: Some(header),
         entries: entry.into_iter().collect(),
         ..Default::default()
@@ -42,13 +46,14 @@ pub(crate) struct DatastoreHost {
     /// Answers what does not depend on the log.
     pub(crate) member: MemberHost,
     pub(crate) mailbox: Mailbox,
+    pub(crate) engine: Arc<CachedEngine>,
 }
 
 impl PeerHost for DatastoreHost {
     fn step(&self, message: raftpb::Message) {
-        let from = message.from();
+        let (from, seal) = (message.from(), Seal { from: message.log_term(), to: message.index() });
         if let Some(message) = unwrap(message) {
-            let _ = self.mailbox.send(Mail::Step { from, message });
+            let _ = self.mailbox.send(Mail::Step { from, seal, message });
         }
     }
 
@@ -66,9 +71,17 @@ impl PeerHost for DatastoreHost {
         self.member.is_removed(id)
     }
 
-    fn this_member_was_removed(&self) {
-        self.member.this_member_was_removed();
+    fn session(&self) -> Option<u64> {
+        Some(self.engine.session())
     }
+
+    fn admits(&self, session: Option<u64>) -> bool {
+        let registered = self.engine.roster().1.into_iter().map(|(_, registration)| registration.session);
+        Seal { from: session.unwrap_or(0), to: 0 }.is_from(registered)
+    }
+
+    /// The peer may use a copy of the database. A member reads of its removal in its own.
+    fn this_member_was_removed(&self) {}
 
     fn open_snapshot(&self, _: &raftpb::Message) -> BoxFuture<'static, io::Result<OutgoingSnapshot>> {
         std::future::ready(Err(io::ErrorKind::Unsupported.into())).boxed()

@@ -1,0 +1,48 @@
+//! Sessions, which identify one start of a member.
+//!
+//! A copy of a database has the original's cluster id, members and log, and even the sessions that were running when it
+//! was made. But a session that starts on the copy is never in the original. So two members belong together only if each
+//! has read the other's session in its own database.
+
+/// The high bits of the session of a member that seals its messages. Earlier releases drew all bits at random.
+const MARK: u64 = 0x5e_a1ed;
+const RANDOM_BITS: u32 = 40;
+
+/// A running member, as its database shows it.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Registration {
+    /// Its session.
+    pub session: u64,
+    /// Changes with each of its writes to the database.
+    pub beat: u64,
+    /// Whether it has loaded its state, and follows the log.
+    pub is_following: bool,
+}
+
+impl Registration {
+    /// A new session, from a random number.
+    pub fn new_session(random: u64) -> u64 {
+        MARK << RANDOM_BITS | random >> (u64::BITS - RANDOM_BITS)
+    }
+}
+
+/// The sessions that accompany a message. Both are 0 in a message of an earlier release.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Seal {
+    /// The sender's.
+    pub from: u64,
+    /// The recipient's, if the sender has read it in its database; otherwise 0.
+    pub to: u64,
+}
+
+impl Seal {
+    /// Whether the sender is among the `registered` sessions. One that names none passes while an earlier release runs.
+    pub fn is_from(&self, mut registered: impl Iterator<Item = u64>) -> bool {
+        registered.any(|session| match self.from {
+            0 => session >> RANDOM_BITS != MARK,
+            from => session == from,
+        })
+    }
+}

@@ -1,0 +1,86 @@
+//! Passes the registrations that the engine reads on to the replica, and reports what is wrong with them.
+
+use super::{LogLoop, reader_id};
+use crate::log::Event;
+use oxetcd_machine::Member;
+use std::{
+    collections::BTreeMap,
+    time::{Duration, Instant},
+};
+
+/// The interval between two looks at the engine.
+const INTERVAL: Duration = Duration::from_millis(50);
+/// A member is not ready once it has failed to write to the database for this many election timeouts.
+const OUTAGE_TIMEOUTS: u32 = 3;
+/// A peer that has just started is refused until its registration is read, which is worth no warning.
+const FIRST_WARNING: Duration = Duration::from_secs(5);
+const WARNING_INTERVAL: Duration = Duration::from_secs(60);
+const MAX_STRANGERS: usize = 64;
+
+pub(super) struct Roster {
+    next_refresh: Instant,
+    heartbeats: u64,
+    is_attached: bool,
+    /// Sessions that the leader has reported.
+    stranded: Vec<u64>,
+    /// The sessions of refused peers, and when to warn of each.
+    strangers: BTreeMap<u64, Instant>,
+}
+
+impl Roster {
+    pub(super) fn new(now: Instant) -> Roster {
+        Roster {
+            next_refresh: now,
+            heartbeats: 0,
+            is_attached: true,
+            stranded: Vec::new(),
+            strangers: BTreeMap::new(),
+        }
+    }
+
+    /// `clock` is `now` in the replica's time.
+    pub(super) fn refresh(&mut self, log: &mut LogLoop, now: Instant, clock: Duration) {
+        if now < self.next_refresh {
+            return;
+        }
+        self.next_refresh = now + INTERVAL;
+        let is_attached = log.engine.outage() < log.election_timeout * OUTAGE_TIMEOUTS;
+        if std::mem::replace(&mut self.is_attached, is_attached) != is_attached {
+            log.sink.report(Event::Attached(is_attached));
+        }
+        let (heartbeats, roster) = log.engine.roster();
+        if std::mem::replace(&mut self.heartbeats, heartbeats) == heartbeats {
+            return;
+        }
+        let registrations: Vec<_> = roster.iter().map(|(_, registration)| *registration).collect();
+        log.replica.set_roster(clock, &registrations);
+        let name = |member: &Member| (reader_id(&member.peer_urls), member.name.clone());
+        let names: BTreeMap<_, _> = log.membership.members.values().map(name).collect();
+        let reported = std::mem::replace(&mut self.stranded, log.replica.stranded());
+        for (reader, registration) in &roster {
+            if self.stranded.contains(&registration.session) && !reported.contains(&registration.session) {
+                tracing::warn!(
+                    member = names.get(reader),
+                    "a member reaches the database, but not this leader"
+                );
+            }
+        }
+        log.engine.set_following(names);
+    }
+
+    /// Notes a message from a peer that is not registered in this member's database.
+    pub(super) fn refused(&mut self, peer: u64, session: u64) {
+        let now = Instant::now();
+        if self.strangers.len() >= MAX_STRANGERS {
+            self.strangers.clear();
+        }
+        let warn_at = self.strangers.entry(session).or_insert(now + FIRST_WARNING);
+        if now >= *warn_at && self.is_attached {
+            *warn_at = now + WARNING_INTERVAL;
+            tracing::warn!(
+                peer = format!("{peer:x}"),
+                "ignoring a peer that is not registered in this member's database; does it run on a copy?"
+            );
+        }
+    }
+}

@@ -1,0 +1,194 @@
+//! Finds the primary among the addresses of a URL's hosts.
+//!
+//! An old primary accepts connections and looks writable, and a frozen address answers nothing. So after any failure all
+//! addresses are tried at once, and the newest timeline wins: a promotion starts a new one.
+
+use crate::{
+    connection::Connection,
+    error::{Error, Result},
+    settings::Settings,
+};
+use futures::{StreamExt, stream::FuturesUnordered};
+use parking_lot::Mutex;
+use std::{net::IpAddr, sync::Arc, time::Duration};
+use tokio::time::{Instant, sleep_until};
+use tokio_postgres::error::SqlState;
+
+/// How long the known primary has to answer before the other addresses are tried too.
+const HEAD_START: Duration = Duration::from_secs(1);
+/// How long a search waits for a better server once it has found one. It doubles while no write succeeds.
+const GRACE: Duration = Duration::from_millis(200);
+const MAX_DOUBLINGS: u32 = 4;
+
+/// What all pools of a process know about the hosts, so that they fail over together.
+pub(crate) struct Hosts {
+    settings: Settings,
+    state: Mutex<State>,
+}
+
+#[derive(Clone, Copy, Default)]
+struct State {
+    /// Raised when a connection breaks or the primary changes. Connections of earlier generations are not reused.
+    generation: u64,
+    primary: Option<Server>,
+    /// Whether the next call must look at every address.
+    is_suspect: bool,
+    /// The searches since the last confirmed write.
+    searches: u32,
+}
+
+/// The index of a host, and one of its addresses. A Unix socket has none.
+type Address = (usize, Option<IpAddr>);
+
+#[derive(Clone, Copy, PartialEq)]
+struct Server {
+    address: Address,
+    /// Some hosted databases withhold it.
+    timeline: Option<u32>,
+}
+
+impl Hosts {
+    pub(crate) fn new(settings: &Settings) -> Arc<Hosts> {
+        Arc::new(Hosts { settings: settings.clone(), state: Mutex::default() })
+    }
+
+    /// The generation whose connections may be reused, and whether a search is due instead.
+    pub(crate) fn current(&self) -> (u64, bool) {
+        let state = self.state.lock();
+        (state.generation, state.is_suspect)
+    }
+
+    /// Has the next call look at every address.
+    pub(crate) fn suspect(&self) {
+        self.state.lock().is_suspect = true;
+    }
+
+    /// A call of `generation` has failed. If its connection broke, the others are retired too.
+    pub(crate) fn failed(&self, generation: u64, is_broken: bool) {
+        let mut state = self.state.lock();
+        if state.generation == generation {
+            state.generation += u64::from(is_broken);
+            state.is_suspect = true;
+        }
+    }
+
+    /// The primary has confirmed a write.
+    pub(crate) fn committed(&self) {
+        self.state.lock().searches = 0;
+    }
+
+    /// Returns a connection to the primary, and its generation.
+    pub(crate) async fn connect(&self) -> Result<(Connection, u64)> {
+        let before = {
+            let mut state = self.state.lock();
+            let before = *state;
+            (state.is_suspect, state.searches) =
+                (false, before.searches.saturating_add(before.is_suspect.into()));
+            before
+        };
+        let (connection, server) = self.search(before).await?;
+        let mut state = self.state.lock();
+        if state.primary != before.primary
+            && state.primary.is_some_and(|newer| newer.timeline > server.timeline)
+        {
+            // Another call has found a better server meanwhile. This connection is used once.
+            return Ok((connection, before.generation.wrapping_sub(1)));
+        }
+        if state.primary.replace(server).is_some_and(|old| old != server) {
+            state.generation += 1;
+            let (host, timeline) = (self.name(server.address), server.timeline);
+            tracing::info!(host, timeline, "connected to another database server");
+        }
+        Ok((connection, state.generation))
+    }
+
+    async fn search(
+        &self,
+        State { primary, is_suspect, searches, .. }: State,
+    ) -> Result<(Connection, Server)> {
+        let trusted = primary.filter(|_| !is_suspect).map(|primary| primary.address);
+        let (mut lookups, mut attempts) = (FuturesUnordered::new(), FuturesUnordered::new());
+        // Resolves all names now: the resolver may be slow at a failover.
+        for (at, host) in self.settings.hosts.iter().enumerate() {
+            let addresses = host.addresses();
+            lookups.push(async move { (at, addresses.await) });
+        }
+        let (mut waiting, mut failures, mut best) = (Vec::new(), Vec::new(), None::<(Connection, Server)>);
+        let (mut has_head_start, mut deadline) = (trusted.is_some(), Instant::now() + HEAD_START);
+        // Among equals the known server stays, unless a search has already failed to help: then each has its turn.
+        let rank = |server: &Server| {
+            let known = primary.map(|primary| primary.address);
+            let is_next =
+                if searches == 0 { known == Some(server.address) } else { known < Some(server.address) };
+            (server.timeline, is_next, std::cmp::Reverse(server.address))
+        };
+        loop {
+            has_head_start &= !(attempts.is_empty() && lookups.is_empty())
+                || waiting.iter().any(|address| trusted == Some(*address));
+            let due = waiting.extract_if(.., |address| !has_head_start || trusted == Some(*address));
+            attempts.extend(due.map(|address| async move { (address, self.open(address, primary).await) }));
+            if attempts.is_empty() && lookups.is_empty() {
+                break;
+            }
+            tokio::select! {
+                biased;
+                Some((at, found)) = lookups.next() => match found {
+                    Ok(found) if found.is_empty() => waiting.push((at, None)),
+                    Ok(found) => waiting.extend(found.into_iter().map(|ip| (at, Some(ip)))),
+                    Err(error) => failures.push((self.name((at, None)), Error::Lookup(error))),
+                },
+                Some((address, opened)) = attempts.next() => match opened {
+                    Ok(found) if trusted == Some(address) && best.is_none() => return Ok(found),
+                    Ok(found) => {
+                        if best.is_none() {
+                            deadline = Instant::now() + GRACE * (1 << searches.min(MAX_DOUBLINGS));
+                        }
+                        best = best.into_iter().chain([found]).max_by_key(|(_, server)| rank(server));
+                    }
+                    Err(error) => {
+                        has_head_start = false;
+                        failures.push((self.name(address), error));
+                    }
+                },
+                () = sleep_until(deadline), if has_head_start || best.is_some() => match has_head_start {
+                    true => has_head_start = false,
+                    false => break,
+                },
+            }
+        }
+        // A stable message, whichever address failed first.
+        failures.sort_by(|one, other| one.0.cmp(&other.0));
+        best.ok_or(Error::Connect(failures))
+    }
+
+    async fn open(&self, address: Address, known: Option<Server>) -> Result<(Connection, Server)> {
+        let mut connection =
+            Connection::open(&self.settings, &self.settings.hosts[address.0], address.1).await?;
+        let timeline = timeline(&mut connection).await?;
+        // Under the known host's name an older timeline may be a restored or upgraded database, which members must get to see.
+        let newest = known.filter(|known| known.address.0 != address.0).and_then(|known| known.timeline);
+        match timeline.zip(newest) {
+            Some((found, newest)) if found < newest => Err(Error::FormerPrimary { found, newest }),
+            _ => Ok((connection, Server { address, timeline })),
+        }
+    }
+
+    fn name(&self, (at, ip): Address) -> String {
+        let host = &self.settings.hosts[at];
+        match ip.filter(|ip| !host.to_string().contains(&ip.to_string())) {
+            Some(ip) => format!("{host} ({ip})"),
+            None => host.to_string(),
+        }
+    }
+}
+
+/// The server's timeline, unless it withholds that.
+async fn timeline(connection: &mut Connection) -> Result<Option<u32>> {
+    match connection.query("SELECT left(pg_walfile_name(pg_current_wal_lsn()), 8)", &[]).await {
+        Ok(rows) => Ok(rows.first().and_then(|row| u32::from_str_radix(row.try_get(0).ok()?, 16).ok())),
+        Err(error) if error.suggests_failover() => Err(error),
+        // A pooler has passed the query to a standby.
+        Err(error) if error.is(&SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE) => Err(Error::ReadOnly),
+        Err(_) => Ok(None),
+    }
+}

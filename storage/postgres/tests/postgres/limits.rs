@@ -1,0 +1,95 @@
+//! The server's own limits and settings: connections, time limits, publications.
+
+use crate::{FIRST_TERM, batch, lead, open, record};
+use oxetcd_api::Revision;
+use oxetcd_storage::{Op, Table};
+use oxetcd_storage_cached::{Flush, Reader};
+use oxetcd_testkit::{Pooler, Postgres};
+use std::sync::Arc;
+
+const WAITING: &str = "FROM pg_stat_activity WHERE usename = 'etcd' AND wait_event_type = 'Lock'";
+
+async fn wait_for(postgres: &Arc<Postgres>, query: String) {
+    let postgres = postgres.clone();
+    tokio::task::spawn_blocking(move || postgres.wait_for(&query)).await.unwrap();
+}
+
+#[tokio::test]
+async fn an_abandoned_query_is_cancelled_also_through_a_pooler() {
+    let Some(postgres) = Postgres::start().map(Arc::new) else { return };
+    let Some(pooler) = Pooler::start(&postgres) else { return };
+    postgres.sql("ALTER SYSTEM SET max_prepared_transactions = 1");
+    postgres.restart();
+    for url in [postgres.url(), Postgres::url_at(&[pooler.port()])] {
+        let log = open(&url).await.log();
+        postgres.sql(&format!("BEGIN; LOCK {}.log; PREPARE TRANSACTION 'lock'", Postgres::schema_of(&url)));
+        for _ in 0..3 {
+            tokio::select! {
+                read = log.read(0, 1) => panic!("{read:?}"),
+                () = wait_for(&postgres, format!("SELECT count(*) = 1 {WAITING}")) => {}
+            }
+            wait_for(&postgres, format!("SELECT count(*) = 0 {WAITING}")).await;
+        }
+        postgres.sql("ROLLBACK PREPARED 'lock'");
+        assert_eq!(log.read(0, 1).await.unwrap(), []);
+    }
+}
+
+#[tokio::test]
+async fn a_statement_that_timed_out_is_repeated_smaller() {
+    const ROWS: usize = 20;
+    let Some(postgres) = Postgres::start() else { return };
+    let url = postgres.url();
+    let log = open(&url).await.log();
+    lead(&*log).await;
+    for index in 1..=ROWS as u64 {
+        log.append(batch(index, 1)).await.unwrap().expect("appended");
+    }
+    // In place of a clock: a statement is cancelled at its fourth row.
+    postgres.sql(
+        "CREATE FUNCTION tick() RETURNS bool LANGUAGE plpgsql AS $$ \
+         DECLARE now text := statement_timestamp(); seen text := coalesce(current_setting('test.rows', true), ''); \
+         BEGIN IF NOT starts_with(seen, now) THEN seen := now; END IF; \
+             IF seen = now || '|||' THEN RAISE query_canceled; END IF; \
+             RETURN set_config('test.rows', seen || '|', true) IS NOT NULL; END $$",
+    );
+    for table in ["log", "records", "state"] {
+        let table = format!("{}.{table}", Postgres::schema_of(&url));
+        postgres.sql(&format!(
+            "ALTER TABLE {table} ENABLE ROW LEVEL SECURITY, FORCE ROW LEVEL SECURITY; \
+             CREATE POLICY slow ON {table} USING (tick()) WITH CHECK (tick())"
+        ));
+    }
+    // Otherwise a statement would pay for rows that it does not want.
+    postgres.sql("ALTER ROLE etcd SET enable_seqscan = off; ALTER ROLE etcd SET enable_bitmapscan = off");
+    let database = open(&url).await;
+    let (log, store) = (database.log(), database.records());
+
+    let records: Vec<_> = (1..=ROWS as i64).map(|main| record(main, 10)).collect();
+    let revisions: Vec<_> = records.iter().map(|record| record.revision).collect();
+    assert!(store.insert(FIRST_TERM, &records).unwrap());
+    assert_eq!(store.fetch(&revisions, usize::MAX).unwrap().len(), ROWS);
+    let listed = store.list(Revision::default(), i64::MAX, 1000).unwrap();
+    assert_eq!(listed.iter().map(|record| record.revision).collect::<Vec<_>>(), revisions);
+    let change = |at| Op { table: Table::Meta, key: vec![at as u8].into(), value: Some("v".into()) };
+    let flush = Flush { index: 1, revision: ROWS as i64, changes: (0..ROWS).map(change).collect() };
+    assert!(store.flush(FIRST_TERM, &flush).unwrap());
+    assert_eq!(store.load().unwrap().state.len(), ROWS);
+    assert!(store.delete_records(FIRST_TERM, 1, &revisions[1..]).unwrap());
+    assert_eq!(store.load().unwrap().progress.record_bytes, 10);
+    assert_eq!(log.read(0, u64::MAX).await.unwrap()[0], batch(1, 1));
+    assert!(store.delete_log(FIRST_TERM, ROWS as u64 - 1).unwrap());
+    assert_eq!(log.read(0, u64::MAX).await.unwrap(), [batch(ROWS as u64, 1)]);
+}
+
+#[tokio::test]
+async fn everything_works_under_a_publication_of_all_tables() {
+    let Some(postgres) = Postgres::start() else { return };
+    postgres.sql("ALTER SYSTEM SET wal_level = logical");
+    postgres.restart();
+    postgres.sql("CREATE PUBLICATION everything FOR ALL TABLES");
+    let database = open(&postgres.url()).await;
+    assert_eq!(database.records().heartbeat(Reader::default()).unwrap().readers, [], "it is not registered");
+    crate::log::contract(&database).await;
+    crate::records::contract(|| postgres.url()).await;
+}
