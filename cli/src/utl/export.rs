@@ -90,8 +90,8 @@ fn verify(path: &Path) -> Result<bool, Failure> {
         0 => Ok(true),
         CHECKSUM_BYTES => oxetcd_datadir::verify_checksum(path).map(|()| false).map_err(failed),
         _ => Err(failed(format!(
-            "{} is damaged, or is no snapshot: none has {} bytes, so its checksum cannot be verified; \
-             --skip-hash-check reads it anyway",
+            "{} is damaged, compressed or no snapshot: none has {} bytes, so its checksum cannot be verified; \
+             --skip-hash-check tries to read it anyway",
             path.display(),
             metadata.len()
         ))),

@@ -110,8 +110,8 @@ fn a_snapshot_of_another_length_is_not_read_in_silence() {
     assert!(store.command("snapshot save s.db").output().expect("it starts").status.success());
     let whole = std::fs::read(store.server.dir.path().join("s.db")).expect("a snapshot");
     for (file, is_read, message) in [
-        (&whole[..whole.len() - 10], false, "is damaged"),
-        (&[&whole[..], b"\n"].concat(), false, "is damaged"),
+        (&whole[..whole.len() - 10], false, "is damaged, compressed or no snapshot"),
+        (&[&whole[..], b"\n"].concat(), false, "is damaged, compressed or no snapshot"),
         (&whole[..whole.len() - 32], true, "Warning: the file has no checksum"),
     ] {
         store.file(file);
