@@ -50,15 +50,18 @@ impl Contents {
         let left_encoded = self.decoder.left_encoded().filter(|_| self.headers == 0);
         let garbling = &self.decoder.garbling;
         let is_garbled = garbling.is_garbled() || garbling.has_replacement && self.headers == 0;
+        let decoded_twice = self.decoder.decoded_twice();
+        let typed_in = self.decoder.typed_in().filter(|_| decoded_twice.is_none());
         let warnings = [
             is_garbled.then(|| {
                 "the text looks garbled, as after PowerShell's `>` or jq's @base64d of binary values; it is read as it is".to_owned()
             }),
             left_encoded
                 .map(|fields| format!("the {fields} look like base64, but are read as text; {SETTLE}")),
-            self.decoder
-                .decoded_twice()
-                .map(|fields| format!("the {fields} look like text, but are decoded as base64; {SETTLE}")),
+            decoded_twice.map(|fields| format!("the {fields} look like text, but are decoded as base64; {SETTLE}")),
+            typed_in.map(|text| {
+                format!("\"{text}\" looks like text, but is decoded as base64; encode it if you typed it in, or else {SETTLE}")
+            }),
             self.has_rounded_leases().then(|| {
                 "the file's lease ids are rounded, as by jq or JavaScript, and are not used".to_owned()
             }),

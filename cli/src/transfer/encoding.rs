@@ -1,7 +1,7 @@
 //! Whether the fields `key` and `value` are text or base64.
 //!
 //! A file's format decides that, or else `--base64`; the content never does. But jq can change either without the other, so the
-//! content is tallied, to tell the user when a whole file contradicts its format.
+//! content is tallied, to tell the user when a file contradicts its format.
 
 use super::{Problem, as_text, garbling::Garbling};
 use base64::{
@@ -83,6 +83,13 @@ impl Decoder {
         })
     }
 
+    /// A string that was read as base64 like the rest of its field, but that someone has probably typed in as text.
+    pub(super) fn typed_in(&self) -> Option<&str> {
+        // Among many binary values, a few are plain by chance.
+        let tallies = [&self.keys.base64, &self.values.base64].into_iter();
+        tallies.filter(|tally| 2 * tally.plain >= tally.binary).find_map(|tally| tally.first_plain.as_deref())
+    }
+
     fn fields(&self, is_suspect: impl Fn(&Tallies) -> bool) -> Option<&'static str> {
         match (is_suspect(&self.keys), is_suspect(&self.values)) {
             (true, true) => Some("keys and values"),
@@ -142,12 +149,24 @@ struct Tally {
     encoded: u64,
     /// Those that read as words, numbers or paths, and decode to noise.
     words: u64,
+    /// Those that do not decode to text, or that are numbers.
+    binary: u64,
+    /// Those of them that are [plain](is_plain).
+    plain: u64,
+    first_plain: Option<String>,
 }
 
 impl Tally {
     fn add(&mut self, text: &str, decoded: &[u8]) {
         let is_text = as_text(decoded).is_some();
         self.total += 1;
+        if !is_text || text.bytes().all(|byte| byte.is_ascii_digit()) {
+            self.binary += 1;
+            if is_plain(text) {
+                self.plain += 1;
+                self.first_plain.get_or_insert_with(|| format!("{text:.50}"));
+            }
+        }
         // Three bytes are often UTF-8 by chance: "1600" is.
         if text.ends_with('=') || decoded.contains(&0) || is_text && (decoded.is_ascii() || decoded.len() > 3)
         {
@@ -156,6 +175,11 @@ impl Tally {
             self.words += 1;
         }
     }
+}
+
+/// Whether `text` is a word, number or path, with no capital after its first character.
+fn is_plain(text: &str) -> bool {
+    !text.contains("//") && text.bytes().skip(1).all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'/'))
 }
 
 /// Two in five characters of base64 are capitals, and as many are small letters.

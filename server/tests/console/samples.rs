@@ -56,7 +56,7 @@ fn array(objects: &[String]) -> String {
 }
 
 pub(crate) fn all() -> Vec<Sample> {
-    [exports(), bad_lines(), other_formats(), encodings(), garbled(), leases()]
+    [exports(), bad_lines(), other_formats(), encodings(), typed_in(), garbled(), leases()]
         .into_iter()
         .flatten()
         .collect()
@@ -162,6 +162,29 @@ fn encodings() -> Vec<Sample> {
     samples.push(stated("none", with_empty, Refused(SETTLE)));
     samples.push(sample(response(HEADER, &objects(BASE64_KEYS, ["shop", "a b"], "")), Refused(SETTLE)));
     samples
+}
+
+/// Output of `get` or Consul, with one string that was edited as if it were text.
+fn typed_in() -> Vec<Sample> {
+    const WORD: Pairs = &[("a", b"shop"), ("b", b"\xa6\xba\x1d")];
+    const NUMBER: Pairs = &[("a", b"shop"), ("b", b"\xd7\xad4")];
+    const KEY: Pairs = &[("a", b"1"), ("\u{5ed}4", b"1")];
+    const BINARY: Pairs = &[("a", b"1"), ("b", b"\xff\xfe\xfd")];
+    const AMONG_BINARY: Pairs = &[("a", b"\xff"), ("b", b"\xa6\xba\x1d"), ("c", b"\xfe")];
+    let get = |keys, values| response(HEADER, &objects(keys, values, ""));
+    let consul = |value| array(&objects(["a", "b"], ["c2hvcA==", value], r#","flags":0"#));
+    let keys = ["YQ==", "Yg=="];
+    vec![
+        sample(get(keys, ["c2hvcA==", "prod"]), Warned(WORD, &["\"prod\" looks like text"])),
+        stated("both", get(keys, ["c2hvcA==", "prod"]), Read(WORD)),
+        sample(consul("1600"), Warned(NUMBER, &["\"1600\" looks like text"])),
+        sample(get(["YQ==", "1600"], ["MQ==", "MQ=="]), Warned(KEY, &["\"1600\" looks like text"])),
+        sample(get(keys, ["MQ==", "//79"]), Read(BINARY)),
+        sample(
+            get(keys, ["/w==", "prod"]) + r#"{"key":"Yw==","value":"/g==","mod_revision":2}"#,
+            Read(AMONG_BINARY),
+        ),
+    ]
 }
 
 /// "é" and a binary value, through a program that took them for something else.

@@ -22,7 +22,7 @@ export function fromBase64(text, padded) {
   }
 }
 
-/** Whether `text` is UTF-8 that was read in a code page. @param {string} text */
+/** UTF-8 that was read in a code page. @param {string} text */
 const isGarbled = (text) =>
   CODE_PAGES.some((page) =>
     textOf(
@@ -32,9 +32,9 @@ const isGarbled = (text) =>
     ),
   );
 
-/** Decodes one field of a file, and tallies what its strings look like. */
+/** Decodes and tallies one field of a file. */
 export class Decoder {
-  text = { invalid: 0, total: 0, encoded: 0, words: 0 };
+  text = { invalid: 0, total: 0, encoded: 0, words: 0, binary: 0, plain: 0, first: "" };
   base64 = { ...this.text };
   /** What its text beyond ASCII is like. @type {Set<string>} */
   seen = new Set();
@@ -59,6 +59,10 @@ export class Decoder {
       const isText = textOf(bytes) !== undefined;
       const capitals = text.replace(/[^A-Z]/g, "").length;
       tally.total++;
+      if (!isText || /^\d+$/.test(text)) {
+        tally.binary++;
+        if (/^(?!.*\/\/).[a-z\d/]+$/.test(text) && !tally.plain++) tally.first = text.slice(0, 50);
+      }
       if (/=$/.test(text) || bytes.includes("\0")) tally.encoded++;
       else if (isText) tally.encoded += Number(bytes.length > 3 || !/[\x80-\xff]/.test(bytes));
       else if (!/[a-z]/.test(text) || 4 * capitals <= text.length) tally.words++;
@@ -71,13 +75,18 @@ export class Decoder {
     return !invalid && encoded > 0 && encoded >= words;
   }
 
+  get typedIn() {
+    const { binary, plain, first } = this.base64;
+    return 2 * plain >= binary && first;
+  }
+
   get decodedTwice() {
     const { total, encoded, words } = this.base64;
     return words > encoded && 2 * words >= total;
   }
 }
 
-/** Also from a string or a float. @param {unknown} value */
+/** @param {unknown} value */
 export function integerOf(value) {
   if (typeof value === "bigint") return value;
   if (typeof value === "string") return /^-?\d{1,20}$/.test(value) ? BigInt(value) : undefined;
@@ -96,7 +105,6 @@ export class Rounding {
   #exact = false;
   #certain = false;
 
-  /** The IDs that are not those of their keys' leases. */
   get rounded() {
     return this.#certain || !this.#exact ? [...this.#round] : [];
   }

@@ -1,4 +1,4 @@
-// Reads a file to import, as etcdctl does; `server/tests/console/files.rs` runs both on one set of files.
+// Reads a file to import, as etcdctl does.
 import { NO_LEASE } from "../etcd/leases.js";
 import { brief, encode } from "../text/bytes.js";
 import { Scanner } from "../text/scanner.js";
@@ -14,14 +14,14 @@ const MAX_TTL = 9_000_000_000n;
 const MAX_OTHER_LENGTH = 64 << 10;
 
 /** @typedef {Record<string, unknown>} Fields */
-/** Where an object stands. @typedef {"line" | "array" | "kvs"} Place */
+/** @typedef {"line" | "array" | "kvs"} Place */
 
 /** @param {unknown} value */
 const given = (value) => value !== undefined && value !== null;
 /** @param {unknown} value */
 const isNumber = (value) => typeof value === "bigint" || typeof value === "number";
 
-/** UTF-8 or UTF-16, with or without a byte-order mark. @param {Uint8Array} bytes */
+/** @param {Uint8Array} bytes */
 function textOfFile(bytes) {
   const [a, b] = bytes;
   const [little, big] = [(a === 0xff && b === 0xfe) || b === 0, (a === 0xfe && b === 0xff) || a === 0];
@@ -48,7 +48,7 @@ function textIn(fields, name) {
   return text;
 }
 
-/** The field `name`, or `name_base64`. @param {Fields} fields @param {string} name @param {Decoder} [decoder] */
+/** @param {Fields} fields @param {string} name @param {Decoder} [decoder] */
 function bytesIn(fields, name, decoder) {
   const other = `${name}_base64`;
   if (given(fields[name]) === given(fields[other]))
@@ -87,7 +87,7 @@ class Reader {
     this.maxKeys = maxKeys;
   }
 
-  /** An object, or an array of objects. @param {Place} place */
+  /** @param {Place} place */
   node(place) {
     const { json } = this;
     json.peek();
@@ -109,7 +109,7 @@ class Reader {
       throw new Error(`the console imports up to ${keys(this.maxKeys)}. Use etcdctl import.`);
   }
 
-  /** An object's fields tell which program wrote it. @param {Fields} fields @param {Place} place @returns {Incoming | void} */
+  /** @param {Fields} fields @param {Place} place @returns {Incoming | void} */
   entry(fields, place) {
     if ("format" in fields) {
       if (fields.format !== FORMAT || integerOf(fields.version) !== 1n)
@@ -174,7 +174,7 @@ class Reader {
     return { key, value, lease, ttl: Number(ttl) };
   }
 
-  /** What the user should know of a whole file. Throws if that is not valid. */
+  /** Throws if the file as a whole is not valid. */
   remarks() {
     if (this.prefixes.length > this.ends)
       throw new Error(`Line ${this.line}: the file is cut off here; the last line of the export is missing.`);
@@ -183,6 +183,7 @@ class Reader {
       [this.key, this.value].flatMap((each) => (each[doubt] ? `${each.name}s` : [])).join(" and ");
     const [encoded, twice] = [!this.prefixes.length && fields("leftEncoded"), fields("decodedTwice")];
     if (twice && this.trimmed) throw new Error(`The ${twice} may be base64, or decoded already. ${SETTLE}`);
+    const typed = !twice && (this.key.typedIn || this.value.typedIn);
     const { announced, responseValues: values, records } = this;
     const seen = (what = "") => this.key.seen.has(what) || this.value.seen.has(what);
     const garbled = (seen("garbled") && !seen("sound")) || (seen("replaced") && !this.prefixes.length);
@@ -190,6 +191,7 @@ class Reader {
       garbled && "The text looks garbled, as after PowerShell's > or jq's @base64d of binary values.",
       encoded && `The ${encoded} look like base64, but are read as text. ${SETTLE}`,
       twice && `The ${twice} look like text, but are decoded as base64. ${SETTLE}`,
+      typed && `"${typed}" looks like text, but is decoded as base64. Encode it if you typed it in.`,
       this.rounding.rounded.length && "The lease IDs are rounded, as by jq or JavaScript, and are not used.",
       (announced ?? records.length) !== records.length &&
         `The file was edited: its last line counts ${announced} keys, but it has ${records.length}.`,

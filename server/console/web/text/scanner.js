@@ -30,7 +30,7 @@ export class Scanner {
     throw new Error(this.peek() ? `invalid JSON: expected ${wanted}.` : "the file is cut off here.");
   }
 
-  /** Calls `read` at each element, after the opening bracket. @param {string} close @param {() => void} read */
+  /** After the opening bracket. @param {string} close @param {() => void} read */
   items(close, read) {
     if (this.take(close)) return;
     do read();
@@ -38,7 +38,7 @@ export class Scanner {
     if (!this.take(close)) this.fail(`"," or "${close}"`);
   }
 
-  /** Calls `read` at each field's value, after the opening brace. @param {(name: string) => void} read */
+  /** After the opening brace. @param {(name: string) => void} read */
   fields(read) {
     this.items("}", () => {
       const name = this.string();
