@@ -1,10 +1,15 @@
 //! Password prompts.
 
 use crate::print::Output;
-use nix::sys::termios::{LocalFlags, SetArg, tcgetattr, tcsetattr};
+use nix::sys::termios::{
+    LocalFlags, SetArg,
+    SpecialCharacterIndices::{VEOL, VINTR},
+    tcgetattr, tcsetattr,
+};
+use rustix::process::{Signal, kill_current_process_group};
 use std::{
     fs::File,
-    io::{self, BufRead, BufReader, IsTerminal as _, Write},
+    io::{self, IsTerminal as _, Write},
     os::fd::AsFd,
 };
 
@@ -42,7 +47,7 @@ impl Prompt<'_> {
             Prompt::Stdio(out) => ask(out, text),
             Prompt::BesideOutput => {
                 let terminal = io::stdin().is_terminal().then(terminal).and_then(Result::ok);
-                converse(io::stdin(), text, read_line, |text| match &terminal {
+                converse(io::stdin(), text, |text| match &terminal {
                     Some(terminal) => show(terminal, text),
                     None => io::stderr().write_all(text.as_bytes()),
                 })
@@ -54,7 +59,7 @@ impl Prompt<'_> {
                          set ETCDCTL_PASSWORD or --password",
                     )
                 })?;
-                converse(&terminal, text, || line_of(BufReader::new(&terminal)), |text| show(&terminal, text))
+                converse(&terminal, text, |text| show(&terminal, text))
             }
         }
     }
@@ -62,39 +67,54 @@ impl Prompt<'_> {
 
 /// Prints a prompt and reads a line of standard input, with terminal echo disabled.
 pub(crate) fn ask(out: &Output, prompt: &str) -> io::Result<String> {
-    converse(io::stdin(), prompt, read_line, |text| {
+    converse(io::stdin(), prompt, |text| {
         out.write(text.as_bytes());
         out.flush();
         Ok(())
     })
 }
 
-/// Shows `prompt` and reads the answer, while `input` does not echo.
-fn converse(
-    input: impl AsFd,
-    prompt: &str,
-    read: impl FnOnce() -> io::Result<String>,
-    show: impl Fn(&str) -> io::Result<()>,
-) -> io::Result<String> {
-    let before = input.as_fd().is_terminal().then(|| tcgetattr(&input)).transpose()?;
-    if let Some(mut quiet) = before.clone() {
-        quiet.local_flags.remove(LocalFlags::ECHO);
-        tcsetattr(&input, SetArg::TCSAFLUSH, &quiet)?;
+/// Shows `prompt` and reads the answer: from `input` without echo if it is a terminal, or else from standard input.
+fn converse(input: impl AsFd, prompt: &str, show: impl Fn(&str) -> io::Result<()>) -> io::Result<String> {
+    if !input.as_fd().is_terminal() {
+        let line = show(prompt).and_then(|()| read_line())?;
+        return show("\n").map(|()| line);
     }
-    let line = show(prompt).and_then(|()| read());
-    if let Some(before) = before {
-        tcsetattr(&input, SetArg::TCSAFLUSH, &before)?;
+    let before = tcgetattr(&input)?;
+    let (mut quiet, interrupt) = (before.clone(), before.control_chars[VINTR as usize]);
+    // Ctrl+C ends the line instead of the process, so that the echo comes back.
+    quiet.local_flags.remove(LocalFlags::ECHO | LocalFlags::ISIG);
+    quiet.control_chars[VEOL as usize] = interrupt;
+    tcsetattr(&input, SetArg::TCSAFLUSH, &quiet)?;
+    let typed = show(prompt).and_then(|()| read_until(&input, [b'\n', interrupt]));
+    tcsetattr(&input, SetArg::TCSAFLUSH, &before)?;
+    let typed = typed?;
+    show("\n")?;
+    if typed.last() == Some(&interrupt) {
+        kill_current_process_group(Signal::INT)?;
+        return Err(io::ErrorKind::Interrupted.into());
     }
-    line.and_then(|line| show("\n").map(|()| line))
+    String::from_utf8(typed).map(|line| trimmed(&line)).map_err(io::Error::other)
+}
+
+/// Reads up to and including one of `ends`, or to the end of the input.
+fn read_until(terminal: impl AsFd, ends: [u8; 2]) -> io::Result<Vec<u8>> {
+    let (mut typed, mut byte) = (Vec::new(), [0]);
+    while typed.last().is_none_or(|last| !ends.contains(last))
+        && rustix::io::retry_on_intr(|| rustix::io::read(&terminal, &mut byte))? == 1
+    {
+        typed.extend(byte);
+    }
+    Ok(typed)
 }
 
 /// A line of standard input, without its line ending; empty at the end of input.
 pub(super) fn read_line() -> io::Result<String> {
-    line_of(io::stdin().lock())
+    let mut line = String::new();
+    io::stdin().read_line(&mut line)?;
+    Ok(trimmed(&line))
 }
 
-fn line_of(mut input: impl BufRead) -> io::Result<String> {
-    let mut line = String::new();
-    input.read_line(&mut line)?;
-    Ok(line.trim_end_matches(['\r', '\n']).to_owned())
+fn trimmed(line: &str) -> String {
+    line.trim_end_matches(['\r', '\n']).to_owned()
 }

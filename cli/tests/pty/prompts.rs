@@ -85,3 +85,15 @@ fn no_log_line_precedes_an_error() {
     }
     assert!(error("get a").starts_with(r#"{"level":"warn""#));
 }
+
+#[test]
+fn an_interrupted_prompt_gives_the_echo_back() {
+    let store = guarded();
+    let mut terminal =
+        typed(&store, "trap : INT; stty echo; ctl get a; echo status $?; stty -a | grep -o ' echo '", 0);
+    terminal.expect("Password: ");
+    terminal.press("sec\x03");
+    terminal.expect("status ");
+    assert_ne!(terminal.line(), "0");
+    assert!(terminal.wait().success(), "the echo is off");
+}
