@@ -16,7 +16,8 @@ use tokio_postgres::error::SqlState;
 
 /// How long the known primary has to answer before the other addresses are tried too.
 const HEAD_START: Duration = Duration::from_secs(1);
-/// How long a search waits for a better server once it has found one. It doubles while no write succeeds.
+/// How long a search waits for a better server once it has found one. It doubles while no write succeeds,
+/// and is longest at a start, when no request waits.
 const GRACE: Duration = Duration::from_millis(200);
 const MAX_DOUBLINGS: u32 = 4;
 
@@ -115,6 +116,7 @@ impl Hosts {
         }
         let (mut waiting, mut failures, mut best) = (Vec::new(), Vec::new(), None::<(Connection, Server)>);
         let (mut has_head_start, mut deadline) = (trusted.is_some(), Instant::now() + HEAD_START);
+        let grace = GRACE * (1 << primary.map_or(MAX_DOUBLINGS, |_| searches.min(MAX_DOUBLINGS)));
         // Among equals the known server stays, unless a search has already failed to help: then each has its turn.
         let rank = |server: &Server| {
             let known = primary.map(|primary| primary.address);
@@ -141,7 +143,7 @@ impl Hosts {
                     Ok(found) if trusted == Some(address) && best.is_none() => return Ok(found),
                     Ok(found) => {
                         if best.is_none() {
-                            deadline = Instant::now() + GRACE * (1 << searches.min(MAX_DOUBLINGS));
+                            deadline = Instant::now() + grace;
                         }
                         best = best.into_iter().chain([found]).max_by_key(|(_, server)| rank(server));
                     }
