@@ -5,15 +5,15 @@
 //! appends them, and sends what the database has confirmed to the others. See [`Replica`].
 
 mod entry;
-mod evidence;
 mod message;
 mod replica;
 mod session;
 mod store;
 
 pub use entry::{Entry, Malformed};
-pub use evidence::Evidence;
 pub use message::{Commit, Message};
 pub use replica::{Call, Config, FollowerStatus, Lane, Output, Recovery, Replica, Response, Stop};
 pub use session::{Registration, Seal};
-pub use store::{Batch, Claim, Head, Leader, LogStore, Position, Severity, StoreError, StoreFuture};
+pub use store::{
+    Batch, Claim, Evidence, Head, Leader, LogStore, Position, Severity, StoreError, StoreFuture,
+};

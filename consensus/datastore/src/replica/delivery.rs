@@ -5,7 +5,7 @@
 //! position, or once another row follows it. The latter lets a member keep up that hears no leader.
 
 use super::{Call, Output, ReadCall, Replica, Stop};
-use crate::{Batch, Evidence, Head, Position, evidence::extends};
+use crate::{Batch, Evidence, Head, Position, store::extends};
 use std::collections::VecDeque;
 
 /// Delivery pauses while this many bytes or entries are not applied.
