@@ -23,6 +23,8 @@ pub(crate) struct Checked {
     pub(super) base: Option<Newest>,
     /// The number of parts listed, which shows whether another member is uploading a base.
     pub(super) parts: usize,
+    /// Whether the chain was known to have had a base before the check began.
+    pub(super) had_base: bool,
 }
 
 /// The newest complete base of a chain.
@@ -50,9 +52,12 @@ impl Check {
         catalog
             .list(store, Folder::Bases(history, self.base), |object| is_own(object).then_some(Flow::Continue))
             .await?;
+        // No part or segment is written empty.
+        catalog.bases.retain(|base| base.0.iter().all(|part| part.bytes > 0));
         let parts = catalog.bases.iter().map(|base| base.0.len()).sum();
+        let had_base = self.base != 0;
         let newest = catalog.complete_bases().next_back().map(|(_, base)| (base.mark(), base.bytes()));
-        let Some((mark, bytes)) = newest else { return Ok(Checked { base: None, parts }) };
+        let Some((mark, bytes)) = newest else { return Ok(Checked { base: None, parts, had_base }) };
         if mark.index < last.index {
             let select = |object: &Object| match object {
                 Object::Segment(segment) if segment.last.index > last.index => Some(Flow::Beyond),
@@ -61,7 +66,12 @@ impl Check {
             };
             catalog.list(store, Folder::Log(history, mark.index), select).await?;
         }
+        catalog.segments.retain(|segment| segment.bytes > 0);
         let log_bytes = catalog.segments.iter().map(|segment| segment.bytes.max(MIN_SEGMENT_BYTES)).sum();
-        Ok(Checked { base: catalog.restores(&self.head).then_some(Newest { mark, bytes, log_bytes }), parts })
+        Ok(Checked {
+            base: catalog.restores(&self.head).then_some(Newest { mark, bytes, log_bytes }),
+            parts,
+            had_base,
+        })
     }
 }

@@ -49,14 +49,17 @@ impl Cursor {
     pub(crate) fn observe(&mut self, before: Mark, record: &Record) {
         let Target::Time(time_us) = self.target else { return };
         let (lowest, highest) = &mut self.bounds;
-        if record.index <= self.at.index && record.time_us.saturating_add(record.late_us) <= time_us {
+        let is_earlier = record.time_us.saturating_add(record.late_us) <= time_us;
+        if record.index <= self.at.index && is_earlier {
             *lowest = record.revision.max(*lowest);
         }
         if !self.is_settled {
             *highest = before.revision.max(*highest);
         }
         let slack_us = if record.index > self.at.index && record.early_us == 0 { TOLERANCE_US } else { 0 };
-        self.is_settled = record.time_us.saturating_sub(record.early_us).saturating_add(slack_us) > time_us;
+        let is_later = record.time_us.saturating_sub(record.early_us).saturating_add(slack_us) > time_us;
+        // Commits are ordered, so only a record that contradicts the ones before brings the doubt back.
+        self.is_settled = is_later || self.is_settled && !is_earlier;
         if !self.is_settled {
             *highest = record.revision.max(*highest);
         }
@@ -75,5 +78,42 @@ impl Cursor {
         let is_uncertain = lowest < highest || !self.is_settled && !is_at_end;
         (matches!(self.target, Target::Time(_)) && is_uncertain)
             .then_some((lowest, self.is_settled.then_some(highest)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{super::SECOND, *};
+
+    #[test]
+    fn only_a_contradiction_unsettles_a_time() {
+        let uncertainty = |last_s: i64| {
+            let mut at = Mark { index: 1, revision: 1, ..Mark::default() };
+            let target = Target::Time(10 * SECOND);
+            let mut cursor = Cursor {
+                target,
+                past: 1,
+                at,
+                is_done: false,
+                bounds: (1, 1),
+                is_settled: false,
+                ends_early: false,
+            };
+            // The second is of a restart, so it may have been committed long before its stamp.
+            for (index, time_s, early_us) in [(2, 20, 0), (3, last_s, 100 * SECOND)] {
+                let record = Record {
+                    index,
+                    revision: index as i64,
+                    time_us: time_s * SECOND,
+                    early_us,
+                    ..Record::default()
+                };
+                cursor.advance(at, &record, at.advance(&record));
+                at = at.advance(&record);
+            }
+            cursor.uncertainty()
+        };
+        assert_eq!(uncertainty(30), None);
+        assert_eq!(uncertainty(5), Some((1, None)));
     }
 }

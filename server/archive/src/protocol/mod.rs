@@ -52,6 +52,8 @@ enum Rule {
     RefuteStamps,
     RefusePlaintext,
     ChainPerKeys,
+    CloseChain,
+    DropUnusedView,
 }
 
 impl Rule {

@@ -110,3 +110,26 @@ async fn a_deleted_base_shows_in_the_metrics_of_an_idle_member_and_is_replaced()
     until("all is archived", || metric(&server, AGE) == 0.0).await;
     assert_eq!(archive.value(&[]).as_deref(), Ok("2"));
 }
+
+#[tokio::test]
+async fn emptied_objects_count_as_lost_also_if_the_member_was_stopped_meanwhile() {
+    for (folder, is_stopped) in [("/base/", false), ("/log/", false), ("/base/", true)] {
+        let archive = Archive::new();
+        let mut server = archive.start("data", &[]);
+        until("the base is archived", || metric(&server, AGE) == 0.0).await;
+        put(&server.url(), "2").await;
+        until("all is archived", || metric(&server, AGE) == 0.0).await;
+        let empty =
+            || fs::write(archive.path("objects").join(&archive.objects(folder)[0]), "").expect("emptied");
+        if is_stopped {
+            stop(server);
+            empty();
+            server = archive.start("data", &[]);
+        } else {
+            empty();
+        }
+        until("the loss is counted", || metric(&server, "oxetcd_archive_losses_total") == 1.0).await;
+        until("all is archived", || metric(&server, AGE) == 0.0).await;
+        assert_eq!(archive.value(&[]).as_deref(), Ok("2"));
+    }
+}

@@ -1,6 +1,9 @@
 //! A simulated member around the real uploader and tail.
 
-use super::world::{Client, STEP_US, World};
+use super::{
+    oracle,
+    world::{Client, STEP_US, World},
+};
 use crate::{
     error::Error,
     format::{Mark, Part, Record, SavedTail, Segment, Sum},
@@ -42,6 +45,8 @@ pub(super) struct Process {
     pub(super) applied: Cell<u64>,
     /// It applies nothing until then.
     pub(super) stalled_until_us: Cell<i64>,
+    /// Its uploader does nothing until then.
+    pub(super) paused_until_us: Cell<i64>,
     /// When it was asked to stop.
     pub(super) stopping_us: Cell<Option<i64>>,
     pub(super) has_ended: Cell<bool>,
@@ -65,6 +70,7 @@ impl Member {
             tail: Mutex::default(),
             applied: self.applied.into(),
             stalled_until_us: 0.into(),
+            paused_until_us: 0.into(),
             stopping_us: None.into(),
             has_ended: false.into(),
             checked_us: 0.into(),
@@ -77,7 +83,8 @@ impl Member {
         let work = async move {
             while own.stopping_us.get().is_none() {
                 uploader.step().await;
-                own.world().sleep(STEP_US).await;
+                oracle::check_view(own.world(), &own, uploader.held_mark());
+                own.world().sleep(STEP_US.max(own.paused_until_us.get() - own.world().now_us.get())).await;
             }
             while !uploader.finish().await {
                 own.world().sleep(STEP_US).await;

@@ -264,7 +264,30 @@ impl Cluster {
         } else if self.weather.has_losses {
             self.lose(false);
             self.settle("a loss in an idle cluster");
+        } else if self.members.len() > 1 && world.one_in(2) {
+            self.outrun();
         }
+    }
+
+    /// A member that crashes in an outage and is the first to reach the store must cause no gap: the others hold the entries.
+    fn outrun(&mut self) {
+        let (world, first) = (self.world.clone(), self.world.last_index());
+        world.faults.borrow_mut().is_down = true;
+        (0..12).for_each(|_| world.commit(1, true, false));
+        self.run(3, false);
+        self.members[0].crash(&world);
+        let until_us = world.now_us.get() + world.pick(&[5, 70]) * SECOND;
+        self.members
+            .iter()
+            .flat_map(|member| &member.process)
+            .for_each(|other| other.paused_until_us.set(until_us));
+        self.start_all();
+        self.run(3, false);
+        world.faults.borrow_mut().is_down = false;
+        self.settle("a crash in an outage");
+        let restorable = oracle::restorable(&world);
+        let gap = (first + 1..=first + 12).find(|index| !restorable.contains(index));
+        world.require(gap.is_none(), || format!("entry {gap:?} was released, but never uploaded"));
     }
 
     /// A store that refuses all writes must still lose its expired bases.
@@ -340,6 +363,8 @@ fn every_rule_is_needed() {
         Rule::RefuteStamps,
         Rule::RefusePlaintext,
         Rule::ChainPerKeys,
+        Rule::CloseChain,
+        Rule::DropUnusedView,
     ];
     let is_unnoticed = |rule: &Rule| {
         BROKEN.set(Some(*rule));

@@ -135,6 +135,8 @@ pub(super) fn restores_with(world: &Rc<World>, key: u16) -> bool {
 }
 
 pub(super) fn check_age(world: &Rc<World>, process: &Rc<Process>) {
+    let is_false_alarm = process.tail().health.losses > 0 && world.lost_us.get() == 0;
+    world.require(!is_false_alarm, || "a loss is reported, but nothing was lost".to_owned());
     let has_uploaded =
         world.lost_us.get() == world.wiped_us.get() && world.wiped_us.get() < process.uploaded_us.get();
     let must_know =
@@ -146,6 +148,15 @@ pub(super) fn check_age(world: &Rc<World>, process: &Rc<Process>) {
         let restores = !is_current || !restore_now(world, Target::Revision(revision)).is_empty();
         world.require(restores, || format!("the age is 0, but revision {revision} cannot be restored"));
     }
+}
+
+/// A view keeps the engine from reusing space, so none is held of a state that the archive has passed.
+pub(super) fn check_view(world: &World, process: &Rc<Process>, held: Option<Mark>) {
+    let tail = process.tail();
+    let is_passed = held.zip(tail.start()).is_some_and(|(held, start)| held.index < start.index);
+    world.require(!is_passed || tail.age_us(process.now()).is_some(), || {
+        "a view is held for nothing".to_owned()
+    });
 }
 
 /// Lists as `verify` does. Without losses and deletions, no segment may seem missing.

@@ -32,7 +32,17 @@ impl<View> HeldView<View> {
 impl<H: Host> Uploader<H> {
     pub(super) fn expire_view(&mut self) {
         let now = self.now();
-        self.held.take_if(|held| now - held.taken_us > HOLD_US || !Rule::HoldFirstView.holds());
+        // No chain can start before the head, and the head's own has a base.
+        let head = self.head.filter(|_| self.jobs.has_base() && Rule::DropUnusedView.holds());
+        self.held.take_if(|held| {
+            let is_passed = head.is_some_and(|head| held.mark.index < head.last.index);
+            is_passed || now - held.taken_us > HOLD_US || !Rule::HoldFirstView.holds()
+        });
+    }
+
+    #[cfg(test)]
+    pub(crate) fn held_mark(&self) -> Option<Mark> {
+        self.held.as_ref().map(|held| held.mark)
     }
 
     /// The head of each history that could be this member's.
@@ -48,7 +58,7 @@ impl<H: Host> Uploader<H> {
     }
 
     /// Moves to the furthest head whose last entry this member has applied itself. Returns whether there is one.
-    pub(super) fn follow(&mut self) -> bool {
+    pub(super) async fn follow(&mut self) -> Result<bool, Error> {
         let mut heads = self.heads();
         if let Some(own) = self.head {
             // Only markers may be lost, or the store may be another one. A check tells.
@@ -62,13 +72,37 @@ impl<H: Host> Uploader<H> {
         let keys = self.settings.keys;
         let order =
             |head: &Segment| (head.last.index, keys.fit(head), head.is_empty(), head.history, head.chain);
-        let Some(head) = heads.into_iter().max_by_key(order) else { return false };
+        let Some(head) = heads.into_iter().max_by_key(order) else { return Ok(false) };
         let is_own = self.held.as_ref().is_some_and(|held| held.head == Some(head));
         if self.head != Some(head) && !is_own {
+            if let Some(old) = self.chain_before(head).filter(|_| Rule::CloseChain.holds()) {
+                self.close_chain(old, head.last.index).await?;
+            }
             (self.is_active, self.progress_seen) = (self.host.is_leader(), self.now());
         }
         self.advance(head);
-        true
+        Ok(true)
+    }
+
+    /// The end of the chain that this member leaves for that of `next`, if it may add to it. Whoever began the new chain may have
+    /// lacked the entries in between.
+    fn chain_before(&self, next: Segment) -> Option<Segment> {
+        // Without markers, the store has lost that history.
+        let own = self.head.filter(|own| self.markers.of(own.history).next().is_some());
+        let ends = self.markers.of(own.unwrap_or(next).history).chain(own);
+        let is_left = |end: &Segment| (end.history, end.chain) != (next.history, next.chain);
+        let may_add = self.settings.keys != Keys::Unreadable && self.check_keys(None).is_ok();
+        ends.filter(|end| may_add && own.as_ref().is_none_or(is_left) && is_left(end))
+            .filter(|end| self.host.tail().holds(end.last))
+            .max_by_key(|end| end.last.index)
+    }
+
+    /// Uploads the entries after `old` up to the index `end`. Without markers, so that nobody continues that chain.
+    async fn close_chain(&mut self, mut old: Segment, end: u64) -> Result<(), Error> {
+        while let Some(segment) = self.upload(old, end).await? {
+            old = segment;
+        }
+        Ok(())
     }
 
     /// Releases the entries up to `head`.
@@ -106,7 +140,7 @@ impl<H: Host> Uploader<H> {
         let known = if is_linked { self.history } else { ancestor(&self.heads(), self.history, &self.host) };
         self.check_keys(known)?;
         if self.head.is_some_and(|head| self.markers.of(head.history).next().is_none()) {
-            self.lost();
+            self.lost(false);
         }
         let new = HistoryId { cluster_id: self.settings.cluster_id, nonce: self.host.random() };
         let (history, keys) = (*self.history.insert(known.unwrap_or(new)), self.settings.keys);
@@ -125,10 +159,8 @@ impl<H: Host> Uploader<H> {
             sum: Sum { hash: 0, is_encrypted: keys != Keys::None },
         });
         self.held = Some(held);
-        // The old chain gets the entries up to the base. Without markers, so that nobody continues it after other keys.
-        let mut old = self.head.filter(|_| is_linked);
-        while let Some(end) = old {
-            old = self.upload(end, mark.index).await?;
+        if let Some(old) = self.head.filter(|_| is_linked) {
+            self.close_chain(old, mark.index).await?;
         }
         self.publish(head).await?;
         self.jobs.lacks_base = true;

@@ -74,6 +74,10 @@ impl<Task> Jobs<Task> {
         self.newest.map_or(head.base, |newest| newest.mark.index.max(head.base))
     }
 
+    pub(super) fn has_base(&self) -> bool {
+        self.newest.is_some()
+    }
+
     pub(super) fn logged(&mut self, bytes: u64) {
         self.newest.iter_mut().for_each(|newest| newest.log_bytes += bytes);
     }
@@ -119,10 +123,10 @@ impl<H: Host> Uploader<H> {
         }
     }
 
-    /// Notes that the head cannot be restored.
-    pub(super) fn lost(&mut self) {
-        self.jobs.lacks_base = true;
-        if self.jobs.newest.take().is_some() {
+    /// Notes that the head cannot be restored. A head may tell that its chain `had_base`, though this process has never seen it.
+    pub(super) fn lost(&mut self, had_base: bool) {
+        let is_news = !std::mem::replace(&mut self.jobs.lacks_base, true);
+        if self.jobs.newest.take().is_some() || is_news && had_base {
             tracing::warn!(
                 "objects are missing from the archive; its newest state cannot be restored until it has a new base snapshot"
             );
@@ -235,7 +239,7 @@ impl<H: Host> Uploader<H> {
         self.report(error);
     }
 
-    fn checked(&mut self, Checked { base, parts }: Checked, began: i64) {
+    fn checked(&mut self, Checked { base, parts, had_base }: Checked, began: i64) {
         let Some(head) = self.head else { return };
         if std::mem::replace(&mut self.jobs.parts_seen, parts) != parts {
             self.jobs.progress_seen = self.now();
@@ -250,7 +254,7 @@ impl<H: Host> Uploader<H> {
             }
         }
         if base.is_none() {
-            return self.lost();
+            return self.lost(had_base);
         }
         (self.jobs.newest, self.jobs.lacks_base, self.jobs.verified_at) = (base, false, began);
         self.held.take_if(|_| self.settings.keys.fit(&head));

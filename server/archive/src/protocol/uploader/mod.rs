@@ -197,8 +197,11 @@ impl<H: Host> Uploader<H> {
             self.next_announcement = self.now() + self.patience_us;
             self.host.announce().await;
         }
-        self.markers = Markers::list(self.host.store()).await?;
-        let mut is_linked = self.follow();
+        // An outage does not show that the others neglect the archive.
+        self.markers = Markers::list(self.host.store()).await.inspect_err(|_| {
+            (self.progress_seen, self.jobs.progress_seen) = (self.now(), self.now());
+        })?;
+        let mut is_linked = self.follow().await?;
         self.start_check()?;
         self.is_active |= !self.is_stopping && self.is_neglected();
         if let Some(head) = self.head {
@@ -213,7 +216,7 @@ impl<H: Host> Uploader<H> {
             let applied = self.host.catch_up().await?;
             may_upload =
                 self.host.tail().last().zip(applied).is_some_and(|(last, applied)| last.index >= applied);
-            is_linked = may_upload && self.follow();
+            is_linked = may_upload && self.follow().await?;
             self.is_active = may_upload && self.is_active || self.host.is_leader();
             may_upload &= self.is_active;
         }
