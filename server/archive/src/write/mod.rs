@@ -20,9 +20,9 @@ use oxetcd_datadir::Export;
 use oxetcd_machine::Machine;
 use parking_lot::Mutex;
 use std::{
-    io,
+    fs, io,
     ops::Deref,
-    path::Path,
+    path::{Path, PathBuf},
     sync::{Arc, mpsc},
     thread,
     time::{Duration, Instant, SystemTime, UNIX_EPOCH},
@@ -30,6 +30,8 @@ use std::{
 
 /// How long a stopping member waits for its last uploads.
 const STOP_TIMEOUT: Duration = Duration::from_secs(20);
+/// How long it waits for a deletion, if all is archived.
+const RETENTION_STOP_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A consistent view of the applied state.
 pub type View = Box<dyn Deref<Target = Export> + Send>;
@@ -138,6 +140,8 @@ struct Context {
     options: Options,
     began: Instant,
     tail: Mutex<Tail>,
+    /// The file that the tail was loaded from, and the index of its last entry.
+    loaded: Mutex<Option<(PathBuf, u64)>>,
 }
 
 impl Context {
@@ -145,6 +149,16 @@ impl Context {
         let wall_us =
             SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_micros() as i64 + 1);
         Now { wall_us, monotonic_us: self.began.elapsed().as_micros() as i64 }
+    }
+
+    /// Removes the file of the last stop once its entries have left the tail. Until then, another start may need it.
+    fn expire_loaded(&self) {
+        let mut loaded = self.loaded.lock();
+        if let Some((path, _)) =
+            loaded.take_if(|(_, last)| self.tail.lock().mark(last.saturating_sub(1)).is_none())
+        {
+            let _ = fs::remove_file(path);
+        }
     }
 }
 
@@ -158,7 +172,13 @@ pub struct Archiver {
 impl Archiver {
     /// An archiver that collects entries, and uploads them after [`Archiver::start`].
     pub fn new(store: Store, options: Options) -> Archiver {
-        let context = Context { store, options, began: Instant::now(), tail: Mutex::default() };
+        let context = Context {
+            store,
+            options,
+            began: Instant::now(),
+            tail: Mutex::default(),
+            loaded: Mutex::default(),
+        };
         Archiver { context: Arc::new(context), uploader: Mutex::default() }
     }
 
@@ -176,6 +196,7 @@ impl Archiver {
     /// Writes the entries that are not archived to `path`, after [`Archiver::finish`]. A failure is only logged.
     #[doc(hidden)]
     pub fn save(&self, path: &Path, machine: &Machine) {
+        self.context.loaded.lock().take();
         let Some(tail) = self.context.tail.lock().save(self.context.now()) else { return };
         let term = machine.applied().map_or(0, |applied| applied.term);
         if let Err(error) = saved::write(path, &SavedTail { term, ..tail }) {
@@ -192,11 +213,16 @@ impl Archiver {
                 && machine.store().revision() == last.revision
                 && !self.context.options.is_forced
         };
-        match saved::take(path).map(|saved| saved.filter(fits)) {
-            Ok(Some(saved)) => self.context.tail.lock().load(saved, self.context.now()),
+        match saved::read(path).map(|saved| saved.filter(fits)) {
+            Ok(Some(saved)) => {
+                *self.context.loaded.lock() =
+                    Some((path.to_owned(), saved.records.last().unwrap_or(&saved.start).index));
+                return self.context.tail.lock().load(saved, self.context.now());
+            }
             Ok(None) => {}
             Err(error) => tracing::warn!(%error, "failed to read the entries that were not archived"),
         }
+        let _ = fs::remove_file(path);
     }
 
     /// Starts uploading. Call it once the member has joined its cluster, and before it serves: it takes the view for
@@ -209,6 +235,7 @@ impl Archiver {
         let member = Member { context: self.context.clone(), source };
         let mut uploader = Uploader::new(member.clone(), settings);
         let ((stop, stopping), (running, ended)) = (mpsc::channel(), mpsc::channel());
+        let context = self.context.clone();
         let (confirming, confirmed) = mpsc::channel();
         thread::Builder::new().name("archive-clock".into()).spawn(move || member.confirm(&confirmed))?;
         thread::Builder::new().name("archive".into()).spawn(move || {
@@ -216,6 +243,7 @@ impl Archiver {
             complete(uploader.step());
             while stopping.recv_timeout(tick) == Err(mpsc::RecvTimeoutError::Timeout) {
                 complete(uploader.step());
+                context.expire_loaded();
             }
             drop(confirming);
             while !complete(uploader.finish()) {
@@ -231,6 +259,12 @@ impl Archiver {
     pub fn finish(&self) {
         let Some((stop, ended)) = self.uploader.lock().take() else { return };
         drop(stop);
+        if self.status().age.is_zero() {
+            if !self.context.options.retention.is_zero() {
+                let _ = ended.recv_timeout(RETENTION_STOP_TIMEOUT);
+            }
+            self.context.store.cancel();
+        }
         if ended.recv_timeout(STOP_TIMEOUT) == Err(mpsc::RecvTimeoutError::Timeout) {
             tracing::warn!(timeout = ?STOP_TIMEOUT, "stopping before the last upload to the archive has finished");
         }

@@ -23,14 +23,13 @@ pub(super) fn write(path: &Path, saved: &SavedTail) -> Result<(), Error> {
         .map_err(|source| Error::File { path: path.to_owned(), source })
 }
 
-/// Reads and removes the file; `None` if there is none.
-pub(super) fn take(path: &Path) -> Result<Option<SavedTail>, Error> {
+/// Reads the file; `None` if there is none.
+pub(super) fn read(path: &Path) -> Result<Option<SavedTail>, Error> {
     let failed = |source| Error::File { path: path.to_owned(), source };
     let mut bytes = match fs::read(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         read => Bytes::from(read.map_err(failed)?),
     };
-    fs::remove_file(path).map_err(failed)?;
     let sum = bytes.split_off(bytes.len().saturating_sub(size_of::<u128>()));
     let is_intact = sum == format::checksum("", &bytes).to_be_bytes()[..];
     let saved = SavedTail::decode(bytes).ok().filter(|_| is_intact);

@@ -46,12 +46,16 @@ pub(crate) fn open(
     metrics: &Metrics,
     machine: &Machine,
 ) -> Result<Option<(Arc<Archiver>, PathBuf)>, SettingError> {
-    let Some(Settings { store, options, unreadable }) = settings(config)? else { return Ok(None) };
+    let tail_file = config.member.data_dir.join("member/snap/archive.tail");
+    let Some(Settings { store, options, unreadable }) = settings(config)? else {
+        // It holds values, and nothing else would ever remove it.
+        let _ = std::fs::remove_file(tail_file);
+        return Ok(None);
+    };
     if let Some(error) = unreadable {
         tracing::error!(%error, "cannot read the archive's recipients; this member uploads nothing");
     }
     let archiver = Arc::new(Archiver::new(store, options));
-    let tail_file = config.member.data_dir.join("member/snap/archive.tail");
     archiver.load(&tail_file, machine);
     let sampled = Mutex::new(Arc::downgrade(&archiver));
     metrics.archive.enabled.set(1);

@@ -151,6 +151,29 @@ async fn clean_restarts_during_an_outage_leave_no_gap() {
 }
 
 #[tokio::test]
+async fn the_saved_tail_stays_until_it_is_archived_or_archiving_ends() {
+    let archive = Archive::new();
+    let file = archive.path("data/member/snap/archive.tail");
+    let server = archive.start("data", &[]);
+    until("the base is archived", || metric(&server, AGE) == 0.0).await;
+    archive.set_available(false);
+    put(&server.url(), "2").await;
+    stop(server);
+    let server = archive.start("data", &[]);
+    until("uploads fail", || metric(&server, FAILURES) > 0.0).await;
+    assert!(file.exists(), "a start that ends early would lose the entries");
+    archive.set_available(true);
+    until("the file is removed", || !file.exists()).await;
+    stop(server);
+    assert!(file.exists());
+    stop(
+        oxetcd_testkit::Server::launch(oxetcd_testkit::Server::command(&archive.path("data"), &[]))
+            .expect("started"),
+    );
+    assert!(!file.exists());
+}
+
+#[tokio::test]
 async fn the_printed_bump_passes_every_revision_also_the_second_time() {
     let mut seen = 0;
     let (first, second) = (Archive::new(), Archive::new());

@@ -17,6 +17,8 @@ struct Bucket {
     objects: BTreeMap<String, Vec<u8>>,
     /// The names that listings have returned.
     listed: Vec<String>,
+    /// If set, requests get no answer, and their connections are kept here.
+    hung: Option<Vec<TcpStream>>,
 }
 
 impl Bucket {
@@ -80,6 +82,10 @@ fn serve_request(bucket: &Mutex<Bucket>, mut stream: &TcpStream) -> io::Result<(
     reader.read_exact(&mut body)?;
     let words: Vec<_> = head.iter().take(1).flat_map(|line| line.split(' ')).collect();
     let [method, target, _] = words[..] else { return Ok(()) };
+    if let Some(hung) = &mut bucket.lock().expect("no panic").hung {
+        hung.push(stream.try_clone()?);
+        return Ok(());
+    }
     let answer = bucket.lock().expect("no panic").answer(method, target, body);
     let (status, body) = answer.map_or((404, Vec::new()), |body| (200, body));
     let headers = "ETag: \"1\"\r\nLast-Modified: Thu, 31 Jan 2030 09:14:00 GMT\r\nConnection: close";
@@ -145,6 +151,18 @@ async fn a_store_that_does_not_list_what_it_takes_is_never_healthy() {
     until("it has tried again", || metric(&server, FAILURES) >= 2.0).await;
     assert!(metric(&server, AGE) > 0.0);
     assert_eq!(bucket.lock().expect("no panic").objects.len(), 1, "only the first marker is written");
+}
+
+#[tokio::test]
+async fn a_member_with_nothing_to_upload_does_not_wait_for_a_hung_store() {
+    let (archive, bucket) = mocked("s3");
+    let server = archive.start("data", &[]);
+    until("all is archived", || metric(&server, AGE) == 0.0).await;
+    bucket.lock().expect("no panic").hung = Some(Vec::new());
+    until("a listing hangs", || bucket.lock().expect("no panic").hung.iter().flatten().count() > 0).await;
+    let began = std::time::Instant::now();
+    stop(server);
+    assert!(began.elapsed().as_secs() < 20, "it has waited for its timeout");
 }
 
 /// `format1.txt` has the names and the bytes of the objects that release a780eeb5 wrote in two runs of a member.
