@@ -2,7 +2,8 @@
 //!
 //! A member is *stranded* if it keeps writing to the database while the leader gets no acknowledgement from it. A leader
 //! gives way if more members are stranded than it serves. It then lets the others claim first, and is slower to give way
-//! the next time, because they may reach nobody either.
+//! the next time, because they may reach nobody either. That has no limit: each term renews the leases, so a term
+//! must come to outlast any of them.
 
 use super::{Leading, Replica};
 use crate::{Message, Registration, Seal};
@@ -10,8 +11,6 @@ use std::{collections::BTreeMap, time::Duration};
 
 /// Registrations are renewed and read at least twice in this time.
 const RENEWAL_PERIOD: Duration = Duration::from_secs(1);
-/// How often a leader's patience doubles.
-const MAX_DOUBLINGS: u32 = 4;
 
 #[derive(Default)]
 pub(super) struct Roster {
@@ -19,6 +18,7 @@ pub(super) struct Roster {
     pub(super) own: u64,
     registered: BTreeMap<u64, Registered>,
     read_at: Duration,
+    term_began_at: Duration,
     /// The sessions of member ids, as learned from their messages.
     sessions: BTreeMap<u64, u64>,
     /// How often in a row this member has given way.
@@ -36,6 +36,7 @@ struct Registered {
 
 impl Roster {
     pub(super) fn begin_term(&mut self, now: Duration) {
+        self.term_began_at = now;
         self.registered.values_mut().for_each(|member| member.served_at = now);
     }
 }
@@ -115,6 +116,10 @@ impl<R> Replica<R> {
         }
         if stranded > served {
             self.roster.yields += 1;
+        } else if served > self.alive().count().max(1) && self.now >= self.roster.term_began_at + self.timeout
+        {
+            // All have acknowledged this term, so the partition is over.
+            self.roster.yields = 0;
         }
         stranded > served
     }
@@ -125,7 +130,7 @@ impl<R> Replica<R> {
     }
 
     fn patience(&self, yields: u32) -> Duration {
-        self.timeout.max(RENEWAL_PERIOD) * (2 << yields.min(MAX_DOUBLINGS))
+        self.timeout.max(RENEWAL_PERIOD) * 2_u32.saturating_pow(yields + 1)
     }
 
     /// The other members that have lately written to the database.

@@ -167,10 +167,18 @@ fn a_stranded_minority_keeps_up_and_deposes_nobody() -> Verdict {
 fn members_that_all_reach_nobody_change_their_leader_ever_less() -> Verdict {
     let mut cluster = Cluster::new(1, 3);
     cluster.members.iter_mut().for_each(|member| member.cut_from_peers(true));
-    cluster.run_for(300 * TIMEOUT_MS)?;
+    cluster.run_for(1000 * TIMEOUT_MS)?;
     let term = cluster.database.primary.head.term;
     cluster.run_for(300 * TIMEOUT_MS)?;
-    assert!(cluster.database.primary.head.term - term <= 10);
+    assert!(cluster.database.primary.head.term - term <= 2, "a lease of 100 timeouts would never expire");
+
+    // The next partition is a new one.
+    cluster.members.iter_mut().for_each(|member| member.cut_from_peers(false));
+    cluster.run_for(10 * TIMEOUT_MS)?;
+    let leader = cluster.leader().ok_or("no leader")?;
+    cluster.members[leader].cut_from_peers(true);
+    cluster.run_for(10 * TIMEOUT_MS)?;
+    assert!(cluster.leader().is_some_and(|new| new != leader));
     Ok(())
 }
 
