@@ -175,10 +175,11 @@ impl Leader {
         let gap = gap.min(2 * options.heartbeat_interval());
         let compaction = self.shared.local.read().removed.oldest().map(|oldest| oldest.revision);
         // One that loads its state, or has applied everything and sends a snapshot, makes progress that does not show.
+        // One that is cut off from the leader cannot deliver the last entry.
         let is_stalled = |seen: &Reader, reader: &Reader| {
             *seen == Reader { beat: seen.beat, ..*reader }
                 && reader.is_following()
-                && reader.applied < progress.index
+                && reader.applied < progress.index.saturating_sub(1)
                 && compaction.is_some_and(|revision| reader.compacted < revision)
         };
         let silence = |reader: &Reader| match self.silences.get(&reader.id) {

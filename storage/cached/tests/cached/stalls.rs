@@ -14,10 +14,11 @@ use std::{
 fn a_member_that_reports_no_progress_holds_up_a_compaction_only_until_the_timeout() {
     let database = MemoryStore::default();
     drop(Member::leader(&database, &puts(0..10)));
-    // Two members that report at each heartbeat of the leader. The second is still loading its state.
+    // Members that report at each heartbeat of the leader. The second is still loading its state. The third sends a
+    // snapshot while it is cut off from the leader, so it lacks the last entry.
     let (store, tables, beats) = (database.connect(), database.connect(), Arc::new(AtomicUsize::new(0)));
-    for (id, beat) in [(2, 1 << 62), (3, 0)] {
-        let reader = oxetcd_storage_cached::Reader { id, beat, ..Default::default() };
+    for (id, beat, applied) in [(2, 1 << 62, 0), (3, 0, 0), (4, 1 << 62, 20)] {
+        let reader = oxetcd_storage_cached::Reader { id, beat, applied, ..Default::default() };
         database.with_tables(|tables| tables.readers.insert(id, reader));
     }
     let counted = beats.clone();
@@ -32,9 +33,13 @@ fn a_member_that_reports_no_progress_holds_up_a_compaction_only_until_the_timeou
         Member::start_with(store, 1, |options| options.reader_timeout = Duration::from_millis(20));
     leader.engine.set_leader_term(Some(2));
     eventually("several timeouts", || beats.load(SeqCst) > 100);
-    assert_eq!(leader.engine.readers(), [1, 2, 3], "no compaction waits");
+    assert_eq!(leader.engine.readers(), [1, 2, 3, 4], "no compaction waits");
     leader.run(&[puts(0..10), vec![compaction(21)]].concat());
-    eventually("an expiry", || leader.engine.readers() == [1, 3]);
-    database.with_tables(|tables| tables.readers.remove(&3));
+    assert_eq!(leader.index, 21);
+    eventually("an expiry", || !leader.engine.readers().contains(&2));
+    let expired_at = beats.load(SeqCst);
+    eventually("several timeouts", || beats.load(SeqCst) > expired_at + 100);
+    assert_eq!(leader.engine.readers(), [1, 3, 4]);
+    database.with_tables(|tables| tables.readers.retain(|id, _| *id == 1));
     eventually("the deletions", || database.with_tables(|tables| tables.records.len() == 10));
 }
