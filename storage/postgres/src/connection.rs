@@ -27,10 +27,12 @@ use tokio_postgres::{
 /// A call fails once the connection has neither sent nor received anything for this long.
 pub(crate) const SILENCE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The pause before each request to cancel. One that arrives between two statements has no effect. They are few and not
-/// immediate, because PgBouncer 1.18 crashes if their sender exits while it forwards one.
+/// The pause before each request to cancel. One that arrives between two statements has no effect.
 const CANCEL_PAUSES: [Duration; 3] =
     [Duration::from_millis(500), Duration::from_millis(500), Duration::from_secs(4)];
+
+/// Whether the session got this client's startup message. A pooler starts sessions itself, and passes these on with `SET`.
+const IS_DIRECT: &str = "SELECT bool_and(source = 'client') FROM pg_settings WHERE name IN ('application_name', 'client_encoding')";
 
 /// The parameters of a statement. With their types given, it needs no name and only one round trip.
 pub(crate) type Parameters<'a> = &'a [(&'a (dyn ToSql + Sync), Type)];
@@ -41,6 +43,8 @@ pub(crate) struct Connection {
     /// Its prepared statements, by the keys that their callers gave.
     statements: HashMap<i64, Statement>,
     target: Target,
+    /// Whether it is known not to lead through a pooler.
+    is_direct: bool,
 }
 
 /// How a connection's last call has ended.
@@ -91,11 +95,21 @@ impl Connection {
         match connected.map_err(|_| Error::Timeout(limit))? {
             Ok((client, socket)) => {
                 let driver = Driver { socket, warnings: Vec::new(), health: Health::Idle };
-                Ok(Connection { client, driver, statements: HashMap::new(), target })
+                Ok(Connection { client, driver, statements: HashMap::new(), target, is_direct: false })
             }
             Err(error) if is_read_only(&error) => Err(Error::ReadOnly),
             Err(error) => Err(error.into()),
         }
+    }
+
+    /// Finds out whether [`Connection::cancel`] may send requests.
+    pub(crate) async fn detect_pooler(&mut self) -> Result<()> {
+        match self.query(IS_DIRECT, &[]).await {
+            Ok(rows) => self.is_direct = rows.first().is_some_and(|row| row.try_get(0).unwrap_or(false)),
+            Err(error) if error.suggests_failover() => return Err(error),
+            Err(_) => {}
+        }
+        Ok(())
     }
 
     /// Runs one statement, in one round trip.
@@ -160,10 +174,12 @@ impl Connection {
     }
 
     /// Cancels the running statements, and closes the connection when they have ended. Gives up on a silent server.
+    ///
+    /// Behind a pooler it only closes: PgBouncer 1.18 crashes if the sender of a request leaves while it forwards that.
     pub(crate) async fn cancel(self) {
-        let Connection { client, mut driver, statements, target } = self;
+        let Connection { client, mut driver, statements, target, is_direct: true } = self else { return };
         let token = client.cancel_token();
-        // Without its client, the driver ends after the last response. A pooler forgets the token of a closed connection.
+        // Without its client, the driver ends after the last response.
         drop((statements, client));
         for pause in CANCEL_PAUSES {
             if timeout(pause, poll_fn(|context| driver.poll_failure(context))).await.is_ok()

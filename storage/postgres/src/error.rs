@@ -19,10 +19,6 @@ pub(crate) enum Error {
     Lookup(io::Error),
     #[error("the server is a read-only standby, or default_transaction_read_only is on")]
     ReadOnly,
-    #[error(
-        "the server is a former primary: its timeline {found} precedes timeline {newest} of another host"
-    )]
-    FormerPrimary { found: u32, newest: u32 },
     #[error("the server is behind: it has stored index {found}, but index {known} was committed")]
     Stale { found: u64, known: u64 },
     #[error("the database did not respond for {0:?}")]
@@ -122,8 +118,7 @@ impl Error {
                     false => Severity::Transient,
                 }
             }
-            Error::FormerPrimary { .. }
-            | Error::Stale { .. }
+            Error::Stale { .. }
             | Error::Lookup(_)
             | Error::Disconnected
             | Error::Timeout(_)

@@ -1,17 +1,19 @@
 //! Finds the primary among the addresses of a URL's hosts.
 //!
 //! An old primary accepts connections and looks writable, and a frozen address answers nothing. So after any failure all
-//! addresses are tried at once, and the newest timeline wins: a promotion starts a new one.
+//! addresses are tried at once, and the newest timeline wins: a promotion starts a new one. But a standby may be promoted
+//! while its primary goes on. An older timeline therefore wins if its log is not behind and it still commits.
 
 use crate::{
     connection::Connection,
     error::{Error, Result},
+    schema::{Schema, WRITE_SETTINGS},
     settings::Settings,
 };
 use futures::{StreamExt, stream::FuturesUnordered};
 use parking_lot::Mutex;
 use std::{net::IpAddr, sync::Arc, time::Duration};
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep_until, timeout};
 use tokio_postgres::error::SqlState;
 
 /// How long the known primary has to answer before the other addresses are tried too.
@@ -20,6 +22,8 @@ const HEAD_START: Duration = Duration::from_secs(1);
 /// and is longest at a start, when no request waits.
 const GRACE: Duration = Duration::from_millis(200);
 const MAX_DOUBLINGS: u32 = 4;
+/// Before a member settles on a timeline, how long the other servers have to answer, and then to commit.
+const RIVAL_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// What all pools of a process know about the hosts, so that they fail over together.
 pub(crate) struct Hosts {
@@ -114,7 +118,7 @@ impl Hosts {
             let addresses = host.addresses();
             lookups.push(async move { (at, addresses.await) });
         }
-        let (mut waiting, mut failures, mut best) = (Vec::new(), Vec::new(), None::<(Connection, Server)>);
+        let (mut waiting, mut failures, mut writable) = (Vec::new(), Vec::new(), Vec::new());
         let (mut has_head_start, mut deadline) = (trusted.is_some(), Instant::now() + HEAD_START);
         let grace = GRACE * (1 << primary.map_or(MAX_DOUBLINGS, |_| searches.min(MAX_DOUBLINGS)));
         // Among equals the known server stays, unless a search has already failed to help: then each has its turn.
@@ -128,7 +132,7 @@ impl Hosts {
             has_head_start &= !(attempts.is_empty() && lookups.is_empty())
                 || waiting.iter().any(|address| trusted == Some(*address));
             let due = waiting.extract_if(.., |address| !has_head_start || trusted == Some(*address));
-            attempts.extend(due.map(|address| async move { (address, self.open(address, primary).await) }));
+            attempts.extend(due.map(|address| async move { (address, self.open(address).await) }));
             if attempts.is_empty() && lookups.is_empty() {
                 break;
             }
@@ -140,19 +144,20 @@ impl Hosts {
                     Err(error) => failures.push((self.name((at, None)), Error::Lookup(error))),
                 },
                 Some((address, opened)) = attempts.next() => match opened {
-                    Ok(found) if trusted == Some(address) && best.is_none() => return Ok(found),
+                    Ok(found) if trusted == Some(address) && writable.is_empty() => return Ok(found),
                     Ok(found) => {
-                        if best.is_none() {
-                            deadline = Instant::now() + grace;
+                        if writable.is_empty() {
+                            let is_known = primary.is_some_and(|known| known.timeline == found.1.timeline);
+                            deadline = Instant::now() + if is_known { grace } else { grace.max(RIVAL_TIMEOUT) };
                         }
-                        best = best.into_iter().chain([found]).max_by_key(|(_, server)| rank(server));
+                        writable.push(found);
                     }
                     Err(error) => {
                         has_head_start = false;
                         failures.push((self.name(address), error));
                     }
                 },
-                () = sleep_until(deadline), if has_head_start || best.is_some() => match has_head_start {
+                () = sleep_until(deadline), if has_head_start || !writable.is_empty() => match has_head_start {
                     true => has_head_start = false,
                     false => break,
                 },
@@ -160,19 +165,43 @@ impl Hosts {
         }
         // A stable message, whichever address failed first.
         failures.sort_by(|one, other| one.0.cmp(&other.0));
-        best.ok_or(Error::Connect(failures))
+        writable.sort_by_key(|(_, server)| rank(server));
+        let newest = writable.pop().ok_or(Error::Connect(failures))?;
+        Ok(self.choose(newest, writable).await)
     }
 
-    async fn open(&self, address: Address, known: Option<Server>) -> Result<(Connection, Server)> {
+    /// Returns `newest`, unless one of `others` is a primary that it has failed to replace.
+    async fn choose(
+        &self,
+        mut newest: (Connection, Server),
+        others: Vec<(Connection, Server)>,
+    ) -> (Connection, Server) {
+        let (schema, timeline) = (Schema::named(&self.settings.schema), newest.1.timeline);
+        for (mut connection, server) in
+            others.into_iter().rev().filter(|(_, other)| other.timeline < timeline)
+        {
+            let least = beat(&mut newest.0, &schema).await;
+            if beat(&mut connection, &schema).await.is_some_and(|beat| Some(beat) >= least)
+                // In a task, so that the commit is cancelled even if this call is abandoned.
+                && let Ok(Some(connection)) = tokio::spawn(commit(connection, schema.clone())).await
+            {
+                tracing::error!(
+                    primary = self.name(server.address),
+                    promoted = self.name(newest.1.address),
+                    "a standby was promoted, but its primary still commits and stays in use; stop one of them"
+                );
+                return (connection, server);
+            }
+        }
+        newest
+    }
+
+    async fn open(&self, address: Address) -> Result<(Connection, Server)> {
         let mut connection =
             Connection::open(&self.settings, &self.settings.hosts[address.0], address.1).await?;
+        connection.detect_pooler().await?;
         let timeline = timeline(&mut connection).await?;
-        // Under the known host's name an older timeline may be a restored or upgraded database, which members must get to see.
-        let newest = known.filter(|known| known.address.0 != address.0).and_then(|known| known.timeline);
-        match timeline.zip(newest) {
-            Some((found, newest)) if found < newest => Err(Error::FormerPrimary { found, newest }),
-            _ => Ok((connection, Server { address, timeline })),
-        }
+        Ok((connection, Server { address, timeline }))
     }
 
     fn name(&self, (at, ip): Address) -> String {
@@ -182,6 +211,25 @@ impl Hosts {
             None => host.to_string(),
         }
     }
+}
+
+/// The head's beat, which counts all writes to the log.
+async fn beat(connection: &mut Connection, schema: &Schema) -> Option<i64> {
+    let rows =
+        connection.query_within(RIVAL_TIMEOUT, &schema.sql("SELECT beat FROM {s}.head"), &[]).await.ok()?;
+    rows.first()?.try_get(0).ok()
+}
+
+/// Returns `connection` if its server confirms a commit. The row lock blocks no member, but is written to the WAL, so the
+/// commit waits for the synchronous standbys.
+async fn commit(mut connection: Connection, schema: Schema) -> Option<Connection> {
+    let sql = format!("SELECT {WRITE_SETTINGS} FROM {}.head FOR KEY SHARE", schema.quoted);
+    let result = timeout(RIVAL_TIMEOUT, connection.query(&sql, &[])).await;
+    if matches!(result, Ok(Ok(_))) && connection.warnings().is_empty() {
+        return Some(connection);
+    }
+    tokio::spawn(connection.cancel());
+    None
 }
 
 /// The server's timeline, unless it withholds that.

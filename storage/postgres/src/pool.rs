@@ -25,7 +25,7 @@ const CANCEL_TIMEOUT: Duration = Duration::from_secs(2);
 pub(crate) struct Pool {
     pub(crate) hosts: Arc<Hosts>,
     idle: Mutex<Vec<(Connection, u64)>>,
-    /// One for each connection that is not idle. A new one is opened only in place of an idle one, or if there is none.
+    /// One for each connection that is not idle. A new one takes the place of an idle one, if there is any.
     permits: Arc<Semaphore>,
 }
 
@@ -44,20 +44,29 @@ impl Pool {
 
     pub(crate) async fn get(&self) -> Result<Pooled<'_>> {
         let permit = self.permits.clone().acquire_owned().await.map_err(|_| Error::Closed)?;
-        let (connection, generation) = match self.reuse() {
+        let (_, is_suspect) = self.hosts.current();
+        let idle = if is_suspect { None } else { self.reuse() };
+        let (connection, generation) = match idle {
             Some(idle) => idle,
-            None => Box::pin(self.hosts.connect()).await?,
+            // A new connection replaces an idle one only once it is open: the server may admit no more.
+            None => match Box::pin(self.hosts.connect()).await {
+                Ok(new) => {
+                    drop(is_suspect.then(|| self.reuse()));
+                    new
+                }
+                Err(error) => self.reuse().ok_or(error)?,
+            },
         };
         Ok(Pooled { pool: self, held: Some((connection, permit)), generation })
     }
 
     fn reuse(&self) -> Option<(Connection, u64)> {
-        let (current, is_suspect) = self.hosts.current();
+        let (current, _) = self.hosts.current();
         let mut idle = self.idle.lock();
         idle.retain(|(_, generation)| *generation == current);
         while let Some((mut connection, generation)) = idle.pop() {
             if connection.is_open() {
-                return (!is_suspect).then_some((connection, generation));
+                return Some((connection, generation));
             }
         }
         None

@@ -20,8 +20,7 @@ pub(crate) struct Connector {
     host: String,
 }
 
-/// A stream whose shutdown waits until the server has closed it, as libpq does after a request to cancel. PgBouncer drops
-/// a request whose sender has left.
+/// A stream whose shutdown waits until the server has closed it, as libpq does after a request to cancel.
 pub(crate) struct Lingering<S>(pub(crate) S);
 
 pub(crate) type Stream<S = Socket> = Lingering<ClientStream<S>>;

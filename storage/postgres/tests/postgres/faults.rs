@@ -105,7 +105,28 @@ async fn all_connections_leave_a_former_primary() {
 
     standby.kill();
     let _ = log.head().await.expect_err("the connection is closed");
-    assert_fails(log.head().await, Transient, "former primary");
+    // The failover is abandoned.
+    primary.sql("ALTER SYSTEM RESET synchronous_standby_names");
+    primary.restart();
+    retry(async || log.set_halted(Some("behind".into())).await).await;
+}
+
+#[tokio::test]
+async fn a_primary_that_still_commits_stays_in_use_until_its_log_is_behind() {
+    let Some(old) = Postgres::start() else { return };
+    let new = old.synchronous_standby();
+    let url = Postgres::url_at(&[new.port(), old.port()]);
+    let running = open(&url).await.log();
+    old.sql("ALTER SYSTEM RESET synchronous_standby_names");
+    old.sql("SELECT pg_reload_conf()");
+    new.promote();
+    lead(&*running).await;
+    running.reconnect();
+    assert_eq!(running.head().await.unwrap().term, 1);
+    assert_eq!(open(&url).await.log().head().await.unwrap().term, 1);
+
+    new.sql(&format!("UPDATE {}.head SET term = 2, beat = 2", Postgres::schema_of(&url)));
+    assert_eq!(open(&url).await.log().head().await.unwrap().term, 2);
 }
 
 #[tokio::test]

@@ -15,12 +15,13 @@ async fn wait_for(postgres: &Arc<Postgres>, query: String) {
 }
 
 #[tokio::test]
-async fn an_abandoned_query_is_cancelled_also_through_a_pooler() {
+async fn an_abandoned_query_is_cancelled_but_not_through_a_pooler() {
     let Some(postgres) = Postgres::start().map(Arc::new) else { return };
     let Some(pooler) = Pooler::start(&postgres) else { return };
     postgres.sql("ALTER SYSTEM SET max_prepared_transactions = 1");
     postgres.restart();
-    for url in [postgres.url(), Postgres::url_at(&[pooler.port()])] {
+    for (url, check_ms) in [(postgres.url(), 0), (Postgres::url_at(&[pooler.port()]), 2000)] {
+        postgres.sql(&format!("ALTER ROLE etcd SET client_connection_check_interval = {check_ms}"));
         let log = open(&url).await.log();
         postgres.sql(&format!("BEGIN; LOCK {}.log; PREPARE TRANSACTION 'lock'", Postgres::schema_of(&url)));
         for _ in 0..3 {
@@ -32,6 +33,19 @@ async fn an_abandoned_query_is_cancelled_also_through_a_pooler() {
         }
         postgres.sql("ROLLBACK PREPARED 'lock'");
         assert_eq!(log.read(0, 1).await.unwrap(), []);
+    }
+    assert_eq!(postgres.log().matches("canceling statement due to user request").count(), 3);
+}
+
+#[tokio::test]
+async fn a_search_costs_no_connection_while_the_server_admits_no_more() {
+    let Some(postgres) = Postgres::start() else { return };
+    let log = open(&postgres.url()).await.log();
+    lead(&*log).await;
+    postgres.sql("ALTER ROLE etcd CONNECTION LIMIT 0");
+    for _ in 0..3 {
+        log.reconnect();
+        assert_eq!(log.head().await.unwrap().term, 1);
     }
 }
 
