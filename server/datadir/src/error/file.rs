@@ -57,3 +57,8 @@ pub(crate) fn reason(error: &io::Error) -> String {
     let mut chars = text.chars();
     chars.next().map(|first| first.to_lowercase().chain(chars).collect()).unwrap_or_default()
 }
+
+/// Bytes as Go prints them: decimal numbers separated by spaces.
+pub(super) fn decimal(bytes: &[u8]) -> String {
+    bytes.iter().map(u8::to_string).collect::<Vec<_>>().join(" ")
+}

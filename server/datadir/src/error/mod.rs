@@ -6,7 +6,7 @@ mod migrate;
 pub use file::{OwnershipError, ReplaceError};
 pub use migrate::MigrateError;
 
-use file::reason;
+use file::{decimal, reason};
 use oxetcd_consensus::{SnapError, WalError};
 use oxetcd_storage::Error as StorageError;
 use oxetcd_storage_bolt::{Error as BoltError, ExportError};
@@ -394,9 +394,4 @@ impl<E: Into<DatadirError>> From<ExportError<E>> for DatadirError {
             ExportError::Bolt(error) => error.into(),
         }
     }
-}
-
-/// Bytes as Go prints them: decimal numbers separated by spaces.
-fn decimal(bytes: &[u8]) -> String {
-    bytes.iter().map(u8::to_string).collect::<Vec<_>>().join(" ")
 }

@@ -1,0 +1,123 @@
+//! Changing the engine on a bad day: a quota that is nearly full, a disk without space, and data that is damaged.
+
+use super::{
+    files::{assert_serves, fails, shell, succeeds},
+    server::Server,
+};
+use oxetcd_testkit::skip;
+use std::fs;
+
+/// A stopped member with 3 MB in values of 2 KB, which take a page each on LMDB.
+fn filled_member(engine: &str) -> Server {
+    let mut server = Server::start_with("http", &["--backend", engine]);
+    let puts: String = (0..100).map(|number| format!("put k{number} {}\n", "v".repeat(2040))).collect();
+    fs::write(server.dir.path().join("txn"), format!("\nput k v\n{puts}\n\n")).expect("written");
+    succeeds(
+        server.dir.path(),
+        &format!("for _ in $(seq 15); do $CTL --endpoints {} txn <txn; done", server.endpoint()),
+    );
+    server.stop();
+    server
+}
+
+#[test]
+fn a_conversion_warns_of_the_quota_if_the_data_grew() {
+    let server = filled_member("bolt");
+    let data_dir = server.dir.path().join("data");
+    let counted = || -> u64 {
+        let mut member = Server::start_with("http", &["--data-dir", &data_dir.to_string_lossy()]);
+        let status = member.ctl(&["endpoint", "status", "-w", "fields"]).1;
+        member.stop();
+        let bytes = status.lines().find_map(|line| line.strip_prefix("\"DBSizeInUse\" : "));
+        bytes.and_then(|bytes| bytes.parse().ok()).expect("a size")
+    };
+    let mut before = counted();
+    for (target, grows) in [("sled", false), ("lmdb", true), ("bolt", false)] {
+        let said =
+            succeeds(server.dir.path(), &format!("$UTL convert --backend {target} --data-dir data 2>&1"));
+        let sizes = said.lines().find_map(|line| line.strip_prefix("In use: ")).expect("the sizes");
+        let (sizes, after): (Vec<u64>, _) =
+            (sizes.split(' ').filter_map(|word| word.parse().ok()).collect(), counted());
+        assert!(
+            sizes[0].abs_diff(before).max(sizes[1].abs_diff(after)) < 100_000,
+            "{before}, {after}: {said}"
+        );
+        assert_eq!(said.contains("--quota-backend-bytes"), grows, "{said}");
+        before = after;
+    }
+}
+
+#[test]
+fn a_swap_without_space_leaves_the_member_on_its_engine() {
+    for (source, target) in
+        [("bolt", "lmdb"), ("bolt", "sled"), ("lmdb", "sled"), ("sled", "lmdb"), ("sled", "bolt")]
+    {
+        let server = filled_member(source);
+        let dir = server.dir.path();
+        if !shell(dir, "mkdir small && unshare -rm mount -t tmpfs none small").status.success() {
+            return skip("cannot mount a tmpfs in a user namespace");
+        }
+        let before = succeeds(dir, "ls data/member/snap");
+        let stays = format!("The data stays in the {source} engine");
+        // The check of the space, and then a write that fails in spite of it.
+        let convert = format!("$UTL convert --backend {target} --data-dir data");
+        let mut attempts = vec![(2000, convert.clone(), format!("are free. {stays}"))];
+        if target != "bolt" && source != "sled" {
+            attempts.push((300_000, format!("trap \"\" XFSZ; prlimit --fsize=4500000 {convert}"), stays));
+        }
+        if source == "bolt" {
+            let (etcd, any) = (oxetcd_testkit::server_program(), "http://127.0.0.1:0");
+            let urls =
+                format!("--listen-client-urls {any} --advertise-client-urls {any} --listen-peer-urls {any}");
+            let start = format!("{} {urls} --data-dir data --backend {target}", etcd.display());
+            attempts.push((2000, start, "leave out --backend".to_owned()));
+        }
+        for (free_kib, line, message) in attempts {
+            let script = format!(
+                "mount -t tmpfs none small && cp -a data/member/snap/. small && \
+                 mount -o remount,size=$(($(du -sk small | cut -f1) + {free_kib}))k small && \
+                 mount --bind small data/member/snap && ! ({line}) 2>said && ls small"
+            );
+            assert_eq!(succeeds(dir, &format!("unshare -rm sh -c '{script}'")), before, "{source}: {line}");
+            let said = fs::read_to_string(dir.join("said")).expect("read");
+            assert!(said.contains(&message), "{source}: {line}: {said}");
+        }
+    }
+}
+
+#[test]
+fn the_leftovers_of_a_killed_conversion_do_not_block_the_next() {
+    for (source, leftover, target) in [("bolt", "lmdb.tmp/data", "lmdb"), ("lmdb", "tmp-db", "bolt")] {
+        let server = filled_member(source);
+        let dir = server.dir.path();
+        if !shell(dir, "mkdir small && unshare -rm mount -t tmpfs none small").status.success() {
+            return skip("cannot mount a tmpfs in a user namespace");
+        }
+        let script = format!(
+            "mount -t tmpfs none small && cp -a data/member/snap/. small && mkdir small/lmdb.tmp && \
+             head -c 20M /dev/zero | cat small/db - >small/{leftover} && \
+             mount -o remount,size=$(($(du -sk small | cut -f1) + 1000))k small && \
+             mount --bind small data/member/snap && $UTL convert --backend {target} --data-dir data"
+        );
+        succeeds(dir, &format!("unshare -rm sh -c '{script}'"));
+    }
+}
+
+#[test]
+fn tools_refuse_an_engine_that_has_lost_entries() {
+    let mut server = Server::start_with(
+        "http",
+        &["--backend", "lmdb", "--snapshot-count", "2", "--stop-export-timeout", "0s"],
+    );
+    while succeeds(server.dir.path(), "find data -name '*.snap'").lines().count() < 2 {
+        assert_eq!(server.ctl(&["put", "k", "v"]).0, Some(0));
+    }
+    server.stop();
+    let dir = server.dir.path();
+    succeeds(dir, "cd data/member/snap/lmdb && mv data.1.mdb misplaced");
+    for tool in ["convert --backend bolt", "defrag", "recover --dry-run"] {
+        fails(dir, &format!("$UTL {tool} --data-dir data"), "is damaged, or an older copy");
+    }
+    succeeds(dir, "cd data/member/snap/lmdb && mv misplaced data.1.mdb");
+    assert_serves(&dir.join("data"));
+}
