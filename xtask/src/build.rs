@@ -9,8 +9,8 @@ use std::{collections::BTreeMap, env, path::PathBuf, process::Command};
 /// the lock on the target directory while a compiler at idle priority holds it.
 pub(crate) const PREBUILT: &str = "OXETCD_CI_TESTS";
 
-const PROGRAMS: [&str; 6] =
-    ["--locked", "-p", "oxetcd-server", "-p", "oxetcd-cli", "--features=oxetcd-server/strip-trace"];
+/// The feature has no package prefix: `oxetcd-server/` would name the dev-dependency of that crate on itself, and do nothing.
+const PROGRAMS: [&str; 6] = ["--locked", "-p", "oxetcd-server", "-p", "oxetcd-cli", "--features=strip-trace"];
 
 /// Builds the server and the command-line tools for release, and returns their directory.
 pub(crate) fn release() -> Result<PathBuf> {
