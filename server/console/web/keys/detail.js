@@ -44,7 +44,7 @@ export function keyDetail(key, page, signal) {
       div(""),
       h("div", { role: "status", class: "row" }),
     ];
-    /** Actions apply to the version on the screen, not to one that is yet to be drawn. */
+    /** Actions apply to the version on the screen. */
     let shown = entry;
     const showTab = (name = tab) => {
       [tab, shown] = [name, lastSeen];

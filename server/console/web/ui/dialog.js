@@ -1,5 +1,5 @@
-// Modal forms. A failed action leaves the form open, with its error and the user's input.
-import { button, div, fill, h, problem } from "./dom.js";
+// Modal forms. A failed action leaves the form open.
+import { button, catchFocus, div, fill, h, problem } from "./dom.js";
 
 /** @param {string} name @param {Record<string, string | number | boolean>} [attributes] */
 export const input = (name, attributes = {}) =>
@@ -19,11 +19,11 @@ export const choice = (name, options) =>
     options.map((value) => h("option", { value }, value)),
   );
 
-/** A control below its name. @param {HTMLElement} control */
+/** @param {HTMLElement} control */
 export const field = (control, hint = "") =>
   h("label", {}, control.ariaLabel ?? "", control, hint && h("small", {}, hint));
 
-/** Thrown by an action that needs a second answer. Only the button itself gives it, not a shortcut or a double click. */
+/** Asks for a second answer, which no shortcut or double click gives. */
 export class Question extends Error {
   /** @param {string} message @param {string} verb The button's new label. @param {boolean} untilEdited Whether an edit withdraws it. */
   constructor(message, verb, untilEdited = false) {
@@ -87,6 +87,7 @@ class Dialog {
       if (this.edited || (this.running && this.options.stoppable)) event.preventDefault();
     };
     addEventListener("beforeunload", unload, { signal: shown.signal });
+    const origin = document.activeElement?.closest("div");
     document.body.append(element);
     element.showModal();
     return new Promise((resolve) => {
@@ -99,6 +100,7 @@ class Dialog {
         shown.abort();
         this.running?.abort();
         element.remove();
+        if (origin) catchFocus(origin);
         resolve(element.returnValue === "done");
       };
     });

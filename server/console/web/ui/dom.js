@@ -7,12 +7,17 @@ const TOAST_MS = 5000;
 /** @param {Child} child @returns {(Node | string)[]} */
 const flatten = (child) => (Array.isArray(child) ? child.flatMap(flatten) : child ? [child] : []);
 
-/** If `change` removes or hides the focused part of `element`, that takes the focus. @param {HTMLElement} element @param {() => void} change */
+/** @param {HTMLElement} element @param {() => void} change */
 export function keepingFocus(element, change) {
   const focused = element.contains(document.activeElement);
   change();
+  if (focused) catchFocus(element);
+}
+
+/** Takes the focus if its holder is gone. @param {HTMLElement} element */
+export function catchFocus(element) {
   const now = document.activeElement;
-  if (!focused || (now !== document.body && !now?.closest("[hidden]"))) return;
+  if (now !== document.body && !now?.closest("[hidden]")) return;
   if (!element.hasAttribute("tabindex")) element.tabIndex = -1;
   element.focus({ preventScroll: true });
 }
