@@ -362,6 +362,11 @@ async fn a_cancelled_watch_has_the_same_reason_as_at_a_member() -> Outcome {
             root.user_grant_role("alice", "alice").await?;
             let mut stream = connect(url, "alice").await?.watch(key, Some(options.clone())).await?;
             let mut response = stream.message().await?.ok_or("a response")?;
+            // Until an event has come, the revocation could overtake the proxy's own watch.
+            root.put("k", "v", None).await?;
+            while !response.canceled() && response.events().is_empty() {
+                response = tokio::time::timeout(PATIENCE, stream.message()).await??.ok_or("a response")?;
+            }
             root.user_revoke_role("alice", "alice").await?;
             while !response.canceled() {
                 response = tokio::time::timeout(PATIENCE, stream.message()).await??.ok_or("a response")?;
