@@ -119,7 +119,8 @@ mod tests {
 
     /// Drops `unlinked`, and waits until its descriptor is closed.
     fn finish(unlinked: UnlinkedFile) -> io::Result<()> {
-        let link = format!("/proc/self/fd/{}", unlinked.0.as_ref().map_or(-1, File::as_raw_fd));
+        let Some(file) = &unlinked.0 else { return Ok(()) };
+        let link = format!("/proc/self/fd/{}", file.as_raw_fd());
         let path = fs::read_link(&link)?;
         drop(unlinked);
         while fs::read_link(&link).is_ok_and(|now| now == path) {
