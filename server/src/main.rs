@@ -95,17 +95,22 @@ async fn member(config: Config) -> Result<(), ProgramError> {
     #[cfg(feature = "failpoints")]
     oxetcd_failpoints::start_from_environment().map_err(ProgramError::Failpoints)?;
     let mut signals = Signals::new()?;
-    let member = tokio::select! {
-        member = Member::launch(config) => member?,
-        // Startup may wait for peers indefinitely. No client is served yet, and all writes are durable.
-        () = signals.any() => return Ok(()),
-    };
-    notify::ready();
-    tokio::select! {
-        () = signals.any() => {}
-        () = member.failed() => {}
+    loop {
+        let member = tokio::select! {
+            member = Member::launch(config.clone()) => member?,
+            // Startup may wait for peers indefinitely. No client is served yet, and all writes are durable.
+            () = signals.any() => return Ok(()),
+        };
+        notify::ready();
+        let has_failed = tokio::select! {
+            () = signals.any() => false,
+            () = member.failed() => true,
+        };
+        match member.shutdown().await {
+            Err(error) if Member::prepare_replacement(&config, &error) && has_failed => {}
+            stopped => return Ok(stopped?),
+        }
     }
-    Ok(member.shutdown().await?)
 }
 
 async fn proxy(program: Program, args: &[String]) -> Result<(), ProgramError> {

@@ -2,6 +2,7 @@
 
 mod runtime;
 mod sockets;
+mod waiting;
 
 pub(crate) use runtime::MemberRuntime;
 pub use sockets::Addresses;
@@ -63,7 +64,7 @@ impl Member {
     /// # Errors
     /// For example when an address is in use, or the data directory is locked or damaged.
     pub async fn launch(config: Config) -> Result<Member, Error> {
-        Member::launch_in(MemberRuntime::new(None)?, config, None).await
+        Member::launch_or_replace(config, None).await
     }
 
     /// As [`Member::launch`], with a custom storage engine instead of the one that `config` names.
@@ -72,7 +73,25 @@ impl Member {
     /// As [`Member::launch`], and when the engine's name is not allowed or the data directory is another engine's.
     pub async fn launch_with(mut config: Config, engine: Arc<dyn EngineFactory>) -> Result<Member, Error> {
         engine.name().clone_into(&mut config.member.backend);
-        Member::launch_in(MemberRuntime::new(None)?, config, Some(engine)).await
+        Member::launch_or_replace(config, Some(engine)).await
+    }
+
+    async fn launch_or_replace(
+        config: Config,
+        factory: Option<Arc<dyn EngineFactory>>,
+    ) -> Result<Member, Error> {
+        loop {
+            match Member::launch_in(MemberRuntime::new(None)?, config.clone(), factory.clone()).await {
+                Err(error) if Member::prepare_replacement(&config, &error) => {}
+                launched => return launched,
+            }
+        }
+    }
+
+    /// Whether autopilot replaces a member that has stopped with `error`, if it is launched again with `config`.
+    #[doc(hidden)]
+    pub fn prepare_replacement(config: &Config, error: &Error) -> bool {
+        matches!(error, Error::Node(error) if oxetcd_node::note_failure(config, error))
     }
 
     /// The bound addresses, with the actual ports if it was configured with port 0.
@@ -94,7 +113,8 @@ impl Member {
         factory: Option<Arc<dyn EngineFactory>>,
     ) -> Result<Member, Error> {
         announce(&config);
-        let prepared = PreparedNode::new(config).await?;
+        let mut prepared = PreparedNode::new(config).await?;
+        waiting::wait_for_cluster(&mut prepared, &runtime).await?;
         let config = prepared.config().clone();
         let sockets = Sockets::bind(&prepared, &runtime.control).await?;
         let open_audit = |path| Audit::append_to(path, prepared.metrics().audit_dropped.clone());

@@ -203,4 +203,15 @@ pub enum ConfigError {
     /// The tracing sampling rate exceeds one million.
     #[error("{INVALID_TRACING}: (tracing sampling rate must be less than 1000000)")]
     SamplingRateTooHigh(i64),
+    /// A flag of autopilot is set without `--autopilot`.
+    #[error("--{0} has no effect without --autopilot")]
+    NeedsAutopilot(&'static str),
+    /// `--autopilot` is set beside a discovery service.
+    #[error(
+        "--autopilot finds the other members by --initial-cluster or --discovery-srv, not by --discovery-endpoints"
+    )]
+    AutopilotWithDiscovery,
+    /// `--autopilot-remove-after` is too short or negative.
+    #[error("--autopilot-remove-after must be 0 or at least 1s; write it with a unit, as in 10m")]
+    AutopilotRemoveAfter,
 }

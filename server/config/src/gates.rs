@@ -127,6 +127,7 @@ pub struct FeatureGates {
     named: BTreeSet<&'static str>,
     pub(super) datastore: crate::datastore::DatastoreConfig,
     archive: Option<Box<crate::ArchiveConfig>>,
+    autopilot: Option<crate::AutopilotConfig>,
     memory_budget_bytes: u64,
     console_disabled: bool,
     stop_export_timeout: Option<Duration>,
@@ -215,6 +216,15 @@ impl FeatureGates {
 
     pub(super) fn with_archive(self, archive: Option<crate::ArchiveConfig>) -> Self {
         FeatureGates { archive: archive.map(Box::new), ..self }
+    }
+
+    /// The settings of autopilot; `None` without `--autopilot`.
+    pub fn autopilot(&self) -> Option<&crate::AutopilotConfig> {
+        self.autopilot.as_ref().filter(|_| self.datastore.endpoint.is_none())
+    }
+
+    pub(super) fn with_autopilot(self, autopilot: Option<crate::AutopilotConfig>) -> Self {
+        FeatureGates { autopilot, ..self }
     }
 
     /// The same gates, with the browser console on or off.

@@ -12,6 +12,7 @@
 mod archive;
 mod archive_flags;
 mod arguments;
+mod autopilot;
 mod checks;
 mod cluster;
 mod cluster_error;
@@ -52,6 +53,7 @@ mod value;
 mod yaml;
 
 pub use archive::ArchiveConfig;
+pub use autopilot::AutopilotConfig;
 pub use cluster::{ClusterConfig, ClusterState, Discovery};
 pub use cluster_error::{ClusterError, UrlMismatch};
 pub use datastore::{DatastoreConfig, DatastoreEndpoint};
@@ -274,6 +276,7 @@ impl Config {
                         .map(|flag| settings.duration(flag).wait()),
                 )
                 .with_archive(ArchiveConfig::of(settings)?)
+                .with_autopilot(AutopilotConfig::of(settings)?)
                 .with_memory_budget_bytes(settings.uint("memory-budget-bytes"))
                 .with_console(settings.bool("enable-console"))
                 .with_stop_export_timeout(settings.duration("stop-export-timeout").wait()),

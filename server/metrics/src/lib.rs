@@ -11,6 +11,7 @@
 mod absent;
 mod appends;
 mod archive;
+mod autopilot;
 mod deprecated;
 mod disk;
 mod grpc;
@@ -39,6 +40,8 @@ mod traces_error;
 pub use absent::ABSENT;
 pub use appends::{AppendStats, Rate};
 pub use archive::ArchiveMetrics;
+#[doc(hidden)]
+pub use autopilot::AutopilotMetrics;
 pub use disk::DiskMetrics;
 pub use grpc::{GrpcMethod, GrpcMetrics};
 pub use health::HealthMetrics;
@@ -92,6 +95,9 @@ pub struct Metrics {
     pub queues: QueueMetrics,
     /// Continuous backups.
     pub archive: ArchiveMetrics,
+    /// Autopilot.
+    #[doc(hidden)]
+    pub autopilot: AutopilotMetrics,
     /// Append statistics, for the v2 API only.
     pub appends: AppendStats,
     /// Requests dropped from the audit log.
@@ -136,6 +142,7 @@ impl Metrics {
             grpc: GrpcMetrics::new(&registrar, level),
             queues: QueueMetrics::new(&registrar),
             archive: ArchiveMetrics::new(&registrar),
+            autopilot: AutopilotMetrics::new(&registrar),
             traces: Traces::default(),
             appends: AppendStats::default(),
             audit_dropped: registrar.counter(

@@ -9,6 +9,7 @@
 mod advice;
 mod authn;
 mod authz;
+mod autopilot;
 mod bootstrap;
 mod coordination;
 #[allow(deprecated)]
@@ -31,6 +32,8 @@ mod tls;
 mod workers;
 
 pub use authz::{Context, Credentials, UserSlot};
+#[doc(hidden)]
+pub use autopilot::{WaitingRoom, note_failure};
 #[allow(deprecated)]
 #[doc(hidden)]
 pub use deprecated::{

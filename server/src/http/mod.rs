@@ -3,6 +3,7 @@
 //! The routes depend on the listener. The metrics listener may be open to more people than the client
 //! listener, so it exposes less.
 
+mod autopilot;
 mod debug;
 mod decode;
 mod guard;
@@ -20,12 +21,13 @@ use hyper::{Request, body::Incoming};
 use oxetcd_config::Config;
 use oxetcd_node::{
     Context, Credentials, Error, Node,
-    peer_routes::{LEASE_RENEW, LEASE_TIME_TO_LIVE},
+    peer_routes::{AUTOPILOT, LEASE_RENEW, LEASE_TIME_TO_LIVE},
 };
 use oxetcd_transport::server::{Drained, Handler, Remote, ResponseFuture, boxed};
 use std::sync::Arc;
 use tokio::sync::Semaphore;
 
+pub(crate) use autopilot::WaitingHttp;
 pub(crate) use decode::Decode;
 pub(crate) use guard::Access;
 pub(crate) use health::check_all;
@@ -65,9 +67,9 @@ impl Http {
         request: Request<Drained>,
         remote: Remote,
     ) -> http::Response<tonic::body::Body> {
-        // The member that forwards these has recorded them.
-        let is_forwarded = [LEASE_RENEW, LEASE_TIME_TO_LIVE].contains(&request.uri().path());
-        let audit = self.audit.as_ref().filter(|_| !request.method().is_safe() && !is_forwarded);
+        // The member that forwards the first two has recorded them, and autopilot logs its actions.
+        let is_recorded = [LEASE_RENEW, LEASE_TIME_TO_LIVE, AUTOPILOT].contains(&request.uri().path());
+        let audit = self.audit.as_ref().filter(|_| !request.method().is_safe() && !is_recorded);
         audited(audit, request, remote, |request| self.route(request)).await
     }
 

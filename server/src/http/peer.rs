@@ -1,13 +1,13 @@
 //! Plain HTTP endpoints for peers, and tools that act as one: the member list, this member's version, and the hash of
 //! its data. Raft messages are handled by the transport.
 
-use super::{Text, internal, leases, promote, version};
+use super::{Text, autopilot, internal, leases, promote, version};
 use http::{Method, StatusCode};
 use http_body_util::{BodyExt, Limited};
 use hyper::Request;
 use oxetcd_node::{
     Error, Node,
-    peer_routes::{LEASE_RENEW, LEASE_TIME_TO_LIVE, PROMOTABLE, PROMOTE, V2_SUPPORTED},
+    peer_routes::{AUTOPILOT, LEASE_RENEW, LEASE_TIME_TO_LIVE, PROMOTABLE, PROMOTE, V2_SUPPORTED},
 };
 use oxetcd_transport::server::Drained;
 use serde::Serialize;
@@ -35,6 +35,7 @@ pub(crate) async fn answer(member: &Node, request: Request<Drained>) -> Text {
             .await;
             leases::answer(member, request).await
         }
+        AUTOPILOT => autopilot::answer(member, request).await,
         "/members" => members(member),
         "/downgrade/enabled" => downgrade_enabled(member).await,
         "/members/hashkv" => match hash_kv(member, request).await {

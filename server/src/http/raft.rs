@@ -2,7 +2,7 @@
 
 use super::{Http, internal};
 use hyper::{Request, body::Incoming};
-use oxetcd_node::peer_routes::LEASE_RENEW;
+use oxetcd_node::peer_routes::{AUTOPILOT, LEASE_RENEW};
 use oxetcd_transport::server::{Handler, Remote, ResponseFuture, boxed};
 use std::sync::Arc;
 use tokio::{runtime::Handle, task::JoinSet};
@@ -10,7 +10,7 @@ use tokio::{runtime::Handle, task::JoinSet};
 /// Serves other members.
 pub(crate) struct PeerHttp {
     pub(crate) http: Arc<Http>,
-    /// Runs everything but raft's messages and lease renewals, which must not wait behind it.
+    /// Runs everything but raft's messages, lease renewals and autopilot's reports, which must not wait behind it.
     pub(crate) workers: Handle,
 }
 
@@ -23,7 +23,7 @@ impl Handler for PeerHttp {
             let peers = self.http.member.cluster().transport().clone();
             return boxed(async move { peers.handle(request).await.map(tonic::body::Body::new) });
         }
-        if path == LEASE_RENEW {
+        if path == LEASE_RENEW || path == AUTOPILOT {
             return self.http.handle(request, remote);
         }
         // Dropping the set cancels the request.

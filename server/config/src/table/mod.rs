@@ -1,6 +1,7 @@
 //! Every flag, once, by group. The order is that of `--help`.
 
 mod archive;
+mod autopilot;
 mod clustering;
 mod datastore;
 mod features;
@@ -34,6 +35,7 @@ const fn group(title: &'static str, flags: &'static [Flag]) -> Group {
 pub const GROUPS: &[Group] = &[
     group("Member", member::MEMBER),
     group("Clustering", clustering::CLUSTERING),
+    group("Autopilot", autopilot::AUTOPILOT),
     group("External database", datastore::DATASTORE),
     group("Security", security::SECURITY),
     group("Auth", security::AUTH),

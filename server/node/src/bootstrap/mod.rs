@@ -5,6 +5,7 @@ pub(crate) mod datastore;
 mod force_new_cluster;
 mod held_dir;
 pub(crate) mod install;
+mod log;
 mod metered_disk;
 mod open;
 mod rollback;

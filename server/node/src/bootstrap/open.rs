@@ -4,15 +4,17 @@
 //! A restarting one loads its state from the engine and replays later entries from the WAL.
 
 use super::{
-    DiskTimes, HeldDir, MeteredDisk, StopExport, attributes::PublishedAttributes, force_new_cluster, install,
-    rollback::Rollback, v2_tree,
+    DiskTimes, HeldDir, MeteredDisk, StopExport,
+    attributes::PublishedAttributes,
+    force_new_cluster, install,
+    log::{create, reopen},
+    rollback::Rollback,
+    v2_tree,
 };
-use crate::{DataError, FatalError, MembershipError};
-use oxetcd_api::etcdserverpb::Metadata;
-use oxetcd_config::{ClusterConfig, ClusterState, Url};
+use crate::{DataError, FatalError};
+use oxetcd_config::{ClusterConfig, ClusterState};
 use oxetcd_consensus::{
-    Disk, Node, NodeConfig, OsDisk, RestoredLog, SnapStore, Wal, WalError, WalOptions, node::bootstrap,
-    replica::Start,
+    Disk, Node, NodeConfig, OsDisk, RestoredLog, SnapStore, Wal, WalOptions, replica::Start,
 };
 use oxetcd_datadir::{DatadirError, EngineHome, EngineOptions};
 use oxetcd_lease::LeaseConfig;
@@ -20,7 +22,6 @@ use oxetcd_machine::{Machine, Member, meta};
 use oxetcd_metrics::Metrics;
 use oxetcd_mvcc::Compaction;
 use oxetcd_storage::{Buffer, EngineFactory, Error};
-use prost::Message;
 use std::{
     fs,
     path::{Path, PathBuf},
@@ -74,6 +75,16 @@ pub struct Joining {
     pub(crate) cluster_id: u64,
     /// All members, this one among them.
     pub(crate) members: Vec<Member>,
+    /// Whether autopilot has found this place.
+    pub(crate) is_by_autopilot: bool,
+}
+
+impl Joining {
+    /// The members, if they are the founders that autopilot has chosen. Otherwise they arrive with the leader's log.
+    pub(super) fn founders(&self) -> &[Member] {
+        let is_founding = self.is_by_autopilot && super::log::cluster_id(&self.members) == self.cluster_id;
+        if is_founding { &self.members } else { &[] }
+    }
 }
 
 /// A member ready to run.
@@ -170,7 +181,11 @@ pub(crate) fn boot(options: &BootOptions) -> Result<Booted, FatalError> {
     Ok(Booted {
         member_id: log.member_id,
         cluster_id: log.cluster_id,
-        start: if known || options.joining.is_some() { Start::Joining } else { Start::Founding },
+        start: if known || options.joining.as_ref().is_some_and(|joining| joining.founders().is_empty()) {
+            Start::Joining
+        } else {
+            Start::Founding
+        },
         remotes: options.joining.as_ref().map(|joining| joining.members.clone()).unwrap_or_default(),
         node,
         wal: log.wal,
@@ -230,96 +245,6 @@ fn check_owner(machine: &Machine, id: u64, options: &BootOptions, wal_dir: &Path
         return Err(DataError::OtherCluster { id, wal_dir: wal_dir.to_owned() }.into());
     }
     Ok(())
-}
-
-struct Log {
-    member_id: u64,
-    cluster_id: u64,
-    wal: Wal,
-    restored: RestoredLog,
-}
-
-/// The initial members, sorted by id, and this member's id.
-fn founders(options: &BootOptions) -> Result<(Vec<Member>, u64), FatalError> {
-    let initial = options.cluster.members_for_bootstrap(&options.name)?;
-    let member = |(name, urls): (String, Vec<Url>)| {
-        let peer_urls: Vec<String> = urls.iter().map(ToString::to_string).collect();
-        let id = oxetcd_datadir::member_id(&peer_urls, &options.cluster.token);
-        Member { id, name, peer_urls, ..Member::default() }
-    };
-    let mut members: Vec<Member> = initial.into_iter().map(member).collect();
-    members.sort_by_key(|member| member.id);
-    let me = members.iter().find(|member| member.name == options.name);
-    let me = me.ok_or_else(|| MembershipError::NotInInitialCluster { name: options.name.clone() })?.id;
-    Ok((members, me))
-}
-
-/// Creates a WAL with this member's identity, and the initial members as its first entries.
-fn create(
-    disk: &Arc<dyn Disk>,
-    dir: &Path,
-    wal: WalOptions,
-    options: &BootOptions,
-) -> Result<Log, FatalError> {
-    let (members, member_id, cluster_id) = match &options.joining {
-        // The members arrive with the leader's log.
-        Some(joining) => (Vec::new(), joining.member_id, joining.cluster_id),
-        None => {
-            let (members, me) = founders(options)?;
-            let cluster_id = cluster_id(&members);
-            (members, me, cluster_id)
-        }
-    };
-    let metadata = Metadata { node_id: Some(member_id), cluster_id: Some(cluster_id) };
-    make_dir(dir)?;
-    let mut wal = Wal::create(disk.clone(), dir, &metadata.encode_to_vec(), wal)
-        .map_err(|source| DataError::CreateWal { dir: dir.to_owned(), source })?;
-    let restored =
-        if members.is_empty() { RestoredLog::default() } else { first_entries(&mut wal, &members)? };
-    Ok(Log { member_id, cluster_id, wal, restored })
-}
-
-fn cluster_id(members: &[Member]) -> u64 {
-    let ids: Vec<u64> = members.iter().map(|member| member.id).collect();
-    oxetcd_datadir::cluster_id(&ids)
-}
-
-fn first_entries(wal: &mut Wal, members: &[Member]) -> Result<RestoredLog, FatalError> {
-    let context = |member: &Member| serde_json::to_vec(member).unwrap_or_default().into();
-    let peers: Vec<_> = members.iter().map(|member| (member.id, context(member))).collect();
-    let first = bootstrap(&peers);
-    wal.append(&first.entries, Some(&first.hard_state), true)?;
-    Ok(first)
-}
-
-fn reopen(
-    disk: &Arc<dyn Disk>,
-    dir: &Path,
-    wal: WalOptions,
-    options: &BootOptions,
-) -> Result<Log, FatalError> {
-    let (mut wal, replay) = Wal::open_newest(disk.clone(), dir, wal).map_err(|error| match error {
-        WalError::Locked(locked) => DataError::InUse { dir: options.data_dir.clone(), locked },
-        source @ WalError::Io { .. } => DataError::OpenWal { dir: dir.to_owned(), source },
-        source => DataError::WalDamaged { dir: dir.to_owned(), source },
-    })?;
-    if replay.repaired {
-        tracing::warn!(dir = %dir.display(), "repaired a torn tail of the write-ahead log");
-    }
-    let metadata = Metadata::decode(replay.metadata.clone())
-        .map_err(|source| DataError::WalMetadata { dir: dir.to_owned(), source })?;
-    // The process may have been killed between making the log and writing its first entries. The log of a member
-    // that joins is empty until the leader has reached it.
-    let founder = options.cluster.state == ClusterState::New;
-    let empty = replay.entries.is_empty() && replay.start.index() == 0;
-    let mut restored = RestoredLog::from(replay);
-    if empty && founder {
-        let members = founders(options)?.0;
-        if cluster_id(&members) == metadata.cluster_id() {
-            restored = first_entries(&mut wal, &members)?;
-        }
-    }
-    Ok(Log { member_id: metadata.node_id(), cluster_id: metadata.cluster_id(), wal, restored })
 }
 
 /// Removes temporary files of an interrupted snapshot transfer or defragmentation. Call it only once the engine is open:
@@ -391,7 +316,7 @@ fn check_together(log: &RestoredLog, applied: u64, wal_dir: &Path) -> Result<(),
     Ok(())
 }
 
-fn make_dir(dir: &Path) -> Result<(), FatalError> {
+pub(super) fn make_dir(dir: &Path) -> Result<(), FatalError> {
     oxetcd_datadir::make_dir(dir)
         .map_err(|source| DataError::CreateDir { dir: dir.to_owned(), source }.into())
 }

@@ -24,9 +24,9 @@ pub(super) const GRACE: Duration = Duration::from_millis(300);
 
 /// One peer's view of its cluster.
 #[derive(Clone, Debug)]
-pub(super) struct PeerList {
-    pub(super) cluster_id: u64,
-    pub(super) members: Vec<Member>,
+pub(crate) struct PeerList {
+    pub(crate) cluster_id: u64,
+    pub(crate) members: Vec<Member>,
 }
 
 /// A member in `--initial-cluster`: its name and peer URLs.
@@ -98,7 +98,7 @@ pub(super) fn judge(name: &str, wanted: &[Described], lists: &[PeerList]) -> Ver
 
 /// Why a peer's member list is unusable.
 #[derive(Debug, thiserror::Error)]
-enum ListError {
+pub(crate) enum ListError {
     #[error(transparent)]
     Request(AskError),
     #[error("{status}: {body}")]
@@ -111,7 +111,7 @@ enum ListError {
     Empty,
 }
 
-fn parse_list(reply: &PeerResponse) -> Result<PeerList, ListError> {
+pub(crate) fn parse_list(reply: &PeerResponse) -> Result<PeerList, ListError> {
     if reply.status != StatusCode::OK {
         return Err(ListError::Status { status: reply.status, body: reply.text().to_string() });
     }

@@ -56,6 +56,18 @@ pub(crate) async fn add(
     Ok((member, members))
 }
 
+/// Adds a learner under the id that it has chosen. That needs only the present quorum.
+///
+/// # Errors
+/// When it may not be added.
+pub(crate) async fn add_learner(shared: &Shared, learner: Member) -> Result<(), Error> {
+    if learner.peer_urls.iter().any(|url| url.parse::<Url>().is_err()) {
+        return Err(Error::MemberBadUrls);
+    }
+    check_length(&learner.peer_urls)?;
+    change(shared, MemberChange::Add(Member { is_learner: true, ..learner })).await.map(drop)
+}
+
 /// Removes a member. Returns the new member list.
 ///
 /// # Errors

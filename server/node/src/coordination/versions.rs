@@ -72,7 +72,7 @@ impl Versions {
 
 /// Requires that at least one peer reports a cluster version, and that all reported versions are supported.
 /// Unreachable peers are skipped.
-pub(super) async fn check_versions(
+pub(crate) async fn check_versions(
     client: &PeerClient,
     members: &[Member],
     me: u64,

@@ -60,6 +60,9 @@ pub enum MembershipError {
     Duplicate { id: u64, url: String },
     #[error(transparent)]
     ReadBarrier(Box<crate::Error>),
+    #[error("{fault}. Autopilot does not replace this member: {reason}")]
+    #[doc(hidden)]
+    NotReplaced { fault: String, reason: String },
 }
 
 /// How a member lost entries that it had acknowledged.

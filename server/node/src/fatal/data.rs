@@ -86,6 +86,9 @@ pub enum DataError {
     #[error("{source}. The data stays in {}: to start on it, leave out --backend", path.display())]
     #[doc(hidden)]
     NotImported { path: PathBuf, source: Box<FatalError> },
+    #[error("autopilot cannot access {}: {}", path.display(), system_text(source))]
+    #[doc(hidden)]
+    Autopilot { path: PathBuf, source: io::Error },
 }
 
 /// What is wrong with a log entry that should hold a membership change.

@@ -102,6 +102,20 @@ impl<'a> Cluster<'a> {
         self.0.replication().await
     }
 
+    /// This member's autopilot report as JSON; `None` without autopilot, and an error once the member stops.
+    #[doc(hidden)]
+    pub fn autopilot_report(self) -> Option<Result<String, Error>> {
+        let pilot = self.0.autopilot.as_ref()?;
+        let report = || serde_json::to_string(&pilot.report(self.0)).unwrap_or_default();
+        Some(if pilot.stopping.is_cancelled() { Err(Error::Stopped) } else { Ok(report()) })
+    }
+
+    /// Makes autopilot fetch the report of the process at these comma-separated peer URLs.
+    #[doc(hidden)]
+    pub fn autopilot_called_by(self, urls: &str) {
+        self.0.autopilot.iter().for_each(|pilot| pilot.called_by(urls));
+    }
+
     /// The transport that serves the `/raft` routes of the peer listener.
     pub fn transport(self) -> &'a Peers {
         &self.0.peers

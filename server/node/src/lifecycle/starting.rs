@@ -3,6 +3,7 @@
 use super::{RunningNode, checks::check_no_raft_data};
 use crate::{
     FatalError, SettingError,
+    autopilot::{self, MemberFiles, WaitingRoom},
     bootstrap::{
         BootOptions, Booted, Joining, boot,
         datastore::{self, Loaded},
@@ -13,7 +14,7 @@ use crate::{
     startup::{Running, Started, boot_options, lease_config, run, run_on_datastore},
     tls::Secure,
 };
-use oxetcd_config::Config;
+use oxetcd_config::{ClusterState, Config};
 use oxetcd_metrics::Metrics;
 use oxetcd_storage::EngineFactory;
 use oxetcd_tls::ServerTls;
@@ -26,6 +27,7 @@ pub struct PreparedNode {
     client: PeerClient,
     is_restart: bool,
     joining: Option<Joining>,
+    waiting_room: Option<Arc<WaitingRoom>>,
     metrics: Arc<Metrics>,
 }
 
@@ -40,16 +42,39 @@ impl PreparedNode {
         if has_datastore {
             check_no_raft_data(&config)?;
         }
-        let config = if has_datastore { config } else { discover::first_members(config).await? };
+        let has_autopilot = config.features.autopilot().is_some();
+        let config =
+            if has_datastore || has_autopilot { config } else { discover::first_members(config).await? };
         let tls = Secure::load(&config)?;
         let client = PeerClient::new(tls.dialer.clone());
-        let is_restart = join::has_log(&config);
-        let joining = if has_datastore { None } else { join::prepare(&config, &client).await? };
         let metrics = Metrics::new(config.observe.metrics);
         metrics.by_prefix(&config.observe.metrics_prefixes);
         count_reloads(&metrics);
         count_refusals(&metrics);
-        Ok(PreparedNode { config, tls, client, is_restart, joining, metrics })
+        let waiting_room = if has_autopilot { WaitingRoom::enter(&config, &metrics)? } else { None };
+        let is_restart = waiting_room.is_none() && join::has_log(&config);
+        let is_placed = has_datastore || has_autopilot && !is_restart;
+        let joining = if is_placed { None } else { join::prepare(&config, &client).await? };
+        Ok(PreparedNode { config, tls, client, is_restart, joining, waiting_room, metrics })
+    }
+
+    /// Present if autopilot must find a cluster for this member first.
+    #[doc(hidden)]
+    pub fn waiting_room(&self) -> Option<Arc<WaitingRoom>> {
+        self.waiting_room.clone()
+    }
+
+    /// Waits until autopilot has founded or joined a cluster, if it must.
+    ///
+    /// # Errors
+    /// When the member's data is unusable, and it cannot be replaced.
+    #[doc(hidden)]
+    pub async fn wait_for_cluster(&mut self) -> Result<(), FatalError> {
+        if let Some(room) = &self.waiting_room {
+            room.wait(&self.config, &self.client).await?;
+        }
+        self.waiting_room = None;
+        Ok(())
     }
 
     /// The configuration, with the initial cluster that discovery found.
@@ -82,7 +107,8 @@ impl PreparedNode {
     ///
     /// # Errors
     /// When the directory is in use or damaged, or the peers show that its data are stale or a copy.
-    pub async fn open(self, factory: Option<Arc<dyn EngineFactory>>) -> Result<OpenedNode, FatalError> {
+    pub async fn open(mut self, factory: Option<Arc<dyn EngineFactory>>) -> Result<OpenedNode, FatalError> {
+        self.wait_for_cluster().await?;
         let config = &self.config;
         if let Some(tracing) = &config.observe.tracing {
             self.metrics.traces.enable(tracing).map_err(SettingError::from)?;
@@ -92,11 +118,16 @@ impl PreparedNode {
             return Ok(OpenedNode { prepared: self, data: Data::Datastore(Box::new(loaded)) });
         }
         let joining = self.joining.clone();
-        let options = BootOptions { joining, factory, ..boot_options(config, &self.metrics) };
+        let mut options = BootOptions { joining, factory, ..boot_options(config, &self.metrics) };
+        if config.features.autopilot().is_some() {
+            // Only autopilot founds the cluster, never `--initial-cluster`.
+            (options.joining, options.cluster.state) = (autopilot::joining(config)?, ClusterState::Existing);
+        }
         let booted = tokio::task::spawn_blocking(move || boot(&options)).await??;
         if self.is_restart && !config.member.force_new_cluster {
             Returning::new(&booted).verify(config, &self.client).await?;
         }
+        MemberFiles::of(config).opened(config, &booted)?;
         Ok(OpenedNode { prepared: self, data: Data::Files(Box::new(booted)) })
     }
 }

@@ -14,5 +14,8 @@ pub const PROMOTABLE: &str = "/members/promotable/";
 pub const ID_NOT_FOUND: &str = "membership: ID not found";
 /// Succeeds on members that can apply v2 log entries. etcd does not have this route.
 pub const V2_SUPPORTED: &str = "/v2/spoken";
+/// Returns a process's autopilot report. A POST of peer URLs asks for theirs to be fetched. etcd does not have this route.
+#[doc(hidden)]
+pub const AUTOPILOT: &str = "/autopilot";
 /// The header of a peer's `/members` response that holds the revision of its bump marker.
 pub const BUMP_REVISION_HEADER: &str = "x-oxetcd-bump-revision";

@@ -70,6 +70,8 @@ pub struct Shared {
     pub metrics: Arc<Metrics>,
     /// Uploads the applied entries, with `--archive-url`; and the file that keeps the rest at a stop.
     pub(crate) archiver: Option<(Arc<oxetcd_archive::Archiver>, std::path::PathBuf)>,
+    /// With `--autopilot`.
+    pub(crate) autopilot: Option<crate::autopilot::Pilot>,
     /// Admission control.
     pub(crate) admission: Arc<Admission>,
     /// Whether this member logs the remaining TTLs of leases while it leads.

@@ -154,6 +154,7 @@ fn share(
         shutdown: Shutdown::default(),
         logins,
         archiver,
+        autopilot: crate::autopilot::Pilot::new(config),
         hub: Default::default(),
         checkpoints_leases: config.features.lease_checkpoints(),
         admission: Arc::new(Admission::new(memory, &metrics)),
@@ -223,6 +224,7 @@ fn spawn_tasks(config: &Config, shared: &Arc<Shared>) {
     let leases = LeaseLoop { shared: shared.clone(), extend_ms: config.raft.election_ms };
     tokio::spawn(leases.run());
     tokio::spawn(watch_leader(shared.clone()));
+    tokio::spawn(crate::autopilot::run(shared.clone()));
     let (admission, over) = (shared.admission.clone(), shared.shutdown.token());
     tokio::spawn(async move { over.run_until_cancelled(admission.close_stalled()).await });
     tokio::spawn(maintain_logins(shared.clone()));

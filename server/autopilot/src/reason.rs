@@ -1,0 +1,89 @@
+//! Why autopilot does not act, and what an operator can do about it.
+#![allow(missing_docs, reason = "each message explains its variant and fields")]
+
+/// Why an applicant has not started yet.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Wait {
+    #[error("a cluster is founded as soon as the founders have seen each other")]
+    Founding,
+    #[error(
+        "no cluster answers, and a new one needs all founders: start {}, and check that they are reachable at their \
+         --initial-advertise-peer-urls",
+        .0.join(", ")
+    )]
+    SilentFounders(Vec<String>),
+    #[error(
+        "{0} differs in --initial-cluster-token, --initial-cluster-state or the list of founders, or its name is taken twice: \
+         start all members with the same flags"
+    )]
+    OtherSettings(String),
+    #[error(
+        "no cluster answers, and {0} holds or has held data, so none is founded. Start the members that have data, or restore a \
+         backup with `etcdutl snapshot restore`. To begin with an empty cluster, remove the data dirs of all members"
+    )]
+    NotEmpty(String),
+    #[error(
+        "no cluster answers, and this member only joins one: start the other members. It founds one only with \
+         --initial-cluster-state=new, and if its name is in --autopilot-founders or, without that flag, in --initial-cluster"
+    )]
+    NotAFounder,
+    #[error(
+        "the cluster has no leader: start the members that have data. If they cannot regain a quorum, find the best with \
+         `etcdutl recover --dry-run`, and start it once with --force-new-cluster"
+    )]
+    NoLeader,
+    #[error(
+        "members of the clusters {0:x} and {1:x} answer, or have written this data dir: stop the members of the wrong cluster, and \
+         move their data dirs aside"
+    )]
+    TwoClusters(u64, u64),
+    #[error("{cause}. To admit this member, run `{commands}`")]
+    Operator { cause: &'static str, commands: String },
+    #[error(
+        "this member has applied to the leader, which must reach it at its --initial-advertise-peer-urls"
+    )]
+    Applied,
+    #[error("the leader says: {0}")]
+    Held(String),
+}
+
+/// Why an applicant exits, and leaves its data as it is.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Refusal {
+    #[error(
+        "no leader with autopilot answers, so it cannot be replaced. The next start tries the data again"
+    )]
+    NoQuorum,
+    #[error("member {0:x} was removed from the cluster. To let it join again, remove its data dir")]
+    Removed(u64),
+    #[error(
+        "it has set its data aside {0} times already: check the disk, and delete the directories member/set-aside-*"
+    )]
+    TooManyCopies(usize),
+    #[error(
+        "a replacement needs {needed} bytes beside the old data, and the disk has {free}: free space, or move the data dir away"
+    )]
+    NoSpace { needed: u64, free: u64 },
+}
+
+/// Why the leader makes no change although one is due.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Hold {
+    #[error("a change would leave too few healthy voters: start the members that are down")]
+    TooFewVoters,
+    #[error(
+        "learner {0:x} must be promoted first. If it is gone, run `etcdctl member remove {0:x}`; if it stays a learner, raise \
+         --max-learners on all members"
+    )]
+    Learner(u64),
+    #[error(
+        "member {0:x} has the same name or peer URL as another process, and may be alive: give each its own, or run `etcdctl member \
+         remove {0:x}`"
+    )]
+    Taken(u64),
+    #[error(
+        "a learner waits to replace the silent member {0:x} after --autopilot-remove-after. To replace it now, run `etcdctl member \
+         remove {0:x}`"
+    )]
+    Silent(u64),
+}

@@ -1,0 +1,149 @@
+//! Autopilot's files in the data directory.
+//!
+//! ```text
+//!   member/autopilot.json            the `Record`
+//!   member/set-aside-N/{wal,snap}    data that was replaced; a WAL on another volume stays there, in set-aside-N
+//! ```
+
+use crate::{DataError, FatalError, bootstrap::Booted, coordination::join::has_log};
+use oxetcd_autopilot::{Files, Record};
+use oxetcd_config::Config;
+use oxetcd_consensus::{Disk, OsDisk, Wal};
+use oxetcd_datadir::{make_dir, sync_name};
+use std::{
+    fs::{self, File},
+    io::{self, Write},
+    os::unix::fs::MetadataExt,
+    path::{Path, PathBuf},
+};
+
+const SET_ASIDE: &str = "set-aside-";
+
+/// The paths of one member.
+#[derive(Clone)]
+pub(crate) struct MemberFiles {
+    member_dir: PathBuf,
+    snap_dir: PathBuf,
+    pub(super) wal_dir: PathBuf,
+    pub(super) record: PathBuf,
+    pub(super) has_log: bool,
+}
+
+impl MemberFiles {
+    pub(crate) fn of(config: &Config) -> MemberFiles {
+        let member_dir = config.member.data_dir.join("member");
+        MemberFiles {
+            snap_dir: member_dir.join("snap"),
+            wal_dir: config.member.wal_dir.clone().unwrap_or_else(|| member_dir.join("wal")),
+            record: member_dir.join("autopilot.json"),
+            has_log: has_log(config),
+            member_dir,
+        }
+    }
+
+    /// Notes the identity of the opened data. Without autopilot an earlier record would go stale, so it is removed.
+    pub(crate) fn opened(&self, config: &Config, booted: &Booted) -> Result<(), FatalError> {
+        if config.features.autopilot().is_none() {
+            return if self.record.exists() {
+                fs::remove_file(&self.record).map_err(failed(&self.record))
+            } else {
+                Ok(())
+            };
+        }
+        let mut members = booted.machine.members().list();
+        members.extend(booted.remotes.iter().cloned());
+        let members: Vec<_> = members.iter().map(super::listed).collect();
+        self.save(&Record::opened(booted.member_id, booted.cluster_id, &members))
+    }
+
+    /// The record; `None` if it is damaged.
+    pub(super) fn load(&self) -> Result<Option<Record>, FatalError> {
+        let bytes = match fs::read(&self.record) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Some(Record::default())),
+            read => read.map_err(failed(&self.record))?,
+        };
+        let warn =
+            |error: &_| tracing::warn!(path = %self.record.display(), %error, "ignoring a damaged file");
+        Ok(serde_json::from_slice(&bytes).inspect_err(warn).ok())
+    }
+
+    /// Replaces the record atomically and durably. An unchanged one needs no free space.
+    pub(super) fn save(&self, record: &Record) -> Result<(), FatalError> {
+        let save = || {
+            let bytes = serde_json::to_vec(record)?;
+            if fs::read(&self.record).is_ok_and(|old| old == bytes) {
+                return Ok(());
+            }
+            make_dir(&self.member_dir)?;
+            let temporary = self.record.with_extension("tmp");
+            let mut file = File::create(&temporary)?;
+            file.write_all(&bytes)?;
+            file.sync_all()?;
+            fs::rename(temporary, &self.record)?;
+            sync_name(&self.record)
+        };
+        save().map_err(failed(&self.record))
+    }
+
+    /// What the directories hold. One that cannot be listed is an error, because it may hold data.
+    pub(super) fn inspect(&self) -> Result<Files, FatalError> {
+        make_dir(&self.member_dir).map_err(failed(&self.member_dir))?;
+        let copies =
+            |dir| Ok::<_, FatalError>(names(dir)?.iter().filter(|name| name.starts_with(SET_ASIDE)).count());
+        Ok(Files {
+            has_data: self.has_log || names(&self.snap_dir)?.iter().any(|name| name != "lost+found"),
+            copies: copies(&self.member_dir)?.max(copies(&self.wal_dir)?),
+            free_bytes: self.free_bytes(),
+        })
+    }
+
+    fn free_bytes(&self) -> u64 {
+        rustix::fs::statvfs(&self.member_dir).map_or(0, |disk| disk.f_bavail.saturating_mul(disk.f_frsize))
+    }
+
+    /// Whether the database can be renamed, which a link or a mount point cannot.
+    pub(super) fn can_set_aside(&self) -> bool {
+        !self.snap_dir.exists() || self.is_own_dir(&self.snap_dir)
+    }
+
+    fn is_own_dir(&self, dir: &Path) -> bool {
+        let both = dir.symlink_metadata().ok().zip(self.member_dir.metadata().ok());
+        dir.parent() == Some(&self.member_dir)
+            && both.is_some_and(|(dir, parent)| dir.is_dir() && dir.dev() == parent.dev())
+    }
+
+    /// Moves the data into a new directory, which it returns. If that is interrupted, the next start moves the rest.
+    pub(super) fn set_aside(&self) -> Result<PathBuf, FatalError> {
+        let log = Wal::files(&OsDisk, &self.wal_dir);
+        if let Some(locked) = log.iter().find(|file| OsDisk.is_locked(file).unwrap_or(false)) {
+            return Err(DataError::InUse { dir: self.member_dir.clone(), locked: locked.clone() }.into());
+        }
+        let is_free =
+            |name: &String| !self.member_dir.join(name).exists() && !self.wal_dir.join(name).exists();
+        let name =
+            (1..u32::MAX).map(|number| format!("{SET_ASIDE}{number}")).find(is_free).unwrap_or_default();
+        let aside = self.member_dir.join(&name);
+        let mut moves = match self.is_own_dir(&self.wal_dir) {
+            true => vec![(self.wal_dir.clone(), aside.clone())],
+            false => log.into_iter().map(|file| (file, self.wal_dir.join(&name))).collect(),
+        };
+        moves.extend(self.snap_dir.exists().then(|| (self.snap_dir.clone(), aside.clone())));
+        for (from, dir) in moves {
+            let to = dir.join(from.file_name().unwrap_or_default());
+            let moved = make_dir(&dir).and_then(|()| fs::rename(&from, &to));
+            moved.and_then(|()| sync_name(&to)).and_then(|()| sync_name(&from)).map_err(failed(&from))?;
+        }
+        Ok(aside)
+    }
+}
+
+fn names(dir: &Path) -> Result<Vec<String>, FatalError> {
+    match OsDisk.list(dir) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
+        listed => listed.map_err(failed(dir)),
+    }
+}
+
+fn failed(path: &Path) -> impl Fn(io::Error) -> FatalError {
+    move |source| DataError::Autopilot { path: path.to_owned(), source }.into()
+}

@@ -1,0 +1,72 @@
+//! `--autopilot`: the host of [`oxetcd_autopilot`], which makes all decisions.
+//!
+//! A member that finds its data unusable notes that in its record ([`note_failure`]), and is launched again. It then waits
+//! like an empty one, until the leader has replaced it.
+
+mod failure;
+mod files;
+mod running;
+mod survey;
+mod waiting;
+
+pub use failure::note_failure;
+pub(crate) use files::MemberFiles;
+pub(crate) use running::{Pilot, run};
+pub use waiting::WaitingRoom;
+pub(crate) use waiting::joining;
+
+use oxetcd_autopilot::Listed;
+use oxetcd_config::Url;
+use oxetcd_machine::Member;
+use oxetcd_metrics::Metrics;
+use std::time::{Duration, Instant};
+
+/// How long a wait lasts before it is a warning, and how often that is repeated.
+const WARN_AFTER: Duration = Duration::from_secs(10);
+const WARN_INTERVAL: Duration = Duration::from_secs(60);
+
+fn listed(member: &Member) -> Listed {
+    let mut peer_urls = member.peer_urls.clone();
+    peer_urls.sort();
+    let (name, has_served) = (member.name.clone(), !member.client_urls.is_empty());
+    Listed { id: member.id, name, peer_urls, is_learner: member.is_learner, has_served }
+}
+
+fn member(Listed { id, name, peer_urls, is_learner, .. }: Listed) -> Member {
+    Member { id, name, peer_urls, is_learner, client_urls: Vec::new() }
+}
+
+fn sorted(urls: &[Url]) -> Vec<String> {
+    let mut urls: Vec<String> = urls.iter().map(ToString::to_string).collect();
+    urls.sort();
+    urls
+}
+
+/// Logs and counts a completed action on member `id`.
+fn record_action(metrics: &Metrics, action: &str, id: u64, reason: &str) {
+    metrics.autopilot.actions.with_label_values(&[action]).inc();
+    tracing::info!(action, member = format!("{id:x}"), reason, "autopilot acted");
+}
+
+/// Why autopilot waits. Logs a new reason at once, and a lasting one as a warning.
+#[derive(Default)]
+struct WaitLog {
+    reason: String,
+    warn_at: Option<Instant>,
+}
+
+impl WaitLog {
+    /// An empty reason ends the wait.
+    fn set(&mut self, reason: String, metrics: &Metrics) {
+        metrics.autopilot.waiting.set(i64::from(!reason.is_empty()));
+        if reason.is_empty() {
+            self.warn_at = None;
+        } else if *self.warn_at.get_or_insert(Instant::now() + WARN_AFTER) <= Instant::now() {
+            tracing::warn!(reason, "autopilot waits");
+            self.warn_at = Some(Instant::now() + WARN_INTERVAL);
+        } else if reason != self.reason {
+            tracing::info!(reason, "autopilot waits");
+        }
+        self.reason = reason;
+    }
+}

@@ -1,0 +1,223 @@
+//! The rounds of a running member: it reports its state and announces a move; as the leader it carries out the steward's actions.
+
+use super::{
+    WaitLog, listed, member, record_action, sorted,
+    survey::{Callers, call, seeds, survey},
+};
+use crate::{
+    Error,
+    coordination::{membership, transfer},
+    shared::Shared,
+};
+use futures::future::join_all;
+use oxetcd_autopilot::{
+    Action, Answer, DiskMonitor, Handover, Limits, Progress, Report, Round, Running, Steward,
+};
+use oxetcd_config::{Config, Url};
+use parking_lot::Mutex;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::{Duration, Instant},
+};
+use tokio_util::sync::CancellationToken;
+
+/// The pause between two rounds. A healthy member lags by less.
+const PAUSE: Duration = Duration::from_secs(1);
+
+/// The state of a running member's autopilot.
+pub(crate) struct Pilot {
+    config: Config,
+    began: Instant,
+    disk: Mutex<DiskMonitor>,
+    callers: Mutex<Callers>,
+    hold: Mutex<WaitLog>,
+    /// Cancelled when the member begins to stop, so that it is not chosen as a leader again.
+    pub(crate) stopping: CancellationToken,
+}
+
+impl Pilot {
+    /// `None` without `--autopilot`.
+    pub(crate) fn new(config: &Config) -> Option<Pilot> {
+        config.features.autopilot().map(|_| Pilot {
+            config: config.clone(),
+            began: Instant::now(),
+            disk: Mutex::default(),
+            callers: Mutex::default(),
+            hold: Mutex::default(),
+            stopping: CancellationToken::new(),
+        })
+    }
+
+    /// This member's report.
+    pub(crate) fn report(&self, shared: &Shared) -> Report {
+        Report {
+            id: shared.member_id,
+            name: self.config.member.name.clone(),
+            peer_urls: sorted(&self.config.cluster.advertise_peer),
+            token: self.config.cluster.token.clone(),
+            waiting: None,
+            running: Some(self.state(shared)),
+        }
+    }
+
+    /// Notes the comma-separated peer URLs of a process that applies, or has moved.
+    pub(crate) fn called_by(&self, urls: &str) {
+        self.callers.lock().add(urls);
+    }
+
+    fn state(&self, shared: &Shared) -> Running {
+        let (machine, progress, disk) = (shared.machine(), shared.progress(), self.disk.lock());
+        let (security, peer_urls) = (&self.config.security, &self.config.listen.peer);
+        // Whoever can join gets all data, so the peer listeners must not be weaker than the clients'.
+        let is_open = !machine.auth().is_enabled() && !security.client.options.asks_callers();
+        Running {
+            cluster_id: shared.cluster_id,
+            members: machine.members().list().iter().map(listed).collect(),
+            removed: machine.members().removed(),
+            is_leader: progress.leader == shared.member_id,
+            may_change: is_open
+                || security.peer.options.client_cert_auth && peer_urls.iter().all(Url::is_tls),
+            hold: self.hold.lock().reason.clone(),
+            applied: progress.applied,
+            data_bytes: shared.size().total_bytes,
+            priority: self.config.features.autopilot().map_or(0, |autopilot| autopilot.leader_priority),
+            sync_ms: disk.sync_ms(),
+            is_demoted: disk.is_demoted(self.began.elapsed()),
+        }
+    }
+
+    async fn rounds(&self, shared: &Shared) {
+        let remove_after = self.config.features.autopilot().and_then(|autopilot| autopilot.remove_after);
+        let limits = Limits { max_learners: self.config.cluster.max_learners, remove_after };
+        let (mut term, mut steward) = (0, Steward::new(limits));
+        loop {
+            tokio::time::sleep(PAUSE).await;
+            let syncs = &shared.metrics.disk.wal_fsync;
+            self.disk
+                .lock()
+                .observe(Duration::from_secs_f64(syncs.get_sample_sum()), syncs.get_sample_count());
+            let (seen, own) = (shared.leadership().seen(), self.state(shared));
+            let callers = self.callers.lock().urls();
+            let mut urls = BTreeSet::from_iter(callers.iter().cloned());
+            self.announce_move(shared, &own).await;
+            let mut hold = String::new();
+            if seen.leader == shared.member_id {
+                if std::mem::replace(&mut term, seen.term) != seen.term {
+                    steward = Steward::new(limits);
+                }
+                urls.extend(self.report(shared).urls().cloned());
+                let (answers, _) = survey(&shared.peer_client, &urls).await;
+                let (now, id, progress) = (self.began.elapsed(), shared.member_id, progress(shared).await);
+                match steward.decide(&Round {
+                    now,
+                    id,
+                    own: &own,
+                    progress: &progress,
+                    answers: &answers,
+                    callers: &callers,
+                }) {
+                    Ok(Some(action)) => hold = self.act(shared, term, &own, action).await,
+                    Ok(None) => {}
+                    Err(cause) => hold = cause.to_string(),
+                }
+            } else if seen.leader == 0 {
+                redirect(shared, &own, &survey(&shared.peer_client, &urls).await.0);
+            }
+            self.hold.lock().set(hold, &shared.metrics);
+        }
+    }
+
+    /// Calls all others while the member list has other URLs for this member.
+    async fn announce_move(&self, shared: &Shared, own: &Running) {
+        let own_urls = sorted(&self.config.cluster.advertise_peer);
+        if own.member(shared.member_id).is_some_and(|listed| listed.peer_urls != own_urls) {
+            let mut urls = seeds(&self.config).await;
+            urls.extend(own.members.iter().flat_map(|member| member.peer_urls.clone()));
+            urls.extend(self.callers.lock().urls());
+            join_all(urls.iter().map(|url| call(&shared.peer_client, url, shared.cluster_id, &own_urls)))
+                .await;
+        }
+    }
+
+    /// Carries out an action that was decided in `term` on the state `own`. Returns why it failed, or nothing.
+    async fn act(&self, shared: &Shared, term: u64, own: &Running, action: Action) -> String {
+        let (kind, id, reason) = describe(&action);
+        let acted = tokio::time::timeout(shared.limits().request_timeout, async {
+            shared.read_barrier().await?;
+            if shared.leadership().seen().term != term || self.state(shared).members != own.members {
+                return Ok(());
+            }
+            self.carry_out(shared, action).await?;
+            record_action(&shared.metrics, kind, id, &reason);
+            Ok(())
+        });
+        let failed = acted.await.unwrap_or(Err(Error::Timeout)).err();
+        failed
+            .map(|error| format!("the action {kind} on member {id:x} has failed: {error}"))
+            .unwrap_or_default()
+    }
+
+    async fn carry_out(&self, shared: &Shared, action: Action) -> Result<(), Error> {
+        match action {
+            Action::Add(learner) => membership::add_learner(shared, member(learner)).await,
+            Action::Promote(id) => {
+                membership::promote_here(shared, id).await.unwrap_or(Err(Error::NotLeader)).map(drop)
+            }
+            Action::Replace(id) | Action::RemoveSilent(id) => membership::remove(shared, id).await.map(drop),
+            Action::Move(id, peer_urls) => membership::update(shared, id, peer_urls).await.map(drop),
+            Action::Transfer(to, cause) => {
+                transfer(shared, to, shared.limits().request_timeout).await?;
+                if matches!(cause, Handover::SlowDisk { .. }) {
+                    self.disk.lock().demote(self.began.elapsed());
+                    let dir = super::MemberFiles::of(&self.config).wal_dir.display().to_string();
+                    tracing::warn!(dir, %cause, "gave up the leadership because this disk is slow");
+                }
+                Ok(())
+            }
+        }
+    }
+}
+
+/// Runs the member's autopilot, if it has one, until it stops.
+pub(crate) async fn run(shared: Arc<Shared>) {
+    let Some(pilot) = &shared.autopilot else { return };
+    let (stopped, rounds) =
+        (shared.shutdown.token(), pilot.stopping.run_until_cancelled(pilot.rounds(&shared)));
+    stopped.run_until_cancelled(rounds).await;
+}
+
+async fn progress(shared: &Shared) -> BTreeMap<u64, Progress> {
+    let members = shared.replication().await.unwrap_or_default().progress.into_iter();
+    let of = |id, matched| (id, Progress { matched, is_connected: shared.connected_since(id).is_some() });
+    members.map(|member| of(member.id, member.matched)).collect()
+}
+
+/// Dials moved members where they are now. If all have moved, they could otherwise never elect the leader that lists them there.
+fn redirect(shared: &Shared, own: &Running, answers: &[Answer]) {
+    for Answer { report, .. } in answers.iter().filter(|answer| answer.is_direct()) {
+        let is_member = report.running.as_ref().is_some_and(|seen| seen.cluster_id == own.cluster_id);
+        if is_member && shared.connected_since(report.id).is_none() {
+            shared.peers.update(report.id, &report.peer_urls);
+        }
+    }
+}
+
+/// An action's label, its member and its reason.
+fn describe(action: &Action) -> (&'static str, u64, String) {
+    match action {
+        Action::Add(new) => {
+            ("add", new.id, format!("{} at {} has applied", new.name, new.peer_urls.join(",")))
+        }
+        Action::Promote(id) => ("promote", *id, "the learner has kept up".to_owned()),
+        Action::Replace(id) => {
+            ("replace", *id, "it is back without usable data, and joins under a new id".to_owned())
+        }
+        Action::RemoveSilent(id) => {
+            ("remove_silent", *id, "it is silent, and a learner has caught up".to_owned())
+        }
+        Action::Move(id, urls) => ("move", *id, format!("it now runs at {}", urls.join(","))),
+        Action::Transfer(id, cause @ Handover::SlowDisk { .. }) => ("slow_disk", *id, cause.to_string()),
+        Action::Transfer(id, cause @ Handover::Priority { .. }) => ("priority", *id, cause.to_string()),
+    }
+}

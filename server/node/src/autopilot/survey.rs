@@ -1,0 +1,102 @@
+//! Finds the other processes, and fetches their reports.
+
+use super::{listed, sorted};
+use crate::{
+    coordination::lists::parse_list,
+    peer::{PeerClient, PeerRequest, routes::AUTOPILOT},
+};
+use futures::future::join_all;
+use http::StatusCode;
+use oxetcd_api::limits;
+use oxetcd_autopilot::{Answer, Report, Running};
+use oxetcd_config::Config;
+use oxetcd_dns::{Resolver, service};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::{Duration, Instant},
+};
+
+/// Timeout of a request. A member that does not answer delays each round by this much.
+const TIMEOUT: Duration = Duration::from_secs(2);
+/// How long a caller's URL is asked after its last call, and how many are kept.
+const CALLER_LIFETIME: Duration = Duration::from_secs(15);
+const MAX_CALLERS: usize = 64;
+
+/// The peer URLs of processes that have contacted this one.
+#[derive(Default)]
+pub(super) struct Callers(BTreeMap<String, Instant>);
+
+impl Callers {
+    /// Adds comma-separated URLs.
+    pub(super) fn add(&mut self, urls: &str) {
+        self.0.retain(|_, at| at.elapsed() < CALLER_LIFETIME);
+        for url in urls.split(',').filter(|url| url.parse::<oxetcd_config::Url>().is_ok()) {
+            if self.0.len() < MAX_CALLERS || self.0.contains_key(url) {
+                self.0.insert(url.to_owned(), Instant::now());
+            }
+        }
+    }
+
+    pub(super) fn urls(&self) -> Vec<String> {
+        self.0.iter().filter(|(_, at)| at.elapsed() < CALLER_LIFETIME).map(|(url, _)| url.clone()).collect()
+    }
+}
+
+/// The peer URLs in `--initial-cluster`, or in the SRV records as they are now.
+pub(super) async fn seeds(config: &Config) -> BTreeSet<String> {
+    let discovery = &config.cluster.discovery;
+    if discovery.srv.is_empty() {
+        return config
+            .cluster
+            .members()
+            .unwrap_or_default()
+            .iter()
+            .flat_map(|(_, urls)| sorted(urls))
+            .collect();
+    }
+    let Ok(resolver) = Resolver::of_system() else { return BTreeSet::new() };
+    let mut urls = BTreeSet::new();
+    for scheme in ["https", "http"] {
+        let places =
+            resolver.places(&service("etcd-server", &discovery.srv_name, scheme), &discovery.srv).await;
+        let url = |place: oxetcd_dns::Place| {
+            format!("{scheme}://{}:{}", place.host.trim_end_matches('.'), place.port)
+        };
+        urls.extend(places.unwrap_or_default().into_iter().map(url));
+    }
+    urls
+}
+
+/// Asks all `urls` at once. Returns the answers, and what went wrong with the others.
+pub(super) async fn survey(client: &PeerClient, urls: &BTreeSet<String>) -> (Vec<Answer>, Vec<String>) {
+    let (mut answers, mut failures) = (Vec::new(), Vec::new());
+    for (url, report) in urls.iter().zip(join_all(urls.iter().map(|url| ask(client, url))).await) {
+        match report {
+            Ok(report) => answers.push(Answer { url: url.clone(), report }),
+            Err(error) => failures.push(format!("{url}: {error}")),
+        }
+    }
+    (answers, failures)
+}
+
+async fn ask(client: &PeerClient, url: &str) -> Result<Report, Box<dyn std::error::Error + Send + Sync>> {
+    let get = |path| PeerRequest::get(path).within(TIMEOUT).at_most(limits::MEMBER_LIST_BYTES);
+    let reply = client.ask(url, &get(AUTOPILOT)).await?;
+    match reply.status {
+        StatusCode::OK => Ok(serde_json::from_slice(&reply.body)?),
+        // A member without autopilot.
+        StatusCode::NOT_FOUND => {
+            let list = parse_list(&client.ask(url, &get("/members")).await?)?;
+            let members = list.members.iter().map(listed).collect();
+            let running = Some(Running { cluster_id: list.cluster_id, members, ..Running::default() });
+            Ok(Report { running, ..Report::default() })
+        }
+        status => Err(format!("{status}: {}", reply.text()).into()),
+    }
+}
+
+/// Asks the member at `url` to fetch this process's report. It is repeated every round, so a failure does not matter.
+pub(super) async fn call(client: &PeerClient, url: &str, cluster_id: u64, own_urls: &[String]) {
+    let request = PeerRequest::post(AUTOPILOT, "text/plain", own_urls.join(","));
+    let _ = client.ask(url, &request.within_cluster(cluster_id).within(TIMEOUT)).await;
+}

@@ -1,0 +1,210 @@
+//! The rounds of a process without usable data, until it has a place in a cluster.
+
+use super::{
+    MemberFiles, WaitLog, member, record_action, sorted,
+    survey::{Callers, call, seeds, survey},
+};
+use crate::{
+    FatalError, MembershipError, bootstrap::Joining, coordination::versions::check_versions, peer::PeerClient,
+};
+use oxetcd_autopilot::{Answer, Applicant, Identity, Record, Step, Wait};
+use oxetcd_config::{ClusterState, Config};
+use oxetcd_metrics::Metrics;
+use parking_lot::Mutex;
+use std::{
+    collections::BTreeSet,
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+/// The pause between two rounds.
+const PAUSE: Duration = Duration::from_millis(250);
+
+/// A process that waits for a cluster. Its peer listeners must serve [`WaitingRoom::report`] meanwhile.
+pub struct WaitingRoom {
+    files: MemberFiles,
+    has_data: bool,
+    applicant: Mutex<Applicant>,
+    callers: Mutex<Callers>,
+    log: Mutex<WaitLog>,
+    metrics: Arc<Metrics>,
+}
+
+/// The place that the member has taken, if its log may not be complete yet.
+pub(crate) fn joining(config: &Config) -> Result<Option<Joining>, FatalError> {
+    let seat = MemberFiles::of(config).load()?.and_then(|record| record.seat);
+    Ok(seat.map(|seat| Joining {
+        member_id: seat.id,
+        cluster_id: seat.cluster_id,
+        members: seat.members.into_iter().map(member).collect(),
+        is_by_autopilot: true,
+    }))
+}
+
+impl WaitingRoom {
+    /// `None` if the member can open its data.
+    pub(crate) fn enter(config: &Config, metrics: &Arc<Metrics>) -> Result<Option<Arc<Self>>, FatalError> {
+        let (files, founders) = (MemberFiles::of(config), founders(config)?);
+        let record = files.load()?;
+        let may_open = record.as_ref().map_or(files.has_log, |record| record.may_open(files.has_log));
+        if may_open || config.member.force_new_cluster && files.has_log {
+            return Ok(None);
+        }
+        let mut found = files.inspect()?;
+        // A damaged record may have named a cluster.
+        let (record, is_known) = record.map_or((Record::default(), false), |record| (record, true));
+        found.copies = found.copies.max(usize::from(!is_known));
+        let identity = Identity {
+            name: config.member.name.clone(),
+            peer_urls: sorted(&config.cluster.advertise_peer),
+            token: config.cluster.token.clone(),
+            founders,
+            cluster_id_of: oxetcd_datadir::cluster_id,
+        };
+        let applicant = Mutex::new(Applicant::new(identity, record, found, fresh_id()));
+        let (callers, log, has_data) = (Mutex::default(), Mutex::default(), found.has_data);
+        let room = WaitingRoom { files, has_data, applicant, callers, log, metrics: metrics.clone() };
+        if has_data && !room.files.can_set_aside() {
+            return Err(room.refusal("member/snap is a link or a mount point, and cannot be set aside"));
+        } else if has_data {
+            let record = room.files.record.display().to_string();
+            tracing::error!(
+                error = room.fault(),
+                record,
+                "the data is unusable; autopilot tries to replace this member"
+            );
+        }
+        if is_known {
+            room.files.save(&room.record())?;
+        }
+        Ok(Some(Arc::new(room)))
+    }
+
+    /// This process's report, as JSON.
+    pub fn report(&self) -> String {
+        serde_json::to_string(&self.applicant.lock().report()).unwrap_or_default()
+    }
+
+    /// Why it waits.
+    pub fn reason(&self) -> String {
+        self.log.lock().reason.clone()
+    }
+
+    /// Its metrics.
+    pub fn metrics(&self) -> &Metrics {
+        &self.metrics
+    }
+
+    /// Notes that a member at these comma-separated peer URLs has tried to reach this one by raft.
+    pub fn dialed_by(&self, urls: &str) {
+        self.callers.lock().add(urls);
+    }
+
+    /// Runs rounds until the record holds a seat, and any old data is set aside.
+    pub(crate) async fn wait(&self, config: &Config, client: &PeerClient) -> Result<(), FatalError> {
+        let (began, own) = (Instant::now(), self.applicant.lock().report());
+        let mut learned = BTreeSet::new();
+        loop {
+            let (mut known, fault) = (seeds(config).await, self.fault());
+            known.extend(self.record().peer_urls.into_iter().chain(std::mem::take(&mut learned)));
+            let mut urls = known.clone();
+            urls.extend(self.callers.lock().urls());
+            urls.retain(|url| !own.peer_urls.contains(url));
+            let (mut answers, failures) = survey(client, &urls).await;
+            // Another cluster may dial an address that one of its members once had.
+            let lists_this = |answer: &Answer| {
+                answer
+                    .report
+                    .running
+                    .iter()
+                    .flat_map(|seen| &seen.members)
+                    .any(|member| member.name == own.name)
+            };
+            answers.retain(|answer| known.contains(&answer.url) || lists_this(answer));
+            learned.extend(answers.iter().flat_map(|answer| answer.report.urls().cloned()));
+            let has_peers = !urls.is_empty() || !config.cluster.discovery.srv.is_empty();
+            let step = self.applicant.lock().decide(began.elapsed(), &answers, has_peers, fresh_id());
+            let wait = match step {
+                Step::Wait(wait) => wait,
+                Step::Apply { url, wait } => {
+                    let record = self.record();
+                    self.files.save(&record)?;
+                    call(client, &url, record.cluster_id, &own.peer_urls).await;
+                    wait
+                }
+                Step::Start => return self.start(config, client).await,
+                Step::Stop(refusal) => {
+                    self.files.save(&self.record())?;
+                    return Err(MembershipError::NotReplaced { fault, reason: refusal.to_string() }.into());
+                }
+            };
+            self.log.lock().set(describe(&wait, &failures), &self.metrics);
+            tokio::time::sleep(PAUSE).await;
+        }
+    }
+
+    async fn start(&self, config: &Config, client: &PeerClient) -> Result<(), FatalError> {
+        let record = self.record();
+        let members = record.seat.iter().flat_map(|seat| seat.members.iter().cloned().map(member));
+        let members: Vec<_> = members.collect();
+        let own = members.iter().find(|member| member.id == record.id).cloned().unwrap_or_default();
+        if own.name.is_empty() {
+            check_versions(client, &members, own.id, config.raft.request_timeout()).await?;
+        }
+        if self.has_data {
+            let reason = format!(
+                "the old id is removed, and its data is now in {}",
+                self.files.set_aside()?.display()
+            );
+            record_action(&self.metrics, "set_aside", own.id, &reason);
+        }
+        self.files.save(&record)?;
+        self.log.lock().set(String::new(), &self.metrics);
+        match own.is_learner || own.name.is_empty() {
+            true => record_action(&self.metrics, "join", own.id, "the cluster has added this member"),
+            false => {
+                record_action(&self.metrics, "found", own.id, "this member is a founder of a new cluster")
+            }
+        }
+        Ok(())
+    }
+
+    fn record(&self) -> Record {
+        self.applicant.lock().record.clone()
+    }
+
+    fn fault(&self) -> String {
+        let missing =
+            || format!("there is a database, but no write-ahead log in {}", self.files.wal_dir.display());
+        self.record().fault.unwrap_or_else(missing)
+    }
+
+    fn refusal(&self, reason: &str) -> FatalError {
+        MembershipError::NotReplaced { fault: self.fault(), reason: reason.to_owned() }.into()
+    }
+}
+
+/// The founders' names; none if this member must not found a cluster.
+fn founders(config: &Config) -> Result<Vec<String>, FatalError> {
+    let cluster = &config.cluster;
+    let initial = if cluster.discovery.srv.is_empty() { cluster.members()? } else { Vec::new() };
+    let named = config.features.autopilot().map(|autopilot| autopilot.founders.clone()).unwrap_or_default();
+    Ok(match cluster.state {
+        ClusterState::Existing => Vec::new(),
+        ClusterState::New if named.is_empty() => initial.into_iter().map(|(name, _)| name).collect(),
+        ClusterState::New => named,
+    })
+}
+
+fn fresh_id() -> u64 {
+    rand::random_range(1..u64::MAX)
+}
+
+/// Adds the failed requests to a wait that they may cause.
+fn describe(wait: &Wait, failures: &[String]) -> String {
+    match wait {
+        Wait::Founding | Wait::Applied | Wait::Held(_) => wait.to_string(),
+        _ if failures.is_empty() => wait.to_string(),
+        _ => format!("{wait}. No answer from {}", failures.join("; ")),
+    }
+}

@@ -1,0 +1,102 @@
+//! Creates a member's WAL, or reopens it.
+
+use super::open::{BootOptions, make_dir};
+use crate::{DataError, FatalError, MembershipError};
+use oxetcd_api::etcdserverpb::Metadata;
+use oxetcd_config::{ClusterState, Url};
+use oxetcd_consensus::{Disk, RestoredLog, Wal, WalError, WalOptions, node::bootstrap};
+use oxetcd_machine::Member;
+use prost::Message;
+use std::{path::Path, sync::Arc};
+
+pub(super) struct Log {
+    pub(super) member_id: u64,
+    pub(super) cluster_id: u64,
+    pub(super) wal: Wal,
+    pub(super) restored: RestoredLog,
+}
+
+/// The initial members, sorted by id, and this member's id.
+fn founders(options: &BootOptions) -> Result<(Vec<Member>, u64), FatalError> {
+    let initial = options.cluster.members_for_bootstrap(&options.name)?;
+    let member = |(name, urls): (String, Vec<Url>)| {
+        let peer_urls: Vec<String> = urls.iter().map(ToString::to_string).collect();
+        let id = oxetcd_datadir::member_id(&peer_urls, &options.cluster.token);
+        Member { id, name, peer_urls, ..Member::default() }
+    };
+    let mut members: Vec<Member> = initial.into_iter().map(member).collect();
+    members.sort_by_key(|member| member.id);
+    let me = members.iter().find(|member| member.name == options.name);
+    let me = me.ok_or_else(|| MembershipError::NotInInitialCluster { name: options.name.clone() })?.id;
+    Ok((members, me))
+}
+
+/// Creates a WAL with this member's identity, and the initial members as its first entries.
+pub(super) fn create(
+    disk: &Arc<dyn Disk>,
+    dir: &Path,
+    wal: WalOptions,
+    options: &BootOptions,
+) -> Result<Log, FatalError> {
+    let (members, member_id, cluster_id) = match &options.joining {
+        Some(joining) => (joining.founders().to_vec(), joining.member_id, joining.cluster_id),
+        None => {
+            let (members, me) = founders(options)?;
+            let cluster_id = cluster_id(&members);
+            (members, me, cluster_id)
+        }
+    };
+    let metadata = Metadata { node_id: Some(member_id), cluster_id: Some(cluster_id) };
+    make_dir(dir)?;
+    let mut wal = Wal::create(disk.clone(), dir, &metadata.encode_to_vec(), wal)
+        .map_err(|source| DataError::CreateWal { dir: dir.to_owned(), source })?;
+    let restored =
+        if members.is_empty() { RestoredLog::default() } else { first_entries(&mut wal, &members)? };
+    Ok(Log { member_id, cluster_id, wal, restored })
+}
+
+pub(super) fn cluster_id(members: &[Member]) -> u64 {
+    let ids: Vec<u64> = members.iter().map(|member| member.id).collect();
+    oxetcd_datadir::cluster_id(&ids)
+}
+
+fn first_entries(wal: &mut Wal, members: &[Member]) -> Result<RestoredLog, FatalError> {
+    let context = |member: &Member| serde_json::to_vec(member).unwrap_or_default().into();
+    let peers: Vec<_> = members.iter().map(|member| (member.id, context(member))).collect();
+    let first = bootstrap(&peers);
+    wal.append(&first.entries, Some(&first.hard_state), true)?;
+    Ok(first)
+}
+
+pub(super) fn reopen(
+    disk: &Arc<dyn Disk>,
+    dir: &Path,
+    wal: WalOptions,
+    options: &BootOptions,
+) -> Result<Log, FatalError> {
+    let (mut wal, replay) = Wal::open_newest(disk.clone(), dir, wal).map_err(|error| match error {
+        WalError::Locked(locked) => DataError::InUse { dir: options.data_dir.clone(), locked },
+        source @ WalError::Io { .. } => DataError::OpenWal { dir: dir.to_owned(), source },
+        source => DataError::WalDamaged { dir: dir.to_owned(), source },
+    })?;
+    if replay.repaired {
+        tracing::warn!(dir = %dir.display(), "repaired a torn tail of the write-ahead log");
+    }
+    let metadata = Metadata::decode(replay.metadata.clone())
+        .map_err(|source| DataError::WalMetadata { dir: dir.to_owned(), source })?;
+    // The process may have been killed between making the log and writing its first entries. The log of a member
+    // that joins is empty until the leader has reached it.
+    let founder = options.cluster.state == ClusterState::New;
+    let empty = replay.entries.is_empty() && replay.start.index() == 0;
+    let mut restored = RestoredLog::from(replay);
+    if empty && (founder || options.joining.is_some()) {
+        let members = match &options.joining {
+            Some(joining) => joining.founders().to_vec(),
+            None => founders(options)?.0,
+        };
+        if cluster_id(&members) == metadata.cluster_id() {
+            restored = first_entries(&mut wal, &members)?;
+        }
+    }
+    Ok(Log { member_id: metadata.node_id(), cluster_id: metadata.cluster_id(), wal, restored })
+}

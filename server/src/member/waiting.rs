@@ -1,0 +1,30 @@
+//! The listeners of a process whose autopilot waits for a cluster.
+
+use super::{MemberRuntime, net_limits, sockets::Sockets};
+use crate::{
+    Error,
+    http::{Access, Role, WaitingHttp},
+};
+use oxetcd_node::PreparedNode;
+use oxetcd_transport::server::serve;
+use std::sync::Arc;
+use tokio::task::JoinSet;
+use tokio_util::sync::CancellationToken;
+
+/// Resolves when the member can open its data, and its addresses are free again.
+pub(super) async fn wait_for_cluster(node: &mut PreparedNode, runtime: &MemberRuntime) -> Result<(), Error> {
+    let Some(room) = node.waiting_room() else { return Ok(()) };
+    // An address in use fails before the cluster is changed. The client sockets are closed at once, so that clients fail over.
+    let Sockets { peer, metrics, .. } = Sockets::bind(node, &runtime.control).await?;
+    let (mut servers, over) = (JoinSet::new(), CancellationToken::new());
+    for (listeners, role) in [(peer, Role::Peer), (metrics, Role::Metrics)] {
+        let http = Arc::new(WaitingHttp { room: room.clone(), access: Access::of(node.config()), role });
+        for listener in listeners {
+            servers.spawn(serve(listener, http.clone(), net_limits(node.config()), over.clone()));
+        }
+    }
+    let waited = node.wait_for_cluster().await;
+    over.cancel();
+    servers.join_all().await;
+    Ok(waited?)
+}
