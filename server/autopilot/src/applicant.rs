@@ -92,6 +92,7 @@ impl Applicant {
             founders,
             first_founder: self.first_founder,
             former_id: self.former_id(),
+            applies_to: if self.record.has_applied { self.record.cluster_id } else { 0 },
         };
         Report { id: self.id, name, peer_urls, token, waiting: Some(waiting), running: None }
     }

@@ -5,7 +5,7 @@
 //!
 //! * A process without usable data is an [`Applicant`]. It draws a random member id, and starts only when a member list holds
 //!   that id. So no id ever votes without the log that it has written.
-//! * Only the leader's [`Steward`] changes the membership. An application merely makes it fetch the applicant's report, so a
+//! * Only the leader's [`Steward`] changes the membership. A call merely makes it fetch the applicant's report, so a
 //!   delayed one does no harm.
 
 #![doc(hidden)]

@@ -32,6 +32,8 @@ pub struct Waiting {
     pub first_founder: u64,
     /// The id of its unusable data; 0 if unknown.
     pub former_id: u64,
+    /// The cluster that it asks to join; 0 for none.
+    pub applies_to: u64,
 }
 
 /// The state of a member that runs raft.
@@ -106,6 +108,11 @@ impl Running {
     /// The member with this id.
     pub fn member(&self, id: u64) -> Option<&Listed> {
         self.members.iter().find(|member| member.id == id)
+    }
+
+    /// Whether member `id` is listed at these URLs. A member announces its own until it is, also before it has a list.
+    pub fn lists_at(&self, id: u64, peer_urls: &[String]) -> bool {
+        self.member(id).is_some_and(|member| member.peer_urls == peer_urls)
     }
 }
 

@@ -46,10 +46,8 @@ pub struct Round<'a> {
     pub own: &'a Running,
     /// By member id.
     pub progress: &'a BTreeMap<u64, Progress>,
-    /// From the URLs of all members, and from `callers`.
+    /// From the URLs of all members, and of the processes that have recently called.
     pub answers: &'a [Answer],
-    /// The URLs of the processes that have recently applied, or announced a move.
-    pub callers: &'a [String],
 }
 
 /// What the leader does. The host first confirms that it still leads in the same term, with the same member list.
@@ -195,8 +193,8 @@ impl Steward {
     fn admit(&self, round: &Round<'_>, answer: &Answer) -> Result<Option<Action>, Hold> {
         let (own, Report { id, name, peer_urls, waiting, .. }) = (round.own, &answer.report);
         let is_new = *id != 0 && own.member(*id).is_none() && !own.removed.contains(id);
-        let has_applied = answer.is_direct() && round.callers.contains(&answer.url);
-        let Some(waiting) = waiting.as_ref().filter(|_| is_new && has_applied) else { return Ok(None) };
+        let waiting = waiting.as_ref().filter(|its| its.applies_to == own.cluster_id);
+        let Some(waiting) = waiting.filter(|_| is_new && answer.is_direct()) else { return Ok(None) };
         let find = |matches: &dyn Fn(&Listed) -> bool| own.members.iter().find(|member| matches(member));
         let old = own.member(waiting.former_id).or_else(|| find(&|member| member.is_at(peer_urls)));
         let Some(old) = old.or_else(|| find(&|member| member.name == *name)) else {

@@ -50,16 +50,17 @@ impl WaitingHttp {
             (Role::Peer, AUTOPILOT) => Text::ok(self.room.report()).with_type(JSON),
             (Role::Metrics, "/livez") => Text::ok("ok\n"),
             (Role::Metrics, "/metrics") => Text::ok(self.room.metrics().render()).with_type(EXPOSITION),
-            (role, _) => {
-                let dialer = request.headers().get("x-peerurls").and_then(|urls| urls.to_str().ok());
-                if let Some(urls) = dialer.filter(|_| role == Role::Peer) {
+            (Role::Peer, _) => {
+                if let Some(urls) = request.headers().get("x-peerurls").and_then(|urls| urls.to_str().ok()) {
                     self.room.dialed_by(urls);
                 }
-                Text::error(
-                    StatusCode::SERVICE_UNAVAILABLE,
-                    format!("autopilot waits: {}", self.room.reason()),
-                )
+                // The dialer logs each new text.
+                Text::error(StatusCode::SERVICE_UNAVAILABLE, "autopilot waits")
             }
+            _ => Text::error(
+                StatusCode::SERVICE_UNAVAILABLE,
+                format!("autopilot waits: {}", self.room.reason()),
+            ),
         }
     }
 }

@@ -21,9 +21,10 @@ use oxetcd_machine::Member;
 use oxetcd_metrics::Metrics;
 use std::time::{Duration, Instant};
 
-/// How long a wait lasts before it is a warning, and how often that is repeated.
-const WARN_AFTER: Duration = Duration::from_secs(10);
-const WARN_INTERVAL: Duration = Duration::from_secs(60);
+/// How long a reason for waiting holds before it is logged. Its advice would be wrong during an election.
+const LOG_AFTER: Duration = Duration::from_secs(3);
+/// How often a lasting wait is logged as a warning.
+const WARN_INTERVAL: Duration = Duration::from_secs(30);
 
 fn listed(member: &Member) -> Listed {
     let mut peer_urls = member.peer_urls.clone();
@@ -48,23 +49,27 @@ fn record_action(metrics: &Metrics, action: &str, id: u64, reason: &str) {
     tracing::info!(action, member = format!("{id:x}"), reason, "autopilot acted");
 }
 
-/// Why autopilot waits. Logs a new reason at once, and a lasting one as a warning.
+/// Why autopilot waits.
 #[derive(Default)]
 struct WaitLog {
     reason: String,
+    log_at: Option<Instant>,
     warn_at: Option<Instant>,
 }
 
 impl WaitLog {
     /// An empty reason ends the wait.
     fn set(&mut self, reason: String, metrics: &Metrics) {
+        let now = Instant::now();
         metrics.autopilot.waiting.set(i64::from(!reason.is_empty()));
         if reason.is_empty() {
-            self.warn_at = None;
-        } else if *self.warn_at.get_or_insert(Instant::now() + WARN_AFTER) <= Instant::now() {
+            *self = WaitLog::default();
+        } else if *self.warn_at.get_or_insert(now + WARN_INTERVAL) <= now {
             tracing::warn!(reason, "autopilot waits");
-            self.warn_at = Some(Instant::now() + WARN_INTERVAL);
+            (self.log_at, self.warn_at) = (None, None);
         } else if reason != self.reason {
+            self.log_at = Some(now + LOG_AFTER);
+        } else if self.log_at.take_if(|at| *at <= now).is_some() {
             tracing::info!(reason, "autopilot waits");
         }
         self.reason = reason;

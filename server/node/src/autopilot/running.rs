@@ -1,7 +1,7 @@
 //! The rounds of a running member: it reports its state and announces a move; as the leader it carries out the steward's actions.
 
 use super::{
-    WaitLog, listed, member, record_action, sorted,
+    MemberFiles, WaitLog, listed, member, record_action, sorted,
     survey::{Callers, call, seeds, survey},
 };
 use crate::{
@@ -98,8 +98,7 @@ impl Pilot {
                 .lock()
                 .observe(Duration::from_secs_f64(syncs.get_sample_sum()), syncs.get_sample_count());
             let (seen, own) = (shared.leadership().seen(), self.state(shared));
-            let callers = self.callers.lock().urls();
-            let mut urls = BTreeSet::from_iter(callers.iter().cloned());
+            let mut urls = BTreeSet::from_iter(self.callers.lock().urls());
             self.announce_move(shared, &own).await;
             let mut hold = String::new();
             if seen.leader == shared.member_id {
@@ -109,14 +108,7 @@ impl Pilot {
                 urls.extend(self.report(shared).urls().cloned());
                 let (answers, _) = survey(&shared.peer_client, &urls).await;
                 let (now, id, progress) = (self.began.elapsed(), shared.member_id, progress(shared).await);
-                match steward.decide(&Round {
-                    now,
-                    id,
-                    own: &own,
-                    progress: &progress,
-                    answers: &answers,
-                    callers: &callers,
-                }) {
+                match steward.decide(&Round { now, id, own: &own, progress: &progress, answers: &answers }) {
                     Ok(Some(action)) => hold = self.act(shared, term, &own, action).await,
                     Ok(None) => {}
                     Err(cause) => hold = cause.to_string(),
@@ -128,13 +120,17 @@ impl Pilot {
         }
     }
 
-    /// Calls all others while the member list has other URLs for this member.
+    /// Calls all others until the member list has this member where it is.
     async fn announce_move(&self, shared: &Shared, own: &Running) {
         let own_urls = sorted(&self.config.cluster.advertise_peer);
-        if own.member(shared.member_id).is_some_and(|listed| listed.peer_urls != own_urls) {
+        if !own.lists_at(shared.member_id, &own_urls) {
             let mut urls = seeds(&self.config).await;
             urls.extend(own.members.iter().flat_map(|member| member.peer_urls.clone()));
             urls.extend(self.callers.lock().urls());
+            // The leader may be missing from this member's list.
+            let (answers, _) = survey(&shared.peer_client, &urls).await;
+            let urls: BTreeSet<&String> =
+                answers.iter().flat_map(|answer| answer.report.urls().chain([&answer.url])).collect();
             join_all(urls.iter().map(|url| call(&shared.peer_client, url, shared.cluster_id, &own_urls)))
                 .await;
         }
@@ -142,7 +138,7 @@ impl Pilot {
 
     /// Carries out an action that was decided in `term` on the state `own`. Returns why it failed, or nothing.
     async fn act(&self, shared: &Shared, term: u64, own: &Running, action: Action) -> String {
-        let (kind, id, reason) = describe(&action);
+        let (kind, id, reason) = describe(&action, &self.config);
         let acted = tokio::time::timeout(shared.limits().request_timeout, async {
             shared.read_barrier().await?;
             if shared.leadership().seen().term != term || self.state(shared).members != own.members {
@@ -170,8 +166,6 @@ impl Pilot {
                 transfer(shared, to, shared.limits().request_timeout).await?;
                 if matches!(cause, Handover::SlowDisk { .. }) {
                     self.disk.lock().demote(self.began.elapsed());
-                    let dir = super::MemberFiles::of(&self.config).wal_dir.display().to_string();
-                    tracing::warn!(dir, %cause, "gave up the leadership because this disk is slow");
                 }
                 Ok(())
             }
@@ -204,7 +198,7 @@ fn redirect(shared: &Shared, own: &Running, answers: &[Answer]) {
 }
 
 /// An action's label, its member and its reason.
-fn describe(action: &Action) -> (&'static str, u64, String) {
+fn describe(action: &Action, config: &Config) -> (&'static str, u64, String) {
     match action {
         Action::Add(new) => {
             ("add", new.id, format!("{} at {} has applied", new.name, new.peer_urls.join(",")))
@@ -217,7 +211,11 @@ fn describe(action: &Action) -> (&'static str, u64, String) {
             ("remove_silent", *id, "it is silent, and a learner has caught up".to_owned())
         }
         Action::Move(id, urls) => ("move", *id, format!("it now runs at {}", urls.join(","))),
-        Action::Transfer(id, cause @ Handover::SlowDisk { .. }) => ("slow_disk", *id, cause.to_string()),
+        Action::Transfer(id, cause @ Handover::SlowDisk { .. }) => (
+            "slow_disk",
+            *id,
+            format!("{cause}: check the disk of {}", MemberFiles::of(config).wal_dir.display()),
+        ),
         Action::Transfer(id, cause @ Handover::Priority { .. }) => ("priority", *id, cause.to_string()),
     }
 }

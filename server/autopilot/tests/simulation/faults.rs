@@ -1,0 +1,79 @@
+//! The faults, and which losses of data a run allows.
+
+use crate::world::{Disk, Host, Losses, Process, World};
+use oxetcd_autopilot::Listed;
+
+impl World {
+    pub(crate) fn fault(&mut self, at: usize) {
+        let longest_ms = self.random.pick(&[300, 300, 3000, 15_000]).unwrap();
+        let until_ms = self.now_ms + self.random.below(longest_ms);
+        let (kind, may_lose, may_move) = (self.random.below(12), self.may_lose(at), self.may_move(at));
+        let host = &mut self.hosts[at];
+        match kind {
+            _ if matches!(host.process, Process::Removed) => return,
+            0 | 1 => {}
+            2..=4 if may_lose => (host.disk, self.wipes) = (Disk::default(), self.wipes + 1),
+            5 if may_lose && host.disk.log.is_some() && host.disk.copies < 3 => host.disk.is_damaged = true,
+            6 if may_move => host.url = format!("http://{}-{}", host.name, self.now_ms),
+            7 => host.side = self.random.below(3),
+            8 => self.hosts.iter_mut().for_each(|host| host.side = 0),
+            9 | 10 => host.stalled_until_ms = until_ms,
+            11 => host.sync_ms = self.random.pick(&[5, 5, 150, 400]).unwrap(),
+            _ => return,
+        }
+        if kind <= 6 {
+            self.hosts[at].process = Process::Down { until_ms };
+        }
+        self.trace(at, || format!("fault {kind} until {until_ms}"));
+    }
+
+    /// Disks stay as they are.
+    pub(crate) fn heal(&mut self) {
+        self.is_healed = true;
+        self.hosts.iter_mut().for_each(|host| (host.side, host.stalled_until_ms) = (0, 0));
+    }
+
+    /// The member lists that somebody may still act on.
+    fn lists(&self) -> impl Iterator<Item = &Vec<Listed>> {
+        let disks =
+            self.hosts.iter().filter(|host| !matches!(host.process, Process::Removed)).map(|host| &host.disk);
+        disks.filter_map(|Disk { log, record, .. }| {
+            log.as_ref().map(|log| &log.members).or(record.seat.as_ref().map(|seat| &seat.members))
+        })
+    }
+
+    fn may_lose(&self, at: usize) -> bool {
+        let others = || self.hosts.iter().enumerate().filter(|(other, _)| *other != at);
+        let keeps = |(other, host): (usize, &Host)| other < self.founders && host.disk.record.cluster_id != 0;
+        let is_founded = self.lists().next().is_some();
+        let is_intact = |member: &&Listed| {
+            others().any(|(_, host)| host.disk.record.id == member.id && !host.disk.is_damaged)
+        };
+        // A learner's promotion may have committed.
+        let keeps_majority = |list: &Vec<Listed>| {
+            list.iter().map(|member| member.id).chain([0]).all(|promoted| {
+                let voters = || list.iter().filter(|member| !member.is_learner || member.id == promoted);
+                voters().filter(is_intact).count() > voters().count() / 2
+            })
+        };
+        match self.losses {
+            Losses::None => false,
+            Losses::Minority if !is_founded => self.wipes == 0 && self.founders > 2,
+            Losses::Minority => others().any(keeps) && self.lists().all(keeps_majority),
+            // The first founder's data counts for nothing until another has seen it.
+            Losses::AllButOneFounder => {
+                others().any(keeps) || self.oracle.applied.is_empty() || at == 0 && self.is_unseen()
+            }
+        }
+    }
+
+    fn is_unseen(&self) -> bool {
+        self.founders > 1 && self.hosts[1..].iter().all(|host| host.disk.record.cluster_id == 0)
+    }
+
+    /// Members that have both moved find each other only by a redirect, which is the host's job. So one moves at a time.
+    fn may_move(&self, at: usize) -> bool {
+        let is_known = |listed: &Listed| self.hosts.iter().any(|host| listed.peer_urls.contains(&host.url));
+        self.member(at).is_some() && self.lists().flatten().all(is_known)
+    }
+}

@@ -1,0 +1,56 @@
+//! Autopilot on real raft replicas, in one thread and from one seed. Processes crash, stall, start late, move, and lose or damage
+//! their data; links are cut and disks slow down. The reports of one round are taken at different times.
+//!
+//! * No acknowledged write is lost, and data is set aside only after its id's removal has committed.
+//! * While one founder keeps its data, there is no second cluster.
+//! * No change leaves a majority of voters that is down.
+//! * If a majority has kept its data, the cluster is whole again after the faults, and its leader is the right one for good.
+//!
+//! `SIM_SEEDS` and `SIM_FIRST` select the seeds, and `SIM_TRACE` prints the events.
+
+mod faults;
+mod member;
+mod oracle;
+mod rounds;
+mod world;
+
+use world::{Sabotage, World};
+
+fn setting(name: &str, default: u64) -> u64 {
+    std::env::var(name).map_or(default, |text| text.parse().expect("a number"))
+}
+
+#[test]
+fn seeds() {
+    let (first, count) = (setting("SIM_FIRST", 0), setting("SIM_SEEDS", 300));
+    let mut seen = std::collections::BTreeMap::<&str, u64>::new();
+    for seed in first..first + count {
+        let mut world = World::new(seed, None);
+        world.run().unwrap_or_else(|violation| panic!("seed {seed}: {violation}"));
+        world.oracle.counts.into_iter().for_each(|(kind, count)| *seen.entry(kind).or_default() += count);
+    }
+    eprintln!("{seen:?}");
+    for kind in ["add", "promote", "replace", "remove_silent", "move", "slow_disk", "priority", "set_aside"] {
+        assert!(count < 300 || seen.contains_key(kind), "no run has had {kind}");
+    }
+}
+
+#[test]
+fn each_safety_rule_is_needed() {
+    // The search begins near a seed that shows it, because some need thousands.
+    for (sabotage, violation, first) in [
+        (Sabotage::SilenceIsEmpty, "a second cluster", 50),
+        (Sabotage::DamagedIsEmpty, "a second cluster", 100),
+        (Sabotage::FoundersAgree, "a second cluster", 2600),
+        (Sabotage::ReuseId, "acknowledged", 0),
+        (Sabotage::SetAsideAtOnce, "before its removal", 0),
+        (Sabotage::AllAreHealthy, "too few healthy voters", 2400),
+    ] {
+        let finds = |seed: &u64| {
+            World::new(*seed, Some(sabotage)).run().is_err_and(|found| found.contains(violation))
+        };
+        let seed =
+            (first..first + 10_000).find(finds).unwrap_or_else(|| panic!("{sabotage:?} goes unnoticed"));
+        eprintln!("{sabotage:?}: seed {seed}");
+    }
+}

@@ -1,0 +1,225 @@
+//! The rounds of autopilot's host: requests for reports, and the step or action that follows from them.
+
+use crate::world::{Check, Process, Sabotage, World};
+use oxetcd_autopilot::{Action, Answer, Handover, Progress, Report, Round, Running, Step, Steward, Waiting};
+use oxetcd_consensus::replica::Input;
+use std::{collections::BTreeSet, time::Duration};
+
+const TIMEOUT_MS: u64 = 2000;
+const CALLER_LIFETIME_MS: u64 = 15_000;
+
+/// A round, or the pause before the next.
+#[derive(Default)]
+pub(crate) struct Survey {
+    is_open: bool,
+    until_ms: u64,
+    /// The URLs that have yet to get the request, and when they do.
+    pending: Vec<(u64, String)>,
+    answers: Vec<Answer>,
+    /// A member's term and state when the round began.
+    own: (u64, Running),
+}
+
+impl World {
+    pub(crate) fn continue_round(&mut self, at: usize) -> Check {
+        let (now_ms, mut survey) = (self.now_ms, std::mem::take(&mut self.hosts[at].survey));
+        for (_, url) in survey.pending.extract_if(.., |(due_ms, _)| *due_ms <= now_ms) {
+            match self.ask(at, &url) {
+                Some(report) => survey.answers.push(Answer { url, report }),
+                None if self.random.chance(150) => survey.until_ms = survey.until_ms.max(now_ms + TIMEOUT_MS),
+                None => {}
+            }
+        }
+        if survey.until_ms <= now_ms {
+            survey = if survey.is_open { self.end_round(at, survey)? } else { self.begin_round(at) };
+        }
+        self.hosts[at].survey = survey;
+        Ok(())
+    }
+
+    fn host_at(&self, from: usize, url: &String) -> Option<usize> {
+        let to = self.hosts.iter().position(|host| host.url == *url)?;
+        (self.reaches(from, to) && self.hosts[to].stalled_until_ms <= self.now_ms).then_some(to)
+    }
+
+    fn ask(&self, from: usize, url: &String) -> Option<Report> {
+        self.report(self.host_at(from, url)?)
+    }
+
+    pub(crate) fn report(&self, at: usize) -> Option<Report> {
+        let host = &self.hosts[at];
+        match &host.process {
+            Process::Waiting { applicant, .. } => Some(applicant.report()),
+            Process::Running(member) => {
+                let (sync_ms, is_demoted) = (member.disk.sync_ms(), member.disk.is_demoted(self.now()));
+                let running =
+                    Some(Running { priority: host.priority, sync_ms, is_demoted, ..member.state.clone() });
+                let (name, peer_urls) = (host.name.clone(), vec![host.url.clone()]);
+                Some(Report { id: member.id, name, peer_urls, running, ..Report::default() })
+            }
+            _ => None,
+        }
+    }
+
+    fn now(&self) -> Duration {
+        Duration::from_millis(self.now_ms)
+    }
+
+    fn call(&mut self, from: usize, url: &String) {
+        let (own, now_ms) = (self.hosts[from].url.clone(), self.now_ms);
+        if let Some(Process::Running(member)) = self.host_at(from, url).map(|to| &mut self.hosts[to].process)
+        {
+            member.callers.retain(|(url, at_ms)| *url != own && at_ms + CALLER_LIFETIME_MS > now_ms);
+            member.callers.push((own, now_ms));
+        }
+    }
+
+    fn begin_round(&mut self, at: usize) -> Survey {
+        let Some(report) = self.report(at) else { return Survey::default() };
+        let mut urls: BTreeSet<String> =
+            self.hosts[..self.founders].iter().map(|host| host.url.clone()).collect();
+        let (mut own, sync_ms) = (Default::default(), self.hosts[at].sync_ms);
+        if let Process::Waiting { applicant, learned, .. } = &self.hosts[at].process {
+            urls.extend(learned.iter().chain(&applicant.record.peer_urls).cloned());
+            let dials = |other| {
+                self.member(other).is_some_and(|its| {
+                    its.state.members.iter().any(|listed| listed.peer_urls == report.peer_urls)
+                })
+            };
+            urls.extend(
+                (0..self.hosts.len())
+                    .filter(|other| dials(*other))
+                    .map(|other| self.hosts[other].url.clone()),
+            );
+            urls.remove(&self.hosts[at].url);
+        } else if let Some(state) = &report.running {
+            if !state.lists_at(report.id, &report.peer_urls) {
+                let others: Vec<Report> =
+                    urls.iter().chain(report.urls()).filter_map(|url| self.ask(at, url)).collect();
+                others.iter().flat_map(Report::urls).for_each(|url| self.call(at, url));
+            }
+            let Process::Running(member) = &mut self.hosts[at].process else { unreachable!() };
+            member.observe_sync(sync_ms);
+            urls = report
+                .urls()
+                .chain(member.callers.iter().map(|(url, _)| url))
+                .filter(|_| state.is_leader)
+                .cloned()
+                .collect();
+            own = (member.replica.node().term(), state.clone());
+        }
+        let slowest_ms = if self.is_healed { 1 } else { self.random.pick(&[1, 1, 300, TIMEOUT_MS]).unwrap() };
+        let pending =
+            urls.into_iter().map(|url| (self.now_ms + self.random.below(slowest_ms), url)).collect();
+        // A starved task decides on old answers.
+        let starved_ms = if !self.is_healed && self.random.chance(60) { 5000 } else { 0 };
+        Survey {
+            is_open: true,
+            until_ms: self.now_ms + slowest_ms + starved_ms,
+            pending,
+            answers: Vec::new(),
+            own,
+        }
+    }
+
+    fn end_round(&mut self, at: usize, mut survey: Survey) -> Result<Survey, String> {
+        self.falsify(at, &mut survey);
+        let pause_ms = match self.hosts[at].process {
+            Process::Waiting { .. } => self.decide_waiting(at, &survey.answers).map(|()| 200)?,
+            Process::Running(_) if survey.own.1.is_leader => self.decide_leading(at, survey).map(|()| 900)?,
+            _ => 900,
+        };
+        Ok(Survey { until_ms: self.now_ms + pause_ms, ..Survey::default() })
+    }
+
+    fn decide_waiting(&mut self, at: usize, answers: &[Answer]) -> Check {
+        let (host, fresh_id) = (&mut self.hosts[at], self.random.number() | 1);
+        let Process::Waiting { applicant, began_ms, learned } = &mut host.process else { return Ok(()) };
+        *learned = answers.iter().flat_map(|answer| answer.report.urls().cloned()).collect();
+        let step = applicant.decide(Duration::from_millis(self.now_ms - *began_ms), answers, true, fresh_id);
+        if !matches!(step, Step::Wait(_)) {
+            host.disk.record = applicant.record.clone();
+        }
+        self.trace(at, || format!("{step:?}"));
+        let (host, until_ms) = (&mut self.hosts[at], self.now_ms + self.random.below(600));
+        match step {
+            Step::Wait(_) => {}
+            Step::Apply { url, .. } => self.call(at, &url),
+            Step::Stop(_) => host.process = Process::Down { until_ms },
+            Step::Start => {
+                host.process = Process::Down { until_ms };
+                self.newest = self.random.chance(600).then_some(at);
+                self.check_founding(at)?;
+                let disk = &mut self.hosts[at].disk;
+                if let Some(old) = disk.log.take() {
+                    (disk.copies, disk.is_damaged) = (disk.copies + 1, false);
+                    self.oracle.sets_aside(old.id)?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn decide_leading(&mut self, at: usize, Survey { answers, own: (term, own), .. }: Survey) -> Check {
+        let (now, limits, status) =
+            (self.now(), self.limits, self.member(at).unwrap().replica.node().status());
+        let of = |id, matched| match self.sabotage {
+            Some(Sabotage::AllAreHealthy) => Progress { matched: u64::MAX, is_connected: true },
+            _ => Progress {
+                matched,
+                is_connected: self.host_of(id).is_some_and(|other| self.is_connected(at, other)),
+            },
+        };
+        let progress = status.progress.iter().map(|peer| (peer.id, of(peer.id, peer.matched))).collect();
+        let Process::Running(member) = &mut self.hosts[at].process else { return Ok(()) };
+        member.steward.take_if(|(its_term, _)| *its_term != term);
+        let (_, steward) = member.steward.get_or_insert_with(|| (term, Steward::new(limits)));
+        let round = Round { now, id: member.id, own: &own, progress: &progress, answers: &answers };
+        let decided = steward.decide(&round);
+        if let Ok(Some(action)) = &decided {
+            if matches!(action, Action::Transfer(_, Handover::SlowDisk { .. })) {
+                member.disk.demote(now);
+            }
+            member.confirming = Some((self.now_ms, action.clone(), term, own.members.clone()));
+            member.inbox.push(Input::Read(self.now_ms));
+            self.check_action(&own, action)?;
+        }
+        self.trace(at, || format!("{decided:?}"));
+        Ok(())
+    }
+
+    fn falsify(&self, at: usize, Survey { answers, own: (_, own), .. }: &mut Survey) {
+        let Some(mine) = self.report(at) else { return };
+        let lists = answers.iter_mut().filter_map(|answer| answer.report.running.as_mut());
+        match (self.sabotage, &mine.waiting) {
+            (Some(Sabotage::SilenceIsEmpty), Some(waiting)) => {
+                for (id, host) in (1..).zip(&self.hosts[..self.founders]) {
+                    let waiting = Some(Waiting { is_empty: true, first_founder: mine.id, ..waiting.clone() });
+                    let (name, peer_urls) = (host.name.clone(), vec![host.url.clone()]);
+                    if name != mine.name && answers.iter().all(|answer| answer.url != host.url) {
+                        let report = Report { id, name, peer_urls, waiting, ..Report::default() };
+                        answers.push(Answer { url: host.url.clone(), report });
+                    }
+                }
+            }
+            (Some(Sabotage::FoundersAgree), _) => {
+                let others = answers.iter_mut().filter_map(|answer| answer.report.waiting.as_mut());
+                others.for_each(|other| other.first_founder = mine.id);
+            }
+            (Some(Sabotage::ReuseId), _) => {
+                lists.flat_map(|list| &mut list.members).for_each(|its| its.has_served = false)
+            }
+            (Some(Sabotage::SetAsideAtOnce), Some(waiting)) => {
+                let former =
+                    lists.flat_map(|list| &mut list.members).filter(|its| its.id == waiting.former_id);
+                former.for_each(|its| (its.id, its.has_served) = (mine.id, false));
+            }
+            (Some(Sabotage::AllAreHealthy), None) => answers.extend(own.members.iter().map(|listed| {
+                let running = Some(Running { applied: u64::MAX, ..own.clone() });
+                let report = Report { id: listed.id, running, ..Report::default() };
+                Answer { url: listed.peer_urls[0].clone(), report }
+            })),
+            _ => {}
+        }
+    }
+}

@@ -1,0 +1,277 @@
+//! The hosts, the network between them, and the clock.
+
+use crate::{
+    member::{Log, Member},
+    oracle::Oracle,
+    rounds::Survey,
+};
+use oxetcd_autopilot::{Applicant, Files, Identity, Limits, Record};
+use oxetcd_consensus::{raftpb::Message, replica::Input};
+use oxetcd_sim::{Random, mix};
+use std::{collections::BTreeSet, time::Duration};
+
+pub(crate) type Check = Result<(), String>;
+
+const STEP_MS: u64 = 100;
+/// How long the cluster may take to become whole, and how long it must then stay calm.
+const RECOVERY_MS: u64 = 240_000;
+const CALM_MS: u64 = 15_000;
+
+/// A rule that is taken out, by hiding from the core what it needs to apply it.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) enum Sabotage {
+    SilenceIsEmpty,
+    DamagedIsEmpty,
+    FoundersAgree,
+    ReuseId,
+    SetAsideAtOnce,
+    AllAreHealthy,
+}
+
+/// What a run's faults may destroy.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) enum Losses {
+    /// Nothing; silent voters are removed instead.
+    None,
+    Minority,
+    AllButOneFounder,
+}
+
+#[derive(Default)]
+pub(crate) struct Disk {
+    pub(crate) record: Record,
+    pub(crate) log: Option<Log>,
+    pub(crate) is_damaged: bool,
+    pub(crate) copies: usize,
+}
+
+pub(crate) enum Process {
+    Down { until_ms: u64 },
+    Waiting { applicant: Box<Applicant>, began_ms: u64, learned: BTreeSet<String> },
+    Running(Box<Member>),
+    Removed,
+}
+
+pub(crate) struct Host {
+    pub(crate) name: String,
+    pub(crate) url: String,
+    pub(crate) priority: i64,
+    pub(crate) sync_ms: u64,
+    pub(crate) disk: Disk,
+    pub(crate) process: Process,
+    pub(crate) survey: Survey,
+    /// Hosts of different sides do not reach each other.
+    pub(crate) side: u64,
+    pub(crate) stalled_until_ms: u64,
+    /// The id under which it last ran.
+    pub(crate) ran: u64,
+}
+
+pub(crate) struct World {
+    pub(crate) random: Random,
+    pub(crate) now_ms: u64,
+    pub(crate) hosts: Vec<Host>,
+    pub(crate) founders: usize,
+    pub(crate) losses: Losses,
+    pub(crate) limits: Limits,
+    pub(crate) is_healed: bool,
+    pub(crate) wipes: usize,
+    /// The host that has just taken a seat, at which a fault is aimed.
+    pub(crate) newest: Option<usize>,
+    pub(crate) oracle: Oracle,
+    pub(crate) sabotage: Option<Sabotage>,
+    in_flight: Vec<(u64, usize, Message)>,
+    is_traced: bool,
+}
+
+impl World {
+    pub(crate) fn new(seed: u64, sabotage: Option<Sabotage>) -> World {
+        let mut random = Random::new(seed);
+        let founders = random.pick(&[1, 2, 3, 3, 3, 3, 5]).unwrap();
+        let size = founders + random.pick(&[0, 0, 1, 2]).unwrap();
+        let losses = [Losses::None, Losses::Minority, Losses::Minority, Losses::AllButOneFounder];
+        let losses = random.pick(&losses).unwrap();
+        let (has_priorities, spread_ms) = (random.chance(300), random.pick(&[1, 3000, 10_000]).unwrap());
+        let host = |at: usize| Host {
+            name: format!("m{at}"),
+            url: format!("http://m{at}"),
+            priority: if has_priorities { random.below(3) as i64 } else { 0 },
+            sync_ms: 5,
+            disk: Disk::default(),
+            process: Process::Down { until_ms: random.below(spread_ms * if at < founders { 1 } else { 4 }) },
+            survey: Survey::default(),
+            side: 0,
+            stalled_until_ms: 0,
+            ran: 0,
+        };
+        let hosts = (0..size).map(host).collect();
+        let remove_after = (losses == Losses::None).then_some(Duration::from_secs(4));
+        World {
+            limits: Limits { max_learners: random.between(1, 2) as usize, remove_after },
+            is_traced: std::env::var_os("SIM_TRACE").is_some(),
+            oracle: Oracle::default(),
+            in_flight: Vec::new(),
+            is_healed: false,
+            now_ms: 0,
+            wipes: 0,
+            newest: None,
+            random,
+            hosts,
+            founders,
+            losses,
+            sabotage,
+        }
+    }
+
+    pub(crate) fn run(&mut self) -> Check {
+        // Frequent faults hit the founding, and rare ones the changes after it.
+        let (permille, until_ms) = self.random.pick(&[(400, 20_000), (100, 40_000), (30, 80_000)]).unwrap();
+        while self.now_ms < until_ms {
+            if self.random.chance(permille) {
+                let at = self.random.below(self.hosts.len() as u64);
+                self.fault(at as usize);
+            }
+            if let Some(at) = self.newest.take_if(|_| self.random.chance(250)) {
+                self.fault(at);
+            }
+            self.step()?;
+        }
+        self.heal();
+        let mut calm_since_ms = self.now_ms;
+        while self.now_ms < calm_since_ms + CALM_MS {
+            let actions = self.oracle.actions;
+            self.step()?;
+            let state = if self.losses == Losses::AllButOneFounder { Ok(()) } else { self.check_whole() };
+            if state.is_err() || actions != self.oracle.actions {
+                calm_since_ms = self.now_ms;
+            }
+            if calm_since_ms > until_ms + RECOVERY_MS {
+                return state.and(Err("autopilot never rests".to_owned()));
+            }
+        }
+        Ok(())
+    }
+
+    pub(crate) fn trace(&self, at: usize, event: impl FnOnce() -> String) {
+        if self.is_traced {
+            eprintln!("{:>7} m{at} {}", self.now_ms, event());
+        }
+    }
+
+    pub(crate) fn member(&self, at: usize) -> Option<&Member> {
+        if let Process::Running(member) = &self.hosts[at].process { Some(member) } else { None }
+    }
+
+    pub(crate) fn reaches(&self, from: usize, to: usize) -> bool {
+        self.hosts[from].side == self.hosts[to].side
+    }
+
+    /// Whether the transport joins two members: one of them must know where the other is.
+    pub(crate) fn is_connected(&self, one: usize, other: usize) -> bool {
+        let Some((a, b)) = self.member(one).zip(self.member(other)) else { return false };
+        let dials = a.dials(b.id, &self.hosts[other].url) || b.dials(a.id, &self.hosts[one].url);
+        dials && a.state.cluster_id == b.state.cluster_id && self.reaches(one, other)
+    }
+
+    pub(crate) fn host_of(&self, id: u64) -> Option<usize> {
+        (0..self.hosts.len()).find(|at| self.member(*at).is_some_and(|member| member.id == id))
+    }
+
+    fn step(&mut self) -> Check {
+        self.now_ms += STEP_MS;
+        let (due, later) =
+            std::mem::take(&mut self.in_flight).into_iter().partition(|sent| sent.0 <= self.now_ms);
+        self.in_flight = later;
+        due.into_iter().for_each(|(_, from, message)| self.deliver(from, message));
+        for at in 0..self.hosts.len() {
+            match self.hosts[at].process {
+                _ if self.hosts[at].stalled_until_ms > self.now_ms => continue,
+                Process::Down { until_ms } if until_ms <= self.now_ms => self.start(at)?,
+                Process::Down { .. } | Process::Removed => continue,
+                Process::Waiting { .. } => {}
+                Process::Running(_) => self.run_member(at)?,
+            }
+            self.continue_round(at)?;
+        }
+        Ok(())
+    }
+
+    fn deliver(&mut self, from: usize, message: Message) {
+        let Some(to) = self.host_of(message.to()).filter(|to| self.is_connected(from, *to)) else { return };
+        if let Process::Running(member) = &mut self.hosts[to].process
+            && !member.state.removed.contains(&message.from())
+        {
+            member.inbox.push(Input::Step(Box::new(message)));
+        }
+    }
+
+    fn run_member(&mut self, at: usize) -> Check {
+        // A peer refuses the connection of a removed member.
+        let id = self.member(at).unwrap().id;
+        let knows = |other| self.member(other).is_some_and(|its| its.state.removed.contains(&id));
+        let is_removed = (0..self.hosts.len()).any(|other| self.reaches(at, other) && knows(other));
+        let (host, writes) = (&mut self.hosts[at], self.random.chance(100));
+        let Process::Running(member) = &mut host.process else { return Ok(()) };
+        host.ran = id;
+        self.oracle.ran_at_ms.insert(id, self.now_ms);
+        for message in member.run(self.now_ms, host.disk.log.as_mut().unwrap(), writes, &mut self.oracle)? {
+            if self.is_healed || !self.random.chance(10) {
+                let delay_ms = host.sync_ms / 2 + self.random.below(110);
+                self.in_flight.push((self.now_ms + delay_ms, at, message));
+            }
+        }
+        if is_removed {
+            host.process = Process::Removed;
+            self.trace(at, || "is removed".to_owned());
+        }
+        Ok(())
+    }
+
+    fn start(&mut self, at: usize) -> Check {
+        let founders = self.hosts[..self.founders].iter().map(|host| host.name.clone()).collect();
+        let (host, mut fresh_id) = (&mut self.hosts[at], self.random.number() | 1);
+        let disk = &mut host.disk;
+        host.survey = Survey::default();
+        if disk.record.may_open(disk.log.is_some()) {
+            if !disk.is_damaged {
+                return self.open(at);
+            }
+            disk.record.condemn("damaged".to_owned(), false);
+        }
+        let mut files = Files { has_data: disk.log.is_some(), copies: disk.copies, free_bytes: u64::MAX };
+        match self.sabotage {
+            Some(Sabotage::DamagedIsEmpty) => (files, disk.record) = (Files::default(), Record::default()),
+            Some(Sabotage::ReuseId) if host.ran != 0 && !files.has_data => fresh_id = host.ran,
+            _ => {}
+        }
+        let identity = Identity {
+            name: host.name.clone(),
+            peer_urls: vec![host.url.clone()],
+            token: String::new(),
+            founders,
+            cluster_id_of,
+        };
+        let applicant = Box::new(Applicant::new(identity, disk.record.clone(), files, fresh_id));
+        disk.record = applicant.record.clone();
+        host.process = Process::Waiting { applicant, began_ms: self.now_ms, learned: BTreeSet::new() };
+        self.trace(at, || "waits".to_owned());
+        Ok(())
+    }
+
+    fn open(&mut self, at: usize) -> Check {
+        let seat = self.hosts[at].disk.record.seat.take();
+        let (host, seed) = (&mut self.hosts[at], self.random.number());
+        let log = host.disk.log.get_or_insert_with(|| Log::new(seat.as_ref().unwrap()));
+        let remotes = seat.map(|seat| seat.members).unwrap_or_default();
+        let member = Member::start(log, remotes, self.now_ms, seed);
+        host.disk.record =
+            Record::opened(log.id, log.cluster_id, &[&log.members[..], &member.remotes].concat());
+        host.process = Process::Running(Box::new(member));
+        self.trace(at, || format!("runs as {:x}", self.hosts[at].disk.record.id));
+        Ok(())
+    }
+}
+
+pub(crate) fn cluster_id_of(ids: &[u64]) -> u64 {
+    ids.iter().fold(0, |sum, id| sum ^ mix(0, *id))
+}
