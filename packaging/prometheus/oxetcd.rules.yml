@@ -61,6 +61,12 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} keeps failing to check or update its archive."
+      - alert: OxetcdAutopilotWaits
+        expr: oxetcd_autopilot_waiting == 1
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "Autopilot on {{ $labels.instance }} cannot act; its log says which command ends the wait."
       - alert: OxetcdFewFilesLeft
         expr: process_open_fds / process_max_fds > 0.8
         for: 10m

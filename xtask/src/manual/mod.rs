@@ -16,11 +16,12 @@ use std::{
 };
 use tempfile::TempDir;
 
-const PARTS: [&str; 11] = [
+const PARTS: [&str; 12] = [
     "links",
     "tutorial",
     "single",
     "networking",
+    "autopilot",
     "security",
     "recovery",
     "moving",
