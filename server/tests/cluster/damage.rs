@@ -12,10 +12,10 @@ use std::{fs, os::unix::fs::FileExt};
 use tonic::Status;
 
 const PAGE_BYTES: usize = 4096;
-const KEY: &str = "on-the-damaged-page";
+pub(crate) const KEY: &str = "on-the-damaged-page";
 
 /// Writes some pages of keys, and zeroes the one with [`KEY`] in the file of member `index`.
-async fn lose_page(cluster: &mut Cluster, index: Index) {
+pub(crate) async fn lose_page(cluster: &mut Cluster, index: Index) {
     let (url, value) = (cluster.member(index).url(), "v".repeat(1000));
     for number in 0..40 {
         let key = if number == 20 { KEY.to_owned() } else { number.to_string() };

@@ -6,6 +6,7 @@
 //! are tested.
 
 mod archive;
+mod autopilot;
 mod awaited_lines;
 mod bumped;
 mod chaos;

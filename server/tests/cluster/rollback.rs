@@ -10,11 +10,10 @@ use crate::harness::{
 use std::fs;
 
 const MAJORITY: [Index; 2] = [0, 1];
-const AHEAD: Index = 2;
+pub(crate) const AHEAD: Index = 2;
 
 /// Leaves the majority running without ten writes that the stopped third member has. Its term is not above theirs.
-async fn rolled_back() -> Cluster {
-    let mut cluster = Cluster::start_with(&program(), 3, &[NO_RECONFIG_CHECK]).await;
+pub(crate) async fn rolled_back(mut cluster: Cluster) -> Cluster {
     cluster.put_everywhere("shared", "value").await;
     let all = cluster.indices();
     all.iter().for_each(|index| cluster.kill(*index));
@@ -39,12 +38,12 @@ async fn rolled_back() -> Cluster {
     cluster
 }
 
-async fn term(cluster: &mut Cluster, index: Index) -> u64 {
+pub(crate) async fn term(cluster: &mut Cluster, index: Index) -> u64 {
     let url = cluster.member(index).url();
     ask_until(|| ask::status(&url)).await.raft_term
 }
 
-async fn assert_refused(cluster: &mut Cluster) {
+pub(crate) async fn assert_refused(cluster: &mut Cluster) {
     assert!(!cluster.member(AHEAD).end().await.success());
     let log = cluster.member(AHEAD).log();
     assert!(log.contains("found data inconsistency with peers") && !log.contains("ready to serve"), "{log}");
@@ -56,7 +55,7 @@ async fn a_member_ahead_of_the_majority_is_refused_with_or_without_hashes() {
     if !require_ours() {
         return;
     }
-    let mut cluster = rolled_back().await;
+    let mut cluster = rolled_back(Cluster::start_with(&program(), 3, &[NO_RECONFIG_CHECK]).await).await;
     for enabled in [true, false] {
         cluster.member(AHEAD).flags = vec![format!("--feature-gates=InitialCorruptCheck={enabled}")];
         cluster.member(AHEAD).launch();

@@ -64,7 +64,7 @@ pub(crate) struct Cluster {
     pub(super) dir: TempDir,
     pub(super) flags: Vec<String>,
     pub(super) next_index: Index,
-    endpoints: watch::Sender<Vec<String>>,
+    pub(super) endpoints: watch::Sender<Vec<String>>,
     _slots: SemaphorePermit<'static>,
 }
 

@@ -32,6 +32,8 @@ pub(crate) struct Member {
     pub(crate) initial: (String, &'static str),
     pub(crate) flags: Vec<String>,
     pub(crate) env: Vec<(&'static str, String)>,
+    /// `--listen-metrics-urls`, which is probed instead of the client URL.
+    pub(super) metrics: Option<SocketAddr>,
     dir: PathBuf,
     proxy: Proxy,
     /// Kept so that no other program binds an address that peers may still dial.
@@ -56,6 +58,7 @@ impl Member {
             initial: (String::new(), "new"),
             flags: Vec::new(),
             env: Vec::new(),
+            metrics: None,
             proxy: Proxy::start(index, network.clone()).await,
             former_proxies: Vec::new(),
             network: network.clone(),
@@ -68,7 +71,13 @@ impl Member {
 
     /// Its client URL.
     pub(crate) fn url(&self) -> String {
-        format!("http://{}", self.client)
+        let scheme = if self.flags.iter().any(|flag| flag == "--cert-file") { "https" } else { "http" };
+        format!("{scheme}://{}", self.client)
+    }
+
+    /// Where it answers plain HTTP.
+    pub(super) fn probed(&self) -> SocketAddr {
+        self.metrics.unwrap_or(self.client)
     }
 
     /// Its advertised peer URL, which is its proxy's.
@@ -109,6 +118,7 @@ impl Member {
             .args(["--listen-client-urls", &self.url(), "--advertise-client-urls", &self.url()])
             .args(["--listen-peer-urls", &peer, "--initial-advertise-peer-urls", &self.peer_url()])
             .args(initial.iter().filter(|_| !self.initial.0.is_empty()))
+            .args(self.metrics.map(|address| format!("--listen-metrics-urls=http://{address}")))
             .args(&self.flags)
             .envs(self.env.clone());
         let process = self.process.insert(Process::spawn(command));
@@ -126,7 +136,7 @@ impl Member {
     /// [`Member::ready`] for a member that may refuse to start.
     pub(crate) async fn ready_or_ended(&mut self) -> Result<(), ExitStatus> {
         // A member still serves if a corruption alarm is raised right after its start.
-        let is_ready = || self.log().contains(READY) && is_healthy(self.client, "/health?exclude=CORRUPT");
+        let is_ready = || self.log().contains(READY) && is_healthy(self.probed(), "/health?exclude=CORRUPT");
         match self.process().wait_until_async(|| is_ready().then_some(())).await {
             Ok(()) => Ok(()),
             Err(WaitError::Exited(exited)) => Err(exited.status),
@@ -135,7 +145,7 @@ impl Member {
     }
 
     /// Assigns new addresses for its next start.
-    pub(super) async fn relocate(&mut self) {
+    pub(crate) async fn relocate(&mut self) {
         (self.client, self.peer) = (free_address(), free_address());
         let proxy = Proxy::start(self.index, self.network.clone()).await;
         self.former_proxies.push(std::mem::replace(&mut self.proxy, proxy));
@@ -182,7 +192,7 @@ impl Member {
 
     /// The sum of this metric's samples whose labels contain `labels`; zero when there are none.
     pub(crate) fn metric(&self, name: &str, labels: &str) -> f64 {
-        let text = probe(self.client, "/metrics").unwrap_or_default();
+        let text = probe(self.probed(), "/metrics").unwrap_or_default();
         let samples = text.lines().filter_map(|line| line.strip_prefix(name)?.rsplit_once(' '));
         let samples = samples.filter(|(found, _)| found.is_empty() || found.starts_with('{'));
         samples

@@ -1,6 +1,7 @@
 //! Clusters for fault injection: member processes, the network between them, and clients that record a history.
 
 pub(crate) mod ask;
+pub(crate) mod autopilot;
 mod changes;
 pub(crate) mod cluster;
 #[cfg(feature = "postgres")]
@@ -11,5 +12,6 @@ pub(crate) mod network;
 mod owner;
 mod proxy;
 pub(crate) mod recovery;
+pub(crate) mod tls;
 pub(crate) mod v2;
 pub(crate) mod verdict;

@@ -1,0 +1,38 @@
+//! Which member leads.
+
+use crate::harness::{
+    cluster::{Cluster, require_ours},
+    network::Index,
+};
+use oxetcd_testkit::{free_address, http::http};
+use std::time::Duration;
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_slow_disk_gives_way_and_priority_does_not_bring_it_back() {
+    const SLOW: Index = 2;
+    if !require_ours() {
+        return;
+    }
+    let mut cluster = Cluster::planned_on_autopilot(3, &[]).await;
+    for index in cluster.indices() {
+        cluster.member(index).flags.push(format!("--leader-priority={index}"));
+    }
+    let failpoints = free_address().to_string();
+    cluster.member(SLOW).env = vec![("GOFAIL_HTTP", failpoints.clone())];
+    cluster.launch_stopped();
+    let ids = cluster.whole().await;
+    let load = cluster.paced_load(Duration::from_millis(50));
+
+    cluster.move_leader(SLOW).await;
+    assert_eq!(http(&failpoints, "PUT", "/walBeforeSync", r#"sleep("400ms")"#).status, 204);
+    cluster.lead_until(SLOW, "slow_disk").await;
+    let member = cluster.member(SLOW);
+    member.logs("because this disk is slow", 1).await;
+    let (log, wal_dir) = (member.log(), member.data_dir().join("member/wal").display().to_string());
+    assert!(log.lines().any(|line| line.contains("this disk is slow") && line.contains(&wal_dir)));
+
+    // The highest priority has the slow disk, so the second highest is chosen.
+    assert_eq!(cluster.lead_until(0, "priority").await, ids[&1]);
+    http(&failpoints, "DELETE", "/walBeforeSync", "");
+    cluster.verify(load).await;
+}

@@ -1,0 +1,154 @@
+//! Which members with unusable data are replaced, and which wait or stop.
+
+use super::data::{assert_in_place, assert_set_aside, copies, damage, digests, member_dir};
+use crate::{
+    damage::{KEY, lose_page},
+    harness::{
+        ask,
+        autopilot::until,
+        cluster::{Cluster, copy_dir, require_ours},
+        network::Index,
+    },
+    rollback::{AHEAD, assert_refused, rolled_back, term},
+};
+use std::fs;
+
+const RECOVERY: &str = "`etcdutl recover --dry-run`, and start it once with --force-new-cluster";
+
+/// The leader, then the followers.
+async fn by_role(cluster: &mut Cluster) -> [Index; 3] {
+    let leader = cluster.leader().await;
+    let followers = cluster.others(&[leader]);
+    [leader, followers[0], followers[1]]
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn without_a_quorum_members_wait_and_name_the_command() {
+    if !require_ours() {
+        return;
+    }
+    let mut cluster = Cluster::on_autopilot(&[]).await;
+    cluster.put_everywhere("key", "value").await;
+
+    // The quorum returns by itself.
+    let [down, damaged, _] = by_role(&mut cluster).await;
+    cluster.kill(down);
+    let (data, dir) = (damage(&mut cluster, damaged), member_dir(&mut cluster, damaged));
+    cluster.member(damaged).launch();
+    cluster.member(damaged).waits_because(RECOVERY).await;
+    assert_in_place(&dir, &data);
+    cluster.launch_stopped();
+    cluster.whole().await;
+    assert_set_aside(&dir, &data);
+
+    // It is lost for good.
+    let [first, second, survivor] = by_role(&mut cluster).await;
+    cluster.wipe(first);
+    cluster.wipe(second);
+    cluster.launch_stopped();
+    cluster.member(first).waits_because(RECOVERY).await;
+    cluster.member(second).waits_because(RECOVERY).await;
+    cluster.kill(survivor);
+    cluster.member(survivor).flags.push("--force-new-cluster".to_owned());
+    cluster.launch_stopped();
+    cluster.whole().await;
+    cluster.assert_everywhere("key", Some("value")).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_rolled_back_member_is_replaced() {
+    if !require_ours() {
+        return;
+    }
+    let mut cluster = Cluster::on_autopilot(&[]).await;
+    let victim = loop {
+        let [_, victim, _] = by_role(&mut cluster).await;
+        let (id, dir) = (cluster.id(victim).await, cluster.member(victim).data_dir());
+        let old = dir.with_extension("old");
+        cluster.member(victim).terminate().await;
+        copy_dir(&dir, &old);
+        cluster.restart(victim).await;
+        let before = term(&mut cluster, victim).await;
+        for number in 0..10 {
+            cluster.put_everywhere("key", &number.to_string()).await;
+        }
+        cluster.wipe(victim);
+        fs::rename(old, dir).expect("renamed");
+        cluster.launch_stopped();
+        if cluster.whole().await[&victim] != id {
+            break victim;
+        }
+        // Only the leader that has counted its acknowledgements can notice.
+        assert!(term(&mut cluster, victim).await > before, "it votes again under the same leader");
+    };
+    assert_eq!(copies(&member_dir(&mut cluster, victim)).len(), 1);
+    cluster.assert_everywhere("key", Some("9")).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn damage_that_a_read_finds_is_replaced_with_a_separate_wal_dir() {
+    if !require_ours() {
+        return;
+    }
+    let mut cluster = Cluster::planned_on_autopilot(3, &[]).await;
+    for index in cluster.indices() {
+        let member = cluster.member(index);
+        member.env = vec![("ETCD_WAL_DIR", member.data_dir().with_file_name("log").display().to_string())];
+    }
+    cluster.launch_stopped();
+    let (before, victim) = (cluster.whole().await, cluster.leader().await);
+    lose_page(&mut cluster, victim).await;
+    assert!(ask::get(&cluster.member(victim).url(), KEY).await.is_err(), "the page is intact");
+    let dir = member_dir(&mut cluster, victim);
+    until(async || copies(&dir).pop().ok_or_else(|| "nothing is set aside".to_owned())).await;
+    assert_ne!(cluster.whole().await[&victim], before[&victim]);
+    cluster.assert_everywhere(KEY, Some(&"v".repeat(1000))).await;
+
+    assert!(dir.join("set-aside-1/snap/db").exists());
+    let old_log = cluster.member(victim).data_dir().with_file_name("log").join("set-aside-1");
+    assert!(old_log.join("0000000000000000-0000000000000000.wal").exists());
+    // The old log does not disturb a start on the new one.
+    let after = cluster.whole().await;
+    cluster.kill(victim);
+    cluster.launch_stopped();
+    assert_eq!(cluster.whole().await, after);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_member_ahead_of_the_majority_stops_with_its_data_in_place() {
+    if !require_ours() {
+        return;
+    }
+    let mut cluster = rolled_back(Cluster::on_autopilot(&[]).await).await;
+    let (id, dir) = (cluster.id(AHEAD).await, member_dir(&mut cluster, AHEAD));
+    // A supervisor's restart changes nothing.
+    for _ in 0..2 {
+        cluster.member(AHEAD).launch();
+        assert_refused(&mut cluster).await;
+    }
+    assert!(copies(&dir).is_empty());
+    assert_eq!(cluster.id(AHEAD).await, id);
+    cluster.force_new(AHEAD).await;
+    cluster.assert_everywhere("lost9", Some("value")).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_member_with_three_copies_stops_until_they_are_deleted() {
+    if !require_ours() {
+        return;
+    }
+    let mut cluster = Cluster::on_autopilot(&[]).await;
+    let [_, victim, _] = by_role(&mut cluster).await;
+    let (id, dir) = (cluster.id(victim).await, member_dir(&mut cluster, victim));
+    let data = damage(&mut cluster, victim);
+    (1..=3).for_each(|number| fs::create_dir(dir.join(format!("set-aside-{number}"))).expect("made"));
+    cluster.launch_stopped();
+    assert!(cluster.member(victim).ready_or_ended().await.is_err_and(|status| !status.success()));
+    assert!(cluster.member(victim).log().contains("it has set its data aside 3 times already"));
+    assert_eq!((cluster.id(victim).await, &digests(&dir)), (id, &data));
+
+    copies(&dir).iter().for_each(|copy| fs::remove_dir(copy).expect("still empty"));
+    cluster.launch_stopped();
+    assert_ne!(cluster.whole().await[&victim], id);
+    assert_set_aside(&dir, &data);
+}
