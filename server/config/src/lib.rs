@@ -13,6 +13,7 @@ mod archive;
 mod archive_flags;
 mod arguments;
 mod autopilot;
+mod autopilot_flags;
 mod checks;
 mod cluster;
 mod cluster_error;

@@ -11,7 +11,7 @@ mod waiting;
 
 pub use failure::note_failure;
 pub(crate) use files::MemberFiles;
-pub(crate) use running::{Pilot, run};
+pub(crate) use running::run;
 pub use waiting::WaitingRoom;
 pub(crate) use waiting::joining;
 

@@ -2,53 +2,26 @@
 
 use super::{
     MemberFiles, WaitLog, listed, member, record_action, sorted,
-    survey::{Callers, call, seeds, survey},
+    survey::{call, seeds, survey},
 };
 use crate::{
     Error,
     coordination::{membership, transfer},
-    shared::Shared,
+    shared::{Pilot, Shared},
 };
 use futures::future::join_all;
-use oxetcd_autopilot::{
-    Action, Answer, DiskMonitor, Handover, Limits, Progress, Report, Round, Running, Steward,
-};
+use oxetcd_autopilot::{Action, Answer, Handover, Limits, Progress, Report, Round, Running, Steward};
 use oxetcd_config::{Config, Url};
-use parking_lot::Mutex;
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
-    time::{Duration, Instant},
+    time::Duration,
 };
-use tokio_util::sync::CancellationToken;
 
 /// The pause between two rounds. A healthy member lags by less.
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// The state of a running member's autopilot.
-pub(crate) struct Pilot {
-    config: Config,
-    began: Instant,
-    disk: Mutex<DiskMonitor>,
-    callers: Mutex<Callers>,
-    hold: Mutex<WaitLog>,
-    /// Cancelled when the member begins to stop, so that it is not chosen as a leader again.
-    pub(crate) stopping: CancellationToken,
-}
-
 impl Pilot {
-    /// `None` without `--autopilot`.
-    pub(crate) fn new(config: &Config) -> Option<Pilot> {
-        config.features.autopilot().map(|_| Pilot {
-            config: config.clone(),
-            began: Instant::now(),
-            disk: Mutex::default(),
-            callers: Mutex::default(),
-            hold: Mutex::default(),
-            stopping: CancellationToken::new(),
-        })
-    }
-
     /// This member's report.
     pub(crate) fn report(&self, shared: &Shared) -> Report {
         Report {
@@ -78,7 +51,7 @@ impl Pilot {
             is_leader: progress.leader == shared.member_id,
             may_change: is_open
                 || security.peer.options.client_cert_auth && peer_urls.iter().all(Url::is_tls),
-            hold: self.hold.lock().reason.clone(),
+            hold: self.hold.lock().clone(),
             applied: progress.applied,
             data_bytes: shared.size().total_bytes,
             priority: self.config.features.autopilot().map_or(0, |autopilot| autopilot.leader_priority),
@@ -90,7 +63,7 @@ impl Pilot {
     async fn rounds(&self, shared: &Shared) {
         let remove_after = self.config.features.autopilot().and_then(|autopilot| autopilot.remove_after);
         let limits = Limits { max_learners: self.config.cluster.max_learners, remove_after };
-        let (mut term, mut steward) = (0, Steward::new(limits));
+        let (mut term, mut steward, mut log) = (0, Steward::new(limits), WaitLog::default());
         loop {
             tokio::time::sleep(PAUSE).await;
             let syncs = &shared.metrics.disk.wal_fsync;
@@ -116,7 +89,8 @@ impl Pilot {
             } else if seen.leader == 0 {
                 redirect(shared, &own, &survey(&shared.peer_client, &urls).await.0);
             }
-            self.hold.lock().set(hold, &shared.metrics);
+            self.hold.lock().clone_from(&hold);
+            log.set(hold, &shared.metrics);
         }
     }
 

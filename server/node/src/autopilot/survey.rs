@@ -11,36 +11,10 @@ use oxetcd_api::limits;
 use oxetcd_autopilot::{Answer, Report, Running};
 use oxetcd_config::Config;
 use oxetcd_dns::{Resolver, service};
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    time::{Duration, Instant},
-};
+use std::{collections::BTreeSet, time::Duration};
 
 /// Timeout of a request. A member that does not answer delays each round by this much.
 const TIMEOUT: Duration = Duration::from_secs(2);
-/// How long a caller's URL is asked after its last call, and how many are kept.
-const CALLER_LIFETIME: Duration = Duration::from_secs(15);
-const MAX_CALLERS: usize = 64;
-
-/// The peer URLs of processes that have contacted this one.
-#[derive(Default)]
-pub(super) struct Callers(BTreeMap<String, Instant>);
-
-impl Callers {
-    /// Adds comma-separated URLs.
-    pub(super) fn add(&mut self, urls: &str) {
-        self.0.retain(|_, at| at.elapsed() < CALLER_LIFETIME);
-        for url in urls.split(',').filter(|url| url.parse::<oxetcd_config::Url>().is_ok()) {
-            if self.0.len() < MAX_CALLERS || self.0.contains_key(url) {
-                self.0.insert(url.to_owned(), Instant::now());
-            }
-        }
-    }
-
-    pub(super) fn urls(&self) -> Vec<String> {
-        self.0.iter().filter(|(_, at)| at.elapsed() < CALLER_LIFETIME).map(|(url, _)| url.clone()).collect()
-    }
-}
 
 /// The peer URLs in `--initial-cluster`, or in the SRV records as they are now.
 pub(super) async fn seeds(config: &Config) -> BTreeSet<String> {

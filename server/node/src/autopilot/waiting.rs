@@ -2,10 +2,11 @@
 
 use super::{
     MemberFiles, WaitLog, member, record_action, sorted,
-    survey::{Callers, call, seeds, survey},
+    survey::{call, seeds, survey},
 };
 use crate::{
-    FatalError, MembershipError, bootstrap::Joining, coordination::versions::check_versions, peer::PeerClient,
+    FatalError, MembershipError, bootstrap::Joining, coordination::versions::check_versions,
+    peer::PeerClient, shared::Callers,
 };
 use oxetcd_autopilot::{Answer, Applicant, Identity, Record, Step, Wait};
 use oxetcd_config::{ClusterState, Config};

@@ -128,12 +128,11 @@ pub(crate) fn boot(options: &BootOptions) -> Result<Booted, FatalError> {
     let member_dir = options.data_dir.join("member");
     let snap_dir = member_dir.join("snap");
     let wal_dir = options.wal_dir.clone().unwrap_or_else(|| member_dir.join("wal"));
-    for dir in [&options.data_dir, &member_dir, &snap_dir] {
-        make_dir(dir)?;
-    }
+    [&options.data_dir, &member_dir, &snap_dir].into_iter().try_for_each(|dir| make_dir(dir))?;
     let (disk, snap_disk) = disks(&options.metrics);
     let wal_options = WalOptions { fsync: options.fsync, ..WalOptions::default() };
     let known = Wal::exists(&*disk, &wal_dir);
+    let is_founder = options.joining.as_ref().is_none_or(|joining| !joining.founders().is_empty());
     let home = engine_home(options, &snap_dir)?;
     // Open the WAL first: the process that holds its lock owns the other files too. It is dropped last.
     let reopened = if known { Some(reopen(&disk, &wal_dir, wal_options, options)?) } else { None };
@@ -181,11 +180,7 @@ pub(crate) fn boot(options: &BootOptions) -> Result<Booted, FatalError> {
     Ok(Booted {
         member_id: log.member_id,
         cluster_id: log.cluster_id,
-        start: if known || options.joining.as_ref().is_some_and(|joining| joining.founders().is_empty()) {
-            Start::Joining
-        } else {
-            Start::Founding
-        },
+        start: if known || !is_founder { Start::Joining } else { Start::Founding },
         remotes: options.joining.as_ref().map(|joining| joining.members.clone()).unwrap_or_default(),
         node,
         wal: log.wal,

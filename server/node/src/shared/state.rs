@@ -71,7 +71,7 @@ pub struct Shared {
     /// Uploads the applied entries, with `--archive-url`; and the file that keeps the rest at a stop.
     pub(crate) archiver: Option<(Arc<oxetcd_archive::Archiver>, std::path::PathBuf)>,
     /// With `--autopilot`.
-    pub(crate) autopilot: Option<crate::autopilot::Pilot>,
+    pub(crate) autopilot: Option<super::Pilot>,
     /// Admission control.
     pub(crate) admission: Arc<Admission>,
     /// Whether this member logs the remaining TTLs of leases while it leads.

@@ -20,7 +20,7 @@ use crate::{
     },
     overload::{Admission, MemoryBudget},
     peer::{Dialer, PeerClient},
-    shared::{Clock, RequestIds, RequestLimits, Shared, Shutdown},
+    shared::{Clock, Pilot, RequestIds, RequestLimits, Shared, Shutdown},
     workers::{
         ApplyLoop, AutoCompact, AutoDisarm, CommitLimits, CommitLoop, CompactLoop, Install, LeaseLoop,
         StoreHistory, Watching, sample, watch_leader,
@@ -154,7 +154,7 @@ fn share(
         shutdown: Shutdown::default(),
         logins,
         archiver,
-        autopilot: crate::autopilot::Pilot::new(config),
+        autopilot: Pilot::new(config),
         hub: Default::default(),
         checkpoints_leases: config.features.lease_checkpoints(),
         admission: Arc::new(Admission::new(memory, &metrics)),
@@ -166,10 +166,7 @@ fn share(
         compacted: tokio::sync::watch::Sender::new(compacted),
         machine: ArcSwap::from_pointee(machine),
     });
-    shared.meter(&shared.machine.load());
-    shared.measure();
-    shared.update_role();
-    set_static_metrics(&shared, config);
+    set_initial_metrics(&shared, config);
     shared.position.applied.store(applied, Ordering::Release);
     shared.applied_waits.reached(applied);
     shared.sync_peers();
@@ -276,8 +273,11 @@ fn limits(config: &Config) -> RequestLimits {
     }
 }
 
-/// Sets the metrics that never change.
-fn set_static_metrics(shared: &Shared, config: &Config) {
+/// Takes the first measurements, and sets the metrics that never change.
+fn set_initial_metrics(shared: &Shared, config: &Config) {
+    shared.meter(&shared.machine.load());
+    shared.measure();
+    shared.update_role();
     let server = &shared.metrics.server;
     server.identify(shared.member_id, oxetcd_config::VERSION);
     shared.metrics.queues.identify_engine(shared.machine.load().buffer().engine().name());

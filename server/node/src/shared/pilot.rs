@@ -1,0 +1,60 @@
+//! What autopilot's rounds share with its route on the peer listeners.
+
+use oxetcd_autopilot::DiskMonitor;
+use oxetcd_config::Config;
+use parking_lot::Mutex;
+use std::{
+    collections::BTreeMap,
+    time::{Duration, Instant},
+};
+use tokio_util::sync::CancellationToken;
+
+/// How long a caller's URL is asked after its last call, and how many are kept.
+const CALLER_LIFETIME: Duration = Duration::from_secs(15);
+const MAX_CALLERS: usize = 64;
+
+/// The state of a running member's autopilot.
+pub(crate) struct Pilot {
+    pub(crate) config: Config,
+    pub(crate) began: Instant,
+    pub(crate) disk: Mutex<DiskMonitor>,
+    pub(crate) callers: Mutex<Callers>,
+    /// Why it makes no change although one is due.
+    pub(crate) hold: Mutex<String>,
+    /// Cancelled when the member begins to stop, so that it is not chosen as a leader again.
+    pub(crate) stopping: CancellationToken,
+}
+
+impl Pilot {
+    /// `None` without `--autopilot`.
+    pub(crate) fn new(config: &Config) -> Option<Pilot> {
+        config.features.autopilot().map(|_| Pilot {
+            config: config.clone(),
+            began: Instant::now(),
+            disk: Mutex::default(),
+            callers: Mutex::default(),
+            hold: Mutex::default(),
+            stopping: CancellationToken::new(),
+        })
+    }
+}
+
+/// The peer URLs of processes that have contacted this one.
+#[derive(Default)]
+pub(crate) struct Callers(BTreeMap<String, Instant>);
+
+impl Callers {
+    /// Adds comma-separated URLs.
+    pub(crate) fn add(&mut self, urls: &str) {
+        self.0.retain(|_, at| at.elapsed() < CALLER_LIFETIME);
+        for url in urls.split(',').filter(|url| url.parse::<oxetcd_config::Url>().is_ok()) {
+            if self.0.len() < MAX_CALLERS || self.0.contains_key(url) {
+                self.0.insert(url.to_owned(), Instant::now());
+            }
+        }
+    }
+
+    pub(crate) fn urls(&self) -> Vec<String> {
+        self.0.iter().filter(|(_, at)| at.elapsed() < CALLER_LIFETIME).map(|(url, _)| url.clone()).collect()
+    }
+}
