@@ -100,8 +100,11 @@ async fn members_on_postgres_archive_too() {
 /// The only member with an archive is cut off, and catches up by a snapshot or by the log.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_follower_that_was_cut_off_archives_what_it_missed_and_doubts_its_times() {
-    for (count, by_snapshot) in [("--snapshot-count=10", true), ("--snapshot-count=10000", false)] {
-        let (archive, common) = (Archive::new(), [count, "--snapshot-catchup-entries=2"]);
+    // Whatever --snapshot-count is, the leader trims its log to the catch-up entries every few hundred entries.
+    for (kept, by_snapshot) in [(2, true), (1_000_000, false)] {
+        let kept = format!("--snapshot-catchup-entries={kept}");
+        let count = if by_snapshot { "--snapshot-count=10" } else { "--snapshot-count=10000" };
+        let (archive, common) = (Archive::new(), [count, &kept]);
         let flags = archive.flags(&common);
         let mut cluster = Cluster::start_each(&program(), &[&common, &words(&flags), &common]).await;
         cluster.move_leader(0).await;
@@ -112,10 +115,14 @@ async fn a_follower_that_was_cut_off_archives_what_it_missed_and_doubts_its_time
             .await;
         let (wanted, time) = (put(&url, "wanted").await, Timestamp::now());
         let mut last = wanted;
-        // Until the member is behind by more than the tolerance, and the leader has dropped its entries.
-        while last < wanted + 600 && by_snapshot || Timestamp::now().duration_since(time).as_secs() < 2 {
+        // Enough for the leader to drop the entries that it need not keep.
+        while last < wanted + 600 {
             last = put(&url, "later").await;
         }
+        until("it is behind by more than the tolerance", || {
+            Timestamp::now().duration_since(time).as_secs() >= 2
+        })
+        .await;
         cluster.heal();
         archive.reaches(last).await;
         let printed = archive.run("restore", &["--output=restored.db", &format!("--to-time={time}")]);
