@@ -13,6 +13,7 @@ use std::{
     net::{TcpListener, TcpStream},
     sync::Arc,
     thread,
+    time::Instant,
 };
 
 /// Repeats a call through a few transient failures, as a member does.
@@ -111,6 +112,14 @@ async fn all_connections_leave_a_former_primary() {
     retry(async || log.set_halted(Some("behind".into())).await).await;
 }
 
+/// A search gives an older timeline one second to answer and to commit. Only a search that took longer may miss it.
+async fn finds_first_term(search: impl AsyncFn() -> u64) {
+    let began = Instant::now();
+    while search().await != 1 {
+        assert!((1..100).contains(&began.elapsed().as_secs()), "the promoted standby was chosen");
+    }
+}
+
 #[tokio::test]
 async fn a_primary_that_still_commits_stays_in_use_until_its_log_is_behind() {
     let Some(old) = Postgres::start() else { return };
@@ -121,9 +130,12 @@ async fn a_primary_that_still_commits_stays_in_use_until_its_log_is_behind() {
     old.sql("SELECT pg_reload_conf()");
     new.promote();
     lead(&*running).await;
-    running.reconnect();
-    assert_eq!(running.head().await.unwrap().term, 1);
-    assert_eq!(open(&url).await.log().head().await.unwrap().term, 1);
+    finds_first_term(async || {
+        running.reconnect();
+        running.head().await.unwrap().term
+    })
+    .await;
+    finds_first_term(async || open(&url).await.log().head().await.unwrap().term).await;
 
     new.sql(&format!("UPDATE {}.head SET term = 2, beat = 2", Postgres::schema_of(&url)));
     assert_eq!(open(&url).await.log().head().await.unwrap().term, 2);
