@@ -6,25 +6,17 @@ import { isKubernetes, summary } from "./keys/kubernetes.js";
 import { valueView } from "./keys/value.js";
 import { unescaped } from "./text/bytes.js";
 import { number } from "./text/units.js";
-import { input } from "./ui/dialog.js";
-import { badge, button, code, div, fill, h, keyLink, note, problem } from "./ui/dom.js";
+import { searchForm } from "./ui/dialog.js";
+import { badge, button, code, details, div, fill, h, keyLink, note, problem } from "./ui/dom.js";
 
 const KEPT_ROWS = 200;
 const REDRAW_MS = 250;
 
 /** @type {View} */
 export function liveView(params, signal) {
-  const prefix = input("Prefix", {
-    type: "search",
-    placeholder: "Only keys that start with…",
-    value: params.get("prefix") ?? "",
-  });
-  const form = h("form", { class: "row search" }, prefix, h("button", {}, "Filter"));
-  form.onsubmit = (event) => {
-    event.preventDefault();
-    location.hash = `live?${new URLSearchParams({ prefix: prefix.value })}`;
-  };
-  const spans = readableSpans(unescaped(prefix.value));
+  const prefix = params.get("prefix") ?? "";
+  const form = searchForm("live", "Prefix", "Filter", "Only keys that start with…", prefix);
+  const spans = readableSpans(unescaped(prefix));
   const body = spans.length > 0 ? feed(spans, signal) : problem("You may not read any key with this prefix.");
   return div("page stack", form, body);
 }
@@ -80,19 +72,14 @@ function rowOf({ key, value, version, modified, deleted }, time) {
     : version === 1
       ? badge("created", "good")
       : badge("updated");
+  const text = code(summary(value));
   return div(
     "",
     note(time),
     note(`rev ${number(modified)}`),
     kind,
     keyLink(key, deleted ? modified - 1 : 0),
-    isKubernetes(value) ? expandable(value) : code(summary(value)),
+    // An object is decoded when it is opened, so that a busy cluster is not asked for each event.
+    isKubernetes(value) ? details(text, () => div("stack", valueView(value))) : text,
   );
-}
-
-/** An object is decoded when it is opened, so that a busy cluster is not asked for each event. @param {Bytes} value */
-function expandable(value) {
-  const element = h("details", {}, h("summary", {}, code(summary(value))));
-  element.addEventListener("toggle", () => element.append(div("stack", valueView(value))), { once: true });
-  return element;
 }

@@ -7,8 +7,21 @@ import { mayWrite, mayWriteSome, unlessDenied } from "../etcd/rights.js";
 import { keySpan, prefixSpan } from "../etcd/spans.js";
 import { brief, unescaped } from "../text/bytes.js";
 import { duration, hexId, number } from "../text/units.js";
-import { ask, input } from "../ui/dialog.js";
-import { badge, button, code, div, h, heading, keyLink, note, polled, table, titled } from "../ui/dom.js";
+import { ask, searchForm } from "../ui/dialog.js";
+import {
+  andMore,
+  badge,
+  button,
+  code,
+  div,
+  h,
+  heading,
+  keyLink,
+  note,
+  polled,
+  table,
+  titled,
+} from "../ui/dom.js";
 
 const PAGE_LEASES = 25;
 const SHOWN_KEYS = 10;
@@ -19,19 +32,9 @@ const REFRESH_MS = 5000;
 /** @type {View} */
 export function leasesView(params, signal) {
   const query = params.get("find") ?? "";
-  const find = input("Find", {
-    type: "search",
-    placeholder: "Lease ID, or name of a lock or election",
-    value: query,
-  });
-  const form = h("form", { class: "row search" }, find, h("button", {}, "Find"));
-  form.onsubmit = (event) => {
-    event.preventDefault();
-    location.hash = `leases?${new URLSearchParams({ find: find.value })}`;
-  };
   return div(
     "page stack",
-    form,
+    searchForm("leases", "Find", "Find", "Lease ID, or name of a lock or election", query),
     polled(() => load(query, Number(params.get("from")) || 0), signal, REFRESH_MS),
   );
 }
@@ -91,9 +94,6 @@ function lockNames({ ID, keys = [] }) {
     .map((key) => key.slice(0, -suffix.length));
 }
 
-/** @param {number} total */
-const rest = (total) => total > SHOWN_KEYS && note(`and ${number(total - SHOWN_KEYS)} more`);
-
 /** One row, or none if `name` is not a lock or election. @param {Bytes} name @returns {Promise<Child[][]>} */
 async function queueRows(name) {
   const span = prefixSpan(`${name}/`);
@@ -108,7 +108,9 @@ async function queueRows(name) {
       value && badge(brief(value, 60), at ? "" : "good"),
     ),
   );
-  return [[code(brief(name)), holder, queue.length > 0 ? [queue, rest(count)] : note("empty")]];
+  return [
+    [code(brief(name)), holder, queue.length > 0 ? [queue, andMore(count - SHOWN_KEYS)] : note("empty")],
+  ];
 }
 
 /** @param {Wire.Lease} lease */
@@ -123,7 +125,7 @@ function leaseRow({ ID, TTL = "0", grantedTTL = "0", keys = [] }) {
     code(hexId(ID)),
     div("row", h("progress", { value: TTL, max: grantedTTL }), duration(TTL)),
     duration(grantedTTL),
-    [keys.slice(0, SHOWN_KEYS).map((key) => div("", keyLink(atob(key)))), rest(keys.length)],
+    [keys.slice(0, SHOWN_KEYS).map((key) => div("", keyLink(atob(key)))), andMore(keys.length - SHOWN_KEYS)],
     mayWriteSome() &&
       keys.every((key) => mayWrite(keySpan(atob(key)))) &&
       titled(button("Revoke", revoke, "danger"), hexId(ID)),

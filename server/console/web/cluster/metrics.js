@@ -1,7 +1,7 @@
 // Samples of /metrics, and the figures that two consecutive samples give.
 import { request } from "../etcd/gateway.js";
 
-export const WINDOW_MS = 5 * 60_000;
+const WINDOW_MS = 5 * 60_000;
 /** Samples further apart than this are not compared, which leaves a gap in the plots. */
 const MAX_STEP_MS = 30_000;
 

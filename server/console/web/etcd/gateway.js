@@ -75,7 +75,7 @@ export async function request(path, options = {}) {
 }
 
 /** @param {keyof typeof METHODS} path @param {string} body @param {boolean} viaGrpc @param {AbortSignal} [signal] */
-export async function send(path, body, viaGrpc, signal) {
+async function send(path, body, viaGrpc, signal) {
   const headers = {
     "content-type": viaGrpc ? "application/grpc+oxetcd-console" : "application/json",
     // `Authorization` belongs to a reverse proxy.

@@ -15,3 +15,12 @@ export async function repeat(work, pauseMs, signal) {
     await pause(pauseMs);
   }
 }
+
+/** Each call gives a signal, and aborts the one before. @param {AbortSignal} parent */
+export function successive(parent) {
+  let last = new AbortController();
+  return () => {
+    last.abort();
+    return AbortSignal.any([parent, (last = new AbortController()).signal]);
+  };
+}

@@ -2,11 +2,11 @@
 import { count, get } from "../etcd/kv.js";
 import { mayWrite, mayWriteSome, readableSpans } from "../etcd/rights.js";
 import { clip, keySpan } from "../etcd/spans.js";
-import { repeat } from "../etcd/timing.js";
+import { repeat, successive } from "../etcd/timing.js";
 import { Watch } from "../etcd/watch.js";
 import { restore } from "../keys/edit.js";
 import { keys, number } from "../text/units.js";
-import { button, div, fill, keyLink, note, problem, table, titled } from "../ui/dom.js";
+import { andMore, button, div, fill, keyLink, note, problem, table, titled } from "../ui/dom.js";
 import { restoreKeys } from "./actions.js";
 
 const FIRST_REVISIONS = 10_000;
@@ -22,11 +22,10 @@ export async function deleted(prefix, page, signal) {
   const [scope, trouble, rows] = [div("row"), div(""), div("deletions")];
   /** The keys that each revision deleted. @type {Map<number, Set<Bytes>>} */
   const deletions = new Map();
-  let [changed, watching] = [true, new AbortController()];
+  const watching = successive(signal);
+  let changed = true;
   /** @param {number} revisions */
   const look = (revisions) => {
-    watching.abort();
-    watching = new AbortController();
     const from = Math.max(1, now - revisions);
     fill(
       scope,
@@ -45,7 +44,7 @@ export async function deleted(prefix, page, signal) {
       gap: (revision) =>
         fill(scope, note(`Since revision ${number(revision)}, newest first. Older history was compacted.`)),
     };
-    new Watch(spans, from, listener, ["NOPUT"]).run(AbortSignal.any([signal, watching.signal]));
+    new Watch(spans, from, listener, ["NOPUT"]).run(watching());
   };
   const newestFirst = () => [...deletions.keys()].sort((a, b) => b - a);
   const draw = () => {
@@ -84,7 +83,7 @@ function rowOf(revision, names, prefix, page) {
     number(revision),
     [
       names.slice(0, SHOWN_KEYS).map((key) => div("", keyLink(key, revision - 1))),
-      names.length > SHOWN_KEYS && note(`and ${number(names.length - SHOWN_KEYS)} more`),
+      andMore(names.length - SHOWN_KEYS),
     ],
     allowed && titled(action, `Undo revision ${revision}`),
   ];

@@ -6,12 +6,27 @@ import { isKubernetes, summary } from "../keys/kubernetes.js";
 import { brief } from "../text/bytes.js";
 import { keys, number } from "../text/units.js";
 import { Question, ask, choice, field } from "../ui/dialog.js";
-import { badge, code, div, facts, fill, h, messageOf, note, problem, table } from "../ui/dom.js";
+import {
+  andMore,
+  badge,
+  code,
+  details,
+  div,
+  facts,
+  fill,
+  h,
+  messageOf,
+  note,
+  problem,
+  table,
+} from "../ui/dom.js";
 import { apply, isSkipped, plan } from "./plan.js";
+
+/** @import {Choices, Step} from "./plan.js" */
 
 export const SHOWN_KEYS = 50;
 const TONES = { different: "warn", new: "good", unchanged: "" };
-/** @type {Record<string, import("./plan.js").Choices["ended"]>} */
+/** @type {Record<string, Choices["ended"]>} */
 const ENDED = {
   "Grant their leases again": "renew",
   "Leave them out": "skip",
@@ -64,23 +79,17 @@ export async function previewed(options, prepare) {
 /** The first rows of a list of `total` keys. @param {string[]} headings @param {Child[][]} rows @param {number} total */
 export const sample = (headings, rows, total) => [
   div("sample", table(headings, rows, "No keys.")),
-  total > rows.length && note(`and ${number(total - rows.length)} more`),
+  andMore(total - rows.length),
 ];
 
-/** @param {import("./plan.js").Step} step */
+/** @param {Step} step */
 function valueCell({ value, stored, state }) {
   if (state !== "different" || !stored) return code(summary(value, 60));
   if (stored.value === value) return note("Only the lease differs.");
-  const element = h("details", {}, h("summary", {}, "Differences"));
-  element.addEventListener(
-    "toggle",
-    () => element.append(compare(["Stored", stored.value], ["New", value])),
-    { once: true },
-  );
-  return element;
+  return details("Differences", () => compare(["Stored", stored.value], ["New", value]));
 }
 
-/** @param {import("./plan.js").Step[]} steps @param {import("./plan.js").Choices} choices */
+/** @param {Step[]} steps @param {Choices} choices */
 function leaseRemarks(steps, choices) {
   const written = steps.filter((step) => step.state !== "unchanged" && !isSkipped(step, choices));
   const kept = written.filter(({ lease, ended }) => lease !== NO_LEASE && !ended).length;

@@ -1,6 +1,7 @@
 // The open folder: its sizes, its deleted keys, and the actions that the user's rights allow.
 import { mayWrite, mayWriteSome, readableSpans } from "../etcd/rights.js";
 import { prefixSpan } from "../etcd/spans.js";
+import { successive } from "../etcd/timing.js";
 import { brief } from "../text/bytes.js";
 import { button, div, fill, h, loading, tabs } from "../ui/dom.js";
 import { copyFolder, deleteFolder, exportFolder, importFolder, restoreKeys } from "./actions.js";
@@ -11,11 +12,10 @@ import { sizes } from "./sizes.js";
 export function folderDetail(prefix, separator, page, signal) {
   const { revision } = page;
   const content = div("stack");
-  let shown = new AbortController();
+  const shown = successive(signal);
   /** @param {string} tab */
   const show = (tab) => {
-    shown.abort();
-    const until = AbortSignal.any([signal, (shown = new AbortController()).signal]);
+    const until = shown();
     fill(
       content,
       loading(() =>

@@ -3,7 +3,7 @@ import { range, reads } from "../etcd/kv.js";
 import { timeLeft } from "../etcd/leases.js";
 import { mayWrite, mayWriteSome } from "../etcd/rights.js";
 import { keySpan } from "../etcd/spans.js";
-import { repeat } from "../etcd/timing.js";
+import { repeat, successive } from "../etcd/timing.js";
 import { Watch } from "../etcd/watch.js";
 import { brief } from "../text/bytes.js";
 import { duration, hexId, number, size } from "../text/units.js";
@@ -36,7 +36,7 @@ export function keyDetail(key, page, signal) {
     /** Outlives a deletion, so the history can still be shown. */
     let lastSeen = entry;
     let [tab, news, stale] = ["Value", "", true];
-    let drawn = new AbortController();
+    const drawn = successive(signal);
     const position = { format: "", page: 0 };
     const [summary, content, state, update] = [
       div(""),
@@ -60,13 +60,12 @@ export function keyDetail(key, page, signal) {
     const draw = () => {
       if (!stale) return;
       stale = false;
-      drawn.abort();
-      drawn = new AbortController();
+      const until = drawn();
       const present = Boolean(entry && !page.revision);
       keepingFocus(actions, () =>
         buttons.forEach((each, at) => (each.hidden = !lastSeen || (at === 0) === present)),
       );
-      fill(summary, entry && factsOf(entry, page.revision > 0, AbortSignal.any([signal, drawn.signal])));
+      fill(summary, entry && factsOf(entry, page.revision > 0, until));
       if (news && tab === "Value") showTab();
       // The history stays as it is while it is being read.
       else if (news)

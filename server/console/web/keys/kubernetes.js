@@ -28,7 +28,7 @@ function kindOfJson(value) {
 }
 
 /** In protobuf, CBOR or JSON. @param {Bytes} value */
-export const isSecret = (value) =>
+const isSecret = (value) =>
   kindOf(value) === "Secret" ||
   (value.startsWith(CBOR) && /kind[Ff]Secret/.test(value)) ||
   (value.includes('"Secret"') && isJson(value) && JSON.parse(value).kind === "Secret");

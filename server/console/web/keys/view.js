@@ -1,7 +1,7 @@
 // The page of keys: search and tree beside the open key. Its state is in the URL, so it can be linked to.
 import { range } from "../etcd/kv.js";
 import { loadRights, mayWriteSome, readableSpans } from "../etcd/rights.js";
-import { pause } from "../etcd/timing.js";
+import { pause, successive } from "../etcd/timing.js";
 import { escaped, unescaped } from "../text/bytes.js";
 import { number } from "../text/units.js";
 import { choice, field, input } from "../ui/dialog.js";
@@ -34,8 +34,6 @@ class KeysPage {
   detail = h("section", { class: "detail stack" });
   past = div("banner");
   outdated = div("banner");
-  listing = new AbortController();
-  opened = new AbortController();
   /** @type {Subject} */
   subject = { key: "" };
   revision = 0;
@@ -44,6 +42,8 @@ class KeysPage {
   /** @param {AbortSignal} signal */
   constructor(signal) {
     this.signal = signal;
+    this.listing = successive(signal);
+    this.opened = successive(signal);
     let typing = 0;
     this.query.oninput =
       this.mode.onchange =
@@ -132,9 +132,7 @@ class KeysPage {
   }
 
   list() {
-    this.listing.abort();
-    this.listing = new AbortController();
-    const signal = AbortSignal.any([this.signal, this.listing.signal]);
+    const signal = this.listing();
     const [text, mode, revision] = [unescaped(this.query.value), this.mode.value, this.revision];
     const list = async () => {
       const scope = { spans: readableSpans(), separator: unescaped(this.separator.value), revision };
@@ -165,9 +163,7 @@ class KeysPage {
         button("Back to now", () => this.travel(0)),
       ],
     );
-    this.opened.abort();
-    this.opened = new AbortController();
-    const signal = AbortSignal.any([this.signal, this.opened.signal]);
+    const signal = this.opened();
     const separator = unescaped(this.separator.value);
     const openFolder = async () =>
       (await import("../folders/view.js")).folderDetail(key, separator, this, signal);

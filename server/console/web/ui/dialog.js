@@ -166,3 +166,14 @@ class Dialog {
  * @returns {Promise<boolean>} Whether the action was done.
  */
 export const ask = (options, body, action) => new Dialog(options, body, action).show();
+
+/** Sets the page's parameter `name`, in lower case. @type {(...texts: string[]) => HTMLElement} */
+export const searchForm = (page, name, verb, placeholder, value) => {
+  const query = input(name, { type: "search", placeholder, value });
+  const form = h("form", { class: "row search" }, query, h("button", {}, verb));
+  form.onsubmit = (event) => {
+    event.preventDefault();
+    location.hash = `${page}?${new URLSearchParams({ [name.toLowerCase()]: query.value })}`;
+  };
+  return form;
+};

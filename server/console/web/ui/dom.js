@@ -1,6 +1,7 @@
 // Builds elements. Strings always become text nodes, never markup.
 import { repeat } from "../etcd/timing.js";
 import { brief, escaped } from "../text/bytes.js";
+import { number } from "../text/units.js";
 
 const TOAST_MS = 5000;
 
@@ -43,6 +44,7 @@ export function h(tag, attributes, ...children) {
 export const div = (className, ...children) => h("div", { class: className }, children);
 /** @param {Child[]} children */
 export const note = (...children) => h("p", { class: "note" }, children);
+export const andMore = (count = 0) => count > 0 && note(`and ${number(count)} more`);
 /** @param {string} text */
 export const badge = (text, tone = "") => h("span", { class: `badge ${tone}` }, text);
 /** @param {string} text */
@@ -133,18 +135,10 @@ export function tabs(names, first, pick, className = "segments") {
 /** @param {string[]} headings @param {Child[][]} rows */
 export function table(headings, rows, whenEmpty = "None.") {
   if (rows.length === 0) return div("card empty", whenEmpty);
-  const head = h(
-    "tr",
-    {},
+  const [head, ...body] = [
     headings.map((heading) => h("th", {}, heading)),
-  );
-  const body = rows.map((row) =>
-    h(
-      "tr",
-      {},
-      row.map((cell, at) => h("td", { "data-label": headings[at] }, div("", cell))),
-    ),
-  );
+    ...rows.map((row) => row.map((cell, at) => h("td", { "data-label": headings[at] }, div("", cell)))),
+  ].map((cells) => h("tr", {}, cells));
   return div("card", h("table", {}, h("thead", {}, head), h("tbody", {}, body)));
 }
 
@@ -159,19 +153,20 @@ export const facts = (pairs) =>
     Object.entries(pairs).map(([name, value]) => div("", h("dt", {}, name), h("dd", {}, value))),
   );
 
-/** @param {Bytes} key */
-export function keyLink(key, revision = 0, label = brief(key)) {
-  const params = new URLSearchParams({ key: escaped(key), ...(revision && { revision: String(revision) }) });
-  return h("a", { href: `#keys?${params}`, class: "mono" }, label);
-}
+/** @param {string} kind @returns {(name: Bytes, revision?: number, label?: string) => HTMLElement} */
+const linkTo = (kind) => (name, revision, label) => {
+  const params = new URLSearchParams({ [kind]: escaped(name) });
+  if (revision) params.set("revision", String(revision));
+  return h("a", { href: `#keys?${params}`, class: "mono" }, label ?? brief(name));
+};
+export const keyLink = linkTo("key");
+export const folderLink = linkTo("folder");
 
-/** @param {Bytes} prefix */
-export function folderLink(prefix, revision = 0, label = brief(prefix)) {
-  const params = new URLSearchParams({
-    folder: escaped(prefix),
-    ...(revision && { revision: String(revision) }),
-  });
-  return h("a", { href: `#keys?${params}`, class: "mono" }, label);
+/** Its content is built when it is first opened. @param {Child} summary @param {() => Node} build */
+export function details(summary, build) {
+  const element = h("details", {}, h("summary", {}, summary));
+  element.addEventListener("toggle", () => element.append(build()), { once: true });
+  return element;
 }
 
 /** @param {string} name @param {BlobPart[]} parts */
