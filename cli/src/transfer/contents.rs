@@ -2,6 +2,9 @@
 
 use super::{InputError, Problem, SETTLE, encoding::Decoder, rounding::Rounding};
 
+/// `--base64` holds for a whole file, so it would also decode the lines that are right.
+const APART: &str = "import those lines on their own, and";
+
 #[derive(Debug, Default)]
 pub(crate) struct Contents {
     pub(crate) keys: u64,
@@ -10,9 +13,10 @@ pub(crate) struct Contents {
     /// The sum of the counts in last lines.
     pub(super) announced: Option<i64>,
     pub(super) flagged_keys: u64,
-    /// Keys of `get -w json`, and those of them that have a value.
-    pub(super) response_keys: u64,
-    pub(super) response_values: u64,
+    /// Whether a key of `get -w json` in the open list, or else outside all lists, has a value. `None` before the first key.
+    pub(super) has_value: Option<bool>,
+    pub(super) has_list_without_values: bool,
+    pub(super) is_from_windows: bool,
     pub(super) is_limited: bool,
     /// It has pieces of etcd's or Consul's output, so a program has rewritten it.
     pub(super) is_trimmed: bool,
@@ -21,9 +25,15 @@ pub(crate) struct Contents {
 }
 
 impl Contents {
-    /// Whether the file may be the output of `get --keys-only`.
+    /// Whether the file may hold the output of a `get --keys-only`.
     pub(crate) fn lacks_values(&self) -> bool {
-        self.response_keys > 0 && self.response_values == 0
+        self.has_list_without_values || self.has_value == Some(false)
+    }
+
+    /// Judges a list, such as the `kvs` of one response, and returns to the keys around it.
+    pub(super) fn end_list(&mut self, outer: Option<bool>) {
+        self.has_list_without_values = self.lacks_values();
+        self.has_value = outer;
     }
 
     /// Whether the ids that look rounded are not those of their keys' leases.
@@ -46,18 +56,30 @@ impl Contents {
     pub(crate) fn warnings(&self) -> Vec<String> {
         let (keys, flagged) = (self.keys, self.flagged_keys);
         let edited = self.announced.filter(|announced| u64::try_from(*announced) != Ok(keys));
-        // An export's header vouches for its text, which may well be base64.
-        let left_encoded = self.decoder.left_encoded().filter(|_| self.headers == 0);
+        // An export with the right count vouches for its text, which may well be base64, in any order of its lines.
+        let is_vouched = self.headers > 0 && self.announced.is_some() && edited.is_none();
+        let left_encoded = match (self.decoder.left_encoded(), &self.decoder.encoded_key) {
+            _ if is_vouched => None,
+            (Some(fields), _) if self.headers == 0 => {
+                Some(format!("the {fields} look like base64, but are read as text;"))
+            }
+            (Some(fields), _) => Some(format!(
+                "the {fields} outside the export look like base64, but are read as text; {APART}"
+            )),
+            (None, key) => key
+                .as_ref()
+                .map(|key| format!("keys such as \"{key}\" look like base64, but are read as text; {APART}")),
+        };
         let garbling = &self.decoder.garbling;
-        let is_garbled = garbling.is_garbled() || garbling.has_replacement && self.headers == 0;
+        let is_garbled =
+            garbling.is_suspect(self.is_from_windows) || garbling.has_replacement && self.headers == 0;
         let decoded_twice = self.decoder.decoded_twice();
         let typed_in = self.decoder.typed_in().filter(|_| decoded_twice.is_none());
         let warnings = [
             is_garbled.then(|| {
-                "the text looks garbled, as after PowerShell's `>` or jq's @base64d of binary values; it is read as it is".to_owned()
+                "the text may be garbled, as after PowerShell's `>` or jq's @base64d of binary values; it is read as it is".to_owned()
             }),
-            left_encoded
-                .map(|fields| format!("the {fields} look like base64, but are read as text; {SETTLE}")),
+            left_encoded.map(|doubt| format!("{doubt} {SETTLE}")),
             decoded_twice.map(|fields| format!("the {fields} look like text, but are decoded as base64; {SETTLE}")),
             typed_in.map(|text| {
                 format!("\"{text}\" looks like text, but is decoded as base64; encode it if you typed it in, or else {SETTLE}")
@@ -69,7 +91,7 @@ impl Contents {
                 format!("the file was edited: its last line counts {count} keys, but it has {keys}")
             }),
             self.is_limited.then(|| "the file is incomplete: it was written by `get --limit`".to_owned()),
-            self.lacks_values().then(|| "all values are empty, as after `get --keys-only`".to_owned()),
+            self.lacks_values().then(|| "all values are empty in a response, as after `get --keys-only`".to_owned()),
             (flagged > 0)
                 .then(|| format!("etcd has no place for Consul's flags; keys that lose theirs: {flagged}")),
         ];

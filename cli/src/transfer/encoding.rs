@@ -50,6 +50,10 @@ pub(super) struct Decoder {
     pub(super) stated: Option<Base64>,
     /// Base64 is ASCII, so this is about the fields that are text.
     pub(super) garbling: Garbling,
+    /// Between an export's first and last line, where text that looks like base64 is not tallied.
+    pub(super) is_in_export: bool,
+    /// The first key that was read as text, but is the base64 of text. A real key hardly is.
+    pub(super) encoded_key: Option<String>,
     keys: Tallies,
     values: Tallies,
 }
@@ -61,12 +65,22 @@ impl Decoder {
 
     pub(super) fn key(&mut self, text: String, format: Base64) -> Result<Bytes, Problem> {
         self.garbling.add(&text);
-        self.keys.decode("key", text, format.keys, self.stated.map(|stated| stated.keys))
+        if self.stated.is_none() && !format.keys && self.encoded_key.is_none() && is_encoded_text(&text) {
+            self.encoded_key = Some(format!("{text:.50}"));
+        }
+        let stated = self.settled(format).map(|stated| stated.keys);
+        self.keys.decode("key", text, format.keys, stated)
     }
 
     pub(super) fn value(&mut self, text: String, format: Base64) -> Result<Bytes, Problem> {
         self.garbling.add(&text);
-        self.values.decode("value", text, format.values, self.stated.map(|stated| stated.values))
+        let stated = self.settled(format).map(|stated| stated.values);
+        self.values.decode("value", text, format.values, stated)
+    }
+
+    /// The encoding, if the user or an export's first line has stated it.
+    fn settled(&self, format: Base64) -> Option<Base64> {
+        self.stated.or((self.is_in_export && format == Base64::NONE).then_some(format))
     }
 
     /// The fields that were read as text, but look like base64.
@@ -175,6 +189,11 @@ impl Tally {
             self.words += 1;
         }
     }
+}
+
+/// Whether `text` is the base64 of text. Four characters without padding often are by chance.
+fn is_encoded_text(text: &str) -> bool {
+    STANDARD.decode(text).is_ok_and(|bytes| !matches!(bytes.len(), 0 | 3) && as_text(&bytes).is_some())
 }
 
 /// Whether `text` is a word, number or path, with no capital after its first character.

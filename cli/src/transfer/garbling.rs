@@ -1,46 +1,65 @@
-//! Notices text that a program has read in the wrong character encoding, and saved again. PowerShell's `>` does that.
+//! Notices UTF-8 that a program has read in a code page, and saved again. PowerShell's `>` does that.
+//!
+//! The rules need no table, so they hold for every code page. In a single-byte one, each run of characters beyond ASCII begins
+//! with one that stands for a lead byte, and its second and last stand for continuation bytes. A character that is seen in both
+//! roles shows that the text is sound, and a few words of real text have one. A double-byte code page gives no such proof.
 
-/// The bytes from 0x80 on, in the code pages 437, 850 and 1252.
-const CODE_PAGES: [&str; 3] = [
-    "ÇüéâäàåçêëèïîìÄÅÉæÆôöòûùÿÖÜ¢£¥₧ƒáíóúñÑªº¿⌐¬½¼¡«»░▒▓│┤╡╢╖╕╣║╗╝╜╛┐\
-     └┴┬├─┼╞╟╚╔╩╦╠═╬╧╨╤╥╙╘╒╓╫╪┘┌█▄▌▐▀αßΓπΣσµτΦΘΩδ∞φε∩≡±≥≤⌠⌡÷≈°∙·√ⁿ²■\u{a0}",
-    "ÇüéâäàåçêëèïîìÄÅÉæÆôöòûùÿÖÜø£Ø×ƒáíóúñÑªº¿®¬½¼¡«»░▒▓│┤ÁÂÀ©╣║╗╝¢¥┐\
-     └┴┬├─┼ãÃ╚╔╩╦╠═╬¤ðÐÊËÈıÍÎÏ┘┌█▄¦Ì▀ÓßÔÒõÕµþÞÚÛÙýÝ¯´\u{ad}±‗¾¶§÷¸°¨·¹³²■\u{a0}",
-    "€\u{81}‚ƒ„…†‡ˆ‰Š‹Œ\u{8d}Ž\u{8f}\u{90}‘’“”•–—˜™š›œ\u{9d}žŸ\u{a0}¡¢£¤¥¦§¨©ª«¬\u{ad}®¯°±²³´µ¶·¸¹º»¼½¾¿\
-     ÀÁÂÃÄÅÆÇÈÉÊËÌÍÎÏÐÑÒÓÔÕÖ×ØÙÚÛÜÝÞßàáâãäåæçèéêëìíîïðñòóôõö÷øùúûüýþÿ",
-];
+use std::collections::HashSet;
 
 /// The evidence of one file's strings.
 #[derive(Debug, Default)]
 pub(super) struct Garbling {
-    has_garbled: bool,
-    /// Some string is beyond ASCII, and not garbled.
-    has_sound: bool,
-    /// Some string has U+FFFD, which programs put in place of bytes that are not UTF-8.
+    leads: HashSet<char>,
+    continuations: HashSet<char>,
+    /// No single-byte code page has garbled the text.
+    is_refuted: bool,
+    has_odd_pair: bool,
+    has_east_asian: bool,
+    /// Some string has U+FFFD, which programs put in place of bytes that they cannot decode.
     pub(super) has_replacement: bool,
 }
 
 impl Garbling {
     pub(super) fn add(&mut self, text: &str) {
+        if text.is_ascii() {
+            return;
+        }
+        self.has_east_asian = self.has_east_asian || text.contains(|c| matches!(c, '\u{3000}'..='\u{d7ff}'));
         if text.contains(char::REPLACEMENT_CHARACTER) {
-            (self.has_replacement, self.has_garbled) = (true, true);
-        } else if !self.has_sound && !text.is_ascii() {
-            let is_garbled = CODE_PAGES.iter().any(|page| is_utf8_in(page, text));
-            self.has_garbled |= is_garbled;
-            self.has_sound |= !is_garbled;
+            self.has_replacement = true;
+        } else if !self.is_refuted {
+            self.is_refuted = !text.split(|c: char| c.is_ascii()).all(|run| self.fits(run));
         }
     }
 
-    /// Whether all text beyond ASCII is garbled.
-    pub(super) fn is_garbled(&self) -> bool {
-        self.has_garbled && !self.has_sound
+    /// Notes the roles of a run's characters. Returns false if they contradict those seen before.
+    fn fits(&mut self, run: &str) -> bool {
+        let mut rest = run.chars();
+        let Some(lead) = rest.next() else { return true };
+        self.has_odd_pair = self.has_odd_pair || run.chars().zip(rest.clone()).any(is_odd);
+        let Some(second) = rest.next() else { return false };
+        let last = rest.next_back().unwrap_or(second);
+        self.leads.insert(lead);
+        self.continuations.extend([second, last]);
+        !(self.continuations.contains(&lead) || self.leads.contains(&second) || self.leads.contains(&last))
+    }
+
+    /// Whether all text beyond ASCII may be garbled. A file that is not from Windows needs a positive sign.
+    pub(super) fn is_suspect(&self, is_from_windows: bool) -> bool {
+        let has_sign = self.has_replacement || self.has_odd_pair || is_from_windows && !self.leads.is_empty();
+        has_sign && !self.is_refuted || is_from_windows && self.has_east_asian
     }
 }
 
-/// Whether `text` is what UTF-8 looks like in this code page.
-fn is_utf8_in(page: &str, text: &str) -> bool {
-    let upper = |c| page.chars().zip(0x80..=0xff).find_map(|(known, byte)| (known == c).then_some(byte));
-    let bytes: Option<Vec<u8>> =
-        text.chars().map(|c| if c.is_ascii() { Some(c as u8) } else { upper(c) }).collect();
-    bytes.is_some_and(|bytes| str::from_utf8(&bytes).is_ok())
+/// Whether these neighbours are common in garbled text, and rare in real text.
+fn is_odd(pair: (char, char)) -> bool {
+    match pair {
+        // DOS has box-drawing characters for lead bytes; a real drawing goes on with a line.
+        ('─'..='▟', next) => !matches!(next, '─'..='┼'),
+        // The start of a dash or a curly quote.
+        ('Γ' | 'Ô', 'Ç') | ('â', '€') => true,
+        (first, next) => {
+            first.is_lowercase() && next.is_uppercase() || first.is_uppercase() && !next.is_alphabetic()
+        }
+    }
 }

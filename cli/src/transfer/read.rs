@@ -56,6 +56,7 @@ pub(crate) fn read(input: impl Read, options: Options, sink: &mut Sink<'_>) -> R
     if is_empty {
         return Err(InputError::Empty);
     }
+    reader.contents.is_from_windows = position.is_from_windows.get();
     reader.contents.check(position.line.get())?;
     Ok(reader.contents)
 }
@@ -78,11 +79,13 @@ impl Reader<'_, '_> {
         let record = match entry {
             Entry::Header { prefix } => {
                 contents.headers += 1;
+                contents.decoder.is_in_export = contents.headers > contents.ends;
                 self.prefix = Some(prefix);
                 return Ok(());
             }
             Entry::End { count } => {
                 contents.ends += 1;
+                contents.decoder.is_in_export = contents.headers > contents.ends;
                 contents.announced = count.map(|count| count.saturating_add(contents.announced.unwrap_or(0)));
                 return Ok(());
             }
@@ -94,8 +97,7 @@ impl Reader<'_, '_> {
             Entry::Key(record) => record,
             Entry::EtcdKey(record) => {
                 contents.is_trimmed |= place != Place::Kvs;
-                contents.response_keys += 1;
-                contents.response_values += u64::from(!record.value.is_empty());
+                contents.has_value = contents.has_value.max(Some(!record.value.is_empty()));
                 record
             }
             Entry::ConsulKey { record, has_flags } => {
@@ -177,10 +179,12 @@ impl<'de> Visitor<'de> for Node<'_, '_, '_> {
     fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<(), A::Error> {
         let Node(reader, place) = self;
         reader.open_line = None;
+        let outer = reader.contents.has_value.take();
         loop {
             let place =
                 if place == Place::Line && reader.contents.headers == 0 { Place::Array } else { place };
             if list.next_element_seed(Node(reader, place))?.is_none() {
+                reader.contents.end_list(outer);
                 return Ok(());
             }
         }

@@ -14,6 +14,8 @@ pub(super) struct Position {
     pub(super) line: Cell<u64>,
     /// The bytes that may still be read, line ends aside. The next is [`ErrorKind::FileTooLarge`].
     pub(super) allowance: Cell<usize>,
+    /// The text so far is in UTF-16, or has a byte order mark or a carriage return.
+    pub(super) is_from_windows: Cell<bool>,
 }
 
 /// Yields UTF-8 one byte at a time, as serde_json reads it, and counts lines. Undecodable input is
@@ -22,13 +24,14 @@ pub(super) struct Text<'a> {
     bytes: io::Bytes<BufReader<Box<dyn Read + 'a>>>,
     line: &'a Cell<u64>,
     allowance: &'a Cell<usize>,
+    is_from_windows: &'a Cell<bool>,
     is_line_start: bool,
 }
 
 impl<'a> Text<'a> {
     pub(super) fn new(
         mut input: impl Read + 'a,
-        Position { line, allowance }: &'a Position,
+        Position { line, allowance, is_from_windows }: &'a Position,
     ) -> io::Result<Self> {
         let mut head = Vec::new();
         input.by_ref().take(2).read_to_end(&mut head)?;
@@ -37,6 +40,7 @@ impl<'a> Text<'a> {
             [0xfe, 0xff] | [0, 1..=0xff] => Some(u16::from_be_bytes),
             _ => None,
         };
+        is_from_windows.set(unit.is_some() || head == UTF8_MARK[..2]);
         let input = Cursor::new(head).chain(input);
         let utf8: Box<dyn Read> = match unit {
             Some(unit) => Box::new(Utf16 { input: BufReader::new(input).bytes(), unit }),
@@ -46,6 +50,7 @@ impl<'a> Text<'a> {
             bytes: BufReader::with_capacity(64 << 10, utf8).bytes(),
             line,
             allowance,
+            is_from_windows,
             is_line_start: true,
         })
     }
@@ -79,7 +84,9 @@ impl Read for Text<'_> {
             None => None,
         };
         let Some(byte) = byte else { return Ok(0) };
-        if !matches!(byte, b'\n' | b'\r') {
+        if byte == b'\r' {
+            self.is_from_windows.set(true);
+        } else if byte != b'\n' {
             self.allowance.set(self.allowance.get().checked_sub(1).ok_or(ErrorKind::FileTooLarge)?);
         }
         (*slot, self.is_line_start) = (byte, byte == b'\n');

@@ -93,6 +93,8 @@ fn different_values_are_shown_kept_or_replaced() {
     assert_eq!(store.keys("differs")[&b""[..]], b"a\nB\r\nc\n");
     store.file(store.ok("get same --keys-only -w json"));
     store.fails("import f --overwrite", 3, "--keys-only");
+    store.file(store.ok("get same --keys-only -w json") + &store.ok("get differs -w json"));
+    store.fails("import f --overwrite", 3, "--overwrite would empty the keys");
 }
 
 #[test]

@@ -22,18 +22,26 @@ fn pair(key: &[u8], value: &[u8]) -> String {
     format!("{}={}", key.escape_ascii(), value.escape_ascii())
 }
 
-/// A text as Unix, Notepad and PowerShell save it.
-fn saved(text: &str) -> [Vec<u8>; 3] {
-    let windows = format!("\u{feff}{}\r\n", text.replace('\n', "\r\n"));
-    [text.into(), windows.clone().into(), windows.encode_utf16().flat_map(u16::to_le_bytes).collect()]
+/// A text as Unix, PowerShell 7, Notepad and Windows PowerShell save it.
+fn saved(text: &str) -> [Vec<u8>; 4] {
+    let windows = format!("{}\r\n", text.replace('\n', "\r\n"));
+    let marked = format!("\u{feff}{windows}");
+    let utf16 = marked.encode_utf16().flat_map(u16::to_le_bytes).collect();
+    [text.into(), windows.into(), marked.into(), utf16]
 }
 
+/// `way` is an index into [`saved`].
 #[track_caller]
-fn judge(Sample { text, base64, expected }: &Sample, reading: &Reading) {
+fn judge(Sample { text, base64, expected }: &Sample, way: usize, reading: &Reading) {
+    let single;
     let (pairs, words) = match *expected {
         Expected::Read(pairs) => (Some(pairs), &[][..]),
         Expected::Warned(pairs, words) => (Some(pairs), words),
         Expected::Refused(words) => (None, words),
+        Expected::Text { value, warned_from } => {
+            single = [("a", value.as_bytes())];
+            (Some(&single[..]), if way >= warned_from { &["garbled"][..] } else { &[] })
+        }
     };
     let pairs = pairs.map(|pairs| pairs.iter().map(|(key, value)| pair(key.as_bytes(), value)).collect());
     let message = reading.message.to_lowercase();
@@ -41,7 +49,7 @@ fn judge(Sample { text, base64, expected }: &Sample, reading: &Reading) {
         reading.pairs == pairs
             && message.is_empty() == words.is_empty()
             && words.iter().all(|word| message.contains(word)),
-        "{text:.600}\nwith base64 {base64:?} should give {pairs:?} and {words:?}, but gives {reading:?}"
+        "{text:.600}\nsaved in way {way}, with base64 {base64:?}, should give {pairs:?} and {words:?}, but gives {reading:?}"
     );
 }
 
@@ -61,7 +69,7 @@ async fn etcdctl_reads_the_samples() -> Outcome {
             assert!(output.status.success() || stored.is_empty(), "{}", sample.text);
             let pairs = stored.iter().map(|(key, value)| pair(key, value)).collect();
             let message = String::from_utf8(output.stderr)?;
-            judge(sample, &Reading { pairs: output.status.success().then_some(pairs), message });
+            judge(sample, way, &Reading { pairs: output.status.success().then_some(pairs), message });
         }
     }
     Ok(())
@@ -81,14 +89,14 @@ async fn the_console_reads_the_samples() -> Outcome {
     let member = Member::start(&[]).await?;
     page.open(&member.url, "keys").await?;
     for sample in samples::all() {
-        for file in saved(&sample.text) {
+        for (way, file) in saved(&sample.text).iter().enumerate() {
             let result = page.client.execute_async(READ, vec![json!(file), json!(sample.base64)]).await?;
             let (records, message): (Option<Pairs>, String) = serde_json::from_value(result)?;
             let pairs = records.map(|mut records| {
                 records.sort();
                 records.iter().map(|(key, value)| pair(key, value)).collect()
             });
-            judge(&sample, &Reading { pairs, message });
+            judge(&sample, way, &Reading { pairs, message });
         }
     }
     Ok(())

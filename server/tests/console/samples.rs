@@ -1,6 +1,6 @@
 //! Files to import, as programs write them and people change them, with what they mean.
 
-use Expected::{Read, Refused, Warned};
+use Expected::{Read, Refused, Text, Warned};
 
 type Pairs = &'static [(&'static str, &'static [u8])];
 /// Parts of a message, in lower case.
@@ -11,6 +11,11 @@ pub(crate) enum Expected {
     Read(Pairs),
     Warned(Pairs, Words),
     Refused(Words),
+    /// The key `a` with this value, which is doubted from this way of saving on: 0 is Unix, and the others are Windows.
+    Text {
+        value: &'static str,
+        warned_from: usize,
+    },
 }
 
 pub(crate) struct Sample {
@@ -56,10 +61,21 @@ fn array(objects: &[String]) -> String {
 }
 
 pub(crate) fn all() -> Vec<Sample> {
-    [exports(), bad_lines(), other_formats(), encodings(), typed_in(), garbled(), leases()]
-        .into_iter()
-        .flatten()
-        .collect()
+    [
+        exports(),
+        bad_lines(),
+        other_formats(),
+        encodings(),
+        keys_only(),
+        appended(),
+        typed_in(),
+        garbled(),
+        code_pages(),
+        leases(),
+    ]
+    .into_iter()
+    .flatten()
+    .collect()
 }
 
 fn exports() -> Vec<Sample> {
@@ -164,6 +180,45 @@ fn encodings() -> Vec<Sample> {
     samples
 }
 
+/// Output of `get --keys-only` beside output with values.
+fn keys_only() -> Vec<Sample> {
+    const PAIRS: Pairs = &[("a", b""), ("b", b"1")];
+    const WARNED: Expected = Warned(PAIRS, &["--keys-only"]);
+    let kvs = [r#"{"key":"YQ==","mod_revision":2}"#, r#"{"key":"Yg==","value":"MQ==","mod_revision":2}"#]
+        .map(String::from);
+    let (bare, full) = (response(HEADER, &kvs[..1]), response(HEADER, &kvs[1..]));
+    vec![
+        sample([&*bare, &full].join("\n"), WARNED),
+        sample([&*full, &bare].join("\n"), WARNED),
+        sample(array(&[bare.clone(), full.clone()]), WARNED),
+        sample(array(&kvs[..1]) + &array(&kvs[1..]), WARNED),
+        sample([&*kvs[0], &full].join("\n"), WARNED),
+        sample([&*kvs[1], &bare].join("\n"), WARNED),
+        sample(response(HEADER, &kvs) + &response(HEADER, &[]), Read(PAIRS)),
+        sample(kvs.join("\n"), Read(PAIRS)),
+    ]
+}
+
+/// Lines that jq has trimmed from `get` or Consul, among an export's.
+fn appended() -> Vec<Sample> {
+    const BOTH: Pairs = &[("/app/db/name", b"shop"), ("/app/db/port", b"5432"), ("L2FwcC94", b"b24=")];
+    const VALUE: Pairs = &[("/app/db/name", b"shop"), ("/app/db/port", b"5432"), ("/app/x", b"b24=")];
+    const SETTLE: Words = &["look like base64", "on their own", "which are base64"];
+    let (etcd, consul) = (r#"{"key":"L2FwcC94","value":"b24="}"#, r#"{"key":"/app/x","value":"b24="}"#);
+    let three = LAST.replace('2', "3");
+    vec![
+        sample([FIRST, NAME, PORT, LAST, etcd].join("\n"), Warned(BOTH, SETTLE)),
+        sample([etcd, FIRST, NAME, PORT, LAST].join("\n"), Warned(BOTH, SETTLE)),
+        sample([FIRST, NAME, etcd, PORT, LAST].join("\n"), Warned(BOTH, SETTLE)),
+        sample([LAST, FIRST, NAME, PORT, etcd].join("\n"), Warned(BOTH, SETTLE)),
+        sample([NAME, PORT, etcd].join("\n"), Warned(BOTH, SETTLE)),
+        sample([FIRST, NAME, PORT, LAST, consul].join("\n"), Warned(VALUE, SETTLE)),
+        stated("none", [NAME, PORT, etcd].join("\n"), Read(BOTH)),
+        // An export that holds such text, sorted.
+        sample([&three, FIRST, NAME, PORT, etcd].join("\n"), Read(BOTH)),
+    ]
+}
+
 /// Output of `get` or Consul, with one string that was edited as if it were text.
 fn typed_in() -> Vec<Sample> {
     const WORD: Pairs = &[("a", b"shop"), ("b", b"\xa6\xba\x1d")];
@@ -202,6 +257,46 @@ fn garbled() -> Vec<Sample> {
         sample(export(["\u{fffd}", "café"]), Read(REPLACED)),
         sample(file(["\u{fffd}", "café"]), Warned(REPLACED, &["garbled"])),
     ]
+}
+
+/// UTF-8 that was read in a code page, and real text.
+fn code_pages() -> Vec<Sample> {
+    let garbled = [
+        "╨┐╤А╨╕╨▓╨╡╤В",     // "привет" in 866
+        "РїСЂРёРІРµС‚",     // "привет" in 1251
+        "ð┐ÐÇð©ð▓ðÁÐé",     // "привет" in 850
+        "л┐ЛђлИл▓лхЛѓ",     // "привет" in 855
+        "╬γ╬▒╬╗╬╖╬╝╬φ╧Β╬▒", // "Καλημέρα" in 737
+        "Za┼╝├│┼é─ç",       // "Zażółć" in 852
+        "ZaĹĽĂłĹ‚Ä‡",       // "Zażółć" in 1250
+        "├ğal─▒┼şma",       // "çalışma" in 857
+        "a─Źi┼½",           // "ačiū" in 775
+        "f├╝r",             // "für" in 850
+        "itΓÇÖs",           // "it’s" in 437
+        "ф╕нцЦЗ",           // "中文" in 866
+    ];
+    let without_a_sign = [
+        "ÄŤ",           // "č" in 1250
+        "5 в‚¬",        // "5 €" in 1251
+        "锌褉懈胁械褌", // "привет" in 936
+        "浣犲ソ",       // "你好" in 936
+        "cafﾃｩ",        // "café" in 932
+        "caf챕",        // "café" in 949
+    ];
+    let too_short_or_east_asian = ["привет", "Größe", "中文配置", "こんにちは世界", "안녕하세요", "├── a"];
+    let sound = [
+        "Москва, улица Ленина, дом 5, наш магазин",
+        "Καλημέρα κόσμε, αυτό είναι ένα μήνυμα",
+        "Zażółć gęślą jaźń",
+        "it’s 😀",
+    ];
+    let text = |value, warned_from| {
+        let line = format!(r#"{{"key":"a","value":"{value}"}}"#);
+        sample([FIRST, &line, &LAST.replace('2', "1")].join("\n"), Text { value, warned_from })
+    };
+    let groups =
+        [(&garbled[..], 0), (&without_a_sign, 1), (&too_short_or_east_asian, 1), (&sound, usize::MAX)];
+    groups.into_iter().flat_map(|(values, from)| values.iter().map(move |value| text(*value, from))).collect()
 }
 
 /// Lease ids that were rounded, or only look so.

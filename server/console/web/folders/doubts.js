@@ -3,12 +3,7 @@ import { encode, textOf } from "../text/bytes.js";
 
 export const SETTLE = "Say which are base64 under “Base64”.";
 export const UNSETTLED = `If jq or the like has changed the keys and values of etcd or Consul, s${SETTLE.slice(1)}`;
-/** The bytes from 0x80 on, in the code pages 437, 850 and 1252. */
-const CODE_PAGES = [
-  "ÇüéâäàåçêëèïîìÄÅÉæÆôöòûùÿÖÜ¢£¥₧ƒáíóúñÑªº¿⌐¬½¼¡«»░▒▓│┤╡╢╖╕╣║╗╝╜╛┐└┴┬├─┼╞╟╚╔╩╦╠═╬╧╨╤╥╙╘╒╓╫╪┘┌█▄▌▐▀αßΓπΣσµτΦΘΩδ∞φε∩≡±≥≤⌠⌡÷≈°∙·√ⁿ²■\xa0",
-  "ÇüéâäàåçêëèïîìÄÅÉæÆôöòûùÿÖÜø£Ø×ƒáíóúñÑªº¿®¬½¼¡«»░▒▓│┤ÁÂÀ©╣║╗╝¢¥┐└┴┬├─┼ãÃ╚╔╩╦╠═╬¤ðÐÊËÈıÍÎÏ┘┌█▄¦Ì▀ÓßÔÒõÕµþÞÚÛÙýÝ¯´\xad±‗¾¶§÷¸°¨·¹³²■\xa0",
-  new TextDecoder("windows-1252").decode(Uint8Array.from({ length: 128 }, (_, at) => 128 + at)),
-];
+const ODD_PAIR = /[─-▟][^─-┼]|[ΓÔ]Ç|â€|\p{Lower}\p{Upper}|\p{Upper}\P{Alpha}/u;
 const INEXACT = 2 ** 53;
 
 /** `undefined` unless `text` is base64. @param {string} text @param {boolean} padded */
@@ -22,22 +17,29 @@ export function fromBase64(text, padded) {
   }
 }
 
-/** UTF-8 that was read in a code page. @param {string} text */
-const isGarbled = (text) =>
-  CODE_PAGES.some((page) =>
-    textOf(
-      text.replace(/[^ -~\t\r\n]/g, (c) =>
-        page.includes(c) ? String.fromCharCode(128 + page.indexOf(c)) : "\0",
-      ),
-    ),
-  );
+/** Whether it may be UTF-8 that was read in a code page. @param {string[]} texts @param {boolean} fromWindows */
+export function isGarbled(texts, fromWindows) {
+  if (fromWindows && texts.some((text) => /[\u3000-\ud7ff]/.test(text))) return true;
+  const [leads, continuations] = [new Set(), new Set()];
+  let sign = false;
+  for (const text of texts) {
+    const replaced = text.includes("\ufffd");
+    sign ||= replaced;
+    for (const [run] of replaced ? [] : text.matchAll(/[\x80-\uffff]+/g)) {
+      const [lead, second = lead, ...rest] = run;
+      sign ||= fromWindows || ODD_PAIR.test(run);
+      leads.add(lead);
+      for (const each of [second, rest.pop() ?? second])
+        if (continuations.add(each).has(lead) || leads.has(each)) return false;
+    }
+  }
+  return sign;
+}
 
 /** Decodes and tallies one field of a file. */
 export class Decoder {
   text = { invalid: 0, total: 0, encoded: 0, words: 0, binary: 0, plain: 0, first: "" };
   base64 = { ...this.text };
-  /** What its text beyond ASCII is like. @type {Set<string>} */
-  seen = new Set();
 
   /** @param {string} name @param {boolean} [stated] Whether it is base64, if the user has said so. */
   constructor(name, stated) {
@@ -47,8 +49,6 @@ export class Decoder {
 
   /** @param {string} text @param {boolean} inFormat Whether the file's format has it in base64. @returns {Bytes} */
   decode(text, inFormat) {
-    if (text.includes("\ufffd")) this.seen.add("replaced").add("garbled");
-    else if (/[\x80-\uffff]/.test(text)) this.seen.add(isGarbled(text) ? "garbled" : "sound");
     const isBase64 = this.stated ?? inFormat;
     const tally = isBase64 ? this.base64 : this.text;
     const bytes = tally.invalid ? undefined : fromBase64(text, !this.stated);

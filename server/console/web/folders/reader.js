@@ -1,10 +1,10 @@
 // Reads a file to import, as etcdctl does.
 import { NO_LEASE } from "../etcd/leases.js";
-import { brief, encode } from "../text/bytes.js";
+import { brief, encode, textOf } from "../text/bytes.js";
 import { Scanner } from "../text/scanner.js";
 import { keys, number } from "../text/units.js";
 import { messageOf } from "../ui/dom.js";
-import { Decoder, Rounding, SETTLE, UNSETTLED, fromBase64, integerOf } from "./doubts.js";
+import { Decoder, Rounding, SETTLE, UNSETTLED, fromBase64, integerOf, isGarbled } from "./doubts.js";
 import { FORMAT } from "./file.js";
 
 const KEY_FIELDS = ["key", "key_base64", "value", "value_base64", "lease", "ttl"];
@@ -68,8 +68,12 @@ class Reader {
   ends = 0;
   /** The sum of the counts in last lines. @type {number | undefined} */
   announced;
-  /** @type {Bytes[]} */
-  responseValues = [];
+  /** Those of `get` in the open list, or else outside all lists. @type {Bytes[]} */
+  values = [];
+  keysOnly = false;
+  encodedKey = "";
+  /** @type {string[]} */
+  texts = [];
   flagged = 0;
   limited = false;
   /** It has only pieces of etcd's or Consul's output. */
@@ -92,8 +96,12 @@ class Reader {
     const { json } = this;
     json.peek();
     const line = (this.line = json.line);
-    if (json.take("["))
-      return json.items("]", () => this.node(place === "line" && !this.prefixes.length ? "array" : place));
+    if (json.take("[")) {
+      const outer = this.values;
+      this.values = [];
+      json.items("]", () => this.node(place === "line" && !this.prefixes.length ? "array" : place));
+      return this.endList(outer);
+    }
     if (!json.take("{")) json.fail("one object per line, without commas or comments");
     /** @type {Fields} */
     const fields = Object.create(null);
@@ -105,8 +113,19 @@ class Reader {
       this.line = line;
     });
     const record = this.entry(fields, place);
-    if (record && this.records.push({ ...record, place: `Line ${line}` }) > this.maxKeys)
+    if (!record) return;
+    this.texts.push(`${fields.key} ${fields.value}`);
+    const decoded =
+      record.key === fields.key && this.key.stated === undefined && fromBase64(record.key, true);
+    if (decoded && decoded.length !== 3 && textOf(decoded)) this.encodedKey ||= record.key.slice(0, 50);
+    if (this.records.push({ ...record, place: `Line ${line}` }) > this.maxKeys)
       throw new Error(`the console imports up to ${keys(this.maxKeys)}. Use etcdctl import.`);
+  }
+
+  /** @param {Bytes[]} outer */
+  endList(outer) {
+    this.keysOnly ||= this.values.length > 0 && !this.values.some(Boolean);
+    this.values = outer;
   }
 
   /** @param {Fields} fields @param {Place} place @returns {Incoming | void} */
@@ -133,7 +152,7 @@ class Reader {
       allow(fields, ETCD_FIELDS);
       this.trimmed ||= place !== "kvs";
       const record = { ...this.pair(fields, true), lease: this.rounding.lease(fields.lease ?? 0n) };
-      this.responseValues.push(record.value);
+      this.values.push(record.value);
       return record;
     } else if ("flags" in fields) {
       allow(fields, ["key", "flags", "value", "namespace", "partition"]);
@@ -170,33 +189,43 @@ class Reader {
     const ttl = integerOf(fields.ttl ?? 0n);
     if (ttl === undefined || ttl < -1n || ttl > MAX_TTL) throw new Error('"ttl" is not a number of seconds.');
     if (lease === NO_LEASE && given(fields.ttl)) throw new Error('"ttl" needs a "lease".');
-    const [key, value] = [bytesIn(fields, "key", this.key), bytesIn(fields, "value", this.value)];
+    const [key, value] = [this.key, this.value].map((each) =>
+      bytesIn(fields, each.name, this.prefixes.length > this.ends && !each.stated ? undefined : each),
+    );
     return { key, value, lease, ttl: Number(ttl) };
   }
 
-  /** Throws if the file as a whole is not valid. */
-  remarks() {
-    if (this.prefixes.length > this.ends)
+  /** Throws if the file as a whole is not valid. @param {boolean} fromWindows */
+  remarks(fromWindows) {
+    const { announced, encodedKey, records, texts } = this;
+    const headers = this.prefixes.length;
+    if (headers > this.ends)
       throw new Error(`Line ${this.line}: the file is cut off here; the last line of the export is missing.`);
     /** @param {"leftEncoded" | "decodedTwice"} doubt */
     const fields = (doubt) =>
       [this.key, this.value].flatMap((each) => (each[doubt] ? `${each.name}s` : [])).join(" and ");
-    const [encoded, twice] = [!this.prefixes.length && fields("leftEncoded"), fields("decodedTwice")];
+    const [encoded, twice] = [fields("leftEncoded"), fields("decodedTwice")];
     if (twice && this.trimmed) throw new Error(`The ${twice} may be base64, or decoded already. ${SETTLE}`);
     const typed = !twice && (this.key.typedIn || this.value.typedIn);
-    const { announced, responseValues: values, records } = this;
-    const seen = (what = "") => this.key.seen.has(what) || this.value.seen.has(what);
-    const garbled = (seen("garbled") && !seen("sound")) || (seen("replaced") && !this.prefixes.length);
+    const garbled =
+      isGarbled(texts, fromWindows) || (!headers && texts.some((text) => text.includes("\ufffd")));
+    const left = encoded
+      ? `The ${encoded}${headers ? " outside the export" : ""}`
+      : encodedKey && `Keys such as "${encodedKey}"`;
+    const apart = headers || !encoded ? "Import those lines on their own. " : "";
+    this.endList([]);
     return [
-      garbled && "The text looks garbled, as after PowerShell's > or jq's @base64d of binary values.",
-      encoded && `The ${encoded} look like base64, but are read as text. ${SETTLE}`,
+      garbled && "The text may be garbled, as after PowerShell's > or jq's @base64d of binary values.",
+      !(headers && announced === records.length) &&
+        left &&
+        `${left} look like base64, but are read as text. ${apart}${SETTLE}`,
       twice && `The ${twice} look like text, but are decoded as base64. ${SETTLE}`,
       typed && `"${typed}" looks like text, but is decoded as base64. Encode it if you typed it in.`,
       this.rounding.rounded.length && "The lease IDs are rounded, as by jq or JavaScript, and are not used.",
       (announced ?? records.length) !== records.length &&
         `The file was edited: its last line counts ${announced} keys, but it has ${records.length}.`,
       this.limited && "The file was written with --limit, and lacks further keys.",
-      values.length > 0 && !values.some(Boolean) && "All values are empty, as with --keys-only.",
+      this.keysOnly && "All values are empty in a response, as with --keys-only.",
       this.flagged && `etcd has no place for Consul's flags; ${number(this.flagged)} are dropped.`,
     ];
   }
@@ -215,7 +244,9 @@ export function readFile(bytes, base64, maxKeys) {
   } catch (cause) {
     throw new Error(`Line ${reader.line}: ${messageOf(cause)}`, { cause });
   }
-  const remark = reader.remarks().filter(Boolean).join(" ");
+  // A byte order mark, UTF-16 or a carriage return.
+  const fromWindows = bytes[0] === 0xef || bytes.includes(0) || bytes.includes(13);
+  const remark = reader.remarks(fromWindows).filter(Boolean).join(" ");
   // A rounded ID may be another lease's. A random one is that of no lease.
   const randomId = () => String((crypto.getRandomValues(new BigUint64Array(1))[0] >> 1n) | 1n);
   const unused = new Map(reader.rounding.rounded.map((id) => [id, randomId()]));

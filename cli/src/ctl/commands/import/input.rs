@@ -72,7 +72,7 @@ pub(super) fn load(
     if contents.lacks_values() && policy.existing == Existing::Overwrite {
         return Err(refuse(
             exit::INVALID_INPUT,
-            &"it has no values, as after `get --keys-only`; --overwrite would empty the keys",
+            &"a response in it has no values, as after `get --keys-only`; --overwrite would empty the keys",
         ));
     }
     Ok((spool, contents))
