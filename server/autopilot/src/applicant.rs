@@ -3,7 +3,7 @@
 //! Only the first founder by name creates a cluster, from the ids that the founders offer. It does so once each has reported
 //! that it is empty and has seen this very process empty. None of them can then be about to start in an earlier founding.
 
-use crate::{Answer, Listed, Record, Refusal, Report, Running, Seat, Wait, Waiting};
+use crate::{Answer, Listed, Record, Refusal, Report, Running, Seat, Wait, Waiting, reason::UNPROTECTED};
 use std::time::Duration;
 
 /// How long the first founder listens before it founds. Members of a running cluster dial it within that time.
@@ -217,9 +217,7 @@ impl Applicant {
             return Step::Wait(plain.map_or(Wait::NoLeader, |(_, seen)| self.ask_operator(cause, seen)));
         };
         if !leader.may_change {
-            let cause = "with users or client certificates, autopilot changes the membership only under \
-                         --peer-client-cert-auth";
-            return Step::Wait(self.ask_operator(cause, leader));
+            return Step::Wait(self.ask_operator(UNPROTECTED, leader));
         }
         if answer.report.token != self.identity.token {
             return Step::Wait(Wait::OtherSettings(answer.report.name.clone()));
@@ -264,6 +262,6 @@ impl Applicant {
         let old = seen.members.iter().filter(|entry| entry.id == self.former_id() || entry.is_at(peer_urls));
         let removals: String = old.map(|old| format!("etcdctl member remove {:x} && ", old.id)).collect();
         let add = format!("etcdctl member add {name} --learner --peer-urls={}", peer_urls.join(","));
-        Wait::Operator { cause, commands: format!("{removals}{add}`, and then `etcdctl member promote") }
+        Wait::Operator { cause, commands: removals + &add }
     }
 }

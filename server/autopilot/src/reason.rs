@@ -1,6 +1,9 @@
 //! Why autopilot does not act, and what an operator can do about it.
 #![allow(missing_docs, reason = "each message explains its variant and fields")]
 
+pub(crate) const UNPROTECTED: &str =
+    "with users or client certificates, autopilot changes the membership only under --peer-client-cert-auth";
+
 /// Why an applicant has not started yet.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Wait {
@@ -37,7 +40,9 @@ pub enum Wait {
          move their data dirs aside"
     )]
     TwoClusters(u64, u64),
-    #[error("{cause}. To admit this member, run `{commands}`")]
+    #[error(
+        "{cause}. To admit this member, run `{commands}`, and when it has started `etcdctl member promote` with the new id"
+    )]
     Operator { cause: &'static str, commands: String },
     #[error(
         "this member has applied to the leader, which must reach it at its --initial-advertise-peer-urls"
@@ -72,8 +77,8 @@ pub enum Hold {
     #[error("a change would leave too few healthy voters: start the members that are down")]
     TooFewVoters,
     #[error(
-        "learner {0:x} must be promoted first. If it is gone, run `etcdctl member remove {0:x}`; if it stays a learner, raise \
-         --max-learners on all members"
+        "members join one at a time, and learner {0:x} is not promoted yet. Only if it is gone for good, run `etcdctl member \
+         remove {0:x}`; if it is to stay a learner, raise --max-learners on all members"
     )]
     Learner(u64),
     #[error(
@@ -86,4 +91,6 @@ pub enum Hold {
          remove {0:x}`"
     )]
     Silent(u64),
+    #[error("{UNPROTECTED}: run `{0}`")]
+    Unprotected(String),
 }

@@ -67,6 +67,20 @@ pub enum Action {
     Transfer(u64, Handover),
 }
 
+impl Action {
+    /// How an operator does it. An applicant names its commands itself.
+    fn command(&self) -> Option<String> {
+        match self {
+            Action::Promote(id) => Some(format!("etcdctl member promote {id:x}")),
+            Action::RemoveSilent(id) => Some(format!("etcdctl member remove {id:x}")),
+            Action::Move(id, urls) => {
+                Some(format!("etcdctl member update {id:x} --peer-urls={}", urls.join(",")))
+            }
+            Action::Add(_) | Action::Replace(_) | Action::Transfer(..) => None,
+        }
+    }
+}
+
 /// Since when a member has been in each state; `None` while it is not.
 #[derive(Clone, Copy, Debug, Default)]
 struct History {
@@ -102,10 +116,11 @@ impl Steward {
             .chain(members.map(|member| self.promote(round, member)))
             .chain(round.answers.iter().map(|answer| self.admit(round, answer)));
         let mut hold = None;
-        for change in changes.filter(|_| round.own.may_change) {
+        for change in changes {
             match change {
                 Ok(None) => {}
-                Ok(action) => return Ok(action),
+                Ok(action) if round.own.may_change => return Ok(action),
+                Ok(Some(action)) => hold = hold.or(action.command().map(Hold::Unprotected)),
                 Err(cause) => hold = hold.or(Some(cause)),
             }
         }

@@ -27,9 +27,8 @@ async fn a_slow_disk_gives_way_and_priority_does_not_bring_it_back() {
     assert_eq!(http(&failpoints, "PUT", "/walBeforeSync", r#"sleep("400ms")"#).status, 204);
     cluster.lead_until(SLOW, "slow_disk").await;
     let member = cluster.member(SLOW);
-    member.logs("because this disk is slow", 1).await;
     let (log, wal_dir) = (member.log(), member.data_dir().join("member/wal").display().to_string());
-    assert!(log.lines().any(|line| line.contains("this disk is slow") && line.contains(&wal_dir)));
+    assert!(log.lines().any(|line| line.contains("slow_disk") && line.contains(&wal_dir)));
 
     // The highest priority has the slow disk, so the second highest is chosen.
     assert_eq!(cluster.lead_until(0, "priority").await, ids[&1]);

@@ -89,7 +89,10 @@ async fn with_users_and_open_peers_only_the_logged_commands_change_the_membershi
     }
     let member = cluster.member(victim);
     let id = until(async || member.actions().pop().ok_or_else(|| "it has not joined".to_owned())).await.1;
-    type_in(&url, &format!("{} {id:x}", quoted[1])).await;
+    let promote = format!("{} {id:x}", quoted[1]);
+    let mut is_logged = |index: &_| cluster.member(*index).log().contains(&promote);
+    until(async || (0..3).find(&mut is_logged).ok_or_else(|| format!("nobody logs {promote}"))).await;
+    type_in(&url, &promote).await;
     assert_set_aside(&dir, &data);
     for index in cluster.others(&[victim]) {
         let actions = cluster.member(index).actions();
