@@ -10,11 +10,12 @@ FROM debian:bookworm-slim
 RUN apt-get update \
     && apt-get install -y --no-install-recommends ca-certificates \
     && rm -rf /var/lib/apt/lists/* \
-    && useradd --system --home-dir /var/lib/etcd --shell /usr/sbin/nologin etcd \
+    && groupadd --system --gid 999 etcd \
+    && useradd --system --uid 999 --gid 999 --home-dir /var/lib/etcd --shell /usr/sbin/nologin etcd \
     && install -d -o etcd -g etcd -m 0700 /var/lib/etcd
 COPY --from=build /unpacked /usr/local
 COPY packaging/etcd.conf.yml /etc/etcd/etcd.conf.yml
-USER etcd
+USER 999:999
 WORKDIR /var/lib/etcd
 VOLUME /var/lib/etcd
 EXPOSE 2379 2380
