@@ -1,11 +1,13 @@
 # Three members without TLS, for trying things out: docker compose -f packaging/compose.yaml up
 # Clients on the host use 127.0.0.1:12379, :22379 and :32379. docs/installing.md says how to get the image.
+# A member whose volume is deleted replaces itself.
 x-member: &member
   image: oxetcd
   pull_policy: never
   restart: unless-stopped
   stop_grace_period: 90s
   environment:
+    - ETCD_AUTOPILOT=true
     - ETCD_DATA_DIR=/var/lib/etcd
     - ETCD_LISTEN_CLIENT_URLS=http://0.0.0.0:2379
     - ETCD_LISTEN_PEER_URLS=http://0.0.0.0:2380
