@@ -10,7 +10,7 @@ use anyhow::Result;
 use std::fs;
 
 /// They keep their relative paths, so that their links work.
-const DOCUMENTS: [&str; 11] = [
+const DOCUMENTS: [&str; 12] = [
     "README.md",
     "CHANGELOG.md",
     "ARCHITECTURE.md",
@@ -21,6 +21,7 @@ const DOCUMENTS: [&str; 11] = [
     "packaging/compose.yaml",
     "packaging/kubeadm-etcd.yaml",
     "packaging/grafana",
+    "packaging/helm",
     "packaging/prometheus",
 ];
 

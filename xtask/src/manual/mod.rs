@@ -16,7 +16,7 @@ use std::{
 };
 use tempfile::TempDir;
 
-const PARTS: [&str; 11] = [
+const PARTS: [&str; 12] = [
     "links",
     "tutorial",
     "single",
@@ -27,6 +27,7 @@ const PARTS: [&str; 11] = [
     "engines",
     "keys",
     "deployments",
+    "chart",
     "packages",
 ];
 /// The exit code of a script that lacks a tool.

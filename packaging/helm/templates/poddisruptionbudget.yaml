@@ -1,0 +1,10 @@
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: {{ include "oxetcd.name" . }}
+  namespace: {{ .Release.Namespace | quote }}
+  labels: {{- include "oxetcd.labels" . | nindent 4 }}
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: {{- include "oxetcd.selector" . | nindent 6 }}

@@ -1,0 +1,96 @@
+# docs/kubernetes.md explains how to install, scale and secure the cluster.
+
+# No image is published: build one (docs/installing.md), and push it to a registry of yours.
+image:
+  repository: oxetcd
+  tag: latest
+  pullPolicy: IfNotPresent
+imagePullSecrets: []
+
+# The number of members. Remove a member with `etcdctl member remove` before you lower it.
+replicas: 3
+# The first pods, all of which must run to found the cluster: 1, 3, 5 or 7. Fixed at installation.
+founders: 3
+# Set `existing` once the cluster runs. Members that all lost their data then wait, instead of founding an empty cluster.
+initialClusterState: new
+# The DNS domain of the Kubernetes cluster. Fixed at installation.
+clusterDomain: cluster.local
+
+# Each member's volume. Fixed at installation; to grow a volume, edit its claim.
+persistence:
+  # Allow for the quota, a second copy during defragmentation, the log, and data that was set aside.
+  size: 10Gi
+  # Empty selects the default class.
+  storageClass: ""
+
+# Names of secrets with the keys tls.crt, tls.key and ca.crt.
+tls:
+  # Members authenticate each other. Needed for client certificates and for users. Fixed at installation.
+  peerSecret: ""
+  # Clients connect with TLS.
+  serverSecret: ""
+  # Clients need a certificate from serverSecret's ca.crt.
+  clientCertAuth: false
+
+# How much history is kept: a duration, or a number of revisions in the mode `revision`. "0" keeps all of it.
+compaction:
+  mode: periodic
+  retention: 1h
+
+# Continuous backups (docs/archive.md), to either an object store or a volume.
+archive:
+  # s3://BUCKET/PREFIX, gs://, az:// or https://
+  url: ""
+  # A secret whose keys become environment variables, such as AWS_ACCESS_KEY_ID.
+  credentialsSecret: ""
+  # A ReadWriteMany claim. The archive is its folder NAMESPACE/NAME.
+  existingClaim: ""
+  # How far back restores must reach; 0s keeps everything.
+  retention: 0s
+  # Public age keys to encrypt to.
+  recipients: []
+
+# Keeps the data in PostgreSQL instead of volumes (docs/postgres.md). Cannot be turned on or off later.
+postgres:
+  # Without the password: postgres://etcd@db.example/etcd?sslmode=verify-full
+  url: ""
+  # A secret with the key `password`. All its keys are files in /etc/etcd/postgres, for the URL's sslrootcert.
+  passwordSecret: ""
+
+# Needs the Prometheus Operator.
+serviceMonitor:
+  enabled: false
+  labels: {}
+
+# `required` gives each member a node of its own. With `preferred`, losing one node may lose the data.
+antiAffinity: required
+nodeSelector: {}
+tolerations: []
+topologySpreadConstraints: []
+priorityClassName: ""
+serviceAccountName: ""
+podAnnotations: {}
+podLabels: {}
+
+resources:
+  requests: {cpu: 100m, memory: 256Mi}
+
+# On OpenShift, set the three ids to null.
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 999
+  runAsGroup: 999
+  fsGroup: 999
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile: {type: RuntimeDefault}
+
+# No port answers while a member opens its data, which takes minutes if that is large.
+startupProbe: {periodSeconds: 5, timeoutSeconds: 5, failureThreshold: 720}
+livenessProbe: {periodSeconds: 10, timeoutSeconds: 10, failureThreshold: 30}
+readinessProbe: {periodSeconds: 5, timeoutSeconds: 5, failureThreshold: 3}
+
+# Further flags, as --name=value. Those that the chart sets, or that would lose data here, are refused.
+extraArgs: []
+extraEnv: []
+extraVolumes: []
+extraVolumeMounts: []

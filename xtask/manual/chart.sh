@@ -1,0 +1,55 @@
+# The Helm chart lints, renders flags that the server accepts, and refuses mistakes.
+needs helm openssl
+export HOME=$PWD
+chart=$CHECKOUT/packaging/helm
+render() { helm template etcd "$chart" "$@"; }
+
+follow docs/security.md "Create certificates"
+for secret in peer server; do
+    mkdir -p etc/etcd/$secret
+    cp $secret.crt etc/etcd/$secret/tls.crt
+    cp $secret.key etc/etcd/$secret/tls.key
+    cp ca.crt etc/etcd/$secret
+done
+mkdir etc/etcd/postgres archive
+echo secret >etc/etcd/postgres/password
+
+# Checks the first pod's flags, with the container's paths below this folder.
+accepts() {
+    helm lint --strict "$chart" "$@"
+    render "$@" >rendered.yaml
+    sed -nE 's/^ +- (--.*)/\1/p' rendered.yaml |
+        sed -E "s|\\$\(POD_NAME\)|etcd-0|; s#=(file://)?/#&${PWD#/}/#" >flags
+    grep -x -e --autopilot flags
+    xargs -d '\n' -a flags etcd check-config --offline
+}
+sed -n '/^```yaml/,/^```$/{/```/!p}' "$CHECKOUT/docs/kubernetes.md" >manual.yaml
+accepts
+accepts --values manual.yaml
+grep -x -e --client-cert-auth flags
+accepts --set founders=1,replicas=1,antiAffinity=preferred,serviceMonitor.enabled=true,archive.existingClaim=backups
+accepts --set founders=5,initialClusterState=existing,compaction.mode=revision --set-string compaction.retention=1000
+accepts --set postgres.url=postgres://etcd@db.example:5432/etcd,postgres.passwordSecret=db
+exits 1 grep volumeClaimTemplates rendered.yaml
+
+# Scaling must not restart the pods, or delete their volumes.
+render >three.yaml
+render --set replicas=5 | sed 's/^  replicas: 5$/  replicas: 3/' | diff three.yaml -
+grep -F '{whenDeleted: Retain, whenScaled: Retain}' three.yaml
+
+# Values, and a part of the error.
+refuses() {
+    exits 1 render --set "$1" 2>error
+    grep -F -e "$2" error
+}
+refuses replica=5 'not allowed'
+refuses founders=2 'must be one of'
+refuses persistence.size=10M 'not match pattern'
+refuses archive.url=file:///tmp/archive 'not match pattern'
+refuses replicas=1 "below founders"
+refuses founders=1 "second cluster"
+refuses compaction.mode=revision "a number in the mode revision"
+refuses tls.serverSecret=server,tls.clientCertAuth=true tls.peerSecret
+refuses postgres.url=postgres://etcd:secret@db.example/etcd "holds a password"
+refuses 'extraArgs={--force-new-cluster}' "could lose data"
+refuses 'extraArgs={--data-dir=/tmp}' "the chart sets --data-dir"
