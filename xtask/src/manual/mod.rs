@@ -16,7 +16,7 @@ use std::{
 };
 use tempfile::TempDir;
 
-const PARTS: [&str; 12] = [
+const PARTS: [&str; 13] = [
     "links",
     "tutorial",
     "single",
@@ -28,6 +28,7 @@ const PARTS: [&str; 12] = [
     "engines",
     "keys",
     "deployments",
+    "chart",
     "packages",
 ];
 /// The exit code of a script that lacks a tool.
