@@ -45,6 +45,12 @@ impl Client {
         Ok(())
     }
 
+    /// The token of the last login, for other clients' [`Credentials::Token`]. `None` while authentication is off.
+    #[doc(hidden)]
+    pub fn token(&self) -> Option<String> {
+        Some(self.inner.token.current()?.to_str().ok()?.to_owned())
+    }
+
     fn has_password(&self) -> bool {
         matches!(&self.inner.config.credentials, Some(Credentials::Password { user, password }) if !user.is_empty() && !password.is_empty())
     }

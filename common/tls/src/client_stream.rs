@@ -3,7 +3,10 @@
 //! In TLS 1.3 the client finishes its handshake before the server has verified its certificate. A rejection therefore
 //! arrives at the first read, and must have the same message as in a handshake.
 
-use crate::{messages, x509::end_point};
+use crate::{
+    Expiry, messages,
+    x509::{Certificate, end_point},
+};
 use std::{
     io,
     pin::Pin,
@@ -21,6 +24,13 @@ impl<S> ClientStream<S> {
     /// signature. `None` if that has no digest.
     pub fn server_end_point(&self) -> Option<Vec<u8>> {
         end_point::hash(self.0.get_ref().1.peer_certificates()?.first()?)
+    }
+
+    /// The certificates that the server presented, its own first.
+    #[doc(hidden)]
+    pub fn server_expiries(&self) -> Vec<Expiry> {
+        let chain = self.0.get_ref().1.peer_certificates().unwrap_or_default();
+        chain.iter().filter_map(|der| Certificate::parse(der).ok()).map(Expiry::of).collect()
     }
 }
 

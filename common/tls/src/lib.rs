@@ -15,6 +15,7 @@ mod client;
 mod client_stream;
 mod crypto;
 mod error;
+mod expiry;
 #[cfg(test)]
 mod judge;
 mod load;
@@ -34,6 +35,8 @@ pub use client::{ClientTls, Protocol};
 pub use client_stream::ClientStream;
 pub use crypto::X25519MlKem768;
 pub use error::TlsError;
+#[doc(hidden)]
+pub use expiry::Expiry;
 pub use load::certificate_name;
 pub use options::{TlsOptions, TlsVersion};
 pub use reload::{Reloads, reloads};

@@ -135,10 +135,14 @@ pub(crate) fn pair(cert: &Path, key: &Path, provider: &CryptoProvider) -> Result
     Err(content(key, problem))
 }
 
+/// Parses every certificate of a file.
+pub(crate) fn all(path: &Path) -> Result<Vec<Certificate>, TlsError> {
+    certificates(path, &LABELS)?.iter().map(|block| parse(path, block)).collect()
+}
+
 /// Loads CA certificates; an error if there is none, or one is malformed.
 pub(crate) fn authorities(path: &Path) -> Result<Vec<Certificate>, TlsError> {
-    let found =
-        certificates(path, &LABELS)?.iter().map(|block| parse(path, block)).collect::<Result<Vec<_>, _>>()?;
+    let found = all(path)?;
     let now_s = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |now| now.as_secs() as i64);
     for authority in &found {
         let name = &authority.common_name;

@@ -24,7 +24,7 @@ pub(crate) struct Certificate {
     pub(crate) common_name: String,
     /// Encoded names, which are compared byte by byte.
     pub(crate) subject: Vec<u8>,
-    pub(super) issuer: Vec<u8>,
+    pub(crate) issuer: Vec<u8>,
     /// In seconds since 1970.
     pub(crate) validity_s: Range<i64>,
     pub(crate) key: PublicKey,
