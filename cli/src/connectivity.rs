@@ -78,7 +78,7 @@ fn failures() -> Option<String> {
 }
 
 /// Formats one member's connection error, with the usual remedy.
-fn cause(reason: &str) -> String {
+pub(crate) fn cause(reason: &str) -> String {
     const REMEDIES: [(&str, &str); 6] = [
         ("certificate required", "give --cert and --key"),
         ("signed by unknown authority", "give its authority with --cacert"),

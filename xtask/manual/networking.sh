@@ -1,4 +1,4 @@
-# docs/networking.md, and the sections of docs/operations.md that need a cluster.
+# docs/networking.md, and the sections of docs/operations.md and docs/doctor.md that need a cluster.
 needs curl
 members() { [ "$(etcdctl --endpoints $endpoints member list | grep -c ', started, ')" = "$1" ]; }
 
@@ -12,6 +12,9 @@ follow docs/networking.md "gRPC proxy"
 has /team/color blue --endpoints $endpoints
 
 ETCDCTL_ENDPOINTS=$endpoints follow docs/operations.md "Check a cluster"
+# A starved machine may truly cause a warning, so only the first line's form is checked.
+{ ETCDCTL_ENDPOINTS=$endpoints follow docs/doctor.md "Run it" || true; } >printed
+grep -E '^[A-Z]+: .* \([0-9] members?\)$' printed
 ETCDCTL_ENDPOINTS=$endpoints follow docs/operations.md Defragmentation
 follow docs/operations.md "Add and remove members"
 eventually members 3

@@ -105,6 +105,11 @@ impl Session {
         &self.endpoints
     }
 
+    /// The settings of this session's clients.
+    pub(super) fn config(&self) -> &Config {
+        &self.config
+    }
+
     /// A client of the whole cluster.
     ///
     /// # Errors
@@ -272,15 +277,18 @@ fn tls(matches: &Matches, config: &Config) -> Result<Option<Arc<dyn TlsConnector
             return Err(Failure::new(exit::BAD_ARGS, message));
         }
     }
-    let options = TlsOptions {
+    tls_connector(tls_options(matches), matches.bool(&global::INSECURE_TRANSPORT), &config.endpoints)
+}
+
+pub(super) fn tls_options(matches: &Matches) -> TlsOptions {
+    TlsOptions {
         cert_file: matches.path(&global::CERT),
         key_file: matches.path(&global::KEY),
         trusted_ca_file: matches.path(&global::CACERT),
         insecure_skip_verify: matches.bool(&global::INSECURE_SKIP_TLS_VERIFY),
         server_name: discovery::server_name(matches),
         ..TlsOptions::default()
-    };
-    tls_connector(options, matches.bool(&global::INSECURE_TRANSPORT), &config.endpoints)
+    }
 }
 
 /// A TLS connector with `options`, if they or an endpoint require TLS, or `insecure` is false.

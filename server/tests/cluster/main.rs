@@ -11,6 +11,7 @@ mod bumped;
 mod chaos;
 mod corruption;
 mod damage;
+mod doctor;
 mod failpoints;
 mod farewell;
 mod forgotten;

@@ -8,6 +8,7 @@ mod compaction;
 mod completion;
 mod defrag;
 mod del;
+mod doctor;
 mod downgrade;
 mod elect;
 mod endpoint;
@@ -69,6 +70,7 @@ pub(super) static ALL: &[&Command] = &[
     &elect::ELECT,
     &auth::AUTH,
     &check::CHECK,
+    &doctor::DOCTOR,
     &top::TOP,
     &ls::LS,
     &export::EXPORT,

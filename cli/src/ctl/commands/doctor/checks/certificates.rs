@@ -1,0 +1,57 @@
+//! Checks the expiry of the servers' certificates, of `--cert`, and of the CAs in `--cacert` that signed them.
+
+use super::{
+    super::report::{
+        Finding, Report,
+        Severity::{Critical, Warning},
+    },
+    Cluster,
+};
+use jiff::Timestamp;
+use oxetcd_tls::Expiry;
+
+/// Part of the error of a handshake with a server whose chain has expired.
+const EXPIRED: &str = "certificate has expired";
+const DAY_S: f64 = 86_400.0;
+
+pub(super) fn check(cluster: &Cluster, report: &mut Report) {
+    let evidence = cluster.evidence;
+    let probes = || evidence.probes.iter().filter(|probe| !evidence.is_foreign(probe));
+    for probe in probes().filter(|probe| probe.problem().contains(EXPIRED)) {
+        advise(cluster, expired(report).saw(probe.problem()));
+    }
+    let servers = probes().map(|probe| (&probe.url, &probe.last.chain));
+    for (place, chain) in servers.chain(evidence.client_file.iter().map(|(path, chain)| (path, chain))) {
+        chain.iter().for_each(|certificate| judge(cluster, place, certificate, report));
+        // A bundle may hold unrelated CAs, and the old one beside its renewal.
+        let (Some((path, bundle)), Some(top)) = (&evidence.ca_file, chain.last()) else { continue };
+        let issuers = bundle.iter().filter(|authority| authority.subject == top.issuer);
+        if let Some(issuer) = issuers.max_by_key(|issuer| issuer.not_after_s) {
+            judge(cluster, path, issuer, report);
+        }
+    }
+}
+
+fn expired(report: &mut Report) -> &mut Finding {
+    report.finding(Critical, "certificate", "Certificates have expired, or will within a day.")
+}
+
+fn judge(cluster: &Cluster, place: &str, certificate: &Expiry, report: &mut Report) {
+    let left_s = certificate.not_after_s as f64 - cluster.evidence.now_s;
+    let finding = match left_s {
+        _ if left_s > cluster.limits.cert_expiry_s => return,
+        ..DAY_S => expired(report),
+        _ => report.finding(Warning, "certificate", "Certificates expire soon."),
+    };
+    let end = Timestamp::from_second(certificate.not_after_s).unwrap_or(Timestamp::MAX);
+    advise(cluster, finding.saw(format!("{place}: CN={} is valid until {end}", certificate.common_name)));
+}
+
+fn advise(cluster: &Cluster, finding: &mut Finding) {
+    finding
+        .note("Renew them, and rename the new files over the old ones. Members read them at the next connection.")
+        .note("Renew the peer certificates too, which are not visible from here.");
+    if cluster.nodes.iter().any(|node| node.is_official()) {
+        finding.note("etcd reads a new CA file only at its start: restart one member at a time.");
+    }
+}

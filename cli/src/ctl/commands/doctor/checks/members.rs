@@ -1,0 +1,181 @@
+//! Checks of the membership: leaders, members that are down or behind, voters, learners, versions and cluster ids.
+
+use super::{
+    super::{
+        evidence::Node,
+        report::{
+            Report,
+            Severity::{Critical, Warning},
+        },
+    },
+    Cluster,
+};
+
+pub(super) fn check(cluster: &Cluster, report: &mut Report) {
+    cluster_ids(cluster, report);
+    for node in &cluster.nodes {
+        leader(cluster, node, report);
+        down(cluster, node, report);
+        progress(cluster, node, report);
+    }
+    // Only the metrics show that members vote at all.
+    if cluster.nodes.iter().any(|node| node.metrics.is_some()) && !cluster.has_datastore() {
+        voters(cluster, report);
+    }
+    versions(cluster, report);
+}
+
+fn cluster_ids(cluster: &Cluster, report: &mut Report) {
+    let evidence = cluster.evidence;
+    // An advertised URL such as localhost may lead elsewhere only from here.
+    let is_of_member_down = |url: &str| {
+        cluster
+            .nodes
+            .iter()
+            .any(|node| cluster.is_down(node) && node.probes.iter().any(|probe| probe.url == url))
+    };
+    let foreign = evidence.probes.iter().filter(|probe| evidence.is_foreign(probe));
+    for probe in foreign.filter(|probe| probe.is_given || is_of_member_down(&probe.url)) {
+        report
+            .finding(Critical, "mixed-clusters", "Endpoints belong to different clusters, which share no data.")
+            .saw(format!("examined cluster {:x}", evidence.cluster_id().unwrap_or_default()))
+            .saw(probe.problem())
+            .note("Give clients only the client URLs of one cluster. This lists those of the examined one:")
+            .run(cluster.command("member list"))
+            .note("If a member founded a cluster by mistake: stop it, keep its data directory, and add it as a new member.");
+    }
+}
+
+fn leader(cluster: &Cluster, node: &Node, report: &mut Report) {
+    if !node.is_leaderless() {
+        return;
+    }
+    let finding = report.finding(Critical, "no-leader", "Members have no leader, and accept no writes.");
+    finding.saw(format!("{} had no leader in both samples", node.name()));
+    if cluster.has_datastore() {
+        finding
+            .note("Restore their connections to the database and to each other. Their logs name the cause.");
+    } else if cluster.voters().any(|other| other.answers() && !other.is_leaderless()) {
+        finding
+            .note("Others have a leader. Restore the connections between the peer URLs, in both directions.");
+    } else {
+        finding
+            .note("Start the stopped members with their data, and restore the connections between the peer URLs.")
+            .note("Only if a majority is lost for good: stop all members, copy their data directories, and start the")
+            .note("most advanced one once with --force-new-cluster. That can lose acknowledged writes.");
+    }
+}
+
+fn down(cluster: &Cluster, node: &Node, report: &mut Report) {
+    let Some(member) = node.listed.filter(|_| cluster.is_down(node)) else { return };
+    let (name, peer_urls) = (node.name(), member.peer_ur_ls.join(","));
+    let finding = report.finding(Warning, "member-down", "Members are down.");
+    if member.client_ur_ls.is_empty() {
+        let role = if member.is_learner { "learner" } else { "voter" };
+        finding
+            .saw(format!("{name} was added as a {role} at {peer_urls}, and has never started"))
+            .note(format!("Start {name} with an empty data directory and --initial-cluster-state=existing."));
+    } else {
+        finding.saw(format!("{name} ({:x}) does not answer, and no peer hears from it", node.id)).note(
+            format!(
+                "Start {name}, or restart it if it hangs. If it runs, check that peers reach {peer_urls}."
+            ),
+        );
+    }
+    for probe in &node.probes {
+        finding.saw(probe.problem());
+    }
+    if cluster.nodes.iter().any(Node::is_leader) || !cluster.nodes.iter().any(Node::is_leaderless) {
+        finding.note(format!("Only if {name} is gone for good:")).note(cluster.removal(node));
+    }
+}
+
+/// A member is behind if it has not applied by the last sample what was committed by the first, at any write rate.
+fn progress(cluster: &Cluster, node: &Node, report: &mut Report) {
+    let Some([before, applied]) = node.applied().filter(|_| !node.is_leaderless()) else { return };
+    let committed = cluster.nodes.iter().filter_map(|node| Some(node.committed()?[0])).max().unwrap_or(0);
+    let name = node.name();
+    if applied >= committed {
+        learner(cluster, node, report);
+    } else if !(node.is_learner() && (applied > before || is_receiving_snapshot(node))) {
+        let (missing, window_s) = (committed - applied, cluster.evidence.window_s);
+        report
+            .finding(Warning, "member-behind", "Members are behind, and serve stale serializable reads and watches.")
+            .saw(format!(
+                "{name} lacks {missing} of the entries committed {window_s} s before, and applied {} since",
+                applied.saturating_sub(before)
+            ))
+            .note("Wait for a member that is catching up. Otherwise check its disk, CPU and network, and restart it.");
+    }
+}
+
+fn is_receiving_snapshot(node: &Node) -> bool {
+    ["etcd_network_snapshot_receive_inflights_total", "etcd_server_snapshot_apply_in_progress_total"]
+        .iter()
+        .any(|name| node.metrics.iter().flatten().any(|metrics| metrics.sum(name, "") > 0.0))
+}
+
+/// Judges a member that has caught up.
+fn learner(cluster: &Cluster, node: &Node, report: &mut Report) {
+    let is_forgotten = |uptime_s: &f64| node.is_learner() && *uptime_s >= cluster.limits.learner_age_s;
+    let Some(uptime_s) = cluster.uptime_s(node).filter(is_forgotten) else { return };
+    let promotion = cluster.command(format_args!("member promote {:x}", node.id));
+    let finding = report.finding(Warning, "forgotten-learner", "Learners have caught up, but do not vote.");
+    finding.saw(format!("{} has caught up, and has run for {uptime_s:.0} s", node.name()));
+    let voters = cluster.voters().count();
+    if voters > 0 && voters.is_multiple_of(2) {
+        finding.run(promotion);
+    } else {
+        finding
+            .note(format!(
+                "Promote {} if you then add or remove another voter, or else remove it:",
+                node.name()
+            ))
+            .note(promotion)
+            .note(cluster.removal(node));
+    }
+}
+
+fn voters(cluster: &Cluster, report: &mut Report) {
+    let Some([_, list]) = cluster.evidence.lists() else { return };
+    let count = list.iter().filter(|member| !member.is_learner).count();
+    let lost: Vec<_> = cluster
+        .voters()
+        .filter(|node| cluster.is_down(node) || node.is_leaderless())
+        .map(Node::name)
+        .collect();
+    let quorum = count / 2 + 1;
+    if !lost.is_empty() && count - lost.len() == quorum {
+        report
+            .finding(Critical, "fragile-quorum", "One more failure stops the cluster.")
+            .saw(format!("{quorum} of {count} voters work, and a quorum needs {quorum}"))
+            .note(format!("Bring back or replace {} before you restart any other member.", lost.join(", ")));
+    }
+    let spare = cluster.voters().min_by_key(|node| (!cluster.is_down(node), node.is_leader()));
+    if let Some(spare) = spare.filter(|_| count % 2 == 0) {
+        report
+            .finding(
+                Warning,
+                "even-voters",
+                "An even number of voters tolerates no more failures than one fewer.",
+            )
+            .saw(format!("{count} voters, of which a quorum needs {quorum}"))
+            .note("Add a learner, start it, and promote it:")
+            .note(cluster.command("member add NAME --learner --peer-urls=URL"))
+            .note(format!("Or remove a voter, such as {}:", spare.name()))
+            .note(cluster.removal(spare));
+    }
+}
+
+fn versions(cluster: &Cluster, report: &mut Report) {
+    let versions: Vec<_> = cluster.nodes.iter().filter_map(|node| Some((node, node.version()?))).collect();
+    if versions.iter().all(|(_, version)| *version == versions[0].1) {
+        return;
+    }
+    let finding = report.finding(Warning, "mixed-versions", "Members run different versions.");
+    finding.note("Finish the upgrade or downgrade: restart one member at a time with the target version.");
+    for (node, version) in versions {
+        let program = if node.engine().is_some() { "oxetcd" } else { "etcd" };
+        finding.saw(format!("{} runs {program} {version}", node.name()));
+    }
+}

@@ -1,0 +1,115 @@
+//! Turns evidence into findings, without I/O or a clock.
+//!
+//! Thresholds are those of `packaging/prometheus/oxetcd.rules.yml`. Counters are judged by their increase between the
+//! samples, because no remedy undoes an old total.
+
+mod certificates;
+mod load;
+mod members;
+mod space;
+#[cfg(test)]
+mod tests;
+mod unknown;
+
+use super::{
+    evidence::{Evidence, Node},
+    metrics::Metrics,
+    report::{Report, shell_word},
+};
+use std::fmt::Display;
+
+const ACTIVE: &str = "etcd_network_active_peers";
+const RECEIVED: &str = "etcd_network_peer_received_bytes_total";
+const START_TIME: &str = "process_start_time_seconds";
+
+/// The thresholds that flags set.
+pub(super) struct Limits {
+    pub(super) archive_age_s: f64,
+    pub(super) cert_expiry_s: f64,
+    pub(super) learner_age_s: f64,
+}
+
+/// The input of every check.
+struct Cluster<'a> {
+    evidence: &'a Evidence,
+    limits: &'a Limits,
+    etcdctl: &'a str,
+    nodes: Vec<Node<'a>>,
+}
+
+/// Runs all checks. The remedies' commands begin with `etcdctl`, which includes flags.
+pub(super) fn diagnose(evidence: &Evidence, limits: &Limits, etcdctl: &str) -> Report {
+    let cluster = Cluster { evidence, limits, etcdctl, nodes: evidence.nodes() };
+    let mut report = Report { members: cluster.nodes.len(), ..Report::default() };
+    for check in [members::check, space::check, load::check, certificates::check, unknown::check] {
+        check(&cluster, &mut report);
+    }
+    report
+}
+
+impl Cluster<'_> {
+    /// A command for these endpoints. `--endpoints` would be refused if the operator has exported the variable.
+    fn command_at(&self, endpoints: &str, arguments: impl Display) -> String {
+        format!("ETCDCTL_ENDPOINTS={} {} {arguments}", shell_word(endpoints), self.etcdctl)
+    }
+
+    /// A command for the leader, or else for a member that answers.
+    fn command(&self, arguments: impl Display) -> String {
+        self.command_without(0, arguments)
+    }
+
+    /// [`Cluster::command`], if possible not for member `id`.
+    fn command_without(&self, id: u64, arguments: impl Display) -> String {
+        let serving = self.nodes.iter().filter(|node| node.url.is_some());
+        let best = serving
+            .min_by_key(|node| (node.id == id, node.is_learner(), node.is_leaderless(), !node.is_leader()));
+        let given = self.evidence.probes.first().map(|probe| probe.url.as_str());
+        self.command_at(best.and_then(|node| node.url).or(given).unwrap_or_default(), arguments)
+    }
+
+    fn removal(&self, node: &Node) -> String {
+        self.command_without(node.id, format_args!("member remove {:x}", node.id))
+    }
+
+    /// Whether the members share an external database, and so do not vote.
+    fn has_datastore(&self) -> bool {
+        self.nodes.iter().any(|node| node.engine().as_deref() == Some("datastore"))
+    }
+
+    fn uptime_s(&self, node: &Node) -> Option<f64> {
+        Some((self.evidence.now_s - node.value(START_TIME)?).max(0.0))
+    }
+
+    /// Whether another member is in contact with `node`; `None` if their metrics cannot tell.
+    fn is_connected(&self, node: &Node) -> Option<bool> {
+        let (from, remote) = (format!("From=\"{:x}\"", node.id), format!("Remote=\"{:x}\"", node.id));
+        let peers = || self.nodes.iter().filter(|peer| peer.id != node.id);
+        let has_received =
+            |[first, last]: [&Metrics; 2]| last.sum(RECEIVED, &from) > first.sum(RECEIVED, &from);
+        if peers().filter_map(|peer| peer.metrics).any(has_received) {
+            return Some(true);
+        }
+        // etcd counts a frozen peer as active. But a member that has started responds to every heartbeat of a leader.
+        let leader = peers()
+            .find(|peer| peer.is_leader())
+            .filter(|_| !self.has_datastore() && !node.probes.is_empty());
+        match leader {
+            Some(leader) => leader.metrics.map(|_| false),
+            None => {
+                peers().filter_map(|peer| peer.metrics).map(|[_, last]| last.sum(ACTIVE, &remote) > 0.0).max()
+            }
+        }
+    }
+
+    /// Whether it does not answer, and nothing that its peers report suggests that it runs.
+    fn is_down(&self, node: &Node) -> bool {
+        let follows =
+            |peer: &Node| peer.status.is_some_and(|both| both.iter().all(|at| at.leader == node.id));
+        !node.answers() && self.is_connected(node) == Some(false) && !self.voters().any(follows)
+    }
+
+    /// Only these notice that a leader is gone, because learners never campaign.
+    fn voters(&self) -> impl Iterator<Item = &Node<'_>> {
+        self.nodes.iter().filter(|node| !node.is_learner())
+    }
+}

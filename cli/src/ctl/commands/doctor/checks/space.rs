@@ -1,0 +1,180 @@
+//! Checks of the stored data: alarms, the quota, compaction and the archive.
+
+use super::{
+    super::{
+        evidence::Node,
+        report::{
+            Report,
+            Severity::{Critical, Warning},
+        },
+    },
+    Cluster,
+};
+use crate::{go::size::human_bytes, print::counted};
+use std::collections::BTreeSet;
+
+const QUOTA: &str = "etcd_server_quota_backend_bytes";
+const SIZE: &str = "etcd_mvcc_db_total_size_in_bytes";
+const SIZE_IN_USE: &str = "etcd_mvcc_db_total_size_in_use_in_bytes";
+const REVISION: &str = "etcd_debugging_mvcc_current_revision";
+const COMPACTED: &str = "etcd_debugging_mvcc_compact_revision";
+const KEYS: &str = "etcd_debugging_mvcc_keys_total";
+pub(super) const METRICS: &[&str] = &[QUOTA, SIZE, SIZE_IN_USE, REVISION, COMPACTED, KEYS];
+
+const NEARLY_FULL: f64 = 0.9;
+/// This many more revisions than keys need a compaction, however small they are.
+const HISTORY_REVISIONS: f64 = 100_000.0;
+const LONG_TIMEOUT: &str = "--command-timeout=10m";
+
+pub(super) fn check(cluster: &Cluster, report: &mut Report) {
+    let statuses = cluster.nodes.iter().filter_map(|node| Some((node.is_leaderless(), node.status?[1])));
+    let newest = statuses.max_by_key(|(is_leaderless, status)| (!is_leaderless, status.raft_applied_index));
+    let alarms: BTreeSet<_> =
+        newest.iter().flat_map(|(_, status)| &status.errors).filter_map(|e| alarm(e)).collect();
+    let (full, others): (Vec<_>, Vec<_>) = alarms.into_iter().partition(|(_, kind)| *kind == "NOSPACE");
+    for (id, kind) in &others {
+        corrupt(cluster, *id, kind, report);
+    }
+    let is_compacting = quota(cluster, &full, others.is_empty(), report);
+    history(cluster, is_compacting, report);
+    for node in &cluster.nodes {
+        let age_s = node.value("oxetcd_archive_age_seconds");
+        if let Some(age_s) = age_s.filter(|age_s| *age_s > cluster.limits.archive_age_s) {
+            report
+                .finding(Warning, "stale-archive", "Recent changes cannot be restored from the archive.")
+                .saw(format!("{} has changes of {age_s:.0} s ago that it has not seen in the archive", node.name()))
+                .note("Repair the store of --archive-url or the access to it. The log of the member names the error.")
+                .note("Until then, keep a snapshot:")
+                .run(cluster.command(format_args!("snapshot save etcd-{:.0}.db", cluster.evidence.now_s)));
+        }
+    }
+}
+
+/// Parses an error of a status such as `memberID:7 alarm:NOSPACE`. An id of 0 is omitted.
+fn alarm(error: &str) -> Option<(u64, &str)> {
+    let field = |name| error.split_whitespace().find_map(|word| word.strip_prefix(name));
+    Some((field("memberID:").and_then(|id| id.parse().ok()).unwrap_or(0), field("alarm:")?))
+}
+
+fn alarm_text(cluster: &Cluster, id: u64, kind: &str) -> String {
+    let node = cluster.nodes.iter().find(|node| node.id == id);
+    format!("alarm {kind} for {}", node.map_or_else(|| format!("member {id:x}"), Node::name))
+}
+
+fn corrupt(cluster: &Cluster, id: u64, kind: &str, report: &mut Report) {
+    let finding =
+        report.finding(Critical, "alarm-corrupt", "Members hold different data, and refuse writes.");
+    // Some releases of etcd raise the alarm for the wrong member.
+    finding
+        .saw(alarm_text(cluster, id, kind))
+        .note("Find the member whose hash differs from the majority:")
+        .run(cluster.command("endpoint hashkv --cluster"));
+    if let Some(node) = cluster.nodes.iter().find(|node| node.id == id) {
+        finding.note(format!("If that is {}:", node.name())).note(cluster.removal(node));
+    }
+    finding
+        .note("Once it is removed, clear the alarm. Keep its data directory, and add it again with an empty one.")
+        .note(cluster.command_without(id, "alarm disarm"));
+}
+
+/// The bytes that count against a member's quota, and the quota. etcd counts free pages too.
+fn usage(node: &Node) -> Option<(f64, f64)> {
+    let used = node.value(if node.is_official() { SIZE } else { SIZE_IN_USE })?;
+    Some((used, node.value(QUOTA).filter(|quota| *quota > 0.0)?))
+}
+
+fn usage_text(node: &Node) -> Option<String> {
+    let (used, quota) = usage(node)?;
+    Some(format!(
+        "{} uses {} of its quota of {}",
+        node.name(),
+        human_bytes(used as u64),
+        human_bytes(quota as u64)
+    ))
+}
+
+/// `alarm disarm` clears every alarm, so `may_disarm` is false beside one of another kind. Returns whether the remedy
+/// compacts.
+fn quota(cluster: &Cluster, alarms: &[(u64, &str)], may_disarm: bool, report: &mut Report) -> bool {
+    let is_full = |node: &Node| usage(node).is_some_and(|(used, quota)| used / quota > NEARLY_FULL);
+    let mut full: Vec<_> = cluster.nodes.iter().filter(|node| !alarms.is_empty() || is_full(node)).collect();
+    let finding = match (alarms, &full[..]) {
+        ([], []) => return false,
+        ([], _) => report.finding(Critical, "quota", "The quota is nearly used up. Beyond it, writes fail."),
+        _ => {
+            report.finding(Critical, "alarm-nospace", "The quota was exceeded, and the cluster refuses puts.")
+        }
+    };
+    for (id, kind) in alarms {
+        finding.saw(alarm_text(cluster, *id, kind));
+    }
+    for text in full.iter().filter_map(|node| usage_text(node)) {
+        finding.saw(text);
+    }
+    let revision = revision_to_compact(cluster, &full);
+    if let Some(revision) = revision {
+        finding
+            .note("Discard the history. Current values stay, but reads and watches of older revisions then fail.")
+            .run(cluster.command(format_args!("compaction {revision} --physical {LONG_TIMEOUT}")));
+    }
+    // etcd serves nothing while it defragments, so the leader is last. Ours count no free pages, and need none.
+    full.sort_by_key(|node| node.is_leader());
+    for (node, url) in
+        full.iter().filter(|node| node.engine().is_none()).filter_map(|node| Some((node, node.url?)))
+    {
+        if node.is_learner() {
+            finding.note(format!(
+                "Stop the learner {}, and run etcdutl defrag on its data directory.",
+                node.name()
+            ));
+        } else {
+            finding
+                .note("Shrink the files, one at a time. A member serves nothing meanwhile.")
+                .run(cluster.command_at(url, format_args!("defrag {LONG_TIMEOUT}")));
+        }
+    }
+    if !alarms.is_empty() && may_disarm {
+        finding.run(cluster.command("alarm disarm"));
+    }
+    finding.note("If that frees too little, delete keys and repeat it, or raise --quota-backend-bytes on every member.");
+    revision.is_some()
+}
+
+/// The current revision, unless it is compacted already, or the `full` members have enough free pages.
+fn revision_to_compact(cluster: &Cluster, full: &[&Node]) -> Option<i64> {
+    let has_room = |node: &&Node| {
+        !node.answers()
+            || node.value(SIZE_IN_USE).zip(usage(node)).is_some_and(|(used, (_, quota))| used < quota / 2.0)
+    };
+    let revision = cluster.nodes.iter().filter_map(|node| Some(node.status?[1].header?.revision)).max()?;
+    let is_done = cluster.nodes.iter().any(|node| node.value(COMPACTED) >= Some(revision as f64));
+    (!is_done && !full.iter().all(has_room)).then_some(revision)
+}
+
+fn history(cluster: &Cluster, is_compacting: bool, report: &mut Report) {
+    if cluster.nodes.iter().any(|node| node.value(COMPACTED) > Some(0.0)) {
+        return;
+    }
+    let excessive = cluster.nodes.iter().filter(|node| node.value(COMPACTED).is_some()).find_map(|node| {
+        let (revision, keys) = (node.value(REVISION)?, node.value(KEYS)?);
+        let is_large =
+            usage(node).is_some_and(|(used, quota)| used > quota / 2.0) && revision > 2.0 * keys + 1.0;
+        (is_large || revision - keys > HISTORY_REVISIONS).then_some((node, revision, keys))
+    });
+    let Some((node, revision, keys)) = excessive else { return };
+    let finding = report.finding(
+        Warning,
+        "never-compacted",
+        "The history was never compacted, and grows to the quota.",
+    );
+    finding.saw(format!("{revision} revisions for {}", counted(keys as u64, "key")));
+    if let Some(text) = usage_text(node) {
+        finding.saw(text);
+    }
+    if !is_compacting {
+        finding
+            .note("Discard all but the last tenth of the history. Reads and watches of older revisions then fail.")
+            .run(cluster.command(format_args!("compaction {} --physical {LONG_TIMEOUT}", (revision * 0.9).floor())));
+    }
+    finding.note("To compact from now on, restart one member at a time with --auto-compaction-retention=1h.");
+}

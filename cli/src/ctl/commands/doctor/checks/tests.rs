@@ -1,0 +1,152 @@
+//! What real members would take too long to show: old counters, large histories, and a learner in mid-flight.
+
+use super::{
+    super::evidence::{Probe, Sample},
+    *,
+};
+use oxetcd_api::etcdserverpb::{Member, ResponseHeader, StatusResponse};
+
+const NOW_S: f64 = 1e9;
+const DAY_S: f64 = 86_400.0;
+const HEALTHY: &str = "etcd_server_quota_backend_bytes 1000
+etcd_mvcc_db_total_size_in_bytes 10
+etcd_mvcc_db_total_size_in_use_in_bytes 10
+etcd_debugging_mvcc_current_revision 1
+etcd_debugging_mvcc_compact_revision -1
+etcd_debugging_mvcc_keys_total 0
+etcd_disk_wal_fsync_duration_seconds_count 0
+etcd_server_leader_changes_seen_total 1
+etcd_debugging_mvcc_slow_watcher_total 0";
+
+/// A sample of member 1, which leads, or of the learner 2. The first of two series with one name counts.
+fn sample(id: u64, applied: u64, uptime_s: f64, metrics: &str) -> Sample {
+    let member =
+        |id| Member { id, is_learner: id == 2, client_ur_ls: vec![format!("m{id}")], ..Member::default() };
+    let status = StatusResponse {
+        header: Some(ResponseHeader {
+            cluster_id: 7,
+            member_id: id,
+            revision: 9,
+            ..ResponseHeader::default()
+        }),
+        leader: 1,
+        raft_index: applied,
+        raft_applied_index: applied,
+        ..StatusResponse::default()
+    };
+    let page =
+        format!("etcd_server_id{{server_id=\"{id}\"}} 1\n{START_TIME} {}\n{metrics}", NOW_S - uptime_s);
+    Sample {
+        status: Ok(status),
+        members: Ok(vec![member(1), member(2)]),
+        metrics: Ok(Metrics::parse(&page)),
+        chain: vec![],
+    }
+}
+
+fn report(leader: [Sample; 2], learner: [Sample; 2]) -> Report {
+    let probe =
+        |url: &str, [first, last]: [Sample; 2]| Probe { url: url.into(), is_given: true, first, last };
+    let probes = vec![probe("m1", leader), probe("m2", learner)];
+    let limits = Limits { archive_age_s: 300.0, cert_expiry_s: DAY_S, learner_age_s: 300.0 };
+    diagnose(&Evidence { probes, window_s: 5.0, now_s: NOW_S, ..Evidence::default() }, &limits, "etcdctl")
+}
+
+fn leader_report(uptime_s: f64, metrics: [&str; 2]) -> Report {
+    let leader = metrics.map(|metrics| sample(1, 100, uptime_s, &format!("{metrics}\n{HEALTHY}")));
+    report(leader, [0; 2].map(|_| sample(2, 100, 1.0, HEALTHY)))
+}
+
+fn names(report: &Report) -> String {
+    report
+        .findings
+        .iter()
+        .map(|found| format!("{} {}", found.severity, found.check))
+        .collect::<Vec<_>>()
+        .join(", ")
+}
+
+#[test]
+fn old_elections_count_only_while_they_go_on() {
+    for (uptime_s, counts, expected) in [
+        (DAY_S, [5000, 5000], ""),
+        (DAY_S, [5000, 5001], "WARNING frequent-elections"),
+        (DAY_S, [20, 21], ""),
+        (DAY_S, [20, 22], "WARNING frequent-elections"),
+        (10.0, [0, 2], ""),
+        (600.0, [4, 4], ""),
+        (600.0, [5, 5], "WARNING frequent-elections"),
+        (1.0, [5000, 1], ""),
+    ] {
+        let [first, last] = counts.map(|count| format!("etcd_server_leader_changes_seen_total {count}"));
+        assert_eq!(names(&leader_report(uptime_s, [&first, &last])), expected, "{uptime_s} {counts:?}");
+    }
+}
+
+#[test]
+fn old_and_single_slow_syncs_are_no_warning() {
+    let page = |(fast, slow): (u32, u32)| {
+        let buckets = [("0.256", fast), ("0.512", fast), ("1.024", fast + slow), ("+Inf", fast + slow)];
+        buckets
+            .map(|(le, count)| {
+                format!("etcd_disk_wal_fsync_duration_seconds_bucket{{le=\"{le}\"}} {count}\n")
+            })
+            .concat()
+    };
+    for (uptime_s, first, last, expected) in [
+        (DAY_S, (0, 900), (1, 900), ""),
+        (DAY_S, (0, 900), (0, 900), "UNKNOWN slow-disk"),
+        (DAY_S, (0, 900), (0, 901), "WARNING slow-disk"),
+        (DAY_S, (900, 0), (903, 1), ""),
+        (DAY_S, (900, 0), (903, 2), "WARNING slow-disk"),
+        (DAY_S, (900, 0), (9000, 2), ""),
+        (10.0, (1, 3), (1, 3), ""),
+        (10.0, (1, 30), (1, 30), "WARNING slow-disk"),
+    ] {
+        assert_eq!(
+            names(&leader_report(uptime_s, [&page(first), &page(last)])),
+            expected,
+            "{first:?} {last:?}"
+        );
+    }
+}
+
+#[test]
+fn a_learner_that_catches_up_is_not_forgotten() {
+    for (applied, expected) in
+        [([10, 20], ""), ([10, 10], "WARNING member-behind"), ([100, 100], "WARNING forgotten-learner")]
+    {
+        let leader = [0; 2].map(|_| sample(1, 100, DAY_S, HEALTHY));
+        assert_eq!(
+            names(&report(leader, applied.map(|applied| sample(2, applied, DAY_S, HEALTHY)))),
+            expected
+        );
+    }
+}
+
+#[test]
+fn many_revisions_need_a_first_compaction() {
+    let many = "etcd_debugging_mvcc_current_revision 2e+06";
+    assert_eq!(names(&leader_report(DAY_S, [many; 2])), "WARNING never-compacted");
+    for reason in ["etcd_debugging_mvcc_compact_revision 5", "etcd_debugging_mvcc_keys_total 2e+06"] {
+        assert_eq!(names(&leader_report(DAY_S, [&format!("{many}\n{reason}"); 2])), "");
+    }
+}
+
+#[test]
+fn free_pages_cost_no_history_and_count_only_for_etcd() {
+    let sparse = "etcd_mvcc_db_total_size_in_bytes 950";
+    let text = leader_report(DAY_S, [sparse; 2]).to_string();
+    assert!(text.contains("etcdctl defrag") && !text.contains("etcdctl compaction"), "{text}");
+    let ours = format!("{sparse}\noxetcd_engine_info{{engine=\"bolt\"}} 1");
+    assert_eq!(names(&leader_report(DAY_S, [&ours; 2])), "");
+}
+
+#[test]
+fn a_missing_metric_is_unknown() {
+    for line in HEALTHY.lines() {
+        let leader = [0; 2].map(|_| sample(1, 100, DAY_S, &HEALTHY.replace(line, "")));
+        let report = report(leader, [0; 2].map(|_| sample(2, 100, 1.0, HEALTHY)));
+        assert_eq!(names(&report), "UNKNOWN metrics", "{line}");
+    }
+}

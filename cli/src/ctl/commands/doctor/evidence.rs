@@ -1,0 +1,264 @@
+//! What was read from each URL, and which member that belongs to.
+
+use super::metrics::Metrics;
+use crate::print::one_line;
+use oxetcd_api::etcdserverpb::{Member, StatusResponse};
+use oxetcd_gotext::url::Parts;
+use oxetcd_tls::Expiry;
+use std::{collections::BTreeSet, io};
+
+/// Why there is no usable response.
+#[derive(Clone, Debug, thiserror::Error)]
+pub(super) enum ReadError {
+    #[error("no response within --command-timeout")]
+    Timeout,
+    #[error("{0}")]
+    Connection(String),
+    #[error(transparent)]
+    Call(#[from] oxetcd_client::Error),
+    #[error("the response has no metrics of etcd")]
+    NoMetrics,
+    #[error("a learner does not list members")]
+    Learner,
+}
+
+impl From<io::Error> for ReadError {
+    fn from(error: io::Error) -> Self {
+        ReadError::Connection(error.to_string())
+    }
+}
+
+pub(super) type Reading<T> = Result<T, ReadError>;
+
+/// What one URL served at one time.
+pub(super) struct Sample {
+    pub(super) status: Reading<StatusResponse>,
+    pub(super) members: Reading<Vec<Member>>,
+    pub(super) metrics: Reading<Metrics>,
+    /// The server's certificate chain.
+    pub(super) chain: Vec<Expiry>,
+}
+
+impl Sample {
+    pub(super) fn failed(why: &ReadError) -> Sample {
+        Sample {
+            status: Err(why.clone()),
+            members: Err(why.clone()),
+            metrics: Err(why.clone()),
+            chain: Vec::new(),
+        }
+    }
+
+    pub(super) fn cluster_id(&self) -> Option<u64> {
+        Some(self.status.as_ref().ok()?.header?.cluster_id)
+    }
+
+    fn status_id(&self) -> Option<u64> {
+        Some(self.status.as_ref().ok()?.header?.member_id)
+    }
+
+    fn metrics_id(&self) -> Option<u64> {
+        self.metrics.as_ref().ok()?.member_id()
+    }
+
+    pub(super) fn member_id(&self) -> Option<u64> {
+        self.status_id().or_else(|| self.metrics_id())
+    }
+}
+
+/// Both samples of one URL.
+pub(super) struct Probe {
+    /// Without userinfo.
+    pub(super) url: String,
+    /// Whether the operator gave it; otherwise a member advertises it.
+    pub(super) is_given: bool,
+    pub(super) first: Sample,
+    pub(super) last: Sample,
+}
+
+impl Probe {
+    /// Why its status tells nothing of the member that it should be.
+    pub(super) fn problem(&self) -> String {
+        let problem = match (&self.last.status, &self.first.status) {
+            (Err(why), _) | (_, Err(why)) => why.to_string(),
+            (Ok(status), _) => {
+                let header = status.header.unwrap_or_default();
+                format!("answers as member {:x} of cluster {:x}", header.member_id, header.cluster_id)
+            }
+        };
+        let address = format!("{}: ", Parts::split(&self.url).host);
+        format!("{}: {}", self.url, problem.strip_prefix(&address).unwrap_or(&problem))
+    }
+}
+
+/// All that the checks know.
+#[derive(Default)]
+pub(super) struct Evidence {
+    /// The given endpoints come first.
+    pub(super) probes: Vec<Probe>,
+    pub(super) login_error: Option<ReadError>,
+    /// The path and the contents of `--cert`.
+    pub(super) client_file: Option<(String, Vec<Expiry>)>,
+    /// Those of `--cacert`.
+    pub(super) ca_file: Option<(String, Vec<Expiry>)>,
+    /// At least this time has passed between the samples.
+    pub(super) window_s: f64,
+    /// Unix time of the last sample.
+    pub(super) now_s: f64,
+}
+
+/// One member, and what was read of it under any URL.
+pub(super) struct Node<'a> {
+    pub(super) id: u64,
+    /// `None` if the member list is unknown.
+    pub(super) listed: Option<&'a Member>,
+    /// The probes that reached it or should have.
+    pub(super) probes: Vec<&'a Probe>,
+    /// A URL at which it serves gRPC.
+    pub(super) url: Option<&'a str>,
+    pub(super) status: Option<[&'a StatusResponse; 2]>,
+    pub(super) metrics: Option<[&'a Metrics; 2]>,
+}
+
+/// Whether two URLs differ at most in their scheme, which an endpoint may lack.
+pub(super) fn is_same_address(one: &str, other: &str) -> bool {
+    let address = |url| Parts::split(url).rest.trim_end_matches('/');
+    address(one) == address(other)
+}
+
+/// The id of the cluster that most of `samples` are of; the first such.
+pub(super) fn main_cluster<'a>(samples: impl Iterator<Item = &'a Sample>) -> Option<u64> {
+    let ids: Vec<u64> = samples.filter_map(Sample::cluster_id).collect();
+    ids.iter().rev().max_by_key(|id| ids.iter().filter(|other| other == id).count()).copied()
+}
+
+/// The most recent member list of `cluster`.
+pub(super) fn member_list<'a>(
+    samples: impl Iterator<Item = &'a Sample>,
+    cluster: Option<u64>,
+) -> Option<&'a [Member]> {
+    let lists = samples.filter(|sample| sample.cluster_id() == cluster).filter_map(|sample| {
+        Some((sample.status.as_ref().ok()?.raft_applied_index, sample.members.as_deref().ok()?))
+    });
+    lists.max_by_key(|(applied, _)| *applied).map(|(_, list)| list)
+}
+
+impl Evidence {
+    pub(super) fn cluster_id(&self) -> Option<u64> {
+        main_cluster(self.probes.iter().filter(|probe| probe.is_given).map(|probe| &probe.first))
+    }
+
+    /// The member list, as of the first sample and of the last.
+    pub(super) fn lists(&self) -> Option<[&[Member]; 2]> {
+        let first = member_list(self.probes.iter().map(|probe| &probe.first), self.cluster_id())?;
+        Some([first, member_list(self.probes.iter().map(|probe| &probe.last), self.cluster_id())?])
+    }
+
+    pub(super) fn is_foreign(&self, probe: &Probe) -> bool {
+        probe.first.cluster_id().is_some_and(|id| Some(id) != self.cluster_id())
+    }
+
+    /// The members that were listed both times; without a list, those that answered.
+    pub(super) fn nodes(&self) -> Vec<Node<'_>> {
+        let Some([first, last]) = self.lists() else {
+            let own = self.probes.iter().filter(|probe| !self.is_foreign(probe));
+            let ids: BTreeSet<u64> = own.filter_map(|probe| probe.last.member_id()).collect();
+            return ids.into_iter().map(|id| self.node(id, None)).collect();
+        };
+        let stayed = last.iter().filter(|member| first.iter().any(|earlier| earlier.id == member.id));
+        let mut nodes: Vec<_> = stayed.map(|member| self.node(member.id, Some(member))).collect();
+        nodes.sort_by_key(Node::name);
+        nodes
+    }
+
+    fn node<'a>(&'a self, id: u64, listed: Option<&'a Member>) -> Node<'a> {
+        let is_advertised = |probe: &Probe| {
+            listed.iter().flat_map(|member| &member.client_ur_ls).any(|url| is_same_address(url, &probe.url))
+        };
+        let is_its = |probe: &&Probe| is_advertised(probe) || probe.first.member_id() == Some(id);
+        let mut probes: Vec<&Probe> = self.probes.iter().filter(is_its).collect();
+        // Another URL may be a load balancer's, which leads to another member with every connection.
+        probes.sort_by_key(|probe| !is_advertised(probe));
+        let find = |id_of: fn(&Sample) -> Option<u64>| {
+            let is_both = |probe: &Probe| [id_of(&probe.first), id_of(&probe.last)] == [Some(id); 2];
+            probes.iter().copied().find(|probe| !self.is_foreign(probe) && is_both(probe))
+        };
+        let (serving, scraped) = (find(Sample::status_id), find(Sample::metrics_id));
+        let status =
+            serving.and_then(|at| Some([at.first.status.as_ref().ok()?, at.last.status.as_ref().ok()?]));
+        let metrics =
+            scraped.and_then(|at| Some([at.first.metrics.as_ref().ok()?, at.last.metrics.as_ref().ok()?]));
+        Node { id, listed, url: serving.map(|probe| probe.url.as_str()), status, metrics, probes }
+    }
+}
+
+impl Node<'_> {
+    /// Its name, or its id if it has none yet.
+    pub(super) fn name(&self) -> String {
+        let named = self.listed.filter(|member| !member.name.is_empty());
+        named.map_or_else(|| format!("{:x}", self.id), |member| one_line(member.name.as_bytes()))
+    }
+
+    pub(super) fn answers(&self) -> bool {
+        self.status.is_some() || self.metrics.is_some()
+    }
+
+    /// A metric in both samples.
+    pub(super) fn values(&self, name: &str) -> Option<[f64; 2]> {
+        let [first, last] = self.metrics?;
+        Some([first.value(name)?, last.value(name)?])
+    }
+
+    /// A metric in the last sample.
+    pub(super) fn value(&self, name: &str) -> Option<f64> {
+        self.metrics?[1].value(name)
+    }
+
+    /// A number that both the status and the metrics have. With users on and no quorum, only the metrics can be read.
+    fn either(&self, field: impl Fn(&StatusResponse) -> u64, metric: &str) -> Option<[u64; 2]> {
+        let from_metrics = || Some(self.values(metric)?.map(|value| value as u64));
+        self.status.map(|status| status.map(field)).or_else(from_metrics)
+    }
+
+    pub(super) fn committed(&self) -> Option<[u64; 2]> {
+        self.either(|status| status.raft_index, "etcd_server_proposals_committed_total")
+    }
+
+    pub(super) fn applied(&self) -> Option<[u64; 2]> {
+        self.either(|status| status.raft_applied_index, "etcd_server_proposals_applied_total")
+    }
+
+    /// Whether it had no leader in both samples; one may fall into an ordinary election.
+    pub(super) fn is_leaderless(&self) -> bool {
+        self.either(|status| status.leader, "etcd_server_has_leader") == Some([0, 0])
+    }
+
+    pub(super) fn is_leader(&self) -> bool {
+        matches!(
+            self.either(|status| (status.leader == self.id).into(), "etcd_server_is_leader"),
+            Some([_, 1])
+        )
+    }
+
+    pub(super) fn is_learner(&self) -> bool {
+        let own = || {
+            matches!(self.either(|status| status.is_learner.into(), "etcd_server_is_learner"), Some([_, 1]))
+        };
+        self.listed.map_or_else(own, |member| member.is_learner)
+    }
+
+    pub(super) fn version(&self) -> Option<String> {
+        let from_metrics = || self.metrics?[1].info("etcd_server_version", "server_version");
+        self.status.map(|[_, last]| last.version.clone()).or_else(from_metrics)
+    }
+
+    /// Its storage engine, which only oxetcd reports.
+    pub(super) fn engine(&self) -> Option<String> {
+        self.metrics?[1].info("oxetcd_engine_info", "engine")
+    }
+
+    /// Whether it is known to run the official etcd.
+    pub(super) fn is_official(&self) -> bool {
+        self.metrics.is_some() && self.engine().is_none()
+    }
+}

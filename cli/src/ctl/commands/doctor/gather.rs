@@ -1,0 +1,165 @@
+//! Reads the evidence: two samples of every given and advertised URL. Each round ends at the command timeout.
+//!
+//! Alarms come from the status, because listing them is a proposal: it is logged, and needs a quorum.
+
+use super::{
+    super::bad_args,
+    evidence::{Evidence, Probe, ReadError, Reading, Sample, is_same_address, main_cluster, member_list},
+    metrics::Metrics,
+};
+use crate::{args::Failure, connectivity, ctl::Session};
+use futures::future::{join_all, select_ok};
+use oxetcd_api::etcdserverpb::{MemberListRequest, StatusRequest};
+use oxetcd_client::{Client, Config, Connecting, Credentials, Error, Stream, TlsConnector, TlsOptions};
+use oxetcd_gotext::url::Parts;
+use oxetcd_tls::{ClientTls, Expiry, Protocol};
+use std::{
+    path::Path,
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
+use tokio::time::{Instant, sleep, timeout_at};
+
+/// Samples the cluster twice, `window` apart.
+///
+/// # Errors
+/// When there is no endpoint, or a TLS file is unusable.
+pub(super) async fn gather(
+    session: &Session,
+    tls: TlsOptions,
+    window: Duration,
+) -> Result<Evidence, Failure> {
+    let read =
+        |path: &Path| Expiry::of_file(path).map(|all| (path.display().to_string(), all)).map_err(bad_args);
+    let client_file = tls.cert_file.as_deref().map(read).transpose()?;
+    let ca_file = tls.trusted_ca_file.as_deref().map(read).transpose()?;
+    let tls = session.config().tls.as_ref().map(|_| ClientTls::new(tls, Protocol::Grpc).map(Arc::new));
+    let mut sampler = Sampler { session, tls: tls.transpose().map_err(bad_args)?, token: None };
+
+    let mut urls = Vec::new();
+    add_new(&mut urls, session.endpoints());
+    let given = urls.len();
+    if given == 0 {
+        return Err(bad_args(Error::NoEndpoints));
+    }
+    let login_error = sampler.log_in(&urls).await.err();
+    let mut first = join_all(urls.iter().map(|url| sampler.sample(url))).await;
+    let members = member_list(first.iter(), main_cluster(first.iter())).unwrap_or_default();
+    members.iter().for_each(|member| add_new(&mut urls, &member.client_ur_ls));
+    first.extend(join_all(urls[given..].iter().map(|url| sampler.sample(url))).await);
+
+    if first.iter().any(|sample| sample.member_id().is_some()) {
+        sleep(window).await;
+    }
+    if sampler.token.is_some() {
+        // The token may have expired. If this fails, the samples show whether it has.
+        let _ = sampler.log_in(&urls[..given]).await;
+    }
+    let again = urls.iter().zip(&first).map(async |(url, first)| match &first.status {
+        Err(why) if first.metrics.is_err() => Sample::failed(why),
+        _ => sampler.sample(url).await,
+    });
+    let last = join_all(again).await;
+    let probes = urls.into_iter().zip(first.into_iter().zip(last)).enumerate();
+    Ok(Evidence {
+        probes: probes
+            .map(|(at, (url, (first, last)))| Probe { url, is_given: at < given, first, last })
+            .collect(),
+        login_error,
+        client_file,
+        ca_file,
+        window_s: window.as_secs_f64(),
+        now_s: jiff::Timestamp::now().as_duration().as_secs_f64(),
+    })
+}
+
+/// Appends the addresses that `urls` lacks, without their userinfo: it is never used, and may hold a password.
+fn add_new(urls: &mut Vec<String>, more: &[String]) {
+    for url in more {
+        let userinfo = Parts::split(url).userinfo.filter(|_| url.starts_with(['h', 'H']));
+        let url =
+            userinfo.map_or_else(|| url.clone(), |userinfo| url.replacen(&format!("{userinfo}@"), "", 1));
+        if !urls.iter().any(|known| is_same_address(known, &url)) {
+            urls.push(url);
+        }
+    }
+}
+
+struct Sampler<'a> {
+    session: &'a Session,
+    tls: Option<Arc<ClientTls>>,
+    /// One for all members, because learners and members without a leader serve no login.
+    token: Option<String>,
+}
+
+impl Sampler<'_> {
+    fn config(&self, url: &str) -> Config {
+        let mut config = self.session.config().clone();
+        (config.endpoints, config.dial_timeout) = (vec![url.to_owned()], None);
+        config
+    }
+
+    /// Logs in at all `urls` at once, and keeps the first token.
+    async fn log_in(&mut self, urls: &[String]) -> Reading<()> {
+        let deadline = self.session.deadline();
+        let logins = urls.iter().map(|url| Box::pin(until(deadline, Client::connect(self.config(url)))));
+        self.token = select_ok(logins).await?.0.token();
+        Ok(())
+    }
+
+    async fn sample(&self, url: &str) -> Sample {
+        let (deadline, mut config) = (self.session.deadline(), self.config(url));
+        let recorder = self.tls.clone().map(|tls| Arc::new(Recorder { tls, chain: OnceLock::new() }));
+        config.tls = recorder.clone().map(|recorder| recorder as Arc<dyn TlsConnector>);
+        config.credentials = self.token.clone().map(Credentials::Token);
+        let client = match Client::connect(config).await {
+            Ok(client) => client,
+            Err(error) => return Sample::failed(&error.into()),
+        };
+        let calls = async {
+            let status = until(deadline, async {
+                client.ready().await?;
+                client.status(StatusRequest {}).await
+            });
+            let unreachable =
+                || client.unreachable().map(|why| ReadError::Connection(connectivity::cause(&why)));
+            let status = status.await.map_err(|why| unreachable().unwrap_or(why));
+            let members = match &status {
+                Ok(status) if status.is_learner => Err(ReadError::Learner),
+                Ok(_) => until(deadline, client.member_list(MemberListRequest { linearizable: false })).await,
+                Err(why) => Err(why.clone()),
+            };
+            (status, members.map(|list| list.members))
+        };
+        let ((status, members), page) =
+            tokio::join!(calls, until(deadline, client.http_get(url, "/metrics")));
+        let metrics = page
+            .map(|page| Metrics::parse(&String::from_utf8_lossy(&page)))
+            .and_then(|metrics| metrics.member_id().map(|_| metrics).ok_or(ReadError::NoMetrics));
+        let chain = recorder.and_then(|recorder| recorder.chain.get().cloned()).unwrap_or_default();
+        Sample { status, members, metrics, chain }
+    }
+}
+
+async fn until<T, E: Into<ReadError>>(
+    deadline: Instant,
+    call: impl Future<Output = Result<T, E>>,
+) -> Reading<T> {
+    timeout_at(deadline, call).await.map_err(|_| ReadError::Timeout)?.map_err(Into::into)
+}
+
+/// A TLS connector that keeps the first verified chain.
+struct Recorder {
+    tls: Arc<ClientTls>,
+    chain: OnceLock<Vec<Expiry>>,
+}
+
+impl TlsConnector for Recorder {
+    fn connect<'a>(&'a self, stream: Box<dyn Stream>, server_name: &'a str) -> Connecting<'a> {
+        Box::pin(async move {
+            let stream = self.tls.connect(stream, server_name).await?;
+            self.chain.get_or_init(|| stream.server_expiries());
+            Ok(Box::new(stream) as Box<dyn Stream>)
+        })
+    }
+}

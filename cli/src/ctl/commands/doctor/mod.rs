@@ -1,0 +1,103 @@
+//! `doctor`: what is wrong with a cluster, and what to type.
+//!
+//! [`gather`] does all I/O, and yields [`evidence`]; [`checks`] turns that into a [`report`] without any. It uses only
+//! what etcd has served since 3.5.
+
+mod checks;
+mod evidence;
+mod gather;
+mod metrics;
+mod report;
+
+use super::bad_args;
+use crate::{
+    args::{Command, Failure, Flag, Invocation, Kind, Matches},
+    ctl::{MAINTENANCE, Session, global, session::tls_options},
+    print::Format,
+};
+use checks::Limits;
+use report::{Severity, shell_word};
+use std::time::Duration;
+
+/// A shorter sample would take an ordinary delay for a member that is behind.
+const SAMPLE_TIME_MIN: Duration = Duration::from_secs(1);
+
+static SAMPLE_TIME: Flag = Flag::new(
+    "sample-time",
+    Kind::Duration,
+    "5s",
+    "time between the two samples of each member (at least 1s)",
+);
+static ARCHIVE_AGE: Flag =
+    Flag::new("archive-age", Kind::Duration, "5m", "report changes that are not archived after this time");
+static CERT_EXPIRY: Flag =
+    Flag::new("cert-expiry", Kind::Duration, "720h", "report certificates that expire within this time");
+static LEARNER_AGE: Flag = Flag::new(
+    "learner-age",
+    Kind::Duration,
+    "5m",
+    "report a learner that is caught up and has run for this time",
+);
+
+pub(super) static DOCTOR: Command = Command {
+    group: Some(MAINTENANCE),
+    long: "Examines all members of the cluster, also those of the official etcd from 3.5 on, and changes nothing. Findings \
+           come worst first, each with its evidence and remedy. Exits with 0 (ok), 1 (warning), 2 (critical) or 3 \
+           (unknown). The official etcdctl has no such command.",
+    flags: &[&SAMPLE_TIME, &ARCHIVE_AGE, &CERT_EXPIRY, &LEARNER_AGE],
+    run: Some(|invocation| Box::pin(run(invocation))),
+    ..Command::new("doctor", "Finds problems of the cluster, and suggests remedies")
+};
+
+async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
+    // Monitoring would take etcdctl's other exit codes for verdicts.
+    let unknown = |failure| Failure { code: Severity::Unknown.exit_code(), ..failure };
+    match examine(invocation).await.map_err(unknown)?.exit_code() {
+        0 => Ok(()),
+        code => Err(Failure::silent(code)),
+    }
+}
+
+async fn examine(invocation: &mut Invocation) -> Result<Severity, Failure> {
+    if !invocation.matches.args.is_empty() {
+        return Err(bad_args("doctor takes no arguments"));
+    }
+    // Before the environment is merged in: a remedy that repeated a variable as a flag would be refused.
+    let etcdctl = command_prefix(&invocation.matches);
+    let session = Session::begin_extension(invocation)?;
+    if !matches!(session.style.format, Format::Simple | Format::Json) {
+        return Err(bad_args("doctor supports the output formats simple and json"));
+    }
+    let time = |flag| invocation.matches.duration(flag).wait();
+    if time(&SAMPLE_TIME) < SAMPLE_TIME_MIN {
+        return Err(bad_args("--sample-time must be at least 1s"));
+    }
+    let limits = Limits {
+        archive_age_s: time(&ARCHIVE_AGE).as_secs_f64(),
+        cert_expiry_s: time(&CERT_EXPIRY).as_secs_f64(),
+        learner_age_s: time(&LEARNER_AGE).as_secs_f64(),
+    };
+    let evidence = gather::gather(&session, tls_options(&invocation.matches), time(&SAMPLE_TIME)).await?;
+    let report = checks::diagnose(&evidence, &limits, &etcdctl);
+    match session.style.format {
+        Format::Json => session.out.line(report.to_json()),
+        _ => session.out.write(report.to_string().as_bytes()),
+    }
+    Ok(report.status())
+}
+
+/// `etcdctl` with the given flags that a remedy needs to connect, but without secrets.
+fn command_prefix(matches: &Matches) -> String {
+    let mut words = vec!["etcdctl".to_owned()];
+    for flag in [&global::CACERT, &global::CERT, &global::KEY, &global::USER] {
+        let value = matches.text(flag);
+        let has_password = flag.name == global::USER.name && !matches.is_set(&global::PASSWORD);
+        let value = value.split_once(':').filter(|_| has_password).map_or(&*value, |(user, _)| user);
+        words.extend(matches.is_set(flag).then(|| format!("--{}={}", flag.name, shell_word(value))));
+    }
+    for flag in [&global::INSECURE_TRANSPORT, &global::INSECURE_SKIP_TLS_VERIFY] {
+        words.extend(matches.is_set(flag).then(|| format!("--{}={}", flag.name, matches.bool(flag))));
+    }
+    words.extend(matches.is_set(&global::AUTH_JWT_TOKEN).then(|| "--auth-jwt-token=\"$TOKEN\"".to_owned()));
+    words.join(" ")
+}

@@ -1,0 +1,137 @@
+//! Findings about the membership.
+
+use super::{Doctor, NOISE, data};
+use crate::{
+    harness::{
+        ask,
+        cluster::{Cluster, program},
+        member::LIMIT,
+        network::Fault,
+        verdict::ask_until,
+    },
+    mixed::official,
+};
+use std::time::Instant;
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_new_cluster_is_healthy_and_nothing_is_logged() {
+    let mut cluster = Cluster::start_alone(3).await;
+    let url = cluster.member(0).url();
+    let doctor = Doctor::at(&url).minding(&NOISE);
+    let index = async || ask_until(|| ask::status(&url)).await.raft_index;
+    // A new cluster logs entries of its own for a while.
+    let end = Instant::now() + LIMIT;
+    loop {
+        let (before, output) = (index().await, doctor.run().await);
+        if output.status.success() && index().await == before {
+            assert_eq!(
+                (&output.stdout[..], &output.stderr[..]),
+                (&b"OK: no findings (3 members)\n"[..], &[][..])
+            );
+            return;
+        }
+        assert!(Instant::now() < end, "{output:?}");
+    }
+}
+
+async fn members_stop(cluster: &mut Cluster) {
+    let doctor = Doctor::at(&cluster.member(0).url());
+    cluster.kill(2);
+    let report = doctor.finds(&["fragile-quorum", "member-down"]).await;
+    report.assert_shows("member-down", "warning", "m2 (");
+    report.assert_shows("fragile-quorum", "critical", "2 of 3 voters");
+    report.paste("member-down").await;
+    let members = ask::members(&cluster.member(0).url(), false).await.unwrap();
+    assert_eq!(members.len(), 3, "pasting a remedy removes no member");
+    cluster.kill(1);
+    let report = doctor.finds(&["no-leader", "member-down"]).await;
+    report.assert_shows("no-leader", "critical", "m0");
+    assert!(!report.lines("member-down", "remedy").contains("member remove"), "it needs a quorum");
+    cluster.start_together(&[1, 2]).await;
+    doctor.finds(&[]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn stopped_members_and_a_lost_quorum() {
+    members_stop(&mut Cluster::start(3).await).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_frozen_member_and_one_that_is_cut_off() {
+    let mut cluster = Cluster::start(3).await;
+    let doctor = Doctor::at(&format!("{},{}", cluster.member(2).url(), cluster.member(0).url()));
+    cluster.member(2).pause();
+    let report = doctor.finds(&["fragile-quorum", "member-down"]).await;
+    report.assert_shows("member-down", "warning", "no response within --command-timeout");
+    cluster.isolate(2, Fault::Refused);
+    cluster.member(2).resume();
+    let report = doctor.finds(&["fragile-quorum", "no-leader"]).await;
+    assert_eq!(report.lines("no-leader", "evidence"), "m2 had no leader in both samples\n");
+    assert!(!report.lines("no-leader", "remedy").contains("--force-new-cluster"), "the others have a quorum");
+    cluster.heal();
+    doctor.finds(&[]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_learner_is_not_started_then_forgotten_then_an_even_voter() {
+    let mut cluster = Cluster::start(1).await;
+    let doctor = Doctor::at(&cluster.member(0).url());
+    let learner = cluster.register(&program(), true).await;
+    doctor.finds(&["member-down"]).await.assert_shows("member-down", "warning", "has never started");
+    cluster.restart(learner).await;
+    doctor.with(&["--learner-age=1h"]).finds(&[]).await;
+    let doctor = doctor.with(&["--learner-age=1s"]);
+    doctor.finds(&["forgotten-learner"]).await.decide("forgotten-learner", "member promote").await;
+    let report = doctor.finds(&["even-voters"]).await;
+    report.decide("even-voters", "member remove").await;
+    let survivor = usize::from(report.lines("even-voters", "remedy").contains("such as m0"));
+    Doctor::at(&cluster.member(survivor).url()).finds(&[]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn endpoints_of_two_clusters() {
+    let mut cluster = Cluster::planned(2).await;
+    for index in [0, 1] {
+        let member = cluster.member(index);
+        member.initial.0 = format!("{}={}", member.name, member.peer_url());
+    }
+    cluster.start_together(&[0, 1]).await;
+    let (one, other) = (cluster.member(0).url(), cluster.member(1).url());
+    let report = Doctor::at(&format!("{one},{other}")).finds(&["mixed-clusters"]).await;
+    report.assert_shows("mixed-clusters", "critical", &other);
+    report.paste("mixed-clusters").await;
+    Doctor::at(&one).finds(&[]).await;
+}
+
+#[cfg(feature = "postgres")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn members_on_a_database_do_not_vote() {
+    let Some(database) = crate::postgres::any_database() else { return };
+    let (mut cluster, _route) = Cluster::start_on(&database.url(), 2, &[]).await;
+    let doctor = Doctor::at(&cluster.member(0).url());
+    doctor.finds(&[]).await;
+    cluster.kill(1);
+    doctor.finds(&["member-down"]).await.decide("member-down", "member remove").await;
+    doctor.finds(&[]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the official etcd: cargo xtask mixed"]
+async fn official_members_and_mixed_versions() {
+    data::the_quota_fills(&official(), "etcd_mvcc_db_total_size_in_bytes").await;
+    let mut cluster = Cluster::start_with(&official(), 3, &[]).await;
+    members_stop(&mut cluster).await;
+    let url = cluster.member(0).url();
+    // Its peers' connections stay active.
+    cluster.member(2).pause();
+    Doctor::at(&url).finds(&["fragile-quorum", "member-down"]).await;
+    cluster.member(2).resume();
+    cluster.member(2).ready().await;
+    let is_older = ask_until(|| ask::status(&url)).await.version != oxetcd_config::VERSION;
+    for (program, found) in [(program(), &["mixed-versions"][..usize::from(is_older)]), (official(), &[])] {
+        cluster.member(2).terminate().await;
+        cluster.member(2).program = program;
+        cluster.restart(2).await;
+        Doctor::at(&url).finds(found).await;
+    }
+}

@@ -1,0 +1,157 @@
+//! `etcdctl doctor`: each finding is provoked on real members, and ended by its remedy.
+//!
+//! covers: etcdctl doctor --sample-time --archive-age --cert-expiry --learner-age
+
+mod access;
+mod data;
+mod members;
+mod speed;
+
+use crate::harness::{cluster::Cluster, member::LIMIT, network::Index};
+use oxetcd_testkit::beside;
+use serde_json::Value;
+use std::{
+    collections::BTreeSet,
+    path::Path,
+    process::{Command, Output},
+    time::{Duration, Instant},
+};
+use tempfile::TempDir;
+
+/// What a starved machine may truly cause in any test.
+const NOISE: [&str; 3] = ["slow-disk", "slow-peer", "frequent-elections"];
+
+/// A command line of `etcdctl doctor`.
+#[derive(Clone)]
+struct Doctor {
+    flags: Vec<String>,
+    ignored: Vec<&'static str>,
+    awaited: &'static str,
+}
+
+impl Doctor {
+    fn at(endpoints: &str) -> Doctor {
+        let flags = ["--sample-time=1s", "--command-timeout=3s", "--endpoints", endpoints];
+        Doctor { flags: flags.map(str::to_owned).into(), ignored: NOISE.into(), awaited: "" }
+    }
+
+    /// With more flags; later ones override earlier ones.
+    fn with(&self, flags: &[&str]) -> Doctor {
+        let mut doctor = self.clone();
+        doctor.flags.extend(flags.iter().map(ToString::to_string));
+        doctor
+    }
+
+    /// No longer ignores these of [`NOISE`].
+    fn minding(mut self, checks: &[&str]) -> Doctor {
+        self.ignored.retain(|check| !checks.contains(check));
+        self
+    }
+
+    /// Also waits for this text in the report, where a timeout or noise could cause the same findings.
+    fn awaiting(&self, awaited: &'static str) -> Doctor {
+        Doctor { awaited, ..self.clone() }
+    }
+
+    async fn run(&self) -> Output {
+        let mut command = Command::new(beside("oxetcd-cli", "etcdctl"));
+        command.arg("doctor").args(&self.flags);
+        output(command).await
+    }
+
+    /// Runs until it finds exactly `checks`. Every run must have its findings in order, and the exit code of the first.
+    async fn finds(&self, checks: &[&str]) -> Report {
+        let end = Instant::now() + 2 * LIMIT;
+        loop {
+            let output = self.with(&["-w", "json"]).run().await;
+            let json: Value = serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{output:?}"));
+            let report = Report(json["findings"].as_array().expect("a list").clone());
+            let order = ["critical", "warning", "unknown", "ok"];
+            let rank = |severity: &Value| order.iter().position(|name| severity == name).expect("a severity");
+            let ranks: Vec<usize> = report.0.iter().map(|finding| rank(&finding["severity"])).collect();
+            let worst = ranks.first().copied().unwrap_or(3);
+            assert!(ranks.is_sorted(), "{json:#}");
+            assert_eq!((rank(&json["status"]), output.status.code()), (worst, Some([2, 1, 3, 0][worst])));
+            let found = report.0.iter().map(|finding| finding["check"].as_str().expect("a name"));
+            let found: BTreeSet<&str> = found.filter(|check| !self.ignored.contains(check)).collect();
+            if found == checks.iter().copied().collect() && json.to_string().contains(self.awaited) {
+                return report;
+            }
+            assert!(Instant::now() < end, "expected {checks:?}: {json:#}");
+        }
+    }
+}
+
+struct Report(Vec<Value>);
+
+impl Report {
+    fn finding(&self, check: &str) -> &Value {
+        self.0.iter().find(|finding| finding["check"] == check).expect("it was found")
+    }
+
+    fn lines(&self, check: &str, part: &str) -> String {
+        let lines = self.finding(check)[part].as_array().expect("lines").iter();
+        lines.map(|line| format!("{}\n", line.as_str().expect("a line"))).collect()
+    }
+
+    #[track_caller]
+    fn assert_shows(&self, check: &str, severity: &str, evidence: &str) {
+        let finding = self.finding(check);
+        assert!(
+            finding["severity"] == severity && self.lines(check, "evidence").contains(evidence),
+            "{finding:#}"
+        );
+    }
+
+    /// Pastes the whole remedy into a shell.
+    async fn paste(&self, check: &str) {
+        shell(&self.lines(check, "remedy")).await;
+    }
+
+    /// Runs the command with `words` that the remedy leaves to the operator's decision.
+    async fn decide(&self, check: &str, words: &str) {
+        let remedy = self.lines(check, "remedy");
+        let line = remedy.lines().find(|line| line.contains(words)).and_then(|line| line.strip_prefix("# "));
+        shell(line.unwrap_or_else(|| panic!("no comment with {words}: {remedy}"))).await;
+    }
+}
+
+async fn output(mut command: Command) -> Output {
+    tokio::task::spawn_blocking(move || command.output()).await.expect("no panic").expect("it starts")
+}
+
+/// Runs `script` until it succeeds: a young cluster refuses membership changes.
+async fn shell(script: &str) {
+    // An attempt that timed out may still have had its effect.
+    const DONE: [&str; 3] = ["member not found", "can only promote a learner member\n", "has been compacted"];
+    let (etcdctl, dir) = (beside("oxetcd-cli", "etcdctl"), TempDir::new().expect("a folder"));
+    let (end, mut has_timed_out) = (Instant::now() + LIMIT, false);
+    loop {
+        let mut command = Command::new("sh");
+        command.args(["-ec", script]).current_dir(dir.path()).env("PATH", path_with(&etcdctl));
+        let output = output(command).await;
+        let error = String::from_utf8_lossy(&output.stderr);
+        // Leadership may move at any time; the caller checks where it is.
+        let has_moved = script.contains("move-leader") && error.contains("no leader endpoint given");
+        if output.status.success()
+            || has_moved
+            || has_timed_out && DONE.iter().any(|done| error.contains(done))
+        {
+            return;
+        }
+        has_timed_out |= error.contains("deadline exceeded") || error.contains("timed out");
+        assert!(Instant::now() < end, "{script}{error}");
+        tokio::time::sleep(Duration::from_millis(200)).await;
+    }
+}
+
+fn path_with(program: &Path) -> String {
+    format!("{}:{}", program.parent().expect("a folder").display(), std::env::var("PATH").unwrap_or_default())
+}
+
+/// Restarts a member with more flags, which override its earlier ones.
+async fn restart_with(cluster: &mut Cluster, index: Index, flags: &[&str]) {
+    cluster.kill(index);
+    cluster.member(index).flags.extend(flags.iter().map(ToString::to_string));
+    cluster.restart(index).await;
+}
