@@ -14,7 +14,7 @@ has /team/color blue --endpoints $endpoints
 ETCDCTL_ENDPOINTS=$endpoints follow docs/operations.md "Check a cluster"
 # A starved machine may truly cause a warning, so only the first line's form is checked.
 { ETCDCTL_ENDPOINTS=$endpoints follow docs/doctor.md "Run it" || true; } >printed
-grep -E '^[A-Z]+: .* \([0-9] members?\)$' printed
+grep -E '^[A-Z]+: .* \(3 members\)$' printed
 ETCDCTL_ENDPOINTS=$endpoints follow docs/operations.md Defragmentation
 follow docs/operations.md "Add and remove members"
 eventually members 3
