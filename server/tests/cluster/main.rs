@@ -12,6 +12,7 @@ mod bumped;
 mod chaos;
 mod corruption;
 mod damage;
+mod doctor;
 mod failpoints;
 mod farewell;
 mod forgotten;
