@@ -122,6 +122,18 @@
 # Deprecation stage of the v2 store. Stages after not-yet make --enable-v2 default to false; no data is dropped.
 #v2-deprecation: ''
 
+# Join, replace and move members, and choose a fast leader, without an operator. Not a flag of etcd.
+#autopilot: false
+
+# Comma-separated names of the members that found the cluster; by default all in --initial-cluster. Not a flag of etcd.
+#autopilot-founders: []
+
+# Remove a voter that has been silent this long, once a new member has caught up. 0 never does. Not a flag of etcd.
+#autopilot-remove-after: 0
+
+# With --autopilot, the leader hands over to a healthy voter of higher priority. Not a flag of etcd.
+#leader-priority: 0
+
 # PostgreSQL URL, such as postgres://user@host/database, of a database that replaces raft and the local storage engine. Not a flag of etcd.
 #datastore-endpoint: ''
 
