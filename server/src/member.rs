@@ -114,7 +114,7 @@ impl Member {
     ) -> Result<Member, Error> {
         announce(&config);
         let mut prepared = PreparedNode::new(config).await?;
-        waiting::wait_for_cluster(&mut prepared, &runtime).await?;
+        waiting::wait_for_cluster(&mut prepared, &runtime, factory.is_some()).await?;
         let config = prepared.config().clone();
         let sockets = Sockets::bind(&prepared, &runtime.control).await?;
         let open_audit = |path| Audit::append_to(path, prepared.metrics().audit_dropped.clone());

@@ -8,12 +8,12 @@ use std::time::Duration;
 
 /// How long the first founder listens before it founds. Members of a running cluster dial it within that time.
 const LISTEN: Duration = Duration::from_millis(1500);
-/// How long a member with damaged data looks for a leader. The cluster may need that data for its quorum.
+/// How long a member with damaged data looks for a leader before it tries that data again. The cluster may need that data for its quorum.
 const PATIENCE: Duration = Duration::from_secs(30);
 /// Copies of the data that a member sets aside before it gives up.
 const MAX_COPIES: usize = 3;
 /// A new WAL preallocates two segments.
-const WAL_BYTES: u64 = 128 << 20;
+pub const WAL_BYTES: u64 = 128 << 20;
 
 /// A process's settings.
 #[derive(Clone, Debug)]
@@ -55,7 +55,9 @@ pub enum Step {
     },
     /// Sets any data aside, saves the record, and creates a log for its [`Seat`].
     Start,
-    /// Saves the record, and exits.
+    /// Tries to open the damaged data again.
+    Retry,
+    /// Exits.
     Stop(Refusal),
 }
 
@@ -67,19 +69,24 @@ pub struct Applicant {
     id: u64,
     first_founder: u64,
     leader_seen_at: Duration,
+    is_damaged: bool,
     /// The host saves it before it serves the first report, and when a [`Step`] says so.
     pub record: Record,
 }
 
 impl Applicant {
     /// `fresh_id` is random.
-    pub fn new(identity: Identity, record: Record, files: Files, fresh_id: u64) -> Applicant {
-        let leader_seen_at = Duration::ZERO;
-        let mut new = Applicant { identity, files, id: fresh_id, first_founder: 0, leader_seen_at, record };
-        // A founding may already count on the id that it has offered.
+    pub fn new(identity: Identity, mut record: Record, files: Files, fresh_id: u64) -> Applicant {
+        // The next start tries damaged data again: it may have been repaired.
+        let is_damaged = record.fault.take_if(|_| !record.is_lost).is_some() && files.has_data;
+        let (id, leader_seen_at) = (fresh_id, Duration::ZERO);
+        let mut new = Applicant { identity, files, id, first_founder: 0, leader_seen_at, is_damaged, record };
         if new.is_empty() && new.is_founder() {
-            new.id = Some(new.record.id).filter(|id| *id != 0).unwrap_or(fresh_id);
-            new.record.id = new.id;
+            // A founding may already count on the id that it has offered, unless this is a clone of another founder's disk.
+            if new.record.offered_by == new.identity.name {
+                new.id = new.record.id;
+            }
+            (new.record.id, new.record.offered_by) = (new.id, new.identity.name.clone());
         }
         new
     }
@@ -112,13 +119,11 @@ impl Applicant {
             self.leader_seen_at = now;
         }
         let step = if members.is_empty() { self.found(now, answers) } else { self.join(&members) };
-        let may_retry = self.files.has_data && !self.record.is_lost && !self.record.has_applied;
-        if may_retry && matches!(step, Step::Wait(_)) && (!has_peers || now > self.leader_seen_at + PATIENCE)
-        {
-            self.record.fault = None;
-            return Step::Stop(Refusal::NoQuorum);
+        match step {
+            Step::Wait(_) if self.files.has_data && !has_peers => Step::Stop(Refusal::Alone),
+            Step::Wait(_) if self.is_damaged && now > self.leader_seen_at + PATIENCE => Step::Retry,
+            step => step,
         }
-        step
     }
 
     fn is_empty(&self) -> bool {
@@ -179,7 +184,8 @@ impl Applicant {
         };
         let members: Vec<Listed> = founders.iter().map(listed).collect();
         let ids: Vec<u64> = members.iter().map(|member| member.id).collect();
-        self.start(Seat { id: self.id, cluster_id: (self.identity.cluster_id_of)(&ids), members })
+        let cluster_id = (self.identity.cluster_id_of)(&ids);
+        self.start(Seat { id: self.id, cluster_id, members, is_founder: true })
     }
 
     fn join(&mut self, members: &[(&Answer, &Running)]) -> Step {
@@ -202,7 +208,7 @@ impl Applicant {
             // An engine other than bolt imports the snapshot that it receives.
             let (needed, free) =
                 (data_bytes.saturating_mul(2).saturating_add(WAL_BYTES), self.files.free_bytes);
-            if self.files.copies >= MAX_COPIES {
+            if self.files.copies >= MAX_COPIES && !self.record.has_applied {
                 return Step::Stop(Refusal::TooManyCopies(self.files.copies));
             } else if free < needed {
                 return Step::Stop(Refusal::NoSpace { needed, free });
@@ -226,7 +232,7 @@ impl Applicant {
             return Step::Stop(Refusal::Removed(self.former_id()));
         }
         let id = self.former_id();
-        let known = Record::opened(id, cluster_id, &leader.members);
+        let known = Record::new(id, cluster_id, &leader.members);
         let (fault, is_lost) = (self.record.fault.take(), self.record.is_lost);
         self.record = Record { fault, is_lost, has_applied: true, ..known };
         let wait = if leader.hold.is_empty() { Wait::Applied } else { Wait::Held(leader.hold.clone()) };
@@ -237,7 +243,8 @@ impl Applicant {
     fn seat(&self, members: &[(&Answer, &Running)]) -> Option<Seat> {
         let has_plain = members.iter().any(|(answer, _)| answer.report.id == 0);
         let is_current = has_plain || members.iter().any(|(_, seen)| seen.is_leader);
-        // An operator has added it, or members without autopilot have founded the cluster: it takes that id, as in etcd.
+        // An operator has added it, or members without autopilot have founded the cluster: it takes that id, as in etcd,
+        // with an empty log.
         let is_reserved = |entry: &Listed| {
             let is_unused = |seen: &Running| seen.member(entry.id).is_some_and(|entry| !entry.has_served);
             entry.peer_urls == self.identity.peer_urls
@@ -246,13 +253,18 @@ impl Applicant {
                 && members.iter().all(|(_, seen)| seen.members.is_empty() || is_unused(seen))
         };
         members.iter().filter(|(_, seen)| seen.member(self.former_id()).is_none()).find_map(|(_, seen)| {
-            let own = seen.members.iter().find(|entry| entry.id == self.id || is_reserved(entry))?;
-            Some(Seat { id: own.id, cluster_id: seen.cluster_id, members: seen.members.clone() })
+            // A founder's list is incomplete until it has applied an entry for each.
+            let own = seen.member(self.id).filter(|_| seen.applied >= self.identity.founders.len() as u64);
+            let own = own.or_else(|| seen.members.iter().find(|entry| is_reserved(entry)))?;
+            // Only a founding that holds its own id is known to have no data. A restored cluster looks the same otherwise.
+            let ids: Vec<u64> = seen.members.iter().map(|member| member.id).collect();
+            let is_founder = own.id == self.id && (self.identity.cluster_id_of)(&ids) == seen.cluster_id;
+            Some(Seat { id: own.id, cluster_id: seen.cluster_id, members: seen.members.clone(), is_founder })
         })
     }
 
     fn start(&mut self, seat: Seat) -> Step {
-        let opened = Record::opened(seat.id, seat.cluster_id, &seat.members);
+        let opened = Record::new(seat.id, seat.cluster_id, &seat.members);
         self.record = Record { seat: Some(seat), ..opened };
         Step::Start
     }

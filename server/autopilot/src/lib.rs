@@ -18,7 +18,7 @@ mod record;
 mod report;
 mod steward;
 
-pub use applicant::{Applicant, Files, Identity, Step};
+pub use applicant::{Applicant, Files, Identity, Step, WAL_BYTES};
 pub use disk::DiskMonitor;
 pub use handover::Handover;
 pub use reason::{Hold, Refusal, Wait};

@@ -1,8 +1,8 @@
 //! Why autopilot does not act, and what an operator can do about it.
 #![allow(missing_docs, reason = "each message explains its variant and fields")]
 
-pub(crate) const UNPROTECTED: &str =
-    "with users or client certificates, autopilot changes the membership only under --peer-client-cert-auth";
+pub(crate) const UNPROTECTED: &str = "with users or client certificates, autopilot changes the membership only under --peer-client-cert-auth \
+     with --peer-trusted-ca-file";
 
 /// Why an applicant has not started yet.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -55,10 +55,8 @@ pub enum Wait {
 /// Why an applicant exits, and leaves its data as it is.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
-    #[error(
-        "no leader with autopilot answers, so it cannot be replaced. The next start tries the data again"
-    )]
-    NoQuorum,
+    #[error("no other member is known")]
+    Alone,
     #[error("member {0:x} was removed from the cluster. To let it join again, remove its data dir")]
     Removed(u64),
     #[error(

@@ -9,6 +9,8 @@ use serde::{Deserialize, Serialize};
 pub struct Record {
     /// The id of the data; without a cluster, the id that this founder has offered.
     pub id: u64,
+    /// The name of that founder.
+    pub offered_by: String,
     /// The cluster that this member belongs to or has applied to; 0 for none.
     pub cluster_id: u64,
     /// Where that cluster was last seen.
@@ -17,7 +19,8 @@ pub struct Record {
     pub fault: Option<String>,
     /// Whether the data lacks acknowledged entries, so that it must never vote again.
     pub is_lost: bool,
-    /// Whether this member has asked for its own replacement. Otherwise the removal of its id was an operator's decision.
+    /// Whether this member has asked for its own replacement, and has not served since. Otherwise the removal of its id was an
+    /// operator's decision.
     pub has_applied: bool,
     /// The place that it has taken, until its log is created.
     pub seat: Option<Seat>,
@@ -32,11 +35,22 @@ pub struct Seat {
     pub cluster_id: u64,
     /// All members, itself included.
     pub members: Vec<Listed>,
+    /// Whether its log begins with these members. Otherwise it is empty until the leader fills it.
+    pub is_founder: bool,
 }
 
 impl Record {
-    /// The record of a member that has opened its data. It must be durable before the member votes.
-    pub fn opened(id: u64, cluster_id: u64, members: &[Listed]) -> Record {
+    /// The next record of a member that has opened its data. If [`Record::could_start`], it must be durable before the member votes.
+    pub fn reopened(&self, id: u64, cluster_id: u64, members: &[Listed]) -> Record {
+        Record { has_applied: self.has_applied && self.id == id, ..Record::new(id, cluster_id, members) }
+    }
+
+    /// Whether it would let a process without data start as member `id`.
+    pub fn could_start(&self, id: u64) -> bool {
+        self.id == id && (self.seat.is_some() || self.cluster_id == 0)
+    }
+
+    pub(crate) fn new(id: u64, cluster_id: u64, members: &[Listed]) -> Record {
         let peer_urls = members.iter().flat_map(|member| member.peer_urls.clone()).collect();
         Record { id, cluster_id, peer_urls, ..Record::default() }
     }

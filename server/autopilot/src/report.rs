@@ -46,6 +46,8 @@ pub struct Running {
     pub members: Vec<Listed>,
     /// The ids that were removed by then.
     pub removed: Vec<u64>,
+    /// The members that its transport is connected to.
+    pub connected: Vec<u64>,
     /// Whether it leads.
     pub is_leader: bool,
     /// Whether its peer listeners are protected well enough for it to change the membership.

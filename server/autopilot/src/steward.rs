@@ -245,6 +245,13 @@ impl Steward {
         }
         let candidate = |voter: &Listed| {
             let state = round.of(voter).next()?.report.running.as_ref()?;
+            // No member may lose its leader by the transfer.
+            round
+                .own
+                .connected
+                .iter()
+                .all(|id| *id == voter.id || state.connected.contains(id))
+                .then_some(())?;
             Some(Candidate {
                 id: voter.id,
                 state,

@@ -5,16 +5,25 @@ use crate::{
     Error,
     http::{Access, Role, WaitingHttp},
 };
-use oxetcd_node::PreparedNode;
+use oxetcd_node::{FatalError, PreparedNode, check_auth_tokens};
 use oxetcd_transport::server::serve;
 use std::sync::Arc;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 /// Resolves when the member can open its data, and its addresses are free again.
-pub(super) async fn wait_for_cluster(node: &mut PreparedNode, runtime: &MemberRuntime) -> Result<(), Error> {
+pub(super) async fn wait_for_cluster(
+    node: &mut PreparedNode,
+    runtime: &MemberRuntime,
+    has_own_engine: bool,
+) -> Result<(), Error> {
     let Some(room) = node.waiting_room() else { return Ok(()) };
-    // An address in use fails before the cluster is changed. The client sockets are closed at once, so that clients fail over.
+    // Wrong settings and an address in use fail before the cluster is changed.
+    if !has_own_engine {
+        oxetcd_datadir::validate_engine(&node.config().member.backend).map_err(FatalError::from)?;
+    }
+    check_auth_tokens(node.config())?;
+    // The client sockets are closed at once, so that clients fail over.
     let Sockets { peer, metrics, .. } = Sockets::bind(node, &runtime.control).await?;
     let (mut servers, over) = (JoinSet::new(), CancellationToken::new());
     for (listeners, role) in [(peer, Role::Peer), (metrics, Role::Metrics)] {

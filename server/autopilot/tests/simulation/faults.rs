@@ -11,7 +11,9 @@ impl World {
         let host = &mut self.hosts[at];
         match kind {
             _ if matches!(host.process, Process::Removed) => return,
-            0 | 1 => {}
+            0 => {}
+            // An operator has repaired the files.
+            1 => host.disk.is_damaged = false,
             2..=4 if may_lose => (host.disk, self.wipes) = (Disk::default(), self.wipes + 1),
             5 if may_lose && host.disk.log.is_some() && host.disk.copies < 3 => host.disk.is_damaged = true,
             6 if may_move => host.url = format!("http://{}-{}", host.name, self.now_ms),

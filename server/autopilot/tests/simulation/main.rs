@@ -9,6 +9,7 @@
 //! `SIM_SEEDS` and `SIM_FIRST` select the seeds, and `SIM_TRACE` prints the events.
 
 mod faults;
+mod leadership;
 mod member;
 mod oracle;
 mod rounds;

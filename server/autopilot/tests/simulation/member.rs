@@ -1,9 +1,6 @@
 //! A running member: a real replica, over a log in memory and a state of members and writes.
 
-use crate::{
-    oracle::Oracle,
-    world::{Check, cluster_id_of},
-};
+use crate::{oracle::Oracle, world::Check};
 use oxetcd_autopilot::{Action, DiskMonitor, Listed, Running, Seat, Steward};
 use oxetcd_consensus::{
     Node, NodeConfig, Replica, RestoredLog,
@@ -13,10 +10,6 @@ use oxetcd_consensus::{
 };
 use prost::Message as _;
 use std::time::Duration;
-
-/// The first byte of an entry. The id of its proposer follows.
-const PUBLISH: u8 = b'p';
-const WRITE: u8 = b'w';
 
 /// A member's durable data.
 pub(crate) struct Log {
@@ -28,11 +21,9 @@ pub(crate) struct Log {
 }
 
 impl Log {
-    pub(crate) fn new(Seat { id, cluster_id, members }: &Seat) -> Log {
-        let is_founding =
-            cluster_id_of(&members.iter().map(|member| member.id).collect::<Vec<_>>()) == *cluster_id;
+    pub(crate) fn new(Seat { id, cluster_id, members, is_founder }: &Seat) -> Log {
         let first = |member: &Listed| (member.id, context(&Listed { has_served: false, ..member.clone() }));
-        let raft = if is_founding {
+        let raft = if *is_founder {
             bootstrap(&members.iter().map(first).collect::<Vec<_>>())
         } else {
             RestoredLog::default()
@@ -53,6 +44,8 @@ pub(crate) struct Member {
     pub(crate) callers: Vec<(String, u64)>,
     /// An action that waits for the read barrier of this id; the term and the list that it was decided on.
     pub(crate) confirming: Option<(u64, Action, u64, Vec<Listed>)>,
+    /// Whether an entry of this process has committed.
+    pub(crate) has_joined: bool,
     began_ms: u64,
     syncs: (Duration, u64),
 }
@@ -105,6 +98,7 @@ impl Member {
             steward: None,
             callers: Vec::new(),
             confirming: None,
+            has_joined: false,
             began_ms: now_ms,
             syncs: (Duration::ZERO, 0),
             remotes,
@@ -132,10 +126,9 @@ impl Member {
     ) -> Result<Vec<Message>, String> {
         let (now, mut outbox) = (Duration::from_millis(now_ms - self.began_ms), Vec::new());
         let view = View { applied: self.state.applied, now_ms };
-        let has_served = self.state.member(self.id).is_some_and(|own| own.has_served);
         if writes {
-            let kind = if has_served { WRITE } else { PUBLISH };
-            let data = [&[kind][..], &self.id.to_le_bytes(), &now_ms.to_le_bytes()].concat();
+            // Its first write stands for the publishing of its attributes.
+            let data = [self.id.to_le_bytes(), now_ms.to_le_bytes()].concat();
             self.inbox.push(Input::Propose { id: now_ms, data: data.into(), term: None });
         }
         for input in self.inbox.drain(..) {
@@ -185,9 +178,10 @@ impl Member {
 
     fn apply(&mut self, entry: &Entry, oracle: &mut Oracle) -> Check {
         self.state.applied = entry.index();
-        if let [PUBLISH, rest @ ..] = entry.data() {
-            let id = u64::from_le_bytes(rest[..8].try_into().unwrap());
+        if let Some((id, at_ms)) = entry.data().split_first_chunk::<8>() {
+            let (id, at_ms) = (u64::from_le_bytes(*id), u64::from_le_bytes(at_ms.try_into().unwrap()));
             self.state.members.iter_mut().for_each(|member| member.has_served |= member.id == id);
+            self.has_joined |= id == self.id && at_ms >= self.began_ms;
         }
         oracle.applies(self.state.cluster_id, entry)
     }

@@ -51,9 +51,17 @@ impl World {
         match &host.process {
             Process::Waiting { applicant, .. } => Some(applicant.report()),
             Process::Running(member) => {
+                let peers =
+                    (0..self.hosts.len()).filter(|other| *other != at && self.is_connected(at, *other));
+                let connected = peers.map(|other| self.hosts[other].ran).collect();
                 let (sync_ms, is_demoted) = (member.disk.sync_ms(), member.disk.is_demoted(self.now()));
-                let running =
-                    Some(Running { priority: host.priority, sync_ms, is_demoted, ..member.state.clone() });
+                let running = Some(Running {
+                    priority: host.priority,
+                    sync_ms,
+                    is_demoted,
+                    connected,
+                    ..member.state.clone()
+                });
                 let (name, peer_urls) = (host.name.clone(), vec![host.url.clone()]);
                 Some(Report { id: member.id, name, peer_urls, running, ..Report::default() })
             }
@@ -137,7 +145,7 @@ impl World {
         let Process::Waiting { applicant, began_ms, learned } = &mut host.process else { return Ok(()) };
         *learned = answers.iter().flat_map(|answer| answer.report.urls().cloned()).collect();
         let step = applicant.decide(Duration::from_millis(self.now_ms - *began_ms), answers, true, fresh_id);
-        if !matches!(step, Step::Wait(_)) {
+        if matches!(step, Step::Apply { .. } | Step::Start) {
             host.disk.record = applicant.record.clone();
         }
         self.trace(at, || format!("{step:?}"));
@@ -145,7 +153,7 @@ impl World {
         match step {
             Step::Wait(_) => {}
             Step::Apply { url, .. } => self.call(at, &url),
-            Step::Stop(_) => host.process = Process::Down { until_ms },
+            Step::Retry | Step::Stop(_) => host.process = Process::Down { until_ms },
             Step::Start => {
                 host.process = Process::Down { until_ms };
                 self.newest = self.random.chance(600).then_some(at);

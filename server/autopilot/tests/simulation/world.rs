@@ -220,7 +220,12 @@ impl World {
                 self.in_flight.push((self.now_ms + delay_ms, at, message));
             }
         }
-        if is_removed {
+        let record = &mut host.disk.record;
+        record.has_applied &= !member.has_joined;
+        if is_removed && record.has_applied {
+            record.condemn("replaced".to_owned(), true);
+            host.process = Process::Down { until_ms: 0 };
+        } else if is_removed {
             host.process = Process::Removed;
             self.trace(at, || "is removed".to_owned());
         }
@@ -265,13 +270,13 @@ impl World {
         let remotes = seat.map(|seat| seat.members).unwrap_or_default();
         let member = Member::start(log, remotes, self.now_ms, seed);
         host.disk.record =
-            Record::opened(log.id, log.cluster_id, &[&log.members[..], &member.remotes].concat());
+            host.disk.record.reopened(log.id, log.cluster_id, &[&log.members[..], &member.remotes].concat());
         host.process = Process::Running(Box::new(member));
         self.trace(at, || format!("runs as {:x}", self.hosts[at].disk.record.id));
         Ok(())
     }
 }
 
-pub(crate) fn cluster_id_of(ids: &[u64]) -> u64 {
+fn cluster_id_of(ids: &[u64]) -> u64 {
     ids.iter().fold(0, |sum, id| sum ^ mix(0, *id))
 }

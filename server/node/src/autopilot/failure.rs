@@ -26,6 +26,10 @@ pub fn note_failure(config: &Config, error: &FatalError) -> bool {
         FatalError::Membership(MembershipError::DataLoss { id, kind: DataLoss::Restored }) => {
             *id == record.id
         }
+        FatalError::Membership(MembershipError::Replaced { .. }) => {
+            record.has_applied = true;
+            true
+        }
         error => matches!(error, FatalError::Membership(MembershipError::DataLoss { .. })),
     };
     if !is_lost && !is_damage(error) {

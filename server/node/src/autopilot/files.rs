@@ -6,7 +6,7 @@
 //! ```
 
 use crate::{DataError, FatalError, bootstrap::Booted, coordination::join::has_log};
-use oxetcd_autopilot::{Files, Record};
+use oxetcd_autopilot::{Files, Record, WAL_BYTES};
 use oxetcd_config::Config;
 use oxetcd_consensus::{Disk, OsDisk, Wal};
 use oxetcd_datadir::{make_dir, sync_name};
@@ -53,7 +53,14 @@ impl MemberFiles {
         let mut members = booted.machine.members().list();
         members.extend(booted.remotes.iter().cloned());
         let members: Vec<_> = members.iter().map(super::listed).collect();
-        self.save(&Record::opened(booted.member_id, booted.cluster_id, &members))
+        let old = self.load()?.unwrap_or_default();
+        let saved = self.save(&old.reopened(booted.member_id, booted.cluster_id, &members));
+        // A member must start on a full disk, to free space.
+        if let (Err(error), false) = (&saved, old.could_start(booted.member_id)) {
+            tracing::warn!(%error, "continuing with an outdated file");
+            return Ok(());
+        }
+        saved
     }
 
     /// The record; `None` if it is damaged.
@@ -97,8 +104,11 @@ impl MemberFiles {
         })
     }
 
+    /// The free space for the database, or that of a separate WAL's volume if a new WAL does not fit there.
     fn free_bytes(&self) -> u64 {
-        rustix::fs::statvfs(&self.member_dir).map_or(0, |disk| disk.f_bavail.saturating_mul(disk.f_frsize))
+        let free =
+            |dir| rustix::fs::statvfs(dir).ok().map(|disk| disk.f_bavail.saturating_mul(disk.f_frsize));
+        free(&self.wal_dir).filter(|bytes| *bytes < WAL_BYTES).or_else(|| free(&self.member_dir)).unwrap_or(0)
     }
 
     /// Whether the database can be renamed, which a link or a mount point cannot.

@@ -5,12 +5,14 @@
 
 mod failure;
 mod files;
+mod joined;
 mod running;
 mod survey;
 mod waiting;
 
 pub use failure::note_failure;
 pub(crate) use files::MemberFiles;
+pub(crate) use joined::joined;
 pub(crate) use running::run;
 pub use waiting::WaitingRoom;
 pub(crate) use waiting::joining;

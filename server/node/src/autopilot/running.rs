@@ -41,16 +41,18 @@ impl Pilot {
 
     fn state(&self, shared: &Shared) -> Running {
         let (machine, progress, disk) = (shared.machine(), shared.progress(), self.disk.lock());
-        let (security, peer_urls) = (&self.config.security, &self.config.listen.peer);
-        // Whoever can join gets all data, so the peer listeners must not be weaker than the clients'.
-        let is_open = !machine.auth().is_enabled() && !security.client.options.asks_callers();
         Running {
             cluster_id: shared.cluster_id,
             members: machine.members().list().iter().map(listed).collect(),
             removed: machine.members().removed(),
+            connected: shared
+                .peers
+                .ids()
+                .into_iter()
+                .filter(|id| shared.connected_since(*id).is_some())
+                .collect(),
             is_leader: progress.leader == shared.member_id,
-            may_change: is_open
-                || security.peer.options.client_cert_auth && peer_urls.iter().all(Url::is_tls),
+            may_change: may_change(&self.config, machine.auth().is_enabled()),
             hold: self.hold.lock().clone(),
             applied: progress.applied,
             data_bytes: shared.size().total_bytes,
@@ -155,6 +157,16 @@ pub(crate) async fn run(shared: Arc<Shared>) {
     stopped.run_until_cancelled(rounds).await;
 }
 
+/// Whoever can join gets all data, so the peer listeners must not be weaker than the clients'.
+fn may_change(config: &Config, has_users: bool) -> bool {
+    let (client, peer) = (&config.security.client, &config.security.peer);
+    // Auto TLS accepts any certificate.
+    let verifies_peers =
+        peer.options.client_cert_auth && peer.options.trusted_ca_file.is_some() && !peer.auto_tls;
+    !has_users && !client.options.asks_callers()
+        || verifies_peers && config.listen.peer.iter().all(Url::is_tls)
+}
+
 async fn progress(shared: &Shared) -> BTreeMap<u64, Progress> {
     let members = shared.replication().await.unwrap_or_default().progress.into_iter();
     let of = |id, matched| (id, Progress { matched, is_connected: shared.connected_since(id).is_some() });
@@ -191,5 +203,28 @@ fn describe(action: &Action, config: &Config) -> (&'static str, u64, String) {
             format!("{cause}: check the disk of {}", MemberFiles::of(config).wal_dir.display()),
         ),
         Action::Transfer(id, cause @ Handover::Priority { .. }) => ("priority", *id, cause.to_string()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn protected_clients_need_verified_peers() -> Result<(), oxetcd_config::ConfigError> {
+        const TLS: &str = "--listen-peer-urls=https://127.0.0.1:1 --peer-client-cert-auth";
+        for (flags, has_users, expected) in [
+            ("--name=a".to_owned(), false, true),
+            ("--name=a".to_owned(), true, false),
+            ("--client-cert-auth".to_owned(), false, false),
+            ("--trusted-ca-file=ca".to_owned(), false, false),
+            (format!("{TLS} --peer-trusted-ca-file=ca"), true, true),
+            (TLS.to_owned(), true, false),
+            (format!("{TLS} --peer-trusted-ca-file=ca --peer-auto-tls"), true, false),
+            ("--peer-client-cert-auth --peer-trusted-ca-file=ca".to_owned(), true, false),
+        ] {
+            assert_eq!(may_change(&Config::parse_flags(flags.split(' '))?, has_users), expected, "{flags}");
+        }
+        Ok(())
     }
 }

@@ -24,7 +24,8 @@ const PAUSE: Duration = Duration::from_millis(250);
 /// A process that waits for a cluster. Its peer listeners must serve [`WaitingRoom::report`] meanwhile.
 pub struct WaitingRoom {
     files: MemberFiles,
-    has_data: bool,
+    /// Why its data is unusable, if it has any.
+    fault: Option<String>,
     applicant: Mutex<Applicant>,
     callers: Mutex<Callers>,
     log: Mutex<WaitLog>,
@@ -38,7 +39,7 @@ pub(crate) fn joining(config: &Config) -> Result<Option<Joining>, FatalError> {
         member_id: seat.id,
         cluster_id: seat.cluster_id,
         members: seat.members.into_iter().map(member).collect(),
-        is_by_autopilot: true,
+        is_founder: seat.is_founder,
     }))
 }
 
@@ -62,18 +63,17 @@ impl WaitingRoom {
             founders,
             cluster_id_of: oxetcd_datadir::cluster_id,
         };
+        let missing =
+            || format!("there is a database, but no write-ahead log in {}", files.wal_dir.display());
+        let fault = found.has_data.then(|| record.fault.clone().unwrap_or_else(missing));
         let applicant = Mutex::new(Applicant::new(identity, record, found, fresh_id()));
-        let (callers, log, has_data) = (Mutex::default(), Mutex::default(), found.has_data);
-        let room = WaitingRoom { files, has_data, applicant, callers, log, metrics: metrics.clone() };
-        if has_data && !room.files.can_set_aside() {
-            return Err(room.refusal("member/snap is a link or a mount point, and cannot be set aside"));
-        } else if has_data {
-            let record = room.files.record.display().to_string();
-            tracing::error!(
-                error = room.fault(),
-                record,
-                "the data is unusable; autopilot tries to replace this member"
-            );
+        let (callers, log) = (Mutex::default(), Mutex::default());
+        let room = WaitingRoom { files, fault, applicant, callers, log, metrics: metrics.clone() };
+        if let Some(error) = &room.fault {
+            if !room.files.can_set_aside() {
+                return Err(room.refusal("member/snap is a link or a mount point, and cannot be set aside"));
+            }
+            tracing::error!(error, "the data is unusable; autopilot tries to replace this member");
         }
         if is_known {
             room.files.save(&room.record())?;
@@ -101,12 +101,12 @@ impl WaitingRoom {
         self.callers.lock().add(urls);
     }
 
-    /// Runs rounds until the record holds a seat, and any old data is set aside.
+    /// Runs rounds until the record holds a seat and any old data is set aside, or that data is to be tried again.
     pub(crate) async fn wait(&self, config: &Config, client: &PeerClient) -> Result<(), FatalError> {
         let (began, own) = (Instant::now(), self.applicant.lock().report());
         let mut learned = BTreeSet::new();
         loop {
-            let (mut known, fault) = (seeds(config).await, self.fault());
+            let mut known = seeds(config).await;
             known.extend(self.record().peer_urls.into_iter().chain(std::mem::take(&mut learned)));
             let mut urls = known.clone();
             urls.extend(self.callers.lock().urls());
@@ -134,10 +134,8 @@ impl WaitingRoom {
                     wait
                 }
                 Step::Start => return self.start(config, client).await,
-                Step::Stop(refusal) => {
-                    self.files.save(&self.record())?;
-                    return Err(MembershipError::NotReplaced { fault, reason: refusal.to_string() }.into());
-                }
+                Step::Retry => return Ok(()),
+                Step::Stop(refusal) => return Err(self.refusal(&refusal.to_string())),
             };
             self.log.lock().set(describe(&wait, &failures), &self.metrics);
             tokio::time::sleep(PAUSE).await;
@@ -152,7 +150,7 @@ impl WaitingRoom {
         if own.name.is_empty() {
             check_versions(client, &members, own.id, config.raft.request_timeout()).await?;
         }
-        if self.has_data {
+        if self.fault.is_some() {
             let reason = format!(
                 "the old id is removed, and its data is now in {}",
                 self.files.set_aside()?.display()
@@ -160,12 +158,11 @@ impl WaitingRoom {
             record_action(&self.metrics, "set_aside", own.id, &reason);
         }
         self.files.save(&record)?;
-        self.log.lock().set(String::new(), &self.metrics);
-        match own.is_learner || own.name.is_empty() {
-            true => record_action(&self.metrics, "join", own.id, "the cluster has added this member"),
-            false => {
+        match record.seat.is_some_and(|seat| seat.is_founder) {
+            true => {
                 record_action(&self.metrics, "found", own.id, "this member is a founder of a new cluster")
             }
+            false => record_action(&self.metrics, "join", own.id, "the cluster lists this member"),
         }
         Ok(())
     }
@@ -174,19 +171,17 @@ impl WaitingRoom {
         self.applicant.lock().record.clone()
     }
 
-    fn fault(&self) -> String {
-        let missing =
-            || format!("there is a database, but no write-ahead log in {}", self.files.wal_dir.display());
-        self.record().fault.unwrap_or_else(missing)
-    }
-
     fn refusal(&self, reason: &str) -> FatalError {
-        MembershipError::NotReplaced { fault: self.fault(), reason: reason.to_owned() }.into()
+        MembershipError::NotReplaced {
+            fault: self.fault.clone().unwrap_or_default(),
+            reason: reason.to_owned(),
+        }
+        .into()
     }
 }
 
 /// The founders' names; none if this member must not found a cluster.
-fn founders(config: &Config) -> Result<Vec<String>, FatalError> {
+pub(super) fn founders(config: &Config) -> Result<Vec<String>, FatalError> {
     let cluster = &config.cluster;
     let initial = if cluster.discovery.srv.is_empty() { cluster.members()? } else { Vec::new() };
     let named = config.features.autopilot().map(|autopilot| autopilot.founders.clone()).unwrap_or_default();

@@ -1,6 +1,6 @@
 //! Creates a member's WAL, or reopens it.
 
-use super::open::{BootOptions, make_dir};
+use super::open::{BootOptions, Joining, make_dir};
 use crate::{DataError, FatalError, MembershipError};
 use oxetcd_api::etcdserverpb::Metadata;
 use oxetcd_config::{ClusterState, Url};
@@ -39,7 +39,7 @@ pub(super) fn create(
     options: &BootOptions,
 ) -> Result<Log, FatalError> {
     let (members, member_id, cluster_id) = match &options.joining {
-        Some(joining) => (joining.founders().to_vec(), joining.member_id, joining.cluster_id),
+        Some(joining) => (chosen_founders(joining), joining.member_id, joining.cluster_id),
         None => {
             let (members, me) = founders(options)?;
             let cluster_id = cluster_id(&members);
@@ -55,7 +55,11 @@ pub(super) fn create(
     Ok(Log { member_id, cluster_id, wal, restored })
 }
 
-pub(super) fn cluster_id(members: &[Member]) -> u64 {
+fn chosen_founders(joining: &Joining) -> Vec<Member> {
+    if joining.is_founder { joining.members.clone() } else { Vec::new() }
+}
+
+fn cluster_id(members: &[Member]) -> u64 {
     let ids: Vec<u64> = members.iter().map(|member| member.id).collect();
     oxetcd_datadir::cluster_id(&ids)
 }
@@ -91,7 +95,7 @@ pub(super) fn reopen(
     let mut restored = RestoredLog::from(replay);
     if empty && (founder || options.joining.is_some()) {
         let members = match &options.joining {
-            Some(joining) => joining.founders().to_vec(),
+            Some(joining) => chosen_founders(joining),
             None => founders(options)?.0,
         };
         if cluster_id(&members) == metadata.cluster_id() {

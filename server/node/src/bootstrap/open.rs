@@ -75,16 +75,8 @@ pub struct Joining {
     pub(crate) cluster_id: u64,
     /// All members, this one among them.
     pub(crate) members: Vec<Member>,
-    /// Whether autopilot has found this place.
-    pub(crate) is_by_autopilot: bool,
-}
-
-impl Joining {
-    /// The members, if they are the founders that autopilot has chosen. Otherwise they arrive with the leader's log.
-    pub(super) fn founders(&self) -> &[Member] {
-        let is_founding = self.is_by_autopilot && super::log::cluster_id(&self.members) == self.cluster_id;
-        if is_founding { &self.members } else { &[] }
-    }
+    /// Whether autopilot founds the cluster with these members. Otherwise they arrive with the leader's log.
+    pub(crate) is_founder: bool,
 }
 
 /// A member ready to run.
@@ -132,7 +124,7 @@ pub(crate) fn boot(options: &BootOptions) -> Result<Booted, FatalError> {
     let (disk, snap_disk) = disks(&options.metrics);
     let wal_options = WalOptions { fsync: options.fsync, ..WalOptions::default() };
     let known = Wal::exists(&*disk, &wal_dir);
-    let is_founder = options.joining.as_ref().is_none_or(|joining| !joining.founders().is_empty());
+    let is_founder = options.joining.as_ref().is_none_or(|joining| joining.is_founder);
     let home = engine_home(options, &snap_dir)?;
     // Open the WAL first: the process that holds its lock owns the other files too. It is dropped last.
     let reopened = if known { Some(reopen(&disk, &wal_dir, wal_options, options)?) } else { None };

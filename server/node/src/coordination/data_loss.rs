@@ -29,7 +29,11 @@ use oxetcd_config::Config;
 use oxetcd_consensus::raftpb::{Message, MessageType};
 use oxetcd_machine::Member;
 use prost::Message as _;
-use std::{collections::BTreeSet, net::TcpListener, time::Duration};
+use std::{
+    collections::BTreeSet,
+    net::{IpAddr, TcpListener},
+    time::Duration,
+};
 
 /// Timeout for probing a member that may be down.
 const ASK_TIMEOUT: Duration = Duration::from_millis(300);
@@ -68,7 +72,13 @@ impl Returning {
             let patience = if self.members.len() < 2 { limit + GRACE } else { Duration::MAX };
             let lists = tokio::time::timeout(patience, ask_for_lists(client, &others, limit)).await;
             let lists = lists.unwrap_or_default();
-            if has_served(id, of_cluster(&lists, self.cluster_id)) {
+            // Autopilot's ids are random, so a restore never has those of the cluster that still runs.
+            let mut others =
+                lists.iter().filter(|list| list.cluster_id != self.cluster_id).flat_map(|list| &list.members);
+            let is_listed = others.any(|its| its.name == config.member.name && !its.client_urls.is_empty());
+            if has_served(id, of_cluster(&lists, self.cluster_id))
+                || is_listed && config.features.autopilot().is_some()
+            {
                 return Err(MembershipError::DataLoss { id, kind: DataLoss::Restored }.into());
             }
         }
@@ -103,10 +113,10 @@ impl Returning {
     async fn check_duplicate(&self, config: &Config, client: &PeerClient) -> Result<(), FatalError> {
         let id = self.id;
         let urls = self.members.iter().find(|member| member.id == id).map(|member| member.peer_urls.clone());
-        let ports: BTreeSet<String> = config.listen.peer.iter().map(|url| url.port().to_owned()).collect();
         let urls = urls.unwrap_or_default();
         let asked = urls.iter().map(|url| async {
-            !may_lead_here(url, &ports).await && answers_as(client, url, id, self.cluster_id).await
+            !may_lead_here(url, &config.listen.peer).await
+                && answers_as(client, url, id, self.cluster_id).await
         });
         match join_all(asked).await.iter().position(|answers| *answers) {
             Some(at) => Err(MembershipError::Duplicate { id, url: urls[at].clone() }.into()),
@@ -125,7 +135,7 @@ impl Returning {
 }
 
 /// Whether a URL may lead to one of this member's own listeners.
-async fn may_lead_here(url: &str, ports: &BTreeSet<String>) -> bool {
+async fn may_lead_here(url: &str, listen: &[oxetcd_config::Url]) -> bool {
     let Ok(url) = url.parse::<oxetcd_config::Url>() else { return true };
     if url.is_unix() {
         return true;
@@ -134,8 +144,14 @@ async fn may_lead_here(url: &str, ports: &BTreeSet<String>) -> bool {
         tracing::warn!(%url, "cannot resolve this member's peer URL in time; skipped the check for a duplicate");
         return true;
     };
+    let covers = |own: &oxetcd_config::Url, address: IpAddr| {
+        let bound = own.host().parse::<IpAddr>().ok().filter(|bound| !bound.is_unspecified());
+        own.port() == url.port() && bound.is_none_or(|bound| bound == address)
+    };
     // Only addresses of this machine can be bound.
-    ports.contains(url.port()) && addresses.into_iter().any(|address| TcpListener::bind((address, 0)).is_ok())
+    let is_own =
+        |address| listen.iter().any(|own| covers(own, address)) && TcpListener::bind((address, 0)).is_ok();
+    addresses.into_iter().any(is_own)
 }
 
 /// Whether a member with this id listens at `url`. Sends a local-only raft message, which that member

@@ -57,7 +57,7 @@ async fn join(config: &Config, client: &PeerClient) -> Result<Joining, FatalErro
     if members.iter().filter(|member| member.is_learner).count() > config.cluster.max_learners {
         return Err(MembershipError::TooManyLearners.into());
     }
-    Ok(Joining { member_id, cluster_id, members, is_by_autopilot: false })
+    Ok(Joining { member_id, cluster_id, members, is_founder: false })
 }
 
 /// The id of the member called `name`, and the list that it was found in.

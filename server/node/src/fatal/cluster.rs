@@ -63,6 +63,12 @@ pub enum MembershipError {
     #[error("{fault}. Autopilot does not replace this member: {reason}")]
     #[doc(hidden)]
     NotReplaced { fault: String, reason: String },
+    #[error(
+        "member {id:x} has been replaced, so this data dir is outdated. If that is unexpected, check that the right volume is \
+         mounted: the newer data may be hidden below it"
+    )]
+    #[doc(hidden)]
+    Replaced { id: u64 },
 }
 
 /// How a member lost entries that it had acknowledged.

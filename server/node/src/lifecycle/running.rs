@@ -86,6 +86,7 @@ impl RunningNode {
         let client_urls: Vec<String> =
             config.cluster.advertise_client.iter().map(ToString::to_string).collect();
         publish(shared, &config.member.name, &client_urls).await?;
+        crate::autopilot::joined(config, shared).await?;
         let raise = config.cluster.raise_version;
         // A cluster's first leader sets the cluster version before it serves.
         if let Err(error) = version_monitor::update(shared, raise).await {

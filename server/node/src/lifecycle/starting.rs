@@ -72,6 +72,8 @@ impl PreparedNode {
     pub async fn wait_for_cluster(&mut self) -> Result<(), FatalError> {
         if let Some(room) = &self.waiting_room {
             room.wait(&self.config, &self.client).await?;
+            self.metrics.autopilot.waiting.set(0);
+            self.is_restart = join::has_log(&self.config);
         }
         self.waiting_room = None;
         Ok(())

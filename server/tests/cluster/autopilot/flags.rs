@@ -29,4 +29,9 @@ async fn a_mistake_is_named_before_anything_is_written() {
         assert!(member.log().contains(words), "{flags}");
         assert!(!member.data_dir().exists(), "{flags}");
     }
+    // It would otherwise wait for a cluster, and fail only as its learner.
+    member.flags = ["--autopilot", "--backend=unknown"].map(str::to_owned).to_vec();
+    member.initial.0 = format!("other=http://{unused}");
+    member.launch();
+    assert!(!member.end().await.success() && member.log().contains("unknown storage backend"));
 }

@@ -1,9 +1,12 @@
 //! When a cluster is founded, and when it is not.
 
 use super::data::member_dir;
-use crate::harness::cluster::{Cluster, require_ours};
+use crate::harness::{
+    cluster::{Cluster, copy_dir, require_ours},
+    recovery::etcdutl,
+};
 use oxetcd_dns::testing::NameServer;
-use std::fs;
+use std::{collections::BTreeSet, fs};
 
 /// The first two founders give this reason, and have no log.
 async fn assert_not_founded(cluster: &mut Cluster, reason: &str) {
@@ -74,4 +77,49 @@ async fn a_sole_founder_grows_by_dns_and_rejoins_after_a_wipe() {
     cluster.launch_stopped();
     assert_ne!(cluster.whole().await[&0], before[&0]);
     cluster.assert_everywhere("key", Some("value")).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn restores_start_no_second_cluster() {
+    if !require_ours() {
+        return;
+    }
+    let mut cluster = Cluster::on_autopilot(&[]).await;
+    cluster.put_everywhere("key", "value").await;
+    let backup = cluster.backup(0).await;
+
+    // Beside the cluster that still runs.
+    cluster.wipe(0);
+    let (file, initial, member) = (backup.to_string_lossy(), cluster.initial_cluster(), cluster.member(0));
+    let url = format!("--initial-advertise-peer-urls={}", member.peer_url());
+    etcdutl(
+        &member.program,
+        &["snapshot", "restore", &file, "--name=m0", "--initial-cluster", &initial, &url],
+        &member.data_dir(),
+    );
+    cluster.member(0).launch();
+    assert!(!cluster.member(0).end().await.success());
+    assert!(cluster.member(0).log().contains("stop the old one first"));
+
+    // On one member only, which has no autopilot: the empty ones must not outvote it.
+    cluster.member(0).flags.clear();
+    [1, 2].into_iter().for_each(|index| cluster.wipe(index));
+    cluster.launch_stopped();
+    cluster.whole().await;
+    cluster.assert_everywhere("key", Some("value")).await;
+    assert!([1, 2].into_iter().all(|index| cluster.member(index).actions()[0].0 == "join"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn clones_of_a_waiting_founder_get_ids_of_their_own() {
+    if !require_ours() {
+        return;
+    }
+    let mut cluster = Cluster::planned_on_autopilot(3, &[]).await;
+    cluster.member(0).launch();
+    cluster.member(0).waits_because("needs all founders").await;
+    let image = cluster.member(0).data_dir();
+    [1, 2].into_iter().for_each(|index| copy_dir(&image, &cluster.member(index).data_dir()));
+    cluster.launch_stopped();
+    assert_eq!(BTreeSet::from_iter(cluster.whole().await.into_values()).len(), 3);
 }

@@ -152,3 +152,40 @@ async fn a_member_with_three_copies_stops_until_they_are_deleted() {
     assert_ne!(cluster.whole().await[&victim], id);
     assert_set_aside(&dir, &data);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn repaired_data_restores_the_quorum_and_replaced_data_is_replaced_again() {
+    if !require_ours() {
+        return;
+    }
+    let mut cluster = Cluster::on_autopilot(&[]).await;
+    cluster.put_everywhere("key", "value").await;
+    let (before, [down, victim, _]) = (cluster.whole().await, by_role(&mut cluster).await);
+    cluster.member(victim).terminate().await;
+    cluster.kill(down);
+    let (dir, database) =
+        (cluster.member(victim).data_dir(), member_dir(&mut cluster, victim).join("snap/db"));
+    let intact = fs::read(&database).expect("read");
+    fs::write(&database, [0xa5; 32 << 10]).expect("written");
+    cluster.member(victim).launch();
+    cluster.member(victim).waits_because(RECOVERY).await;
+    cluster.kill(victim);
+    fs::write(&database, intact).expect("written");
+    cluster.restart(victim).await;
+    assert!(!cluster.member(victim).log().contains("the data is unusable"));
+    cluster.launch_stopped();
+    assert_eq!(cluster.whole().await, before);
+
+    // One start without its volume, and the next with it.
+    let volume = dir.with_extension("volume");
+    cluster.kill(victim);
+    fs::rename(&dir, &volume).expect("renamed");
+    cluster.launch_stopped();
+    let second = cluster.whole().await[&victim];
+    cluster.wipe(victim);
+    fs::rename(&volume, &dir).expect("renamed");
+    cluster.launch_stopped();
+    cluster.member(victim).logs("check that the right volume is mounted", 1).await;
+    assert!(![before[&victim], second].contains(&cluster.whole().await[&victim]));
+    cluster.assert_everywhere("key", Some("value")).await;
+}

@@ -1,0 +1,52 @@
+//! What autopilot checks when a member has reached its cluster.
+
+use super::{
+    MemberFiles, sorted,
+    survey::{seeds, survey},
+    waiting::founders,
+};
+use crate::{FatalError, MembershipError, shared::Shared};
+use oxetcd_autopilot::Record;
+use oxetcd_config::Config;
+
+/// Call it once the member has published its attributes, or has learned of its removal.
+///
+/// # Errors
+/// If it was removed, but not by an operator, so that it is to join again.
+pub(crate) async fn joined(config: &Config, shared: &Shared) -> Result<(), FatalError> {
+    if shared.autopilot.is_none() {
+        return Ok(());
+    }
+    let files = MemberFiles::of(config);
+    let record = files.load()?.unwrap_or_default();
+    if shared.shutdown.is_removed() {
+        let is_replaced = record.has_applied || has_successor(config, shared, record).await;
+        return if is_replaced {
+            Err(MembershipError::Replaced { id: shared.member_id }.into())
+        } else {
+            Ok(())
+        };
+    }
+    if shared.machine().members().list().len() > 1
+        && founders(config).is_ok_and(|all| all == [&*config.member.name])
+    {
+        tracing::warn!(
+            "this member is its own only founder, and could found a second cluster if it lost its data: list the other \
+             members in --initial-cluster, and set --initial-cluster-state=existing"
+        );
+    }
+    if record.has_applied { files.save(&Record { has_applied: false, ..record }) } else { Ok(()) }
+}
+
+/// Whether the cluster lists this name and these URLs under another id, as after a rollback to before a replacement.
+async fn has_successor(config: &Config, shared: &Shared, record: Record) -> bool {
+    let (mut urls, own_urls) = (seeds(config).await, sorted(&config.cluster.advertise_peer));
+    urls.extend(record.peer_urls);
+    let (answers, _) = survey(&shared.peer_client, &urls).await;
+    let lists = answers.iter().filter_map(|answer| answer.report.running.as_ref());
+    let current =
+        lists.filter(|seen| seen.cluster_id == shared.cluster_id && seen.removed.contains(&shared.member_id));
+    current
+        .flat_map(|seen| &seen.members)
+        .any(|its| its.name == config.member.name && its.peer_urls == own_urls)
+}
