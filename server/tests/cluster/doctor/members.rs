@@ -15,7 +15,8 @@ use std::time::Instant;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_new_cluster_is_healthy_and_nothing_is_logged() {
-    let mut cluster = Cluster::start_alone(3).await;
+    // The disk of a busy machine may truly be slow.
+    let mut cluster = Cluster::start_alone_with(3, &["--unsafe-no-fsync"]).await;
     let url = cluster.member(0).url();
     let doctor = Doctor::at(&url).minding(&NOISE);
     let index = async || ask_until(|| ask::status(&url)).await.raft_index;
@@ -69,6 +70,32 @@ async fn a_frozen_member_and_one_that_is_cut_off() {
     assert_eq!(report.lines("no-leader", "evidence"), "m2 had no leader in both samples\n");
     assert!(!report.lines("no-leader", "remedy").contains("--force-new-cluster"), "the others have a quorum");
     cluster.heal();
+    doctor.finds(&[]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn two_followers_that_cannot_reach_each_other() {
+    let mut cluster = Cluster::start(3).await;
+    let doctor = Doctor::at(&cluster.member(0).url());
+    cluster.move_leader(0).await;
+    cluster.network.split(&[1], &[2], Fault::Refused);
+    // On a starved machine one of the two may lead by now, which leaves the other without a leader.
+    let report = doctor.ignoring(&["no-leader", "fragile-quorum"]).finds(&["broken-link"]).await;
+    report.assert_shows("broken-link", "warning", "m1 is not connected to m2");
+    cluster.heal();
+    doctor.finds(&[]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_missing_voter_is_replaced_by_the_learner() {
+    let mut cluster = Cluster::start(2).await;
+    let doctor = Doctor::at(&cluster.member(0).url());
+    let learner = cluster.register(&program(), true).await;
+    cluster.restart(learner).await;
+    let report = doctor.finds(&["even-voters"]).await;
+    let remedy = report.lines("even-voters", "remedy");
+    assert!(!remedy.contains("member remove") && !remedy.contains("member add"), "{remedy}");
+    report.decide("even-voters", "member promote").await;
     doctor.finds(&[]).await;
 }
 

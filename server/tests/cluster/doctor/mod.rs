@@ -48,6 +48,11 @@ impl Doctor {
         self
     }
 
+    /// Also ignores these.
+    fn ignoring(&self, checks: &[&'static str]) -> Doctor {
+        Doctor { ignored: [&self.ignored, checks].concat(), ..self.clone() }
+    }
+
     /// Also waits for this text in the report, where a timeout or noise could cause the same findings.
     fn awaiting(&self, awaited: &'static str) -> Doctor {
         Doctor { awaited, ..self.clone() }

@@ -49,7 +49,7 @@ async fn a_slow_disk() {
     cluster.move_leader(0).await;
     let doctor = Doctor::at(&cluster.member(1).url()).minding(&["slow-disk"]);
     let load = cluster.load();
-    http(&control, "PUT", "/walBeforeSync", "sleep(300)");
+    http(&control, "PUT", "/walBeforeSync", "sleep(100)");
     let report = doctor.awaiting("syncs of m0 ").finds(&["slow-disk"]).await;
     report.assert_shows("slow-disk", "warning", "syncs of m0 ");
     // On a starved machine another member may lead by now, or all disks may be slow.
@@ -60,6 +60,41 @@ async fn a_slow_disk() {
     http(&control, "DELETE", "/walBeforeSync", "");
     doctor.finds(&[]).await;
     load.finish().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn disks_that_hang() {
+    if !require_ours() {
+        return;
+    }
+    // A lone member needs no peer for a read.
+    for (size, evidence) in [(1, "has pending writes"), (3, "served no linearizable read")] {
+        let mut cluster = Cluster::planned(size).await;
+        let (all, controls) = (cluster.indices(), [0; 3].map(|_| free_address().to_string()));
+        for &index in &all {
+            cluster.member(index).env = vec![("GOFAIL_HTTP", controls[index].clone())];
+        }
+        cluster.start_together(&all).await;
+        cluster.put_everywhere("key", "value").await;
+        for control in &controls[..size] {
+            http(control, "PUT", "/walBeforeSync", r#"sleep("1h")"#);
+        }
+        let urls = cluster.running_urls();
+        let doctor = Doctor::at(&urls.join(","));
+        let writer = tokio::spawn(async move {
+            loop {
+                futures::future::join_all(urls.iter().map(|url| ask::put(url, "key", "value"))).await;
+                tokio::time::sleep(Duration::from_millis(10)).await;
+            }
+        });
+        // Some members may have begun an election, or synced one entry more.
+        let hung = doctor.ignoring(&["no-leader", "member-behind", "fragile-quorum", "broken-link"]);
+        let report = hung.awaiting(evidence).finds(&["member-stuck"]).await;
+        report.assert_shows("member-stuck", "critical", evidence);
+        writer.abort();
+        cluster.crash_and_restart_all().await;
+        doctor.finds(&[]).await;
+    }
 }
 
 /// Forwards connections to `target`, with `delay` in each direction.

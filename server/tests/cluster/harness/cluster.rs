@@ -86,7 +86,12 @@ impl Cluster {
 
     /// [`Cluster::start`] with no other cluster beside it, for tests that an unplanned election would fail.
     pub(crate) async fn start_alone(size: usize) -> Cluster {
-        Cluster::start_in_slots(CONCURRENT_CLUSTERS, &program(), &vec![&[][..]; size]).await
+        Cluster::start_alone_with(size, &[]).await
+    }
+
+    /// [`Cluster::start_alone`], with more flags for every member.
+    pub(crate) async fn start_alone_with(size: usize, flags: &[&str]) -> Cluster {
+        Cluster::start_in_slots(CONCURRENT_CLUSTERS, &program(), &vec![flags; size]).await
     }
 
     /// A new cluster whose members are not launched yet.

@@ -35,6 +35,8 @@ pub(super) struct Sample {
     pub(super) status: Reading<StatusResponse>,
     pub(super) members: Reading<Vec<Member>>,
     pub(super) metrics: Reading<Metrics>,
+    /// Whether it named a leader, but a linearizable read failed.
+    pub(super) is_read_stuck: bool,
     /// The server's certificate chain.
     pub(super) chain: Vec<Expiry>,
 }
@@ -45,6 +47,7 @@ impl Sample {
             status: Err(why.clone()),
             members: Err(why.clone()),
             metrics: Err(why.clone()),
+            is_read_stuck: false,
             chain: Vec::new(),
         }
     }
@@ -118,6 +121,8 @@ pub(super) struct Node<'a> {
     pub(super) url: Option<&'a str>,
     pub(super) status: Option<[&'a StatusResponse; 2]>,
     pub(super) metrics: Option<[&'a Metrics; 2]>,
+    /// [`Sample::is_read_stuck`] in both samples.
+    pub(super) is_read_stuck: bool,
 }
 
 /// Whether two URLs differ at most in their scheme, which an endpoint may lack.
@@ -188,7 +193,16 @@ impl Evidence {
             serving.and_then(|at| Some([at.first.status.as_ref().ok()?, at.last.status.as_ref().ok()?]));
         let metrics =
             scraped.and_then(|at| Some([at.first.metrics.as_ref().ok()?, at.last.metrics.as_ref().ok()?]));
-        Node { id, listed, url: serving.map(|probe| probe.url.as_str()), status, metrics, probes }
+        let is_read_stuck = serving.is_some_and(|at| at.first.is_read_stuck && at.last.is_read_stuck);
+        Node {
+            id,
+            listed,
+            url: serving.map(|probe| probe.url.as_str()),
+            status,
+            metrics,
+            is_read_stuck,
+            probes,
+        }
     }
 }
 

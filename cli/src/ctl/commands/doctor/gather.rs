@@ -124,20 +124,25 @@ impl Sampler<'_> {
             let unreachable =
                 || client.unreachable().map(|why| ReadError::Connection(connectivity::cause(&why)));
             let status = status.await.map_err(|why| unreachable().unwrap_or(why));
+            let list = |linearizable| client.member_list(MemberListRequest { linearizable });
             let members = match &status {
                 Ok(status) if status.is_learner => Err(ReadError::Learner),
-                Ok(_) => until(deadline, client.member_list(MemberListRequest { linearizable: false })).await,
+                Ok(_) => until(deadline, list(false)).await,
                 Err(why) => Err(why.clone()),
             };
-            (status, members.map(|list| list.members))
+            // A member that hangs keeps naming its last leader. This read is not logged, and needs no permission on keys.
+            let is_read_stuck = members.is_ok()
+                && status.as_ref().is_ok_and(|status| status.leader != 0)
+                && until(self.session.deadline(), list(true)).await.is_err();
+            (status, members.map(|list| list.members), is_read_stuck)
         };
-        let ((status, members), page) =
+        let ((status, members, is_read_stuck), page) =
             tokio::join!(calls, until(deadline, client.http_get(url, "/metrics")));
         let metrics = page
             .map(|page| Metrics::parse(&String::from_utf8_lossy(&page)))
             .and_then(|metrics| metrics.member_id().map(|_| metrics).ok_or(ReadError::NoMetrics));
         let chain = recorder.and_then(|recorder| recorder.chain.get().cloned()).unwrap_or_default();
-        Sample { status, members, metrics, chain }
+        Sample { status, members, metrics, is_read_stuck, chain }
     }
 }
 

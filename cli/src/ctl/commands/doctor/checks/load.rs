@@ -18,9 +18,10 @@ const ELECTIONS: &str = "etcd_server_leader_changes_seen_total";
 const SLOW_WATCHERS: &str = "etcd_debugging_mvcc_slow_watcher_total";
 pub(super) const METRICS: &[&str] = &["etcd_disk_wal_fsync_duration_seconds_count", ELECTIONS, SLOW_WATCHERS];
 
-/// The limits of the 99th percentile. That of peers is from etcd's alert rules.
-const SYNC_LIMIT_S: f64 = 0.5;
-const ROUND_TRIP_LIMIT_S: f64 = 0.15;
+/// The limits of the median and of the 99th percentile. 64 ms is the last bound of a bucket below the 100 ms at which
+/// autopilot hands over. That of peers is from etcd's alert rules.
+const SYNC_LIMITS_S: [f64; 2] = [0.064, 0.5];
+const ROUND_TRIP_LIMITS_S: [f64; 2] = [0.15, 0.15];
 /// A total counts as recent in a process that is younger than this.
 const RECENT_S: f64 = 900.0;
 /// The most elections in [`RECENT_S`].
@@ -49,13 +50,15 @@ fn latency(
     cluster: &Cluster,
     node: &Node,
     [first, last]: [Histogram; 2],
-    limit_s: f64,
+    [median_limit_s, tail_limit_s]: [f64; 2],
 ) -> Option<(Severity, String)> {
     let recent = last.since(&first);
-    let is_usual = last.count() >= USUAL_COUNT_MIN && last.count_from(limit_s) > last.count() / 2.0;
+    let is_mostly_slow = |times: &Histogram| times.count_from(median_limit_s) > times.count() / 2.0;
+    let is_usual = last.count() >= USUAL_COUNT_MIN && is_mostly_slow(&last);
     if recent.count() > 0.0 {
         let slow_s = recent.quantile(0.99);
-        let is_slow = slow_s > limit_s && (is_usual || recent.count_from(limit_s) >= 2.0);
+        let is_slow = is_mostly_slow(&recent) && (is_usual || recent.count_from(median_limit_s) >= 3.0)
+            || slow_s > tail_limit_s && recent.count_from(tail_limit_s) >= 2.0;
         return is_slow
             .then(|| (Warning, format!("up to {slow_s:.2} s (99th percentile of {})", recent.count())));
     }
@@ -70,7 +73,7 @@ fn latency(
 }
 
 fn sync_latency(cluster: &Cluster, node: &Node) -> Option<(Severity, String)> {
-    latency(cluster, node, node.metrics?.map(|metrics| metrics.histogram(SYNCS, "")), SYNC_LIMIT_S)
+    latency(cluster, node, node.metrics?.map(|metrics| metrics.histogram(SYNCS, "")), SYNC_LIMITS_S)
 }
 
 fn disk(cluster: &Cluster, node: &Node, report: &mut Report) {
@@ -109,7 +112,7 @@ fn link(cluster: &Cluster, [one, other]: [&Node; 2], report: &mut Report) {
         there[at].histogram(ROUND_TRIPS, &to(other)).plus(&back[at].histogram(ROUND_TRIPS, &to(one)))
     });
     let older = if cluster.uptime_s(one) > cluster.uptime_s(other) { one } else { other };
-    let Some((severity, took)) = latency(cluster, older, both, ROUND_TRIP_LIMIT_S) else { return };
+    let Some((severity, took)) = latency(cluster, older, both, ROUND_TRIP_LIMITS_S) else { return };
     report
         .finding(severity, "slow-peer", "Round trips between members are slow, which delays writes.")
         .saw(format!("round trips between {} and {} take {took}", one.name(), other.name()))

@@ -1,4 +1,4 @@
-//! Checks of the membership: leaders, members that are down or behind, voters, learners, versions and cluster ids.
+//! Checks of the membership: leaders, members that are down, stuck or behind, links, voters, learners, versions and cluster ids.
 
 use super::{
     super::{
@@ -8,7 +8,7 @@ use super::{
             Severity::{Critical, Warning},
         },
     },
-    Cluster,
+    Cluster, is_active,
 };
 
 pub(super) fn check(cluster: &Cluster, report: &mut Report) {
@@ -21,6 +21,7 @@ pub(super) fn check(cluster: &Cluster, report: &mut Report) {
     // Only the metrics show that members vote at all.
     if cluster.nodes.iter().any(|node| node.metrics.is_some()) && !cluster.has_datastore() {
         voters(cluster, report);
+        cluster.voters().for_each(|node| links(cluster, node, report));
     }
     versions(cluster, report);
 }
@@ -90,12 +91,49 @@ fn down(cluster: &Cluster, node: &Node, report: &mut Report) {
     }
 }
 
+/// Followers that cannot reach each other work until their leader fails.
+fn links(cluster: &Cluster, node: &Node, report: &mut Report) {
+    let works = |node: &Node| node.metrics.is_some() && !node.is_leaderless();
+    let Some(both) = node.metrics.filter(|_| works(node)) else { return };
+    for peer in cluster.voters().filter(|peer| peer.id != node.id && works(peer)) {
+        if !both.iter().any(|metrics| is_active(metrics, peer)) {
+            report
+                .finding(Warning, "broken-link", "Voters cannot reach each other, so an election may fail.")
+                .saw(format!("{} is not connected to {}", node.name(), peer.name()))
+                .note("Restore the connections between their peer URLs, in both directions. Their logs name the error.");
+        }
+    }
+}
+
+/// The highest commit index of the first samples.
+fn committed(cluster: &Cluster) -> u64 {
+    cluster.nodes.iter().filter_map(|node| Some(node.committed()?[0])).max().unwrap_or(0)
+}
+
+/// What shows that a member serves nothing, although it names a leader and is not behind.
+fn stuck(cluster: &Cluster, node: &Node) -> Option<&'static str> {
+    let [before, applied] = node.applied().filter(|_| !node.is_leaderless())?;
+    let is_pending = node.values("etcd_server_proposals_pending").is_some_and(|both| !both.contains(&0.0));
+    if applied < committed(cluster) {
+        None
+    } else if node.is_read_stuck {
+        Some("served no linearizable read in either sample")
+    } else {
+        (is_pending && applied == before).then_some("has pending writes in both samples, and applied nothing")
+    }
+}
+
 /// A member is behind if it has not applied by the last sample what was committed by the first, at any write rate.
 fn progress(cluster: &Cluster, node: &Node, report: &mut Report) {
     let Some([before, applied]) = node.applied().filter(|_| !node.is_leaderless()) else { return };
-    let committed = cluster.nodes.iter().filter_map(|node| Some(node.committed()?[0])).max().unwrap_or(0);
-    let name = node.name();
-    if applied >= committed {
+    let (committed, name) = (committed(cluster), node.name());
+    if let Some(evidence) = stuck(cluster, node) {
+        report
+            .finding(Critical, "member-stuck", "Members name a leader, but their requests do not complete.")
+            .saw(format!("{name} {evidence}"))
+            .note("Look for a disk or database that hangs, and check that each peer URL can be reached from every member.")
+            .note("If those work, restart these members one at a time, with their data.");
+    } else if applied >= committed {
         learner(cluster, node, report);
     } else if !(node.is_learner() && (applied > before || is_receiving_snapshot(node))) {
         let (missing, window_s) = (committed - applied, cluster.evidence.window_s);
@@ -139,11 +177,9 @@ fn learner(cluster: &Cluster, node: &Node, report: &mut Report) {
 fn voters(cluster: &Cluster, report: &mut Report) {
     let Some([_, list]) = cluster.evidence.lists() else { return };
     let count = list.iter().filter(|member| !member.is_learner).count();
-    let lost: Vec<_> = cluster
-        .voters()
-        .filter(|node| cluster.is_down(node) || node.is_leaderless())
-        .map(Node::name)
-        .collect();
+    let is_lost =
+        |node: &&Node| cluster.is_down(node) || node.is_leaderless() || stuck(cluster, node).is_some();
+    let lost: Vec<_> = cluster.voters().filter(is_lost).map(Node::name).collect();
     let quorum = count / 2 + 1;
     if !lost.is_empty() && count - lost.len() == quorum {
         report
@@ -151,16 +187,23 @@ fn voters(cluster: &Cluster, report: &mut Report) {
             .saw(format!("{quorum} of {count} voters work, and a quorum needs {quorum}"))
             .note(format!("Bring back or replace {} before you restart any other member.", lost.join(", ")));
     }
-    let spare = cluster.voters().min_by_key(|node| (!cluster.is_down(node), node.is_leader()));
-    if let Some(spare) = spare.filter(|_| count % 2 == 0) {
-        report
-            .finding(
-                Warning,
-                "even-voters",
-                "An even number of voters tolerates no more failures than one fewer.",
-            )
-            .saw(format!("{count} voters, of which a quorum needs {quorum}"))
-            .note("Add a learner, start it, and promote it:")
+    let spare = cluster.voters().min_by_key(|node| (!is_lost(node), node.is_leader()));
+    let Some(spare) = spare.filter(|_| count % 2 == 0) else { return };
+    let finding = report
+        .finding(
+            Warning,
+            "even-voters",
+            "An even number of voters tolerates no more failures than one fewer.",
+        )
+        .saw(format!("{count} voters, of which a quorum needs {quorum}"));
+    // A member is being added or replaced, so removing a voter would be a step back.
+    if let Some(learner) = list.iter().find(|member| member.is_learner) {
+        finding
+            .note("Promote the learner once it has caught up. With --autopilot, wait for that, or read the leader's log.")
+            .note(cluster.command(format_args!("member promote {:x}", learner.id)));
+    } else {
+        finding
+            .note("Add a learner, start it, and promote it. With --autopilot, only start it.")
             .note(cluster.command("member add NAME --learner --peer-urls=URL"))
             .note(format!("Or remove a voter, such as {}:", spare.name()))
             .note(cluster.removal(spare));

@@ -1,6 +1,6 @@
 //! Turns evidence into findings, without I/O or a clock.
 //!
-//! Thresholds are those of `packaging/prometheus/oxetcd.rules.yml`. Counters are judged by their increase between the
+//! Most thresholds are those of `packaging/prometheus/oxetcd.rules.yml`. Counters are judged by their increase between the
 //! samples, because no remedy undoes an old total.
 
 mod certificates;
@@ -47,6 +47,11 @@ pub(super) fn diagnose(evidence: &Evidence, limits: &Limits, etcdctl: &str) -> R
     report
 }
 
+/// Whether the member with these `metrics` has a connection to `peer`.
+fn is_active(metrics: &Metrics, peer: &Node) -> bool {
+    metrics.sum(ACTIVE, &format!("Remote=\"{:x}\"", peer.id)) > 0.0
+}
+
 impl Cluster<'_> {
     /// A command for these endpoints. `--endpoints` would be refused if the operator has exported the variable.
     fn command_at(&self, endpoints: &str, arguments: impl Display) -> String {
@@ -82,7 +87,7 @@ impl Cluster<'_> {
 
     /// Whether another member is in contact with `node`; `None` if their metrics cannot tell.
     fn is_connected(&self, node: &Node) -> Option<bool> {
-        let (from, remote) = (format!("From=\"{:x}\"", node.id), format!("Remote=\"{:x}\"", node.id));
+        let from = format!("From=\"{:x}\"", node.id);
         let peers = || self.nodes.iter().filter(|peer| peer.id != node.id);
         let has_received =
             |[first, last]: [&Metrics; 2]| last.sum(RECEIVED, &from) > first.sum(RECEIVED, &from);
@@ -95,9 +100,7 @@ impl Cluster<'_> {
             .filter(|_| !self.has_datastore() && !node.probes.is_empty());
         match leader {
             Some(leader) => leader.metrics.map(|_| false),
-            None => {
-                peers().filter_map(|peer| peer.metrics).map(|[_, last]| last.sum(ACTIVE, &remote) > 0.0).max()
-            }
+            None => peers().filter_map(|peer| peer.metrics).map(|[_, last]| is_active(last, node)).max(),
         }
     }
 

@@ -40,6 +40,7 @@ fn sample(id: u64, applied: u64, uptime_s: f64, metrics: &str) -> Sample {
         status: Ok(status),
         members: Ok(vec![member(1), member(2)]),
         metrics: Ok(Metrics::parse(&page)),
+        is_read_stuck: false,
         chain: vec![],
     }
 }
@@ -86,7 +87,7 @@ fn old_elections_count_only_while_they_go_on() {
 #[test]
 fn old_and_single_slow_syncs_are_no_warning() {
     let page = |(fast, slow): (u32, u32)| {
-        let buckets = [("0.256", fast), ("0.512", fast), ("1.024", fast + slow), ("+Inf", fast + slow)];
+        let buckets = [("0.064", fast), ("0.512", fast), ("1.024", fast + slow), ("+Inf", fast + slow)];
         buckets
             .map(|(le, count)| {
                 format!("etcd_disk_wal_fsync_duration_seconds_bucket{{le=\"{le}\"}} {count}\n")
@@ -108,6 +109,44 @@ fn old_and_single_slow_syncs_are_no_warning() {
             expected,
             "{first:?} {last:?}"
         );
+    }
+}
+
+#[test]
+fn syncs_of_a_tenth_of_a_second_are_slow_if_they_are_usual() {
+    let page = |(fast, slow): (u32, u32)| {
+        [("0.064", fast), ("0.128", fast + slow), ("+Inf", fast + slow)]
+            .map(|(le, count)| {
+                format!("etcd_disk_wal_fsync_duration_seconds_bucket{{le=\"{le}\"}} {count}\n")
+            })
+            .concat()
+    };
+    for (first, last, expected) in [
+        ((900, 0), (900, 40), "WARNING slow-disk"),
+        ((900, 0), (1000, 40), ""),
+        ((900, 0), (900, 2), ""),
+        ((0, 900), (0, 901), "WARNING slow-disk"),
+        ((0, 900), (0, 900), "UNKNOWN slow-disk"),
+    ] {
+        assert_eq!(names(&leader_report(DAY_S, [&page(first), &page(last)])), expected, "{first:?} {last:?}");
+    }
+}
+
+#[test]
+fn a_member_is_stuck_only_if_both_samples_show_it() {
+    for (reads, pending, applied, expected) in [
+        ([true, true], [0, 0], 101, "CRITICAL member-stuck"),
+        ([true, false], [0, 0], 100, ""),
+        ([false, false], [1, 1], 100, "CRITICAL member-stuck"),
+        ([false, false], [0, 1], 100, ""),
+        ([false, false], [500, 500], 101, ""),
+    ] {
+        let leader = [0, 1].map(|at| {
+            let page = format!("etcd_server_proposals_pending {}\n{HEALTHY}", pending[at]);
+            Sample { is_read_stuck: reads[at], ..sample(1, [100, applied][at], DAY_S, &page) }
+        });
+        let learner = [0; 2].map(|_| sample(2, 100, 1.0, HEALTHY));
+        assert_eq!(names(&report(leader, learner)), expected, "{reads:?} {pending:?}");
     }
 }
 
