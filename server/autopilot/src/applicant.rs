@@ -61,7 +61,7 @@ pub enum Step {
     Stop(Refusal),
 }
 
-/// See [the module](self).
+/// A process without usable data.
 #[derive(Debug)]
 pub struct Applicant {
     identity: Identity,
