@@ -16,6 +16,11 @@ impl Subject for OnRedb {
         Redb::open(dir)
     }
 
+    /// redb's file is sparse, so a free page may be a hole that a full disk cannot fill.
+    fn reuses_room(&self) -> bool {
+        false
+    }
+
     fn shrinks(&self) -> bool {
         false
     }
