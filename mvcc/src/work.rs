@@ -19,12 +19,19 @@ const SORT_COMPARISONS: usize = 4096;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Budget {
     steps: usize,
+    may_block: bool,
 }
 
 impl Budget {
     /// As much work as reading `records` short records.
     pub const fn of_records(records: usize) -> Self {
-        Budget { steps: records.saturating_mul(RECORD_STEPS) }
+        Budget { steps: records.saturating_mul(RECORD_STEPS), may_block: true }
+    }
+
+    /// The read also gives up when it would wait for the disk. The bolt and LMDB engines can tell; others wait.
+    #[must_use]
+    pub const fn without_blocking(self) -> Self {
+        Budget { may_block: false, ..self }
     }
 }
 
@@ -59,8 +66,12 @@ impl<'a> Work<'a> {
     /// Runs `read` within `budget`; `None` if that does not suffice.
     pub(crate) fn attempt<T>(budget: Budget, read: impl FnOnce(&Work<'_>) -> Result<T>) -> Result<Option<T>> {
         let work = Work { left: Cell::new(budget.steps), pause: &|| {} };
-        let result = read(&work);
-        if work.is_spent() { Ok(None) } else { result.map(Some) }
+        let result = if budget.may_block {
+            Some(read(&work))
+        } else {
+            oxetcd_storage::without_blocking(|| read(&work))
+        };
+        if work.is_spent() { Ok(None) } else { result.transpose() }
     }
 
     pub(crate) fn is_spent(&self) -> bool {

@@ -41,6 +41,7 @@ mod factory;
 mod file_lease;
 pub mod fs;
 mod memory;
+mod nonblocking;
 mod ownership;
 mod remote;
 mod sorted_map;
@@ -58,6 +59,8 @@ pub use error::{Error, Result};
 pub use factory::EngineFactory;
 pub use file_lease::is_open_for_writing;
 pub use memory::Memory;
+#[doc(hidden)]
+pub use nonblocking::{FileReads, without_blocking};
 pub use ownership::{Ownership, copy_ownership, copy_tree_ownership, inherit_owner, without_digits};
 pub use remote::{Remote, VisitMetadata, is_retrying, retrying};
 pub use synced_mark::SyncedMark;

@@ -3,6 +3,8 @@
 mod admission;
 mod audit;
 mod bad_input;
+#[cfg(target_os = "linux")]
+mod cold_reads;
 mod compaction;
 mod coordination;
 mod dashboards;

@@ -5,6 +5,7 @@ use nix::{
     errno::Errno,
     fcntl::{Flock, FlockArg},
 };
+use oxetcd_storage::FileReads;
 use std::{
     fs::{File, OpenOptions},
     io,
@@ -77,6 +78,7 @@ pub struct LockedFile {
     /// Taken on drop only.
     lock: Option<Flock<File>>,
     is_retired: AtomicBool,
+    reads: FileReads,
 }
 
 impl LockedFile {
@@ -108,7 +110,11 @@ impl LockedFile {
     fn lock(path: &Path, options: &OpenOptions, how: FlockArg) -> Result<LockedFile> {
         loop {
             let file = match Flock::lock(options.open(path)?, how) {
-                Ok(lock) => LockedFile { lock: Some(lock), is_retired: AtomicBool::new(false) },
+                Ok(lock) => LockedFile {
+                    lock: Some(lock),
+                    is_retired: AtomicBool::new(false),
+                    reads: FileReads::default(),
+                },
                 Err((_, Errno::EWOULDBLOCK)) => return Err(Error::InUse),
                 Err((_, errno)) => return Err(Error::Io(errno.into())),
             };
@@ -151,7 +157,7 @@ impl Drop for LockedFile {
 
 impl ReadAt for LockedFile {
     fn read_exact_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()> {
-        FileExt::read_exact_at(self.file(), buffer, offset)
+        self.reads.read_exact_at(self.file(), buffer, offset)
     }
 
     fn total_bytes(&self) -> io::Result<u64> {

@@ -6,8 +6,9 @@
 
 use crate::page::Page;
 use lmdb::Error as Code;
+use oxetcd_storage::FileReads;
 use parking_lot::RwLock;
-use std::{fs::File, io, os::unix::fs::FileExt};
+use std::{fs::File, io};
 
 /// The root of an empty tree.
 const NO_PAGE: u64 = u64::MAX;
@@ -21,6 +22,7 @@ const VALUE_MAX: usize = 1 << 30;
 /// The file's pages.
 pub(crate) struct Pages {
     file: File,
+    reads: FileReads,
     page_bytes: usize,
     slots: Vec<RwLock<Slot>>,
 }
@@ -66,7 +68,12 @@ impl Tree {
 impl Pages {
     /// The pages of `file`.
     pub(crate) fn new(file: File, page_bytes: usize) -> Self {
-        Pages { file, page_bytes, slots: (0..SLOTS).map(|_| RwLock::default()).collect() }
+        Pages {
+            file,
+            reads: FileReads::default(),
+            page_bytes,
+            slots: (0..SLOTS).map(|_| RwLock::default()).collect(),
+        }
     }
 
     pub(crate) fn file(&self) -> &File {
@@ -138,7 +145,7 @@ impl Pages {
     }
 
     fn read_at(&self, into: &mut [u8], at: u64) -> Result<(), Code> {
-        self.file.read_exact_at(into, at).map_err(|error| match error.kind() {
+        self.reads.read_exact_at(&self.file, into, at).map_err(|error| match error.kind() {
             io::ErrorKind::UnexpectedEof | io::ErrorKind::InvalidInput => Code::Corrupted,
             _ => Code::Other(error.raw_os_error().unwrap_or(libc::EIO)),
         })

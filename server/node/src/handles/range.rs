@@ -54,7 +54,8 @@ pub(super) async fn execute(
     client: impl FnOnce() -> Client,
 ) -> Result<EncodedRange, Error> {
     // One record is no larger than the request that wrote it.
-    let budget = if request.range_end.is_empty() { Budget::of_records(usize::MAX) } else { INLINE };
+    let budget =
+        if request.range_end.is_empty() { Budget::of_records(usize::MAX).without_blocking() } else { INLINE };
     let result = shared.machine().store().try_range(request, budget);
     if let Some(result) = result.map_err(|error| shared.read_failed(error))? {
         return Ok(EncodedRange::complete(shared, result));

@@ -23,8 +23,8 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// What a read may do on an async worker: a fraction of a millisecond.
-pub(super) const INLINE: Budget = Budget::of_records(1000);
+/// What a read may do on an async worker: a fraction of a millisecond, and no wait for the disk.
+pub(super) const INLINE: Budget = Budget::of_records(1000).without_blocking();
 
 /// A valid request that only reads keys.
 #[derive(Clone, Copy)]
