@@ -3,14 +3,17 @@
 //! A defragmentation copies one view, then replays the backlog in ever shorter rounds, until the rest is small enough
 //! to block commits for.
 //!
-//! The batches share their keys and values with the committer, but keep them in memory. When the backlog reaches its
-//! limit, commits wait until it is drained.
+//! The newest batches are in memory, and older ones in a spool file. Without a directory for that, or without room on its
+//! disk, commits wait once the memory is full, until the backlog is drained.
 
-use crate::{Batch, Op, Result};
+use crate::{Batch, Op, Result, defrag_spool::DefragSpool};
 use parking_lot::{Condvar, Mutex, MutexGuard};
+use std::{io, path::PathBuf};
 
-/// Backlog size above which commits block.
-const LIMIT_BYTES: usize = 128 << 20;
+/// The memory of a backlog that has no directory for a spool.
+const UNSPOOLED_BYTES: usize = 128 << 20;
+/// The memory of one that has: beyond it, batches move to the spool.
+const SPOOLED_BYTES: usize = 4 << 20;
 /// Bytes and changes that may be left for the final phase, in which commits are blocked.
 const SMALL_BYTES: usize = 256 << 10;
 const SMALL_OPS: usize = 500;
@@ -20,28 +23,57 @@ const ROUNDS_MAX: usize = 20;
 /// The batches committed during a defragmentation, in order.
 #[derive(Default)]
 pub struct DefragBacklog {
+    spool_dir: Option<PathBuf>,
+    spool: Option<DefragSpool>,
+    has_spool_failed: bool,
+    /// The batches after those of the spool, their size and their number of changes.
     batches: Vec<Batch>,
     bytes: usize,
     ops: usize,
 }
 
 impl DefragBacklog {
+    /// A backlog that keeps all but a few megabytes in an unnamed file in `dir`, so that commits need not wait for it.
+    pub fn spooled_in(dir: impl Into<PathBuf>) -> Self {
+        DefragBacklog { spool_dir: Some(dir.into()), ..DefragBacklog::default() }
+    }
+
     /// Adds a batch that was committed.
     pub fn note(&mut self, batch: &Batch) {
         let of_op = |op: &Op| op.key.len() + op.value.as_ref().map_or(0, |value| value.len());
         self.bytes += batch.ops().iter().map(of_op).sum::<usize>();
         self.ops += batch.ops().len();
         self.batches.push(batch.clone());
+        // After a failure the batches stay in memory, and commits wait.
+        if self.is_full() && !self.has_spool_failed {
+            self.has_spool_failed = self.move_to_spool().is_err();
+        }
+    }
+
+    fn move_to_spool(&mut self) -> io::Result<()> {
+        let Some(dir) = &self.spool_dir else { return Ok(()) };
+        let spool = match &mut self.spool {
+            Some(spool) => spool,
+            None => self.spool.insert(DefragSpool::create(dir)?),
+        };
+        spool.append(&self.batches, self.bytes)?;
+        self.batches.clear();
+        self.bytes = 0;
+        self.ops = 0;
+        Ok(())
     }
 
     /// Whether commits must wait.
     pub fn is_full(&self) -> bool {
-        self.bytes > LIMIT_BYTES
+        match self.spool_dir {
+            Some(_) => self.bytes + self.ops * size_of::<Op>() > SPOOLED_BYTES,
+            None => self.bytes > UNSPOOLED_BYTES,
+        }
     }
 
     /// Whether it is small enough to replay while commits are blocked.
     fn is_small(&self) -> bool {
-        self.bytes <= SMALL_BYTES && self.ops <= SMALL_OPS
+        self.spool.is_none() && self.bytes <= SMALL_BYTES && self.ops <= SMALL_OPS
     }
 }
 
@@ -52,7 +84,7 @@ impl DefragBacklog {
 /// batch to the copy, and `flush` ends a round.
 ///
 /// # Errors
-/// Those of `repeat` and `flush`.
+/// Those of `repeat` and `flush`, and of reading the spool.
 pub fn catch_up<'w, W: AsMut<Option<DefragBacklog>>>(
     writer: &'w Mutex<W>,
     caught_up: &Condvar,
@@ -63,10 +95,15 @@ pub fn catch_up<'w, W: AsMut<Option<DefragBacklog>>>(
     loop {
         rounds += 1;
         let mut held = writer.lock();
-        let missed = held.as_mut().replace(DefragBacklog::default()).unwrap_or_default();
+        let missed = held.as_mut().take().unwrap_or_default();
+        *held.as_mut() =
+            Some(DefragBacklog { spool_dir: missed.spool_dir.clone(), ..DefragBacklog::default() });
         let is_last = missed.is_small() || rounds == ROUNDS_MAX;
         let held = is_last.then_some(held);
         caught_up.notify_all();
+        if let Some(spool) = missed.spool {
+            spool.replay(&mut repeat)?;
+        }
         missed.batches.iter().try_for_each(&mut repeat)?;
         match held {
             Some(held) => return Ok(held),

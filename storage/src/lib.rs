@@ -34,6 +34,7 @@ mod buffer;
 #[cfg(feature = "contract")]
 pub mod contract;
 mod defrag_backlog;
+mod defrag_spool;
 mod deprecated;
 mod engine;
 mod error;

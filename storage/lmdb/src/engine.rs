@@ -296,7 +296,7 @@ impl Engine for Lmdb {
         let (reader, generation) = {
             let mut writer = self.writer.lock();
             let reader = old.read()?;
-            writer.backlog = Some(DefragBacklog::default());
+            writer.backlog = Some(DefragBacklog::spooled_in(old.path().with_file_name(".")));
             (reader, writer.generation + 1)
         };
         let replaced = self.replace(&old, reader, generation);

@@ -179,7 +179,7 @@ impl Engine for Sled {
                 return Err(engine("a commit has failed; the engine must be opened again"));
             }
             let old = self.store();
-            writer.backlog = Some(DefragBacklog::default());
+            writer.backlog = Some(DefragBacklog::spooled_in(old.path().with_file_name(".")));
             (old.clone(), old.view(), writer.generation + 1)
         };
         let replaced = self.replace(&old, view, generation);

@@ -7,7 +7,10 @@
 
 use crate::page::Page;
 use parking_lot::Mutex;
-use std::sync::Arc;
+use std::sync::{
+    Arc,
+    atomic::{AtomicU32, Ordering},
+};
 
 /// Capacity for branch pages. Leaves have separate slots, so that a long range does not evict the branches.
 const BRANCH_BYTES: u64 = 32 << 20;
@@ -27,6 +30,8 @@ pub(super) struct Cache {
     leaves: Box<[Slot]>,
     outlines: Box<[Slot]>,
     page_bytes: usize,
+    /// How often the number of slots in use is halved.
+    halvings: AtomicU32,
 }
 
 impl Cache {
@@ -38,7 +43,16 @@ impl Cache {
             leaves: slots(LEAF_BYTES / page_bytes),
             outlines: slots(OUTLINE_BYTES / SHORT_BYTES as u64),
             page_bytes: page_bytes as usize,
+            halvings: AtomicU32::new(0),
         }
+    }
+
+    /// Halves the capacity until it is within `bytes`. No lookup may run meanwhile: it could leave a page in a slot where a later
+    /// eviction does not look.
+    pub(super) fn limit(&self, bytes: u64) {
+        let excess = (BRANCH_BYTES + LEAF_BYTES + OUTLINE_BYTES).div_ceil(bytes.max(1));
+        self.halvings.store(excess.next_power_of_two().ilog2(), Ordering::Relaxed);
+        self.branches.iter().chain(&self.leaves).chain(&self.outlines).for_each(|slot| *slot.lock() = None);
     }
 
     pub(super) fn get(&self, id: u64) -> Option<Arc<Page>> {
@@ -70,6 +84,10 @@ impl Cache {
     }
 
     fn slots(&self, id: u64) -> [&Slot; 3] {
-        [&self.branches, &self.leaves, &self.outlines].map(|slots| &slots[(id % slots.len() as u64) as usize])
+        let halvings = self.halvings.load(Ordering::Relaxed);
+        [&self.branches, &self.leaves, &self.outlines].map(|slots| {
+            let in_use = (slots.len() >> halvings) | 1;
+            &slots[(id % in_use as u64) as usize]
+        })
     }
 }

@@ -25,7 +25,7 @@ pub(super) enum Holds {
 /// A database file under bbolt's exclusive lock.
 pub(super) struct DbFile {
     pub(super) locked: LockedFile,
-    cache: Cache,
+    pub(super) cache: Cache,
 }
 
 impl DbFile {

@@ -48,6 +48,8 @@ const SMALL_BYTES: usize = 64 << 10;
 /// Maximum deletions replayed on a copy per commit. Each may rewrite a page, and the old pages are freed only
 /// afterwards, so a whole compaction in one commit would double the new file.
 const CATCH_UP_DELETIONS: usize = 500;
+/// Such a commit also ends at this size, because the backlog need not fit into memory.
+const CATCH_UP_BYTES: usize = 8 << 20;
 
 /// The engine over one database file.
 pub struct Bolt {
@@ -61,6 +63,7 @@ pub struct Bolt {
     copying: Mutex<()>,
     /// The last attempt to restore an unlinked file has failed.
     is_restore_failing: AtomicBool,
+    cache_limit_bytes: u64,
 }
 
 struct Writer {
@@ -115,7 +118,16 @@ impl Bolt {
             caught_up: Condvar::new(),
             copying: Mutex::default(),
             is_restore_failing: AtomicBool::new(false),
+            cache_limit_bytes: u64::MAX,
         }
+    }
+
+    /// Limits the cache of pages, which otherwise takes up to 56 MiB. The kernel's page cache is not affected.
+    #[must_use]
+    pub fn with_cache_limit(mut self, bytes: u64) -> Self {
+        self.cache_limit_bytes = bytes;
+        self.writer.get_mut().store.file.cache.limit(bytes);
+        self
     }
 
     fn view(&self) -> View {
@@ -132,12 +144,13 @@ impl Bolt {
         fail_at("defragdbFail")?;
         drop(view);
         let store = Store::open(copy).map_err(failed)?;
+        store.file.cache.limit(self.cache_limit_bytes);
         if is_ours {
             store.write_meta(store.meta())?;
         }
         // Batches are merged: with one commit per batch the copy could never catch up.
         let file = store.file.clone();
-        let copy = RefCell::new(CatchUp { store, missed: Vec::new(), deletions: 0 });
+        let copy = RefCell::new(CatchUp { store, missed: Vec::new(), deletions: 0, bytes: 0 });
         let flush = || copy.borrow_mut().flush();
         let mut writer =
             catch_up(&self.writer, &self.caught_up, |batch| copy.borrow_mut().repeat(batch), flush)?;
@@ -185,17 +198,20 @@ struct CatchUp {
     store: Store,
     missed: Vec<Op>,
     deletions: usize,
+    bytes: usize,
 }
 
 impl CatchUp {
     fn repeat(&mut self, batch: &Batch) -> Result<()> {
         self.missed.extend_from_slice(batch.ops());
         self.deletions += batch.ops().iter().filter(|op| op.value.is_none()).count();
-        if self.deletions < CATCH_UP_DELETIONS { Ok(()) } else { self.flush() }
+        self.bytes += bytes(batch) + size_of_val(batch.ops());
+        if self.deletions < CATCH_UP_DELETIONS && self.bytes < CATCH_UP_BYTES { Ok(()) } else { self.flush() }
     }
 
     fn flush(&mut self) -> Result<()> {
         self.deletions = 0;
+        self.bytes = 0;
         match edits(&self.missed.drain(..).collect())? {
             edits if edits.is_empty() => self.store.sync().map_err(failed),
             edits => self.store.commit(&edits, &[], true, true).map_err(failed),
@@ -265,7 +281,7 @@ impl Engine for Bolt {
         let (view, temporary) = {
             let mut writer = self.writer.lock();
             let temporary = self.name.temporary(&writer.store.file.locked)?;
-            writer.backlog = Some(DefragBacklog::default());
+            writer.backlog = Some(DefragBacklog::spooled_in(temporary.with_file_name(".")));
             (self.view(), temporary)
         };
         let replaced = self.replace(view, &temporary);
