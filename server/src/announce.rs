@@ -21,7 +21,7 @@ fn member(line: Notice, config: &Config) -> Notice {
     let line = match &config.datastore().endpoint {
         Some(endpoint) => line
             .with("datastore-endpoint", endpoint.to_string())
-            .with("datastore-cache-bytes", config.datastore().cache_bytes)
+            .with("datastore-cache-bytes", oxetcd_node::datastore_cache_bytes(config))
             .with("datastore-member-timeout", time(config.datastore().member_timeout)),
         None => line,
     };

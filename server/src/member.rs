@@ -83,7 +83,8 @@ impl Member {
         factory: Option<Arc<dyn EngineFactory>>,
     ) -> Result<Member, Error> {
         loop {
-            match Member::launch_in(MemberRuntime::new(None)?, config.clone(), factory.clone()).await {
+            let runtime = MemberRuntime::new(oxetcd_node::async_workers(&config))?;
+            match Member::launch_in(runtime, config.clone(), factory.clone()).await {
                 Err(error) if Member::prepare_replacement(&config, &error) => {}
                 launched => return launched,
             }
@@ -267,7 +268,7 @@ mod tests {
             "--advertise-client-urls=http://127.0.0.1:0".to_owned(),
             "--listen-peer-urls=http://127.0.0.1:0".to_owned(),
         ])?;
-        let member = Member::launch_in(MemberRuntime::new(Some(1))?, config, None).await?;
+        let member = Member::launch_in(MemberRuntime::new(1)?, config, None).await?;
         let ((occupied, is_occupied), (release, released)) = (mpsc::channel(), mpsc::channel::<()>());
         member.runtime.handle.spawn(async move { occupied.send(()).map(|()| released.recv()) });
         is_occupied.recv()?;

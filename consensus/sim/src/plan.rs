@@ -38,6 +38,9 @@ pub(crate) struct Plan {
     /// Entries between snapshots, and entries kept for lagging members.
     pub(crate) snapshot_entries: u64,
     pub(crate) kept_entries: u64,
+    /// The limits of the log in memory, and of the applied entries that the WAL keeps.
+    pub(crate) log_memory_bytes: usize,
+    pub(crate) log_disk_bytes: u64,
     pub(crate) client_every: u64,
     pub(crate) fault_every: u64,
     /// How often each kind of fault is drawn; see `faults`.
@@ -80,6 +83,8 @@ impl Plan {
             client_every: random.between(5, 80),
             fault_every: if calm { 1 << 20 } else { random.between(60, 900) },
             weights,
+            log_memory_bytes: random.pick(&[0, 300, 2000, 1 << 20, 1 << 20]).unwrap_or(0),
+            log_disk_bytes: random.pick(&[4000, 1 << 20]).unwrap_or(0),
         }
     }
 }

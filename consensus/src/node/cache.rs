@@ -1,58 +1,111 @@
-//! The log in memory: what the raft algorithm reads.
+//! The log as the raft algorithm reads it: every entry since the last compaction.
 //!
-//! Holds every entry since the last compaction. Entries are added when they are emitted in a `Ready`,
-//! before they are durable; raft tracks the persisted index itself.
+//! Entries are added when they are emitted in a `Ready`, before they are durable; raft tracks the persisted index itself.
+//! With a WAL, older entries are *evicted*: they stay in the log, but are read from disk.
+//!
+//! ```text
+//!   compacted ... base_index | evicted: only in the WAL ... evicted_index | in memory ... last()
+//! ```
 
 use std::cell::Cell;
 use std::collections::VecDeque;
+use std::ops::Range;
 
-use raft::eraftpb::{ConfState, Entry, HardState, Snapshot};
+use bytes::Bytes;
+use raft::eraftpb::{Entry, Snapshot};
 use raft::{GetEntriesContext, RaftState, Result, Storage, StorageError};
+
+use super::convert;
+use crate::wal::WalEntries;
+
+/// What raft gets when it wants to send evicted entries to a follower; `catch_up` explains why.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum EvictedAppend {
+    /// Nothing, so it sends no message.
+    Withheld,
+    /// No entries, so it sends an empty append.
+    Empty,
+    /// The entries.
+    Full,
+}
+
+/// An evicted entry that could not be read back.
+pub(crate) struct UnreadableEntry {
+    pub(crate) index: u64,
+    pub(crate) cause: String,
+}
 
 /// Log entries with consecutive indexes after a base that is known by index and term only.
 pub(super) struct LogCache {
     initial: RaftState,
     base_index: u64,
     base_term: u64,
+    wal: Option<WalEntries>,
+    /// The last entry that is not in memory. Without a WAL it is the base.
+    evicted_index: u64,
     entries: VecDeque<Entry>,
     /// The size of their data.
     bytes: usize,
+    pub(super) evicted_append: EvictedAppend,
+    /// Raft panics at an error of its storage, so a failed read returns no entries and is reported here.
+    unreadable: Cell<Option<UnreadableEntry>>,
     /// The snapshot for followers whose next entry is compacted.
     snapshot: Option<Snapshot>,
     snapshot_wanted: Cell<bool>,
 }
 
 impl LogCache {
-    /// `entries` follow the base without a gap.
+    /// The entries of `wal`, and then `entries`, follow the base without a gap.
     pub(super) fn new(
-        hard_state: HardState,
-        conf_state: ConfState,
+        initial: RaftState,
         (base_index, base_term): (u64, u64),
+        wal: Option<WalEntries>,
         entries: VecDeque<Entry>,
     ) -> LogCache {
         LogCache {
-            initial: RaftState::new(hard_state, conf_state),
+            initial,
             base_index,
             base_term,
+            evicted_index: wal.as_ref().and_then(WalEntries::last_index).unwrap_or(base_index),
+            wal,
             bytes: data_bytes(&entries),
             entries,
+            evicted_append: EvictedAppend::Withheld,
+            unreadable: Cell::new(None),
             snapshot: None,
             snapshot_wanted: Cell::new(false),
         }
     }
 
     pub(super) fn last(&self) -> u64 {
-        self.base_index + self.entries.len() as u64
+        self.evicted_index + self.entries.len() as u64
     }
 
     pub(super) fn first(&self) -> u64 {
         self.base_index + 1
     }
 
+    pub(super) fn wal(&self) -> Option<&WalEntries> {
+        self.wal.as_ref()
+    }
+
+    /// Whether the entry at `index` is in the log, but only on disk.
+    pub(super) fn is_evicted(&self, index: u64) -> bool {
+        self.base_index < index && index <= self.evicted_index
+    }
+
+    /// The number of entries in memory before `index`.
+    fn count_before(&self, index: u64) -> usize {
+        self.entries.len().min(index.saturating_sub(self.evicted_index + 1) as usize)
+    }
+
     /// Appends entries, first truncating the log at the index of the first.
     pub(super) fn append(&mut self, entries: Vec<Entry>) {
         let Some(first) = entries.first() else { return };
-        let kept = self.entries.len().min(first.index.saturating_sub(self.first()) as usize);
+        let kept = self.count_before(first.index);
+        if self.is_evicted(first.index) {
+            self.evicted_index = first.index - 1;
+        }
         self.bytes = self.bytes - data_bytes(self.entries.range(kept..)) + data_bytes(&entries);
         self.entries.truncate(kept);
         self.entries.extend(entries);
@@ -62,27 +115,86 @@ impl LogCache {
     pub(super) fn restore(&mut self, snapshot: Snapshot) {
         self.base_index = snapshot.get_metadata().index;
         self.base_term = snapshot.get_metadata().term;
+        self.evicted_index = self.base_index;
         self.entries.clear();
         self.bytes = 0;
+        if let Some(wal) = &self.wal {
+            wal.discard_to(u64::MAX);
+        }
         self.offer(snapshot);
     }
 
     /// Discards entries up to `index`, keeping the term of the last.
     pub(super) fn compact(&mut self, index: u64) {
-        if index <= self.base_index || index > self.last() {
-            return;
-        }
-        let count = (index - self.base_index) as usize;
-        self.bytes -= data_bytes(self.entries.range(..count));
-        let dropped = self.entries.drain(..count);
-        if let Some(last) = dropped.last() {
-            self.base_term = last.term;
-        }
+        let Ok(term) = self.term(index) else { return };
         self.base_index = index;
+        self.base_term = term;
+        self.drop_oldest(self.count_before(index + 1));
+        if let Some(wal) = &self.wal {
+            wal.discard_to(index);
+        }
+    }
+
+    /// Evicts the oldest entries, but none after `index`, until the rest takes at most `kept_bytes` of memory. The WAL must
+    /// have synced them.
+    pub(super) fn evict(&mut self, index: u64, kept_bytes: usize) {
+        let mut bytes = self.bytes + self.entries.len() * size_of::<Entry>();
+        let mut count = 0;
+        for entry in self.entries.range(..self.count_before(index + 1)) {
+            if bytes <= kept_bytes {
+                break;
+            }
+            bytes -= entry.data.len() + size_of::<Entry>();
+            count += 1;
+        }
+        self.drop_oldest(count);
+    }
+
+    fn drop_oldest(&mut self, count: usize) {
+        self.bytes -= self.entries.drain(..count).map(|entry| entry.data.len()).sum::<usize>();
+        self.evicted_index += count as u64;
         // Release the memory of a burst once the log is short again.
         if self.entries.capacity() > 4 * self.entries.len().max(1024) {
             self.entries.shrink_to_fit();
         }
+    }
+
+    /// The entries of `range` up to `max_bytes`, but at least one.
+    fn read(&self, range: Range<u64>, max_bytes: Option<u64>) -> Vec<Entry> {
+        let evicted =
+            self.wal.iter().flat_map(|wal| wal.read(range.start..=self.evicted_index.min(range.end - 1)));
+        let evicted = evicted.map(|entry| entry.map(convert::entry_in));
+        let in_memory = self.entries.range(self.count_before(range.start)..self.count_before(range.end));
+        let mut bytes = 0;
+        let mut taken = Vec::new();
+        for entry in evicted.chain(in_memory.cloned().map(Ok)) {
+            let mut entry = match entry {
+                Ok(entry) => entry,
+                Err(error) => {
+                    self.note_unreadable(range.start + taken.len() as u64, error.to_string());
+                    return Vec::new();
+                }
+            };
+            bytes += raft::util::entry_approximate_size(&entry) as u64;
+            match max_bytes {
+                Some(max_bytes) if bytes > max_bytes && !taken.is_empty() => break,
+                Some(_) => {}
+                // Raft reads without a limit only to count membership changes. The payloads might not fit into memory.
+                None => entry.data = Bytes::new(),
+            }
+            taken.push(entry);
+        }
+        taken
+    }
+
+    /// Keeps the failure with the highest index, which decides whether the member can go on.
+    fn note_unreadable(&self, index: u64, cause: String) {
+        let higher = self.unreadable.take().filter(|earlier| earlier.index > index);
+        self.unreadable.set(higher.or(Some(UnreadableEntry { index, cause })));
+    }
+
+    pub(super) fn take_unreadable(&self) -> Option<UnreadableEntry> {
+        self.unreadable.take()
     }
 
     pub(super) fn bytes(&self) -> usize {
@@ -125,7 +237,7 @@ impl Storage for LogCache {
         low: u64,
         high: u64,
         max_size: impl Into<Option<u64>>,
-        _: GetEntriesContext,
+        context: GetEntriesContext,
     ) -> Result<Vec<Entry>> {
         if low < self.first() {
             return Err(StorageError::Compacted.into());
@@ -133,33 +245,28 @@ impl Storage for LogCache {
         if high > self.last() + 1 {
             return Err(StorageError::Unavailable.into());
         }
-        let range = (low - self.first()) as usize..(high - self.first()) as usize;
-        let Some(max_size) = max_size.into().filter(|&limit| limit != raft::NO_LIMIT) else {
-            return Ok(self.entries.range(range).cloned().collect());
-        };
-        let mut size = 0;
-        let mut taken = Vec::new();
-        for entry in self.entries.range(range) {
-            size += raft::util::entry_approximate_size(entry) as u64;
-            if size > max_size && !taken.is_empty() {
-                break;
-            }
-            taken.push(entry.clone());
+        // Of raft's reads, only those for a follower may be put off.
+        let is_for_follower = context.can_async();
+        match self.evicted_append {
+            _ if !is_for_follower || !self.is_evicted(low) => {}
+            EvictedAppend::Withheld => return Err(StorageError::LogTemporarilyUnavailable.into()),
+            EvictedAppend::Empty => return Ok(Vec::new()),
+            EvictedAppend::Full => {}
         }
-        Ok(taken)
+        Ok(self.read(low..high, max_size.into()))
     }
 
     fn term(&self, index: u64) -> Result<u64> {
-        if index == self.base_index {
-            return Ok(self.base_term);
-        }
-        match index.checked_sub(self.first()) {
-            None => Err(StorageError::Compacted.into()),
-            Some(position) => match self.entries.get(position as usize) {
-                None => Err(StorageError::Unavailable.into()),
-                Some(entry) => Ok(entry.term),
-            },
-        }
+        let term = if index > self.evicted_index {
+            self.entries.get(self.count_before(index)).map(|entry| entry.term)
+        } else if index > self.base_index {
+            self.wal.as_ref().and_then(|wal| wal.term(index))
+        } else if index == self.base_index {
+            Some(self.base_term)
+        } else {
+            return Err(StorageError::Compacted.into());
+        };
+        term.ok_or_else(|| StorageError::Unavailable.into())
     }
 
     fn first_index(&self) -> Result<u64> {

@@ -82,7 +82,7 @@ impl Node {
         Err(NodeError::BadMessage("heartbeat commits entries that the local log has lost"))
     }
 
-    /// Refuses an append append contradicts a committed entry, and halts the node.
+    /// Refuses an append that contradicts a committed entry, and halts the node.
     pub(super) fn check_append(&mut self, message: &Message) -> Result<(), NodeError> {
         let (raft, log) = (&self.raw.raft, &self.raw.raft.raft_log);
         let from_leader =
@@ -91,19 +91,28 @@ impl Node {
             return Ok(());
         }
         let committed = log.first_index()..=log.committed;
-        let differs = |sent: &&Entry| {
-            let own = log.slice(sent.index, sent.index + 1, None, GetEntriesContext::empty(false));
-            own.is_ok_and(|own| own.iter().any(|own| !is_same(own, sent)))
-        };
         let diverged_at =
             if committed.contains(&message.index) && !log.match_term(message.index, message.log_term) {
                 Some(message.index)
             } else {
-                let mut overlap = message.entries.iter().filter(|entry| committed.contains(&entry.index));
-                overlap.find(differs).map(|entry| entry.index)
+                self.first_difference(&message.entries)
             };
         self.loss_guard.diverged_at = diverged_at;
         diverged_at.map_or(Ok(()), |_| Err(NodeError::BadMessage("append contradicts a committed entry")))
+    }
+
+    /// The index of the first of the consecutive entries `sent` that differs from a committed one.
+    fn first_difference(&self, sent: &[Entry]) -> Option<u64> {
+        let log = &self.raw.raft.raft_log;
+        let low = sent.first()?.index.max(log.first_index());
+        let high = sent.last()?.index.min(log.committed) + 1;
+        if low >= high {
+            return None;
+        }
+        // In one read, because they may be on disk.
+        let own = log.slice(low, high, raft::NO_LIMIT, GetEntriesContext::empty(false)).ok()?;
+        let overlap = sent.iter().skip_while(|entry| entry.index < low);
+        own.iter().zip(overlap).find(|(own, sent)| !is_same(own, sent)).map(|(own, _)| own.index)
     }
 
     /// The index of a committed entry that differs in a leader's log, once one was seen. The node then ignores all input.

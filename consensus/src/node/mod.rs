@@ -19,6 +19,7 @@
 //! of proposals is one message; payloads are never copied.
 
 mod cache;
+mod catch_up;
 mod changes;
 mod config;
 mod convert;
@@ -29,6 +30,7 @@ mod inbound;
 mod logger;
 mod loss_guard;
 mod ready;
+mod start;
 mod status;
 mod timeouts;
 
@@ -40,6 +42,7 @@ use raft::eraftpb;
 use raft::{RawNode, SnapshotStatus, StateRole};
 
 use cache::LogCache;
+pub(crate) use cache::UnreadableEntry;
 pub use config::{NodeConfig, RestoredLog, bootstrap};
 pub use error::NodeError;
 use loss_guard::LossGuard;
@@ -49,6 +52,7 @@ pub use status::{PeerProgress, Status};
 use timeouts::Timeouts;
 
 use crate::pb::raftpb;
+use crate::wal::WalEntries;
 
 /// A member of a raft group.
 pub struct Node {
@@ -69,62 +73,11 @@ pub struct Node {
     deferred_reads: Vec<eraftpb::Message>,
     /// Membership changes passed to the state machine but not yet applied to raft.
     changes: VecDeque<raftpb::Entry>,
+    /// The most evicted entries that one follower may have unacknowledged.
+    pub(crate) catch_up_window_bytes: u64,
 }
 
 impl Node {
-    /// Starts a node from its stored log.
-    ///
-    /// # Errors
-    /// [`NodeError::InvalidConfig`], or [`NodeError::InvalidLog`] if the log has gaps, ends before what the
-    /// state machine has applied, or begins after it.
-    pub fn new(config: &NodeConfig, log: RestoredLog) -> Result<Node, NodeError> {
-        let base = log.snapshot_index;
-        let consecutive =
-            (base + 1..).zip(&log.entries).all(|(index, entry)| entry.index() == index && entry.term() > 0);
-        if !consecutive {
-            return Err(NodeError::InvalidLog("entries are missing".to_owned()));
-        }
-        let terms = || log.entries.iter().map(raftpb::Entry::term);
-        if [log.snapshot_term].into_iter().chain(terms()).zip(terms()).any(|(before, term)| before > term) {
-            return Err(NodeError::InvalidLog("entries of an older term after newer ones".to_owned()));
-        }
-        let last = base + log.entries.len() as u64;
-        let applied = config.applied.max(base);
-        // The commit index is written lazily, so the applied index may be higher.
-        let commit = log.hard_state.commit().max(applied);
-        if commit > last {
-            let text = format!("it ends at index {last}, but {commit} was committed or applied");
-            return Err(NodeError::InvalidLog(text));
-        }
-        let timeouts = config.election_seed.map(Timeouts::new);
-        let mut config = config.to_raft();
-        config.applied = applied;
-        config.validate()?;
-        let mut hard_state = convert::hard_state_in(&log.hard_state);
-        hard_state.commit = commit;
-        let vote = (hard_state.term, hard_state.vote);
-        let store = LogCache::new(
-            hard_state,
-            convert::conf_state_in(&log.conf_state),
-            (base, log.snapshot_term),
-            log.entries.into_iter().map(convert::entry_in).collect(),
-        );
-        let raw = RawNode::new(&config, store, &logger::logger())?;
-        Ok(Node {
-            raw,
-            last_read_id: 0,
-            timeouts,
-            vote,
-            vote_number: 0,
-            persisted_number: 0,
-            snapshot_index: 0,
-            leaving_in: 0,
-            loss_guard: LossGuard::default(),
-            deferred_reads: Vec::new(),
-            changes: VecDeque::new(),
-        })
-    }
-
     /// Advances time by one tick.
     pub fn tick(&mut self) {
         if self.loss_guard.is_halted() {
@@ -142,6 +95,7 @@ impl Node {
         } else if self.may_be_elected() {
             self.raw.tick();
         }
+        self.probe_lagging_followers();
     }
 
     /// Stands for election now. A single voter leads at once, and its first entry comes with the next
@@ -225,17 +179,22 @@ impl Node {
         if message.msg_type == eraftpb::MessageType::MsgTimeoutNow && !self.may_be_elected() {
             return Err(NodeError::CannotCampaign);
         }
+        let response = self.append_response(&message);
         let message = match departure::departed(&self.raw) {
             true => departure::step(&mut self.raw, message),
             false => self.loss_guard.defer_vote(message),
         };
-        let Some(message) = message.and_then(|message| self.guard(message)) else { return Ok(()) };
-        self.raw.step(message).map_err(|error| match error {
-            raft::Error::StepPeerNotFound => NodeError::UnknownSender(from),
-            other => other.into(),
-        })?;
-        self.note_leaving(removal);
-        self.release_reads();
+        if let Some(message) = message.and_then(|message| self.guard(message)) {
+            self.raw.step(message).map_err(|error| match error {
+                raft::Error::StepPeerNotFound => NodeError::UnknownSender(from),
+                other => other.into(),
+            })?;
+            self.note_leaving(removal);
+            self.release_reads();
+        }
+        if let Some(response) = response {
+            self.continue_catch_up(response);
+        }
         Ok(())
     }
 
@@ -371,6 +330,28 @@ impl Node {
     pub(crate) fn shrink(&mut self, index: u64, kept_bytes: usize) {
         let index = index.min(self.raw.raft.raft_log.applied);
         self.raw.mut_store().shrink(index, kept_bytes);
+    }
+
+    /// Drops the oldest durable entries from memory, but none after `index`, until the rest takes at most `kept_bytes`.
+    /// Only for a node that has a [WAL](Node::wal).
+    pub(crate) fn evict(&mut self, index: u64, kept_bytes: usize) {
+        let index = index.min(self.raw.raft.raft_log.persisted);
+        self.raw.mut_store().evict(index, kept_bytes);
+    }
+
+    /// Where evicted entries are read.
+    pub(crate) fn wal(&self) -> Option<&WalEntries> {
+        self.raw.store().wal()
+    }
+
+    /// Whether the entry at `index` is in the log, but only on disk.
+    pub(crate) fn is_evicted(&self, index: u64) -> bool {
+        self.raw.store().is_evicted(index)
+    }
+
+    /// An evicted entry that could not be read since the last call.
+    pub(crate) fn take_unreadable(&mut self) -> Option<UnreadableEntry> {
+        self.raw.store().take_unreadable()
     }
 
     /// The term of the entry at `index`, if it is not compacted (the last compacted one's is still known).

@@ -105,6 +105,12 @@ impl Node {
         self.raw.raft.raft_log.committed
     }
 
+    /// By how many committed entries a follower of this leader lags.
+    pub(crate) fn lag_of(&self, id: u64) -> Option<u64> {
+        let progress = self.raw.raft.prs().get(id).filter(|_| self.raw.raft.state == StateRole::Leader)?;
+        Some(self.commit().saturating_sub(progress.matched))
+    }
+
     /// Whether this member leads, and in this term.
     pub fn leads_in(&self, term: u64) -> bool {
         self.raw.raft.state == StateRole::Leader && self.raw.raft.term == term

@@ -1,14 +1,117 @@
-//! Retention of in-memory log entries for lagging members.
+//! Decides which entries stay in the log for other members, and which of them in memory.
+//!
+//! By count, the log keeps the configured catch-up entries. With a WAL it also keeps all that a follower lacks which is *catching
+//! up*: one that answers although it lags further, or has just received a snapshot. Otherwise a member whose snapshot takes long
+//! would find the entries after it gone, and need the next. Limits in bytes, for memory and for the WAL, override both.
 
-use crate::node::{Node, Role, Status};
+use crate::node::{Node, NodeError, Role, Status, UnreadableEntry};
+use std::{collections::BTreeMap, time::Duration};
 
 /// An active follower may lag by this multiple of the catch-up entries.
 const MAX_LAG_FACTOR: u64 = 4;
 /// A smaller log is not worth a check of its size.
 const UNCHECKED_BYTES: usize = 1 << 20;
 
+/// Entries that are not applied yet may take this multiple of the memory limit: until their requests time out, those hold them anyway.
+const UNAPPLIED_FACTOR: usize = 4;
+/// The most WAL that is kept although no member is known to lack it. A later leader may need it.
+const SPARE_WAL_BYTES: u64 = 128 << 20;
+/// A follower no longer counts as catching up after this long a silence.
+const SILENCE_LIMIT: Duration = Duration::from_secs(30);
+
+/// A follower that is catching up.
+#[derive(Default)]
+struct CatchingUp {
+    heard_at: Duration,
+    has_received_snapshot: bool,
+}
+
+/// See the module's header.
+pub(super) struct LogKeeping {
+    catchup_entries: u64,
+    pub(super) memory_bytes: Option<usize>,
+    pub(super) wal_bytes: u64,
+    catching_up: BTreeMap<u64, CatchingUp>,
+}
+
+impl LogKeeping {
+    pub(super) fn new(catchup_entries: u64) -> Self {
+        LogKeeping {
+            catchup_entries,
+            memory_bytes: None,
+            wal_bytes: SPARE_WAL_BYTES,
+            catching_up: BTreeMap::new(),
+        }
+    }
+
+    /// Notes a message from member `id`, after raft has processed it.
+    pub(super) fn heard_from(&mut self, id: u64, node: &Node, now: Duration) {
+        if node.lag_of(id).is_some_and(|lag| lag > self.catchup_entries) {
+            self.catching_up.entry(id).or_default().heard_at = now;
+        } else {
+            self.catching_up.remove(&id);
+        }
+    }
+
+    pub(super) fn snapshot_arrived(&mut self, id: u64, now: Duration) {
+        self.catching_up.insert(id, CatchingUp { heard_at: now, has_received_snapshot: true });
+    }
+
+    /// Stops keeping entries for a member that seems to be down. A whole snapshot is not wasted for one lost message, though.
+    pub(super) fn unreachable(&mut self, id: u64) {
+        self.catching_up.retain(|other, follower| *other != id || follower.has_received_snapshot);
+    }
+
+    /// Compacts the log by the count of its entries.
+    pub(super) fn compact(&mut self, node: &mut Node, applied: u64, now: Duration) {
+        self.catching_up.retain(|_, follower| now < follower.heard_at + SILENCE_LIMIT);
+        let status = node.status();
+        let mut index = compaction_index(applied, &status, self.catchup_entries);
+        if node.wal().is_some() {
+            let catching_up = status.progress.iter().filter(|peer| self.catching_up.contains_key(&peer.id));
+            index = catching_up.map(|peer| peer.matched).fold(index, u64::min);
+        }
+        node.compact(index);
+    }
+
+    /// Enforces the limits in bytes.
+    pub(super) fn limit_size(&self, node: &mut Node, applied: u64) {
+        let Some(memory_bytes) = self.memory_bytes else { return };
+        let Some(wal) = node.wal() else { return limit_without_wal(node, applied, memory_bytes) };
+        if wal.bytes_after(0) > memory_bytes.min(UNCHECKED_BYTES) as u64 {
+            let status = node.status();
+            let slowest = status.progress.iter().map(|peer| peer.matched).min().unwrap_or(applied);
+            let is_alone = matches!(status.progress[..], [only] if only.id == status.id);
+            let unneeded =
+                if is_alone { applied } else { wal.excess_over(SPARE_WAL_BYTES).unwrap_or(0).min(slowest) };
+            let over_limit = wal.excess_over(self.wal_bytes).unwrap_or(0);
+            node.compact(unneeded.max(over_limit).min(applied));
+        }
+        node.evict(applied, memory_bytes);
+        node.evict(u64::MAX, memory_bytes.saturating_mul(UNAPPLIED_FACTOR));
+    }
+}
+
+/// Handles an entry that could not be read back from the WAL.
+///
+/// If the state machine has been given it, a snapshot can take its place, so it is compacted away. Otherwise the member must stop.
+pub(super) fn check_reads(node: &mut Node) -> Result<(), NodeError> {
+    let Some(UnreadableEntry { index, cause }) = node.take_unreadable() else { return Ok(()) };
+    let handed_over = node.status().applied;
+    if index > handed_over {
+        return Err(NodeError::InvalidLog(format!("cannot read entry {index}: {cause}")));
+    }
+    tracing::error!(
+        index,
+        error = cause,
+        "cannot read an entry from the write-ahead log; members that lack it get a snapshot"
+    );
+    node.compact(handed_over);
+    Ok(())
+}
+
 /// Discards applied entries beyond `limit_bytes`. Those that a follower lacks may take [`MAX_LAG_FACTOR`] times as much.
-pub(super) fn limit_size(node: &mut Node, applied: u64, limit_bytes: usize) {
+fn limit_without_wal(node: &mut Node, applied: u64, limit_bytes: usize) {
     if node.log_bytes() <= limit_bytes.min(UNCHECKED_BYTES) {
         return;
     }
@@ -30,7 +133,7 @@ pub(super) fn limit_size(node: &mut Node, applied: u64, limit_bytes: usize) {
 /// A follower behind that index gets a snapshot. While a snapshot is in flight all entries are kept, as the
 /// follower needs those after it. An active follower that lags is allowed more entries than an inactive
 /// one.
-pub(super) fn compaction_index(applied: u64, status: &Status, catchup_entries: u64) -> u64 {
+fn compaction_index(applied: u64, status: &Status, catchup_entries: u64) -> u64 {
     let others = || status.progress.iter().filter(|peer| peer.id != status.id);
     if status.role == Role::Leader && others().next().is_none() {
         return applied;

@@ -1,5 +1,5 @@
 //! One member's part in consensus: proposals, linearizable reads, the order of saving, sending and applying, log
-//! keeping, snapshots and membership changes. It has no thread, clock, socket or file.
+//! keeping, snapshots and membership changes. It has no thread, clock or socket, and writes no file.
 //!
 //! Its host works in rounds. It passes a batch of [`Input`]s to [`Replica::input`], then calls [`Replica::work`] until that
 //! returns `None`, and **finishes each [`Work`] before it calls the replica again**. It runs a round without input first, and
@@ -28,10 +28,14 @@ pub use work::{Event, Work};
 use crate::node::{LostEntries, Node, NodeError, Ready};
 use crate::pb::raftpb::{ConfChange, ConfState, Message, MessageType};
 use election::Timer;
+use log_keeping::LogKeeping;
 use order::{Step, Steps};
 use proposals::Proposals;
 use read_round::ReadRound;
 use std::time::Duration;
+
+/// Enough unacknowledged entries for 160 MB/s at a round trip of 100 ms.
+const MAX_CATCH_UP_WINDOW_BYTES: u64 = 16 << 20;
 
 /// Why a replica must not be used again.
 #[derive(Debug, thiserror::Error)]
@@ -67,7 +71,7 @@ pub struct Replica<R> {
     local_reads: bool,
     /// Index of the newest snapshot record in the log.
     snapshot_index: u64,
-    log_limit_bytes: Option<usize>,
+    keeping: LogKeeping,
     #[cfg(feature = "sabotage")]
     sabotage: Option<Sabotage>,
 }
@@ -84,7 +88,7 @@ impl<R> Replica<R> {
             proposals: Proposals::default(),
             leader: 0,
             local_reads: false,
-            log_limit_bytes: None,
+            keeping: LogKeeping::new(config.catchup_entries),
             node,
             config,
             #[cfg(feature = "sabotage")]
@@ -95,8 +99,17 @@ impl<R> Replica<R> {
     /// Keeps at most `limit_bytes` of applied entries in memory, or four times as much for a follower that lags. One that lags
     /// further gets a snapshot, during which all entries are kept.
     #[must_use]
-    pub fn with_log_limit(self, limit_bytes: usize) -> Self {
-        Replica { log_limit_bytes: Some(limit_bytes), ..self }
+    pub fn with_log_limit(mut self, limit_bytes: usize) -> Self {
+        self.keeping.memory_bytes = Some(limit_bytes);
+        self.node.catch_up_window_bytes = (limit_bytes as u64 / 2).min(MAX_CATCH_UP_WINDOW_BYTES);
+        self
+    }
+
+    /// Bounds the applied entries that a node from [`Node::on_wal`] keeps on disk. Such a node holds none beyond the limit of
+    /// [`Replica::with_log_limit`] in memory, whatever its followers lack.
+    #[doc(hidden)]
+    pub fn set_wal_limit(&mut self, limit_bytes: u64) {
+        self.keeping.wal_bytes = limit_bytes;
     }
 
     /// The raft state.
@@ -124,9 +137,17 @@ impl<R> Replica<R> {
             Input::ConfChange(change) => self.proposals.add_change(change),
             Input::Read(read) => self.add_read(read),
             Input::Step(message) => return self.step(*message, now, host),
-            Input::Unreachable(id) => self.node.report_unreachable(id),
+            Input::Unreachable(id) => {
+                self.keeping.unreachable(id);
+                self.node.report_unreachable(id);
+            }
             Input::Undelivered(message) => self.proposals.requeue(*message, &self.node, now),
-            Input::SnapshotSent { id, arrived } => self.node.report_snapshot(id, arrived),
+            Input::SnapshotSent { id, arrived } => {
+                if arrived {
+                    self.keeping.snapshot_arrived(id, now);
+                }
+                self.node.report_snapshot(id, arrived);
+            }
             Input::OfferSnapshot(snapshot) => self.node.offer_snapshot(*snapshot),
             Input::TransferLeader(id) => self.node.transfer_leader(id),
             // The leader has since sent a newer snapshot, and a restart uses the last record.
@@ -136,10 +157,7 @@ impl<R> Replica<R> {
                 self.steps.push(Work::RecordSnapshot(record));
                 self.steps.push(Work::ReleaseLog(self.snapshot_index));
             }
-            Input::Applied(index) => {
-                let kept = self.config.catchup_entries;
-                self.node.compact(log_keeping::compaction_index(index, &self.node.status(), kept));
-            }
+            Input::Applied(index) => self.keeping.compact(&mut self.node, index, now),
         }
         Ok(())
     }
@@ -185,10 +203,12 @@ impl<R> Replica<R> {
             self.proposals.flush(&mut self.node, now, &|id| host.is_awaited(id))?;
         }
         let kind = message.r#type();
+        let from = message.from();
         match self.node.step(message) {
             Ok(()) | Err(NodeError::ProposalDropped) => {}
             Err(error) => self.steps.report(Event::Ignored(kind, error)),
         }
+        self.keeping.heard_from(from, &self.node, now);
         if let Some(index) = self.node.diverged_at() {
             let cause = format!("committed entry {index} differs from the leader's");
             return Err(NodeError::InvalidLog(cause).into());
@@ -198,9 +218,7 @@ impl<R> Replica<R> {
 
     fn begin_round(&mut self, now: Duration, host: &dyn Host<R>) -> Result<(), NodeError> {
         self.phase = Phase::Working;
-        if let Some(limit_bytes) = self.log_limit_bytes {
-            log_keeping::limit_size(&mut self.node, host.applied(), limit_bytes);
-        }
+        self.keeping.limit_size(&mut self.node, host.applied());
         let awaited = |id| host.is_awaited(id);
         if self.timer.is_late(now) {
             // After a stall, the retries of clients should not queue behind their own first attempts.
@@ -221,6 +239,8 @@ impl<R> Replica<R> {
     }
 
     fn plan(&mut self, mut ready: Ready, now: Duration, host: &dyn Host<R>) -> Result<(), NodeError> {
+        // First, because raft has made this `Ready` without the entries that it could not read.
+        log_keeping::check_reads(&mut self.node)?;
         #[cfg(feature = "sabotage")]
         self.tamper(&mut ready);
         if let Some(state) = &ready.hard_state {
@@ -247,6 +267,12 @@ impl<R> Replica<R> {
         }
         if let Some(snapshot) = &ready.snapshot {
             self.snapshot_index = order::snapshot_record(snapshot).index();
+        }
+        // The disk is read faster than entries are applied, so the state machine's queue would come to hold the whole log.
+        if let Some(first) = ready.committed.first()
+            && self.node.is_evicted(first.index())
+        {
+            self.steps.push(Work::AwaitApplied(first.index() - 1));
         }
         self.steps.add(ready);
         Ok(())

@@ -15,6 +15,7 @@
 
 use std::path::{Path, PathBuf};
 
+use prost::Message;
 use prost::encoding::decode_varint;
 
 use super::encode::{CRC, FRAME_BYTES, METADATA, SNAPSHOT};
@@ -33,6 +34,8 @@ pub(crate) struct Record<'a> {
     pub(crate) data: &'a [u8],
     /// Where its frame begins in the segment.
     pub(crate) offset: u64,
+    /// Where its frame ends.
+    pub(crate) end: u64,
 }
 
 /// What comes next in a segment.
@@ -63,6 +66,12 @@ impl SegmentReader {
         let len = file.len().map_err(io_error("read", path))?;
         let (path, window) = (path.to_owned(), Vec::new());
         Ok(SegmentReader { file, path, len, window, window_start: 0, crc, offset: 0, seal: None })
+    }
+
+    /// Reads only `range` of the file, which begins at a record.
+    pub(super) fn restrict(&mut self, range: std::ops::Range<u64>) {
+        self.offset = range.start;
+        self.len = self.len.min(range.end);
     }
 
     /// The checksum after the last good record.
@@ -124,7 +133,7 @@ impl SegmentReader {
         }
         self.offset = start + padded_len;
         self.seal = (found.kind == CRC && offset > 0).then_some(offset);
-        Ok(Next::Record(Record { kind: found.kind, data: &self.window[data], offset }))
+        Ok(Next::Record(Record { kind: found.kind, data: &self.window[data], offset, end: self.offset }))
     }
 
     /// Verifies a record's checksum and advances the rolling CRC.
@@ -193,6 +202,19 @@ impl SegmentReader {
         }
         let start = (offset - self.window_start) as usize;
         Ok(start..(start + wanted).min(self.window.len()))
+    }
+}
+
+/// A record's message. It must be all of the record's data: a flipped type byte, which no checksum covers,
+/// would otherwise make one kind of message out of another.
+pub(super) fn decode<M: Message + Default>(record: &Record<'_>, path: &Path) -> Result<M, WalError> {
+    match M::decode(record.data) {
+        Ok(message) if message.encoded_len() == record.data.len() => Ok(message),
+        _ => Err(WalError::Corrupt {
+            path: path.to_owned(),
+            offset: record.offset,
+            reason: "a record does not decode as its type",
+        }),
     }
 }
 

@@ -50,6 +50,11 @@ impl Encoder {
         &self.buffer
     }
 
+    /// The rolling checksum after the last frame.
+    pub(crate) fn crc(&self) -> u32 {
+        self.crc
+    }
+
     pub(crate) fn clear(&mut self) {
         self.buffer.clear();
         if self.buffer.capacity() > KEEP_BUFFER_BYTES {

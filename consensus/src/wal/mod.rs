@@ -24,25 +24,26 @@
 mod decode;
 mod directory;
 mod encode;
+mod entries;
 mod error;
+mod index;
 mod name;
+mod open;
 mod options;
 mod replay;
 mod segments;
 mod settle;
 
-use std::path::Path;
-use std::sync::Arc;
-
 use encode::Encoder;
+#[doc(hidden)]
+pub use entries::WalEntries;
 pub use error::WalError;
-use error::io_error;
+use index::Extent;
 pub use options::WalOptions;
 pub use replay::Replay;
 use segments::Segments;
-use settle::{keep_broken, settle, sync_parent};
 
-use crate::disk::{Disk, DiskFile, Open};
+use crate::disk::DiskFile;
 use crate::pb::{raftpb, walpb};
 
 /// Buffered records beyond this size are written even without a sync.
@@ -63,140 +64,11 @@ pub struct Wal {
     synced: u64,
     written_bytes: u64,
     poisoned: Option<String>,
+    /// Present if entries are read back.
+    entries: Option<WalEntries>,
 }
 
 impl Wal {
-    /// Creates a log, atomically: its first segment is written under a temporary name. `dir` may exist, and its other files stay.
-    ///
-    /// # Errors
-    /// [`WalError::Exists`] if there is one, [`WalError::Io`] on an I/O error.
-    pub fn create(
-        disk: Arc<dyn Disk>,
-        dir: &Path,
-        metadata: &[u8],
-        options: WalOptions,
-    ) -> Result<Wal, WalError> {
-        if Wal::exists(disk.as_ref(), dir) {
-            return Err(WalError::Exists(dir.to_owned()));
-        }
-        disk.create_dir(dir).map_err(io_error("create", dir))?;
-        sync_parent(disk.as_ref(), dir)?;
-        let mut segments = Segments::new(disk.clone(), dir, Vec::new(), options.segment_bytes);
-        segments.take_next()?;
-        // Again, now that the temporary file's lock keeps other processes out.
-        if Wal::exists(disk.as_ref(), dir) {
-            return Err(WalError::Exists(dir.to_owned()));
-        }
-        let mut wal = Wal {
-            segments,
-            options,
-            metadata: metadata.to_vec(),
-            hard_state: None,
-            last_index: 0,
-            encoder: Encoder::new(0),
-            offset: 0,
-            synced: 0,
-            written_bytes: 0,
-            poisoned: None,
-        };
-        wal.put_header();
-        wal.encoder.snapshot(&walpb::Snapshot { index: Some(0), term: Some(0), conf_state: None });
-        wal.write_and_sync()?;
-        wal.segments.name_last(0)?;
-        Ok(wal)
-    }
-
-    /// Opens a log for writing, from a snapshot record (index 0 for the beginning). A torn tail is
-    /// truncated, and everything returned is durable.
-    ///
-    /// # Errors
-    /// [`WalError::NotFound`] without a log, [`WalError::Locked`] if another process has it; the other
-    /// variants say what is wrong with the files, which are then left as they were.
-    pub fn open(
-        disk: Arc<dyn Disk>,
-        dir: &Path,
-        start: &walpb::Snapshot,
-        options: WalOptions,
-    ) -> Result<(Wal, Replay), WalError> {
-        if options.fsync {
-            settle(disk.as_ref(), dir)?;
-        }
-        Wal::open_settled(disk, dir, start, options)
-    }
-
-    fn open_settled(
-        disk: Arc<dyn Disk>,
-        dir: &Path,
-        start: &walpb::Snapshot,
-        options: WalOptions,
-    ) -> Result<(Wal, Replay), WalError> {
-        let (mut replay, mut tail) = replay::read(disk.as_ref(), dir, start, Open::Write)?;
-        replay.repaired = tail.torn;
-        if let Some((name, file)) = tail.segments.last_mut() {
-            let path = dir.join(name.file_name());
-            if tail.torn {
-                keep_broken(disk.as_ref(), &path, file.as_ref());
-                tracing::warn!(path = %path.display(), offset = tail.offset, "truncated a torn record at the end of the WAL");
-            }
-            // Sectors of an incomplete write may follow the last record. They must be removed durably, or a
-            // later torn write in front of them would look like corruption.
-            file.set_len(tail.offset).map_err(io_error("truncate", &path))?;
-            if options.fsync {
-                file.sync_data().map_err(io_error("sync", &path))?;
-            }
-            file.allocate(options.segment_bytes).map_err(io_error("allocate", &path))?;
-        }
-        let mut wal = Wal {
-            segments: Segments::new(disk, dir, tail.segments, options.segment_bytes),
-            options,
-            metadata: replay.metadata.to_vec(),
-            hard_state: Some(replay.hard_state).filter(|state| *state != raftpb::HardState::default()),
-            last_index: tail.last_index,
-            encoder: Encoder::new(tail.crc),
-            offset: tail.offset,
-            synced: tail.offset,
-            written_bytes: 0,
-            poisoned: None,
-        };
-        // A later start may read from this segment on.
-        if tail.lacks_header {
-            tracing::warn!(dir = %dir.display(), "the newest WAL segment has lost its header, and may have lost entries");
-            wal.put_header();
-            wal.write_and_sync()?;
-        }
-        Ok((wal, replay))
-    }
-
-    /// Opens a log at its newest snapshot record that is not above the last commit index: where a member
-    /// restarts.
-    ///
-    /// # Errors
-    /// As [`Wal::open`].
-    pub fn open_newest(
-        disk: Arc<dyn Disk>,
-        dir: &Path,
-        options: WalOptions,
-    ) -> Result<(Wal, Replay), WalError> {
-        if options.fsync {
-            settle(disk.as_ref(), dir)?;
-        }
-        let start = replay::newest_snapshot(disk.as_ref(), dir)?;
-        Wal::open_settled(disk, dir, &start, options)
-    }
-
-    /// Reads a log from where a member would restart, without changing it. A torn tail is skipped.
-    ///
-    /// # Errors
-    /// As [`Wal::open`].
-    pub fn read_newest(disk: &dyn Disk, dir: &Path) -> Result<Replay, WalError> {
-        replay::refuse_in_use(disk, dir)?;
-        let read =
-            replay::newest_snapshot(disk, dir).and_then(|start| replay::read(disk, dir, &start, Open::Read));
-        // If a writer has opened the log since, the read may be inconsistent.
-        replay::refuse_in_use(disk, dir)?;
-        Ok(read?.0)
-    }
-
     /// Appends entries, then the hard state. With `sync` everything appended so far is durable on return.
     ///
     /// # Errors
@@ -208,9 +80,7 @@ impl Wal {
         sync: bool,
     ) -> Result<(), WalError> {
         self.check()?;
-        for entry in entries {
-            self.encoder.entry(entry);
-        }
+        self.put_entries(entries)?;
         if let Some(last) = entries.last() {
             self.last_index = last.index();
         }
@@ -284,7 +154,7 @@ impl Wal {
     /// # Errors
     /// As [`Wal::purge`].
     pub fn unlink_old(&mut self, keep_files: usize) -> Result<Vec<Box<dyn DiskFile>>, WalError> {
-        self.segments.purge(keep_files)
+        self.segments.purge(keep_files, self.entries.as_ref().and_then(WalEntries::oldest_segment))
     }
 
     /// Bytes written to disk since the log was opened.
@@ -310,6 +180,22 @@ impl Wal {
     pub fn seal(mut self) -> Result<(), WalError> {
         self.encoder.crc_record();
         self.close()
+    }
+
+    fn put_entries(&mut self, entries: &[raftpb::Entry]) -> Result<(), WalError> {
+        // A batch is never split: the segment is cut after it.
+        let segment = self.segments.last()?.name;
+        let mut indexed = self.entries.as_ref().map(WalEntries::lock);
+        for entry in entries {
+            let crc = self.encoder.crc();
+            let start = self.offset + self.encoder.pending().len() as u64;
+            self.encoder.entry(entry);
+            if let Some(indexed) = &mut indexed {
+                let end = self.offset + self.encoder.pending().len() as u64;
+                indexed.index.push(entry.index(), entry.term(), Extent { segment, start, end, crc });
+            }
+        }
+        Ok(())
     }
 
     /// The commit index never moves back: one from before the last snapshot would void that snapshot's record.

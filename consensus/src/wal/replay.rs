@@ -1,13 +1,13 @@
-//! Replays a whole WAL, as a member does at startup.
+//! Scans a WAL, as a member does at startup: verifies every record, and indexes the entries.
 
 use std::path::Path;
 
 use bytes::Bytes;
-use prost::Message;
 
-use super::decode::{Next, Record, SegmentReader};
+use super::decode::{Next, Record, SegmentReader, decode};
 use super::encode::{CRC, ENTRY, METADATA, SNAPSHOT, STATE};
 use super::error::{WalError, io_error};
+use super::index::{Extent, LogIndex};
 use super::name::{SegmentName, check_sequence, list_segments, segment_of};
 use crate::disk::{Disk, DiskFile, Open};
 use crate::pb::{raftpb, walpb};
@@ -34,6 +34,7 @@ pub struct Replay {
 #[derive(Default)]
 pub(crate) struct Tail {
     pub(crate) segments: Vec<(SegmentName, Box<dyn DiskFile>)>,
+    pub(super) index: LogIndex,
     pub(crate) crc: u32,
     pub(crate) offset: u64,
     pub(crate) last_index: u64,
@@ -43,20 +44,10 @@ pub(crate) struct Tail {
     pub(crate) lacks_header: bool,
 }
 
-impl Replay {
-    /// Reads the log from the snapshot record `start` on, without a lock. The caller ensures that nothing writes meanwhile.
-    ///
-    /// # Errors
-    /// As [`Wal::open`](super::Wal::open).
-    #[doc(hidden)]
-    pub fn from_snapshot(disk: &dyn Disk, dir: &Path, start: &walpb::Snapshot) -> Result<Replay, WalError> {
-        read(disk, dir, start, Open::Read).map(|(replay, _)| replay)
-    }
-}
-
-/// Collects records into a [`Replay`].
+/// Collects records into a [`Replay`] without entries, and their index.
 struct Collector {
     replay: Replay,
+    index: LogIndex,
     metadata: Option<Bytes>,
     matched: bool,
     /// The term of the entry at the start's index, as last read.
@@ -67,10 +58,17 @@ struct Collector {
 impl Collector {
     fn new(start: &walpb::Snapshot) -> Collector {
         let replay = Replay { start: start.clone(), ..Replay::default() };
-        Collector { replay, metadata: None, matched: false, start_term: None, last_index: start.index() }
+        Collector {
+            replay,
+            index: LogIndex::default(),
+            metadata: None,
+            matched: false,
+            start_term: None,
+            last_index: start.index(),
+        }
     }
 
-    fn take(&mut self, record: &Record<'_>, path: &Path) -> Result<(), WalError> {
+    fn take(&mut self, record: &Record<'_>, extent: Extent, path: &Path) -> Result<(), WalError> {
         match record.kind {
             METADATA => match &self.metadata {
                 Some(known) if known != record.data => {
@@ -79,7 +77,7 @@ impl Collector {
                 Some(_) => {}
                 None => self.metadata = Some(Bytes::copy_from_slice(record.data)),
             },
-            ENTRY => self.take_entry(record, path)?,
+            ENTRY => self.take_entry(record, extent, path)?,
             STATE => self.replay.hard_state = decode(record, path)?,
             CRC => {}
             SNAPSHOT => self.take_snapshot(decode(record, path)?)?,
@@ -90,23 +88,21 @@ impl Collector {
         Ok(())
     }
 
-    fn take_entry(&mut self, record: &Record<'_>, path: &Path) -> Result<(), WalError> {
+    fn take_entry(&mut self, record: &Record<'_>, extent: Extent, path: &Path) -> Result<(), WalError> {
         let start = self.replay.start.index();
         let entry: raftpb::Entry = decode(record, path)?;
         self.last_index = entry.index();
         if entry.index() <= start {
             // It replaces the entry at its index and all later ones.
-            self.replay.entries.clear();
+            self.index.clear();
             self.start_term = Some(entry.term()).filter(|_| entry.index() == start);
         } else {
             // A new leader's entries replace what an old one had left uncommitted.
-            let position = usize::try_from(entry.index() - start - 1).unwrap_or(usize::MAX);
-            let entries = &mut self.replay.entries;
-            if position > entries.len() {
-                return Err(WalError::EntryGap { last: start + entries.len() as u64, found: entry.index() });
+            let last = self.index.last_index().unwrap_or(start);
+            if entry.index() - 1 > last {
+                return Err(WalError::EntryGap { last, found: entry.index() });
             }
-            entries.truncate(position);
-            entries.push(entry);
+            self.index.push(entry.index(), entry.term(), extent);
         }
         Ok(())
     }
@@ -135,31 +131,18 @@ impl Collector {
         let other = match self.start_term {
             Some(found) => found != term,
             // Terms never go down.
-            None => self.replay.entries.first().is_some_and(|entry| entry.term() < term),
+            None => self.index.runs().front().is_some_and(|run| run.term < term),
         };
         if other && !self.matched {
-            self.replay.entries.clear();
+            self.index.clear();
         }
         self.matched = true;
     }
 }
 
-/// A record's message. It must be all of the record's data: a flipped type byte, which no checksum covers,
-/// would otherwise make one kind of message out of another.
-fn decode<M: Message + Default>(record: &Record<'_>, path: &Path) -> Result<M, WalError> {
-    match M::decode(record.data) {
-        Ok(message) if message.encoded_len() == record.data.len() => Ok(message),
-        _ => Err(WalError::Corrupt {
-            path: path.to_owned(),
-            offset: record.offset,
-            reason: "a record does not decode as its type",
-        }),
-    }
-}
-
-/// Reads the log from `start` on, and changes nothing. A caller that will write it opens with [`Open::Write`], which
+/// Scans the log from `start` on, and changes nothing. A caller that will write it opens with [`Open::Write`], which
 /// locks every segment that is read; all others with [`Open::Read`].
-pub(crate) fn read(
+pub(crate) fn scan(
     disk: &dyn Disk,
     dir: &Path,
     start: &walpb::Snapshot,
@@ -180,11 +163,13 @@ pub(crate) fn read(
         let mut reader = SegmentReader::new(file, &path, tail.crc)?;
         let (mut has_metadata, mut has_state) = (false, false);
         let torn = loop {
+            let crc = reader.crc();
             match reader.next()? {
                 Next::Record(record) => {
                     has_metadata |= record.kind == METADATA;
                     has_state |= record.kind == STATE;
-                    collector.take(&record, &path)?;
+                    let extent = Extent { segment: name, start: record.offset, end: record.end, crc };
+                    collector.take(&record, extent, &path)?;
                 }
                 Next::End => break false,
                 Next::Torn => break true,
@@ -204,6 +189,7 @@ pub(crate) fn read(
     if !collector.matched {
         return Err(WalError::SnapshotNotFound(start.index()));
     }
+    tail.index = collector.index;
     tail.last_index = collector.last_index;
     let reason = "no segment names its member";
     collector.replay.metadata =

@@ -25,7 +25,7 @@ fn is_unfinished_segment(disk: &dyn Disk, path: &Path) -> bool {
 
 /// A segment that is held open, and so locked.
 pub(super) struct Segment {
-    name: SegmentName,
+    pub(super) name: SegmentName,
     path: PathBuf,
     file: Box<dyn DiskFile>,
 }
@@ -134,12 +134,18 @@ impl Segments {
         self.held.drain(..keep_from);
     }
 
-    pub(super) fn purge(&mut self, keep_files: usize) -> Result<Vec<Box<dyn DiskFile>>, WalError> {
+    /// Removes released segments, but none from the sequence number `pinned` on.
+    pub(super) fn purge(
+        &mut self,
+        keep_files: usize,
+        pinned: Option<u64>,
+    ) -> Result<Vec<Box<dyn DiskFile>>, WalError> {
         let names = list_segments(self.disk.as_ref(), &self.dir)?;
         let oldest_held = self.held.first().map_or(0, |segment| segment.name.sequence);
+        let oldest_kept = oldest_held.min(pinned.unwrap_or(u64::MAX));
         let surplus = names.len().saturating_sub(keep_files);
         let mut removed = Vec::new();
-        for name in names.into_iter().take(surplus).take_while(|name| name.sequence < oldest_held) {
+        for name in names.into_iter().take(surplus).take_while(|name| name.sequence < oldest_kept) {
             let path = self.dir.join(name.file_name());
             match self.disk.open(&path, Open::Write) {
                 // A reader has it locked; the ones after it must stay too, or there would be a gap.

@@ -11,8 +11,11 @@ pub struct DatastoreConfig {
     pub endpoint: Option<DatastoreEndpoint>,
     /// A file that holds the database password.
     pub password_file: Option<PathBuf>,
-    /// Capacity of the record cache.
+    /// Capacity of the record cache. A member lowers the default to half of its memory budget.
     pub cache_bytes: u64,
+    /// Whether `--datastore-cache-bytes` was given, even if with its default.
+    #[doc(hidden)]
+    pub is_cache_flag_set: bool,
     /// A member that is silent for this long loses its claim on old rows, and is removed.
     pub member_timeout: Duration,
 }
@@ -51,6 +54,7 @@ impl Default for DatastoreConfig {
             endpoint: None,
             password_file: None,
             cache_bytes: 256 << 20,
+            is_cache_flag_set: false,
             member_timeout: Duration::from_secs(120),
         }
     }

@@ -56,6 +56,7 @@ impl DatastoreConfig {
             endpoint: (!url.is_empty()).then(|| DatastoreEndpoint::new(url)),
             password_file: settings.path("datastore-password-file"),
             cache_bytes: settings.uint("datastore-cache-bytes"),
+            is_cache_flag_set: settings.is_given("datastore-cache-bytes"),
             member_timeout: timeout.wait(),
         })
     }

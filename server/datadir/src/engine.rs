@@ -72,16 +72,20 @@ pub struct EngineOptions {
     pub max_bytes: Option<u64>,
 }
 
-/// Opens the engine `name` at `path`; `None` when it was not compiled in.
+/// Opens the engine `name` at `path`; `None` when it was not compiled in. Its cache has the default size, up to `cache_limit_bytes`.
 #[allow(unused_variables)]
 pub(crate) fn open_compiled(
     name: &str,
     path: &Path,
     options: EngineOptions,
+    cache_limit_bytes: usize,
 ) -> Option<oxetcd_storage::Result<Arc<dyn Engine>>> {
     match name {
         MEMORY => Some(Ok(Arc::new(Memory::new()))),
-        BOLT => Some(oxetcd_storage_bolt::Bolt::open(path).map(|engine| Arc::new(engine) as _)),
+        BOLT => Some(
+            oxetcd_storage_bolt::Bolt::open(path)
+                .map(|engine| Arc::new(engine.with_cache_limit(cache_limit_bytes as u64)) as _),
+        ),
         #[cfg(feature = "lmdb")]
         "lmdb" => {
             // Small, because commits mostly revisit the end of the file.
@@ -92,12 +96,14 @@ pub(crate) fn open_compiled(
         }
         #[cfg(feature = "sled")]
         "sled" => {
-            let options = oxetcd_storage_sled::Options { ..Default::default() };
+            let mut options = oxetcd_storage_sled::Options::default();
+            options.cache_bytes = options.cache_bytes.min(cache_limit_bytes as u64);
             Some(oxetcd_storage_sled::Sled::open(path, options).map(|engine| Arc::new(engine) as _))
         }
         #[cfg(feature = "rocksdb")]
         "rocksdb" => {
-            let options = oxetcd_storage_rocksdb::Options { ..Default::default() };
+            let mut options = oxetcd_storage_rocksdb::Options::default();
+            options.cache_bytes = options.cache_bytes.min(cache_limit_bytes);
             Some(oxetcd_storage_rocksdb::RocksDb::open(path, options).map(|engine| Arc::new(engine) as _))
         }
         _ => None,

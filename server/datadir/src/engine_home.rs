@@ -43,6 +43,7 @@ pub struct EngineHome {
     name: String,
     snap_dir: PathBuf,
     options: EngineOptions,
+    cache_limit_bytes: usize,
     factory: Option<Factory>,
 }
 
@@ -57,15 +58,20 @@ impl EngineHome {
     pub fn for_engine(name: &str, snap_dir: &Path, options: EngineOptions) -> Result<Self, DatadirError> {
         check_known(name)?;
         let name = if name == AUTO { EngineHome::found_in(snap_dir).unwrap_or(BOLT) } else { name };
-        let home =
-            EngineHome { name: name.to_owned(), snap_dir: snap_dir.to_owned(), options, factory: None };
+        let home = EngineHome { options, ..EngineHome::beside_others(name, snap_dir) };
         home.refuse_others().map(|()| home)
     }
 
     /// The directories of a built-in engine, beside those of any other.
     pub(crate) fn beside_others(name: &str, snap_dir: &Path) -> Self {
         let options = EngineOptions { max_bytes: None };
-        EngineHome { name: name.to_owned(), snap_dir: snap_dir.to_owned(), options, factory: None }
+        EngineHome {
+            name: name.to_owned(),
+            snap_dir: snap_dir.to_owned(),
+            options,
+            cache_limit_bytes: usize::MAX,
+            factory: None,
+        }
     }
 
     /// The directories of a custom engine in `snap_dir`.
@@ -81,10 +87,16 @@ impl EngineHome {
         if check_known(&name).is_ok() || name == DATABASE || name.starts_with("tmp") {
             return Err(DatadirError::ReservedEngineName { name });
         }
-        let (options, factory) =
-            (EngineOptions { max_bytes: None }, Some(Arc::new(AssertUnwindSafe(factory))));
-        let home = EngineHome { name, snap_dir: snap_dir.to_owned(), options, factory };
+        let factory = Some(Arc::new(AssertUnwindSafe(factory)));
+        let home = EngineHome { factory, ..EngineHome::beside_others(&name, snap_dir) };
         home.refuse_others().map(|()| home)
+    }
+
+    /// Limits the cache of the built-in engines that it opens.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_cache_limit(self, cache_limit_bytes: usize) -> Self {
+        EngineHome { cache_limit_bytes, ..self }
     }
 
     /// The engine that has a data directory in `snap_dir`, if any. Never `bolt`, which has only a file.
@@ -171,7 +183,7 @@ impl EngineHome {
     pub fn install_file(&self, path: &Path) -> Result<Opened, DatadirError> {
         let adopted = Bolt::adopt(path, self.snap_dir.join(DATABASE));
         let engine = adopted.map_err(|source| DatadirError::Install { path: path.to_owned(), source })?;
-        Ok(Opened { engine: Arc::new(engine), dir: None })
+        Ok(Opened { engine: Arc::new(engine.with_cache_limit(self.cache_limit_bytes as u64)), dir: None })
     }
 
     /// Removes a generation. It is renamed first, so that a partly deleted one is never taken for data.
@@ -251,7 +263,7 @@ impl EngineHome {
         let name = &self.name;
         let opened = match &self.factory {
             Some(factory) => crate::make_dir(path).map_err(Into::into).and_then(|()| factory.open(path)),
-            None => open_compiled(name, path, self.options)
+            None => open_compiled(name, path, self.options, self.cache_limit_bytes)
                 .ok_or_else(|| DatadirError::EngineNotCompiled { name: name.clone() })?,
         };
         let dir = (!self.is_volatile() && !self.is_in_place()).then(|| path.to_owned());
@@ -312,88 +324,4 @@ fn sync_dir(dir: &Path) -> io::Result<()> {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use oxetcd_storage::Table;
-
-    const OPTIONS: EngineOptions = EngineOptions { max_bytes: None };
-
-    fn refusal(name: &str, dir: &Path) -> String {
-        let opened = home(name, dir).and_then(|home| home.open_latest());
-        opened.err().map(|error| error.to_string()).unwrap_or_default()
-    }
-
-    fn home(name: &str, dir: &Path) -> Result<EngineHome, DatadirError> {
-        EngineHome::for_engine(name, dir, OPTIONS)
-    }
-
-    fn put(engine: &dyn Engine, value: &'static [u8]) -> Result<(), DatadirError> {
-        let mut batch = Batch::new();
-        batch.put(Table::Meta, &b"key"[..], value);
-        Ok(engine.commit(&batch, Durability::Synced)?)
-    }
-
-    fn value(opened: &Opened) -> Option<Vec<u8>> {
-        opened.engine.get(Table::Meta, b"key").expect("it can be read").map(|value| value.to_vec())
-    }
-
-    #[test]
-    fn an_unknown_engine_is_refused_with_the_known_ones() {
-        let error = refusal("clay", Path::new("/nonexistent"));
-        assert!(error.contains("memory, lmdb, sled, rocksdb"), "{error}");
-    }
-
-    #[test]
-    #[cfg(not(feature = "rocksdb"))]
-    fn an_engine_that_was_not_compiled_in_names_its_feature() -> io::Result<()> {
-        let error = refusal("rocksdb", tempfile::tempdir()?.path());
-        assert!(error.contains("--features rocksdb"), "{error}");
-        Ok(())
-    }
-
-    #[test]
-    fn data_of_another_engine_is_refused() -> io::Result<()> {
-        for name in ["sled", "sled.000000000000002a"] {
-            let dir = tempfile::tempdir()?;
-            fs::create_dir(dir.path().join(name))?;
-            let error = refusal("memory", dir.path());
-            assert!(error.contains("--backend sled"), "{error}");
-        }
-        Ok(())
-    }
-
-    #[test]
-    #[cfg(all(feature = "lmdb", feature = "sled"))]
-    fn made_data_takes_the_place_of_the_old_at_the_next_start() -> Result<(), DatadirError> {
-        for name in ["lmdb", "sled"] {
-            let dir = tempfile::tempdir()?;
-            let home = home(name, dir.path())?;
-            let old = home.open_latest()?;
-            put(&*old.engine, b"old")?;
-            let failed = home.build(6, |engine| put(engine, b"half").and(Err(DatadirError::NoMembers)));
-            assert!(matches!(failed, Err(DatadirError::NoMembers)));
-            for (index, text) in [(7, &b"seven"[..]), (0x1f, b"thirty-one")] {
-                let made = home.build(index, |engine| put(engine, text))?;
-                assert_eq!(value(&made).as_deref(), Some(text));
-                assert_eq!(value(&old).as_deref(), Some(&b"old"[..]), "the old data stays readable");
-            }
-            drop(old);
-            fs::create_dir(dir.path().join(format!("{name}.tmp")))?;
-            let again = home.open_latest()?;
-            assert_eq!(value(&again).as_deref(), Some(&b"thirty-one"[..]));
-            let left = fs::read_dir(dir.path())?;
-            let left: Vec<_> = left.flatten().map(|entry| entry.file_name()).collect();
-            assert_eq!(left, [format!("{name}.000000000000001f").as_str()]);
-        }
-        Ok(())
-    }
-
-    #[test]
-    fn memory_is_exchanged_in_memory() -> Result<(), DatadirError> {
-        let dir = tempfile::tempdir()?;
-        let home = home("memory", dir.path())?;
-        let made = home.build(7, |engine| put(engine, b"seven"))?;
-        assert_eq!((value(&made).as_deref(), made.dir), (Some(&b"seven"[..]), None));
-        Ok(())
-    }
-}
+mod tests;

@@ -9,7 +9,7 @@ use crate::{
 };
 use oxetcd_consensus::{OsDisk, Replay, Wal};
 use oxetcd_v2::Tree;
-use std::path::Path;
+use std::{path::Path, sync::Arc};
 
 /// Reads the v2 tree of a stopped member. `wal_dir` overrides the default WAL directory.
 ///
@@ -21,7 +21,7 @@ pub fn load_v2_tree(data_dir: &Path, wal_dir: Option<&Path>) -> Result<Tree, Dat
     if let Err(source) = wal_dir.metadata() {
         return Err(DatadirError::Stat { path: wal_dir.to_owned(), source });
     }
-    let replay = Wal::read_newest(&OsDisk, wal_dir)?;
+    let (replay, _) = Wal::read_indexed(Arc::new(OsDisk), wal_dir)?;
     // Uncommitted entries may never commit.
     until(&replay, &snap_dir, wal_dir, replay.hard_state.commit())
 }
@@ -36,7 +36,9 @@ pub(crate) fn until(
     wal_dir: &Path,
     last: u64,
 ) -> Result<Tree, DatadirError> {
-    let files = RaftFiles { log: &replay.clone().into(), snap_dir, wal_dir: Some(wal_dir) };
+    let entries = Wal::entries_after(Arc::new(OsDisk), wal_dir, &replay.start)?;
+    let files =
+        RaftFiles { log: &replay.clone().into(), entries: Some(&entries), snap_dir, wal_dir: Some(wal_dir) };
     Ok(files.replay(last, &Membership::default(), |_| true)?.unwrap_or_default().tree)
 }
 
@@ -52,7 +54,6 @@ mod tests {
     };
     use oxetcd_machine::v2_request;
     use prost::Message as _;
-    use std::sync::Arc;
 
     fn put(index: u64, key: &str, value: &str) -> Entry {
         let request = Request {

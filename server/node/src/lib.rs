@@ -59,6 +59,8 @@ pub use observe::names::RequestNames;
 #[cfg(feature = "failpoints")]
 pub use overload::background::failpoint;
 pub use overload::background::{offload, offload_unless_small};
+#[doc(hidden)]
+pub use overload::{async_workers, datastore_cache_bytes};
 pub use peer::routes as peer_routes;
 pub use shared::{Progress, RequestLimits, unix_nanos};
 pub use workers::StoreHistory;

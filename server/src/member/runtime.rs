@@ -28,14 +28,14 @@ pub(crate) struct MemberRuntime {
 }
 
 impl MemberRuntime {
-    /// Without a number of `workers` there is one per core.
-    pub(crate) fn new(workers: Option<usize>) -> Result<Self, Error> {
-        let mut builder = Builder::new_multi_thread();
-        if let Some(workers) = workers {
-            builder.worker_threads(workers);
-        }
-        let runtime = builder.enable_all().build().map_err(Error::Runtime)?;
-        let workers = (runtime.metrics().num_workers() / 4).clamp(1, MAX_CONTROL_WORKERS);
+    /// `workers` serve the clients.
+    pub(crate) fn new(workers: usize) -> Result<Self, Error> {
+        let runtime = Builder::new_multi_thread()
+            .worker_threads(workers)
+            .enable_all()
+            .build()
+            .map_err(Error::Runtime)?;
+        let workers = (workers / 4).clamp(1, MAX_CONTROL_WORKERS);
         let small =
             |name| Builder::new_multi_thread().worker_threads(workers).thread_name(name).enable_all().build();
         let (control, renewals) = match (small("control"), small("renewals")) {

@@ -10,6 +10,7 @@ use oxetcd_consensus::disk::MemDisk;
 use oxetcd_consensus::node::bootstrap;
 use oxetcd_consensus::raftpb::ConfState;
 use oxetcd_consensus::replica::{ReplicaConfig, Start};
+use oxetcd_consensus::wal::WalEntries;
 use oxetcd_consensus::{Disk, Node, NodeConfig, Replica, RestoredLog, SnapStore, Wal, WalOptions};
 use std::{path::Path, sync::Arc, time::Duration};
 
@@ -59,7 +60,8 @@ impl Member {
     /// Starts from what is on disk.
     pub(crate) fn start(&mut self, build: &Build, around: &mut Around<'_>) -> Check {
         let disk: Arc<dyn Disk> = Arc::new(self.disk.clone());
-        let (wal, replay) = Wal::open_newest(disk.clone(), Path::new(WAL_DIR), options(around.plan))?;
+        let (wal, replay, entries) =
+            Wal::open_indexed(disk.clone(), Path::new(WAL_DIR), options(around.plan))?;
         if replay.repaired {
             around.oracle.counts.see(Seen::TornLog);
         }
@@ -75,7 +77,8 @@ impl Member {
             None => ConfState { voters: (1..=applied).collect(), ..Default::default() },
         };
         let commit = replay.hard_state.commit();
-        let mut replica = self.replica(RestoredLog { conf_state, ..replay.into() }, applied, around)?;
+        let mut replica =
+            self.replica(RestoredLog { conf_state, ..replay.into() }, entries, applied, around)?;
         (build.prepare)(&mut replica);
         self.life += 1;
         self.clock.since = (around.now, 0);
@@ -101,7 +104,13 @@ impl Member {
         process.reach((applied, around.oracle.term_at(applied)), None, around)
     }
 
-    fn replica(&self, log: RestoredLog, applied: u64, around: &mut Around<'_>) -> Check<Replica<u64>> {
+    fn replica(
+        &self,
+        log: RestoredLog,
+        entries: WalEntries,
+        applied: u64,
+        around: &mut Around<'_>,
+    ) -> Check<Replica<u64>> {
         let plan = around.plan;
         let node = NodeConfig {
             election_ticks: plan.election_ticks,
@@ -122,7 +131,9 @@ impl Member {
             first_read_id: self.id << 48 | self.life << 32,
             catchup_entries: plan.kept_entries,
         };
-        Ok(Replica::new(Node::new(&node, log)?, config))
+        let mut replica = Replica::new(Node::on_wal(&node, log, entries)?, config);
+        replica.set_wal_limit(plan.log_disk_bytes);
+        Ok(replica.with_log_limit(plan.log_memory_bytes))
     }
 
     /// Simulates a power cut, or a process crash: the next process then reads the page cache, even where a sync has

@@ -3,7 +3,8 @@
 mod crash;
 mod damage;
 mod format;
+mod indexed;
 mod readers;
 mod segments;
-mod support;
+pub(crate) mod support;
 mod tail;

@@ -16,7 +16,12 @@ pub(super) const DATASTORE: &[Flag] = &[
         "",
         "File with the database password; read for every new connection.",
     ),
-    flag("datastore-cache-bytes", Uint, "268435456", "Capacity of the cache of database records, in bytes."),
+    flag(
+        "datastore-cache-bytes",
+        Uint,
+        "268435456",
+        "Capacity of the cache of database records, in bytes. Unless it is set, at most half of the memory budget.",
+    ),
     flag(
         "datastore-member-timeout",
         Duration,

@@ -19,6 +19,7 @@ fn flags_variables_and_keys_are_read() {
         endpoint: Some(DatastoreEndpoint::new(URL)),
         password_file: Some("/run/pw".into()),
         cache_bytes: 7,
+        is_cache_flag_set: true,
         member_timeout: Duration::from_secs(9),
     };
     for config in [load(&flags, &[&format!("ETCD_DATASTORE_ENDPOINT={URL}")]), load_file(&file)] {

@@ -188,7 +188,7 @@ fn applied_in_log(buffer: &Buffer, files: &RaftFiles<'_>) -> Result<Applied, Est
     let (Applied { index, term }, log) = (meta::applied(buffer)?, files.log);
     let logged = match index == log.snapshot_index {
         true => Some(log.snapshot_term),
-        false => log.entries.iter().find(|entry| entry.index() == index).map(|entry| entry.term()),
+        false => files.entries.and_then(|entries| entries.term(index)),
     };
     Ok(Applied { index, term: logged.unwrap_or(term) })
 }

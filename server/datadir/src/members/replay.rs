@@ -3,8 +3,9 @@
 use super::{Membership, Roles, decode_change};
 use crate::{DatadirError, v2_membership};
 use oxetcd_consensus::{
-    OsDisk, Replay, RestoredLog, SnapStore,
+    OsDisk, RestoredLog, SnapStore, Wal,
     raftpb::{Entry, EntryType},
+    wal::WalEntries,
     walpb,
 };
 use oxetcd_machine::{MemberChange, V2Change, cluster_change, v2_counts, v2_replay, v2_request};
@@ -17,8 +18,10 @@ pub(super) const FOUNDING_TERM: u64 = 1;
 /// A member's log and snapshot files.
 #[derive(Clone, Copy)]
 pub struct RaftFiles<'a> {
-    /// The log from its newest snapshot record on.
+    /// The log's newest snapshot record. Its field `entries` is not read.
     pub log: &'a RestoredLog,
+    /// The entries after that record; none for a snapshot that has just arrived.
+    pub entries: Option<&'a WalEntries>,
     /// The directory of the `.snap` files.
     pub snap_dir: &'a Path,
     /// The WAL's directory, if older snapshots may be used. Nothing may write there meanwhile.
@@ -55,31 +58,33 @@ impl RaftFiles<'_> {
         usable: impl Fn(&Membership) -> bool,
     ) -> Result<Option<Replayed>, DatadirError> {
         let snapshots = SnapStore::new(Arc::new(OsDisk), self.snap_dir);
-        let from = |(term, index), entries: &[Entry]| {
+        let from = |(term, index): (u64, u64), entries: Option<&WalEntries>| {
             let mut replayed = Replayed::load(&snapshots, term, index)?;
-            entries
+            for entry in entries
                 .iter()
-                .take_while(|entry| entry.index() <= last)
-                .for_each(|entry| replayed.apply(entry, stored));
+                .flat_map(|entries| entries.read(index + 1..=last.min(entries.last_index().unwrap_or(index))))
+            {
+                replayed.apply(&entry?, stored);
+            }
             Ok(Some(replayed).filter(|replayed| usable(&replayed.membership)))
         };
-        let newest = from((self.log.snapshot_term, self.log.snapshot_index), &self.log.entries);
+        let newest = from((self.log.snapshot_term, self.log.snapshot_index), self.entries);
         if matches!(newest, Ok(Some(_))) {
             return newest;
         }
         let older = snapshots.positions().unwrap_or_default().into_iter().rev().chain([(0, 0)]);
         let mut older = older.filter(|(_, index)| *index < self.log.snapshot_index);
-        let found = older.find_map(|position| from(position, &self.entries_after(position)?).ok().flatten());
+        let found =
+            older.find_map(|position| from(position, Some(&self.entries_after(position)?)).ok().flatten());
         if found.is_some() { Ok(found) } else { newest }
     }
 
     /// The entries after an older snapshot, if the WAL still has them all.
-    fn entries_after(&self, (term, index): (u64, u64)) -> Option<Vec<Entry>> {
+    fn entries_after(&self, (term, index): (u64, u64)) -> Option<WalEntries> {
         let start = walpb::Snapshot { index: Some(index), term: Some(term), conf_state: None };
-        let entries = Replay::from_snapshot(&OsDisk, self.wal_dir?, &start).ok()?.entries;
+        let entries = Wal::entries_after(Arc::new(OsDisk), self.wal_dir?, &start).ok()?;
         // If the newest snapshot came from a leader, the entries before it may never have been committed.
-        let newest = (self.log.snapshot_index, self.log.snapshot_term);
-        entries.iter().any(|entry| (entry.index(), entry.term()) == newest).then_some(entries)
+        (entries.term(self.log.snapshot_index) == Some(self.log.snapshot_term)).then_some(entries)
     }
 }
 

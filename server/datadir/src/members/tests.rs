@@ -131,8 +131,14 @@ impl Dir {
             WalOptions::default(),
         );
         std::mem::replace(&mut self.wal, other.unwrap()).close().unwrap();
-        let log = RestoredLog::from(Wal::read_newest(&OsDisk, &wal_dir).unwrap());
-        let files = RaftFiles { log: &log, snap_dir: self.dir.path(), wal_dir: Some(&wal_dir) };
+        let (replay, entries) = Wal::read_indexed(Arc::new(OsDisk), &wal_dir).unwrap();
+        let log = RestoredLog::from(replay);
+        let files = RaftFiles {
+            log: &log,
+            entries: Some(&entries),
+            snap_dir: self.dir.path(),
+            wal_dir: Some(&wal_dir),
+        };
         let found = establish(&self.database, &files, occasion)?;
         assert_eq!(found.membership, Membership::stored(&self.database).unwrap());
         assert_eq!(self.database.get(Table::Meta, meta::V2_STALE).unwrap(), None);

@@ -3,6 +3,7 @@
 use crate::{
     DatastoreError, FatalError,
     log::datastore::{Inbox, Mailbox, Membership, reader_id},
+    overload::{MemoryBudget, datastore_cache_bytes},
 };
 use oxetcd_config::Config;
 use oxetcd_datastore::{Entry, Evidence, LogStore, Severity, Stop, StoreError};
@@ -88,7 +89,8 @@ async fn open_engine(
 ) -> Result<Arc<CachedEngine>, FatalError> {
     loop {
         let mut options = Options::new(reader_id(&peer_urls(config)));
-        options.cache_bytes = config.datastore().cache_bytes.try_into().unwrap_or(usize::MAX);
+        options.cache_bytes = datastore_cache_bytes(config).try_into().unwrap_or(usize::MAX);
+        options.backlog_bytes = options.backlog_bytes.min(MemoryBudget::of(config).write_buffer_bytes());
         options.reader_timeout = config.datastore().member_timeout;
         let (failures, records) = (mailbox.clone(), records.clone());
         options.on_fatal = Box::new(move |error| failures.fail(DatastoreError::from(error).into()));

@@ -20,19 +20,22 @@ pub(super) fn rewrite(
     mut membership: Membership,
     max_learners: usize,
 ) -> Result<(), FatalError> {
-    let Log { member_id: me, wal, restored: log, .. } = log;
+    let logged = log.last_index();
+    let Log { member_id: me, wal, restored: log, entries, .. } = log;
     let me = *me;
     // The commit index is written lazily, but every applied entry was committed.
     let committed = log.hard_state.commit().max(applied);
-    let known = log.entries.len();
-    log.entries.retain(|entry| entry.index() <= committed);
-    let unapplied = log.entries.iter().filter(|entry| entry.index() > applied);
-    for entry in unapplied.filter(|entry| entry.r#type() == EntryType::EntryConfChange) {
-        membership.apply(&conf_change::decode(entry)?.1, max_learners);
+    let kept = committed.min(logged);
+    entries.truncate_after(kept);
+    for entry in entries.read(applied.max(log.snapshot_index) + 1..=kept) {
+        let entry = entry?;
+        if entry.r#type() == EntryType::EntryConfChange {
+            membership.apply(&conf_change::decode(&entry)?.1, max_learners);
+        }
     }
     let members = membership.members;
     let term = log.hard_state.term();
-    let mut last = log.entries.last().map_or(log.snapshot_index, Entry::index);
+    let mut last = kept;
     let mut added = Vec::new();
     let mut add = |change: ConfChange| {
         last += 1;
@@ -58,10 +61,9 @@ pub(super) fn rewrite(
     log.hard_state.commit = Some(last);
     wal.append(&added, Some(&log.hard_state), true)?;
     tracing::warn!(
-        dropped = known - log.entries.len(),
+        dropped = logged - kept,
         removed = members.len().saturating_sub(1),
         "forced a new cluster of this member alone"
     );
-    log.entries.extend(added);
     Ok(())
 }

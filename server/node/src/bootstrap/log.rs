@@ -4,7 +4,7 @@ use super::open::{BootOptions, Joining, make_dir};
 use crate::{DataError, FatalError, MembershipError};
 use oxetcd_api::etcdserverpb::Metadata;
 use oxetcd_config::{ClusterState, Url};
-use oxetcd_consensus::{Disk, RestoredLog, Wal, WalError, WalOptions, node::bootstrap};
+use oxetcd_consensus::{Disk, RestoredLog, Wal, WalError, WalOptions, node::bootstrap, wal::WalEntries};
 use oxetcd_machine::Member;
 use prost::Message;
 use std::{path::Path, sync::Arc};
@@ -13,7 +13,15 @@ pub(super) struct Log {
     pub(super) member_id: u64,
     pub(super) cluster_id: u64,
     pub(super) wal: Wal,
+    /// All but the entries, which may not fit into memory.
     pub(super) restored: RestoredLog,
+    pub(super) entries: WalEntries,
+}
+
+impl Log {
+    pub(super) fn last_index(&self) -> u64 {
+        self.entries.last_index().unwrap_or(self.restored.snapshot_index)
+    }
 }
 
 /// The initial members, sorted by id, and this member's id.
@@ -48,11 +56,11 @@ pub(super) fn create(
     };
     let metadata = Metadata { node_id: Some(member_id), cluster_id: Some(cluster_id) };
     make_dir(dir)?;
-    let mut wal = Wal::create(disk.clone(), dir, &metadata.encode_to_vec(), wal)
+    let (mut wal, entries) = Wal::create_indexed(disk.clone(), dir, &metadata.encode_to_vec(), wal)
         .map_err(|source| DataError::CreateWal { dir: dir.to_owned(), source })?;
     let restored =
         if members.is_empty() { RestoredLog::default() } else { first_entries(&mut wal, &members)? };
-    Ok(Log { member_id, cluster_id, wal, restored })
+    Ok(Log { member_id, cluster_id, wal, restored, entries })
 }
 
 fn chosen_founders(joining: &Joining) -> Vec<Member> {
@@ -69,7 +77,7 @@ fn first_entries(wal: &mut Wal, members: &[Member]) -> Result<RestoredLog, Fatal
     let peers: Vec<_> = members.iter().map(|member| (member.id, context(member))).collect();
     let first = bootstrap(&peers);
     wal.append(&first.entries, Some(&first.hard_state), true)?;
-    Ok(first)
+    Ok(RestoredLog { entries: Vec::new(), ..first })
 }
 
 pub(super) fn reopen(
@@ -78,11 +86,12 @@ pub(super) fn reopen(
     wal: WalOptions,
     options: &BootOptions,
 ) -> Result<Log, FatalError> {
-    let (mut wal, replay) = Wal::open_newest(disk.clone(), dir, wal).map_err(|error| match error {
-        WalError::Locked(locked) => DataError::InUse { dir: options.data_dir.clone(), locked },
-        source @ WalError::Io { .. } => DataError::OpenWal { dir: dir.to_owned(), source },
-        source => DataError::WalDamaged { dir: dir.to_owned(), source },
-    })?;
+    let (mut wal, replay, entries) =
+        Wal::open_indexed(disk.clone(), dir, wal).map_err(|error| match error {
+            WalError::Locked(locked) => DataError::InUse { dir: options.data_dir.clone(), locked },
+            source @ WalError::Io { .. } => DataError::OpenWal { dir: dir.to_owned(), source },
+            source => DataError::WalDamaged { dir: dir.to_owned(), source },
+        })?;
     if replay.repaired {
         tracing::warn!(dir = %dir.display(), "repaired a torn tail of the write-ahead log");
     }
@@ -91,7 +100,7 @@ pub(super) fn reopen(
     // The process may have been killed between making the log and writing its first entries. The log of a member
     // that joins is empty until the leader has reached it.
     let founder = options.cluster.state == ClusterState::New;
-    let empty = replay.entries.is_empty() && replay.start.index() == 0;
+    let empty = entries.last_index().is_none() && replay.start.index() == 0;
     let mut restored = RestoredLog::from(replay);
     if empty && (founder || options.joining.is_some()) {
         let members = match &options.joining {
@@ -102,5 +111,5 @@ pub(super) fn reopen(
             restored = first_entries(&mut wal, &members)?;
         }
     }
-    Ok(Log { member_id: metadata.node_id(), cluster_id: metadata.cluster_id(), wal, restored })
+    Ok(Log { member_id: metadata.node_id(), cluster_id: metadata.cluster_id(), wal, restored, entries })
 }

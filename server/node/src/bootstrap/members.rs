@@ -4,7 +4,7 @@ use super::{BootOptions, install};
 use crate::{DataError, FatalError};
 use oxetcd_api::etcdserverpb::Metadata;
 use oxetcd_config::{ClusterState, Config};
-use oxetcd_consensus::{OsDisk, RestoredLog, Wal, raftpb::SnapshotMetadata};
+use oxetcd_consensus::{OsDisk, RestoredLog, Wal, raftpb::SnapshotMetadata, wal::WalEntries};
 use oxetcd_datadir::{
     Database, EngineHome, Offline,
     members::{Established, Occasion, RaftFiles, establish},
@@ -14,6 +14,7 @@ use oxetcd_storage::{Buffer, Table};
 use prost::Message;
 use std::{
     path::{Path, PathBuf},
+    sync::Arc,
     time::Duration,
 };
 
@@ -65,6 +66,7 @@ impl MemberStart {
         &self,
         buffer: &Buffer,
         log: &RestoredLog,
+        entries: &WalEntries,
         id: u64,
     ) -> Result<Established, FatalError> {
         let applied = meta::applied(buffer)?.index;
@@ -72,7 +74,8 @@ impl MemberStart {
         if (applied, log.snapshot_term) != (log.snapshot_index, 1) {
             self.check_owner(buffer, id)?;
         }
-        let files = RaftFiles { log, snap_dir: &self.snap_dir, wal_dir: Some(&self.wal_dir) };
+        let files =
+            RaftFiles { log, entries: Some(entries), snap_dir: &self.snap_dir, wal_dir: Some(&self.wal_dir) };
         let occasion = if self.is_forced { Occasion::ForcedStart(id) } else { Occasion::Start(id) };
         let established = establish(buffer, &files, occasion)?;
         self.check_owner(buffer, id)?;
@@ -98,9 +101,9 @@ impl MemberStart {
     /// # Errors
     /// Only the refusal. The start itself reports any other failure, with its way out.
     pub(crate) fn try_takeover(&self) -> Result<Vec<Member>, FatalError> {
-        let Some((buffer, log, id)) = self.read_foreign() else { return Ok(Vec::new()) };
+        let Some((buffer, log, entries, id)) = self.read_foreign() else { return Ok(Vec::new()) };
         buffer.begin().put(Table::Meta, meta::V2_STALE, "");
-        match self.establish(&buffer, &log, id) {
+        match self.establish(&buffer, &log, &entries, id) {
             Ok(established) => Ok(established.membership.members.into_values().collect()),
             Err(refusal @ FatalError::Data(DataError::NotTakenOver(_))) => Err(refusal),
             Err(_) => Ok(Vec::new()),
@@ -108,17 +111,17 @@ impl MemberStart {
     }
 
     /// The database, the log and the member's id, if etcd wrote them last and the log continues the database.
-    fn read_foreign(&self) -> Option<(Buffer, RestoredLog, u64)> {
+    fn read_foreign(&self) -> Option<(Buffer, RestoredLog, WalEntries, u64)> {
         let file = install::go_path(&self.snap_dir);
         if !file.exists() || EngineHome::found_in(&self.snap_dir).is_some() || Database::is_ours(&file) {
             return None;
         }
         let buffer = Buffer::new(Offline::File(file).open_engine(LOCK_WAIT).ok()?);
-        let replay = Wal::read_newest(&OsDisk, &self.wal_dir).ok()?;
+        let (replay, entries) = Wal::read_indexed(Arc::new(OsDisk), &self.wal_dir).ok()?;
         let id = Metadata::decode(replay.metadata.clone()).ok()?.node_id();
         let log = RestoredLog::from(replay);
-        let logged = log.snapshot_index..=log.snapshot_index + log.entries.len() as u64;
-        logged.contains(&meta::applied(&buffer).ok()?.index).then_some((buffer, log, id))
+        let logged = log.snapshot_index..=entries.last_index().unwrap_or(log.snapshot_index);
+        logged.contains(&meta::applied(&buffer).ok()?.index).then_some((buffer, log, entries, id))
     }
 }
 
@@ -137,7 +140,11 @@ pub(crate) fn establish_received(
         conf_state: metadata.conf_state.clone().unwrap_or_default(),
         ..RestoredLog::default()
     };
-    log_warnings(&establish(buffer, &RaftFiles { log: &log, snap_dir, wal_dir: None }, Occasion::Snapshot)?);
+    log_warnings(&establish(
+        buffer,
+        &RaftFiles { log: &log, entries: None, snap_dir, wal_dir: None },
+        Occasion::Snapshot,
+    )?);
     Ok(())
 }
 

@@ -12,7 +12,7 @@ use super::{
 use crate::{DataError, FatalError};
 use oxetcd_config::ClusterConfig;
 use oxetcd_consensus::{
-    Disk, Node, NodeConfig, OsDisk, RestoredLog, SnapStore, Wal, WalOptions, replica::Start,
+    Disk, Node, NodeConfig, OsDisk, SnapStore, Wal, WalOptions, replica::Start, wal::WalEntries,
 };
 use oxetcd_datadir::{DatadirError, EngineHome, EngineOptions, members::Established};
 use oxetcd_lease::LeaseConfig;
@@ -86,6 +86,8 @@ pub struct Booted {
     pub(crate) remotes: Vec<Member>,
     pub(crate) node: Node,
     pub(crate) wal: Wal,
+    pub(crate) entries: WalEntries,
+    pub(crate) wal_dir: PathBuf,
     pub(crate) machine: Machine,
     /// The engine's kind and location, and its current directory.
     pub(crate) home: EngineHome,
@@ -116,7 +118,7 @@ fn disks(metrics: &Metrics) -> (Arc<dyn Disk>, Arc<dyn Disk>) {
 ///
 /// # Errors
 /// When it is in use, damaged, incomplete or another member's.
-pub(crate) fn boot(options: &BootOptions) -> Result<Booted, FatalError> {
+pub(crate) fn boot(options: &BootOptions, cache_limit_bytes: usize) -> Result<Booted, FatalError> {
     let member_dir = options.data_dir.join("member");
     let snap_dir = member_dir.join("snap");
     let wal_dir = options.wal_dir.clone().unwrap_or_else(|| member_dir.join("wal"));
@@ -125,7 +127,7 @@ pub(crate) fn boot(options: &BootOptions) -> Result<Booted, FatalError> {
     let wal_options = WalOptions { fsync: options.fsync, ..WalOptions::default() };
     let known = Wal::exists(&*disk, &wal_dir);
     let is_founder = options.joining.as_ref().is_none_or(|joining| joining.is_founder);
-    let home = engine_home(options, &snap_dir)?;
+    let home = engine_home(options, &snap_dir)?.with_cache_limit(cache_limit_bytes);
     // Open the WAL first: the process that holds its lock owns the other files too. It is dropped last.
     let reopened = if known { Some(reopen(&disk, &wal_dir, wal_options, options)?) } else { None };
     let mut log;
@@ -146,7 +148,7 @@ pub(crate) fn boot(options: &BootOptions) -> Result<Booted, FatalError> {
     let snapshots = SnapStore::new(snap_disk, &snap_dir);
     let state = install::catch_up(&home, state, &log.restored, &path)?;
     let applied = state.applied()?.index;
-    check_together(&log.restored, applied, &wal_dir)?;
+    check_together(log.last_index(), applied, &wal_dir)?;
     let (established, machine, compaction) = load(state.buffer, &mut log, options).map_err(unreadable)?;
     defragment_if_worth_it(machine.buffer(), options.defrag_threshold_mb)?;
     if known && options.force_new_cluster {
@@ -160,7 +162,7 @@ pub(crate) fn boot(options: &BootOptions) -> Result<Booted, FatalError> {
         ..NodeConfig::new(log.member_id)
     };
     let snapshot_index = log.restored.snapshot_index;
-    let node = Node::new(&config, log.restored)?;
+    let node = Node::on_wal(&config, log.restored, log.entries.clone())?;
     rollback.commit(state.dir.as_deref());
     // A volatile engine needs the snapshot's database again at the next start.
     let needed = if home.is_volatile() { snapshot_index } else { applied + 1 };
@@ -174,6 +176,8 @@ pub(crate) fn boot(options: &BootOptions) -> Result<Booted, FatalError> {
         remotes: options.joining.as_ref().map(|joining| joining.members.clone()).unwrap_or_default(),
         node,
         wal: log.wal,
+        entries: log.entries,
+        wal_dir: wal_dir.clone(),
         machine,
         home,
         engine_dir: state.dir,
@@ -191,7 +195,8 @@ fn load(
     log: &mut Log,
     options: &BootOptions,
 ) -> Result<(Established, Machine, Option<Compaction>), FatalError> {
-    let established = MemberStart::of_boot(options).establish(&buffer, &log.restored, log.member_id)?;
+    let established =
+        MemberStart::of_boot(options).establish(&buffer, &log.restored, &log.entries, log.member_id)?;
     members::log_warnings(&established);
     log.restored.conf_state = established.membership.raft.to_conf_state();
     let (machine, compaction) = Machine::open(buffer, options.leases)?;
@@ -282,8 +287,8 @@ fn check_layout(buffer: &Buffer, known: bool, wal_dir: &Path) -> Result<(), Fata
 
 /// An engine and a log that were put together from different members would lose writes silently.
 /// A log that has lost its end cannot be told from a stale copy, whose original holds later writes.
-fn check_together(log: &RestoredLog, applied: u64, wal_dir: &Path) -> Result<(), FatalError> {
-    if let Some(last) = oxetcd_datadir::short_log_end(log.snapshot_index, &log.entries, applied) {
+fn check_together(last: u64, applied: u64, wal_dir: &Path) -> Result<(), FatalError> {
+    if last < applied {
         return Err(DataError::WalBehindEngine { dir: wal_dir.to_owned(), applied, last }.into());
     }
     Ok(())

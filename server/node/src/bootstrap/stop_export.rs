@@ -76,7 +76,7 @@ impl StopExport {
             return Ok(None);
         }
         // Hold the WAL's lock: the official etcd may be waiting for this process to exit.
-        let (log, _) = Wal::open_newest(self.disk.clone(), &self.wal_dir, self.wal_options)?;
+        let (log, ..) = Wal::open_indexed(self.disk.clone(), &self.wal_dir, self.wal_options)?;
         let written = self.write_file(path, &export, end);
         log.seal()?;
         written.map(|()| Some(index))

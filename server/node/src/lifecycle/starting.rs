@@ -10,6 +10,7 @@ use crate::{
     },
     coordination::{data_loss::Returning, discover, join},
     observe::transport::{count_refusals, count_reloads},
+    overload::MemoryBudget,
     peer::PeerClient,
     startup::{Running, Started, boot_options, lease_config, run, run_on_datastore},
     tls::Secure,
@@ -132,7 +133,8 @@ impl PreparedNode {
             // Only autopilot founds the cluster, never `--initial-cluster`.
             (options.joining, options.cluster.state) = (autopilot::joining(config)?, ClusterState::Existing);
         }
-        let booted = tokio::task::spawn_blocking(move || boot(&options)).await??;
+        let cache_limit_bytes = MemoryBudget::of(config).cache_bytes();
+        let booted = tokio::task::spawn_blocking(move || boot(&options, cache_limit_bytes)).await??;
         if self.is_restart && !config.member.force_new_cluster {
             Returning::new(&booted).verify(config, &self.client).await?;
         }

@@ -34,6 +34,9 @@ pub(crate) trait Sink: Send + Sync {
     /// The size of the entries that wait to be applied.
     fn unapplied_bytes(&self) -> usize;
 
+    /// The space in use in the database, as last measured.
+    fn database_bytes(&self) -> u64;
+
     /// Blocks until the entry at `index` is applied. Fails if the apply loop has stopped.
     fn wait_applied(&self, index: u64) -> Result<(), FatalError>;
 

@@ -2,6 +2,7 @@
 //!
 //! The parts are fixed, so that none can starve another: a full write buffer never keeps a response from leaving.
 
+use oxetcd_config::{Config, DatastoreConfig};
 use std::path::{Path, PathBuf};
 
 /// The default is this fraction of the available memory. The rest is for the key index, caches and the allocator's slack.
@@ -12,6 +13,26 @@ const FALLBACK_BYTES: u64 = 1 << 30;
 const MIN_BYTES: u64 = 16 << 20;
 /// A larger write buffer or event queue only adds delay.
 const MAX_QUEUE_BYTES: usize = 256 << 20;
+/// The budget that justifies one more async worker and one more thread for long reads. Between them, they keep several
+/// megabytes in buffers and in the allocator's per-thread heaps.
+const BYTES_PER_THREAD: usize = 32 << 20;
+/// With fewer, one slow request would stop all others.
+const MIN_THREADS: usize = 2;
+
+/// The number of async workers for clients. Tokio's own variable overrides it.
+pub fn async_workers(config: &Config) -> usize {
+    let given = std::env::var("TOKIO_WORKER_THREADS").ok().and_then(|count| count.parse().ok());
+    given.unwrap_or_else(|| MemoryBudget::of(config).threads()).max(MIN_THREADS)
+}
+
+/// The capacity of the cache of an external database's records. Only the default yields to the budget.
+pub fn datastore_cache_bytes(config: &Config) -> u64 {
+    let datastore = config.datastore();
+    let is_chosen =
+        datastore.is_cache_flag_set || datastore.cache_bytes != DatastoreConfig::default().cache_bytes;
+    let limit_bytes = if is_chosen { u64::MAX } else { MemoryBudget::of(config).cache_bytes() as u64 };
+    datastore.cache_bytes.min(limit_bytes)
+}
 
 /// The memory for work in flight.
 #[derive(Clone, Copy, Debug)]
@@ -27,6 +48,24 @@ impl MemoryBudget {
         // Sums of a few parts must not overflow.
         let bytes = bytes.clamp(MIN_BYTES, (usize::MAX / 4) as u64);
         MemoryBudget { total_bytes: bytes as usize }
+    }
+
+    pub(crate) fn of(config: &Config) -> Self {
+        MemoryBudget::new(config.features.memory_budget_bytes())
+    }
+
+    /// The number of async workers, and also of threads for long reads.
+    pub(crate) fn threads(self) -> usize {
+        self.threads_on(std::thread::available_parallelism().map_or(1, usize::from))
+    }
+
+    fn threads_on(self, cores: usize) -> usize {
+        cores.min(self.total_bytes / BYTES_PER_THREAD).max(MIN_THREADS)
+    }
+
+    /// The most that an engine's cache takes by default, in addition to the budget.
+    pub(crate) fn cache_bytes(self) -> usize {
+        self.total_bytes / 2
     }
 
     /// For requests until they are answered, and responses until they have left.
@@ -64,7 +103,7 @@ impl MemoryBudget {
         (self.total_bytes / 8).min(MAX_QUEUE_BYTES)
     }
 
-    /// For applied entries that followers may need.
+    /// For applied entries that followers may need. Older ones are read from the WAL.
     pub(crate) fn log_bytes(self) -> usize {
         self.total_bytes / 8
     }
@@ -126,6 +165,22 @@ mod tests {
                 .find(|(name, _)| Path::new(name) == path)
                 .map(|(_, text)| (*text).to_owned())
         })
+    }
+
+    #[test]
+    fn threads_follow_the_budget_and_the_cores() {
+        let threads = |mib: u64, cores| MemoryBudget::new(Some(mib << 20)).threads_on(cores);
+        assert_eq!([threads(16, 64), threads(256, 64), threads(4096, 64), threads(4096, 1)], [2, 8, 64, 2]);
+    }
+
+    #[test]
+    fn only_the_default_of_the_datastore_cache_follows_the_budget() {
+        let cache_mib = |flags: &str| {
+            datastore_cache_bytes(&Config::parse_flags(flags.split(' ').map(str::to_owned)).unwrap()) >> 20
+        };
+        assert_eq!(cache_mib("--memory-budget-bytes=67108864"), 32);
+        assert_eq!(cache_mib("--memory-budget-bytes=1073741824"), 256);
+        assert_eq!(cache_mib("--memory-budget-bytes=67108864 --datastore-cache-bytes=268435456"), 256);
     }
 
     #[test]

@@ -6,6 +6,7 @@ mod memory;
 
 pub(crate) use client::Client;
 pub(crate) use memory::MemoryBudget;
+pub use memory::{async_workers, datastore_cache_bytes};
 pub(crate) use oxetcd_admission::ClientId;
 
 use client::Reporter;
@@ -41,15 +42,13 @@ impl Admission {
         metrics.queues.overload.budget_bytes.set(memory.total_bytes as i64);
         let reporter = Arc::new(Reporter::new(metrics.clone()));
         let of_memory = reporter.clone();
-        // Two at least, because a read may wait for its disk.
-        let cores = std::thread::available_parallelism().map_or(2, |cores| cores.get().max(2));
         Admission {
             memory,
             connections: Memory::new(memory.connections_bytes(), move |account, shortage| {
                 of_memory.short_of_memory(account, shortage);
             }),
             spooled_bytes: Arc::default(),
-            threads: Threads::new(cores, memory.suspended_reads()),
+            threads: Threads::new(memory.threads(), memory.suspended_reads()),
             exclusive: Mutex::default(),
             reporter,
             wrappers: Default::default(),

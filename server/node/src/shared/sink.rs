@@ -80,6 +80,10 @@ impl Sink for Shared {
         self.position.unapplied_bytes.load(Ordering::Relaxed)
     }
 
+    fn database_bytes(&self) -> u64 {
+        self.size.lock().in_use_bytes
+    }
+
     fn wait_applied(&self, index: u64) -> Result<(), FatalError> {
         self.applied_waits.until(index).blocking_recv().map_err(|_| FatalError::ApplyEnded)
     }

@@ -127,7 +127,7 @@ fn share(
     let logins = Logins::from_config(config)?;
     logins.replaced(machine.auth().revision());
     let archiver = crate::workers::archiving::open(config, &metrics, &machine)?;
-    let memory = MemoryBudget::new(config.features.memory_budget_bytes());
+    let memory = MemoryBudget::of(config);
     machine.store().set_part_bytes(memory.part_bytes());
     let shared = Arc::new_cyclic(|weak| Shared {
         peers: with_raft::transport(

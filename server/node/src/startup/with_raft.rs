@@ -6,7 +6,7 @@ use crate::{
     bootstrap::Booted,
     log::{
         Read,
-        raft::{BacklogLimit, Inbox, MemberHost, RaftLog, RaftLoop, Snapshotter},
+        raft::{BacklogLimit, Inbox, MemberHost, RaftLog, RaftLoop, Snapshotter, WalSpace},
     },
     overload::MemoryBudget,
     peer::Dialer,
@@ -21,7 +21,10 @@ use oxetcd_consensus::{
 use oxetcd_metrics::Metrics;
 use oxetcd_peer::{PeerConfig, Peers};
 use std::{
-    sync::{Arc, Weak, atomic::AtomicBool},
+    sync::{
+        Arc, Weak,
+        atomic::{AtomicBool, AtomicU64},
+    },
     thread,
     time::Duration,
 };
@@ -35,11 +38,13 @@ pub(crate) fn run(
 ) -> Result<Running, FatalError> {
     let (inbox, inputs) = Inbox::new();
     let (snapshots, snapshot_wanted) = (Arc::new(booted.snapshots), Arc::new(AtomicBool::new(false)));
+    let logged_bytes = Arc::new(AtomicU64::new(booted.entries.bytes_after(booted.snapshot_index)));
     let snapshotter = Snapshotter {
         store: snapshots.clone(),
         index: booted.snapshot_index.into(),
         is_wanted: snapshot_wanted.clone(),
         interval: config.raft.snapshot_count,
+        logged_bytes: logged_bytes.clone(),
         is_outdated: booted.is_snapshot_outdated.into(),
         is_engine_volatile: booted.home.is_volatile(),
         metrics: metrics.clone(),
@@ -73,7 +78,8 @@ pub(crate) fn run(
             sink: shared.clone(),
             snapshot_wanted,
             metrics: shared.metrics.clone(),
-            max_wals: config.raft.max_wals as usize,
+            logged_bytes,
+            space: WalSpace::new(booted.wal_dir, booted.entries, config.raft.max_wals as usize),
             max_snapshots: config.raft.max_snapshots as usize,
             max_learners: config.cluster.max_learners,
         };

@@ -11,11 +11,13 @@ mod peer_host;
 mod raft_loop;
 mod send_snapshot;
 mod snapshots;
+mod wal_space;
 
 pub(crate) use inbox::Inbox;
 pub(crate) use peer_host::{BacklogLimit, MemberHost};
 pub(crate) use raft_loop::RaftLoop;
 pub(crate) use snapshots::Snapshotter;
+pub(crate) use wal_space::WalSpace;
 
 use super::{Log, MemberProgress, Read, ReadWaiter, Replication, Sink, Stopped};
 use crate::FatalError;

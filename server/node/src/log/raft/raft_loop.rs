@@ -7,15 +7,14 @@ use super::{
     conf_change,
     host::ReplicaHost,
     inbox::{Mail, Rounds},
+    wal_space::WalSpace,
 };
 use crate::{
     DataLoss, Divergence, FatalError, MembershipError,
     log::{Committed, Entry, Event, Payload, Read, Sink, Snapshot},
-    overload::background,
 };
 use oxetcd_consensus::{
     Node, Replica, SnapStore, Transport, Wal,
-    disk::DiskFile,
     node::LostEntries,
     raftpb,
     replica::{self, Work},
@@ -25,7 +24,7 @@ use oxetcd_peer::Peers;
 use std::{
     sync::{
         Arc,
-        atomic::{AtomicBool, Ordering},
+        atomic::{AtomicBool, AtomicU64, Ordering},
     },
     time::{Duration, Instant},
 };
@@ -40,9 +39,10 @@ pub(crate) struct RaftLoop {
     pub(crate) sink: Arc<dyn Sink>,
     /// Asks the [`Snapshotter`](super::Snapshotter) for a snapshot.
     pub(crate) snapshot_wanted: Arc<AtomicBool>,
+    /// Counts appended entries for the snapshotter.
+    pub(crate) logged_bytes: Arc<AtomicU64>,
     pub(crate) metrics: Arc<Metrics>,
-    /// `--max-wals`; 0 keeps all files.
-    pub(crate) max_wals: usize,
+    pub(crate) space: WalSpace,
     /// `--max-snapshots`; 0 keeps all files.
     pub(crate) max_snapshots: usize,
     pub(crate) max_learners: usize,
@@ -68,6 +68,7 @@ impl RaftLoop {
         let peers = self.peers.clone();
         let host = ReplicaHost { sink, peers: &peers };
         let (started, mut stop, mut round) = (Instant::now(), false, Vec::new());
+        let mut space_check_at = Duration::ZERO;
         loop {
             while let Some(work) = self.replica.work(started.elapsed(), &host)? {
                 self.carry_out(work, sink)?;
@@ -77,6 +78,11 @@ impl RaftLoop {
             }
             self.inbox.next(started + self.replica.deadline(), &mut round);
             let now = started.elapsed();
+            if now >= space_check_at {
+                space_check_at = now + WalSpace::CHECK_INTERVAL;
+                self.replica.set_wal_limit(self.space.limit_bytes(sink.database_bytes()));
+                self.space.purge_unpinned(&mut self.wal)?;
+            }
             for mail in round.drain(..) {
                 match mail {
                     Mail::Input(input) => self.replica.input(input, now, &host)?,
@@ -95,7 +101,9 @@ impl RaftLoop {
             Work::SaveSnapshot(snapshot) => self.snapshots.save(&snapshot)?,
             Work::RecordSnapshot(record) => self.wal.save_snapshot(&record)?,
             Work::Append { entries, hard_state, sync } => {
+                let before_bytes = self.wal.written_bytes();
                 self.wal.append(&entries, hard_state.as_ref(), sync)?;
+                self.logged_bytes.fetch_add(self.wal.written_bytes() - before_bytes, Ordering::Relaxed);
                 if !entries.is_empty() {
                     self.metrics.queues.append_entries.observe(entries.len() as f64);
                 }
@@ -106,9 +114,7 @@ impl RaftLoop {
                     self.snapshots.purge_before(index, self.max_snapshots)?;
                 }
                 self.wal.release_to(index);
-                if self.max_wals > 0 {
-                    close_later(self.wal.unlink_old(self.max_wals)?);
-                }
+                self.space.purge(&mut self.wal)?;
             }
             Work::Restore(snapshot) => {
                 let metadata = snapshot.metadata.unwrap_or_default();
@@ -188,20 +194,4 @@ fn explain(node: &Node, error: FatalError) -> FatalError {
     }
     let diverged = |index| MembershipError::Diverged { id, evidence: Divergence::Entry { index } }.into();
     node.diverged_at().map_or(error, diverged)
-}
-
-/// Closes unlinked WAL segments on another thread, with pauses, so that freeing their blocks does not delay syncs.
-fn close_later(files: Vec<Box<dyn DiskFile>>) {
-    const PAUSE: Duration = Duration::from_millis(100);
-    if files.is_empty() {
-        return;
-    }
-    tracing::info!(files = files.len(), "purged write-ahead log files");
-    // If no thread can be started, they are closed here.
-    let _ = background::with_low_priority("purge", move || {
-        for file in files {
-            drop(file);
-            std::thread::sleep(PAUSE);
-        }
-    });
 }

@@ -14,6 +14,9 @@ use std::{
     time::Instant,
 };
 
+/// A snapshot is also due after this much log, which bounds the WAL's files and what a start reads. It is about two segments.
+const INTERVAL_BYTES: u64 = 128 << 20;
+
 /// Saves snapshots so that the write-ahead log can be truncated, and offers them to raft for lagging members.
 pub(crate) struct Snapshotter {
     pub(crate) store: Arc<SnapStore>,
@@ -23,6 +26,8 @@ pub(crate) struct Snapshotter {
     pub(crate) is_wanted: Arc<AtomicBool>,
     /// Entries between two snapshots (`--snapshot-count`).
     pub(crate) interval: u64,
+    /// What the WAL has grown by since the last snapshot that was saved here.
+    pub(crate) logged_bytes: Arc<AtomicU64>,
     /// Whether the newest snapshot is unreadable or names the wrong members, so that etcd could not start from it.
     pub(crate) is_outdated: AtomicBool,
     /// A volatile engine is rebuilt from the whole log at each start, so no snapshot is saved.
@@ -38,7 +43,9 @@ impl Snapshotter {
             snapshot.data = Some(Bytes::new());
             inbox.send(Input::OfferSnapshot(Box::new(snapshot)));
         }
-        let interval = if self.is_outdated.load(Ordering::Relaxed) { 1 } else { self.interval };
+        let is_log_large = self.logged_bytes.load(Ordering::Relaxed) >= INTERVAL_BYTES;
+        let interval =
+            if is_log_large || self.is_outdated.load(Ordering::Relaxed) { 1 } else { self.interval };
         let is_due = sink.applied() >= self.index.load(Ordering::Relaxed).saturating_add(interval);
         if (force || is_due) && !self.is_engine_volatile {
             self.save(sink, inbox)?;
@@ -57,6 +64,7 @@ impl Snapshotter {
         if index <= self.index.load(Ordering::Relaxed) {
             return Ok(());
         }
+        self.logged_bytes.store(0, Ordering::Relaxed);
         let began = Instant::now();
         self.store.save(&snapshot)?;
         self.metrics.disk.snap_save.observe(began.elapsed().as_secs_f64());

@@ -1,0 +1,85 @@
+//! Starts a node from its stored log, after checking that log.
+
+use std::collections::VecDeque;
+
+use raft::{RaftState, RawNode};
+
+use super::{LogCache, LossGuard, Node, NodeConfig, NodeError, RestoredLog, Timeouts, convert, logger};
+use crate::pb::raftpb;
+use crate::wal::WalEntries;
+
+impl Node {
+    /// Starts a node from its stored log.
+    ///
+    /// # Errors
+    /// [`NodeError::InvalidConfig`], or [`NodeError::InvalidLog`] if the log has gaps, ends before what the
+    /// state machine has applied, or begins after it.
+    pub fn new(config: &NodeConfig, log: RestoredLog) -> Result<Node, NodeError> {
+        Node::start(config, log, None)
+    }
+
+    /// As [`Node::new`], for a [`Replica`](crate::Replica) whose entries are in `wal` instead of `log`. The host must append to
+    /// the WAL that this handle came with.
+    ///
+    /// # Errors
+    /// As [`Node::new`].
+    #[doc(hidden)]
+    pub fn on_wal(config: &NodeConfig, log: RestoredLog, wal: WalEntries) -> Result<Node, NodeError> {
+        Node::start(config, log, Some(wal))
+    }
+
+    fn start(config: &NodeConfig, log: RestoredLog, wal: Option<WalEntries>) -> Result<Node, NodeError> {
+        let base = log.snapshot_index;
+        let last = check_entries(&log, wal.as_ref())?;
+        let applied = config.applied.max(base);
+        // The commit index is written lazily, so the applied index may be higher.
+        let commit = log.hard_state.commit().max(applied);
+        if commit > last {
+            let text = format!("it ends at index {last}, but {commit} was committed or applied");
+            return Err(NodeError::InvalidLog(text));
+        }
+        let timeouts = config.election_seed.map(Timeouts::new);
+        let mut config = config.to_raft();
+        config.applied = applied;
+        config.validate()?;
+        let mut hard_state = convert::hard_state_in(&log.hard_state);
+        hard_state.commit = commit;
+        let vote = (hard_state.term, hard_state.vote);
+        let store = LogCache::new(
+            RaftState::new(hard_state, convert::conf_state_in(&log.conf_state)),
+            (base, log.snapshot_term),
+            wal,
+            log.entries.into_iter().map(convert::entry_in).collect(),
+        );
+        let raw = RawNode::new(&config, store, &logger::logger())?;
+        Ok(Node {
+            raw,
+            last_read_id: 0,
+            timeouts,
+            vote,
+            vote_number: 0,
+            persisted_number: 0,
+            snapshot_index: 0,
+            leaving_in: 0,
+            loss_guard: LossGuard::default(),
+            deferred_reads: Vec::new(),
+            changes: VecDeque::new(),
+            catch_up_window_bytes: u64::MAX,
+        })
+    }
+}
+
+/// Checks that the entries of `wal` and then those of `log` continue its snapshot. Returns the last index.
+fn check_entries(log: &RestoredLog, wal: Option<&WalEntries>) -> Result<u64, NodeError> {
+    let last_on_disk = wal.and_then(WalEntries::last_index).unwrap_or(log.snapshot_index);
+    let mut terms = wal.map(WalEntries::terms).unwrap_or_default();
+    terms.extend(log.entries.iter().map(raftpb::Entry::term));
+    let is_consecutive = (last_on_disk + 1..).zip(&log.entries).all(|(index, entry)| entry.index() == index);
+    if !is_consecutive || terms.contains(&0) {
+        return Err(NodeError::InvalidLog("entries are missing".to_owned()));
+    }
+    if ![log.snapshot_term].iter().chain(&terms).is_sorted() {
+        return Err(NodeError::InvalidLog("entries of an older term after newer ones".to_owned()));
+    }
+    Ok(last_on_disk + log.entries.len() as u64)
+}

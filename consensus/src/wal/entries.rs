@@ -1,0 +1,131 @@
+//! Reads a WAL's entries back from its files, so that a log need not fit into memory.
+
+use std::ops::RangeInclusive;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use super::decode::{Next, SegmentReader, decode};
+use super::encode::ENTRY;
+use super::error::{WalError, io_error};
+use super::index::{LogIndex, Run};
+use crate::disk::{Disk, Open};
+use crate::pb::raftpb::Entry;
+
+/// The entries of a log, read on demand.
+///
+/// A handle that came with a [`Wal`](super::Wal) follows its appends, whose entries can be read once they are synced. That WAL
+/// purges no segment that the handle still refers to. Clones share their state.
+#[derive(Clone)]
+pub struct WalEntries(Arc<Mutex<Indexed>>);
+
+pub(super) struct Indexed {
+    disk: Arc<dyn Disk>,
+    dir: PathBuf,
+    pub(super) index: LogIndex,
+}
+
+impl WalEntries {
+    pub(super) fn new(disk: Arc<dyn Disk>, dir: &Path, index: LogIndex) -> Self {
+        WalEntries(Arc::new(Mutex::new(Indexed { disk, dir: dir.to_owned(), index })))
+    }
+
+    pub(super) fn lock(&self) -> MutexGuard<'_, Indexed> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The index of the last entry; `None` if none follows the snapshot.
+    pub fn last_index(&self) -> Option<u64> {
+        self.lock().index.last_index()
+    }
+
+    /// The term of the entry at `index`. It reads no file.
+    pub fn term(&self, index: u64) -> Option<u64> {
+        self.lock().index.run_of(index).map(|run| run.term)
+    }
+
+    /// About the size on disk of the entries after `index`.
+    pub fn bytes_after(&self, index: u64) -> u64 {
+        self.lock().index.bytes_after(index)
+    }
+
+    /// The sequence number of the oldest segment that must not be purged.
+    pub fn oldest_segment(&self) -> Option<u64> {
+        self.lock().index.runs().front().map(|run| run.extent.segment.sequence)
+    }
+
+    /// Forgets the entries after `index`. They stay in the files until an append replaces them.
+    pub fn truncate_after(&self, index: u64) {
+        self.lock().index.truncate_after(index);
+    }
+
+    /// Reads the entries of `range`, a few at a time, and verifies their checksums. An error is the last item.
+    pub fn read(&self, mut range: RangeInclusive<u64>) -> impl Iterator<Item = Result<Entry, WalError>> + '_ {
+        let mut buffered = Some(Vec::new().into_iter());
+        std::iter::from_fn(move || {
+            let index = range.next()?;
+            if buffered.as_ref()?.len() == 0 {
+                buffered = None;
+                match self.rest_of_run(index) {
+                    Ok(entries) => buffered = Some(entries.into_iter()),
+                    Err(error) => return Some(Err(error)),
+                }
+            }
+            buffered.as_mut()?.next().map(Ok)
+        })
+    }
+
+    /// The entry at `index`, and those after it in its run.
+    fn rest_of_run(&self, index: u64) -> Result<Vec<Entry>, WalError> {
+        let log = self.lock();
+        let run = log.index.run_of(index).ok_or(WalError::NoSegmentFor(index))?;
+        let mut entries = read_run(log.disk.as_ref(), &log.dir, &run)?;
+        entries.retain(|entry| entry.index() >= index);
+        Ok(entries)
+    }
+
+    /// The terms in the order of the log, each at least once.
+    pub(crate) fn terms(&self) -> Vec<u64> {
+        self.lock().index.runs().iter().map(|run| run.term).collect()
+    }
+
+    /// Lets the WAL purge the entries up to `index`.
+    pub(crate) fn discard_to(&self, index: u64) {
+        self.lock().index.discard_to(index);
+    }
+
+    /// The index up to which entries must be discarded so that at most `kept_bytes` remain; `None` if they all fit.
+    pub(crate) fn excess_over(&self, kept_bytes: u64) -> Option<u64> {
+        self.lock().index.excess_over(kept_bytes)
+    }
+}
+
+/// Reads all entries of `index` into memory.
+pub(super) fn read_all(disk: &dyn Disk, dir: &Path, index: &LogIndex) -> Result<Vec<Entry>, WalError> {
+    let mut entries = Vec::new();
+    for run in index.runs() {
+        entries.extend(read_run(disk, dir, run)?);
+    }
+    Ok(entries)
+}
+
+fn read_run(disk: &dyn Disk, dir: &Path, run: &Run) -> Result<Vec<Entry>, WalError> {
+    let path = dir.join(run.extent.segment.file_name());
+    let file = disk.open(&path, Open::Read).map_err(io_error("open", &path))?;
+    let mut reader = SegmentReader::new(file, &path, run.extent.crc)?;
+    reader.restrict(run.extent.start..run.extent.end);
+    let mut entries = Vec::new();
+    for index in run.first..=run.last {
+        let entry: Entry = loop {
+            match reader.next()? {
+                Next::Record(record) if record.kind == ENTRY => break decode(&record, &path)?,
+                Next::Record(_) => {}
+                Next::End | Next::Torn => return Err(reader.corrupt(reader.offset(), "an entry is missing")),
+            }
+        };
+        if (entry.index(), entry.term()) != (index, run.term) {
+            return Err(reader.corrupt(reader.offset(), "an entry is not the one that was written"));
+        }
+        entries.push(entry);
+    }
+    Ok(entries)
+}

@@ -1,0 +1,130 @@
+//! A sparse index of a WAL: the term of each entry, and where to read it.
+//!
+//! The files also hold entries that a later leader has replaced. The index describes only the valid ones, as a list of *runs*.
+//! It takes about 300 KiB for each GiB of log.
+
+use std::collections::VecDeque;
+
+use super::name::SegmentName;
+
+/// A run ends at this size. Reading an entry begins at the start of its run.
+const RUN_BYTES: u64 = 256 << 10;
+
+/// The place of one record, or of several in a row.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Extent {
+    pub(super) segment: SegmentName,
+    pub(super) start: u64,
+    pub(super) end: u64,
+    /// The rolling checksum before the first record, without which that could not be verified.
+    pub(super) crc: u32,
+}
+
+/// Consecutive entries of one term in one segment, with no replaced entry between them.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Run {
+    pub(super) first: u64,
+    pub(super) last: u64,
+    pub(super) term: u64,
+    pub(super) extent: Extent,
+    /// The size of all earlier runs, discarded ones included. Only differences have a meaning.
+    bytes_before: u64,
+}
+
+impl Run {
+    fn bytes(&self) -> u64 {
+        self.extent.end - self.extent.start
+    }
+}
+
+/// The runs of a log, oldest first and without a gap.
+#[derive(Debug, Default)]
+pub(super) struct LogIndex {
+    runs: VecDeque<Run>,
+    /// Whether replaced entries follow the last run in its file. It must not grow then, or a reader would return those.
+    is_truncated: bool,
+}
+
+impl LogIndex {
+    /// Adds an entry, which replaces the one at its index and all later ones.
+    pub(super) fn push(&mut self, index: u64, term: u64, extent: Extent) {
+        let previous = index.saturating_sub(1);
+        self.truncate_after(previous);
+        // Only a leader's snapshot leaves a gap, and that replaces all entries before it.
+        if self.last_index() != Some(previous) {
+            self.clear();
+        }
+        let may_grow = !std::mem::take(&mut self.is_truncated);
+        if let Some(run) = self.runs.back_mut()
+            && may_grow
+            && run.term == term
+            && run.extent.segment == extent.segment
+            && run.bytes() < RUN_BYTES
+        {
+            run.last = index;
+            run.extent.end = extent.end;
+        } else {
+            self.runs.push_back(Run {
+                first: index,
+                last: index,
+                term,
+                extent,
+                bytes_before: self.end_bytes(),
+            });
+        }
+    }
+
+    /// Forgets the entries after `index`.
+    pub(super) fn truncate_after(&mut self, index: u64) {
+        while let Some(run) = self.runs.back_mut()
+            && run.last > index
+        {
+            self.is_truncated = true;
+            if run.first > index {
+                self.runs.pop_back();
+            } else {
+                run.last = index;
+            }
+        }
+    }
+
+    /// Forgets the runs that hold nothing after `index`.
+    pub(super) fn discard_to(&mut self, index: u64) {
+        self.runs.drain(..self.runs.partition_point(|run| run.last <= index));
+    }
+
+    pub(super) fn clear(&mut self) {
+        self.runs.clear();
+    }
+
+    pub(super) fn runs(&self) -> &VecDeque<Run> {
+        &self.runs
+    }
+
+    pub(super) fn last_index(&self) -> Option<u64> {
+        self.runs.back().map(|run| run.last)
+    }
+
+    /// The run that holds the entry at `index`.
+    pub(super) fn run_of(&self, index: u64) -> Option<Run> {
+        let run = self.runs.get(self.runs.partition_point(|run| run.last < index))?;
+        (run.first <= index).then_some(*run)
+    }
+
+    /// The size of the runs that hold entries after `index`.
+    pub(super) fn bytes_after(&self, index: u64) -> u64 {
+        let first = self.runs.get(self.runs.partition_point(|run| run.last <= index));
+        first.map_or(0, |run| self.end_bytes() - run.bytes_before)
+    }
+
+    /// The index up to which entries must be discarded so that at most `kept_bytes` remain; `None` if they all fit.
+    pub(super) fn excess_over(&self, kept_bytes: u64) -> Option<u64> {
+        let kept_from = self.end_bytes().saturating_sub(kept_bytes);
+        let excess_runs = self.runs.partition_point(|run| run.bytes_before < kept_from);
+        Some(self.runs[excess_runs.checked_sub(1)?].last)
+    }
+
+    fn end_bytes(&self) -> u64 {
+        self.runs.back().map_or(0, |run| run.bytes_before + run.bytes())
+    }
+}

@@ -1,0 +1,233 @@
+//! Creates, opens and reads a WAL: with its entries in memory, or *indexed*, which leaves them on disk.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use super::encode::Encoder;
+use super::entries::{WalEntries, read_all};
+use super::error::{WalError, io_error};
+use super::index::LogIndex;
+use super::replay::{self, Replay, Tail};
+use super::segments::Segments;
+use super::settle::{keep_broken, settle, sync_parent};
+use super::{Wal, WalOptions};
+use crate::disk::{Disk, Open};
+use crate::pb::{raftpb, walpb};
+
+impl Wal {
+    /// Creates a log, atomically: its first segment is written under a temporary name. `dir` may exist, and its other files stay.
+    ///
+    /// # Errors
+    /// [`WalError::Exists`] if there is one, [`WalError::Io`] on an I/O error.
+    pub fn create(
+        disk: Arc<dyn Disk>,
+        dir: &Path,
+        metadata: &[u8],
+        options: WalOptions,
+    ) -> Result<Wal, WalError> {
+        if Wal::exists(disk.as_ref(), dir) {
+            return Err(WalError::Exists(dir.to_owned()));
+        }
+        disk.create_dir(dir).map_err(io_error("create", dir))?;
+        sync_parent(disk.as_ref(), dir)?;
+        let mut segments = Segments::new(disk.clone(), dir, Vec::new(), options.segment_bytes);
+        segments.take_next()?;
+        // Again, now that the temporary file's lock keeps other processes out.
+        if Wal::exists(disk.as_ref(), dir) {
+            return Err(WalError::Exists(dir.to_owned()));
+        }
+        let mut wal = Wal {
+            segments,
+            options,
+            metadata: metadata.to_vec(),
+            hard_state: None,
+            last_index: 0,
+            encoder: Encoder::new(0),
+            offset: 0,
+            synced: 0,
+            written_bytes: 0,
+            poisoned: None,
+            entries: None,
+        };
+        wal.put_header();
+        wal.encoder.snapshot(&walpb::Snapshot { index: Some(0), term: Some(0), conf_state: None });
+        wal.write_and_sync()?;
+        wal.segments.name_last(0)?;
+        Ok(wal)
+    }
+
+    /// Opens a log for writing, from a snapshot record (index 0 for the beginning). A torn tail is
+    /// truncated, and everything returned is durable.
+    ///
+    /// # Errors
+    /// [`WalError::NotFound`] without a log, [`WalError::Locked`] if another process has it; the other
+    /// variants say what is wrong with the files, which are then left as they were.
+    pub fn open(
+        disk: Arc<dyn Disk>,
+        dir: &Path,
+        start: &walpb::Snapshot,
+        options: WalOptions,
+    ) -> Result<(Wal, Replay), WalError> {
+        if options.fsync {
+            settle(disk.as_ref(), dir)?;
+        }
+        Wal::open_settled(disk, dir, start, options)
+    }
+
+    fn open_settled(
+        disk: Arc<dyn Disk>,
+        dir: &Path,
+        start: &walpb::Snapshot,
+        options: WalOptions,
+    ) -> Result<(Wal, Replay), WalError> {
+        let (mut replay, tail) = replay::scan(disk.as_ref(), dir, start, Open::Write)?;
+        replay.entries = read_all(disk.as_ref(), dir, &tail.index)?;
+        Wal::resume(disk, dir, replay, tail, options)
+    }
+
+    /// Repairs the end of a scanned log, and prepares to append there.
+    fn resume(
+        disk: Arc<dyn Disk>,
+        dir: &Path,
+        mut replay: Replay,
+        mut tail: Tail,
+        options: WalOptions,
+    ) -> Result<(Wal, Replay), WalError> {
+        replay.repaired = tail.torn;
+        if let Some((name, file)) = tail.segments.last_mut() {
+            let path = dir.join(name.file_name());
+            if tail.torn {
+                keep_broken(disk.as_ref(), &path, file.as_ref());
+                tracing::warn!(path = %path.display(), offset = tail.offset, "truncated a torn record at the end of the WAL");
+            }
+            // Sectors of an incomplete write may follow the last record. They must be removed durably, or a
+            // later torn write in front of them would look like corruption.
+            file.set_len(tail.offset).map_err(io_error("truncate", &path))?;
+            if options.fsync {
+                file.sync_data().map_err(io_error("sync", &path))?;
+            }
+            file.allocate(options.segment_bytes).map_err(io_error("allocate", &path))?;
+        }
+        let mut wal = Wal {
+            segments: Segments::new(disk, dir, tail.segments, options.segment_bytes),
+            options,
+            metadata: replay.metadata.to_vec(),
+            hard_state: Some(replay.hard_state).filter(|state| *state != raftpb::HardState::default()),
+            last_index: tail.last_index,
+            encoder: Encoder::new(tail.crc),
+            offset: tail.offset,
+            synced: tail.offset,
+            written_bytes: 0,
+            poisoned: None,
+            entries: None,
+        };
+        // A later start may read from this segment on.
+        if tail.lacks_header {
+            tracing::warn!(dir = %dir.display(), "the newest WAL segment has lost its header, and may have lost entries");
+            wal.put_header();
+            wal.write_and_sync()?;
+        }
+        Ok((wal, replay))
+    }
+
+    /// Opens a log at its newest snapshot record that is not above the last commit index: where a member
+    /// restarts.
+    ///
+    /// # Errors
+    /// As [`Wal::open`].
+    pub fn open_newest(
+        disk: Arc<dyn Disk>,
+        dir: &Path,
+        options: WalOptions,
+    ) -> Result<(Wal, Replay), WalError> {
+        if options.fsync {
+            settle(disk.as_ref(), dir)?;
+        }
+        let start = replay::newest_snapshot(disk.as_ref(), dir)?;
+        Wal::open_settled(disk, dir, &start, options)
+    }
+
+    /// Reads a log from where a member would restart, without changing it. A torn tail is skipped.
+    ///
+    /// # Errors
+    /// As [`Wal::open`].
+    pub fn read_newest(disk: &dyn Disk, dir: &Path) -> Result<Replay, WalError> {
+        let (replay, tail) = scan_unused(disk, dir)?;
+        let entries = read_all(disk, dir, &tail.index);
+        // A writer that has started since the scan may have purged segments.
+        replay::refuse_in_use(disk, dir)?;
+        Ok(Replay { entries: entries?, ..replay })
+    }
+
+    /// As [`Wal::create`], with a handle that reads the entries back.
+    ///
+    /// # Errors
+    /// As [`Wal::create`].
+    #[doc(hidden)]
+    pub fn create_indexed(
+        disk: Arc<dyn Disk>,
+        dir: &Path,
+        metadata: &[u8],
+        options: WalOptions,
+    ) -> Result<(Wal, WalEntries), WalError> {
+        let mut wal = Wal::create(disk.clone(), dir, metadata, options)?;
+        let entries = WalEntries::new(disk, dir, LogIndex::default());
+        wal.entries = Some(entries.clone());
+        Ok((wal, entries))
+    }
+
+    /// As [`Wal::open_newest`], but the entries stay on disk: the [`Replay`] has none.
+    ///
+    /// # Errors
+    /// As [`Wal::open`].
+    #[doc(hidden)]
+    pub fn open_indexed(
+        disk: Arc<dyn Disk>,
+        dir: &Path,
+        options: WalOptions,
+    ) -> Result<(Wal, Replay, WalEntries), WalError> {
+        if options.fsync {
+            settle(disk.as_ref(), dir)?;
+        }
+        let start = replay::newest_snapshot(disk.as_ref(), dir)?;
+        let (replay, mut tail) = replay::scan(disk.as_ref(), dir, &start, Open::Write)?;
+        let entries = WalEntries::new(disk.clone(), dir, std::mem::take(&mut tail.index));
+        let (mut wal, replay) = Wal::resume(disk, dir, replay, tail, options)?;
+        wal.entries = Some(entries.clone());
+        Ok((wal, replay, entries))
+    }
+
+    /// As [`Wal::read_newest`], but the entries stay on disk: the [`Replay`] has none.
+    ///
+    /// # Errors
+    /// As [`Wal::open`].
+    #[doc(hidden)]
+    pub fn read_indexed(disk: Arc<dyn Disk>, dir: &Path) -> Result<(Replay, WalEntries), WalError> {
+        let (replay, tail) = scan_unused(disk.as_ref(), dir)?;
+        Ok((replay, WalEntries::new(disk, dir, tail.index)))
+    }
+
+    /// The entries after the snapshot record `start`. It takes no lock: the caller ensures that nothing writes meanwhile.
+    ///
+    /// # Errors
+    /// As [`Wal::open`].
+    #[doc(hidden)]
+    pub fn entries_after(
+        disk: Arc<dyn Disk>,
+        dir: &Path,
+        start: &walpb::Snapshot,
+    ) -> Result<WalEntries, WalError> {
+        let (_, tail) = replay::scan(disk.as_ref(), dir, start, Open::Read)?;
+        Ok(WalEntries::new(disk, dir, tail.index))
+    }
+}
+
+/// Scans a log that no process is writing, from where a member would restart.
+fn scan_unused(disk: &dyn Disk, dir: &Path) -> Result<(Replay, Tail), WalError> {
+    replay::refuse_in_use(disk, dir)?;
+    let scanned =
+        replay::newest_snapshot(disk, dir).and_then(|start| replay::scan(disk, dir, &start, Open::Read));
+    // If a writer has opened the log since, the scan may be inconsistent.
+    replay::refuse_in_use(disk, dir)?;
+    scanned
+}

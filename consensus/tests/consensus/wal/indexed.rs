@@ -1,0 +1,70 @@
+//! Entries that are read back from the files, against a vector as the model.
+
+use std::sync::Arc;
+
+use oxetcd_consensus::{Wal, disk::MemDisk, raftpb::Entry};
+use proptest::prelude::*;
+
+use super::support::*;
+
+#[derive(Clone, Debug)]
+enum Step {
+    /// Replaces this many entries at the end, in a new term, by entries of these lengths.
+    Append(usize, Vec<usize>),
+    /// Forgets this many entries, and continues in the same term, as a forced new cluster does.
+    Truncate(usize),
+    Reopen,
+}
+
+fn step() -> impl Strategy<Value = Step> {
+    let lengths = prop::collection::vec(prop_oneof![20 => 0..300usize, 1 => Just(100_000)], 1..6);
+    prop_oneof![
+        6 => (prop_oneof![3 => Just(0), 1 => 1..8usize], lengths).prop_map(|(back, lengths)| Step::Append(back, lengths)),
+        1 => (1..4usize).prop_map(Step::Truncate),
+        1 => Just(Step::Reopen),
+    ]
+}
+
+proptest! {
+    #![proptest_config(cases())]
+
+    #[test]
+    fn any_suffix_reads_as_it_was_last_written(
+        segment_bytes in prop::sample::select(vec![2048, 1 << 20]),
+        steps in prop::collection::vec((step(), any::<prop::sample::Index>()), 1..30),
+    ) {
+        let disk = MemDisk::new();
+        create(&disk, segment_bytes).close().unwrap();
+        let open = || Wal::open_indexed(Arc::new(disk.clone()), &dir(), options(segment_bytes)).unwrap();
+        let (mut wal, _, mut entries) = open();
+        let mut model: Vec<Entry> = Vec::new();
+        let mut term = 1;
+        for (step, from) in steps {
+            let (replaced, lengths) = match step {
+                Step::Append(replaced, lengths) => {
+                    term += u64::from(replaced > 0);
+                    (replaced, lengths)
+                }
+                Step::Truncate(count) => {
+                    entries.truncate_after(model.len().saturating_sub(count) as u64);
+                    (count, vec![301])
+                }
+                Step::Reopen => {
+                    wal.seal().unwrap();
+                    (wal, _, entries) = open();
+                    (0, vec![1])
+                }
+            };
+            let kept = model.len().saturating_sub(replaced);
+            model.truncate(kept);
+            model.extend((kept as u64 + 1..).zip(lengths).map(|(index, len)| entry(term, index, len)));
+            wal.append(&model[kept..], Some(&state(term, 0)), true).unwrap();
+
+            let expected = &model[from.index(model.len())..];
+            let read: Result<Vec<_>, _> = entries.read(expected[0].index()..=model.len() as u64).collect();
+            prop_assert!(read.unwrap() == expected);
+            prop_assert_eq!(entries.last_index(), Some(model.len() as u64));
+            prop_assert!(model.iter().all(|entry| entries.term(entry.index()) == entry.term));
+        }
+    }
+}

@@ -1,0 +1,85 @@
+//! Bounds the disk space of the write-ahead log: how much is kept for lagging followers, and when segments are removed.
+
+use crate::{FatalError, overload::background};
+use oxetcd_consensus::{Wal, disk::DiskFile, wal::WalEntries};
+use std::{path::PathBuf, time::Duration};
+
+/// What followers may lack even of a small database, if the disk has room.
+const MIN_KEPT_BYTES: u64 = 1 << 30;
+
+/// See the module's header.
+pub(crate) struct WalSpace {
+    dir: PathBuf,
+    entries: WalEntries,
+    /// `--max-wals`; 0 keeps all files.
+    max_wals: usize,
+    /// The oldest segment that raft needed at the last purge.
+    pinned_segment: Option<u64>,
+}
+
+impl WalSpace {
+    /// How often the limit is computed, and segments are looked for that raft no longer needs.
+    pub(super) const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+    pub(crate) fn new(dir: PathBuf, entries: WalEntries, max_wals: usize) -> Self {
+        WalSpace { dir, entries, max_wals, pinned_segment: None }
+    }
+
+    /// The most entries to keep for followers.
+    pub(super) fn limit_bytes(&self, database_bytes: u64) -> u64 {
+        let disk = rustix::fs::statvfs(&self.dir);
+        let free_bytes = disk.map_or(u64::MAX, |disk| disk.f_bavail.saturating_mul(disk.f_frsize));
+        limit_bytes(database_bytes, free_bytes.saturating_add(self.entries.bytes_after(0)))
+    }
+
+    /// Removes the segments beyond `--max-wals` that neither a restart nor a follower needs.
+    pub(super) fn purge(&mut self, wal: &mut Wal) -> Result<(), FatalError> {
+        self.pinned_segment = self.entries.oldest_segment();
+        if self.max_wals > 0 {
+            close_later(wal.unlink_old(self.max_wals)?);
+        }
+        Ok(())
+    }
+
+    /// Purges again if raft has let go of segments that the last purge had to leave.
+    pub(super) fn purge_unpinned(&mut self, wal: &mut Wal) -> Result<(), FatalError> {
+        if self.pinned_segment.is_some() && self.pinned_segment != self.entries.oldest_segment() {
+            self.purge(wal)?;
+        }
+        Ok(())
+    }
+}
+
+/// Beyond the size of the database, a snapshot is cheaper than the entries. And they get only half of the space that would be
+/// free without them, because a slow follower must never fill its leader's disk.
+fn limit_bytes(database_bytes: u64, available_bytes: u64) -> u64 {
+    database_bytes.max(MIN_KEPT_BYTES).min(available_bytes / 2)
+}
+
+/// Closes unlinked WAL segments on another thread, with pauses, so that freeing their blocks does not delay syncs.
+fn close_later(files: Vec<Box<dyn DiskFile>>) {
+    const PAUSE: Duration = Duration::from_millis(100);
+    if files.is_empty() {
+        return;
+    }
+    tracing::info!(files = files.len(), "purged write-ahead log files");
+    // If no thread can be started, they are closed here.
+    let _ = background::with_low_priority("purge", move || {
+        for file in files {
+            drop(file);
+            std::thread::sleep(PAUSE);
+        }
+    });
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_limit_follows_the_database_and_yields_to_a_small_disk() {
+        assert_eq!(limit_bytes(1 << 20, 100 << 30), 1 << 30);
+        assert_eq!(limit_bytes(8 << 30, 100 << 30), 8 << 30);
+        assert_eq!(limit_bytes(8 << 30, 600 << 20), 300 << 20);
+    }
+}
