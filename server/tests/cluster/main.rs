@@ -10,6 +10,8 @@ mod autopilot;
 mod awaited_lines;
 mod bumped;
 mod chaos;
+#[cfg(target_os = "linux")]
+mod container;
 mod corruption;
 mod damage;
 mod doctor;

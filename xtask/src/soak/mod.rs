@@ -3,6 +3,7 @@
 //! No request may fail, memory must be stable after a warm-up, and at the end the member's metrics must match the
 //! requests and events exactly.
 
+mod container;
 mod load;
 mod verdict;
 
@@ -28,7 +29,7 @@ const LOOK_EVERY: Duration = Duration::from_secs(5);
 #[command(args_conflicts_with_subcommands = true)]
 pub(crate) struct Options {
     #[command(subcommand)]
-    random: Option<RandomTest>,
+    long_form: Option<LongForm>,
     /// Duration.
     #[arg(long, default_value_t = 10.0)]
     minutes: f64,
@@ -45,9 +46,11 @@ pub(crate) struct Options {
 
 /// Long forms of the tests that CI runs briefly.
 #[derive(Subcommand)]
-enum RandomTest {
+enum LongForm {
     /// Add, remove, wipe, clone, move and kill members under load, also beside official ones.
     Life(life::Options),
+    /// Take a cluster whose data exceed its containers through every ordinary event, and check its memory.
+    Container(container::Options),
     /// Send random requests to the official server and to ours.
     Differential(differential::Options),
     /// Cut the power of a member under load.
@@ -55,10 +58,11 @@ enum RandomTest {
 }
 
 pub(crate) fn run(options: &Options) -> Result<()> {
-    match &options.random {
-        Some(RandomTest::Life(options)) => life::run(options),
-        Some(RandomTest::Differential(options)) => differential::run(options),
-        Some(RandomTest::Cuts(options)) => cuts::run(options),
+    match &options.long_form {
+        Some(LongForm::Life(options)) => life::run(options),
+        Some(LongForm::Differential(options)) => differential::run(options),
+        Some(LongForm::Cuts(options)) => cuts::run(options),
+        Some(LongForm::Container(options)) => container::run(options),
         None => full_load(options),
     }
 }
