@@ -84,3 +84,14 @@ pub fn drop_page_cache(file: &File, offset: u64, length: u64) -> io::Result<()> 
     rustix::fs::fadvise(file, offset, std::num::NonZeroU64::new(length), rustix::fs::Advice::DontNeed)?;
     Ok(())
 }
+
+/// Starts to read a range of `file` into the page cache, if the system supports that. It does not wait for the data.
+#[doc(hidden)]
+#[cfg_attr(not(target_os = "linux"), allow(unused_variables))]
+pub fn read_ahead(file: &File, offset: u64, length: u64) {
+    // No length would mean the rest of the file.
+    #[cfg(target_os = "linux")]
+    if let length @ Some(_) = std::num::NonZeroU64::new(length) {
+        let _ = rustix::fs::fadvise(file, offset, length, rustix::fs::Advice::WillNeed);
+    }
+}

@@ -37,6 +37,7 @@ mod meta;
 mod page;
 mod page_set;
 mod plan;
+mod prefetch;
 mod read_ahead;
 mod reader;
 mod retire;

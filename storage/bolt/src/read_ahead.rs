@@ -75,6 +75,10 @@ impl<S: ReadAt> ReadAt for ReadAhead<'_, S> {
         self.source.read_exact_at(rest, offset)
     }
 
+    fn will_need(&self, offset: u64, length: u64) {
+        self.source.will_need(offset, length);
+    }
+
     fn total_bytes(&self) -> io::Result<u64> {
         self.source.total_bytes()
     }

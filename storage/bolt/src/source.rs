@@ -27,9 +27,16 @@ pub trait ReadAt {
     /// # Errors
     /// On an I/O error.
     fn total_bytes(&self) -> io::Result<u64>;
+
+    /// A hint that these bytes are read soon. They may lie beyond the end. The default does nothing.
+    fn will_need(&self, _offset: u64, _length: u64) {}
 }
 
 impl ReadAt for File {
+    fn will_need(&self, offset: u64, length: u64) {
+        oxetcd_storage::fs::read_ahead(self, offset, length);
+    }
+
     fn read_exact_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()> {
         FileExt::read_exact_at(self, buffer, offset)
     }
@@ -63,6 +70,10 @@ impl ReadAt for Vec<u8> {
 }
 
 impl<S: ReadAt + ?Sized> ReadAt for &S {
+    fn will_need(&self, offset: u64, length: u64) {
+        (**self).will_need(offset, length);
+    }
+
     fn read_exact_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()> {
         (**self).read_exact_at(buffer, offset)
     }
@@ -156,6 +167,10 @@ impl Drop for LockedFile {
 }
 
 impl ReadAt for LockedFile {
+    fn will_need(&self, offset: u64, length: u64) {
+        self.file().will_need(offset, length);
+    }
+
     fn read_exact_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()> {
         self.reads.read_exact_at(self.file(), buffer, offset)
     }

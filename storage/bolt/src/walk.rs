@@ -7,6 +7,7 @@
 use crate::{
     Error, ReadAt, Result,
     page::{Bounds, Page},
+    prefetch::Prefetch,
     read_ahead::ReadAhead,
 };
 
@@ -25,12 +26,15 @@ struct Frame {
     page: Page,
     /// The child to visit next; the one being visited is the one before.
     next: usize,
+    /// The first child that was not announced to the source.
+    unannounced: usize,
 }
 
 /// See the module's header.
 pub(crate) struct Walk<'a, S> {
     source: ReadAhead<'a, S>,
     bounds: Bounds,
+    prefetch: Prefetch,
     /// Taken by the first step.
     root: Option<Root>,
     /// The start key, until the first leaf is reached.
@@ -45,7 +49,15 @@ impl<'a, S: ReadAt> Walk<'a, S> {
     /// A walk over the pages that can hold `from` and what follows it.
     pub(crate) fn new(source: &'a S, bounds: Bounds, root: Root, from: &'a [u8]) -> Self {
         let source = ReadAhead::new(source, bounds);
-        Walk { source, bounds, root: Some(root), from: Some(from), stack: Vec::new(), spare: Vec::new() }
+        Walk {
+            source,
+            bounds,
+            prefetch: Prefetch::new(bounds.page_bytes),
+            root: Some(root),
+            from: Some(from),
+            stack: Vec::new(),
+            spare: Vec::new(),
+        }
     }
 
     /// The next page, and the index of its first element at or after the start key.
@@ -60,7 +72,8 @@ impl<'a, S: ReadAt> Walk<'a, S> {
         if page.is_leaf() {
             self.from = None;
         }
-        self.stack.push(Frame { page, next: first });
+        self.prefetch.note(page.overflow());
+        self.stack.push(Frame { page, next: first, unannounced: first });
         Ok(self.stack.last().map(|frame| (&frame.page, frame.next)))
     }
 
@@ -92,6 +105,10 @@ impl<'a, S: ReadAt> Walk<'a, S> {
         }
         while let Some(frame) = self.stack.last_mut() {
             if !frame.page.is_leaf() && frame.next < frame.page.count() {
+                if frame.next >= frame.unannounced {
+                    let upcoming = (frame.next..frame.page.count()).map(|at| frame.page.child(at));
+                    frame.unannounced = frame.next + self.prefetch.announce(&self.source, upcoming);
+                }
                 let id = frame.page.child(frame.next);
                 frame.next += 1;
                 return self.load_child(id).map(Some);

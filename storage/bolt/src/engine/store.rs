@@ -18,7 +18,7 @@ use super::{
 };
 use crate::{
     Error, LockedFile, ReadAt, Reader, Result, check::mark_visited, format::LEAF, meta::Meta, page::Page,
-    page_set::PageSet, walk::Root,
+    page_set::PageSet, prefetch::Prefetch, walk::Root,
 };
 use bytes::Bytes;
 use oxetcd_storage::Table;
@@ -156,7 +156,7 @@ fn change_buckets(
     change.buckets(reader.root(), &buckets)
 }
 
-/// The pages of all trees. Each level is read in the file's order, so that the kernel can read ahead; of leaves only
+/// The pages of all trees. Each level is read in the file's order, and announced ahead; of leaves only
 /// the headers are read.
 fn used_pages(reader: &Reader<&LockedFile>) -> Result<PageSet> {
     let (source, bounds) = (reader.source(), reader.bounds());
@@ -172,10 +172,17 @@ fn used_pages(reader: &Reader<&LockedFile>) -> Result<PageSet> {
         Ok(())
     })?;
     let mut used = PageSet::default();
+    let mut prefetch = Prefetch::new(bounds.page_bytes);
     while !level.is_empty() {
         level.sort_unstable();
-        for id in std::mem::take(&mut level) {
+        let ids = std::mem::take(&mut level);
+        let mut unannounced = 0;
+        for (at, &id) in ids.iter().enumerate() {
+            if at >= unannounced {
+                unannounced = at + prefetch.announce(source, ids[at..].iter().copied());
+            }
             let header = bounds.header(source, id)?;
+            prefetch.note(header.overflow);
             mark_visited(&mut used, id, header.overflow)?;
             if header.kind != LEAF {
                 let branch = Page::load(source, bounds, id, Vec::new())?;

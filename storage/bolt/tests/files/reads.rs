@@ -85,3 +85,55 @@ fn a_scan_reads_many_pages_at_a_time_and_all_before_a_bad_one() {
     // Two meta pages, and ten records a leaf.
     assert_eq!(scan(52 * 4096).0, 500);
 }
+
+/// A file behind a page cache that starts empty. It counts the reads that would wait for the disk.
+struct Cold {
+    file: Vec<u8>,
+    cached_pages: std::cell::RefCell<std::collections::BTreeSet<u64>>,
+    waits: Cell<usize>,
+}
+
+impl ReadAt for Cold {
+    fn read_exact_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()> {
+        let before = self.cached_pages.borrow().len();
+        self.will_need(offset, buffer.len() as u64);
+        self.waits.set(self.waits.get() + usize::from(self.cached_pages.borrow().len() > before));
+        self.file.read_exact_at(buffer, offset)
+    }
+
+    fn total_bytes(&self) -> io::Result<u64> {
+        self.file.total_bytes()
+    }
+
+    fn will_need(&self, offset: u64, length: u64) {
+        self.cached_pages.borrow_mut().extend(offset / 4096..(offset + length).div_ceil(4096));
+    }
+}
+
+#[test]
+fn a_scan_of_scattered_leaves_announces_them_and_a_lookup_does_not() {
+    const RECORDS: u32 = 10_000;
+    let dir = tempfile::tempdir().unwrap();
+    let engine = Bolt::open(dir.path().join("db")).unwrap();
+    let write = |numbers: &mut dyn Iterator<Item = u32>| {
+        let mut batch = Batch::new();
+        numbers
+            .for_each(|number| _ = batch.put(Table::Key, number.to_be_bytes().to_vec(), value(number, 388)));
+        engine.commit(&batch, Durability::Synced).unwrap();
+    };
+    write(&mut (0..RECORDS));
+    // Each commit moves every twentieth of the 1,000 leaves.
+    (0..20).for_each(|round| write(&mut (round * 7 % 20 * 10..RECORDS).step_by(200)));
+    let file = std::fs::read(dir.path().join("db")).unwrap();
+    let source = Cold { file, cached_pages: Default::default(), waits: Cell::new(0) };
+    let reader = Reader::new(&source).unwrap();
+    assert_eq!(reader.get(b"key", &7_u32.to_be_bytes()).unwrap(), Some(value(7, 388)));
+    assert!(source.cached_pages.borrow().len() < 16);
+    let mut visited = 0;
+    let visit = |_: &[u8], _: &[u8]| {
+        visited += 1;
+        ControlFlow::Continue(())
+    };
+    reader.scan(b"key", b"", visit).unwrap();
+    assert!(visited == RECORDS && source.waits.get() < 100, "{} waits", source.waits.get());
+}

@@ -1,0 +1,58 @@
+//! Tells the kernel which pages a pass over a tree reads next.
+//!
+//! In an aged file, most leaves do not follow their predecessor. The kernel's own read-ahead sees no pattern then, and each leaf
+//! would be one wait for the disk. Announced pages are fetched in parallel, and neighbours in one request.
+
+use crate::ReadAt;
+
+/// About the most that is announced at once. The WAL's syncs queue behind it: for 17 ms at 125 MB/s.
+const WINDOW_BYTES: u64 = 2 << 20;
+/// And the most runs, each of which may be a request: 21 ms at 3,000 IOPS.
+const WINDOW_RUNS: u64 = 64;
+/// A gap of this size is read too, which costs a cloud disk less than another request.
+const GAP_BYTES: u64 = 32 << 10;
+/// Linux ignores what an advice has beyond the device's read-ahead size, which is at least this by default.
+const ADVICE_BYTES: u64 = 128 << 10;
+/// A pass announces nothing before it has read this many runs, so lookups and short scans fetch only their own.
+const WARM_UP_RUNS: u64 = 8;
+
+/// The read-ahead of one pass.
+pub(crate) struct Prefetch {
+    page_bytes: u64,
+    runs_read: u64,
+    /// A branch does not store the lengths of its children. They are taken to be this, a slowly decaying maximum of those seen.
+    run_bytes: u64,
+}
+
+impl Prefetch {
+    pub(crate) fn new(page_bytes: u64) -> Self {
+        Prefetch { page_bytes, runs_read: 0, run_bytes: page_bytes }
+    }
+
+    /// Notes that a page with `overflow` further ones was read.
+    pub(crate) fn note(&mut self, overflow: u32) {
+        self.runs_read += 1;
+        let read_bytes = (u64::from(overflow) + 1) * self.page_bytes;
+        self.run_bytes = read_bytes.max(self.run_bytes - self.run_bytes / 16).min(ADVICE_BYTES);
+    }
+
+    /// Announces the first of the pages `upcoming`, and returns how many. They are never more than the pass has read, which bounds
+    /// the waste if it ends early.
+    pub(crate) fn announce(&self, source: &impl ReadAt, upcoming: impl Iterator<Item = u64>) -> usize {
+        if self.runs_read < WARM_UP_RUNS {
+            return 0;
+        }
+        let count = self.runs_read.min(WINDOW_RUNS).min(WINDOW_BYTES / self.run_bytes);
+        // The ids are not validated yet.
+        let mut offsets: Vec<u64> =
+            upcoming.take(count as usize).map(|id| id.saturating_mul(self.page_bytes)).collect();
+        offsets.sort_unstable();
+        for neighbours in offsets.chunk_by(|before, after| after - before <= self.run_bytes + GAP_BYTES) {
+            let end = neighbours[neighbours.len() - 1].saturating_add(self.run_bytes);
+            for offset in (neighbours[0]..end).step_by(ADVICE_BYTES as usize) {
+                source.will_need(offset, ADVICE_BYTES.min(end - offset));
+            }
+        }
+        offsets.len()
+    }
+}
