@@ -5,19 +5,26 @@
 //! visible at the compacted revision is deleted from the table and the index. The records are hashed along the way, for
 //! members to compare. After a crash the marker makes the compaction start again.
 //!
-//! Reading all records of a remote engine would take too long. There the batches go through the index instead, in key
-//! order, and no hash is computed.
+//! That scan reads the whole store, only for the sake of the hash. [Without the hash](Compaction::skip_hash), and always on a remote
+//! engine, the index names the superseded records instead. They are collected in groups of whole keys, and each group is deleted
+//! in revision order. That is the engine's order, and it makes a crash harmless: a tombstone goes only after all that it hides.
 
 use crate::{Error, Result, Store, hash::Hasher, log::Entry, marks, record, scan::Scan, shared::Shared};
 use bytes::Bytes;
 use oxetcd_api::Revision;
 use oxetcd_storage::{Durability, Step, Table};
-use std::{ops::ControlFlow, sync::Arc};
+use std::{
+    cmp::Reverse,
+    ops::ControlFlow,
+    sync::{Arc, atomic::Ordering},
+};
 
 /// Records deleted per step, and keys pruned per hold of the index lock.
 const STEP_RECORDS: usize = 32;
 /// Looking at so many keys of the index counts as processing one record.
 const KEYS_PER_RECORD: usize = 16;
+/// Deletions that are sorted together, in 6 MiB. Those of one key always are.
+const GROUP_RECORDS: usize = 1 << 18;
 
 /// The result of one compaction batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,8 +47,13 @@ pub struct Compaction {
     hash_counts: bool,
     hasher: Option<Hasher>,
     scan: Scan,
-    /// Where a walk through the index continues.
-    next_key: Vec<u8>,
+    has_begun: bool,
+    walks_index: bool,
+    /// Where the walk through the index continues; `None` at its end.
+    next_key: Option<Vec<u8>>,
+    /// Records that the walk has taken out of the index: the group that is growing, and the one being deleted, newest first.
+    collected: Vec<Entry>,
+    sorted: Vec<Entry>,
     removed: u64,
     done: bool,
 }
@@ -82,7 +94,11 @@ impl Compaction {
             hash_counts,
             hasher: None,
             scan,
-            next_key: Vec::new(),
+            has_begun: false,
+            walks_index: false,
+            next_key: Some(Vec::new()),
+            collected: Vec::new(),
+            sorted: Vec::new(),
             removed: 0,
             done: false,
         }
@@ -91,6 +107,12 @@ impl Compaction {
     /// The revision compacted at.
     pub fn revision(&self) -> i64 {
         self.revision
+    }
+
+    /// Makes it read only the records that it removes, instead of all. It then adds nothing to [`Store::compaction_hashes`].
+    /// Has no effect once it has begun.
+    pub fn skip_hash(&mut self) {
+        self.walks_index |= !self.has_begun;
     }
 
     /// Records removed so far.
@@ -112,8 +134,10 @@ impl Compaction {
         if shared.pins.any_below(self.revision) {
             return Ok(Progress::Waiting);
         }
-        let is_remote = shared.buffer.engine().remote().is_some();
-        let more = if is_remote { self.remove_by_index(limit)? } else { self.remove_by_scan(limit)? };
+        if !self.has_begun {
+            self.begin()?;
+        }
+        let more = if self.walks_index { self.remove_by_index(limit) } else { self.remove_by_scan(limit)? };
         if more {
             #[cfg(feature = "failpoints")]
             oxetcd_failpoints::hit("compactAfterCommitBatch");
@@ -127,8 +151,25 @@ impl Compaction {
         if let Some(hasher) = self.hasher.as_ref().filter(|_| self.hash_counts) {
             shared.hashes.add(hasher.finish());
         }
+        shared.has_unindexed_records.store(false, Ordering::Relaxed);
         self.done = true;
         Ok(Progress::Done)
+    }
+
+    /// Chooses between the scan and the walk through the index.
+    fn begin(&mut self) -> Result<()> {
+        let follows_unfinished = self.shared.has_unindexed_records.swap(true, Ordering::Relaxed);
+        if self.shared.buffer.engine().remote().is_some() {
+            // Other members may still need a record that its deletion would replace in the buffer. This also
+            // separates the deletions from those of the previous compaction.
+            self.shared.buffer.commit(Durability::Buffered)?;
+            self.walks_index = true;
+        } else if follows_unfinished {
+            // Only a scan finds what that one has left. A leftover put would revive its key once the key's tombstone is gone.
+            self.walks_index = false;
+        }
+        self.has_begun = true;
+        Ok(())
     }
 
     /// Hashes the next records, and removes the superseded ones among them. Returns whether there are more.
@@ -160,40 +201,58 @@ impl Compaction {
         Ok(more)
     }
 
-    /// Removes the superseded records of the next keys. Returns whether there are more.
-    fn remove_by_index(&mut self, limit: usize) -> Result<bool> {
-        let shared = &*self.shared;
-        if self.next_key.is_empty() {
-            // Other members may still need a record that its deletion would replace in the buffer. This also
-            // separates the deletions from those of the previous compaction.
-            shared.buffer.commit(Durability::Buffered)?;
-        }
+    /// Collects the superseded records of the next keys, or deletes those collected. Returns whether there are more.
+    fn remove_by_index(&mut self, limit: usize) -> bool {
+        // A remote engine orders the deletions itself. It cannot be scanned for leftovers, so a batch finishes its group.
+        let is_remote = self.shared.buffer.engine().remote().is_some();
+        let group_records = if is_remote { 1 } else { GROUP_RECORDS };
         let mut keys_left = limit.max(1).saturating_mul(KEYS_PER_RECORD);
-        while keys_left > 0 {
-            let (mut keys, mut entries, mut visited) = (Vec::new(), Vec::<Entry>::new(), 1);
-            let next_key = shared.index.histories(&self.next_key, |key, history| {
-                let before = entries.len();
-                entries.extend(history.superseded(self.revision));
-                keys.extend((entries.len() > before).then(|| key.to_vec()));
-                visited += 1;
-            });
-            for chunk in keys.chunks(STEP_RECORDS) {
-                shared.index.compact(chunk.iter().map(Vec::as_slice), self.revision);
-            }
-            for chunk in entries.chunks(STEP_RECORDS) {
-                let step = shared.buffer.begin();
-                chunk.iter().for_each(|entry| step.delete(Table::Key, rev_key(entry)));
-            }
-            if let Some(remote) = shared.buffer.engine().remote() {
-                let puts = entries.iter().filter(|entry| !entry.is_tombstone());
-                remote.compacted(puts.map(|entry| u64::from(entry.record.len())).sum());
-            }
-            self.removed += entries.len() as u64;
-            keys_left = keys_left.saturating_sub(visited + entries.len() * KEYS_PER_RECORD);
-            let Some(next_key) = next_key else { return Ok(false) };
-            self.next_key = next_key;
+        while keys_left > 0 || (is_remote && !self.sorted.is_empty()) {
+            let work = if !self.sorted.is_empty() {
+                self.delete_oldest((keys_left / KEYS_PER_RECORD).clamp(1, STEP_RECORDS)) * KEYS_PER_RECORD
+            } else if let Some(from) = self.next_key.take() {
+                let visited = self.collect_leaf(&from);
+                if self.collected.len() >= group_records || self.next_key.is_none() {
+                    self.sorted = std::mem::take(&mut self.collected);
+                    self.sorted.sort_unstable_by_key(|entry| Reverse(entry.revision()));
+                }
+                visited
+            } else {
+                break;
+            };
+            keys_left = keys_left.saturating_sub(work);
         }
-        Ok(true)
+        self.next_key.is_some() || !self.sorted.is_empty()
+    }
+
+    /// Moves the superseded versions of one leaf from the index to `collected`. Returns the work, in keys.
+    fn collect_leaf(&mut self, from: &[u8]) -> usize {
+        let mut keys = Vec::new();
+        let mut visited = 1;
+        self.next_key = self.shared.index.histories(from, |key, history| {
+            let before = self.collected.len();
+            self.collected.extend(history.superseded(self.revision));
+            keys.extend((self.collected.len() > before).then(|| key.to_vec()));
+            visited += 1;
+        });
+        for chunk in keys.chunks(STEP_RECORDS) {
+            self.shared.index.compact(chunk.iter().map(Vec::as_slice), self.revision);
+        }
+        visited
+    }
+
+    /// Deletes up to `count` records of `sorted` in one step. Returns how many.
+    fn delete_oldest(&mut self, count: usize) -> usize {
+        let oldest = self.sorted.split_off(self.sorted.len().saturating_sub(count));
+        let step = self.shared.buffer.begin();
+        oldest.iter().for_each(|entry| step.delete(Table::Key, rev_key(entry)));
+        drop(step);
+        if let Some(remote) = self.shared.buffer.engine().remote() {
+            let puts = oldest.iter().filter(|entry| !entry.is_tombstone());
+            remote.compacted(puts.map(|entry| u64::from(entry.record.len())).sum());
+        }
+        self.removed += oldest.len() as u64;
+        oldest.len()
     }
 
     /// Sets the "finished" marker, unless a later compaction has.

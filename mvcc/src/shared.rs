@@ -9,7 +9,7 @@ use crate::{
 use oxetcd_storage::Buffer;
 use std::sync::{
     Arc, OnceLock,
-    atomic::{AtomicI64, AtomicU64, AtomicUsize, Ordering},
+    atomic::{AtomicBool, AtomicI64, AtomicU64, AtomicUsize, Ordering},
 };
 
 /// State behind every handle.
@@ -18,6 +18,8 @@ pub(crate) struct Shared {
     pub(crate) index: Index,
     pub(crate) pins: Arc<Pins>,
     pub(crate) hashes: Hashes,
+    /// Whether a compaction has begun and not finished. It prunes the index ahead of its deletions.
+    pub(crate) has_unindexed_records: AtomicBool,
     /// Revision of the newest bump marker.
     pub(crate) bump: OnceLock<i64>,
     /// Bytes of the keys and values that were put since the store was opened.
@@ -40,6 +42,7 @@ impl Shared {
             index,
             pins: Pins::new(compacted),
             hashes: Hashes::default(),
+            has_unindexed_records: AtomicBool::new(false),
             bump: bump.map(OnceLock::from).unwrap_or_default(),
             put_bytes: AtomicU64::new(0),
             current: AtomicI64::new(current),

@@ -8,4 +8,5 @@ mod hash;
 mod large;
 mod large_writes;
 mod model;
+mod unhashed_compaction;
 mod work;
