@@ -180,6 +180,20 @@ impl FeatureGates {
         !self.is_named("LeaseCheckpoint") || self.enabled("LeaseCheckpoint")
     }
 
+    /// Whether a gate was switched on by its own name, rather than by default.
+    #[doc(hidden)]
+    pub fn is_requested(&self, name: &str) -> bool {
+        self.is_named(name) && self.enabled(name)
+    }
+
+    /// Setting the interval of the compaction hash check names that check, unless it is switched off.
+    pub(super) fn with_compact_check_time(mut self, is_set: bool) -> Self {
+        if is_set {
+            self.named.insert("CompactHashCheck");
+        }
+        self
+    }
+
     /// Whether a gate was set by its own name.
     pub(super) fn is_named(&self, name: &str) -> bool {
         self.named.contains(name)

@@ -276,6 +276,7 @@ impl Config {
                     ["corrupt-check-time", "compact-hash-check-time"]
                         .map(|flag| settings.duration(flag).wait()),
                 )
+                .with_compact_check_time(settings.is_given("compact-hash-check-time"))
                 .with_archive(ArchiveConfig::of(settings)?)
                 .with_autopilot(AutopilotConfig::of(settings)?)
                 .with_root_password_file(settings.path("root-password-file"))

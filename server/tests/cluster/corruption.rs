@@ -1,7 +1,7 @@
 //! A member whose data are not what they should be is found.
 
 use crate::harness::{
-    ask::{ANSWER_LIMIT, alarms, compact, connect, within},
+    ask::{self, ANSWER_LIMIT, alarms, compact, connect, within},
     cluster::{Cluster, program, require_ours},
     verdict::ask_until,
 };
@@ -114,5 +114,49 @@ async fn a_member_that_missed_the_compaction_of_an_emptied_store_starts() {
     ask_until(|| compact(&url)).await;
     cluster.restart(absent).await;
     cluster.put_everywhere("key", "again").await;
+    assert_eq!(alarms(&url).await, []);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_large_store_is_hashed_only_in_the_background_or_on_request() {
+    if !require_ours() {
+        return;
+    }
+    let mut cluster = Cluster::start_alone_with(3, &["--unsafe-no-fsync", "--election-timeout=3000"]).await;
+    let leader = cluster.leader().await;
+    let (victim, url) = (cluster.others(&[leader])[0], cluster.member(leader).url());
+    let value = "v".repeat(1 << 20);
+    for number in 0..140 {
+        let key = number.to_string();
+        ask_until(|| ask::put(&url, &key, &value)).await;
+    }
+    // The hash that a compaction leaves is as of the previous compacted revision.
+    let compact_and_hash = async || {
+        ask_until(|| put(&url)).await;
+        ask_until(|| compact(&url)).await;
+        let revision = ask_until(|| ask::get(&url, "any")).await.header.unwrap().revision;
+        ask_until(|| ask::hash_kv(&url, revision)).await
+    };
+    // After this one the member knows its size.
+    compact_and_hash().await;
+    let unhashed = compact_and_hash().await;
+    assert_eq!(unhashed.compact_revision, unhashed.hash_revision);
+    let peer = cluster.member(leader).peer_url().replace("http://", "");
+    let body = format!(r#"{{"revision":{}}}"#, unhashed.hash_revision);
+    let as_peer = move || oxetcd_testkit::http::http(&peer, "GET", "/members/hashkv", &body);
+    tokio::task::spawn_blocking(as_peer).await.unwrap();
+    assert_eq!(compact_and_hash().await.compact_revision, unhashed.hash_revision);
+
+    cluster.put_everywhere("key", "value").await;
+    cluster.member(victim).terminate().await;
+    damage(&cluster.member(victim).data_dir());
+    for is_deferred in [true, false] {
+        cluster.member(victim).launch();
+        assert!(!cluster.member(victim).end().await.success());
+        let log = cluster.member(victim).log();
+        assert!(log.contains("found data inconsistency with peers"), "{log}");
+        assert_eq!(log.contains("its hash will be compared while it serves"), is_deferred, "{log}");
+        cluster.member(victim).flags.push("--feature-gates=InitialCorruptCheck=true".to_owned());
+    }
     assert_eq!(alarms(&url).await, []);
 }

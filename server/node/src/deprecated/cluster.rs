@@ -17,7 +17,10 @@ pub mod corruption {
     use crate::deprecated::{Arc, MemberError, Shared, to_member_error};
 
     pub async fn check_at_start(member: &Arc<Shared>) -> Result<(), MemberError> {
-        crate::coordination::corruption::StartCheck::begin(member).await.map(drop).map_err(to_member_error)
+        crate::coordination::corruption::StartCheck::begin(member, true)
+            .await
+            .map(drop)
+            .map_err(to_member_error)
     }
 }
 

@@ -94,12 +94,8 @@ impl Maintenance<'_> {
     pub async fn hash_kv(self, context: &Context, revision: i64) -> Result<HashKvResponse, Error> {
         context.require_admin(self.0).await?;
         let began = Instant::now();
-        let hashed = self.blocking(move |shared| {
-            let hashed = shared.hash_kv(revision)?;
-            shared.metrics().mvcc.hash_rev.observe(began.elapsed().as_secs_f64());
-            Ok(hashed)
-        });
-        let (hash, revision) = hashed.await?;
+        let (HashPair { etcd: hash, .. }, revision) = self.0.hash_in_background(revision).await?;
+        self.0.metrics().mvcc.hash_rev.observe(began.elapsed().as_secs_f64());
         Ok(HashKvResponse {
             header: Some(ResponseHeader { revision, ..self.0.header() }),
             hash: hash.hash,
@@ -166,7 +162,8 @@ impl Maintenance<'_> {
 
     /// The hashes that members compare, up to `revision`, and the current revision.
     pub async fn peer_hash(self, revision: i64) -> Result<(HashPair, i64), Error> {
-        self.blocking(move |shared| Ok(shared.hash_pair(revision)?)).await
+        self.0.note_hash_request(revision);
+        self.0.hash_in_background(revision).await
     }
 
     /// Checks that the store can be read, and with `linearizable` that the log and a quorum respond. The future can

@@ -80,7 +80,9 @@ impl RunningNode {
         // Members on a database share their records, so there is nothing to compare.
         let has_data = !shared.has_datastore() && shared.machine().store().revision() > 1;
         let check = match has_data && config.features.enabled("InitialCorruptCheck") {
-            true => Some(StartCheck::begin(shared).await?),
+            true => {
+                Some(StartCheck::begin(shared, config.features.is_requested("InitialCorruptCheck")).await?)
+            }
             false => None,
         };
         let client_urls: Vec<String> =

@@ -3,6 +3,7 @@
 mod applied_waits;
 mod clock;
 pub(crate) mod damage;
+mod hashing;
 mod limits;
 mod others;
 mod pilot;
@@ -18,6 +19,7 @@ mod waiters;
 
 pub(crate) use clock::Clock;
 pub use clock::unix_nanos;
+pub(crate) use hashing::Hashing;
 pub use limits::RequestLimits;
 pub(crate) use pilot::{Callers, Pilot};
 pub use read::Progress;

@@ -7,7 +7,7 @@ use futures::{FutureExt, future::BoxFuture};
 use oxetcd_api::etcdserverpb::ResponseHeader;
 use oxetcd_machine::Machine;
 use oxetcd_metrics::Metrics;
-use oxetcd_mvcc::{HashPair, KeyValueHash};
+use oxetcd_mvcc::KeyValueHash;
 use oxetcd_storage::Size;
 use std::{
     pin::Pin,
@@ -79,16 +79,7 @@ impl Shared {
     /// # Errors
     /// When the revision is compacted or in the future, or the engine fails.
     pub fn hash_kv(&self, revision: i64) -> oxetcd_mvcc::Result<(KeyValueHash, i64)> {
-        self.hash_pair(revision).map(|(pair, current)| (pair.etcd, current))
-    }
-
-    /// As [`Shared::hash_kv`], for comparisons between members.
-    ///
-    /// # Errors
-    /// As [`Shared::hash_kv`].
-    pub(crate) fn hash_pair(&self, revision: i64) -> oxetcd_mvcc::Result<(HashPair, i64)> {
-        let hashed = self.machine().store().hash_pair(revision, &|| {});
-        hashed.inspect_err(|error| self.check_read(error))
+        self.machine().store().hash_kv(revision).inspect_err(|error| self.check_read(error))
     }
 
     /// The member's monotonic clock in milliseconds, used for lease deadlines.

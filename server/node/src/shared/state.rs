@@ -46,6 +46,7 @@ pub(crate) struct Position {
 
 /// The shared state of one running member.
 pub struct Shared {
+    pub(crate) hashing: super::Hashing,
     pub(crate) member_id: u64,
     pub(crate) cluster_id: u64,
     /// The state machine. A snapshot from the leader replaces it.

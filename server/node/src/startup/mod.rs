@@ -20,7 +20,7 @@ use crate::{
     },
     overload::{Admission, MemoryBudget},
     peer::{Dialer, PeerClient},
-    shared::{Clock, Pilot, RequestIds, RequestLimits, Shared, Shutdown},
+    shared::{Clock, Hashing, Pilot, RequestIds, RequestLimits, Shared, Shutdown},
     workers::{
         ApplyLoop, AutoCompact, AutoDisarm, CommitLimits, CommitLoop, CompactLoop, Install, LeaseLoop,
         StoreHistory, Watching, sample, watch_leader,
@@ -155,6 +155,7 @@ fn share(
         logins,
         archiver,
         autopilot: Pilot::new(config),
+        hashing: Hashing::new(config),
         hub: Default::default(),
         checkpoints_leases: config.features.lease_checkpoints(),
         admission: Arc::new(Admission::new(memory, &metrics)),

@@ -71,9 +71,17 @@ impl CompactLoop {
 
 impl Worker {
     fn run(&mut self) {
-        while let Some(job) = self.waiting.pop_front().or_else(|| self.queue.recv().ok()) {
+        while let Some(mut job) = self.waiting.pop_front().or_else(|| self.queue.recv().ok()) {
             let Some(shared) = self.shared.upgrade() else { return };
             let Some(machine) = job.machine.upgrade() else { continue };
+            if machine.buffer().engine().remote().is_none() && !shared.decide_compaction_hash() {
+                self.waiting.extend(self.queue.try_iter());
+                // A later compaction removes these records too, and releases the clients that wait for this one.
+                if self.waiting.iter().any(|later| later.machine.ptr_eq(&job.machine)) {
+                    continue;
+                }
+                job.compaction.skip_hash();
+            }
             if let Err(error) = self.compact(&shared, &machine, job.compaction) {
                 shared.shutdown.fail(error);
                 return;

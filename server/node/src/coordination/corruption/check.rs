@@ -1,10 +1,10 @@
 //! The leader's periodic checks, and the alarm.
 
 use super::{
-    peers::{Asked, ask_all, own_hash},
+    peers::{Asked, Wait, ask_all, yielding_to_compaction},
     verdict::{CLUSTER, Sample, dissenters, of_all_data},
 };
-use crate::{FatalError, MembershipError, shared::Shared};
+use crate::{Error, shared::Shared};
 use oxetcd_api::etcdserverpb::{
     AlarmMember, AlarmRequest, AlarmType, InternalRaftRequest, alarm_request::AlarmAction,
 };
@@ -62,15 +62,26 @@ async fn at(time: Option<Instant>) {
 }
 
 async fn check_all_data(shared: &Arc<Shared>) {
-    if let Err(error) = compare_all_data(shared).await {
+    if let Some(Err(error)) = yielding_to_compaction(shared, compare_all_data(shared)).await {
         tracing::warn!(%error, "failed to check hash KV");
     }
 }
 
-async fn compare_all_data(member: &Arc<Shared>) -> Result<(), FatalError> {
-    let (own, _) = own_hash(member, 0).await?;
-    let (before, asked) = (own.etcd, ask_all(member, own, FULL_TIMEOUT).await);
-    member.read_barrier().await.map_err(|error| MembershipError::ReadBarrier(Box::new(error)))?;
+async fn compare_all_data(member: &Arc<Shared>) -> Result<(), Error> {
+    let revision = member.machine().store().revision();
+    // At the compacted revision only "the current one" reads the records, instead of returning the compaction's hash.
+    let own_revision = if revision == member.machine().store().compacted() { 0 } else { revision };
+    // All members scan at once. Hashes with a compaction between their starts could not be compared.
+    let (own, mut asked) =
+        tokio::join!(member.hash_in_background(own_revision), ask_all(member, revision, Wait::WhileAlive));
+    let (own, _) = own?;
+    let before = own.etcd;
+    if before.revision != revision {
+        tracing::info!("skipped a peer corruption check, because a write overtook it");
+        return Ok(());
+    }
+    asked.iter_mut().for_each(|asked| asked.normalize(own));
+    member.read_barrier().await?;
     let (after, current) = state_after(member, before).await?;
     let others: Vec<Sample> = asked.iter().filter_map(|asked| asked.answer.as_ref().ok().copied()).collect();
     let me = member.header().member_id;
@@ -91,13 +102,13 @@ async fn compare_all_data(member: &Arc<Shared>) -> Result<(), FatalError> {
 }
 
 /// The leader's hash and current revision. Rehashes only if the revisions still equal those of `before`.
-async fn state_after(shared: &Arc<Shared>, before: KeyValueHash) -> Result<(KeyValueHash, i64), FatalError> {
+async fn state_after(shared: &Arc<Shared>, before: KeyValueHash) -> Result<(KeyValueHash, i64), Error> {
     let (revision, compact_revision) = {
         let machine = shared.machine();
         (machine.store().revision(), machine.store().compacted())
     };
     if (revision, compact_revision) == (before.revision, before.compact_revision) {
-        let (again, current) = own_hash(shared, 0).await?;
+        let (again, current) = shared.hash_in_background(0).await?;
         // The bump marker may have been restored in between.
         let hash = if again.legacy == before.hash { before.hash } else { again.etcd.hash };
         return Ok((KeyValueHash { hash, ..again.etcd }, current));
@@ -107,6 +118,9 @@ async fn state_after(shared: &Arc<Shared>, before: KeyValueHash) -> Result<(KeyV
 
 /// Compares the hashes of recent compactions, newest first, until one is conclusive.
 async fn check_compacted(shared: &Arc<Shared>, agreed: &mut i64) {
+    if !shared.wants_compaction_hashes() {
+        return;
+    }
     let me = format!("{:x}", shared.header().member_id);
     let timeout = shared.limits().request_timeout;
     let mut hashes = shared.machine().store().compaction_hashes();
@@ -116,8 +130,9 @@ async fn check_compacted(shared: &Arc<Shared>, agreed: &mut i64) {
     for own in hashes.into_iter().rev() {
         checked += 1;
         // From the cache, unless newer compactions have evicted it.
-        let Ok((own, _)) = own_hash(shared, own.revision).await else { continue };
-        let asked = ask_all(shared, own, timeout).await;
+        let Ok((own, _)) = shared.hash_in_background(own.revision).await else { continue };
+        let mut asked = ask_all(shared, own.etcd.revision, Wait::AtMost(timeout)).await;
+        asked.iter_mut().for_each(|asked| asked.normalize(own));
         if asked.is_empty() {
             continue;
         }
@@ -205,6 +220,3 @@ pub(super) fn raise(shared: &Shared, id: u64) {
         tracing::warn!(%error, "failed to raise the CORRUPT alarm");
     }
 }
-
-/// Timeout for a hash request that scans the whole store.
-pub(super) const FULL_TIMEOUT: Duration = Duration::from_secs(60);

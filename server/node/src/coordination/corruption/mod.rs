@@ -3,10 +3,10 @@
 //! All members apply the same entries, so a revision has the same hash everywhere. A mismatch means a disk,
 //! memory or software fault, and that the differing member serves wrong data. Hashes are compared:
 //!
-//! * **at start-up**, at this member's current revision, before clients are served. A member that differs
-//!   does not start. The check is repeated until a majority has confirmed the hash;
-//! * **after each compaction**: members hash the records while compacting them, so the comparison is almost
-//!   free. The leader runs it once a minute;
+//! * **at start-up**, at this member's current revision, before clients are served unless the store is large. A member that differs
+//!   stops. The check is repeated until a majority has confirmed the hash;
+//! * **after each compaction**: members hash the records while compacting them, if the store is small or the check
+//!   was requested. The leader runs it once a minute;
 //! * **periodically**, by the leader, over all data: each member scans its whole store.
 //!
 //! If a majority of all members agrees, the CORRUPT alarm is raised for the rest. Without a majority it is

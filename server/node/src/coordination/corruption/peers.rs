@@ -2,8 +2,6 @@
 
 use super::verdict::Sample;
 use crate::{
-    FatalError,
-    overload::background,
     peer::{AskError, PeerClient, PeerRequest},
     shared::Shared,
 };
@@ -13,7 +11,8 @@ use oxetcd_machine::Member;
 use oxetcd_mvcc::HashPair;
 use serde::Deserialize;
 use serde_json::{Map, Value};
-use std::{sync::Arc, time::Duration};
+use std::time::Duration;
+use tokio::time::sleep;
 
 /// The result of querying one member.
 pub(super) struct Asked {
@@ -63,27 +62,80 @@ struct Header {
 /// A hash at this revision covers no record: the cheap way to learn a peer's current revision.
 pub(super) const NO_RECORDS: i64 = -1;
 
-/// Hashes this member's records up to `revision` (0: all). Returns the current revision too.
-pub(super) async fn own_hash(member: &Arc<Shared>, revision: i64) -> Result<(HashPair, i64), FatalError> {
-    let member = member.clone();
-    let hashed = background::run(move || member.hash_pair(revision)).await;
-    Ok(hashed.ok_or(FatalError::Stopped)??)
+/// How long a comparison in the background may hold back a compaction. Kubernetes compacts at this interval.
+const COMPACTION_DELAY: Duration = Duration::from_secs(300);
+/// How often such a comparison looks whether it should go on.
+const POLL_INTERVAL: Duration = Duration::from_secs(10);
+/// A peer that fails this many probes in a row is not waited for.
+const FAILED_PROBES: usize = 3;
+
+/// How long to wait for a peer's hash.
+#[derive(Clone, Copy)]
+pub(super) enum Wait {
+    AtMost(Duration),
+    /// As long as it answers other requests: the time of a scan grows with the store.
+    WhileAlive,
 }
 
-/// Asks all other members at once for their hashes at the revision of `own`.
-pub(super) async fn ask_all(shared: &Shared, own: HashPair, timeout: Duration) -> Vec<Asked> {
+impl Asked {
+    /// Reports etcd's hash in place of one that [matches](HashPair::matches) `own`.
+    pub(super) fn normalize(&mut self, own: HashPair) {
+        if let Ok(sample) = &mut self.answer
+            && own.matches(sample.hash)
+        {
+            sample.hash = own.etcd.hash;
+        }
+    }
+}
+
+/// Runs a comparison, but drops it, and with it the scans on all members, once they have delayed a compaction for too long.
+pub(super) async fn yielding_to_compaction<T>(
+    member: &Shared,
+    comparison: impl Future<Output = T>,
+) -> Option<T> {
+    let compacted = member.machine().store().compacted();
+    let overdue = async {
+        while member.machine().store().compacted() == compacted {
+            sleep(POLL_INTERVAL).await;
+        }
+        sleep(COMPACTION_DELAY).await;
+        tracing::warn!(delay = ?COMPACTION_DELAY, "gave up a corruption check, which held back a compaction");
+    };
+    tokio::select! { done = comparison => Some(done), () = overdue => None }
+}
+
+/// Asks all other members at once for their hashes at `revision`.
+pub(super) async fn ask_all(shared: &Shared, revision: i64, wait: Wait) -> Vec<Asked> {
     let mut others = shared.machine().members().list();
     others.retain(|other| other.id != shared.member_id);
-    join_all(others.iter().map(|other| ask(shared, other, own, timeout))).await
+    join_all(others.iter().map(|other| ask(shared, other, revision, wait))).await
 }
 
-/// Asks one member for its hash at the revision of `own`. If that [matches](HashPair::matches), etcd's is reported.
-pub(super) async fn ask(member: &Shared, peer: &Member, own: HashPair, timeout: Duration) -> Asked {
-    let request = hash_request(member.cluster_id, own.etcd.revision).within(timeout);
-    let answer = sample(&member.peer_client, peer, &request).await.map(|sample| {
-        if own.matches(sample.hash) { Sample { hash: own.etcd.hash, ..sample } } else { sample }
-    });
+/// Asks one member for its hash at `revision`.
+pub(super) async fn ask(member: &Shared, peer: &Member, revision: i64, wait: Wait) -> Asked {
+    let timeout = match wait {
+        Wait::AtMost(timeout) => timeout,
+        Wait::WhileAlive => Duration::MAX,
+    };
+    let request = hash_request(member.cluster_id, revision).within(timeout);
+    let answer = tokio::select! {
+        answer = sample(&member.peer_client, peer, &request) => answer,
+        error = falls_silent(&member.peer_client, peer) => Err(NoSample::Unreachable(error)),
+    };
     Asked { member: peer.id, urls: peer.peer_urls.clone(), answer }
+}
+
+/// Returns when `peer` no longer answers.
+async fn falls_silent(client: &PeerClient, peer: &Member) -> AskError {
+    let mut failures = 0;
+    loop {
+        sleep(POLL_INTERVAL).await;
+        match client.ask_any(&peer.peer_urls, &PeerRequest::get("/version")).await {
+            Ok(_) => failures = 0,
+            Err(error) if failures + 1 == FAILED_PROBES => return error,
+            Err(_) => failures += 1,
+        }
+    }
 }
 
 /// Whether `peer` completes a linearizable read, and so has applied all that was committed before this call.

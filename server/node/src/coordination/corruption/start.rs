@@ -4,14 +4,17 @@
 //! The second runs once the member has joined and before it serves. With linearizable reads on both sides, a lower
 //! revision is no longer lag but proof of another history. If no majority has confirmed the hash by then, rounds go on
 //! in the background.
+//!
+//! A large store would take minutes to hash. Unless the check was requested by name, its member compares only revisions before it
+//! serves, and hashes in the background.
 
 use super::{
-    check::{FULL_TIMEOUT, raise},
-    peers::{Asked, NO_RECORDS, NoSample, ask, catches_up, own_hash},
+    check::raise,
+    peers::{Asked, NO_RECORDS, NoSample, Wait, ask, catches_up, yielding_to_compaction},
     verdict::{AtStart, CLUSTER, Sample, at_start},
 };
 use crate::{Divergence, FatalError, MembershipError, shared::Shared};
-use futures::{StreamExt, stream::FuturesUnordered};
+use futures::{FutureExt, StreamExt, stream::FuturesUnordered};
 use oxetcd_machine::Member;
 use oxetcd_mvcc::{HashPair, KeyValueHash};
 use std::{sync::Arc, time::Duration};
@@ -28,9 +31,11 @@ pub(crate) struct StartCheck {
     member: Arc<Shared>,
     /// Whether linearizable reads are possible.
     has_joined: bool,
-    /// Whether a majority has confirmed the hash, so that only revisions are left to compare.
-    is_hash_confirmed: bool,
-    timeout: Duration,
+    /// Whether a round compares hashes as well as revisions: not once a majority has confirmed them, nor while they are deferred.
+    compares_hashes: bool,
+    /// Whether hashes are compared only after the member has begun to serve.
+    is_hash_deferred: bool,
+    wait: Wait,
 }
 
 impl StartCheck {
@@ -38,18 +43,28 @@ impl StartCheck {
     ///
     /// # Errors
     /// When a voter has other data and no majority has this member's.
-    pub(crate) async fn begin(member: &Arc<Shared>) -> Result<StartCheck, FatalError> {
+    pub(crate) async fn begin(member: &Arc<Shared>, is_requested: bool) -> Result<StartCheck, FatalError> {
         let (me, timeout) = (format!("{:x}", member.member_id), member.limits().request_timeout);
         tracing::info!("local-member-id" = me, ?timeout, "starting initial corruption check");
-        let check =
-            StartCheck { member: member.clone(), has_joined: false, is_hash_confirmed: false, timeout };
-        let is_hash_confirmed = match check.settle().await? {
-            AtStart::Confirmed => true,
-            AtStart::Unconfirmed => false,
-            AtStart::Disputed | AtStart::Tied | AtStart::Outvoted => return Err(check.refusal()),
+        let is_hash_deferred = !is_requested && !member.has_small_store();
+        let mut check = StartCheck {
+            member: member.clone(),
+            has_joined: false,
+            compares_hashes: !is_hash_deferred,
+            is_hash_deferred,
+            wait: Wait::AtMost(timeout),
         };
+        if is_hash_deferred {
+            tracing::info!("the store is large, so its hash will be compared while it serves");
+            return Ok(check);
+        }
+        match check.settle().await {
+            AtStart::Confirmed => check.compares_hashes = false,
+            AtStart::Unconfirmed => {}
+            AtStart::Disputed | AtStart::Tied | AtStart::Outvoted => return Err(check.refusal()),
+        }
         tracing::info!("local-member-id" = me, "initial corruption checking passed; no corruption");
-        Ok(StartCheck { is_hash_confirmed, ..check })
+        Ok(check)
     }
 
     /// Runs the second round, after the member has joined. If that decides nothing, a task repeats it and stops the member
@@ -59,11 +74,18 @@ impl StartCheck {
     /// When a majority has other data.
     pub(crate) async fn confirm(mut self) -> Result<(), FatalError> {
         self.has_joined = true;
-        if self.member.shutdown.is_removed() || self.decide().await? {
+        if self.member.shutdown.is_removed() {
             return Ok(());
         }
-        tracing::warn!("no majority could be compared with; the initial corruption check will be repeated");
-        self.timeout = FULL_TIMEOUT;
+        if !self.decide().await? {
+            tracing::warn!(
+                "no majority could be compared with; the initial corruption check will be repeated"
+            );
+        } else if !self.is_hash_deferred {
+            return Ok(());
+        }
+        self.compares_hashes |= self.is_hash_deferred;
+        self.wait = Wait::WhileAlive;
         tokio::spawn(self.member.shutdown.token().run_until_cancelled_owned(self.repeat()));
         Ok(())
     }
@@ -72,7 +94,9 @@ impl StartCheck {
         let mut pause = PAUSE;
         loop {
             sleep(pause).await;
-            match self.decide().await {
+            // A store that takes longer than its compactions allow would do so again.
+            let Some(decided) = yielding_to_compaction(&self.member, self.decide()).await else { return };
+            match decided {
                 Ok(true) => return tracing::info!("finished the repeated initial corruption check"),
                 Ok(false) => pause = MAX_PAUSE.min(pause * 2),
                 Err(error) => return self.member.shutdown.fail(error),
@@ -82,7 +106,7 @@ impl StartCheck {
 
     /// Returns whether the check is over.
     async fn decide(&self) -> Result<bool, FatalError> {
-        match self.settle().await? {
+        match self.settle().await {
             AtStart::Confirmed => Ok(true),
             AtStart::Unconfirmed => Ok(false),
             // Either side may be the right one, so writes stop and both members stay.
@@ -99,28 +123,35 @@ impl StartCheck {
     }
 
     /// Runs a round, and more for a while if it is disputed.
-    async fn settle(&self) -> Result<AtStart, FatalError> {
+    async fn settle(&self) -> AtStart {
         let deadline = Instant::now() + DISPUTE_TIMEOUT;
         loop {
-            match self.round().await? {
+            match self.round().await {
                 AtStart::Disputed if Instant::now() < deadline => sleep(PAUSE).await,
-                verdict => return Ok(verdict),
+                verdict => return verdict,
             }
         }
     }
 
-    async fn round(&self) -> Result<AtStart, FatalError> {
+    async fn round(&self) -> AtStart {
         let mut peers = self.member.machine().members().list();
         peers.retain(|peer| !peer.is_learner);
         let voters = peers.len();
         peers.retain(|peer| peer.id != self.member.member_id);
         if peers.is_empty() {
-            return Ok(AtStart::Confirmed);
+            return AtStart::Confirmed;
         }
-        let (own, revision) =
-            own_hash(&self.member, if self.is_hash_confirmed { NO_RECORDS } else { 0 }).await?;
+        let reached = self.member.machine().store().revision();
+        let hashed_at = if self.compares_hashes { reached } else { NO_RECORDS };
+        // It runs while the peers scan. If it finds damage it stops the member; other errors only make the round inconclusive.
+        let own = self
+            .member
+            .hash_in_background(hashed_at)
+            .map(|hashed| hashed.ok().map(|(own, _)| own))
+            .boxed()
+            .shared();
         let mut asked: FuturesUnordered<_> =
-            peers.iter().map(|peer| self.agrees(peer, own, revision)).collect();
+            peers.iter().map(|peer| self.agrees(peer, own.clone(), hashed_at, reached)).collect();
         let (mut same, mut different) = (voters - peers.len(), 0);
         // A peer that hangs does not delay a member that has its majority.
         while same <= voters / 2
@@ -129,16 +160,24 @@ impl StartCheck {
             same += usize::from(agrees == Some(true));
             different += usize::from(agrees == Some(false));
         }
-        Ok(at_start(same, different, voters))
+        at_start(same, different, voters)
     }
 
     /// Whether `peer` has the history of this member, which has reached `revision`; `None` if they cannot be compared.
-    async fn agrees(&self, peer: &Member, own: HashPair, revision: i64) -> Option<bool> {
+    async fn agrees(
+        &self,
+        peer: &Member,
+        own: impl Future<Output = Option<HashPair>>,
+        hashed_at: i64,
+        revision: i64,
+    ) -> Option<bool> {
         let member = &*self.member;
         if self.has_joined && !catches_up(&member.peer_client, peer).await {
             return None;
         }
-        let asked = ask(member, peer, own, self.timeout).await;
+        let (own, mut asked) = tokio::join!(own, ask(member, peer, hashed_at, self.wait));
+        let own = own?;
+        asked.normalize(own);
         if differs(&format!("{:x}", member.member_id), own.etcd, &asked) {
             return Some(false);
         }

@@ -1,0 +1,171 @@
+//! Hashes of the store, each of which reads all of it: which are computed, and how callers share them.
+//!
+//! Callers that ask for the same records share one *running* scan, which ends when the last of them has gone. No result is
+//! remembered, because a later check must read the disk again to find new damage.
+
+use super::Shared;
+use crate::{Error, overload::background};
+use futures::{
+    FutureExt, TryFutureExt,
+    future::{BoxFuture, WeakShared},
+};
+use oxetcd_config::Config;
+use oxetcd_machine::Machine;
+use oxetcd_mvcc::HashPair;
+use parking_lot::Mutex;
+use std::{
+    collections::HashMap,
+    sync::{
+        Arc,
+        atomic::{AtomicU8, Ordering},
+    },
+};
+use tokio::sync::Semaphore;
+
+/// A store up to this size is read in about a second even from a slow disk, so no check is put off or left out for its cost.
+const SMALL_STORE_BYTES: u64 = 128 << 20;
+/// Scans at once. They have permits of their own, so that snapshots and defragmentations never wait for them.
+const SCANS: usize = 2;
+/// Compactions that are hashed after a peer has asked for such a hash. A leader that checks them keeps asking.
+const HASHED_ON_REQUEST: u8 = 10;
+
+/// The hashes, and the store's revision.
+type Hashed<E = Arc<Error>> = Result<(HashPair, i64), E>;
+
+/// What a scan covers.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+struct Scope {
+    revision: i64,
+    compacted: i64,
+    /// Whether "the current revision" was asked for. That scan may cover a later one, so it cannot answer for a fixed revision.
+    is_current: bool,
+}
+
+/// See the module's header.
+pub(crate) struct Hashing {
+    running: Mutex<HashMap<Scope, WeakShared<BoxFuture<'static, Hashed>>>>,
+    permits: Arc<Semaphore>,
+    is_compact_check_requested: bool,
+    /// The number of further compactions to hash for a peer.
+    wanted_by_peers: AtomicU8,
+}
+
+impl Hashing {
+    pub(crate) fn new(config: &Config) -> Self {
+        Hashing {
+            running: Mutex::default(),
+            permits: Arc::new(Semaphore::new(SCANS)),
+            is_compact_check_requested: config.features.is_requested("CompactHashCheck"),
+            wanted_by_peers: AtomicU8::new(0),
+        }
+    }
+
+    /// Joins the running scan of `scope`, or else runs `scan`.
+    async fn share(&self, scope: Scope, scan: BoxFuture<'static, Hashed>) -> Hashed {
+        let shared = {
+            let mut running = self.running.lock();
+            running.retain(|_, scan| scan.upgrade().is_some_and(|scan| scan.peek().is_none()));
+            let shared = running.get(&scope).and_then(WeakShared::upgrade).unwrap_or_else(|| scan.shared());
+            running.extend(shared.downgrade().map(|weak| (scope, weak)));
+            shared
+        };
+        shared.await
+    }
+}
+
+impl Shared {
+    pub(crate) fn has_small_store(&self) -> bool {
+        self.size().in_use_bytes <= SMALL_STORE_BYTES
+    }
+
+    /// Whether this member hashes its compactions of its own accord. Only then does it ask others for theirs, or they would
+    /// keep each other scanning for ever.
+    pub(crate) fn wants_compaction_hashes(&self) -> bool {
+        self.hashing.is_compact_check_requested || self.has_small_store()
+    }
+
+    /// Decides whether the compaction that begins now computes its hash.
+    pub(crate) fn decide_compaction_hash(&self) -> bool {
+        let counted =
+            self.hashing
+                .wanted_by_peers
+                .fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1));
+        counted.is_ok() || self.wants_compaction_hashes()
+    }
+
+    /// Notes a peer's request for the hash at `revision`, if that is the revision of a compaction.
+    pub(crate) fn note_hash_request(&self, revision: i64) {
+        if revision > 0 && revision == self.machine().store().compacted() && !self.has_small_store() {
+            self.hashing.wanted_by_peers.store(HASHED_ON_REQUEST, Ordering::Relaxed);
+        }
+    }
+
+    /// [`oxetcd_mvcc::Store::hash_pair`] on a background thread. Dropping the future ends the scan, unless others wait for it.
+    pub(crate) async fn hash_in_background(self: &Arc<Self>, revision: i64) -> Hashed<Error> {
+        let machine = self.machine.load_full();
+        let current = machine.store().revision();
+        let compacted = machine.store().compacted();
+        // This error must not be shared: a later caller would take it for proof that this member has lost the revision.
+        if revision > current {
+            return Err(oxetcd_mvcc::Error::FutureRevision.into());
+        }
+        let is_current = revision == 0;
+        let is_cached = machine.store().compaction_hashes().iter().any(|hash| hash.revision == revision);
+        let reads_records = is_current || (revision >= compacted.max(1) && !is_cached);
+        let scan = || self.clone().run_hash(machine.clone(), revision, reads_records);
+        // These callers want the store's revision as of their own call.
+        if !reads_records {
+            return scan().await;
+        }
+        let scope = Scope { revision: if is_current { current } else { revision }, compacted, is_current };
+        match self.hashing.share(scope, scan().map_err(Arc::new).boxed()).await.map_err(Arc::into_inner) {
+            Ok((hashes, revision_at_start)) => Ok((hashes, revision_at_start.max(current))),
+            Err(Some(error)) => Err(error),
+            // Another caller gets the error, which cannot be cloned.
+            Err(None) => scan().await,
+        }
+    }
+
+    async fn run_hash(
+        self: Arc<Self>,
+        machine: Arc<Machine>,
+        revision: i64,
+        needs_permit: bool,
+    ) -> Hashed<Error> {
+        let permit =
+            if needs_permit { self.hashing.permits.clone().acquire_owned().await.ok() } else { None };
+        let hashed = background::cancellable(move |end_if_cancelled| {
+            let _permit = permit;
+            machine.store().hash_pair(revision, end_if_cancelled).map_err(|error| self.read_failed(error))
+        });
+        hashed.await.ok_or(Error::Stopped)?
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use tokio::sync::oneshot;
+
+    #[tokio::test]
+    async fn a_scan_is_shared_while_it_runs_and_ends_with_its_last_caller() {
+        let hashing = Hashing::new(&Config::parse_flags(Vec::<String>::new()).unwrap());
+        let call = |compacted| {
+            let (finish, finished) = oneshot::channel();
+            let scope = Scope { revision: 9, compacted, is_current: false };
+            let mut caller = hashing.share(scope, finished.map(|error| Err(error.unwrap())).boxed()).boxed();
+            assert!((&mut caller).now_or_never().is_none());
+            (caller, finish)
+        };
+        let [(first, scan), (second, unused), (slow, _), (other, other_scan)] = [1, 1, 1, 2].map(call);
+        drop(first);
+        assert!(unused.is_closed() && !scan.is_closed() && !other_scan.is_closed());
+        drop(other);
+        assert!(other_scan.is_closed());
+        scan.send(Arc::new(Error::Timeout)).unwrap();
+        assert!(matches!(*second.await.unwrap_err(), Error::Timeout));
+        let (_later, new_scan) = call(1);
+        assert!(!new_scan.is_closed(), "a finished scan answers no later call");
+        assert!(matches!(*slow.await.unwrap_err(), Error::Timeout));
+    }
+}
