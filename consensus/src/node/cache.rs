@@ -18,15 +18,15 @@ use raft::{GetEntriesContext, RaftState, Result, Storage, StorageError};
 use super::convert;
 use crate::wal::WalEntries;
 
-/// What raft gets when it wants to send evicted entries to a follower; `catch_up` explains why.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum EvictedAppend {
-    /// Nothing, so it sends no message.
-    Withheld,
-    /// No entries, so it sends an empty append.
-    Empty,
-    /// The entries.
-    Full,
+/// The entries that raft gets for an append to a follower; `catch_up` explains why.
+#[derive(Clone, Copy)]
+pub(super) enum AppendContent {
+    /// Those in memory. If the first is evicted, raft sends no message.
+    InMemory,
+    /// None, so raft sends an empty append.
+    Nothing,
+    /// Evicted ones too.
+    Any,
 }
 
 /// An evicted entry that could not be read back.
@@ -46,7 +46,7 @@ pub(super) struct LogCache {
     entries: VecDeque<Entry>,
     /// The size of their data.
     bytes: usize,
-    pub(super) evicted_append: EvictedAppend,
+    pub(super) append_content: AppendContent,
     /// Raft panics at an error of its storage, so a failed read returns no entries and is reported here.
     unreadable: Cell<Option<UnreadableEntry>>,
     /// The snapshot for followers whose next entry is compacted.
@@ -70,7 +70,7 @@ impl LogCache {
             wal,
             bytes: data_bytes(&entries),
             entries,
-            evicted_append: EvictedAppend::Withheld,
+            append_content: AppendContent::InMemory,
             unreadable: Cell::new(None),
             snapshot: None,
             snapshot_wanted: Cell::new(false),
@@ -83,6 +83,10 @@ impl LogCache {
 
     pub(super) fn first(&self) -> u64 {
         self.base_index + 1
+    }
+
+    pub(super) fn evicted_index(&self) -> u64 {
+        self.evicted_index
     }
 
     pub(super) fn wal(&self) -> Option<&WalEntries> {
@@ -247,13 +251,13 @@ impl Storage for LogCache {
         }
         // Of raft's reads, only those for a follower may be put off.
         let is_for_follower = context.can_async();
-        match self.evicted_append {
-            _ if !is_for_follower || !self.is_evicted(low) => {}
-            EvictedAppend::Withheld => return Err(StorageError::LogTemporarilyUnavailable.into()),
-            EvictedAppend::Empty => return Ok(Vec::new()),
-            EvictedAppend::Full => {}
+        match self.append_content {
+            AppendContent::InMemory if is_for_follower && self.is_evicted(low) => {
+                Err(StorageError::LogTemporarilyUnavailable.into())
+            }
+            AppendContent::Nothing if is_for_follower => Ok(Vec::new()),
+            _ => Ok(self.read(low..high, max_size.into())),
         }
-        Ok(self.read(low..high, max_size.into()))
     }
 
     fn term(&self, index: u64) -> Result<u64> {

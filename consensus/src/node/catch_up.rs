@@ -1,29 +1,30 @@
-//! Flow control for a *lagging* follower: one whose next entry is evicted, and so has to be read from the WAL.
+//! Flow control for a *lagging* follower: one that lacks entries which have left memory.
 //!
-//! Raft counts messages, not bytes. It would read 512 appends ahead, and one more for each heartbeat, and all would wait in memory
-//! for a slow link. So the log withholds evicted entries from raft, except when this module sends them:
+//! Raft counts messages, not bytes. It sends 512 appends ahead, and one more for each heartbeat, and all of them would wait in
+//! memory for a slow link. So a lagging follower has a *window* of unacknowledged bytes:
 //!
-//! * An acknowledgement releases more entries, as long as the unacknowledged ones fit a window.
+//! * While its window is full, it is paused. Until it lags, its appends share their memory with the log, and need no limit.
+//! * The log withholds evicted entries from raft. This module sends them, a few for each acknowledgement.
 //! * Probes are empty appends, and read nothing. One goes out at each tick, which reveals lost appends and acknowledgements, and
 //!   one after each rejection that moves the follower's next index.
 
 use raft::eraftpb::{Message, MessageType};
-use raft::{ProgressState, StateRole};
+use raft::{Progress, ProgressState, StateRole};
 
 use super::Node;
-use super::cache::EvictedAppend;
+use super::cache::AppendContent;
 
 /// Appends read for one acknowledgement. Several let the window fill; many would delay heartbeats on a slow disk.
 const APPENDS_PER_RESPONSE: usize = 4;
 
-/// A follower's response to an append of this leader.
+/// A follower's response to an append of this leader, with its state before raft has processed that.
 #[derive(Clone, Copy)]
 pub(super) struct AppendResponse {
     from: u64,
     /// The acknowledged index; `None` for a rejection.
     acknowledged: Option<u64>,
-    /// The follower's next index before raft has processed the response.
     previous_next: u64,
+    was_paused: bool,
 }
 
 impl Node {
@@ -32,21 +33,26 @@ impl Node {
         if message.msg_type != MessageType::MsgAppendResponse || !self.leads_in(message.term) {
             return None;
         }
+        let progress = self.follower(message.from)?;
         Some(AppendResponse {
             from: message.from,
             acknowledged: (!message.reject).then_some(message.index),
-            previous_next: self.raw.raft.prs().get(message.from)?.next_idx,
+            previous_next: progress.next_idx,
+            was_paused: self.is_window_full(progress),
         })
     }
 
     /// Sends a lagging follower what its response calls for.
     pub(super) fn continue_catch_up(&mut self, response: AppendResponse) {
-        let AppendResponse { from, acknowledged, previous_next } = response;
-        let Some(next) = self.evicted_next(from) else { return };
+        let AppendResponse { from, acknowledged, previous_next, was_paused } = response;
+        let Some(next) = self.follower(from).map(|progress| progress.next_idx) else { return };
+        if !was_paused && !self.is_evicted(next) {
+            return;
+        }
         let Some(acknowledged) = acknowledged else {
             let is_stale = next == previous_next;
             if !is_stale {
-                self.send_evicted(from, EvictedAppend::Empty);
+                self.send_append(from, AppendContent::Nothing);
             }
             return;
         };
@@ -58,40 +64,70 @@ impl Node {
             progress.become_replicate();
         }
         for _ in 0..APPENDS_PER_RESPONSE {
-            if self.is_window_open(from) {
-                self.send_evicted(from, EvictedAppend::Full);
+            if self.follower(from).is_some_and(|progress| self.can_take_more(progress)) {
+                self.send_append(from, AppendContent::Any);
             }
         }
     }
 
+    /// Probes the followers to which raft itself sends no appends.
     pub(super) fn probe_lagging_followers(&mut self) {
-        let members = self.raw.raft.prs().iter().map(|(id, _)| *id);
-        let mut lagging: Vec<u64> = members.filter(|id| self.evicted_next(*id).is_some()).collect();
-        lagging.sort_unstable();
-        for id in lagging {
-            self.send_evicted(id, EvictedAppend::Empty);
+        for id in self
+            .followers_where(|progress| self.is_evicted(progress.next_idx) || self.is_window_full(progress))
+        {
+            self.send_append(id, AppendContent::Nothing);
         }
     }
 
-    /// The next index of a lagging follower of this leader.
-    fn evicted_next(&self, id: u64) -> Option<u64> {
+    /// Pauses the followers whose window is full, and resumes the others.
+    pub(crate) fn apply_windows(&mut self) {
+        for id in self.followers_where(|progress| progress.ins.full() || self.is_window_full(progress)) {
+            self.apply_window(id);
+        }
+    }
+
+    fn apply_window(&mut self, id: u64) {
+        let is_full = self.follower(id).is_some_and(|progress| self.is_window_full(progress));
+        let max_inflight = if is_full { 0 } else { self.raw.raft.max_inflight };
+        self.raw.raft.adjust_max_inflight_msgs(id, max_inflight);
+    }
+
+    /// The progress of another member, if this one leads.
+    fn follower(&self, id: u64) -> Option<&Progress> {
         let raft = &self.raw.raft;
-        let next = raft.prs().get(id)?.next_idx;
-        (raft.state == StateRole::Leader && id != raft.id && self.is_evicted(next)).then_some(next)
+        raft.prs().get(id).filter(|_| raft.state == StateRole::Leader && id != raft.id)
     }
 
-    fn is_window_open(&self, id: u64) -> bool {
-        let (Some(progress), Some(wal)) = (self.raw.raft.prs().get(id), self.wal()) else { return false };
-        if progress.state != ProgressState::Replicate || !self.is_evicted(progress.next_idx) {
+    /// Sorted, so that simulations repeat.
+    fn followers_where(&self, is_wanted: impl Fn(&Progress) -> bool) -> Vec<u64> {
+        let members = self.raw.raft.prs().iter().map(|(id, _)| *id);
+        let mut wanted: Vec<u64> = members.filter(|id| self.follower(*id).is_some_and(&is_wanted)).collect();
+        wanted.sort_unstable();
+        wanted
+    }
+
+    fn can_take_more(&self, progress: &Progress) -> bool {
+        let has_unsent = (self.first_index()..=self.raw.store().last()).contains(&progress.next_idx);
+        progress.state == ProgressState::Replicate && has_unsent && !self.is_window_full(progress)
+    }
+
+    fn is_window_full(&self, progress: &Progress) -> bool {
+        let is_lagging = progress.matched < self.raw.store().evicted_index();
+        let Some(wal) = self.wal().filter(|_| is_lagging && progress.state == ProgressState::Replicate)
+        else {
             return false;
-        }
+        };
         let unsent_bytes = wal.bytes_after(progress.next_idx - 1);
-        wal.bytes_after(progress.matched).saturating_sub(unsent_bytes) <= self.catch_up_window_bytes
+        wal.bytes_after(progress.matched).saturating_sub(unsent_bytes) > self.catch_up_window_bytes
     }
 
-    fn send_evicted(&mut self, to: u64, append: EvictedAppend) {
-        self.raw.mut_store().evicted_append = append;
+    /// Has raft send one append, whatever the follower's window.
+    fn send_append(&mut self, to: u64, content: AppendContent) {
+        let max_inflight = self.raw.raft.max_inflight;
+        self.raw.raft.adjust_max_inflight_msgs(to, max_inflight);
+        self.raw.mut_store().append_content = content;
         self.raw.raft.send_append(to);
-        self.raw.mut_store().evicted_append = EvictedAppend::Withheld;
+        self.raw.mut_store().append_content = AppendContent::InMemory;
+        self.apply_window(to);
     }
 }

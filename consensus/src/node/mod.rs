@@ -73,7 +73,7 @@ pub struct Node {
     deferred_reads: Vec<eraftpb::Message>,
     /// Membership changes passed to the state machine but not yet applied to raft.
     changes: VecDeque<raftpb::Entry>,
-    /// The most evicted entries that one follower may have unacknowledged.
+    /// The most bytes that one lagging follower may have unacknowledged.
     pub(crate) catch_up_window_bytes: u64,
 }
 

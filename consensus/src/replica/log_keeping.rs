@@ -89,6 +89,7 @@ impl LogKeeping {
         }
         node.evict(applied, memory_bytes);
         node.evict(u64::MAX, memory_bytes.saturating_mul(UNAPPLIED_FACTOR));
+        node.apply_windows();
     }
 }
 
