@@ -225,3 +225,75 @@ fn a_stalled_connection_stays_while_the_others_can_make_room() {
     (0..100).for_each(|_| memory.close_stalled());
     assert!(!is_closed(&stalled));
 }
+
+fn is_reset(account: &Account) -> bool {
+    account.poll_reset(&Context::from_waker(Waker::noop())).is_ready()
+}
+
+fn unread_response(connection: &Account, bytes: usize) -> Reservation {
+    let call = connection.for_call();
+    call.note_response();
+    unread(&call, bytes)
+}
+
+#[test]
+fn an_overtaken_response_is_reset_and_its_connection_closed_only_if_that_frees_nothing() {
+    let (memory, [busy, waiter]) = accounts(16 * MIB);
+    let stuck = unread_response(&busy, 16 * MIB);
+    let _waiting = waiting(&waiter, 8 * MIB, 0);
+    let pass = |intervals| {
+        for _ in 0..intervals {
+            busy.note_input();
+            unread_response(&busy, 0).written();
+            memory.close_stalled();
+        }
+        (is_reset(stuck.account()), is_closed(&busy))
+    };
+    assert_eq!(pass(10), (false, false));
+    assert_eq!(pass(5), (true, false));
+    assert_eq!(pass(10), (true, true));
+}
+
+#[test]
+fn calls_that_wait_for_their_turn_on_a_slow_link_are_not_stalled() {
+    let (memory, [slow, waiter]) = accounts(16 * MIB);
+    let first = unread_response(&slow, MIB);
+    let behind = [unread_response(&slow, 16 * MIB), unread(&slow.for_call(), 16 * MIB)];
+    let _waiting = waiting(&waiter, 8 * MIB, 0);
+    for _ in 0..100 {
+        first.written();
+        memory.close_stalled();
+    }
+    assert!(!is_closed(&slow) && !behind.iter().any(|call| is_reset(call.account())));
+}
+
+#[test]
+fn a_silent_connection_keeps_its_other_calls_unless_its_client_prefers_a_close() {
+    for prefers_close in [false, true] {
+        let (memory, [silent, waiter]) = accounts(16 * MIB);
+        let _idle = silent.for_call();
+        let stuck = unread_response(&silent, 16 * MIB);
+        if prefers_close {
+            stuck.account().prefer_close();
+        }
+        let _waiting = waiting(&waiter, 8 * MIB, 0);
+        (0..11).for_each(|_| memory.close_stalled());
+        assert_eq!((is_closed(&silent), is_reset(stuck.account())), (prefers_close, !prefers_close));
+    }
+}
+
+#[test]
+fn stalled_watchers_delay_no_call_and_end_only_for_events_that_they_do_not_share() {
+    let (memory, [caller, first, second]) = accounts(16 * MIB);
+    let _held = [&first, &second].map(|watcher| {
+        watcher.mark_as_watch();
+        watcher.set_event_bytes(100 * MIB);
+        unread(watcher, 8 * MIB)
+    });
+    assert!(memory.used_bytes() == 0 && caller.try_reserve(8 * MIB).is_some());
+    for (event_bytes, expected) in [(100 * MIB, [false, false]), (200 * MIB, [true, false])] {
+        memory.set_event_bytes(event_bytes);
+        (0..20).for_each(|_| memory.close_stalled());
+        assert_eq!([is_closed(&first), is_closed(&second)], expected);
+    }
+}

@@ -1,13 +1,16 @@
-//! One connection's use of the [`Memory`].
+//! One call's use of the [`Memory`].
 
-use super::{Memory, Shortage};
+use super::{
+    Memory, Part, Pools, Shortage,
+    stall::{Progress, Remedy, Traffic},
+};
 use crate::{ClientId, Permit, Pool};
-use futures::{future::select_all, task::AtomicWaker};
+use futures::future::select_all;
 use std::{
     net::SocketAddr,
     sync::{
         Arc, OnceLock,
-        atomic::{AtomicBool, AtomicU32, AtomicUsize, Ordering::Relaxed},
+        atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed},
     },
     task::{Context, Poll},
 };
@@ -17,7 +20,7 @@ const SMALL_BYTES: usize = 64 << 10;
 /// What the small reservations of one connection may hold beyond the limit.
 const ALLOWANCE_BYTES: usize = 256 << 10;
 
-/// One reservation takes at most this fraction of the [reserve](Memory::reserve).
+/// One reservation takes at most this fraction of the [reserve](Pools::reserve).
 const RESERVE_DIVISOR: usize = 8;
 
 /// The memory is exhausted, and the calls that wait for it hold too much.
@@ -25,22 +28,29 @@ const RESERVE_DIVISOR: usize = 8;
 #[error("too many calls wait for memory")]
 pub struct Exhausted;
 
-/// What a connection holds, and whether it makes progress.
+/// What a call holds, and whether it makes progress.
 pub struct Account {
+    connection: Arc<Connection>,
+    /// Its key among the accounts that are checked for stalls. Most calls never wait for their client, and get none.
+    id: OnceLock<u64>,
+    is_watch: AtomicBool,
+    held_bytes: AtomicUsize,
+    event_bytes: AtomicUsize,
+    progress: Progress,
+}
+
+/// What the calls of a connection share.
+struct Connection {
     memory: Arc<Memory>,
     id: u64,
     client: ClientId,
     address: Option<SocketAddr>,
     user: OnceLock<String>,
-    allowance: Arc<Pool>,
-    held_bytes: AtomicUsize,
+    /// By [`Part`].
+    allowances: [Arc<Pool>; 2],
     waiting_bytes: AtomicUsize,
     max_waiting_bytes: usize,
-    /// Its reservations that only the client's sending or reading can end.
-    awaiting_client: AtomicUsize,
-    stalled_intervals: AtomicU32,
-    is_closed: AtomicBool,
-    task: AtomicWaker,
+    traffic: Traffic,
 }
 
 /// Memory that counts against the limit until it is dropped.
@@ -50,6 +60,8 @@ pub struct Reservation {
     /// Set if it did not fit, and came out of a [fallback](Account::fallback).
     fallback: Option<Permit>,
     awaits_client: bool,
+    /// The interval in which it was made.
+    made_at: u32,
 }
 
 impl Account {
@@ -59,61 +71,116 @@ impl Account {
         address: Option<SocketAddr>,
         max_waiting_bytes: usize,
     ) -> Self {
-        Account {
+        Account::of(Arc::new(Connection {
             memory,
             id,
             client: ClientId::of(id),
             address,
             user: OnceLock::new(),
-            allowance: Pool::new(ALLOWANCE_BYTES),
-            held_bytes: AtomicUsize::new(0),
+            allowances: [ALLOWANCE_BYTES; 2].map(Pool::new),
             waiting_bytes: AtomicUsize::new(0),
             max_waiting_bytes,
-            awaiting_client: AtomicUsize::new(0),
-            stalled_intervals: AtomicU32::new(0),
-            is_closed: AtomicBool::new(false),
-            task: AtomicWaker::new(),
+            traffic: Traffic::default(),
+        }))
+    }
+
+    fn of(connection: Arc<Connection>) -> Self {
+        Account {
+            connection,
+            id: OnceLock::new(),
+            is_watch: AtomicBool::new(false),
+            held_bytes: AtomicUsize::new(0),
+            event_bytes: AtomicUsize::new(0),
+            progress: Progress::default(),
         }
+    }
+
+    /// The account of another call on the same connection.
+    pub fn for_call(&self) -> Arc<Account> {
+        Arc::new(Account::of(self.connection.clone()))
+    }
+
+    /// Takes its further reservations from the part for watch streams.
+    pub fn mark_as_watch(&self) {
+        self.is_watch.store(true, Relaxed);
+    }
+
+    /// Reports that the client resumes this call after a lost connection, but gives it up after a reset.
+    pub fn prefer_close(&self) {
+        self.progress.resumes_only_after_close.store(true, Relaxed);
+    }
+
+    /// Reports the size of the events that a watch stream is sending. The hub has charged them, and other streams may share them.
+    pub fn set_event_bytes(&self, bytes: usize) {
+        self.event_bytes.store(bytes, Relaxed);
+    }
+
+    /// Reports that the response has begun.
+    pub fn note_response(&self) {
+        self.progress.is_responding.store(true, Relaxed);
+    }
+
+    /// Reports that an HTTP/2 frame has arrived on the connection.
+    pub fn note_input(&self) {
+        self.connection.traffic.heard_at.store(self.memory().now(), Relaxed);
     }
 
     /// The memory that it is an account of.
     pub fn memory(&self) -> &Memory {
-        &self.memory
+        &self.connection.memory
+    }
+
+    pub(super) fn part(&self) -> Part {
+        if self.is_watch.load(Relaxed) { Part::Watches } else { Part::Calls }
+    }
+
+    fn pools(&self) -> &Pools {
+        self.memory().pools(self.part())
+    }
+
+    /// As [`Memory::is_overdrawn`], for its own part.
+    pub fn is_overdrawn(&self) -> bool {
+        self.pools().is_overdrawn()
+    }
+
+    /// As [`Memory::spare_bytes`], for its own part.
+    pub fn spare_bytes(&self) -> usize {
+        self.pools().spare_bytes()
     }
 
     /// The client's address; `None` on a unix socket.
     pub fn address(&self) -> Option<SocketAddr> {
-        self.address
+        self.connection.address
     }
 
     /// The first user that the connection's calls have named.
     pub fn user(&self) -> Option<&str> {
-        self.user.get().map(String::as_str)
+        self.connection.user.get().map(String::as_str)
     }
 
     /// Records the user of a call, for reports.
     pub fn note_user(&self, user: &str) {
-        self.user.get_or_init(|| user.to_owned());
+        self.connection.user.get_or_init(|| user.to_owned());
     }
 
     /// Counts memory that is allocated already. It may overdraw the limit.
     pub fn charge(self: &Arc<Self>, bytes: usize) -> Reservation {
-        self.hold(self.memory.pool.force(bytes), None)
+        self.hold(self.pools().main.force(bytes), None)
     }
 
     /// Reserves `bytes` if that needs no wait.
     pub fn try_reserve(self: &Arc<Self>, bytes: usize) -> Option<Reservation> {
-        match self.memory.pool.try_acquire(self.client, bytes) {
+        match self.pools().main.try_acquire(self.connection.client, bytes) {
             Some(shared) => Some(self.hold(shared, None)),
-            None => Some(self.overdraw(self.fallback(bytes)?.try_acquire(self.client, bytes)?)),
+            None => Some(self.overdraw(self.fallback(bytes)?.try_acquire(self.connection.client, bytes)?)),
         }
     }
 
     /// The pool that lets a reservation of `bytes` overdraw the limit, and so pass the larger ones that wait.
     fn fallback(&self, bytes: usize) -> Option<&Arc<Pool>> {
-        let reserve = &self.memory.reserve;
+        let reserve = &self.pools().reserve;
         if bytes < SMALL_BYTES {
-            Some(&self.allowance)
+            Some(&self.connection.allowances[self.part() as usize])
         } else {
             (bytes <= reserve.capacity() / RESERVE_DIVISOR).then_some(reserve)
         }
@@ -132,11 +199,13 @@ impl Account {
             return Ok(reservation);
         }
         let (all_bytes, own_bytes) =
-            (self.memory.waiting_bytes.load(Relaxed), self.waiting_bytes.load(Relaxed));
+            (self.memory().waiting_bytes.load(Relaxed), self.connection.waiting_bytes.load(Relaxed));
         // Requests that would fit the limit must be able to wait, with their overhead.
-        let is_crowded = all_bytes > 0 && all_bytes + idle_bytes > self.memory.limit_bytes() / 4 * 5;
-        if (is_crowded && own_bytes + idle_bytes >= SMALL_BYTES) || own_bytes >= self.max_waiting_bytes {
-            (self.memory.report)(self, Shortage::Refused);
+        let is_crowded = all_bytes > 0 && all_bytes + idle_bytes > self.memory().limit_bytes() / 4 * 5;
+        if (is_crowded && own_bytes + idle_bytes >= SMALL_BYTES)
+            || own_bytes >= self.connection.max_waiting_bytes
+        {
+            (self.memory().report)(self, Shortage::Refused);
             return Err(Exhausted);
         }
         Ok(self.wait(bytes, idle_bytes).await)
@@ -148,54 +217,85 @@ impl Account {
         if let Some(reservation) = self.try_reserve(bytes) {
             return reservation;
         }
-        (self.memory.report)(self, Shortage::Delayed);
+        (self.memory().report)(self, Shortage::Delayed);
         let _waiting = Waiting::begin(self, idle_bytes);
-        let pools = std::iter::once(&self.memory.pool).chain(self.fallback(bytes));
-        match select_all(pools.map(|pool| Box::pin(pool.acquire(self.client, bytes)))).await {
+        let pools = std::iter::once(&self.pools().main).chain(self.fallback(bytes));
+        match select_all(pools.map(|pool| Box::pin(pool.acquire(self.connection.client, bytes)))).await {
             (shared, 0, _) => self.hold(shared, None),
             (fallback, ..) => self.overdraw(fallback),
         }
     }
 
     fn overdraw(self: &Arc<Self>, fallback: Permit) -> Reservation {
-        self.hold(self.memory.pool.force(fallback.amount()), Some(fallback))
+        self.hold(self.pools().main.force(fallback.amount()), Some(fallback))
     }
 
     fn hold(self: &Arc<Self>, shared: Permit, fallback: Option<Permit>) -> Reservation {
         self.held_bytes.fetch_add(shared.amount(), Relaxed);
-        Reservation { account: self.clone(), shared, fallback, awaits_client: false }
+        Reservation {
+            account: self.clone(),
+            shared,
+            fallback,
+            awaits_client: false,
+            made_at: self.memory().now(),
+        }
     }
 
     /// Is ready when the connection must close.
     pub fn poll_closed(&self, context: &Context<'_>) -> Poll<()> {
-        self.task.register(context.waker());
-        if self.is_closed.load(Relaxed) { Poll::Ready(()) } else { Poll::Pending }
+        self.connection.traffic.close.poll(context)
     }
 
-    /// Returns whether it was open.
-    pub(super) fn close(&self) -> bool {
-        let was_open = !self.is_closed.swap(true, Relaxed);
-        self.task.wake();
-        was_open
+    /// Is ready when the call must be reset. Poll it after the call: it registers no waker before that has waited for its client.
+    pub fn poll_reset(&self, context: &Context<'_>) -> Poll<()> {
+        if self.id.get().is_some() { self.progress.reset.poll(context) } else { Poll::Pending }
+    }
+
+    /// Identifies the call or the connection that `remedy` ends.
+    pub(super) fn target(&self, remedy: Remedy) -> Option<u64> {
+        match remedy {
+            Remedy::ResetCall => self.id.get().copied(),
+            Remedy::CloseConnection => Some(self.connection.id),
+        }
+    }
+
+    /// Returns whether `remedy` was applied for the first time.
+    pub(super) fn apply(&self, remedy: Remedy) -> bool {
+        match remedy {
+            Remedy::ResetCall => self.progress.reset.raise(),
+            Remedy::CloseConnection => self.connection.traffic.close.raise(),
+        }
     }
 
     pub(super) fn held_bytes(&self) -> usize {
         self.held_bytes.load(Relaxed)
     }
 
-    /// Returns the number of intervals in a row that ended with the member waiting for the client, and saw no progress.
-    pub(super) fn count_interval(&self) -> u32 {
-        if self.awaiting_client.load(Relaxed) == 0 {
-            self.stalled_intervals.store(0, Relaxed);
-            return 0;
-        }
-        self.stalled_intervals.fetch_add(1, Relaxed).saturating_add(1)
+    pub(super) fn event_bytes(&self) -> usize {
+        self.event_bytes.load(Relaxed)
+    }
+
+    pub(super) fn connection_id(&self) -> u64 {
+        self.connection.id
+    }
+
+    /// For a stalled call on a connection that has `stalled_calls`.
+    pub(super) fn remedy(&self, stalled_calls: usize) -> Remedy {
+        // One account is the connection's own.
+        let has_other_calls = Arc::strong_count(&self.connection) > 1 + stalled_calls;
+        self.progress.remedy(&self.connection.traffic, self.memory().now(), has_other_calls)
+    }
+
+    pub(super) fn count_interval(&self) -> bool {
+        self.progress.count_interval(&self.connection.traffic, self.memory().now())
     }
 }
 
 impl Drop for Account {
     fn drop(&mut self) {
-        self.memory.accounts.lock().remove(&self.id);
+        if let Some(id) = self.id.get() {
+            self.memory().accounts.lock().remove(id);
+        }
     }
 }
 
@@ -204,16 +304,16 @@ struct Waiting<'a>(&'a Account, usize);
 
 impl<'a> Waiting<'a> {
     fn begin(account: &'a Account, bytes: usize) -> Self {
-        account.waiting_bytes.fetch_add(bytes, Relaxed);
-        account.memory.waiting_bytes.fetch_add(bytes, Relaxed);
+        account.connection.waiting_bytes.fetch_add(bytes, Relaxed);
+        account.memory().waiting_bytes.fetch_add(bytes, Relaxed);
         Waiting(account, bytes)
     }
 }
 
 impl Drop for Waiting<'_> {
     fn drop(&mut self) {
-        self.0.waiting_bytes.fetch_sub(self.1, Relaxed);
-        self.0.memory.waiting_bytes.fetch_sub(self.1, Relaxed);
+        self.0.connection.waiting_bytes.fetch_sub(self.1, Relaxed);
+        self.0.memory().waiting_bytes.fetch_sub(self.1, Relaxed);
     }
 }
 
@@ -238,15 +338,27 @@ impl Reservation {
     /// Says whether its transfer waits for the client to send or read, rather than for the member.
     pub fn set_awaits_client(&mut self, awaits_client: bool) {
         match (std::mem::replace(&mut self.awaits_client, awaits_client), awaits_client) {
-            (false, true) => drop(self.account.awaiting_client.fetch_add(1, Relaxed)),
-            (true, false) => drop(self.account.awaiting_client.fetch_sub(1, Relaxed)),
+            (false, true) => {
+                self.account.id.get_or_init(|| self.account.memory().enlist(&self.account));
+                self.account.progress.awaiting_client.fetch_add(1, Relaxed);
+            }
+            (true, false) => drop(self.account.progress.awaiting_client.fetch_sub(1, Relaxed)),
             _ => {}
         }
     }
 
     /// Its transfer has moved some bytes.
     pub fn progress(&self) {
-        self.account.stalled_intervals.store(0, Relaxed);
+        self.account.progress.stalled_intervals.store(0, Relaxed);
+        self.account.connection.traffic.moved_at.store(self.account.memory().now(), Relaxed);
+    }
+
+    /// As [`Reservation::progress`], for a response frame that is being written to the socket.
+    pub fn written(&self) {
+        self.progress();
+        let traffic = &self.account.connection.traffic;
+        traffic.wrote_at.store(self.account.memory().now(), Relaxed);
+        traffic.queued_at.fetch_max(self.made_at, Relaxed);
     }
 }
 

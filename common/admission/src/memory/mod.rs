@@ -1,24 +1,23 @@
-//! The memory of all client connections, and the rule that closes stalled ones. It reads no clock.
+//! The memory of all client connections, and the rule that ends stalled calls. It reads no clock.
 
 mod account;
+mod stall;
 
 pub use account::{Account, Exhausted, Reservation};
 
 use crate::Pool;
 use parking_lot::Mutex;
+use stall::Remedy;
 use std::{
     cmp::Reverse,
     collections::HashMap,
     net::SocketAddr,
     sync::{
         Arc, Weak,
-        atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed},
+        atomic::{AtomicU32, AtomicU64, AtomicUsize, Ordering::Relaxed},
     },
     time::Duration,
 };
-
-/// A connection is stalled after more than this many [intervals](Memory::CHECK_INTERVAL) without progress.
-const STALL_INTERVALS: u32 = 10;
 
 /// What exhausted memory did to a client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,17 +26,48 @@ pub enum Shortage {
     Delayed,
     /// A call failed, because too many wait.
     Refused,
-    /// The connection was closed.
+    /// A stalled call was reset, or its connection closed.
     Disconnected,
 }
 
 type Report = Box<dyn Fn(&Account, Shortage) + Send + Sync>;
 
-/// The memory that requests and responses may hold together.
-pub struct Memory {
-    pool: Arc<Pool>,
+/// Watch streams last, and go at their clients' pace. So they have memory of their own, for which no other call waits.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Part {
+    Calls,
+    Watches,
+}
+
+/// The memory of one [`Part`].
+struct Pools {
+    main: Arc<Pool>,
     /// Another eighth, for reservations of medium size. A crowd of large ones can block the queue for minutes.
     reserve: Arc<Pool>,
+}
+
+impl Pools {
+    fn new(limit_bytes: usize) -> Self {
+        Pools { main: Pool::new(limit_bytes), reserve: Pool::new(limit_bytes / 8) }
+    }
+
+    fn is_overdrawn(&self) -> bool {
+        self.main.used() > self.main.capacity()
+    }
+
+    fn spare_bytes(&self) -> usize {
+        (self.main.capacity() / 2).saturating_sub(self.main.used())
+    }
+}
+
+/// The memory that requests and responses may hold together.
+pub struct Memory {
+    /// By [`Part`].
+    parts: [Pools; 2],
+    /// The number of intervals so far.
+    now: AtomicU32,
+    /// What the watch hub holds.
+    event_bytes: AtomicUsize,
     /// What the calls that wait for it hold meanwhile.
     waiting_bytes: AtomicUsize,
     accounts: Mutex<HashMap<u64, Weak<Account>>>,
@@ -49,11 +79,12 @@ impl Memory {
     /// How often [`Memory::close_stalled`] must be called.
     pub const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-    /// Memory of `limit_bytes`. Calls that wait for it hold a little more than as much again.
+    /// Memory of `limit_bytes`, and as much for watch streams. Calls that wait for it hold a little more than as much again.
     pub fn new(limit_bytes: usize, report: impl Fn(&Account, Shortage) + Send + Sync + 'static) -> Arc<Self> {
         Arc::new(Memory {
-            pool: Pool::new(limit_bytes),
-            reserve: Pool::new(limit_bytes / 8),
+            parts: [limit_bytes; 2].map(Pools::new),
+            now: AtomicU32::new(0),
+            event_bytes: AtomicUsize::new(0),
             waiting_bytes: AtomicUsize::new(0),
             accounts: Mutex::default(),
             next_account: AtomicU64::new(0),
@@ -63,48 +94,99 @@ impl Memory {
 
     /// The limit, in bytes.
     pub fn limit_bytes(&self) -> usize {
-        self.pool.capacity()
+        self.pools(Part::Calls).main.capacity()
     }
 
-    /// The bytes that are held now.
+    /// The bytes that are held now, except by watch streams.
     pub fn used_bytes(&self) -> usize {
-        self.pool.used()
+        self.pools(Part::Calls).main.used()
     }
 
     /// Whether more than the limit is held.
     pub fn is_overdrawn(&self) -> bool {
-        self.used_bytes() > self.limit_bytes()
+        self.pools(Part::Calls).is_overdrawn()
     }
 
     /// The bytes that can be taken for speed rather than need: half of the limit stays free.
     pub fn spare_bytes(&self) -> usize {
-        (self.limit_bytes() / 2).saturating_sub(self.used_bytes())
+        self.pools(Part::Calls).spare_bytes()
     }
 
     /// Opens the account of a connection, whose waiting calls may hold `max_waiting_bytes`. A unix socket has no `address`.
     pub fn open(self: &Arc<Self>, address: Option<SocketAddr>, max_waiting_bytes: usize) -> Arc<Account> {
         let id = self.next_account.fetch_add(1, Relaxed);
-        let account = Arc::new(Account::new(self.clone(), id, address, max_waiting_bytes));
-        self.accounts.lock().insert(id, Arc::downgrade(&account));
-        account
+        Arc::new(Account::new(self.clone(), id, address, max_waiting_bytes))
     }
 
-    /// Counts an interval. If the next waiter cannot be served beside the stalled connections, it closes those that hold most, as
-    /// many as all waiters need.
+    /// Reports the memory of all events in the watch hub, where a shared one counts once.
+    pub fn set_event_bytes(&self, bytes: usize) {
+        self.event_bytes.store(bytes, Relaxed);
+    }
+
+    fn pools(&self, part: Part) -> &Pools {
+        &self.parts[part as usize]
+    }
+
+    fn now(&self) -> u32 {
+        self.now.load(Relaxed)
+    }
+
+    /// Checks `account` for stalls from now on, and returns its key.
+    fn enlist(&self, account: &Arc<Account>) -> u64 {
+        let id = self.next_account.fetch_add(1, Relaxed);
+        self.accounts.lock().insert(id, Arc::downgrade(account));
+        id
+    }
+
+    /// Counts an interval. If the next waiter cannot be served beside the stalled calls, it ends those that hold most, as many as
+    /// all waiters need.
     pub fn close_stalled(&self) {
+        self.now.fetch_add(1, Relaxed);
         // An account that is dropped takes this lock.
-        let mut stalled: Vec<_> = self.accounts.lock().values().filter_map(Weak::upgrade).collect();
-        stalled.retain(|account| account.count_interval() > STALL_INTERVALS);
-        let stalled_bytes = stalled.iter().map(|account| account.held_bytes()).sum();
-        let Some(mut missing_bytes) = self.pool.shortfall(stalled_bytes) else { return };
-        stalled.sort_by_cached_key(|account| Reverse(account.held_bytes()));
-        for account in stalled {
+        let mut accounts: Vec<_> = self.accounts.lock().values().filter_map(Weak::upgrade).collect();
+        accounts.retain(|account| account.count_interval());
+        let mut by_connection = HashMap::new();
+        accounts.iter().for_each(|account| *by_connection.entry(account.connection_id()).or_insert(0) += 1);
+        for part in [Part::Calls, Part::Watches] {
+            let own = accounts.iter().filter(|account| account.part() == part);
+            let stalled: Vec<_> = own
+                .map(|account| (&**account, account.remedy(by_connection[&account.connection_id()])))
+                .collect();
+            let held_bytes = stalled.iter().map(|(account, _)| account.held_bytes()).sum();
+            if let Some(missing_bytes) = self.pools(part).main.shortfall(held_bytes) {
+                self.free(&stalled, missing_bytes, Account::held_bytes);
+            } else if part == Part::Watches {
+                self.free_for_watches(&stalled, held_bytes);
+            }
+        }
+    }
+
+    /// Most events wait for no memory, so stalled watch streams also end when they hold more than the limit. The largest message
+    /// is exempt, because a revision cannot be split: its watcher would only come back for it.
+    fn free_for_watches(&self, stalled: &[(&Account, Remedy)], held_bytes: usize) {
+        let sizes = stalled.iter().map(|(account, _)| account.event_bytes());
+        let largest_bytes = sizes.clone().max().unwrap_or(0);
+        let event_bytes =
+            sizes.sum::<usize>().min(self.event_bytes.load(Relaxed)).saturating_sub(largest_bytes);
+        let excess_bytes = (held_bytes + event_bytes).saturating_sub(self.limit_bytes());
+        self.free(stalled, excess_bytes, |account| account.held_bytes() + account.event_bytes());
+    }
+
+    /// Ends the calls and connections of the greatest `size`, until that adds up to `missing_bytes`.
+    fn free(&self, stalled: &[(&Account, Remedy)], mut missing_bytes: usize, size: fn(&Account) -> usize) {
+        let mut targets = HashMap::new();
+        for &(account, remedy) in stalled {
+            targets.entry(account.target(remedy)).or_insert((0, account, remedy)).0 += size(account);
+        }
+        let mut targets: Vec<_> = targets.into_values().collect();
+        targets.sort_by_key(|&(bytes, account, remedy)| (Reverse(bytes), account.target(remedy)));
+        for (bytes, account, remedy) in targets {
             if missing_bytes == 0 {
                 break;
             }
-            missing_bytes = missing_bytes.saturating_sub(account.held_bytes());
-            if account.close() {
-                (self.report)(&account, Shortage::Disconnected);
+            missing_bytes = missing_bytes.saturating_sub(bytes);
+            if account.apply(remedy) {
+                (self.report)(account, Shortage::Disconnected);
             }
         }
     }

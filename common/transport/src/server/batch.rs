@@ -33,6 +33,11 @@ impl Batch {
         self.0.frames.fetch_add(frames, Ordering::Relaxed);
     }
 
+    /// Whether the current poll of the connection has read a frame.
+    pub(super) fn has_frames(&self) -> bool {
+        self.0.frames.load(Ordering::Relaxed) > 0
+    }
+
     /// Whether reading must pause. [`Batch::drive`] wakes the connection then.
     pub(super) fn is_full(&self) -> bool {
         self.0.frames.load(Ordering::Relaxed) >= FRAMES_PER_BATCH

@@ -5,16 +5,35 @@
 
 use super::{batch::Batch, is_compressed};
 use futures::{StreamExt, future::BoxFuture, stream::FuturesUnordered};
+use oxetcd_admission::Account;
 use parking_lot::Mutex;
 use std::{
     future::poll_fn,
-    pin::pin,
+    pin::{Pin, pin},
     sync::Arc,
     task::{Context, Poll},
 };
 use tokio::{runtime::Handle, task::coop::unconstrained};
 
-type Running = FuturesUnordered<BoxFuture<'static, ()>>;
+type Running = FuturesUnordered<Call>;
+
+/// A request with its response. It ends early if its account says so: hyper does not poll the body of an unread response, but
+/// dropping it resets the stream.
+struct Call {
+    request: BoxFuture<'static, ()>,
+    account: Option<Arc<Account>>,
+}
+
+impl Future for Call {
+    type Output = ();
+
+    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<()> {
+        match (self.request.as_mut().poll(context), &self.account) {
+            (Poll::Pending, Some(account)) => account.poll_reset(context),
+            (outcome, _) => outcome,
+        }
+    }
+}
 
 /// The paths of the requests that do not get an ordinary task.
 #[derive(Default)]
@@ -52,17 +71,25 @@ pub(super) struct Executor(Arc<Mutex<Arrivals>>);
 struct Arrivals {
     batch: Batch,
     next: Placement,
-    inline: Vec<BoxFuture<'static, ()>>,
+    account: Option<Arc<Account>>,
+    inline: Vec<Call>,
 }
 
 impl Executor {
     pub(super) fn new(batch: Batch) -> Self {
-        Executor(Arc::new(Mutex::new(Arrivals { batch, next: Placement::Task, inline: Vec::new() })))
+        Executor(Arc::new(Mutex::new(Arrivals {
+            batch,
+            next: Placement::Task,
+            account: None,
+            inline: Vec::new(),
+        })))
     }
 
     /// Selects where the next request runs: hyper calls the service just before the executor.
-    pub(super) fn expect(&self, placement: Placement) {
-        self.0.lock().next = placement;
+    pub(super) fn expect(&self, placement: Placement, account: Option<Arc<Account>>) {
+        let mut arrivals = self.0.lock();
+        arrivals.next = placement;
+        arrivals.account = account;
     }
 
     /// Drives the connection and its inline requests. They are dropped when it ends.
@@ -87,10 +114,11 @@ fn advance(running: &mut Running, context: &mut Context<'_>) {
 impl<F: Future<Output = ()> + Send + 'static> hyper::rt::Executor<F> for Executor {
     fn execute(&self, request: F) {
         let mut arrivals = self.0.lock();
+        let call = Call { request: Box::pin(request), account: arrivals.account.take() };
         match std::mem::take(&mut arrivals.next) {
-            Placement::Inline => arrivals.inline.push(Box::pin(request)),
-            Placement::Task => drop(tokio::spawn(arrivals.batch.count(Box::pin(request)))),
-            Placement::TaskOn(runtime) => drop(runtime.spawn(arrivals.batch.count(Box::pin(request)))),
+            Placement::Inline => arrivals.inline.push(call),
+            Placement::Task => drop(tokio::spawn(arrivals.batch.count(call))),
+            Placement::TaskOn(runtime) => drop(runtime.spawn(arrivals.batch.count(call))),
         }
     }
 }
@@ -107,11 +135,11 @@ mod tests {
         let executor = Executor::new(Batch::default());
         let (held, dropped) = oneshot::channel::<()>();
         let connection = async {
-            executor.expect(Placement::Inline);
+            executor.expect(Placement::Inline, None);
             executor.execute(std::future::pending().map(|()| drop(held)));
             for is_inline in [true, false, true] {
                 let (sender, task) = oneshot::channel();
-                executor.expect(if is_inline { Placement::Inline } else { Placement::Task });
+                executor.expect(if is_inline { Placement::Inline } else { Placement::Task }, None);
                 executor.execute(async { sender.send(tokio::task::try_id()).expect("awaited") });
                 assert_eq!(task.await == Ok(tokio::task::try_id()), is_inline);
             }

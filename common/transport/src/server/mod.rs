@@ -131,7 +131,7 @@ impl Server {
         Server { ping_interval, ping_timeout: timeout, ..self }
     }
 
-    /// Charges responses to `memory`, and gives each request its connection's [`Account`].
+    /// Charges responses to `memory`, and gives each request an [`Account`].
     #[must_use]
     pub(crate) fn with_memory(self, memory: Option<Arc<Memory>>) -> Self {
         Server { memory, ..self }
@@ -179,8 +179,11 @@ impl Server {
             if let Some(identity) = &identity {
                 request.extensions_mut().insert(identity.clone());
             }
-            arrivals.expect(server.placements.of(&request));
-            let account = account.clone();
+            let account = account.as_ref().map(Account::for_call);
+            arrivals.expect(
+                server.placements.of(&request),
+                account.as_ref().map(|account| account.inner().clone()),
+            );
             let in_progress = (request.version() < http::Version::HTTP_2)
                 .then(|| activity.begin(http_body::Body::size_hint(request.body()).exact()));
             let response = (server.handler)(request, remote, account.clone());
@@ -203,6 +206,9 @@ impl Server {
             Some(account) if account.inner().poll_closed(context).is_ready() => Poll::Ready(Ok(())),
             _ => {
                 let outcome = connection.poll_unpin(context);
+                if let Some(account) = evicted.as_ref().filter(|_| batch.has_frames()) {
+                    account.inner().note_input();
+                }
                 owed_flush.wake_if_owed(context);
                 outcome
             }

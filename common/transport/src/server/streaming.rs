@@ -26,6 +26,12 @@ pub trait Outgoing: Send + 'static {
     /// The length of the whole message. It is called once, before the first step.
     fn encoded_len(&self) -> usize;
 
+    /// Waits until the next part can be written. An error aborts the response, because the message cannot be completed.
+    #[doc(hidden)]
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Status>> {
+        Poll::Ready(Ok(()))
+    }
+
     /// Appends the next part to `out`, and may return bytes that follow it without being copied.
     fn write_next(&mut self, out: &mut BytesMut) -> Option<Bytes>;
 
@@ -62,7 +68,7 @@ pub fn requests<M: Message + Default>(
 
 /// A response of `messages`. It ends with the first error as its status, or else with OK.
 ///
-/// Its body is pending only between messages, so a wrapper may end it then.
+/// Its body is pending only between messages, unless a message waits for its parts.
 pub fn respond<M: Outgoing + Unpin>(messages: BoxStream<'static, Result<M, Status>>) -> http::Response<Body> {
     let pieces = Pieces { messages: Some(messages), current: None, shared: Bytes::new(), end: None };
     let mut response = http::Response::new(Body::new(pieces));
@@ -83,22 +89,25 @@ struct Pieces<M> {
 
 impl<M: Outgoing> Pieces<M> {
     /// The next bytes of the response; empty if no message is ready.
-    fn next_piece(&mut self, context: &mut Context<'_>) -> Bytes {
+    fn next_piece(&mut self, context: &mut Context<'_>) -> Result<Bytes, Status> {
         let mut out = BytesMut::new();
         while self.shared.is_empty() && out.len() < PIECE_BYTES {
             if let Some(message) = self.current.as_mut().filter(|message| !message.is_done()) {
+                if message.poll_ready(context)?.is_pending() {
+                    break;
+                }
                 self.shared = message.write_next(&mut out).unwrap_or_default();
             } else if !self.begin_message(context, &mut out) {
                 break;
             }
         }
         if !out.is_empty() {
-            return out.freeze();
+            return Ok(out.freeze());
         }
         if self.shared.len() <= SLICE_BYTES {
-            return std::mem::take(&mut self.shared);
+            return Ok(std::mem::take(&mut self.shared));
         }
-        self.shared.copy_to_bytes(SLICE_BYTES)
+        Ok(self.shared.copy_to_bytes(SLICE_BYTES))
     }
 
     /// Writes the prefix of the next message, if one is ready.
@@ -134,13 +143,14 @@ impl<M: Outgoing + Unpin> http_body::Body for Pieces<M> {
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
-        let piece = self.next_piece(context);
-        if !piece.is_empty() {
-            if let Some(charge) = self.current.as_ref().and_then(M::charge) {
-                let mut charge = charge.lock();
+        let piece = self.next_piece(context)?;
+        if let Some(mut charge) = self.current.as_ref().and_then(M::charge).map(Charge::lock) {
+            charge.set_awaits_client(!piece.is_empty());
+            if !piece.is_empty() {
                 charge.progress();
-                charge.set_awaits_client(true);
             }
+        }
+        if !piece.is_empty() {
             return Poll::Ready(Some(Ok(Frame::data(piece))));
         }
         if self.messages.is_some() {

@@ -30,6 +30,7 @@ pub(in crate::server) struct SharesBytes;
 impl Outgoing {
     pub(in crate::server) fn wrap(response: Response<Body>, account: Option<Account>) -> Response<Self> {
         let shares_bytes = response.extensions().get::<SharesBytes>().is_some();
+        account.iter().for_each(|account| account.inner.note_response());
         response.map(|body| Outgoing { body, account, shares_bytes })
     }
 }
@@ -53,7 +54,7 @@ impl Buf for Unsent {
     fn advance(&mut self, bytes: usize) {
         self.data.advance(bytes);
         if let Some(charge) = self.charge.as_ref().filter(|_| bytes > 0) {
-            charge.progress();
+            charge.written();
         }
     }
 }
@@ -67,7 +68,7 @@ impl HttpBody for Outgoing {
         let unsent = |data: Bytes| {
             let account = self.account.as_ref().filter(|_| data.len() >= CHARGED_BYTES);
             let bytes = if self.shares_bytes && !data.is_unique() { 0 } else { data.len() };
-            let mut charge = account.map(|account| Box::new(account.0.charge(bytes)));
+            let mut charge = account.map(|account| Box::new(account.inner.charge(bytes)));
             charge.iter_mut().for_each(|charge| charge.set_awaits_client(true));
             Unsent { data, charge }
         };
@@ -84,6 +85,16 @@ impl HttpBody for Outgoing {
 }
 
 impl Charge {
+    /// Moves the part of the charge that is for `data` into it, to last until its last slice is dropped.
+    #[doc(hidden)]
+    pub fn move_into(&self, data: Bytes) -> Bytes {
+        let mut charge = self.lock();
+        let reservation = charge.account().charge(data.len());
+        let bytes = charge.bytes().saturating_sub(data.len());
+        charge.resize(bytes);
+        Bytes::from_owner(Reserved { data, _reservation: reservation })
+    }
+
     /// Wraps a response that holds `buffered_bytes` now, and `working_bytes` for as long as it lasts. Each frame takes its part of the
     /// charge along, also into a translator to JSON. Whoever produces more frames meanwhile adds them to it.
     pub fn sending(
@@ -167,7 +178,7 @@ impl HttpBody for Pausing {
     type Error = Status;
 
     fn poll_frame(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Polled<Bytes> {
-        if self.waiting.is_none() && self.account.memory().is_overdrawn() {
+        if self.waiting.is_none() && self.account.is_overdrawn() {
             let account = self.account.clone();
             self.waiting = Some(Box::pin(async move { account.wait(MIN_SEND_BUFFER_BYTES, 0).await }));
         }

@@ -28,14 +28,22 @@ impl From<Exhausted> for Status {
     }
 }
 
-/// One connection's access to the memory. It comes with each request, and its clones count the open calls.
+/// One call's access to the memory. It comes with each request.
 #[derive(Clone)]
-#[expect(clippy::redundant_allocation, reason = "reservations hold the inner one, and are no calls")]
-pub struct Account(Arc<Arc<admission::Account>>);
+pub struct Account {
+    inner: Arc<admission::Account>,
+    /// Its clones count the connection's open calls.
+    calls: Arc<()>,
+}
 
 impl Account {
     pub(super) fn open(memory: &Arc<Memory>, remote: Remote) -> Self {
-        Account(Arc::new(memory.open(remote.address(), WAITING_BYTES)))
+        Account { inner: memory.open(remote.address(), WAITING_BYTES), calls: Arc::default() }
+    }
+
+    /// The account of a new call on the same connection.
+    pub(super) fn for_call(&self) -> Self {
+        Account { inner: self.inner.for_call(), calls: self.calls.clone() }
     }
 
     /// Adds `account`, if there is one, to the extensions of `request`.
@@ -49,33 +57,33 @@ impl Account {
     /// The account behind it.
     #[doc(hidden)]
     pub fn inner(&self) -> &Arc<admission::Account> {
-        &self.0
+        &self.inner
     }
 
     /// Whether a message is worth a charge. The smallest are, once the connection has very many open calls.
     pub fn counts(&self, message_bytes: usize) -> bool {
-        message_bytes >= CHARGED_BYTES || Arc::strong_count(&self.0) > UNCHARGED_CALLS
+        message_bytes >= CHARGED_BYTES || Arc::strong_count(&self.calls) > UNCHARGED_CALLS
     }
 
     /// Whether the memory is overdrawn.
     pub fn is_congested(&self) -> bool {
-        self.0.memory().is_overdrawn()
+        self.inner.memory().is_overdrawn()
     }
 
     /// The same account, whose clones do not count as open calls.
     #[must_use]
     pub fn detached(self) -> Account {
-        Account(Arc::new(self.inner().clone()))
+        Account { calls: Arc::default(), ..self }
     }
 
     /// Charges memory that is allocated already.
     pub fn charge(&self, bytes: usize) -> Charge {
-        self.0.charge(bytes).into()
+        self.inner.charge(bytes).into()
     }
 
     /// Reserves `bytes` if that needs no wait.
     pub fn try_reserve(&self, bytes: usize) -> Option<Charge> {
-        self.0.try_reserve(bytes).map(Charge::from)
+        self.inner.try_reserve(bytes).map(Charge::from)
     }
 
     /// Waits until `bytes` are reserved. `idle_bytes` is what the call holds meanwhile. Cancel-safe.
@@ -83,14 +91,14 @@ impl Account {
     /// # Errors
     /// When the waiting calls hold too much.
     pub async fn reserve(&self, bytes: usize, idle_bytes: usize) -> Result<Charge, Exhausted> {
-        let reserved = self.0.reserve(bytes, idle_bytes.saturating_add(CALL_BYTES)).await;
+        let reserved = self.inner.reserve(bytes, idle_bytes.saturating_add(CALL_BYTES)).await;
         reserved.map(Charge::from).map_err(|_| Exhausted)
     }
 
     /// As [`Account::reserve`], for a call that is too far along to be refused.
     #[doc(hidden)]
     pub async fn wait(&self, bytes: usize, idle_bytes: usize) -> Charge {
-        self.0.wait(bytes, idle_bytes).await.into()
+        self.inner.wait(bytes, idle_bytes).await.into()
     }
 
     /// As [`Account::wait`], inside a response body. That is polled only as its client reads, so a task does the waiting, and memory
@@ -111,7 +119,7 @@ impl Account {
             }
         });
         // It fails only when the runtime stops.
-        let mut reservation = granted.await.unwrap_or_else(|_| self.0.charge(bytes));
+        let mut reservation = granted.await.unwrap_or_else(|_| self.inner.charge(bytes));
         reservation.set_awaits_client(false);
         reservation.into()
     }
@@ -150,7 +158,7 @@ impl Account {
 
     /// Resolves when the connection must close. For the task that has taken over an upgraded connection.
     pub async fn evicted(&self) {
-        poll_fn(|context| self.0.poll_closed(context)).await;
+        poll_fn(|context| self.inner.poll_closed(context)).await;
     }
 }
 
