@@ -109,6 +109,12 @@ pub fn txn(request: &TxnRequest, max_txn_ops: usize) -> Result {
     Ok(())
 }
 
+/// Whether a range needs a sort: the index has only the order of keys.
+#[doc(hidden)]
+pub fn is_sorted(request: &RangeRequest) -> bool {
+    !request.count_only && request.sort_target() != SortTarget::Key
+}
+
 /// Whether the transaction's own operations are all ranges; a nested transaction counts as a write.
 pub fn is_read_only(request: &TxnRequest) -> bool {
     let is_range = |operation: &RequestOp| matches!(operation.request, Some(Request::RequestRange(_)));

@@ -110,12 +110,14 @@ mod record;
 mod scan;
 mod shared;
 mod sort;
+mod sort_size;
 mod span;
 mod store;
 mod stream;
 mod summary;
 mod tree;
 mod txn;
+mod value_order;
 mod view;
 mod work;
 mod write;
@@ -129,8 +131,12 @@ pub use hashes::{HashPair, KeyValueHash};
 pub use lease::{LeaseBinding, NoLeases};
 pub use pins::Pin;
 pub use prefetch::Prefetch;
+#[doc(hidden)]
+pub use previous::PreviousReader;
 pub use range::RangeResult;
 pub use reader::{RangeReader, TxnReader};
+#[doc(hidden)]
+pub use sort_size::SortSize;
 pub use store::Store;
 pub use stream::{PageEnd, RangePage, RangeStream};
 pub use txn::Ranges;

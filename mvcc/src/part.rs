@@ -74,6 +74,15 @@ impl Part {
         work.charge(work::record_steps(location.len));
     }
 
+    /// Adds stored records until it is full.
+    pub(crate) fn fill(&mut self, locations: &mut impl Iterator<Item = Location>, work: &Work<'_>) {
+        while !self.is_full()
+            && let Some(location) = locations.next()
+        {
+            self.push(location, work);
+        }
+    }
+
     /// Adds a record with only the fields that the index holds.
     pub(crate) fn push_meta(&mut self, key: KeyRef<'_>, key_version: &KeyVersion, work: &Work<'_>) {
         let bytes = meta_framed_len(key, key_version);

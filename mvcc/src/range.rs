@@ -9,7 +9,7 @@ use crate::{
     gather::Location,
     history::At,
     part::Part,
-    query::{Filters, Shape, is_default_order, limit},
+    query::{Filters, Shape},
     shared::Shared,
     sort::Sort,
     work::Work,
@@ -48,6 +48,7 @@ impl RangeResult {
 }
 
 /// The records of a response that are yet to be read.
+#[derive(Clone)]
 pub(crate) enum Selection {
     InKeyOrder(Cursor),
     Sorted {
@@ -64,27 +65,23 @@ pub(crate) enum Selection {
 impl Selection {
     /// Selects the records of `request`. `at` must be pinned whenever the selection is used.
     pub(crate) fn new(shared: &Shared, request: &RangeRequest, at: At, work: &Work<'_>) -> Result<Self> {
-        let (target, descending) = (request.sort_target(), request.sort_order() == SortOrder::Descend);
         if request.count_only {
             return Ok(Selection::Encoded { kvs: EncodedKvs::default(), more: false });
         }
-        if target == SortTarget::Key {
+        let Some(sort) = Sort::new(shared, request, at, work) else {
+            let descending = request.sort_order() == SortOrder::Descend;
             return Ok(Selection::InKeyOrder(Cursor::new(request, at, descending)));
-        }
-        // As in etcd, without a sort order the limit (plus one, to compute `more`) applies before sorting.
-        let (limit, cut_first) = (limit(request), is_default_order(request) && !Filters::new(request).any());
-        let first = if cut_first { limit.saturating_add(1) } else { usize::MAX };
-        let candidates = Cursor::new(request, at, false).limited(first);
-        let sort = Sort { shared, work, candidates, target, descending, limit };
-        let (kvs, more) = match Shape::of(request) {
-            shape if target == SortTarget::Value => sort.values(shape)?,
-            Shape::Meta => sort.keys(),
-            Shape::Whole | Shape::WithoutValue => {
-                let (locations, more) = sort.locations();
-                return Ok(Selection::Sorted { locations: locations.into_iter(), more });
-            }
         };
-        Ok(Selection::Encoded { kvs, more })
+        let encoded = |(kvs, more)| Selection::Encoded { kvs, more };
+        let sorted =
+            |(locations, more): (Vec<_>, _)| Selection::Sorted { locations: locations.into_iter(), more };
+        Ok(match (sort.target, Shape::of(request)) {
+            (SortTarget::Value, shape) if sort.can_keep_values() => encoded(sort.values(shape)?),
+            (SortTarget::Value, Shape::Whole) => sorted(sort.locations_by_value()?),
+            (SortTarget::Value, _) => encoded(sort.keys_by_value()?),
+            (_, Shape::Whole) => sorted(sort.locations()),
+            _ => encoded(sort.keys()),
+        })
     }
 
     /// As [`Cursor::measure`]. Records that are encoded already count as one.
@@ -103,7 +100,7 @@ impl Selection {
     }
 
     /// Once all records are read: whether the limit truncated the range.
-    fn more(&self) -> Option<bool> {
+    pub(crate) fn more(&self) -> Option<bool> {
         match self {
             Selection::InKeyOrder(cursor) => cursor.more(),
             Selection::Sorted { locations, more } => (locations.len() == 0).then_some(*more),
@@ -122,11 +119,11 @@ impl Selection {
         match self {
             Selection::InKeyOrder(cursor) => cursor.fill(&shared.index, &mut part, work),
             Selection::Sorted { locations, .. } => {
-                while !part.is_full()
-                    && let Some(location) = locations.next()
-                {
-                    part.push(location, work);
-                }
+                // It advances only after the read, so that a failed one can be repeated.
+                part.fill(&mut locations.as_slice().iter().copied(), work);
+                let kvs = part.read(&shared.buffer, work)?;
+                locations.by_ref().take(kvs.len()).for_each(drop);
+                return Ok(kvs);
             }
             Selection::Encoded { kvs, .. } => return Ok(std::mem::take(kvs)),
         }

@@ -16,7 +16,7 @@ const MIN_PART_BYTES: usize = 64 << 10;
 
 /// The response to a range request. It pins its revision, and so holds back compactions until it is dropped.
 ///
-/// A sort by value and a sort of keys only are held in memory; any other sort keeps 16 bytes per record.
+/// A sort by value of up to 8 MiB and a sort of keys only are held in memory; any other sort keeps 16 bytes per record.
 pub struct RangeReader {
     store: Store,
     pin: Arc<Pin>,

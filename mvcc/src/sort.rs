@@ -7,15 +7,19 @@ use crate::{
     cursor::Cursor,
     encoded::Encoder,
     gather::{self, Location},
-    history::KeyVersion,
+    history::{At, KeyVersion},
     leaf::KeyRef,
-    part,
-    query::Shape,
+    part::{self, Part},
+    query::{self, Filters, Shape},
     record,
     shared::Shared,
+    value_order,
     work::{self, Work},
 };
-use oxetcd_api::etcdserverpb::range_request::SortTarget;
+use oxetcd_api::etcdserverpb::{
+    RangeRequest,
+    range_request::{SortOrder, SortTarget},
+};
 use std::{cmp::Ordering, collections::BinaryHeap, ops::Range};
 
 /// Steps for keeping a candidate in order.
@@ -130,7 +134,26 @@ pub(crate) struct Sort<'a> {
     pub(crate) limit: usize,
 }
 
-impl Sort<'_> {
+impl<'a> Sort<'a> {
+    /// `None` if `request` needs no sort. `at` must be pinned.
+    pub(crate) fn new(
+        shared: &'a Shared,
+        request: &RangeRequest,
+        at: At,
+        work: &'a Work<'a>,
+    ) -> Option<Self> {
+        if !crate::check::is_sorted(request) {
+            return None;
+        }
+        let limit = query::limit(request);
+        // As in etcd, without a sort order the limit (plus one, to compute `more`) applies before sorting.
+        let cut_first = query::is_default_order(request) && !Filters::new(request).any();
+        let first = if cut_first { limit.saturating_add(1) } else { usize::MAX };
+        let candidates = Cursor::new(request, at, false).limited(first);
+        let descending = request.sort_order() == SortOrder::Descend;
+        Some(Sort { shared, work, candidates, target: request.sort_target(), descending, limit })
+    }
+
     /// Sorts by a field of the index.
     pub(crate) fn locations(mut self) -> (Vec<Location>, bool) {
         let (mut locations, more) = self.by_field(|_, key_version| Location::of(key_version));
@@ -148,9 +171,11 @@ impl Sort<'_> {
         });
         let mut encoder = Encoder::default();
         encoder.expect(keys.len());
-        for some in keys.chunks(ENCODE_RECORDS) {
-            some.iter().for_each(|kept| encoder.push_meta(kept.0[..].into(), &kept.1));
-            work.pause();
+        for (done, kept) in keys.into_iter().enumerate() {
+            encoder.push_meta(kept.0[..].into(), &kept.1);
+            if done % ENCODE_RECORDS == 0 {
+                work.pause();
+            }
         }
         (encoder.finish(), more)
     }
@@ -172,6 +197,34 @@ impl Sort<'_> {
             true
         });
         (least.into_sorted(self.work).into_iter().map(|ranked| ranked.payload).collect(), number > self.limit)
+    }
+
+    /// As [`Sort::values`], for records that are too large to keep.
+    pub(crate) fn locations_by_value(mut self) -> Result<(Vec<Location>, bool)> {
+        let mut locations = Vec::new();
+        self.candidates.advance(&self.shared.index, self.work, |_, key_version| {
+            locations.push(Location::of(key_version));
+            self.work.charge(work::record_steps(key_version.len))
+        });
+        let more = locations.len() > self.limit;
+        Ok((value_order::sort(self.shared, locations, self.descending, self.limit, self.work)?, more))
+    }
+
+    /// As [`Sort::locations_by_value`], for a response of keys only. That has their leases, which the index lacks.
+    pub(crate) fn keys_by_value(self) -> Result<(EncodedKvs, bool)> {
+        let Sort { shared, work, .. } = self;
+        let (locations, more) = self.locations_by_value()?;
+        let mut encoder = Encoder::default();
+        encoder.expect(locations.len());
+        let mut locations = locations.into_iter();
+        while locations.len() > 0 {
+            let mut part = Part::new(part::SMALL_BYTES);
+            part.fill(&mut locations, work);
+            part.read(&shared.buffer, work)?
+                .records()
+                .try_for_each(|record| encoder.push_without_value(&record))?;
+        }
+        Ok((encoder.finish(), more))
     }
 
     /// Sorts by value: the one order for which all records must be read.

@@ -4,13 +4,18 @@
 //! delays compaction. If a compaction overtakes the stream, its next page fails with [`Error::Compacted`];
 //! [`RangeStream::next_pinned_page`] prevents that.
 //!
-//! A sort target without a sort order means ascending. Such a result is built completely before its first page is sent.
+//! A sort target without a sort order means ascending. The whole range is sorted for the first page, and its order is kept.
 //! (etcd sorts each chunk separately and resumes after the last key sent, so it skips some keys and repeats others.)
 
 use crate::{
-    Budget, EncodedKvs, Error, Pin, Result, Store, cursor::Cursor, part::Part, range, view::View, work::Work,
+    Budget, EncodedKvs, Error, Pin, Result, Store,
+    cursor::Cursor,
+    part::{self, Part},
+    range::{self, Selection},
+    view::View,
+    work::Work,
 };
-use oxetcd_api::etcdserverpb::{RangeRequest, range_request::SortTarget};
+use oxetcd_api::etcdserverpb::RangeRequest;
 use std::collections::VecDeque;
 
 /// One page.
@@ -49,10 +54,12 @@ pub struct RangeStream {
     sorted: Option<Sorted>,
 }
 
-/// A fully built result.
+/// A sorted result.
 #[derive(Clone)]
 struct Sorted {
+    /// The pages that have been read.
     pieces: VecDeque<EncodedKvs>,
+    unread: Selection,
     end: PageEnd,
 }
 
@@ -99,10 +106,9 @@ impl RangeStream {
         self.at
     }
 
-    /// Whether the next page requires building and sorting the whole result.
+    /// Whether the next page requires sorting the whole range.
     pub fn is_to_be_sorted(&self) -> bool {
-        let by_key = self.request.count_only || self.request.sort_target() == SortTarget::Key;
-        !by_key && self.sorted.is_none()
+        crate::check::is_sorted(&self.request) && self.sorted.is_none()
     }
 
     /// The next page; `None` after the last. In key order it has up to `keys_max` records (at least one) and
@@ -128,8 +134,17 @@ impl RangeStream {
     /// # Errors
     /// As [`next_page`](Self::next_page).
     pub fn try_next_page(&mut self, keys_max: usize, budget: Budget) -> Result<Option<Option<RangePage>>> {
-        if self.sorted.is_some() {
-            return self.next_page(keys_max).map(Some);
+        if let Some(sorted) = &self.sorted {
+            // An attempt would have to copy the order, so the cost is counted beforehand.
+            let count = |work: &Work<'_>| {
+                if let (true, Selection::Sorted { locations, .. }) =
+                    (sorted.pieces.is_empty(), &sorted.unread)
+                {
+                    Part::new(part::SMALL_BYTES).fill(&mut locations.as_slice().iter().copied(), work);
+                }
+                Ok(())
+            };
+            return Work::attempt(budget, count)?.map(|()| self.next_page(keys_max)).transpose();
         }
         let mut ahead = self.clone();
         let page = Work::attempt(budget, |work| ahead.page(keys_max, false, work))?;
@@ -139,7 +154,7 @@ impl RangeStream {
         Ok(page)
     }
 
-    /// As [`next_page`](Self::next_page), but no compaction overtakes a stream in key order whose
+    /// As [`next_page`](Self::next_page), but no compaction overtakes a stream whose
     /// [`read_revision`](Self::read_revision) is held by `pin`.
     ///
     /// # Errors
@@ -160,8 +175,10 @@ impl RangeStream {
             return Ok(None);
         }
         let sorted_now = self.is_to_be_sorted().then(|| self.sort(work)).transpose()?;
-        if let Some(Sorted { pieces, end }) = self.sorted.as_ref().or(sorted_now.as_ref()) {
-            return Ok(Some((pieces.iter().map(EncodedKvs::encoded_len).sum(), *end)));
+        if let Some(Sorted { pieces, unread, end }) = self.sorted.as_ref().or(sorted_now.as_ref()) {
+            let mut bytes = pieces.iter().map(EncodedKvs::encoded_len).sum();
+            unread.measure(shared, work, |len| bytes += len);
+            return Ok(Some((bytes, *end)));
         }
         let mut bytes = 0;
         let more = !self.request.count_only && self.cursor.measure(&shared.index, work, |len| bytes += len);
@@ -176,15 +193,20 @@ impl RangeStream {
         if self.done {
             return Ok(None);
         }
+        let is_read = self.sorted.as_ref().is_some_and(|sorted| !sorted.pieces.is_empty());
+        let _pin = self.pin_unless(is_pinned || is_read)?;
+        let shared = &self.store.shared;
         if self.is_to_be_sorted() {
             self.sorted = Some(self.sort(work)?);
         }
         if let Some(sorted) = &mut self.sorted {
+            if !is_read {
+                sorted.pieces.extend(sorted.unread.next_part(shared, part::SMALL_BYTES, work)?.into_pieces());
+            }
             let kvs = sorted.pieces.pop_front().unwrap_or_default();
-            self.done = sorted.pieces.is_empty();
+            self.done = sorted.pieces.is_empty() && sorted.unread.more().is_some();
             return Ok(Some(RangePage { kvs, end: self.done.then_some(sorted.end) }));
         }
-        let (_pin, shared) = (self.pin_unless(is_pinned)?, &self.store.shared);
         let mut part = Part::of_records(keys_max, self.page_bytes);
         let more = if self.request.count_only {
             Some(false)
@@ -206,10 +228,10 @@ impl RangeStream {
         PageEnd { revision: self.revision, count, more }
     }
 
+    /// The revision must be pinned.
     fn sort(&self, work: &Work<'_>) -> Result<Sorted> {
-        let request = RangeRequest { revision: self.at, ..self.request.clone() };
-        let answer = View::new(&self.store.shared, self.revision, work).range(&request)?;
-        let end = PageEnd { revision: self.revision, count: answer.count, more: answer.more };
-        Ok(Sorted { pieces: answer.kvs.into_pieces().collect(), end })
+        let unread = Selection::new(&self.store.shared, &self.request, self.at.into(), work)?;
+        let more = unread.measure(&self.store.shared, work, |_| {});
+        Ok(Sorted { pieces: VecDeque::new(), unread, end: self.end(more, work) })
     }
 }

@@ -6,6 +6,7 @@ mod damage;
 mod golden;
 mod hash;
 mod large;
+mod large_sorts;
 mod large_writes;
 mod model;
 mod work;
