@@ -37,6 +37,11 @@ impl Budget {
         self.used_bytes() > self.limit_bytes.load(Ordering::Relaxed)
     }
 
+    /// What can be charged before streams are held to their shares.
+    pub(crate) fn spare_bytes(&self) -> usize {
+        (self.limit_bytes.load(Ordering::Relaxed) / 2).saturating_sub(self.used_bytes())
+    }
+
     pub(crate) fn charge(&self, bytes: usize) {
         self.used_bytes.fetch_add(bytes, Ordering::Relaxed);
     }

@@ -140,6 +140,12 @@ impl EventSet {
         (start..self.len()).map(|at| self.get(at))
     }
 
+    /// Whether the hub has room for `bytes` of previous values. Once looked up, they stay until the slowest watcher has sent the events.
+    #[doc(hidden)]
+    pub fn can_keep_previous(&self, bytes: usize) -> bool {
+        bytes <= self.chunk.budget.spare_bytes()
+    }
+
     pub(crate) fn get(&self, at: usize) -> (&Event, Option<&Bytes>) {
         let at = self.picks.as_slice()[at] as usize;
         (&self.chunk.events[at], if self.previous { self.chunk.previous(at) } else { None })

@@ -3,12 +3,18 @@
 //! A reply is one message, unless it is too large and its watcher allows fragments. It is then split between events,
 //! and all messages but the last have `fragment` set. A [`Frame`] is one such message, whose length is known before it
 //! is written, as a gRPC codec requires.
+//!
+//! The hub bounds a reply by its events alone, whose previous values may be far larger. So a reply with those is also split between
+//! revisions, into complete responses.
 
 use crate::{EventSet, ReplyBody, WatchReply};
 use bytes::{BufMut, Bytes};
 use oxetcd_api::{Event, EventKind};
 use prost::encoding::{WireType, encode_key, encode_varint, encoded_len_varint, key_len};
 use std::ops::Range;
+
+/// A response with previous values ends at the revision that reaches this size.
+const RESPONSE_BYTES: usize = 1 << 20;
 
 /// Field numbers of `WatchResponse`.
 mod response {
@@ -56,7 +62,7 @@ pub struct Frame {
     reply: WatchReply,
     /// The part of the reply's events that goes into this message.
     part: Range<usize>,
-    /// Whether more messages of the same reply follow.
+    /// Whether more fragments of the same response follow.
     more: bool,
 }
 
@@ -72,23 +78,55 @@ pub struct Frames {
 impl WatchReply {
     /// The messages that carry this reply: one, or several of less than `limit_bytes` each (where a single
     /// event is not bigger) if the watcher asked for fragments. etcd's limit is the request size limit plus
-    /// 512 KiB. Look up previous values first.
+    /// 512 KiB. Look up previous values first; with those, a message also ends between revisions at about 1 MiB.
     pub fn into_frames(self, header: Header, limit_bytes: usize) -> Frames {
         Frames { header, reply: Some(self), next_event: 0, limit_bytes }
     }
 }
 
 impl Frames {
-    /// Where the message that starts with event `from` must end.
-    fn cut(&self, events: &EventSet, from: usize, fixed_bytes: usize) -> usize {
-        let mut size_bytes = fixed_bytes;
-        for at in from..events.len() {
-            size_bytes += event_field_len(events, at);
-            if at > from && size_bytes >= self.limit_bytes {
-                return at;
+    /// The next message and the length of its events, for previous values that are not looked up but have the lengths
+    /// `previous_len`. The message consists of [`Frame::encode_fields`], and [`Frame::encode_event`] for each event.
+    #[doc(hidden)]
+    pub fn next_measured(
+        &mut self,
+        mut previous_len: impl FnMut(&Event) -> Option<usize>,
+    ) -> Option<(Frame, usize)> {
+        self.cut(|events, at| {
+            let event = events.get(at).0;
+            bytes_len(response::EVENTS, event_len(event, previous_len(event)))
+        })
+    }
+
+    /// Takes the next message, and sums up `field_len` for its events.
+    fn cut(&mut self, mut field_len: impl FnMut(&EventSet, usize) -> usize) -> Option<(Frame, usize)> {
+        let mut frame = self.take_rest()?;
+        let Some(events) = frame.reply.events() else { return Some((frame, 0)) };
+        let [whole_bytes, fragment_bytes] =
+            [false, true].map(|more| fixed_len(&frame.header, &frame.reply, more));
+        let from = frame.part.start;
+        let mut size_bytes = field_len(events, from);
+        for at in from + 1..events.len() {
+            let grown_bytes = size_bytes + field_len(events, at);
+            let ends_response = events.previous
+                && grown_bytes > RESPONSE_BYTES
+                && events.get(at).0.revision.main != events.get(at - 1).0.revision.main;
+            let fixed_bytes = if from == 0 && at + 1 == events.len() { whole_bytes } else { fragment_bytes };
+            if ends_response || (events.fragment && fixed_bytes + grown_bytes >= self.limit_bytes) {
+                frame.part.end = at;
+                frame.more = !ends_response;
+                self.next_event = at;
+                self.reply = Some(frame.reply.clone());
+                break;
             }
+            size_bytes = grown_bytes;
         }
-        events.len()
+        Some((frame, size_bytes))
+    }
+
+    fn take_rest(&mut self) -> Option<Frame> {
+        let reply = self.reply.take()?;
+        Some(Frame { header: self.header, part: self.next_event..reply.event_count(), reply, more: false })
     }
 }
 
@@ -96,24 +134,12 @@ impl Iterator for Frames {
     type Item = Frame;
 
     fn next(&mut self) -> Option<Frame> {
-        let reply = self.reply.take()?;
-        let count = reply.event_count();
-        let mut frame = Frame { header: self.header, reply, part: self.next_event..count, more: false };
-        let Some(events) = frame.reply.events().filter(|events| events.fragment && count > 1) else {
-            return Some(frame);
-        };
-        if self.next_event == 0 && frame.encoded_len() < self.limit_bytes {
-            return Some(frame);
+        match self.reply.as_ref()?.events() {
+            Some(events) if events.len() > 1 && (events.fragment || events.previous) => {
+                Some(self.cut(event_field_len)?.0)
+            }
+            _ => self.take_rest(),
         }
-        let fixed_bytes = fixed_len(&frame.header, &frame.reply, true);
-        let end = self.cut(events, self.next_event, fixed_bytes);
-        frame.part.end = end;
-        frame.more = end < count;
-        if frame.more {
-            self.next_event = end;
-            self.reply = Some(frame.reply.clone());
-        }
-        Some(frame)
     }
 }
 
@@ -158,16 +184,24 @@ impl Frame {
         if step % 2 == 1 {
             return previous.inspect(|record| put_length(event::PREV_KV, record.len(), out));
         }
-        put_length(response::EVENTS, event_len(event, previous), out);
-        if event.kind == EventKind::Delete {
-            put_number(event::TYPE, event::TYPE_DELETE, out);
-        }
-        put_length(event::KV, event.kv.len(), out);
+        begin_event(event, previous, out);
         Some(&event.kv)
     }
 
+    /// Writes one element of the field `events`.
+    #[doc(hidden)]
+    pub fn encode_event(event: &Event, previous: Option<&Bytes>, out: &mut impl BufMut) {
+        begin_event(event, previous, out);
+        out.put_slice(&event.kv);
+        if let Some(record) = previous {
+            put_length(event::PREV_KV, record.len(), out);
+            out.put_slice(record);
+        }
+    }
+
     /// Writes the fields that precede the events.
-    fn encode_fields(&self, out: &mut impl BufMut) {
+    #[doc(hidden)]
+    pub fn encode_fields(&self, out: &mut impl BufMut) {
         let fields = Fields::of(&self.reply);
         let head = header_fields(&self.header, &self.reply);
         put_length(response::HEADER, header_len(&head), out);
@@ -235,15 +269,24 @@ fn fixed_len(header: &Header, reply: &WatchReply, more: bool) -> usize {
         + number_len(response::FRAGMENT, more.into())
 }
 
+/// Writes an event up to its record.
+fn begin_event(event: &Event, previous: Option<&Bytes>, out: &mut impl BufMut) {
+    put_length(response::EVENTS, event_len(event, previous.map(Bytes::len)), out);
+    if event.kind == EventKind::Delete {
+        put_number(event::TYPE, event::TYPE_DELETE, out);
+    }
+    put_length(event::KV, event.kv.len(), out);
+}
+
 /// Length of the inner bytes of an `mvccpb.Event`.
-fn event_len(event: &Event, previous: Option<&Bytes>) -> usize {
+fn event_len(event: &Event, previous_len: Option<usize>) -> usize {
     let kind = if event.kind == EventKind::Delete { number_len(event::TYPE, event::TYPE_DELETE) } else { 0 };
-    kind + bytes_len(event::KV, event.kv.len()) + previous.map_or(0, |kv| bytes_len(event::PREV_KV, kv.len()))
+    kind + bytes_len(event::KV, event.kv.len()) + previous_len.map_or(0, |len| bytes_len(event::PREV_KV, len))
 }
 
 fn event_field_len(events: &EventSet, at: usize) -> usize {
     let (event, previous) = events.get(at);
-    bytes_len(response::EVENTS, event_len(event, previous))
+    bytes_len(response::EVENTS, event_len(event, previous.map(Bytes::len)))
 }
 
 /// Writes a number field; zero is omitted, as in proto3.

@@ -70,6 +70,13 @@ pub enum Error {
     /// The member is overloaded.
     #[error("etcdserver: too many requests")]
     TooManyRequests,
+    /// The sorts of a request cannot fit the member's memory. Nothing was written. etcd has no such error.
+    #[doc(hidden)]
+    #[error(
+        "etcdserver: sorting needs {bytes} bytes of memory, more than {limit_bytes}: set a limit, narrow the range, or raise \
+         --memory-budget-bytes"
+    )]
+    SortTooLarge { bytes: usize, limit_bytes: usize },
     /// Only the leader serves this request.
     #[error("etcdserver: not leader")]
     NotLeader,
@@ -230,7 +237,7 @@ impl Error {
             MemberBadUrls | MemberUrlsTooLong(_) => ErrorKind::InvalidArgument,
             DowngradeBadVersion | DowngradeBadTarget => ErrorKind::InvalidArgument,
             Compacted | FutureRevision | LeaseTtlTooLarge => ErrorKind::OutOfRange,
-            NoSpace | V2StoreFull => ErrorKind::ResourceExhausted,
+            NoSpace | V2StoreFull | SortTooLarge { .. } => ErrorKind::ResourceExhausted,
             Corrupt => ErrorKind::DataLoss,
             LeaseNotFound | MemberNotFound => ErrorKind::NotFound,
             LeaseExists | NotLeader | NotSupportedForLearner | BadLeaderTransferee => {

@@ -45,6 +45,8 @@ pub use fatal::{
     ConfChangeError, DataError, DataLoss, DatastoreError, Divergence, FatalError, KeyFileError,
     MembershipError, SettingError,
 };
+#[doc(hidden)]
+pub use handles::LaterEvents;
 pub use handles::{
     Cluster, Encoded, EncodedRange, EncodedTxn, Keys, Leases, Maintenance, Node, RangePages, RangeRemainder,
     Reread, SnapshotStream, Users, V2, WatchStream, Watches,

@@ -149,7 +149,7 @@ impl Dispatch {
                     Some(end) => Body::new(Until::new(body, end)),
                     None => body,
                 };
-                // Outside `Until`, which takes a pause for the end of a message. Other streams reserve their own memory, or none.
+                // Other streams reserve their own memory, or none.
                 let body = match account.filter(|_| path == WATCH || path == OBSERVE) {
                     Some(account) => account.pausing(body),
                     None => body,

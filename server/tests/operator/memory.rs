@@ -24,7 +24,7 @@ use tower::ServiceExt;
 pub(crate) const MIB: usize = 1 << 20;
 pub(crate) const PATIENCE: Duration = Duration::from_secs(120);
 pub(crate) const DELAYED: &str = r#"oxetcd_held_back_total{client="127.0.0.1",reason="memory"}"#;
-const STALLED: &str = r#"oxetcd_held_back_total{client="127.0.0.1",reason="stalled"}"#;
+pub(crate) const STALLED: &str = r#"oxetcd_held_back_total{client="127.0.0.1",reason="stalled"}"#;
 pub(crate) const CHARGED: &str = "oxetcd_memory_connections_bytes";
 /// All keys that begin with `k`.
 pub(crate) const JSON_RANGE: &str = r#"{"key":"aw==","range_end":"bA=="}"#;

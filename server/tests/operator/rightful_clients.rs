@@ -2,7 +2,8 @@
 
 use crate::{
     memory::{
-        CHARGED, DELAYED, JSON_RANGE, MIB, PATIENCE, beside, connect, metric, send, start, unread, until,
+        CHARGED, DELAYED, JSON_RANGE, MIB, PATIENCE, STALLED, beside, connect, metric, send, start, unread,
+        until,
     },
     support::Server,
 };
@@ -12,9 +13,11 @@ use http_body_util::{BodyExt, StreamBody};
 use hyper::body::Frame;
 use oxetcd_api::etcdserverpb::{
     CompactionRequest, DeleteRangeRequest, DeleteRangeResponse, PutRequest, RangeRequest, RangeResponse,
-    WatchCreateRequest, WatchRequest, watch_request::RequestUnion,
+    SnapshotRequest, WatchCreateRequest, WatchRequest, watch_request::RequestUnion,
 };
-use oxetcd_grpc::etcdserverpb::kv_client::KvClient;
+use oxetcd_grpc::etcdserverpb::{
+    kv_client::KvClient, maintenance_client::MaintenanceClient, watch_client::WatchClient,
+};
 use prost::Message;
 use tonic::body::Body;
 use tower::ServiceExt;
@@ -134,4 +137,36 @@ async fn cancelled_writes_hold_their_memory_while_their_entries_do() {
         () = until("a proposal", || metric(&server, CHARGED) > 2 * MIB) => {}
     }
     until("the entry's charge alone", || (MIB..2 * MIB).contains(&metric(&server, CHARGED))).await;
+}
+
+#[tokio::test]
+async fn unread_snapshots_end_without_their_connections_other_calls() {
+    let check = async |is_busy: bool| {
+        let (_dir, server) = start(3).await;
+        let channel = connect(&server).await;
+        let mut kv = KvClient::new(channel.clone());
+        kv.put(PutRequest::new("a", vec![0; 10_000])).await.unwrap();
+        let create = WatchRequest {
+            request_union: Some(RequestUnion::CreateRequest(WatchCreateRequest::prefix("a"))),
+        };
+        let mut events =
+            WatchClient::new(channel.clone()).watch(stream::iter([create])).await.unwrap().into_inner();
+        assert!(events.message().await.unwrap().unwrap().created);
+        let mut stuck = Vec::new();
+        for _ in 0..3 {
+            stuck.push(MaintenanceClient::new(channel.clone()).snapshot(SnapshotRequest {}).await.unwrap());
+        }
+        until("no room for another", || metric(&server, CHARGED) > 6 * MIB).await;
+        let traffic = async {
+            while is_busy && kv.range(RangeRequest::key("a")).await.unwrap().into_inner().count == 1 {
+                tokio::time::sleep(std::time::Duration::from_millis(200)).await;
+            }
+        };
+        let other = tokio::time::timeout(PATIENCE, unread(&server, "Maintenance/Snapshot", &[]));
+        let saved = beside(traffic, other).await.expect("it is served").unwrap();
+        assert!(saved.collect().await.unwrap().to_bytes().len() > 3 * MIB && metric(&server, STALLED) > 0);
+        kv.put(PutRequest::new("a", "")).await.unwrap();
+        assert_eq!(events.message().await.unwrap().unwrap().events.len(), 1);
+    };
+    tokio::join!(check(true), check(false));
 }

@@ -163,7 +163,7 @@ impl Keys<'_> {
         }
     }
 
-    /// The size of the previous value that a put would return now, in bytes.
+    /// The size of the previous value that a put would return or write again now, in bytes.
     #[doc(hidden)]
     pub fn previous_len_of_put(self, request: &PutRequest) -> usize {
         previous_len::of_put(self.0.machine().store(), request)

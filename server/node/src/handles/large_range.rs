@@ -6,7 +6,7 @@ use super::{read, segments::Segment, spool::Spool};
 use crate::{Error, overload::Client, shared::Shared};
 use bytes::Bytes;
 use oxetcd_machine::Machine;
-use oxetcd_mvcc::{Error as StoreError, RangeReader};
+use oxetcd_mvcc::Error as StoreError;
 use std::{collections::VecDeque, sync::Arc};
 
 /// A response of up to so many small parts is read at once.
@@ -41,17 +41,23 @@ pub(super) fn begin(
     segments: Vec<Segment>,
     pause: &dyn Fn(),
 ) -> Result<(Vec<Bytes>, Option<RangeRemainder>), StoreError> {
-    let longest =
-        segments.iter().filter_map(Segment::reader).map(|reader| reader.longest_len().min(MAX_PART_BYTES));
-    let part_bytes = longest.fold(shared.admission().memory.min_part_bytes(), usize::max);
+    let part_bytes = small_part_bytes(shared, &segments);
     let is_whole = segments.iter().map(Segment::len).sum::<usize>() <= WHOLE_PARTS * part_bytes;
     let (mut segments, bytes) = (segments.into(), if is_whole { usize::MAX } else { part_bytes });
     let buffers = read_segments(&mut segments, bytes, bytes, pause)?;
-    let remainder = (!segments.is_empty()).then(|| {
-        let source = Source::Store(machine, segments);
-        Cursor { shared: shared.clone(), client, source, part_bytes, charge: None, is_of_write: false }
-    });
-    Ok((buffers, remainder.map(Box::new).map(RangeRemainder)))
+    let remainder =
+        (!segments.is_empty()).then(|| RangeRemainder::new(shared, client, machine, segments.into()));
+    Ok((buffers, remainder))
+}
+
+/// The most that [`begin`] reads of records that are up to `longest_len` bytes long.
+pub(super) fn beginning_bytes(shared: &Shared, longest_len: usize) -> usize {
+    WHOLE_PARTS * longest_len.min(MAX_PART_BYTES).max(shared.admission().memory.min_part_bytes())
+}
+
+fn small_part_bytes(shared: &Shared, segments: &[Segment]) -> usize {
+    let longest = segments.iter().map(|segment| segment.longest_len().min(MAX_PART_BYTES));
+    longest.fold(shared.admission().memory.min_part_bytes(), usize::max)
 }
 
 /// Reads at least `wanted_bytes` from the front, in parts of up to `max_bytes`.
@@ -67,6 +73,14 @@ fn read_segments(
     {
         match segment {
             Segment::Encoded(encoded) => buffers.push(encoded),
+            Segment::Events(mut reader) => {
+                let before_len = reader.remaining_len;
+                buffers.extend(reader.next_part(max_bytes, pause)?);
+                bytes += before_len - reader.remaining_len;
+                if reader.remaining_len > 0 {
+                    segments.push_front(Segment::Events(reader));
+                }
+            }
             Segment::Records(mut reader, as_field) => {
                 let part = reader.next_part_within(max_bytes, pause)?.unwrap_or_default();
                 bytes += part.encoded_len();
@@ -81,6 +95,25 @@ fn read_segments(
 }
 
 impl RangeRemainder {
+    /// All of `segments`, which are of `machine`'s store.
+    pub(super) fn new(
+        shared: &Arc<Shared>,
+        client: Client,
+        machine: Arc<Machine>,
+        segments: Vec<Segment>,
+    ) -> Self {
+        let part_bytes = small_part_bytes(shared, &segments);
+        let source = Source::Store(machine, segments.into());
+        RangeRemainder(Box::new(Cursor {
+            shared: shared.clone(),
+            client,
+            source,
+            part_bytes,
+            charge: None,
+            is_of_write: false,
+        }))
+    }
+
     /// The size of the remaining records, in bytes.
     pub fn encoded_len(&self) -> usize {
         match &self.0.source {
@@ -91,9 +124,8 @@ impl RangeRemainder {
 
     /// The memory that it holds for them, in bytes.
     pub fn working_bytes(&self) -> usize {
-        let buffered = |segment: &Segment| segment.reader().map_or(segment.len(), RangeReader::buffered_len);
         match &self.0.source {
-            Source::Store(_, segments) => segments.iter().map(buffered).sum(),
+            Source::Store(_, segments) => segments.iter().map(Segment::buffered_len).sum(),
             Source::Spool(_) => 0,
         }
     }
@@ -107,8 +139,7 @@ impl RangeRemainder {
     /// Whether a compaction, or the removal of a replaced engine, waits for this reader.
     pub(super) fn holds_back_cleanup(&self) -> bool {
         let Source::Store(machine, segments) = &self.0.source else { return false };
-        segments.iter().filter_map(Segment::reader).any(RangeReader::holds_back_compaction)
-            || !Arc::ptr_eq(&self.0.shared.machine(), machine)
+        segments.iter().any(Segment::holds_back_compaction) || !Arc::ptr_eq(&self.0.shared.machine(), machine)
     }
 
     /// Reads at least `wanted_bytes`, in parts of up to `max_bytes`. Returns them, and what remains.

@@ -7,6 +7,7 @@
 
 mod cluster;
 mod deferred;
+mod event_reader;
 mod keys;
 mod large_range;
 mod leases;
@@ -18,6 +19,7 @@ mod read;
 mod segments;
 mod sender;
 mod snapshot;
+mod sort_size;
 mod spool;
 mod txn;
 mod users;
@@ -38,6 +40,8 @@ pub use snapshot::SnapshotStream;
 pub use txn::{Encoded, EncodedTxn};
 pub use users::Users;
 pub use v2::V2;
+#[doc(hidden)]
+pub use watches::LaterEvents;
 pub use watches::{WatchStream, Watches};
 
 use crate::shared::{Progress, RequestLimits, Shared};

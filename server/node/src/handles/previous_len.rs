@@ -1,10 +1,11 @@
-//! The previous values of single keys that a write will return. They can be far larger than its request, and cannot be read later.
+//! The previous values of single keys that a write will return or write again. They can be far larger than its request, and cannot be read later.
 
 use oxetcd_api::etcdserverpb::{DeleteRangeRequest, PutRequest, TxnRequest, request_op::Request};
 use oxetcd_mvcc::Store;
 
 pub(super) fn of_put(store: &Store, put: &PutRequest) -> usize {
-    if put.prev_kv { store.record_len(&put.key) } else { 0 }
+    let copies = usize::from(put.prev_kv) + usize::from(put.ignore_value);
+    if copies > 0 { copies * store.record_len(&put.key) } else { 0 }
 }
 
 pub(super) fn of_delete(store: &Store, delete: &DeleteRangeRequest) -> usize {

@@ -61,6 +61,20 @@ pub(super) async fn in_background<T: Send + 'static>(
     done.await.ok_or(Error::Stopped)?
 }
 
+/// Runs `work` on this worker if the index has shown that it `is_short`, and otherwise [in the background](in_background). `work` can
+/// be repeated after an error.
+pub(super) async fn by_size<T: Send + 'static>(
+    shared: &Arc<Shared>,
+    client: &Client,
+    is_short: bool,
+    work: impl Fn(&Arc<Shared>, &dyn Fn()) -> oxetcd_mvcc::Result<T> + Send + 'static,
+) -> Result<T, Error> {
+    if is_short {
+        return work(shared, &|| {}).map_err(|error| shared.read_failed(error));
+    }
+    Box::pin(in_background(shared, client, work)).await
+}
+
 /// Runs `execute` once the caller may see the result of `query`, and returns the caller with it.
 pub(super) async fn read<T: Outcome, F: Future<Output = Result<T, Error>>>(
     shared: &Shared,

@@ -1,5 +1,6 @@
 //! Lays out the encoding of a transaction's response around records that are yet to be read.
 
+use super::event_reader::EventReader;
 use bytes::{BufMut, Bytes};
 use oxetcd_api::etcdserverpb::{
     RangeResponse, ResponseHeader, ResponseOp, TxnResponse, response_op::Response,
@@ -24,6 +25,7 @@ pub(super) enum Segment {
     Encoded(Bytes),
     /// With the function that makes a repeated field of each part.
     Records(Box<RangeReader>, fn(EncodedKvs) -> Vec<Bytes>),
+    Events(Box<EventReader>),
 }
 
 impl Segment {
@@ -31,13 +33,33 @@ impl Segment {
         match self {
             Segment::Encoded(bytes) => bytes.len(),
             Segment::Records(reader, _) => reader.remaining_len(),
+            Segment::Events(reader) => reader.remaining_len,
         }
     }
 
-    pub(super) fn reader(&self) -> Option<&RangeReader> {
+    /// The memory that it holds, in bytes. The watch hub accounts for events.
+    pub(super) fn buffered_len(&self) -> usize {
         match self {
-            Segment::Encoded(_) => None,
-            Segment::Records(reader, _) => Some(reader),
+            Segment::Encoded(bytes) => bytes.len(),
+            Segment::Records(reader, _) => reader.buffered_len(),
+            Segment::Events(_) => 0,
+        }
+    }
+
+    /// The most by which a part can exceed its limit, in bytes.
+    pub(super) fn longest_len(&self) -> usize {
+        match self {
+            Segment::Encoded(_) => 0,
+            Segment::Records(reader, _) => reader.longest_len(),
+            Segment::Events(reader) => reader.longest_len,
+        }
+    }
+
+    pub(super) fn holds_back_compaction(&self) -> bool {
+        match self {
+            Segment::Encoded(_) => false,
+            Segment::Records(reader, _) => reader.holds_back_compaction(),
+            Segment::Events(reader) => reader.previous.holds_back_compaction(),
         }
     }
 }

@@ -105,7 +105,7 @@ impl<E> Sending<E> {
         let mut reserved = None;
         if let Some(held) = &mut self.held {
             let (account, held_bytes) = (held.account().clone(), held.bytes());
-            max_bytes = max_bytes.min(account.memory().spare_bytes()).max(part_bytes);
+            max_bytes = max_bytes.min(account.spare_bytes()).max(part_bytes);
             // No call may wait for memory while it holds some that its client cannot free. One that holds much overdraws instead.
             reserved = Some(if held_bytes < part_bytes {
                 held.resize(0);

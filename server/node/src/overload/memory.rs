@@ -29,7 +29,7 @@ impl MemoryBudget {
         MemoryBudget { total_bytes: bytes as usize }
     }
 
-    /// For requests until they are answered, and responses until they have left.
+    /// For requests until they are answered, and responses until they have left. Watch streams have as much again.
     pub(crate) fn connections_bytes(self) -> usize {
         self.total_bytes / 2
     }
@@ -52,6 +52,11 @@ impl MemoryBudget {
     /// For entries from the leader that are not applied yet. They take the place of the requests that the leader holds.
     pub(crate) fn follower_backlog_bytes(self) -> usize {
         self.connections_bytes()
+    }
+
+    /// The most that the sorts of one request may take: the container of which the budget is the default share, without that share.
+    pub(crate) fn max_sort_bytes(self) -> usize {
+        self.total_bytes * (DEFAULT_DIVISOR as usize - 1)
     }
 
     /// For applied changes that the engine does not have yet.

@@ -11,6 +11,7 @@ pub(crate) use oxetcd_admission::ClientId;
 use client::Reporter;
 use oxetcd_admission::{Memory, Threads, Turn};
 use oxetcd_metrics::Metrics;
+use oxetcd_watch::Hub;
 use parking_lot::Mutex;
 use std::{
     collections::HashMap,
@@ -78,10 +79,11 @@ impl Admission {
         lock.lock_owned().await
     }
 
-    /// Closes stalled connections while somebody waits for their memory. Never returns.
-    pub(crate) async fn close_stalled(&self) {
+    /// Ends stalled calls while somebody waits for their memory. Never returns.
+    pub(crate) async fn close_stalled(&self, hub: Weak<Hub>) {
         loop {
             tokio::time::sleep(Memory::CHECK_INTERVAL).await;
+            self.connections.set_event_bytes(hub.upgrade().map_or(0, |hub| hub.memory_bytes()));
             self.connections.close_stalled();
         }
     }

@@ -223,7 +223,8 @@ fn spawn_tasks(config: &Config, shared: &Arc<Shared>) {
     tokio::spawn(watch_leader(shared.clone()));
     tokio::spawn(crate::autopilot::run(shared.clone()));
     let (admission, over) = (shared.admission.clone(), shared.shutdown.token());
-    tokio::spawn(async move { over.run_until_cancelled(admission.close_stalled()).await });
+    let hub = shared.hub.get().cloned().unwrap_or_default();
+    tokio::spawn(async move { over.run_until_cancelled(admission.close_stalled(hub)).await });
     tokio::spawn(maintain_logins(shared.clone()));
     let check_compacted = config.features.enabled("CompactHashCheck");
     let check = CorruptionCheck {

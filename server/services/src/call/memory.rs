@@ -2,6 +2,7 @@
 //!
 //! The size of a response is known only when it exists. If there is no room for it then, a read drops it, waits for that
 //! much, and runs again. A write repeats only its deferred reads, and has reserved its other previous values beforehand.
+//! A sort is too large to try, so its memory is reserved first, and then becomes that of the response.
 
 use crate::status;
 use bytes::Bytes;
@@ -46,13 +47,15 @@ pub(crate) struct CallMemory {
     failure: Option<Status>,
     request_bytes: usize,
     has_written: bool,
+    /// Whether `charge` covers a sort.
+    is_sorting: bool,
 }
 
 impl CallMemory {
     /// `extensions` hold the charge of a request that was translated from JSON, or decompressed.
     pub(crate) fn take(account: Option<Account>, extensions: &mut Extensions) -> Self {
         let (charge, failure) = (extensions.remove(), extensions.remove());
-        CallMemory { account, charge, failure, request_bytes: 0, has_written: false }
+        CallMemory { account, charge, failure, request_bytes: 0, has_written: false, is_sorting: false }
     }
 
     /// Reads the request's message.
@@ -86,11 +89,30 @@ impl CallMemory {
         Ok(())
     }
 
+    /// As [`CallMemory::expect`], with the `sort_bytes` of a read or a write.
+    pub(crate) async fn expect_sort(
+        &mut self,
+        previous_bytes: usize,
+        sort_bytes: usize,
+    ) -> Result<(), Status> {
+        self.is_sorting = sort_bytes > 0;
+        self.expect(previous_bytes + sort_bytes).await
+    }
+
+    /// Turns the reservation of a sort into the charge of its response.
+    fn sorted(&self, encoded: Encoded) -> Encoded {
+        self.charge.iter().for_each(|charge| charge.lock().resize(encoded.held_bytes()));
+        encoded
+    }
+
     /// Runs a read, perhaps twice, and charges its response instead of the request.
     pub(crate) async fn read<F: Future<Output = Result<Encoded, Status>>>(
         &mut self,
         read: impl Fn() -> F,
     ) -> Result<Encoded, Status> {
+        if self.is_sorting {
+            return read().await.map(|encoded| self.sorted(encoded));
+        }
         let request = self.charge.take();
         let read = || async {
             let encoded = read().await;
@@ -105,8 +127,11 @@ impl CallMemory {
 
     /// Charges the response of a write instead of its request. It is never refused.
     pub(crate) async fn written(&mut self, mut encoded: Encoded) -> Result<Encoded, Status> {
-        let (bytes, request) = (encoded.held_bytes(), self.charge.take());
         self.has_written = true;
+        if self.is_sorting {
+            return Ok(self.sorted(encoded));
+        }
+        let (bytes, request) = (encoded.held_bytes(), self.charge.take());
         let account = self.account.as_ref().filter(|account| account.counts(bytes));
         let (Some(account), Some((idle_bytes, again))) = (account, encoded.again.take()) else {
             self.charge = account.map(|account| account.charge(bytes));

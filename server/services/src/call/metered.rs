@@ -36,7 +36,7 @@ pub(crate) struct Metered<B> {
 
 /// Counts messages in a sequence of frames.
 #[derive(Debug, Default)]
-struct Messages {
+pub(super) struct Messages {
     /// The part of the prefix received so far.
     prefix: [u8; PREFIX_BYTES],
     prefix_bytes: usize,
@@ -45,9 +45,14 @@ struct Messages {
 }
 
 impl Messages {
+    /// Whether the bytes so far end within a message.
+    pub(super) fn is_within(&self) -> bool {
+        self.left > 0 || self.prefix_bytes > 0
+    }
+
     /// Takes the next bytes. Returns how many messages begin in them, and how many bytes of messages there
     /// are.
-    fn take(&mut self, mut data: &[u8]) -> (u64, usize) {
+    pub(super) fn take(&mut self, mut data: &[u8]) -> (u64, usize) {
         let (mut begun, mut bytes) = (0, 0);
         while !data.is_empty() {
             if self.left > 0 {

@@ -3,6 +3,7 @@
 //! Streams may last for weeks. When the member stops, or has lost its leader, their clients must be notified, so
 //! that they reconnect to another member.
 
+use super::metered::Messages;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use http::HeaderMap;
@@ -19,12 +20,13 @@ pub(crate) struct Until<B> {
     /// Dropped at the end, which also stops whatever produces the responses.
     body: Option<B>,
     interrupted: BoxFuture<'static, Status>,
+    messages: Messages,
 }
 
 impl<B> Until<B> {
     /// `body`, which ends with the status that `interrupted` resolves to, if it does not end before.
     pub(crate) fn new(body: B, interrupted: impl Future<Output = Status> + Send + 'static) -> Self {
-        Until { body: Some(body), interrupted: Box::pin(interrupted) }
+        Until { body: Some(body), interrupted: Box::pin(interrupted), messages: Messages::default() }
     }
 }
 
@@ -39,7 +41,14 @@ impl<B: Body<Data = Bytes> + Unpin> Body for Until<B> {
         let Some(body) = &mut self.body else { return Poll::Ready(None) };
         // Frames that are ready are sent first.
         if let Poll::Ready(frame) = Pin::new(body).poll_frame(context) {
+            if let Some(data) = frame.iter().flatten().find_map(Frame::data_ref) {
+                self.messages.take(data);
+            }
             return Poll::Ready(frame);
+        }
+        // A client would report the truncated message instead of the status.
+        if self.messages.is_within() {
+            return Poll::Pending;
         }
         let Poll::Ready(status) = self.interrupted.as_mut().poll(context) else { return Poll::Pending };
         self.body = None;
@@ -71,8 +80,14 @@ mod tests {
         });
         let told = async { told.await.unwrap_or_else(|_| Status::ok("never told")) };
         let mut body = Until::new(StreamBody::new(answers), told);
-        frames.send("one".into()).expect("open");
+        frames.send("\0\0\0\0\x03".into()).expect("open");
         tell.send(Status::unavailable("gone")).expect("open");
+        assert!(body.frame().await.is_some());
+        assert!(
+            futures::FutureExt::now_or_never(body.frame()).is_none(),
+            "it waits for the rest of the message"
+        );
+        frames.send("one".into()).expect("open");
         let first = body.frame().await.and_then(Result::ok).and_then(|frame| frame.into_data().ok());
         assert_eq!(first.as_deref(), Some(&b"one"[..]));
         let last = body.frame().await.and_then(Result::ok).and_then(|frame| frame.into_trailers().ok());

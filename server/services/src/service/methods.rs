@@ -206,17 +206,23 @@ async fn txn(call: Received<'_>, memory: &mut CallMemory) -> Result<Encoded, Sta
     let run = |request| async move {
         encode_parts(keys.txn_encoded(call.context, request).await.map_err(status::of)?)
     };
+    let sort_bytes = keys.sort_bytes_of_txn(call.context, &request).await.map_err(status::of)?;
+    memory.expect_sort(keys.previous_len_of_txn(&request), sort_bytes).await?;
     if oxetcd_mvcc::check::is_read_only(&request) {
         // Boxed to keep the future of every write small.
         return Box::pin(memory.read(|| run(request.clone()))).await;
     }
-    memory.expect(keys.previous_len_of_txn(&request)).await?;
     let encoded = run(request).await?;
     memory.written(encoded).await
 }
 
 async fn range(call: Received<'_>, memory: &mut CallMemory) -> Result<Encoded, Status> {
     let request = call.decode()?;
+    if oxetcd_mvcc::check::is_sorted(&request) {
+        // Boxed to keep the future of every read small.
+        let size = Box::pin(call.node.keys().sort_size(call.context, &request)).await.map_err(status::of)?;
+        memory.expect_sort(0, size.peak_bytes).await?;
+    }
     let read = || async {
         encode_range(call.node.keys().range_encoded(call.context, &request).await.map_err(status::of)?)
     };

@@ -4,19 +4,20 @@ use super::{Whole, only_request};
 use crate::status;
 use futures::{StreamExt, TryStreamExt, stream};
 use http::{Request, Response};
-use oxetcd_api::etcdserverpb::{RangeRequest, RangeStreamResponse, range_request::SortTarget};
+use oxetcd_api::etcdserverpb::{RangeRequest, RangeStreamResponse};
+use oxetcd_mvcc::check;
 use oxetcd_node::{Context, Node, RangePages};
-use oxetcd_transport::server::{
-    Account,
-    streaming::{self, Outgoing},
-};
+use oxetcd_transport::server::{Account, streaming};
 use prost::Message;
 use tonic::{Status, body::Body};
+
+/// What the store reads of a sorted result at a time.
+const PART_BYTES: usize = 1 << 20;
 
 /// Serves one call.
 pub(crate) async fn serve(node: Node, request: Request<Body>) -> Result<Response<Body>, Status> {
     let (context, account, request) = only_request::<RangeRequest>(&node, request).await?;
-    if request.sort_target() != SortTarget::Key {
+    if check::is_sorted(&request) {
         return sorted(&node, &context, account.as_ref(), &request).await;
     }
     // Only the first page can be dropped and read again.
@@ -45,23 +46,37 @@ pub(crate) async fn serve(node: Node, request: Request<Body>) -> Result<Response
     Ok(streaming::respond(stream::iter([Ok(Whole::of(&message).charged_to(charge))]).chain(rest).boxed()))
 }
 
-/// A sorted result is built whole, and so has all its memory from the start.
+/// A sorted result has all its memory from the start, because it may not wait for more while it holds its order.
 async fn sorted(
     node: &Node,
     context: &Context,
     account: Option<&Account>,
     request: &RangeRequest,
 ) -> Result<Response<Body>, Status> {
-    let build = || async {
-        let pages = node.keys().range_stream(context, request).await.map_err(status::of)?;
-        pages.map_ok(|page| Whole::of(&page)).map_err(status::of).try_collect::<Vec<_>>().await
+    check::range_stream(request).map_err(|invalid| status::of(invalid.into()))?;
+    let size = node.keys().sort_size(context, request).await.map_err(status::of)?;
+    let open =
+        || async { next_page(node.keys().range_stream(context, request).await.map_err(status::of)?).await };
+    let part_bytes = |first: &Option<Page>| {
+        first.as_ref().map_or(0, |first| {
+            first.message.encoded_len() + if first.rest.is_some() { PART_BYTES } else { 0 }
+        })
     };
-    let size = |pages: &Vec<Whole>| pages.iter().map(Outgoing::encoded_len).sum();
-    let (pages, charge) = Account::build(account, request.encoded_len(), build, size).await?;
-    let bytes = size(&pages);
-    let response = streaming::respond(stream::iter(pages).map(Ok).boxed());
+    let (first, charge) = match account {
+        Some(account) if size.peak_bytes > 0 => {
+            let charge = account
+                .reserve(size.peak_bytes + size.unread_bytes.min(PART_BYTES), request.encoded_len())
+                .await?;
+            (open().await?, Some(charge))
+        }
+        _ => Account::build(account, request.encoded_len(), open, part_bytes).await?,
+    };
+    let working_bytes = size.kept_bytes + part_bytes(&first);
+    let pages = stream::iter(first)
+        .flat_map(|Page { message, rest }| stream::iter([Ok(message)]).chain(stream::iter(rest).flatten()));
+    let response = streaming::respond(pages.map_ok(|page| Whole::of(&page)).map_err(status::of).boxed());
     Ok(match charge {
-        Some(charge) => charge.sending(response, bytes, 0),
+        Some(charge) => charge.sending(response, 0, working_bytes),
         None => response,
     })
 }

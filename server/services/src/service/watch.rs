@@ -4,17 +4,21 @@ use crate::status;
 use bytes::{Bytes, BytesMut};
 use futures::{StreamExt, TryStreamExt};
 use http::{Request, Response, header::USER_AGENT};
-use oxetcd_node::Node;
+use oxetcd_node::{LaterEvents, Node};
 use oxetcd_transport::server::{
     Account, Charge,
     streaming::{self, Outgoing},
+    unary,
 };
-use oxetcd_watch::{FrameWriter, ReplyBody};
+use oxetcd_watch::{Frame, FrameWriter, ReplyBody};
+use std::task::{Context, Poll, ready};
 use tokio_util::sync::CancellationToken;
 use tonic::{Status, body::Body};
 
 /// A smaller message is hardly more than its pieces, which the connection charges anyway.
 const LARGE_BYTES: usize = 64 << 10;
+/// Smaller buffers are copied, and share a piece.
+const COPIED_BYTES: usize = 16 << 10;
 
 #[derive(Clone)]
 pub(crate) struct WatchService {
@@ -43,27 +47,19 @@ impl WatchService {
         });
         let context = head.extensions.remove().unwrap_or_default();
         let frames = self.node.watches().open(context, requests, self.closing).map_err(status::of)?;
-        let (node, account) = (self.node, head.extensions.remove::<Account>().map(Account::detached));
+        let account = head.extensions.remove::<Account>().map(Account::detached);
+        account.iter().for_each(|account| account.inner().mark_as_watch());
         let drops_reasons = head
             .headers
             .get(USER_AGENT)
             .is_some_and(|agent| streaming::drops_cancel_reasons(agent.as_bytes()));
-        let frames = frames.map(move |frame| {
-            let frame = frame.map_err(status::of)?;
+        // The same client ends its watches when their stream is reset.
+        account.iter().filter(|_| drops_reasons).for_each(|account| account.inner().prefer_close());
+        let responses = frames.in_parts().map(move |message| {
+            let (frame, later) = message.map_err(status::of)?;
             match &frame.reply().body {
                 ReplyBody::Ended(reason) if drops_reasons => Err(Status::unavailable(reason.as_ref())),
-                _ => Ok(frame),
-            }
-        });
-        let responses = frames.and_then(move |frame| {
-            let (length, writer) = (frame.encoded_len(), frame.into_writer());
-            // Events have a budget of their own. Beyond it, large ones wait for the memory of connections.
-            let account =
-                account.as_ref().filter(|_| length >= LARGE_BYTES && node.watches().is_overdrawn()).cloned();
-            async move {
-                let Some(account) = account else { return Ok(WatchFrame { length, writer, charge: None }) };
-                // Boxed to keep every stream small.
-                Ok(WatchFrame { length, writer, charge: Some(Box::pin(account.wait_in_body(length)).await) })
+                _ => Ok(WatchFrame::new(frame, later, account.as_ref())),
             }
         });
         Ok(streaming::respond(responses.boxed()))
@@ -72,8 +68,34 @@ impl WatchService {
 
 struct WatchFrame {
     length: usize,
-    writer: FrameWriter,
+    source: Source,
+    /// Empty. It shows whether the client reads, also on a WebSocket, whose frames have no charges.
     charge: Option<Charge>,
+}
+
+enum Source {
+    Complete(FrameWriter),
+    /// The bytes to write next, and those after them.
+    InParts(Bytes, LaterEvents),
+}
+
+impl WatchFrame {
+    fn new(frame: Frame, later: Option<LaterEvents>, account: Option<&Account>) -> Self {
+        let event_bytes = frame.reply().size_bytes();
+        let is_in_parts = later.is_some();
+        let (length, source) = match later {
+            None => (frame.encoded_len(), Source::Complete(frame.into_writer())),
+            Some(events) => {
+                let mut fields = Vec::new();
+                frame.encode_fields(&mut fields);
+                (fields.len() + events.remaining_len(), Source::InParts(fields.into(), events))
+            }
+        };
+        account.iter().for_each(|account| account.inner().set_event_bytes(event_bytes));
+        let charge =
+            account.filter(|_| is_in_parts || length >= LARGE_BYTES).map(|account| account.charge(0));
+        WatchFrame { length, source, charge }
+    }
 }
 
 impl Outgoing for WatchFrame {
@@ -81,12 +103,31 @@ impl Outgoing for WatchFrame {
         self.length
     }
 
+    fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), Status>> {
+        if let Source::InParts(next, events) = &mut self.source
+            && next.is_empty()
+        {
+            *next = ready!(events.poll_take(context)).map_err(|error| unary::retryable(status::of(error)))?;
+        }
+        Poll::Ready(Ok(()))
+    }
+
     fn write_next(&mut self, out: &mut BytesMut) -> Option<Bytes> {
-        self.writer.write_next(out)
+        match &mut self.source {
+            Source::Complete(writer) => writer.write_next(out),
+            Source::InParts(next, _) if next.len() >= COPIED_BYTES => Some(std::mem::take(next)),
+            Source::InParts(next, _) => {
+                out.extend_from_slice(&std::mem::take(next));
+                None
+            }
+        }
     }
 
     fn is_done(&self) -> bool {
-        self.writer.is_done()
+        match &self.source {
+            Source::Complete(writer) => writer.is_done(),
+            Source::InParts(next, events) => next.is_empty() && events.remaining_len() == 0,
+        }
     }
 
     fn charge(&self) -> Option<&Charge> {

@@ -3,20 +3,24 @@
 //! The hub matches events to watchers. Here a stream's requests become calls of the hub, and the replies that the hub
 //! queues become frames. Events were encoded once, when they were applied.
 
+mod later;
 mod meter;
 mod permissions;
 mod previous;
 mod receiver;
 
+pub use later::LaterEvents;
+
 use crate::{Error, authz::Context, shared::Shared};
 use bytes::Bytes;
 use futures::{Stream, StreamExt, TryStreamExt};
+use later::Message;
 use meter::{Kind, WatchMeter};
 use oxetcd_api::etcdserverpb::{WatchRequest, WatchResponse};
 use oxetcd_watch::{Frame, Frames, Header, QueueLimit, ReplyQueue, WatchReply};
 use permissions::Permissions;
-use previous::Lookups;
-use prost::Message;
+use previous::{Lookups, Pending};
+use prost::Message as _;
 use receiver::Receiver;
 use std::{
     collections::VecDeque,
@@ -63,7 +67,7 @@ impl Watches<'_> {
         let (stream, permissions) = (hub.open(queue.clone()), Permissions::new(self.0.clone()));
         let session = Arc::new(Session { queue, stream, permissions, taken: Notify::new(), closing });
         let done = CancellationToken::new();
-        let lookups = Lookups::new(self.0.clone(), context.client);
+        let lookups = Lookups::new(self.0.clone(), &context);
         let receiver = Receiver::new(self.0.clone(), context, session.clone(), done.clone());
         tokio::spawn(receiver.run(requests.map_err(drop).boxed()));
         let (cluster_id, member_id) = (self.0.cluster_id, self.0.member_id);
@@ -74,6 +78,8 @@ impl Watches<'_> {
             replies: VecDeque::new(),
             lookups,
             frames: None,
+            lookup: None,
+            looked_up: Vec::new().into_iter(),
             ended: false,
             meter: WatchMeter::new(self.0.metrics()),
             _done: done.drop_guard(),
@@ -91,6 +97,10 @@ pub struct WatchStream {
     lookups: Lookups,
     /// The remaining messages of the reply that is being sent.
     frames: Option<Frames>,
+    /// The same for a reply that lacked previous values.
+    looked_up: std::vec::IntoIter<Message>,
+    /// That of the first of `replies`.
+    lookup: Option<Pending>,
     ended: bool,
     meter: WatchMeter,
     _done: DropGuard,
@@ -100,10 +110,23 @@ impl Stream for WatchStream {
     type Item = Result<Frame, Error>;
 
     fn poll_next(mut self: Pin<&mut Self>, context: &mut task::Context<'_>) -> Poll<Option<Self::Item>> {
-        let this = &mut *self;
-        this.meter.polled();
+        self.poll_message(context).map_ok(|(frame, _)| frame)
+    }
+}
+
+impl WatchStream {
+    /// The same responses in bounded memory. A frame that comes with [`LaterEvents`] supplies only [`Frame::encode_fields`].
+    #[doc(hidden)]
+    pub fn in_parts(mut self) -> impl Stream<Item = Result<(Frame, Option<LaterEvents>), Error>> + Send {
+        self.lookups.is_in_parts = true;
+        futures::stream::poll_fn(move |context| self.poll_message(context))
+    }
+
+    fn poll_message(&mut self, context: &mut task::Context<'_>) -> Poll<Option<Result<Message, Error>>> {
+        self.meter.polled();
         loop {
-            if let Some(frame) = this.frames.as_mut().and_then(Iterator::next) {
+            let complete = self.frames.as_mut().and_then(Iterator::next).map(|frame| (frame, None));
+            if let Some((frame, later)) = complete.or_else(|| self.looked_up.next()) {
                 #[cfg(feature = "failpoints")]
                 if frame.event_count() > 0 && oxetcd_failpoints::is_set("beforeSendWatchResponse") {
                     #[expect(
@@ -112,32 +135,39 @@ impl Stream for WatchStream {
                     )]
                     tokio::task::block_in_place(|| oxetcd_failpoints::hit("beforeSendWatchResponse"));
                 }
-                this.meter.begin(Kind::of(&frame));
-                return Poll::Ready(Some(Ok(frame)));
+                self.meter.begin(Kind::of(&frame));
+                return Poll::Ready(Some(Ok((frame, later))));
             }
-            if !this.replies.is_empty() {
-                ready!(this.lookups.poll_first(context, &this.replies, this.session.stream.history()))?;
-                let reply = this.replies.pop_front();
-                this.frames = reply.map(|reply| reply.into_frames(this.header, this.limit_bytes));
+            if let Some(lookup) = &mut self.lookup {
+                let outcome = ready!(lookup.as_mut().poll(context));
+                self.lookup = None;
+                self.looked_up = outcome?.into_iter();
+                self.replies.pop_front();
+                continue;
+            }
+            if !self.replies.is_empty() {
+                let frames = |reply: WatchReply| reply.into_frames(self.header, self.limit_bytes);
+                self.lookup = self.lookups.begin(&self.replies, frames);
+                if self.lookup.is_none() {
+                    self.frames = self.replies.pop_front().map(frames);
+                }
                 continue;
             }
             let mut batch = Vec::new();
-            let taken = this.session.queue.poll_take(context, BATCH, &mut batch);
-            this.session.stream.drained();
+            let taken = self.session.queue.poll_take(context, BATCH, &mut batch);
+            self.session.stream.drained();
             match taken {
                 Poll::Pending => return Poll::Pending,
-                Poll::Ready(0) if this.session.closing.is_cancelled() && !this.ended => {
-                    this.ended = true;
+                Poll::Ready(0) if self.session.closing.is_cancelled() && !self.ended => {
+                    self.ended = true;
                     return Poll::Ready(Some(Err(Error::Stopped)));
                 }
                 Poll::Ready(0) => return Poll::Ready(None),
-                Poll::Ready(_) => this.admit(batch),
+                Poll::Ready(_) => self.admit(batch),
             }
         }
     }
-}
 
-impl WatchStream {
     /// The same responses, decoded.
     pub fn decoded(self) -> impl Stream<Item = Result<WatchResponse, Error>> + Send {
         self.map(|frame| {
@@ -173,6 +203,7 @@ impl Drop for WatchStream {
         self.session.queue.take(usize::MAX, &mut unsent);
         let queued: usize = unsent.iter().map(WatchReply::event_count).sum();
         let begun: usize = self.frames.take().into_iter().flatten().map(|frame| frame.event_count()).sum();
-        self.meter.dropped(queued + begun);
+        let looked_up: usize = self.looked_up.by_ref().map(|(frame, _)| frame.event_count()).sum();
+        self.meter.dropped(queued + begun + looked_up);
     }
 }

@@ -1,0 +1,83 @@
+//! Encodes the events of a watch reply with their previous values, part by part. It holds nothing per event, because many watchers
+//! may be sending the same large revision.
+
+use bytes::Bytes;
+use oxetcd_api::Event;
+use oxetcd_mvcc::{PreviousReader, Result};
+use oxetcd_watch::{EventSet, Frame, Frames};
+use std::sync::Arc;
+
+/// The limit of a part, which exists twice while it is encoded.
+const MAX_PART_BYTES: usize = 1 << 20;
+/// A part is freed in buffers of this size.
+const BUFFER_BYTES: usize = 64 << 10;
+/// At least the tags and lengths of an event.
+const FRAMING_BYTES: usize = 24;
+/// Events that are measured between two pauses.
+const MEASURED_EVENTS: usize = 512;
+
+/// The field `events` of all messages of one reply.
+pub(super) struct EventReader {
+    events: EventSet,
+    pub(super) previous: Arc<PreviousReader>,
+    /// The first event that is not read yet.
+    next: usize,
+    pub(super) remaining_len: usize,
+    pub(super) longest_len: usize,
+}
+
+/// As in etcd, a creation has no previous value, even if its transaction has deleted the key before.
+pub(super) fn previous_len(previous: &PreviousReader, event: &Event) -> Option<usize> {
+    if event.created { None } else { previous.record_len(event) }
+}
+
+impl EventReader {
+    /// Also returns `frames`, which carry `events`, each with the length of its share. Reads only the index.
+    pub(super) fn open(
+        events: EventSet,
+        mut frames: Frames,
+        previous: Arc<PreviousReader>,
+        pause: &dyn Fn(),
+    ) -> (Self, Vec<(Frame, usize)>) {
+        let (mut count, mut longest_len) = (0, 0);
+        let mut measure = |event: &Event| {
+            count += 1;
+            if count % MEASURED_EVENTS == 0 {
+                pause();
+            }
+            let len = previous_len(&previous, event);
+            longest_len = longest_len.max(event.kv.len() + len.unwrap_or(0));
+            len
+        };
+        let frames: Vec<_> = std::iter::from_fn(|| frames.next_measured(&mut measure)).collect();
+        let remaining_len = frames.iter().map(|(_, len)| len).sum();
+        (EventReader { events, previous, next: 0, remaining_len, longest_len }, frames)
+    }
+
+    /// Reads the next events, up to the one that reaches `max_bytes`.
+    pub(super) fn next_part(&mut self, max_bytes: usize, pause: &dyn Fn()) -> Result<Vec<Bytes>> {
+        let (mut events, mut bytes) = (Vec::new(), 0);
+        for (event, _) in self.events.iter_from(self.next) {
+            events.push(event);
+            bytes += FRAMING_BYTES + event.kv.len() + previous_len(&self.previous, event).unwrap_or(0);
+            if bytes >= max_bytes.min(MAX_PART_BYTES) {
+                break;
+            }
+        }
+        let (mut buffers, mut open) = (Vec::new(), Vec::new());
+        for (at, (event, record)) in events.iter().zip(self.previous.read(&events, pause)?).enumerate() {
+            Frame::encode_event(event, record.as_ref().filter(|_| !event.created), &mut open);
+            if open.len() >= BUFFER_BYTES || at + 1 == events.len() {
+                buffers.push(Bytes::from(std::mem::take(&mut open).into_boxed_slice()));
+            }
+        }
+        self.next += events.len();
+        let left = self
+            .remaining_len
+            .checked_sub(buffers.iter().map(Bytes::len).sum())
+            .filter(|_| !events.is_empty());
+        self.remaining_len =
+            left.ok_or_else(|| oxetcd_mvcc::Error::Corrupt("pinned previous values have changed".into()))?;
+        Ok(buffers)
+    }
+}

@@ -1,0 +1,103 @@
+//! The memory that the sorts of a request will take, so that its call can reserve that before it runs. A write is measured before
+//! it is proposed, and so is never refused once it is committed.
+
+use super::{Keys, large_range, read};
+use crate::{
+    Error,
+    authz::{self, Context},
+    overload::Client,
+    shared::Shared,
+};
+use oxetcd_api::etcdserverpb::{RangeRequest, RequestOp, TxnRequest, request_op::Request};
+use oxetcd_mvcc::{Budget, SortSize, check};
+use std::sync::Arc;
+
+/// Smaller sorts need no reservation.
+const SMALL_BYTES: usize = 64 << 10;
+/// What measuring one range may do on an async worker: about as many keys as a small sort has.
+const MEASURING: Budget = Budget::of_records(50);
+
+impl Keys<'_> {
+    /// The memory for sorting a range; zero if it needs no reservation.
+    ///
+    /// # Errors
+    /// [`Error::SortTooLarge`].
+    #[doc(hidden)]
+    pub async fn sort_size(self, context: &Context, request: &RangeRequest) -> Result<SortSize, Error> {
+        let size = self.measure_sort(context, request).await?;
+        self.check_sort(size.peak_bytes).map(|_| size)
+    }
+
+    /// The peak for all ranges of a transaction's larger branch, in bytes.
+    ///
+    /// # Errors
+    /// [`Error::SortTooLarge`].
+    #[doc(hidden)]
+    pub async fn sort_bytes_of_txn(self, context: &Context, request: &TxnRequest) -> Result<usize, Error> {
+        let mut peak_bytes = 0;
+        for branch in [&request.success, &request.failure] {
+            let mut ranges = Vec::new();
+            collect_sorted(branch, &mut ranges);
+            if !ranges.is_empty() {
+                check::txn(request, self.0.limits().max_txn_ops)?;
+            }
+            // They run one after the other.
+            let mut kept_bytes = 0;
+            for range in ranges {
+                // Boxed to keep the future of every transaction small.
+                let size = Box::pin(self.measure_sort(context, range)).await?;
+                peak_bytes = self.check_sort(kept_bytes + size.peak_bytes)?.max(peak_bytes);
+                kept_bytes += size.kept_bytes;
+                tokio::task::coop::consume_budget().await;
+            }
+        }
+        Ok(peak_bytes)
+    }
+
+    async fn measure_sort(self, context: &Context, request: &RangeRequest) -> Result<SortSize, Error> {
+        let size = self.0.machine().store().try_sort_size(request, MEASURING);
+        if size.is_some_and(|size| size.peak_bytes < SMALL_BYTES) || check::range(request).is_err() {
+            return Ok(SortSize::default());
+        }
+        // A caller without the permission gets no thread, no memory and no size. The request itself reports the error, because
+        // only that waits for recent changes of users.
+        let Ok(caller) = context.caller(self.0).await else { return Ok(SortSize::default()) };
+        if authz::permissions(&self.0.machine(), caller.clone()).range(request).is_err() {
+            return Ok(SortSize::default());
+        }
+        let client = Client::new(caller.as_ref(), context.client);
+        let request = request.clone();
+        let measure = move |shared: &Arc<Shared>, pause: &dyn Fn()| {
+            Ok(shared.machine().store().sort_size(&request, pause))
+        };
+        let mut size = match size {
+            Some(size) => size,
+            None => read::in_background(self.0, &client, measure).await?,
+        };
+        if size.peak_bytes < SMALL_BYTES {
+            return Ok(SortSize::default());
+        }
+        // The reservation becomes that of the response, without another wait.
+        size.peak_bytes += size.unread_bytes.min(large_range::beginning_bytes(self.0, size.longest_bytes));
+        Ok(size)
+    }
+
+    fn check_sort(self, bytes: usize) -> Result<usize, Error> {
+        let limit_bytes = self.0.admission().memory.max_sort_bytes();
+        if bytes > limit_bytes { Err(Error::SortTooLarge { bytes, limit_bytes }) } else { Ok(bytes) }
+    }
+}
+
+/// Both branches of a nested transaction count.
+fn collect_sorted<'a>(operations: &'a [RequestOp], ranges: &mut Vec<&'a RangeRequest>) {
+    for operation in operations {
+        match &operation.request {
+            Some(Request::RequestRange(range)) if check::is_sorted(range) => ranges.push(range),
+            Some(Request::RequestTxn(nested)) => {
+                collect_sorted(&nested.success, ranges);
+                collect_sorted(&nested.failure, ranges);
+            }
+            _ => {}
+        }
+    }
+}
