@@ -1,7 +1,7 @@
 //! Watchers whose previous values exceed the memory budget.
 
 use crate::{
-    memory::{CHARGED, DELAYED, MIB, connect, metric, send, start, until},
+    memory::{CHARGED, DELAYED, MIB, STALLED, connect, metric, send, start, until},
     support::Server,
 };
 use futures::{SinkExt, StreamExt, stream};
@@ -123,4 +123,23 @@ async fn fragments_keep_their_values_through_a_compaction_and_do_not_hold_it_bac
     let messages = read_all(responses, vec![first]).await;
     assert!(messages.iter().all(|message| prost::Message::encoded_len(message) < 2 * MIB));
     assert!(messages.iter().map(|message| message.fragment).eq([true, true, true, true, false]));
+}
+
+#[tokio::test]
+async fn a_watcher_does_not_wait_for_a_crowd_that_is_stuck_in_long_values() {
+    let (_dir, server, mut kv) = filled().await;
+    let long: Vec<u8> = (0..MIB).map(|at| (at % 251) as u8).collect();
+    kv.put(PutRequest::new("k", long.clone())).await.unwrap();
+    kv.delete_range(DeleteRangeRequest::prefix("k")).await.unwrap();
+    let mut crowd = Vec::new();
+    for _ in 0..12 {
+        let mut responses = watch(&server, false).await;
+        assert_eq!(responses.message().await.unwrap().unwrap().events.len(), 1, "the put");
+        crowd.push(responses);
+    }
+    let mut last = crowd.pop().unwrap();
+    let mut deleted = last.message().await.unwrap().unwrap();
+    assert!(deleted.events.remove(0).prev_kv.unwrap().value == long);
+    read_all(last, vec![deleted]).await;
+    assert_eq!(metric(&server, STALLED), 0);
 }

@@ -1,5 +1,8 @@
 //! Encodes the events of a watch reply with their previous values, part by part. It holds nothing per event, because many watchers
 //! may be sending the same large revision.
+//!
+//! While memory is short, a part may end within an event, whose previous value is then read again for the next one. A crowd of slow
+//! watchers would otherwise hold a long record each, and the others wait for them.
 
 use bytes::Bytes;
 use oxetcd_api::Event;
@@ -7,8 +10,10 @@ use oxetcd_mvcc::{PreviousReader, Result};
 use oxetcd_watch::{EventSet, Frame, Frames};
 use std::sync::Arc;
 
-/// The limit of a part, which exists twice while it is encoded.
-const MAX_PART_BYTES: usize = 1 << 20;
+/// A part of this size comes out of its connection's allowance, and so waits for no other client.
+pub(super) const SMALL_PART_BYTES: usize = 48 << 10;
+/// The size of a part while memory is spare. It exists twice while it is encoded.
+const LARGE_PART_BYTES: usize = 1 << 20;
 /// A part is freed in buffers of this size.
 const BUFFER_BYTES: usize = 64 << 10;
 /// At least the tags and lengths of an event.
@@ -22,8 +27,10 @@ pub(super) struct EventReader {
     pub(super) previous: Arc<PreviousReader>,
     /// The first event that is not read yet.
     next: usize,
+    /// What earlier parts had of that event.
+    taken_len: usize,
     pub(super) remaining_len: usize,
-    pub(super) longest_len: usize,
+    longest_len: usize,
 }
 
 /// As in etcd, a creation has no previous value, even if its transaction has deleted the key before.
@@ -51,27 +58,40 @@ impl EventReader {
         };
         let frames: Vec<_> = std::iter::from_fn(|| frames.next_measured(&mut measure)).collect();
         let remaining_len = frames.iter().map(|(_, len)| len).sum();
-        (EventReader { events, previous, next: 0, remaining_len, longest_len }, frames)
+        (EventReader { events, previous, next: 0, taken_len: 0, remaining_len, longest_len }, frames)
     }
 
-    /// Reads the next events, up to the one that reaches `max_bytes`.
+    /// The size of a part that needs to split no event.
+    pub(super) fn large_part_bytes(&self) -> usize {
+        LARGE_PART_BYTES.max(FRAMING_BYTES + self.longest_len)
+    }
+
+    /// Reads up to `max_bytes`.
     pub(super) fn next_part(&mut self, max_bytes: usize, pause: &dyn Fn()) -> Result<Vec<Bytes>> {
         let (mut events, mut bytes) = (Vec::new(), 0);
         for (event, _) in self.events.iter_from(self.next) {
-            events.push(event);
             bytes += FRAMING_BYTES + event.kv.len() + previous_len(&self.previous, event).unwrap_or(0);
-            if bytes >= max_bytes.min(MAX_PART_BYTES) {
+            if bytes > max_bytes && !events.is_empty() {
                 break;
             }
+            events.push(event);
         }
         let (mut buffers, mut open) = (Vec::new(), Vec::new());
         for (at, (event, record)) in events.iter().zip(self.previous.read(&events, pause)?).enumerate() {
             Frame::encode_event(event, record.as_ref().filter(|_| !event.created), &mut open);
+            // Only an event that is alone in its part can exceed that.
+            let start = std::mem::take(&mut self.taken_len);
+            if open.len() - start > max_bytes {
+                self.taken_len = start + max_bytes;
+                open.truncate(self.taken_len);
+            } else {
+                self.next += 1;
+            }
+            open.drain(..start);
             if open.len() >= BUFFER_BYTES || at + 1 == events.len() {
                 buffers.push(Bytes::from(std::mem::take(&mut open).into_boxed_slice()));
             }
         }
-        self.next += events.len();
         let left = self
             .remaining_len
             .checked_sub(buffers.iter().map(Bytes::len).sum())

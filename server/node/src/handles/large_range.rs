@@ -2,7 +2,7 @@
 //!
 //! gRPC needs a message's length first, which the index knows. [`sender`](super::sender) reads the rest as the client takes it.
 
-use super::{read, segments::Segment, spool::Spool};
+use super::{event_reader, read, segments::Segment, spool::Spool};
 use crate::{Error, overload::Client, shared::Shared};
 use bytes::Bytes;
 use oxetcd_machine::Machine;
@@ -18,11 +18,13 @@ const MAX_PART_BYTES: usize = 1 << 20;
 pub struct RangeRemainder(pub(crate) Box<Cursor>);
 
 pub(crate) struct Cursor {
-    pub(super) shared: Arc<Shared>,
+    shared: Arc<Shared>,
     client: Client,
     source: Source,
     /// The size of a small part.
     pub(super) part_bytes: usize,
+    /// The size of a part in spare memory.
+    pub(super) large_part_bytes: usize,
     pub(super) charge: Option<oxetcd_transport::server::Charge>,
     pub(super) is_of_write: bool,
 }
@@ -102,13 +104,17 @@ impl RangeRemainder {
         machine: Arc<Machine>,
         segments: Vec<Segment>,
     ) -> Self {
-        let part_bytes = small_part_bytes(shared, &segments);
+        let (part_bytes, large_part_bytes) = match &segments[..] {
+            [Segment::Events(reader)] => (event_reader::SMALL_PART_BYTES, reader.large_part_bytes()),
+            _ => (small_part_bytes(shared, &segments), shared.admission().memory.part_bytes()),
+        };
         let source = Source::Store(machine, segments.into());
         RangeRemainder(Box::new(Cursor {
             shared: shared.clone(),
             client,
             source,
             part_bytes,
+            large_part_bytes,
             charge: None,
             is_of_write: false,
         }))
@@ -170,7 +176,7 @@ impl RangeRemainder {
                 }
             };
             while !segments.is_empty() {
-                let part = read_segments(segments, *part_bytes, WHOLE_PARTS * *part_bytes, pause);
+                let part = read_segments(segments, *part_bytes, WHOLE_PARTS * MAX_PART_BYTES, pause);
                 spool.write(&part.map_err(|error| shared.read_failed(error))?).map_err(spool_failed)?;
             }
             cursor.source = Source::Spool(spool);

@@ -49,9 +49,8 @@ impl Segment {
     /// The most by which a part can exceed its limit, in bytes.
     pub(super) fn longest_len(&self) -> usize {
         match self {
-            Segment::Encoded(_) => 0,
+            Segment::Encoded(_) | Segment::Events(_) => 0,
             Segment::Records(reader, _) => reader.longest_len(),
-            Segment::Events(reader) => reader.longest_len,
         }
     }
 

@@ -101,7 +101,7 @@ impl<E> Sending<E> {
     /// Reads a small part, or a larger one into spare memory: scattered records then take fewer passes over the engine.
     async fn read_part(&mut self, remainder: RangeRemainder) -> Result<RangeRemainder, Error> {
         let part_bytes = remainder.0.part_bytes;
-        let mut max_bytes = remainder.0.shared.admission().memory.part_bytes().min(remainder.encoded_len());
+        let mut max_bytes = remainder.0.large_part_bytes.min(remainder.encoded_len());
         let mut reserved = None;
         if let Some(held) = &mut self.held {
             let (account, held_bytes) = (held.account().clone(), held.bytes());
