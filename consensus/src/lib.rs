@@ -1,16 +1,41 @@
 //! Consensus: the raft algorithm with its files, but without network, clock or threads.
 //!
 //! ```
-//! use oxetcd_consensus::{Node, NodeConfig, node::bootstrap};
+//! use oxetcd_consensus::{Member, MemberConfig, Replicated, Reply};
+//! use std::{io, time::Duration};
 //!
-//! let config = NodeConfig { applied: 1, ..NodeConfig::new(1) };
-//! let mut node = Node::new(&config, bootstrap(&[(1, "first".into())])).unwrap();
-//! node.campaign().unwrap();
-//! node.propose(vec!["hello".into()]).unwrap();
-//! // The node does no I/O: it returns the entry that the caller must store.
-//! assert_eq!(node.ready().unwrap().entries.last().unwrap().data(), b"hello");
+//! struct Text(Vec<u8>);
+//!
+//! impl Replicated for Text {
+//!     type Output = usize;
+//!
+//!     fn apply(&mut self, command: &[u8]) -> io::Result<usize> {
+//!         self.0.extend(command);
+//!         Ok(self.0.len())
+//!     }
+//!     fn snapshot(&self) -> io::Result<Vec<u8>> {
+//!         Ok(self.0.clone())
+//!     }
+//!     fn restore(&mut self, snapshot: &[u8]) -> io::Result<()> {
+//!         self.0 = snapshot.to_vec();
+//!         Ok(())
+//!     }
+//! }
+//!
+//! fn main() -> Result<(), Box<dyn std::error::Error>> {
+//!     let dir = tempfile::tempdir()?;
+//!     let open = || Member::open(&dir, MemberConfig::new(1, [1]), Text(Vec::new()));
+//!     let mut member = open()?;
+//!     let request = member.propose("hello")?;
+//!     // A turn takes the time and the transport; a sole member needs neither.
+//!     assert_eq!(member.turn(Duration::ZERO, &mut ())?, [(request, Reply::Applied(5))]);
+//!     drop(member);
+//!     assert_eq!(open()?.state().0, b"hello");
+//!     Ok(())
+//! }
 //! ```
 //!
+//! * [`member`]: your state on raft in one call, with a fixed membership. Start here.
 //! * [`node`]: one member of a raft group, as a state machine. Input goes in, work comes out as data.
 //! * [`wal`]: the write-ahead log. [`snap`]: the snapshot files. Both in etcd's format, byte for byte.
 //! * [`replica`]: a node with everything that a server needs around it, still as a state machine.
@@ -24,6 +49,7 @@
 mod deprecated;
 pub mod disk;
 pub mod driver;
+pub mod member;
 pub mod node;
 mod pb;
 pub mod replica;
@@ -31,7 +57,8 @@ pub mod snap;
 pub mod wal;
 
 pub use disk::{Disk, OsDisk};
-pub use driver::{Driver, LogStore, StateMachine, Transport};
+pub use driver::{Driver, LogStore, StateMachine, Transport, decode_message, encode_message};
+pub use member::{Member, MemberConfig, MemberError, Replicated, Reply, RequestId};
 pub use node::{Node, NodeConfig, NodeError, Ready, RestoredLog};
 pub use pb::{raftpb, snappb, walpb};
 pub use replica::Replica;

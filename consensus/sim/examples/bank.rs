@@ -1,20 +1,15 @@
 //! A replicated bank: whatever fails, no money appears or disappears.
 
-use bytes::Bytes;
-use oxetcd_sim::{Check, Command, Context, Machine, Simulation};
+use oxetcd_sim::{Check, Random, Replicated, Simulation};
+use std::io;
 
 struct Bank([u8; 4]);
 
-impl Machine for Bank {
-    fn request(&mut self, context: &mut Context<'_>) -> Check {
-        let transfer = [4, 4, 20].map(|bound| context.random.below(bound) as u8);
-        context.propose(transfer.to_vec());
-        context.read();
-        Ok(())
-    }
+impl Replicated for Bank {
+    type Output = ();
 
-    fn apply(&mut self, command: Command, _: &mut Context<'_>) -> Check {
-        if let [from, to, amount] = command.data[..] {
+    fn apply(&mut self, command: &[u8]) -> io::Result<()> {
+        if let [from, to, amount] = *command {
             let amount = amount.min(self.0[usize::from(from)]);
             self.0[usize::from(from)] -= amount;
             self.0[usize::from(to)] += amount;
@@ -22,24 +17,23 @@ impl Machine for Bank {
         Ok(())
     }
 
-    fn read(&mut self, _: u64, _: &mut Context<'_>) -> Check {
-        assert_eq!(self.0.iter().sum::<u8>(), 200);
-        Ok(())
+    fn snapshot(&self) -> io::Result<Vec<u8>> {
+        Ok(self.0.to_vec())
     }
 
-    fn snapshot(&self) -> Check<Bytes> {
-        Ok(self.0.to_vec().into())
-    }
-
-    fn restore(&mut self, snapshot: Bytes) -> Check {
-        self.0 = snapshot[..].try_into()?;
+    fn restore(&mut self, snapshot: &[u8]) -> io::Result<()> {
+        self.0 = snapshot.try_into().map_err(io::Error::other)?;
         Ok(())
     }
 }
 
 fn main() -> Check {
+    let transfer = |bank: &Bank, random: &mut Random| {
+        assert_eq!(bank.0.iter().sum::<u8>(), 200);
+        [4, 4, 20].map(|bound| random.below(bound) as u8).to_vec()
+    };
     for seed in 0..100 {
-        println!("{}", Simulation::new(|| Bank([50; 4])).run(seed)?.counts);
+        println!("{}", Simulation::replicated(|| Bank([50; 4]), transfer).run(seed)?.counts);
     }
     Ok(())
 }

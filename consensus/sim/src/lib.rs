@@ -1,6 +1,7 @@
 //! Whole clusters of [`Replica`](oxetcd_consensus::Replica)s in one thread, driven by one seed.
 //!
-//! Implement [`Machine`] for your state machine and [run](Simulation::run) it. The seed decides everything, so a failed run
+//! Pass your [`Replicated`] state to [`Simulation::replicated`], or implement [`Machine`] for one with storage, timers or
+//! clients of its own, and [run](Simulation::run) it. The seed decides everything, so a failed run
 //! repeats step for step:
 //!
 //! * **Network:** messages are lost, duplicated, delayed and reordered; links are cut one way or both, or break after delivery.
@@ -20,10 +21,12 @@ mod member;
 mod oracle;
 mod plan;
 mod random;
+mod replicated;
 mod simulation;
 mod world;
 
 pub use counts::{Counts, Seen};
 pub use machine::{Check, Command, Context, Machine};
+pub use oxetcd_consensus::Replicated;
 pub use random::{Random, mix, mix_bytes};
 pub use simulation::{Outcome, Simulation, Violation};

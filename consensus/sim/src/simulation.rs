@@ -3,9 +3,12 @@
 use crate::counts::Counts;
 use crate::machine::{Check, Machine};
 use crate::member::Build;
+use crate::random::Random;
+use crate::replicated::Adapter;
 use crate::world::World;
-use oxetcd_consensus::Replica;
+use oxetcd_consensus::{Replica, Replicated};
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::rc::Rc;
 
 /// A cluster that is ready to run.
 pub struct Simulation {
@@ -38,6 +41,16 @@ impl Simulation {
     pub fn new<M: Machine + 'static>(machine: impl Fn() -> M + 'static) -> Self {
         let build = Build { machine: Box::new(move || Box::new(machine())), prepare: Box::new(|_| {}) };
         Simulation { build, steps: 1000, verbose: false }
+    }
+
+    /// A cluster of the state that a [`Member`](oxetcd_consensus::Member) runs. `propose` makes each command. It sees the
+    /// state of the proposing member, and may assert invariants of it.
+    pub fn replicated<S: Replicated + 'static>(
+        state: impl Fn() -> S + 'static,
+        propose: impl Fn(&S, &mut Random) -> Vec<u8> + 'static,
+    ) -> Self {
+        let propose = Rc::new(propose);
+        Simulation::new(move || Adapter { state: state(), propose: propose.clone() })
     }
 
     /// Events before the faults end; 1,000 by default.

@@ -4,8 +4,8 @@
 
 use bytes::Bytes;
 use oxetcd_consensus::replica::Sabotage;
-use oxetcd_sim::{Check, Command, Context, Counts, Machine, Seen, Simulation, mix_bytes};
-use std::env;
+use oxetcd_sim::{Check, Command, Context, Counts, Machine, Replicated, Seen, Simulation, mix_bytes};
+use std::{env, io};
 
 /// A digest of everything that was applied.
 struct Chain(u64);
@@ -87,4 +87,41 @@ fn every_sabotage_is_caught() {
         println!("{sabotage:?}: {caught}");
         cluster().run(caught.seed).expect("the seed is at fault, not the sabotage");
     }
+}
+
+/// Counts its commands.
+struct Tally {
+    count: u64,
+    ignores_snapshots: bool,
+}
+
+impl Replicated for Tally {
+    type Output = ();
+
+    fn apply(&mut self, command: &[u8]) -> io::Result<()> {
+        assert!(command.is_empty());
+        self.count += 1;
+        Ok(())
+    }
+
+    fn snapshot(&self) -> io::Result<Vec<u8>> {
+        Ok(self.count.to_be_bytes().to_vec())
+    }
+
+    fn restore(&mut self, snapshot: &[u8]) -> io::Result<()> {
+        if !self.ignores_snapshots {
+            self.count = u64::from_be_bytes(snapshot.try_into().unwrap());
+        }
+        Ok(())
+    }
+}
+
+#[test]
+fn a_replicated_state_passes_unless_it_ignores_snapshots() {
+    let run = |ignores_snapshots| {
+        let state = move || Tally { count: 0, ignores_snapshots };
+        (0..30).try_for_each(|seed| Simulation::replicated(state, |_, _| Vec::new()).run(seed).map(drop))
+    };
+    run(false).unwrap();
+    run(true).unwrap_err();
 }

@@ -1,4 +1,5 @@
 //! Test suites for your own [`LogStore`] and [`StateMachine`]. Each panics at the first rule that is broken, and names it.
+//! They see a missing sync only if your `reopen` drops unsynced data, and no torn write.
 //!
 //! ```
 //! use oxetcd_consensus::driver::{MemoryLog, contract};
@@ -29,10 +30,20 @@ pub fn log_store<L: LogStore>(mut log: L, mut reopen: impl FnMut(L) -> (L, Resto
             (entry.index(), entry.term(), entry.r#type(), entry.data.clone().unwrap_or_default())
         };
         for at in 0..wanted.len().max(found.entries.len()) {
-            assert_eq!(found.entries.get(at).map(fields), wanted.get(at).map(fields), "{rule}");
+            let [found, wanted] = [&found.entries[..], wanted].map(|entries| entries.get(at).map(fields));
+            let brief = |entry| format!("{entry:?}");
+            assert!(
+                found == wanted,
+                "{rule}\n   found: {:.200}\n  wanted: {:.200}",
+                brief(&found),
+                brief(&wanted)
+            );
         }
         assert_eq!(found.hard_state, state, "{rule}: the hard state");
-        (log, (found.snapshot_index, found.snapshot_term, found.conf_state.voters))
+        (
+            log,
+            (found.snapshot_index, found.snapshot_term, [found.conf_state.voters, found.conf_state.learners]),
+        )
     };
     let mut all = [first_entries(), entries(3..=5, 1)].concat();
     log.append(&all, Some(&state(1, 2)), true).expect("append");
@@ -49,13 +60,30 @@ pub fn log_store<L: LogStore>(mut log: L, mut reopen: impl FnMut(L) -> (L, Resto
 
     log.save_snapshot(&record(3, 1)).expect("save a snapshot");
     let (mut log, start) = check(log, "the log holds the entries after its snapshot", &all[3..], state(2, 3));
-    assert_eq!(start, (3, 1, members().voters), "a snapshot record survives");
+    assert_eq!(start, (3, 1, [members().voters, vec![]]), "a snapshot record survives");
 
     log.save_snapshot(&record(20, 3)).expect("save a leader's snapshot");
     log.append(&entries(21..=22, 3), Some(&state(3, 20)), true).expect("append after a snapshot");
-    let (_, start) =
+    let (mut log, start) =
         check(log, "a snapshot beyond the end replaces the log", &entries(21..=22, 3), state(3, 20));
-    assert_eq!(start, (20, 3, members().voters), "the newest snapshot record counts");
+    assert_eq!(start, (20, 3, [members().voters, vec![]]), "the newest snapshot record counts");
+
+    // No `f64` holds these numbers, and the lowest byte of the entries' indexes wraps.
+    let (index, term, id) = ((1 << 53) + 253, (1 << 53) + 1, u64::MAX - 1);
+    let conf_state = Some(ConfState { voters: vec![1, id], learners: vec![3], ..ConfState::default() });
+    log.save_snapshot(&walpb::Snapshot { conf_state, ..record(index, term) }).expect("save a snapshot");
+    let mut unusual = entries(index + 1..=index + 4, term);
+    for (entry, length) in unusual.iter_mut().zip([0, 300, 70_000]) {
+        entry.data = Some((0..=255).cycle().take(length).collect());
+    }
+    let state = HardState { vote: Some(id), ..state(term, index) };
+    log.append(&unusual, Some(&state), true).expect("append large entries");
+    let (_, start) = check(log, "large numbers, and empty, binary and long data survive", &unusual, state);
+    assert_eq!(
+        start,
+        (index, term, [vec![1, id], vec![3]]),
+        "a snapshot record keeps large numbers and learners"
+    );
 }
 
 /// Tests the empty machines that `new` makes, with `proposals` that change their state.

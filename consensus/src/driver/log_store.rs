@@ -2,6 +2,7 @@
 
 use std::io;
 
+use crate::node::NodeError;
 use crate::pb::{raftpb, walpb};
 use crate::wal::Wal;
 
@@ -37,6 +38,13 @@ impl LogStore for Wal {
         hard_state: Option<&raftpb::HardState>,
         sync: bool,
     ) -> io::Result<()> {
+        // Raft never replaces a committed entry, but a node that was bootstrapped again at a restart would.
+        if let Some(index) = entries.first().map(raftpb::Entry::index).filter(|index| *index <= self.commit())
+        {
+            let text =
+                format!("committed entry {index} would be replaced; start the node from the WAL's replay");
+            return Err(io::Error::new(io::ErrorKind::InvalidData, NodeError::InvalidLog(text)));
+        }
         Ok(Wal::append(self, entries, hard_state, sync)?)
     }
 

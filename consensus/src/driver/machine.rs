@@ -6,7 +6,7 @@ use crate::pb::raftpb;
 
 /// Applies committed entries.
 ///
-/// Called in log order, each entry once per run of the process. An error means that this member's own
+/// Called in log order, with each entry above [`StateMachine::applied`] once. An error means that this member's own
 /// storage failed, never that an entry was refused: that is a result like any other, the same on all
 /// members. After an error the member stops.
 pub trait StateMachine {
@@ -33,4 +33,10 @@ pub trait StateMachine {
     /// called [`Node::apply_conf_change`](crate::Node::apply_conf_change), which the driver then does not
     /// repeat.
     fn applied(&self) -> u64;
+
+    /// Whether it rejected the membership change at `index`, which it applied before a restart. Only a durable machine
+    /// that validates changes implements this; the log does not show its verdicts.
+    fn rejected(&self, _index: u64) -> bool {
+        false
+    }
 }

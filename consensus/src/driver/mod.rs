@@ -8,6 +8,14 @@
 //! [`RestoredLog`](crate::RestoredLog). Give the node and its log store the same initial log. An initial
 //! member can campaign only after its first turn, which applies the membership. [`contract`] tests your own
 //! log and state machine.
+//!
+//! # Restarting
+//! [`Member`](crate::Member) does this for you. With a driver:
+//!
+//! 1. Open the log, and make the node from what it returns. Leave [`NodeConfig::applied`](crate::NodeConfig::applied) at 0.
+//! 2. If the machine is behind the log's snapshot record, restore it from that snapshot.
+//!
+//! The machine then gets only the entries above its applied index, and raft all membership changes.
 
 pub mod contract;
 mod log_store;
@@ -20,7 +28,7 @@ use std::io;
 pub use log_store::LogStore;
 pub use machine::StateMachine;
 pub use memory_log::MemoryLog;
-pub use transport::Transport;
+pub use transport::{Transport, decode_message, encode_message};
 
 #[allow(deprecated)]
 pub use crate::deprecated::Turn;
@@ -53,18 +61,28 @@ impl<L: LogStore> Driver<L> {
     /// # Errors
     /// The first failure of log, snapshot or state machine. What is on disk is not known then: the member
     /// has to stop, and neither node nor log may be used again.
+    ///
+    /// [`InvalidData`](io::ErrorKind::InvalidData) after a wrong [restart](self#restarting): the machine lacks entries that the
+    /// node will not emit, the membership is older than the node's applied index, or the log has lost entries.
     pub fn turn(
         &mut self,
         transport: &mut dyn Transport,
         machine: &mut dyn StateMachine,
     ) -> io::Result<Outcome> {
         let mut turn = Outcome::default();
+        self.node.check_running()?;
+        self.node.check_machine_has_prefix(machine.applied())?;
+        self.node.check_membership(&|index| machine.rejected(index))?;
+        self.node.check_log_covers(machine.applied())?;
         self.node.applied_with_changes(machine.applied())?;
         let mut steps = Steps::<()>::default();
         while let Some(mut ready) = self.node.ready() {
             turn.soft_state = ready.soft_state.or(turn.soft_state);
             turn.read_states.append(&mut ready.read_states);
-            self.node.expect_changes(&ready.committed);
+            let applied = machine.applied();
+            self.node.expect_changes(&ready.committed, &|index| index <= applied && machine.rejected(index));
+            // A `Ready` with a snapshot, which could lower the applied index, has no committed entries.
+            ready.committed.retain(|entry| entry.index() > applied);
             steps.add(ready);
             while let Some(step) = steps.pop() {
                 match step {
@@ -84,6 +102,8 @@ impl<L: LogStore> Driver<L> {
             }
             self.node.applied_with_changes(machine.applied())?;
         }
+        // Again, now that the replayed changes show whether there are peers.
+        self.node.check_log_covers(machine.applied())?;
         Ok(turn)
     }
 }

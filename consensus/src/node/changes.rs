@@ -1,11 +1,20 @@
 //! Applies committed membership changes. Either the caller or the driver applies each, never both.
 
-use std::{fmt, io};
+use std::{collections::VecDeque, fmt, io};
 
 use prost::Message;
 
 use super::{Node, NodeError, convert};
 use crate::pb::raftpb::{self, EntryType};
+
+/// What a driver tracks of the membership.
+#[derive(Default)]
+pub(super) struct Changes {
+    /// Committed, but not yet applied to raft.
+    pending: VecDeque<raftpb::Entry>,
+    /// Whether the membership of the start has passed `check_membership`.
+    pub(super) is_start_checked: bool,
+}
 
 impl Node {
     /// Applies a committed membership change and returns the new membership. Pass a change that the state
@@ -14,7 +23,7 @@ impl Node {
     /// # Errors
     /// [`NodeError::ConfChangeRefused`]: nothing changed.
     pub fn apply_conf_change(&mut self, change: &raftpb::ConfChange) -> Result<raftpb::ConfState, NodeError> {
-        self.changes.pop_front();
+        self.changes.pending.pop_front();
         match convert::conf_change_in(change) {
             None => Ok(self.conf_state()),
             Some(change) => match self.raw.apply_conf_change(&change) {
@@ -29,18 +38,18 @@ impl Node {
         convert::conf_state_out(self.raw.raft.prs().conf().to_conf_state())
     }
 
-    /// Records the membership changes among the entries passed to the state machine.
-    pub(crate) fn expect_changes(&mut self, committed: &[raftpb::Entry]) {
+    /// Records the membership changes among committed entries, except those at `rejected` indexes.
+    pub(crate) fn expect_changes(&mut self, committed: &[raftpb::Entry], rejected: &dyn Fn(u64) -> bool) {
         let changes = committed.iter().filter(|entry| entry.r#type() != EntryType::EntryNormal);
-        self.changes.extend(changes.cloned());
+        self.changes.pending.extend(changes.filter(|entry| !rejected(entry.index())).cloned());
     }
 
     /// Like [`Node::applied_to`], but first applies the recorded changes up to `index`.
     pub(crate) fn applied_with_changes(&mut self, index: u64) -> io::Result<()> {
         // A leader's snapshot sets the membership as soon as it arrives.
         let restored = self.raw.snap().map_or(self.snapshot_index, |snapshot| snapshot.get_metadata().index);
-        self.changes.retain(|entry| entry.index() > restored);
-        while let Some(entry) = self.changes.front().filter(|entry| entry.index() <= index) {
+        self.changes.pending.retain(|entry| entry.index() > restored);
+        while let Some(entry) = self.changes.pending.front().filter(|entry| entry.index() <= index) {
             let change = decode(entry)?;
             if let Err(error) = self.apply_conf_change(&change) {
                 // Every member rejects it identically, so the cluster continues.

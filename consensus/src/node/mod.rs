@@ -29,10 +29,9 @@ mod inbound;
 mod logger;
 mod loss_guard;
 mod ready;
+mod restart;
 mod status;
 mod timeouts;
-
-use std::collections::VecDeque;
 
 use bytes::Bytes;
 use prost::Message;
@@ -67,8 +66,7 @@ pub struct Node {
     loss_guard: LossGuard,
     /// ReadIndex requests that wait for this leader's first commit.
     deferred_reads: Vec<eraftpb::Message>,
-    /// Membership changes passed to the state machine but not yet applied to raft.
-    changes: VecDeque<raftpb::Entry>,
+    changes: changes::Changes,
 }
 
 impl Node {
@@ -121,7 +119,7 @@ impl Node {
             leaving_in: 0,
             loss_guard: LossGuard::default(),
             deferred_reads: Vec::new(),
-            changes: VecDeque::new(),
+            changes: changes::Changes::default(),
         })
     }
 

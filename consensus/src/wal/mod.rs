@@ -287,6 +287,11 @@ impl Wal {
         self.segments.purge(keep_files)
     }
 
+    /// The highest commit index appended.
+    pub(crate) fn commit(&self) -> u64 {
+        self.hard_state.map_or(0, |state| state.commit())
+    }
+
     /// Bytes written to disk since the log was opened.
     pub fn written_bytes(&self) -> u64 {
         self.written_bytes
@@ -314,7 +319,7 @@ impl Wal {
 
     /// The commit index never moves back: one from before the last snapshot would void that snapshot's record.
     fn put_hard_state(&mut self, state: &raftpb::HardState) {
-        let known = self.hard_state.map_or(0, |known| known.commit());
+        let known = self.commit();
         let state = raftpb::HardState { commit: state.commit.map(|commit| commit.max(known)), ..*state };
         self.encoder.hard_state(&state);
         self.hard_state = Some(state);

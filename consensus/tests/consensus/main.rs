@@ -1,5 +1,7 @@
 //! The crate through its public interface.
 
+mod contract;
+mod member;
 mod node;
 mod snap;
 mod wal;

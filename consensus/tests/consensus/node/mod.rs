@@ -7,5 +7,6 @@ mod inbound;
 mod loss_guard;
 mod machine;
 mod reads;
+mod restart;
 mod single;
 mod support;

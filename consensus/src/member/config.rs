@@ -1,0 +1,61 @@
+//! A member's settings.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use super::MemberError;
+use crate::wal::WalOptions;
+
+/// Settings of a [`Member`](super::Member). All but `id` and `members` may change between starts.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct MemberConfig {
+    /// This member.
+    pub id: u64,
+    /// All members, this one included. No id is 0.
+    pub members: BTreeSet<u64>,
+    /// The heartbeat interval; 100 ms. An election begins after 10 to 20 of them without a leader.
+    pub heartbeat: Duration,
+    /// How long a request waits for its result, and a leader for a snapshot to arrive; 5 s.
+    pub timeout: Duration,
+    /// A snapshot is taken after so many entries; 10,000.
+    pub snapshot_entries: u64,
+    /// A snapshot is also taken after entries of this total size; 64 MiB.
+    pub snapshot_bytes: usize,
+    /// Settings of the log's files.
+    pub wal: WalOptions,
+    /// Makes elections repeatable in tests. Each member needs its own seed.
+    pub election_seed: Option<u64>,
+}
+
+impl MemberConfig {
+    /// The default settings for member `id` of `members`.
+    pub fn new(id: u64, members: impl IntoIterator<Item = u64>) -> MemberConfig {
+        MemberConfig {
+            id,
+            members: members.into_iter().collect(),
+            heartbeat: Duration::from_millis(100),
+            timeout: Duration::from_secs(5),
+            snapshot_entries: 10_000,
+            snapshot_bytes: 64 << 20,
+            wal: WalOptions::default(),
+            election_seed: None,
+        }
+    }
+
+    pub(super) fn validate(&self) -> Result<(), MemberError> {
+        let heartbeats = Duration::from_millis(1)..=Duration::from_secs(3600);
+        let rules = [
+            (self.members.contains(&self.id), "id must be one of members"),
+            (!self.members.contains(&0), "no member may have the id 0"),
+            (heartbeats.contains(&self.heartbeat), "heartbeat must be between 1 ms and 1 hour"),
+            (!self.timeout.is_zero(), "timeout must not be 0"),
+            (self.snapshot_entries > 0, "snapshot_entries must not be 0"),
+            (self.snapshot_bytes > 0, "snapshot_bytes must not be 0"),
+            (self.wal.segment_bytes > 0, "wal.segment_bytes must not be 0"),
+        ];
+        rules
+            .into_iter()
+            .try_for_each(|(holds, rule)| holds.then_some(()).ok_or(MemberError::InvalidConfig(rule)))
+    }
+}

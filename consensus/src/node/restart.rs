@@ -1,0 +1,128 @@
+//! Checks that a [`Driver`](crate::Driver)'s node and state machine belong together. Their owner restores each by itself,
+//! and raft would run on with a pair that does not fit.
+
+use std::collections::BTreeSet;
+use std::io;
+
+use prost::Message;
+use raft::{GetEntriesContext, Storage};
+
+use super::{Node, NodeError, convert};
+use crate::pb::raftpb::{ConfChange, ConfChangeType, ConfState, Entry, EntryType};
+
+const MEMBERSHIP_ADVICE: &str =
+    "leave NodeConfig::applied at 0, or set RestoredLog::conf_state to the membership at that index";
+
+fn mismatch(text: String) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, NodeError::InvalidLog(text))
+}
+
+impl Node {
+    /// Refuses a machine that lacks proposals which the node will not emit. It may lack other entries: a founder can start
+    /// after those of [`bootstrap`](super::bootstrap).
+    pub(crate) fn check_machine_has_prefix(&self, applied: u64) -> io::Result<()> {
+        let start = self.raw.raft.raft_log.applied;
+        let is_proposal =
+            |entry: &Entry| entry.r#type() == EntryType::EntryNormal && !entry.data().is_empty();
+        if self.applied_entries_after(applied).is_some_and(|missed| !missed.iter().any(is_proposal)) {
+            return Ok(());
+        }
+        Err(mismatch(format!(
+            "it resumes after index {start}, but the state machine has applied only {applied}; \
+             restore the machine from its snapshot first, and leave NodeConfig::applied at 0"
+        )))
+    }
+
+    /// Refuses a log that ends before the machine's index: new entries would reuse applied indexes, and be skipped.
+    ///
+    /// A crash between restoring a leader's snapshot and recording it leaves such a log too. So a member with peers may
+    /// wait for the next snapshot, which replaces both log and state, and fails only when it gets entries instead.
+    pub(crate) fn check_log_covers(&self, applied: u64) -> io::Result<()> {
+        let last = self.raw.store().last();
+        if applied <= last || self.raw.snap().is_some() {
+            return Ok(());
+        }
+        let appends = !self.raw.raft.raft_log.unstable_entries().is_empty();
+        let is_alone = !self.has_ready() && self.conf_state().voters.iter().all(|id| *id == self.id());
+        // A member that joins knows no peers before its first snapshot.
+        let joins = last == 0 && self.conf_state().voters.is_empty();
+        if appends || is_alone && !joins {
+            return Err(mismatch(format!(
+                "it ends at index {last}, but the state machine has applied {applied}; it was lost or replaced"
+            )));
+        }
+        Ok(())
+    }
+
+    /// Refuses, at the first turn, a membership that is older than the applied index. Without voters there would be no
+    /// leader, and with outdated ones there could be two.
+    pub(crate) fn check_membership(&mut self, rejected: &dyn Fn(u64) -> bool) -> io::Result<()> {
+        let applied = self.raw.raft.raft_log.applied;
+        if !self.changes.is_start_checked && applied > 0 && self.raw.snap().is_none() {
+            let (members, base) = (self.conf_state(), self.first_index() - 1);
+            if members.voters.is_empty() {
+                return Err(mismatch(format!("it has no voters at index {applied}; {MEMBERSHIP_ADVICE}")));
+            }
+            let mut changes = self.applied_entries_after(base).unwrap_or_default();
+            changes.retain(|entry| entry.r#type() == EntryType::EntryConfChange && !rejected(entry.index()));
+            if let Some(index) = missing_change(&members, &changes) {
+                let text = format!(
+                    "the membership at index {applied} lacks the change at {index}; {MEMBERSHIP_ADVICE}; \
+                     if the change was rejected, implement StateMachine::rejected"
+                );
+                if base > 0 {
+                    return Err(mismatch(text));
+                }
+                // No snapshot record has supplied these voters, so the caller has, who may have rejected the change.
+                tracing::warn!("{text}");
+            }
+        }
+        self.changes.is_start_checked = true;
+        Ok(())
+    }
+
+    /// Reports a node that has halted: it would otherwise just have no work, forever.
+    pub(crate) fn check_running(&self) -> io::Result<()> {
+        if let Some(lost) = self.lost_entries() {
+            let text = format!(
+                "it ends at index {}, but this member has acknowledged {}",
+                lost.last, lost.confirmed
+            );
+            return Err(mismatch(text));
+        }
+        match self.diverged_at() {
+            Some(index) => Err(mismatch(format!("committed entry {index} differs from the leader's"))),
+            None => Ok(()),
+        }
+    }
+
+    /// The entries after `index` that raft counts as applied; `None` if some are compacted.
+    fn applied_entries_after(&self, index: u64) -> Option<Vec<Entry>> {
+        let applied = self.raw.raft.raft_log.applied;
+        if index >= applied {
+            return Some(Vec::new());
+        }
+        let entries = self.raw.store().entries(index + 1, applied + 1, None, GetEntriesContext::empty(false));
+        Some(entries.ok()?.into_iter().map(convert::entry_out).collect())
+    }
+}
+
+/// The index of a member's last change, if `members` does not show its effect.
+fn missing_change(members: &ConfState, changes: &[Entry]) -> Option<u64> {
+    let mut changed_later = BTreeSet::new();
+    changes.iter().rev().find_map(|entry| {
+        let change = ConfChange::decode(entry.data()).ok().filter(|change| change.node_id() != 0)?;
+        let id = change.node_id();
+        let votes = members.voters.contains(&id);
+        let learns = members.learners.contains(&id);
+        // Raft itself refuses to remove or demote the last voter.
+        let was_last_voter = members.voters.iter().filter(|voter| !changed_later.contains(*voter)).eq([&id]);
+        let has_effect = match change.r#type() {
+            ConfChangeType::ConfChangeAddNode => votes,
+            ConfChangeType::ConfChangeAddLearnerNode => learns || was_last_voter,
+            ConfChangeType::ConfChangeRemoveNode => !(votes || learns) || was_last_voter,
+            ConfChangeType::ConfChangeUpdateNode => return None,
+        };
+        (changed_later.insert(id) && !has_effect).then_some(entry.index())
+    })
+}
