@@ -1,0 +1,109 @@
+//! A replicated counter. Start one process for each address, and type commands into any of them:
+//!
+//! ```sh
+//! counter 1 data1 127.0.0.1:7001 127.0.0.1:7002 127.0.0.1:7003
+//! ```
+//!
+//! Each command gets a line in reply. The program ends with its input.
+
+mod state;
+mod tcp;
+
+use oxetcd_consensus::{Member, MemberConfig, Reply, raftpb::Message};
+use state::Counter;
+use std::{env, io, net::TcpListener, process::ExitCode, sync::mpsc, thread, time::Instant};
+use tcp::Peers;
+
+const USAGE: &str = "usage: counter ID DIRECTORY ADDRESS_OF_1 ADDRESS_OF_2 ...";
+const COMMANDS: &str = "the commands are: add AMOUNT, get, leader, restores, peer ID NEW_ADDRESS";
+/// The most events in one turn.
+const BATCH: usize = 1024;
+
+type Outcome<T = ()> = Result<T, Box<dyn std::error::Error>>;
+
+enum Event {
+    Message(Box<Message>),
+    Command(String),
+    EndOfInput,
+}
+
+fn main() -> ExitCode {
+    let Err(error) = start() else { return ExitCode::SUCCESS };
+    eprintln!("counter: {error}");
+    ExitCode::FAILURE
+}
+
+fn start() -> Outcome {
+    let arguments: Vec<_> = env::args().skip(1).collect();
+    let [id, dir, addresses @ ..] = &arguments[..] else { return Err(USAGE.into()) };
+    let id: u64 = id.parse().map_err(|_| USAGE)?;
+    let mut peers = Peers::default();
+    for (peer, address) in (1..).zip(addresses).filter(|(peer, _)| *peer != id) {
+        peers.set_address(peer, address.parse()?);
+    }
+    let mut config = MemberConfig::new(id, 1..=addresses.len() as u64);
+    // Far below the defaults, so that a few commands show snapshots.
+    config.snapshot_entries = 10;
+    config.wal.segment_bytes = 1 << 20;
+    let member = Member::open(dir, config, Counter::default())?;
+
+    let listener = TcpListener::bind(&addresses[id as usize - 1])?;
+    println!("listening on {}", listener.local_addr()?);
+    let (commands, events) = mpsc::sync_channel(BATCH);
+    let messages = commands.clone();
+    thread::spawn(move || {
+        tcp::serve(&listener, move |message| _ = messages.send(Event::Message(message.into())))
+    });
+    thread::spawn(move || {
+        let lines = io::stdin().lines().map_while(Result::ok).map(Event::Command);
+        lines.chain([Event::EndOfInput]).try_for_each(|event| commands.send(event))
+    });
+    run(member, peers, &events)
+}
+
+fn run(mut member: Member<Counter>, mut peers: Peers, events: &mpsc::Receiver<Event>) -> Outcome {
+    let opened = Instant::now();
+    let mut has_input = true;
+    let mut pending = 0;
+    while has_input || pending > 0 {
+        let first = events.recv_timeout(member.deadline().saturating_sub(opened.elapsed()));
+        for event in first.into_iter().chain(events.try_iter()).take(BATCH) {
+            match event {
+                Event::Message(message) => member.step(*message),
+                Event::Command(line) => match execute(&line, &mut member, &mut peers) {
+                    Ok(Some(reply)) => println!("{reply}"),
+                    Ok(None) => pending += 1,
+                    Err(error) => println!("error: {error}"),
+                },
+                Event::EndOfInput => has_input = false,
+            }
+        }
+        // With several clients, the request's id would say whose reply this is.
+        for (_request, reply) in member.turn(opened.elapsed(), &mut peers)? {
+            pending -= 1;
+            match reply {
+                Reply::Applied(Some(total)) => println!("{total}"),
+                Reply::Applied(None) => println!("error: the counter would overflow"),
+                Reply::Readable => println!("{}", member.state().total),
+                Reply::TimedOut => println!("timed out"),
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Returns the reply, or `None` if a later turn brings it.
+fn execute(line: &str, member: &mut Member<Counter>, peers: &mut Peers) -> Outcome<Option<String>> {
+    match line.split_whitespace().collect::<Vec<_>>()[..] {
+        ["add", amount] => member.propose(amount.parse::<u64>()?.to_be_bytes())?,
+        ["get"] => member.read(),
+        ["leader"] => return Ok(Some(member.status().leader.to_string())),
+        ["restores"] => return Ok(Some(member.state().restores.to_string())),
+        ["peer", id, address] => {
+            peers.set_address(id.parse()?, address.parse()?);
+            return Ok(Some("ok".into()));
+        }
+        _ => return Err(COMMANDS.into()),
+    };
+    Ok(None)
+}
