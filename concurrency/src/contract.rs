@@ -2,6 +2,7 @@
 //!
 //! Each takes a store that nothing else writes to, with no keys below `contract/`, and panics at the first rule that is
 //! broken. This crate has no timer: run them under your runtime's timeout, in case a stream never yields.
+//! They see no expiry by time, no restart and no lost connection.
 //!
 //! ```
 //! use futures::executor::block_on;
@@ -29,6 +30,7 @@ use oxetcd_api::{
 pub async fn kv(store: &impl Kv) {
     revisions(store).await;
     ranges(store).await;
+    unusual_data(store).await;
     transactions(store).await;
     watches(store).await;
     let (done, ran) = oneshot::channel();
@@ -112,6 +114,23 @@ async fn ranges(store: &impl Kv) {
         let found = store.range(request).await.expect("range").kvs;
         assert_eq!(found.into_iter().map(|kv| kv.value).collect::<Vec<_>>(), wanted, "{rule}");
     }
+}
+
+async fn unusual_data(store: &impl Kv) {
+    // Each key is a prefix of the next.
+    let keys: [&[u8]; 3] = [b"contract/data", b"contract/data\0", b"contract/data\0\xff"];
+    let values = [0, 300, 70_000].map(|length| (0..=255).cycle().take(length).collect::<Vec<u8>>());
+    for (key, value) in keys.into_iter().zip(&values) {
+        write(store, PutRequest::new(key, value.clone())).await;
+    }
+    for (key, value) in keys.into_iter().zip(&values) {
+        let found = store.range(RangeRequest::key(key)).await.expect("range").kvs;
+        let is_intact = matches!(&found[..], [kv] if kv.key == key && kv.value == *value);
+        assert!(is_intact, "the key {} alone is found, with its {} bytes", key.escape_ascii(), value.len());
+    }
+    write(store, DeleteRangeRequest::prefix(keys[0])).await;
+    let found = store.range(RangeRequest::key(keys[2])).await.expect("range").kvs;
+    assert!(found.is_empty(), "the keys of a deleted range are gone");
 }
 
 async fn transactions(store: &impl Kv) {

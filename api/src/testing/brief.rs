@@ -2,17 +2,29 @@
 
 use crate::etcdserverpb::{
     Compare, DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest,
+    compare::TargetUnion,
     range_request::{SortOrder, SortTarget},
     request_op::Request,
 };
+use bytes::Bytes;
 use std::fmt::{Debug, Formatter, Result};
 
 /// Prints a request without the fields that have their default: `put "a" "v1" lease=2`.
 pub struct Brief<'a, T>(pub &'a T);
 
-fn keys(f: &mut Formatter<'_>, verb: &str, key: &[u8], end: &[u8]) -> Result {
-    write!(f, "{verb} \"{}\"", key.escape_ascii())?;
-    if end.is_empty() { Ok(()) } else { write!(f, "..\"{}\"", end.escape_ascii()) }
+/// A long key or value shows its beginning and its length.
+impl Debug for Brief<'_, Bytes> {
+    fn fmt(&self, f: &mut Formatter<'_>) -> Result {
+        match self.0.len() {
+            ..100 => write!(f, "\"{}\"", self.0.escape_ascii()),
+            length => write!(f, "\"{}...\"({length} bytes)", self.0[..4].escape_ascii()),
+        }
+    }
+}
+
+fn keys(f: &mut Formatter<'_>, verb: &str, key: &Bytes, end: &Bytes) -> Result {
+    write!(f, "{verb} {:?}", Brief(key))?;
+    if end.is_empty() { Ok(()) } else { write!(f, "..{:?}", Brief(end)) }
 }
 
 /// Prints the named fields of a request that are set.
@@ -28,7 +40,7 @@ macro_rules! fields {
 
 impl Debug for Brief<'_, PutRequest> {
     fn fmt(&self, f: &mut Formatter<'_>) -> Result {
-        write!(f, "put \"{}\" \"{}\"", self.0.key.escape_ascii(), self.0.value.escape_ascii())?;
+        write!(f, "put {:?} {:?}", Brief(&self.0.key), Brief(&self.0.value))?;
         fields!(f, self.0, 0; lease);
         fields!(f, self.0, bool::default(); prev_kv ignore_value ignore_lease);
         Ok(())
@@ -58,7 +70,10 @@ impl Debug for Brief<'_, RangeRequest> {
 impl Debug for Brief<'_, Compare> {
     fn fmt(&self, f: &mut Formatter<'_>) -> Result {
         keys(f, "key", &self.0.key, &self.0.range_end)?;
-        self.0.target_union.iter().try_for_each(|target| write!(f, " {:?} {target:?}", self.0.result()))
+        self.0.target_union.iter().try_for_each(|target| match target {
+            TargetUnion::Value(value) => write!(f, " {:?} Value({:?})", self.0.result(), Brief(value)),
+            _ => write!(f, " {:?} {target:?}", self.0.result()),
+        })
     }
 }
 

@@ -1,7 +1,8 @@
 //! Property-based testing with [proptest] (feature `proptest`).
 //!
-//! [`strategy`] generates keys, ranges and transactions. [`check_steps`] runs random sequences of steps, and shrinks one
-//! that fails. The suites of `oxetcd-mvcc`, `oxetcd-lease` and `oxetcd-watch` are built from both.
+//! [`strategy`] generates keys, ranges and transactions, and [`wide`] mixes unusual ones in.
+//! [`check_steps`] runs random sequences of steps, and shrinks one
+//! that fails. The suites of `oxetcd-mvcc`, `oxetcd-lease` and `oxetcd-watch` are built from these.
 //!
 //! ```
 //! use oxetcd_api::testing::{check_steps, proptest::collection::vec, same, strategy};
@@ -17,6 +18,7 @@
 mod brief;
 mod runner;
 pub mod strategy;
+pub mod wide;
 
 pub use brief::Brief;
 pub use proptest;

@@ -102,13 +102,21 @@ pub fn txn(revisions: impl Strategy<Value = i64> + 'static) -> impl Strategy<Val
         delete().prop_map(Request::RequestDeleteRange),
         range(revisions).prop_map(Request::RequestRange),
     ];
-    let operation = leaf.prop_recursive(2, 8, 3, |inner| {
+    txn_of(leaf, compare)
+}
+
+pub(super) fn txn_of<C: Strategy<Value = pb::Compare> + 'static>(
+    leaf: impl Strategy<Value = Request> + 'static,
+    compare: impl Fn() -> C + 'static,
+) -> impl Strategy<Value = pb::TxnRequest> {
+    let outermost = compare();
+    let operation = leaf.prop_recursive(2, 8, 3, move |inner| {
         let list = || prop::collection::vec(inner.clone(), 0..3);
         (prop::collection::vec(compare(), 0..2), list(), list())
             .prop_map(|(compare, then, otherwise)| Request::RequestTxn(transaction(compare, then, otherwise)))
     });
     let list = || prop::collection::vec(operation.clone(), 0..4);
-    (prop::collection::vec(compare(), 0..2), list(), list())
+    (prop::collection::vec(outermost, 0..2), list(), list())
         .prop_map(|(compare, then, otherwise)| transaction(compare, then, otherwise))
 }
 

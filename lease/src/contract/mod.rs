@@ -1,14 +1,17 @@
 //! The reference model, a strategy and a test suite (feature `contract`).
 //!
 //! [`store_suite!`](crate::store_suite) tests your [`LeaseStore`](crate::LeaseStore) under the book. To test other code,
-//! pass [`ops`] to [`check_steps`] and compare with a [`Model`]. A failure shrinks to a few steps, which it prints.
+//! pass [`ops`] or [`wide_ops`] to [`check_steps`] and compare with a [`Model`]. A failure shrinks to a few steps, which it prints.
+//!
+//! The suite has ids of any size and sign, but at most four leases at a time. It cannot see a missing sync or a torn write:
+//! its only restart is your [`Subject::reopen`].
 
 mod model;
 mod op;
 mod suite;
 
 pub use model::Model;
-pub use op::{Op, ops};
+pub use op::{Op, ops, wide_ops};
 pub use oxetcd_api::testing::{Failure, Mismatch, check_steps, holds, proptest, same};
 pub use suite::{Subject, check_store};
 

@@ -1,7 +1,10 @@
 //! What can happen to a book, and random sequences of it.
 
 use crate::MAX_TTL_S;
-use oxetcd_api::{LeaseId, testing::proptest::prelude::*};
+use oxetcd_api::{
+    LeaseId,
+    testing::{proptest::prelude::*, wide},
+};
 
 /// One call to a book, or one event around it. Keys are single bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -50,4 +53,17 @@ pub fn ops() -> impl Strategy<Value = Vec<Op>> {
         1 => any::<bool>().prop_map(|clean| Op::Restart { clean }),
     ];
     prop::collection::vec(op, 1..120).prop_map(|ops| [vec![Op::Promote { extend_ms: 0 }], ops].concat())
+}
+
+/// As [`ops`], but some leases have extreme ids. A lease keeps its id through a sequence, so operations meet as often.
+pub fn wide_ops() -> impl Strategy<Value = Vec<Op>> {
+    let replacements = prop::collection::vec((1_i64..5, wide::extreme_number()), 0..4);
+    (replacements, ops()).prop_map(|(replacements, mut ops)| {
+        for op in &mut ops {
+            if let Op::Grant { id, .. } | Op::Revoke { id } | Op::Renew { id } | Op::Attach { id, .. } = op {
+                *id = replacements.iter().find(|(small, _)| small == id).map_or(*id, |(_, extreme)| *extreme);
+            }
+        }
+        ops
+    })
 }

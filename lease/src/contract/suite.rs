@@ -2,7 +2,7 @@
 
 use super::{
     model::Model,
-    op::{Op, ops},
+    op::{Op, wide_ops},
 };
 use crate::{LeaseBook, LeaseConfig, LeaseStore};
 use oxetcd_api::{
@@ -26,7 +26,7 @@ pub trait Subject: LeaseStore {
 /// # Errors
 /// When the book differs from the model.
 pub fn check_store<S: Subject>(new: impl Fn() -> S) -> Result<(), Failure> {
-    check_steps(Default::default(), ops(), |ops| {
+    check_steps(Default::default(), wide_ops(), |ops| {
         let mut store = new();
         let mut test = Test { book: store.reopen(CONFIG), store, model: Model::new(CONFIG), now_ms: 7 };
         // The ending shows what the store holds.

@@ -11,6 +11,9 @@ use std::sync::Arc;
 enum Fault {
     KeepsRevoked,
     LosesCheckpoints,
+    RoundsIds,
+    CutsIds,
+    DropsSigns,
 }
 
 struct Buffered(Buffer, Option<Fault>);
@@ -20,7 +23,13 @@ fn buffered(fault: Option<Fault>) -> Buffered {
 }
 
 impl LeaseStore for Buffered {
-    fn save(&mut self, lease: StoredLease) {
+    fn save(&mut self, mut lease: StoredLease) {
+        lease.id = match self.1 {
+            Some(Fault::RoundsIds) => lease.id as f64 as i64,
+            Some(Fault::CutsIds) => (lease.id as i32).into(),
+            Some(Fault::DropsSigns) => lease.id.saturating_abs(),
+            _ => lease.id,
+        };
         if self.1 != Some(Fault::LosesCheckpoints) || lease.remaining_s == 0 {
             (&self.0.begin()).save(lease);
         }
@@ -45,7 +54,13 @@ oxetcd_lease::store_suite!(|| buffered(None));
 
 #[test]
 fn broken_stores_are_found() {
-    for (fault, most_steps) in [(Fault::KeepsRevoked, 2), (Fault::LosesCheckpoints, 10)] {
+    for (fault, most_steps) in [
+        (Fault::KeepsRevoked, 2),
+        (Fault::LosesCheckpoints, 10),
+        (Fault::RoundsIds, 1),
+        (Fault::CutsIds, 1),
+        (Fault::DropsSigns, 1),
+    ] {
         let failure = check_store(|| buffered(Some(fault))).expect_err("the suite must find the fault");
         println!("{failure}");
         assert!((1..=most_steps).contains(&failure.steps.len()), "{fault:?}: {failure}");

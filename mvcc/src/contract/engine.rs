@@ -3,13 +3,14 @@
 use super::{
     history::{Check, Reads, answer, response},
     model::Model,
-    op::{Op, distance, op, place},
+    op::{Op, distance, place, wide_op},
+    preload::Preload,
 };
 use crate::{Compaction, HistoryLimit, LeaseBinding, Progress, Ranges, Result, Store, check};
 use oxetcd_api::{
     EventBatch, KeyRange, LeaseId,
-    etcdserverpb::{PutRequest, RangeRequest, RangeResponse, TxnRequest, TxnResponse},
-    testing::{Brief, Failure, check_steps, holds, proptest::prelude::*, same, strategy},
+    etcdserverpb::{RangeRequest, RangeResponse, TxnRequest, TxnResponse},
+    testing::{Brief, Failure, check_steps, holds, proptest::prelude::*, same, strategy, wide},
 };
 use oxetcd_storage::{Buffer, Durability, Engine};
 use std::{
@@ -26,8 +27,7 @@ const DURABLE_DIVISOR: u32 = 4;
 #[derive(Clone)]
 enum Step {
     Request(Op),
-    /// Puts enough keys for several leaves of the index.
-    Fill,
+    Preload(Preload),
     /// Lets the oldest compaction process so many records.
     Work(usize),
     Commit,
@@ -41,7 +41,7 @@ impl fmt::Debug for Step {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Step::Request(op) => op.fmt(f),
-            Step::Fill => f.write_str("put 400 keys"),
+            Step::Preload(preload) => preload.fmt(f),
             Step::Work(records) => write!(f, "run the compaction over {records} records"),
             Step::Commit => f.write_str("commit"),
             Step::Crash => f.write_str("crash and reopen"),
@@ -57,16 +57,18 @@ impl fmt::Debug for Step {
 fn steps() -> impl Strategy<Value = Vec<Step>> {
     let limit = (1..4usize, 1..60usize).prop_map(|(revisions, bytes)| HistoryLimit { revisions, bytes });
     let step = prop_oneof![
-        26 => op().prop_map(Step::Request),
+        26 => wide_op().prop_map(Step::Request),
         4 => (1..6usize).prop_map(Step::Work),
         3 => Just(Step::Commit),
         1 => Just(Step::Crash),
         3 => distance().prop_map(Step::Hash),
-        3 => (-8..2i64, strategy::key_range(), limit).prop_map(|(from, range, limit)| Step::History(from, range, limit)),
-        2 => (strategy::range(distance()), 1..4usize).prop_map(|(range, keys)| Step::Stream(range, keys)),
+        3 => (-8..2i64, wide::key_range(), limit).prop_map(|(from, range, limit)| Step::History(from, range, limit)),
+        2 => (wide::range(distance()).boxed(), 1..4usize).prop_map(|(range, keys)| Step::Stream(range, keys)),
     ];
-    (any::<bool>(), prop::collection::vec(step, 1..60))
-        .prop_map(|(is_filled, steps)| is_filled.then_some(Step::Fill).into_iter().chain(steps).collect())
+    let preload =
+        prop_oneof![13 => Just(None), 11 => Just(Some(Preload::Keys)), 1 => Just(Some(Preload::Revisions))];
+    (preload, prop::collection::vec(step, 1..60))
+        .prop_map(|(preload, steps)| preload.map(Step::Preload).into_iter().chain(steps).collect())
 }
 
 /// The test of [`engine_suite!`](crate::engine_suite).
@@ -190,11 +192,8 @@ impl Test {
         let revision = self.now.model.revision();
         match step {
             Step::Request(op) => self.request(op.placed(revision))?,
-            Step::Fill => {
-                for keys in Vec::from_iter(strategy::rare_keys()).chunks(100) {
-                    let puts = keys.iter().map(|key| PutRequest::new(key.clone(), "v"));
-                    self.request(Op::Txn(puts.fold(TxnRequest::default(), TxnRequest::and_then)))?;
-                }
+            Step::Preload(preload) => {
+                preload.txns().into_iter().try_for_each(|txn| self.request(Op::Txn(txn)))?
             }
             Step::Work(records) => {
                 if let Some(compaction) = self.compactions.front_mut()

@@ -4,20 +4,25 @@
 //! |---|---|
 //! | your engine under this store | [`engine_suite!`](crate::engine_suite) |
 //! | your own implementation of etcd's key-value API | [`model_suite!`](crate::model_suite), with a [`Subject`] |
-//! | anything else | [`check_steps`], with [`ops`] or [`strategy`], and a [`Model`] |
+//! | anything else | [`check_steps`], with [`ops`], [`wide_ops`], [`strategy`] or [`wide`], and a [`Model`] |
 //!
 //! A failure shrinks to a few steps, which it prints. `PROPTEST_CASES` sets the number of sequences.
+//!
+//! Both suites use the [`wide`] inputs, and some sequences begin with 400 keys or 256 revisions. Higher revisions occur only in
+//! requests. Neither sees a missing sync, a torn write or a race: they run in one thread, a crash only drops the engine, and a
+//! [`Subject`] is never reopened.
 
 mod engine;
 mod history;
 mod model;
 mod op;
+mod preload;
 mod subject;
 
 pub use engine::{check_durable_engine, check_engine};
 pub use model::{Content, Model, Refusal};
-pub use op::{Op, ops};
-pub use oxetcd_api::testing::{Failure, Mismatch, check_steps, holds, proptest, same, strategy};
+pub use op::{Op, ops, wide_ops};
+pub use oxetcd_api::testing::{Failure, Mismatch, check_steps, holds, proptest, same, strategy, wide};
 pub use subject::{Subject, check_subject};
 
 /// Defines the test `mvcc_on_the_engine_matches_the_model`. The argument opens the engine in a directory.

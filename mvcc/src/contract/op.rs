@@ -3,7 +3,7 @@
 use crate::check;
 use oxetcd_api::{
     etcdserverpb::{DeleteRangeRequest, PutRequest, RangeRequest, TxnRequest, request_op::Request},
-    testing::{Brief, proptest::prelude::*, strategy},
+    testing::{Brief, proptest::prelude::*, strategy, wide},
 };
 use std::fmt;
 
@@ -35,14 +35,14 @@ impl Op {
                     range.revision = place(range.revision, revision);
                 }
             }),
-            Op::Compact(distance) => *distance += revision,
+            Op::Compact(distance) => *distance = distance.saturating_add(revision),
         }
         op
     }
 }
 
 pub(super) fn place(distance: i64, revision: i64) -> i64 {
-    if distance == 0 { 0 } else { revision + distance }
+    if distance == 0 { 0 } else { revision.saturating_add(distance) }
 }
 
 /// Visits the operations of both branches, at every level.
@@ -73,9 +73,23 @@ pub(super) fn distance() -> impl Strategy<Value = i64> {
     prop_oneof![6 => Just(0), 5 => -8..3i64]
 }
 
-pub(super) fn op() -> impl Strategy<Value = Op> {
-    // Not a filter: long runs would exceed proptest's limit of rejections.
-    let valid = |txn| if check::txn(&txn, 128).is_ok() { txn } else { TxnRequest::default() };
+/// Not a filter: long runs would exceed proptest's limit of rejections.
+fn valid(txn: TxnRequest) -> TxnRequest {
+    if check::txn(&txn, 128).is_ok() { txn } else { TxnRequest::default() }
+}
+
+pub(super) fn wide_op() -> impl Strategy<Value = Op> {
+    let distance = || prop_oneof![20 => distance(), 1 => wide::large_number()];
+    prop_oneof![
+        8 => wide::put().prop_map(Op::Put).boxed(),
+        4 => wide::delete().prop_map(Op::Delete).boxed(),
+        6 => wide::range(distance()).prop_map(Op::Range).boxed(),
+        6 => wide::txn(distance()).prop_map(valid).prop_map(Op::Txn).boxed(),
+        2 => prop_oneof![10 => -8..2i64, 1 => wide::large_number()].prop_map(Op::Compact).boxed(),
+    ]
+}
+
+fn op() -> impl Strategy<Value = Op> {
     prop_oneof![
         8 => strategy::put().prop_map(Op::Put),
         4 => strategy::delete().prop_map(Op::Delete),
@@ -105,4 +119,9 @@ pub(super) fn op() -> impl Strategy<Value = Op> {
 /// ```
 pub fn ops() -> impl Strategy<Value = Vec<Op>> {
     prop::collection::vec(op(), 1..=60)
+}
+
+/// As [`ops`], with the inputs of [`wide`] and some revisions in the far future.
+pub fn wide_ops() -> impl Strategy<Value = Vec<Op>> {
+    prop::collection::vec(wide_op(), 1..=60)
 }

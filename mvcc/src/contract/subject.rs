@@ -2,13 +2,18 @@
 
 use super::{
     model::{Model, Refusal},
-    op::{Op, for_each_request, ops},
+    op::{Op, for_each_request, wide_op},
+    preload::Preload,
 };
 use oxetcd_api::{
     LeaseId,
     etcdserverpb::{RangeRequest, RangeResponse, TxnRequest, TxnResponse, request_op::Request},
-    testing::{Failure, Mismatch, check_steps, same, strategy},
+    testing::{Brief, Failure, Mismatch, check_steps, proptest::prelude::*, same, strategy},
 };
+use std::fmt;
+
+/// How many past revisions are read at the end of a sequence.
+const FINAL_REVISIONS: usize = 4;
 
 /// A store under test. It must begin empty at revision 1, and respond as the [`Model`] does, with nothing but the revision
 /// in headers. All requests are valid. Panic on an error that is no [`Refusal`].
@@ -47,38 +52,111 @@ impl Subject for Model {
 /// # Errors
 /// When a response differs from the model's.
 pub fn check_subject<S: Subject>(new: impl Fn() -> S) -> Result<(), Failure> {
-    check_steps(Default::default(), ops(), |ops| run(&mut new(), ops))
+    check_steps(Default::default(), steps(), |steps| {
+        let (mut subject, mut model) = (new(), Model::default());
+        let leases = strategy::LEASES.map(|_| subject.grant().inspect(|lease| model.grant(*lease)));
+        let mut test = Test { subject, model, leases, reads: vec![RangeRequest::prefix("")] };
+        steps.iter().try_for_each(|step| test.run(step))?;
+        test.finish()
+    })
 }
 
-fn run(subject: &mut impl Subject, ops: &[Op]) -> Result<(), Mismatch> {
-    let mut model = Model::default();
-    let leases = strategy::LEASES.map(|_| subject.grant().inspect(|lease| model.grant(*lease)));
-    let actual = |lease| match strategy::LEASES.iter().position(|known| *known == lease) {
-        Some(at) => leases[at].unwrap_or(0),
-        None if leases[0].is_some() => lease,
-        None => 0,
-    };
-    for op in ops {
-        let mut txn = match op.placed(model.revision()) {
+#[derive(Clone)]
+enum Step {
+    Request(Op),
+    Preload(Preload),
+    /// Random reads hardly ever repeat, so they alone would never hit a cache.
+    ReadAgain,
+}
+
+impl fmt::Debug for Step {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Step::Request(op) => op.fmt(f),
+            Step::Preload(preload) => preload.fmt(f),
+            Step::ReadAgain => f.write_str("get each key that was put, and repeat each read"),
+        }
+    }
+}
+
+fn steps() -> impl Strategy<Value = Vec<Step>> {
+    let preload =
+        prop_oneof![37 => Just(None), 1 => Just(Some(Preload::Keys)), 2 => Just(Some(Preload::Revisions))];
+    let step = prop_oneof![20 => wide_op().prop_map(Step::Request), 1 => Just(Step::ReadAgain)];
+    (preload, prop::collection::vec(step, 1..=60))
+        .prop_map(|(preload, steps)| preload.map(Step::Preload).into_iter().chain(steps).collect())
+}
+
+struct Test<S> {
+    subject: S,
+    model: Model,
+    /// The subject's ids for [`strategy::LEASES`].
+    leases: [Option<LeaseId>; 2],
+    /// The requests of [`Step::ReadAgain`].
+    reads: Vec<RangeRequest>,
+}
+
+impl<S: Subject> Test<S> {
+    fn run(&mut self, step: &Step) -> Result<(), Mismatch> {
+        match step {
+            Step::Request(op) => self.request(op.placed(self.model.revision())),
+            Step::Preload(preload) => {
+                preload.txns().iter().try_for_each(|txn| self.txn(txn))?;
+                self.read(&RangeRequest::prefix(""))
+            }
+            Step::ReadAgain => self.reads.clone().iter().try_for_each(|range| self.read(range)),
+        }
+    }
+
+    fn request(&mut self, op: Op) -> Result<(), Mismatch> {
+        let mut txn = match op {
             Op::Put(put) => TxnRequest::default().and_then(put),
             Op::Delete(delete) => TxnRequest::default().and_then(delete),
             Op::Txn(txn) => txn,
             Op::Range(range) => {
-                same("the response", subject.range(&range), model.range(&range))?;
-                continue;
+                self.remember(range.clone());
+                return same("the response", self.subject.range(&range), self.model.range(&range));
             }
             Op::Compact(revision) => {
-                same("the response", subject.compact(revision), model.compact(revision))?;
-                continue;
+                return same("the response", self.subject.compact(revision), self.model.compact(revision));
             }
         };
         for_each_request(&mut txn, &mut |request| {
             if let Request::RequestPut(put) = request {
-                put.lease = actual(put.lease);
+                put.lease = self.actual_lease(put.lease);
+                self.remember(RangeRequest::key(put.key.clone()));
             }
         });
-        same("the response", subject.txn(&txn), model.txn(&txn))?;
+        self.txn(&txn)
     }
-    let all = RangeRequest::prefix("");
-    same("the final content", subject.range(&all), model.range(&all))
+
+    fn actual_lease(&self, lease: LeaseId) -> LeaseId {
+        match strategy::LEASES.iter().position(|known| *known == lease) {
+            Some(at) => self.leases[at].unwrap_or(0),
+            None if self.leases[0].is_some() => lease,
+            None => 0,
+        }
+    }
+
+    fn remember(&mut self, range: RangeRequest) {
+        if !self.reads.contains(&range) {
+            self.reads.push(range);
+        }
+    }
+
+    fn txn(&mut self, txn: &TxnRequest) -> Result<(), Mismatch> {
+        same("the response", self.subject.txn(txn), self.model.txn(txn))
+    }
+
+    /// A read that is no step of the report, so the mismatch names it.
+    fn read(&mut self, range: &RangeRequest) -> Result<(), Mismatch> {
+        let what = format!("the response to {:?}", Brief(range));
+        same(&what, self.subject.range(range), self.model.range(range))
+    }
+
+    fn finish(mut self) -> Result<(), Mismatch> {
+        self.run(&Step::ReadAgain)?;
+        let mut past = (1..self.model.revision()).rev().take(FINAL_REVISIONS);
+        past.try_for_each(|revision| self.read(&RangeRequest { revision, ..RangeRequest::prefix("") }))
+    }
 }

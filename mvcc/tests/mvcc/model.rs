@@ -1,11 +1,14 @@
 //! The store against the model, and the exported suites against broken implementations.
 
 use bytes::Bytes;
-use oxetcd_api::etcdserverpb::{RangeRequest, RangeResponse, TxnRequest, TxnResponse};
+use oxetcd_api::etcdserverpb::{
+    DeleteRangeRequest, RangeRequest, RangeResponse, TxnRequest, TxnResponse, request_op::Request,
+};
 use oxetcd_mvcc::contract::{
     Failure, Model, Refusal, Subject, check_durable_engine, check_engine, check_subject,
 };
 use oxetcd_storage::{Batch, Checkpoint, Durability, Engine, Memory, Op, Result, Size, Table, Visit};
+use std::collections::BTreeMap;
 
 oxetcd_mvcc::engine_suite!(|_| Ok(Memory::new()));
 
@@ -86,4 +89,95 @@ impl Subject for Forgetful {
 #[test]
 fn a_store_without_history_is_found() {
     assert_short(check_subject(|| Forgetful(Model::default())), 10);
+}
+
+#[test]
+fn an_engine_that_cuts_large_values_is_found() {
+    let cut = |ops: &mut Vec<Op>| {
+        ops.iter_mut().flat_map(|op| &mut op.value).for_each(|value| value.truncate(1 << 16))
+    };
+    assert_short(check_engine(|_| Ok(Broken(Memory::new(), cut))), 3);
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Bug {
+    TextKeys,
+    TextValues,
+    CutsValues(usize),
+    EmptyValueDeletes,
+    RevisionsOf32Bits,
+    VersionsOf8Bits,
+    StaleAfterRangeDeletion,
+}
+
+/// The model behind a cache of plain reads.
+struct Planted(Model, BTreeMap<Bytes, RangeResponse>, Option<Bug>);
+
+impl Subject for Planted {
+    fn txn(&mut self, request: &TxnRequest) -> Result<TxnResponse, Refusal> {
+        let text = |bytes: &[u8]| Bytes::from(String::from_utf8_lossy(bytes).into_owned());
+        let mut txn = request.clone();
+        let mut keeps_cache = false;
+        if let ([only], []) = (&mut txn.success[..], &txn.compare[..]) {
+            match (only.request.as_mut().unwrap(), self.2) {
+                (Request::RequestPut(put), Some(Bug::TextKeys)) => put.key = text(&put.key),
+                (Request::RequestPut(put), Some(Bug::TextValues)) => put.value = text(&put.value),
+                (Request::RequestPut(put), Some(Bug::CutsValues(length))) => put.value.truncate(length),
+                (Request::RequestPut(put), Some(Bug::EmptyValueDeletes))
+                    if put.value.is_empty() && !put.ignore_value =>
+                {
+                    *only = DeleteRangeRequest::key(put.key.clone()).into();
+                }
+                (Request::RequestDeleteRange(delete), Some(Bug::StaleAfterRangeDeletion)) => {
+                    self.1.remove(&delete.key);
+                    keeps_cache = true;
+                }
+                _ => {}
+            }
+        }
+        let response = self.0.txn(&txn);
+        self.1.retain(|key, cached| keeps_cache || cached.kvs.first() == self.0.now().get(&key[..]));
+        response
+    }
+
+    fn range(&mut self, request: &RangeRequest) -> Result<RangeResponse, Refusal> {
+        let mut request = request.clone();
+        if self.2 == Some(Bug::RevisionsOf32Bits) {
+            request.revision = (request.revision as i32).into();
+        }
+        let mut response = self.0.range(&request)?;
+        if self.2 == Some(Bug::VersionsOf8Bits) {
+            response.kvs.iter_mut().for_each(|kv| kv.version &= 0xff);
+        }
+        if request == RangeRequest::key(request.key.clone()) {
+            response = RangeResponse {
+                header: response.header,
+                ..self.1.entry(request.key).or_insert(response).clone()
+            };
+        }
+        Ok(response)
+    }
+
+    fn compact(&mut self, revision: i64) -> Result<(), Refusal> {
+        self.0.compact(revision)
+    }
+}
+
+oxetcd_mvcc::model_suite!(|| Planted(Model::default(), BTreeMap::new(), None));
+
+#[test]
+fn stores_that_fail_on_unusual_inputs_are_found() {
+    for bug in [
+        Bug::TextKeys,
+        Bug::TextValues,
+        Bug::CutsValues(255),
+        Bug::CutsValues(1 << 16),
+        Bug::EmptyValueDeletes,
+        Bug::RevisionsOf32Bits,
+        Bug::VersionsOf8Bits,
+        Bug::StaleAfterRangeDeletion,
+    ] {
+        println!("{bug:?}");
+        assert_short(check_subject(|| Planted(Model::default(), BTreeMap::new(), Some(bug))), 4);
+    }
 }

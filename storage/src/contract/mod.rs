@@ -28,9 +28,12 @@
 //! * `recovery`, `resources` (only with `durable, strict, robust`): random damage to files; the quota, the limit on
 //!   open files, and a defragmentation on a full disk.
 //!
-//! The limits that it checks: keys of 1 byte to 32 KiB, values of 0 bytes to 10 MiB. A batch with an empty key is
+//! The limits that it checks: keys of 1 byte to 32 KiB, values of 0 bytes to 10 MiB, also after reopening. A batch with an empty key is
 //! refused, and a scan whose end is not above its start is empty. Opening a directory that is in use gives
 //! [`Error::Locked`](crate::Error::Locked), opening foreign files [`Error::Corrupt`](crate::Error::Corrupt).
+//!
+//! **It cannot see a missing sync.** The page cache outlives a killed process, so an engine that ignores
+//! [`Durability::Synced`](crate::Durability::Synced), or syncs in the wrong order, passes. Only a power cut shows that.
 
 pub mod bench;
 mod brief;

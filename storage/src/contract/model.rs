@@ -9,6 +9,7 @@ use bytes::Bytes;
 use proptest::{
     collection::vec,
     prelude::*,
+    sample::select,
     test_runner::{Config, TestError, TestRunner},
 };
 use std::{cell::Cell, collections::BTreeMap, ops::ControlFlow, path::Path};
@@ -115,21 +116,34 @@ enum Event {
 }
 
 fn table() -> impl Strategy<Value = Table> {
-    prop_oneof![3 => Just(Table::Key), 1 => proptest::sample::select(&Table::ALL[..])]
+    prop_oneof![3 => Just(Table::Key), 1 => select(&Table::ALL[..])]
 }
 
 fn key() -> impl Strategy<Value = Bytes> {
-    let revision = (0..200_u64).prop_map(|main| [&main.to_be_bytes()[..], b"_", &[0; 8]].concat());
-    let short = vec(0..3_u8, 1..4);
+    let main =
+        prop_oneof![9 => 0..200_u64, 1 => select(&[255, 256, 1 << 32, (1 << 53) + 1, u64::MAX >> 1][..])];
+    let revision = main.prop_map(|main| [&main.to_be_bytes()[..], b"_", &[0; 8]].concat());
+    let short = vec(select(&[0, 0, 1, 1, 2, 2, 0x80, 0xff_u8][..]), 1..4);
     // Keys with a common prefix, around the length at which engines switch to another key layout.
     let long = (500..520_usize, vec(0..3_u8, 0..3)).prop_map(|(len, end)| [vec![1; len], end].concat());
     prop_oneof![4 => revision, 4 => short, 1 => long].prop_map(Bytes::from)
 }
 
 fn value() -> impl Strategy<Value = Bytes> {
-    let bytes =
-        prop_oneof![4 => vec(any::<u8>(), 0..40), 1 => (1500..9000_usize).prop_map(|len| vec![7; len])];
-    bytes.prop_map(Bytes::from)
+    let small = vec(any::<u8>(), 0..40).prop_map(Bytes::from);
+    let boundaries = select(&[0, 255, 256, 4096, 65_535, 65_536, 70_000][..]);
+    prop_oneof![40 => small, 9 => (1500..9000_usize).prop_map(patterned), 1 => boundaries.prop_map(patterned)]
+}
+
+/// A value whose period is a prime, so that pages or chunks of it that change places show.
+pub(super) fn patterned(len: usize) -> Bytes {
+    let period: [u8; 251] = std::array::from_fn(|at| at as u8);
+    Bytes::from(period.repeat(len.div_ceil(period.len()))).slice(..len)
+}
+
+/// Whether the engine that is open in `dir` can be reopened. One without files starts empty each time.
+pub(super) fn has_files(dir: &Path) -> bool {
+    std::fs::read_dir(dir).is_ok_and(|mut files| files.next().is_some())
 }
 
 fn batch() -> impl Strategy<Value = Batch> {
@@ -194,8 +208,7 @@ struct Run<'s, S: Subject> {
 impl<'s, S: Subject> Run<'s, S> {
     fn new(subject: &'s S, dir: &'s Path) -> Self {
         let engine = subject.open(dir).expect("an empty directory");
-        // An engine without files starts empty each time.
-        let is_durable = std::fs::read_dir(dir).is_ok_and(|mut files| files.next().is_some());
+        let is_durable = has_files(dir);
         Run { subject, dir, engine, model: Model::new(), checkpoint: None, is_durable }
     }
 
@@ -209,8 +222,11 @@ impl<'s, S: Subject> Run<'s, S> {
     fn happen(mut self, event: Event) -> Checked<Self> {
         match event {
             Event::Commit(batch, durability) => {
+                // The first read fills any cache that the commit must invalidate.
+                self.check_keys_of(&batch)?;
                 self.engine.commit(&batch, durability).map_err(failed("commit"))?;
                 self.model.apply(&batch);
+                self.check_keys_of(&batch)?;
             }
             Event::Reopen if self.is_durable => {
                 self.check_checkpoint()?;
@@ -229,6 +245,11 @@ impl<'s, S: Subject> Run<'s, S> {
             Event::Scan(table, from, to, stop) => self.check_scan(table, &from, to.as_deref(), stop)?,
         }
         Ok(self)
+    }
+
+    /// Reads only some of the keys, so that the others are written without a read before.
+    fn check_keys_of(&self, batch: &Batch) -> Checked {
+        batch.ops().iter().take(10).try_for_each(|op| self.check_get(op.table, std::slice::from_ref(&op.key)))
     }
 
     fn check_tables(&self) -> Checked {

@@ -1,6 +1,10 @@
 //! Edge cases of single calls.
 
-use super::{Subject, brief::brief};
+use super::{
+    Model, Subject,
+    brief::brief,
+    model::{has_files, patterned},
+};
 use crate::{Batch, Durability, Engine, Table};
 use std::ops::ControlFlow::{Break, Continue};
 
@@ -43,6 +47,13 @@ pub fn scans_keep_their_bounds<S: Subject>(subject: &S) {
         assert_eq!(keys(b"", Some(b""), 9), [b""; 0]);
         assert_eq!(engine.get(table, b"a\x00").expect("get"), None);
         assert_eq!(engine.get(table, b"").expect("get"), None);
+        let mut found = Vec::new();
+        let visit = &mut |key: &[u8], _: &[u8]| {
+            found.push(key.to_vec());
+            if found.len() == 2 { Break(()) } else { Continue(()) }
+        };
+        engine.checkpoint().expect("checkpoint").scan(table, b"aa", visit).expect("scan");
+        assert_eq!(found, [&b"aa"[..], b"b"], "a scan of a checkpoint");
     }
 }
 
@@ -89,18 +100,21 @@ pub fn later_changes_of_a_batch_win<S: Subject>(subject: &S) {
     engine.commit(&Batch::new(), Durability::Synced).expect("a batch without changes");
 }
 
-/// Keys of 1 byte to 32 KiB and values of 0 bytes to 10 MiB are held, in order; an empty key is refused.
+/// Keys of 1 byte to 32 KiB and values of 0 bytes to 10 MiB are held, in order, also by a checkpoint and after
+/// reopening; an empty key is refused.
 pub fn keys_and_values_have_their_limits<S: Subject>(subject: &S) {
-    let (_dir, engine) = open(subject);
+    let (dir, mut engine) = open(subject);
     let mut batch = Batch::new();
-    batch.put(Table::Key, "empty value", "").put(Table::Key, "large", vec![1; 10 << 20]);
+    batch.put(Table::Key, "empty value", "").put(Table::Key, "large", patterned(10 << 20));
     let lengths = [1, 254, 255, 256, 510, 511, 512, 513, 1023, 2000, 4096, 32 << 10];
     // Each is a prefix of the next, so they sort by length.
     lengths.iter().for_each(|&len| _ = batch.put(Table::AuthUsers, vec![b'k'; len], len.to_string()));
     engine.commit(&batch, Durability::Synced).expect("commit");
     assert_eq!(engine.get(Table::Key, b"empty value").expect("get").as_deref(), Some(&b""[..]));
     let large = engine.get(Table::Key, b"large").expect("get").expect("is there");
-    assert!(large.len() == 10 << 20 && large.iter().all(|&byte| byte == 1));
+    assert!(large == patterned(10 << 20), "a value of 10 MiB has changed");
+    let mut model = Model::new();
+    model.apply(&batch);
     let keys = scan_keys(&engine, Table::AuthUsers, b"", None, 99);
     assert_eq!(keys.iter().map(Vec::len).collect::<Vec<_>>(), lengths);
     let from = vec![b'k'; 512];
@@ -115,6 +129,13 @@ pub fn keys_and_values_have_their_limits<S: Subject>(subject: &S) {
         let found = engine.get(Table::AuthUsers, &vec![b'k'; len]).expect("get");
         assert_eq!(found.as_deref(), (len != 513).then_some(wanted.as_bytes()), "{len}");
     }
+    model.apply(&batch);
+    Model::read_checkpoint(&*engine.checkpoint().expect("checkpoint")).assert_is(&model, "in a checkpoint");
+    if has_files(dir.path()) {
+        drop(engine);
+        engine = subject.open(dir.path()).expect("reopening after large writes");
+    }
+    Model::read(&engine).assert_is(&model, "after large writes and reopening");
     let mut batch = Batch::new();
     batch.put(Table::Meta, "beside it", "1").put(Table::Meta, "", "1");
     engine.commit(&batch, Durability::Synced).expect_err("an empty key");

@@ -2,15 +2,35 @@
 
 use super::model::Change;
 use bytes::Bytes;
-use oxetcd_api::testing::proptest::prelude::*;
+use oxetcd_api::testing::{Brief, proptest::prelude::*, wide};
+use std::fmt;
 
 pub(super) const STREAMS: usize = 3;
 const KEYS: [&str; 5] = ["a", "b", "c", "d", "e"];
-const RANGES: [Range; 7] =
+const RANGES: [(&str, &str); 7] =
     [("a", ""), ("c", ""), ("a", "c"), ("b", "e"), ("b", "\0"), ("\0", "\0"), ("d", "\0")];
 
 /// `key` and `range_end`.
-pub(super) type Range = (&'static str, &'static str);
+#[derive(Clone)]
+pub(super) struct Range(pub(super) Bytes, pub(super) Bytes);
+
+impl fmt::Debug for Range {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        (Brief(&self.0), Brief(&self.1)).fmt(f)
+    }
+}
+
+/// Changes that print long keys and values briefly.
+#[derive(Clone)]
+pub(super) struct Changes(pub(super) Vec<Change>);
+
+impl fmt::Debug for Changes {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_list()
+            .entries(self.0.iter().map(|(key, value)| (Brief(key), value.as_ref().map(Brief))))
+            .finish()
+    }
+}
 
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Flag {
@@ -24,9 +44,14 @@ pub(super) enum Flag {
 /// `back` is a number of revisions before the current one.
 #[derive(Clone, Debug)]
 pub(super) enum Step {
-    Write(Vec<Change>),
+    Write(Changes),
+    /// Puts so many keys in each of so many revisions, to take either part of a revision beyond one byte.
+    Preload {
+        revisions: usize,
+        keys: usize,
+    },
     /// A write that the hub is not told of, as in a snapshot.
-    UnpublishedWrite(Vec<Change>),
+    UnpublishedWrite(Changes),
     Compact {
         back: i64,
     },
@@ -78,14 +103,40 @@ pub(super) enum Step {
 pub fn changes() -> impl Strategy<Value = Vec<Change>> {
     let value = prop::option::weighted(0.7, (0..9u8).prop_map(|number| Bytes::from(format!("v{number}"))));
     let change = (prop::sample::select(KEYS.to_vec()).prop_map(Bytes::from), value);
-    prop::collection::vec(change, 1..4).prop_map(|all| {
-        let is_first = |at: &usize| all[..*at].iter().all(|(key, _)| *key != all[*at].0);
-        (0..all.len()).filter(is_first).map(|at| all[at].clone()).collect()
+    prop::collection::vec(change, 1..4).prop_map(distinct)
+}
+
+/// As [`changes`], with some binary keys, keys that are prefixes of each other, and empty, binary and large values.
+pub fn wide_changes() -> impl Strategy<Value = Vec<Change>> {
+    let unusual = (
+        prop::option::weighted(0.2, wide::unusual_key()),
+        prop::option::weighted(0.2, wide::unusual_value()),
+    );
+    (changes(), prop::collection::vec(unusual, 3)).prop_map(|(usual, unusual)| {
+        let mixed = usual.into_iter().zip(unusual).map(|((key, value), (other_key, other_value))| {
+            (other_key.unwrap_or(key), value.map(|value| other_value.unwrap_or(value)))
+        });
+        distinct(mixed.collect())
     })
 }
 
+fn distinct(all: Vec<Change>) -> Vec<Change> {
+    let is_first = |at: &usize| all[..*at].iter().all(|(key, _)| *key != all[*at].0);
+    (0..all.len()).filter(is_first).map(|at| all[at].clone()).collect()
+}
+
+/// A range that is not empty.
+fn range() -> BoxedStrategy<Range> {
+    let usual = prop::sample::select(RANGES.to_vec()).prop_map(|(key, end)| Range(key.into(), end.into()));
+    let single = wide::unusual_key().prop_map(|key| Range(key, Bytes::new()));
+    let span = (wide::unusual_key(), wide::unusual_key())
+        .prop_map(|(key, end)| if key < end { Range(key, end) } else { Range(key, "\0".into()) });
+    prop_oneof![8 => usual, 1 => single, 1 => span].boxed()
+}
+
 pub(super) fn steps() -> impl Strategy<Value = Vec<Step>> {
-    let (stream, range) = (|| 0..STREAMS, || prop::sample::select(RANGES.to_vec()));
+    let stream = || 0..STREAMS;
+    let changes = || wide_changes().prop_map(Changes);
     let all_flags = vec![Flag::NoPut, Flag::NoDelete, Flag::Progress, Flag::PrevKv, Flag::Fragment];
     let flags = prop::collection::vec(prop::sample::select(all_flags), 0..5);
     let step = prop_oneof![
@@ -108,5 +159,11 @@ pub(super) fn steps() -> impl Strategy<Value = Vec<Step>> {
             .prop_map(|(indexed, tight, read_revisions)| Step::Configure { indexed, tight, read_revisions }),
         1 => any::<bool>().prop_map(Step::FailReads),
     ];
-    prop::collection::vec(step, 1..120)
+    let preload = prop_oneof![
+        37 => Just(None),
+        2 => Just(Some(Step::Preload { revisions: 256, keys: 1 })),
+        1 => Just(Some(Step::Preload { revisions: 1, keys: 260 })),
+    ];
+    (preload, prop::collection::vec(step, 1..120))
+        .prop_map(|(preload, steps)| preload.into_iter().chain(steps).collect())
 }

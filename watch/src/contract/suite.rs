@@ -134,23 +134,32 @@ impl Test {
         let now = self.model.revision();
         match *step {
             Step::Write(ref changes) => {
-                let batch = self.write(changes);
+                let batch = self.write(&changes.0);
                 self.hub.publish(batch);
             }
-            Step::UnpublishedWrite(ref changes) => drop(self.write(changes)),
+            Step::UnpublishedWrite(ref changes) => drop(self.write(&changes.0)),
+            Step::Preload { revisions, keys } => {
+                let puts: Vec<Change> =
+                    (0..keys).map(|key| (format!("e{key}").into(), Some("v".into()))).collect();
+                for _ in 0..revisions {
+                    let batch = self.write(&puts);
+                    self.hub.publish(batch);
+                }
+                self.read_all()?;
+            }
             Step::Compact { back } if now - back > self.compacted => {
                 self.compacted = now - back;
                 self.history.subject.compact(self.compacted);
             }
             Step::Compact { .. } => {}
-            Step::Read { range: (key, end), back, span, max_revisions, max_bytes } => {
+            Step::Read { range: Range(ref key, ref end), back, span, max_revisions, max_bytes } => {
                 let (from, limit) =
                     ((now - back).max(1), ReadLimit { revisions: max_revisions, size_bytes: max_bytes });
-                self.read(&KeyRange::new(key.into(), end.into()), from, now.min(from + span), limit)?;
+                self.read(&KeyRange::new(key.clone(), end.clone()), from, now.min(from + span), limit)?;
             }
-            Step::Watch { stream, range, back, ref flags } => {
+            Step::Watch { stream, ref range, back, ref flags } => {
                 let start = back.map_or(0, |back| (now - back).max(1));
-                self.readers[stream].create(&self.model, request(range, start, flags))?;
+                self.readers[stream].create(&self.model, request(range.clone(), start, flags))?;
             }
             Step::Cancel { stream, watcher } => drop(self.readers[stream].stream.cancel(watcher)),
             Step::Take { stream, max } => self.readers[stream].take(&self.model, max)?,
@@ -174,6 +183,12 @@ impl Test {
         let mut changes = changes.to_vec();
         changes.retain(|(key, value)| value.is_some() || self.model.get(key).is_some());
         self.model.write(&changes).inspect(|_| self.history.subject.write(&changes))
+    }
+
+    /// Checks a read of all events that are not compacted: random reads and watchers miss many.
+    fn read_all(&self) -> Check {
+        let limit = ReadLimit { revisions: 1000, size_bytes: 1 << 20 };
+        self.read(&KeyRange::prefix(Bytes::new()), self.compacted.max(1), self.model.revision(), limit)
     }
 
     /// Checks one read by a scan and, if the history has one, through its index.
@@ -207,6 +222,11 @@ impl Test {
                     self.model.previous(key, revision.main),
                 )?;
             }
+            // The last revision may exceed the limit. Records contain their keys, so a history need not count those again.
+            let last = found.last().map(|event| event.revision.main);
+            let earlier = found.iter().filter(|event| Some(event.revision.main) != last);
+            let size_bytes: usize = earlier.map(|event| event.kv.len()).sum();
+            holds("a read stops at its limit of bytes", size_bytes <= limit.size_bytes)?;
             found.dedup_by_key(|event| event.revision.main);
             holds("a read stops at its limit of revisions", found.len() <= limit.revisions)?;
         }
@@ -215,6 +235,7 @@ impl Test {
 
     /// Catches up completely, and checks that no watcher lacks an event.
     fn finish(mut self) -> Check {
+        self.read_all()?;
         self.history.faults.lock().failing = false;
         self.hub.reset();
         let mut is_quiet = false;
@@ -224,6 +245,8 @@ impl Test {
             }
             is_quiet = self.readers.iter().all(|reader| reader.queue.is_empty());
             self.readers.iter_mut().try_for_each(|reader| reader.take(&self.model, usize::MAX))?;
+            // Taken replies count against a stream's share of memory until its reader returns for more.
+            self.readers.iter_mut().try_for_each(|reader| reader.take(&self.model, 0))?;
             if is_quiet {
                 break;
             }
@@ -234,9 +257,8 @@ impl Test {
     }
 }
 
-fn request((key, end): Range, start_revision: i64, flags: &[Flag]) -> WatchCreateRequest {
-    let mut request =
-        WatchCreateRequest { range_end: end.into(), start_revision, ..WatchCreateRequest::key(key) };
+fn request(Range(key, end): Range, start_revision: i64, flags: &[Flag]) -> WatchCreateRequest {
+    let mut request = WatchCreateRequest { range_end: end, start_revision, ..WatchCreateRequest::key(key) };
     for flag in flags {
         match flag {
             Flag::NoPut => request.filters.push(FilterType::Noput.into()),

@@ -15,6 +15,12 @@ enum Fault {
     SkipsARevision,
     PreviousIsCurrent,
     HidesCompaction,
+    IgnoresByteLimit,
+    LittleEndianRevisions,
+    KeysEndAtZero,
+    PreviousOfPrefix,
+    EmptyValueDeletes,
+    CutsValues,
 }
 
 struct Broken(MemoryHistory, Fault);
@@ -33,14 +39,22 @@ impl History for Broken {
         range: &KeyRange,
         from_rev: i64,
         to_rev: i64,
-        limit: ReadLimit,
+        mut limit: ReadLimit,
         visit: &mut dyn FnMut(Event),
     ) -> Result<i64, HistoryError> {
+        if self.1 == Fault::IgnoresByteLimit {
+            limit.size_bytes = usize::MAX;
+        }
+        let mut events = Vec::new();
         let read = self.0.events(range, from_rev, to_rev, limit, &mut |event| {
             if self.1 != Fault::HidesDeletions || event.kind == EventKind::Put {
-                visit(event);
+                events.push(event);
             }
         });
+        if self.1 == Fault::LittleEndianRevisions {
+            events.sort_by_key(|event| event.revision.main.to_le_bytes());
+        }
+        events.into_iter().for_each(visit);
         match (self.1, read) {
             (Fault::SkipsARevision, Ok(next)) => Ok(next.min(to_rev) + 1),
             (Fault::HidesCompaction, Err(_)) => Ok(to_rev + 1),
@@ -49,13 +63,24 @@ impl History for Broken {
     }
 
     fn previous(&self, key: &[u8], mod_rev: i64) -> Option<Bytes> {
+        if self.1 == Fault::PreviousOfPrefix {
+            return (1..=key.len()).rev().find_map(|length| self.0.previous(&key[..length], mod_rev));
+        }
         self.0.previous(key, mod_rev + i64::from(self.1 == Fault::PreviousIsCurrent))
     }
 }
 
 impl Subject for Broken {
     fn write(&self, changes: &[Change]) {
-        self.0.write(changes.to_vec());
+        self.0.write(changes.iter().cloned().map(|(mut key, mut value)| {
+            match self.1 {
+                Fault::KeysEndAtZero => key.truncate(key.iter().take_while(|byte| **byte != 0).count()),
+                Fault::EmptyValueDeletes => value = value.filter(|value| !value.is_empty()),
+                Fault::CutsValues => value.iter_mut().for_each(|value| value.truncate(1 << 16)),
+                _ => {}
+            }
+            (key, value)
+        }));
     }
 
     fn compact(&self, revision: i64) {
@@ -65,13 +90,25 @@ impl Subject for Broken {
 
 #[test]
 fn broken_histories_are_found() {
-    for fault in
-        [Fault::HidesDeletions, Fault::SkipsARevision, Fault::PreviousIsCurrent, Fault::HidesCompaction]
-    {
+    for fault in [
+        Fault::HidesDeletions,
+        Fault::SkipsARevision,
+        Fault::PreviousIsCurrent,
+        Fault::HidesCompaction,
+        Fault::IgnoresByteLimit,
+        Fault::LittleEndianRevisions,
+        Fault::KeysEndAtZero,
+        Fault::PreviousOfPrefix,
+        Fault::EmptyValueDeletes,
+        Fault::CutsValues,
+    ] {
         let failure =
             check_history(|| Broken(MemoryHistory::new(), fault)).expect_err("the suite must find the fault");
         println!("{failure}");
-        assert!((1..=8).contains(&failure.steps.len()), "{fault:?}: {failure}");
+        assert!(
+            (1..=8).contains(&failure.steps.len()) && failure.to_string().len() < 2000,
+            "{fault:?}: {failure}"
+        );
     }
 }
 
