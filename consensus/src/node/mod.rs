@@ -30,11 +30,10 @@ mod inbound;
 mod logger;
 mod loss_guard;
 mod ready;
+mod restart;
 mod start;
 mod status;
 mod timeouts;
-
-use std::collections::VecDeque;
 
 use bytes::Bytes;
 use prost::Message;
@@ -71,8 +70,7 @@ pub struct Node {
     loss_guard: LossGuard,
     /// ReadIndex requests that wait for this leader's first commit.
     deferred_reads: Vec<eraftpb::Message>,
-    /// Membership changes passed to the state machine but not yet applied to raft.
-    changes: VecDeque<raftpb::Entry>,
+    changes: changes::Changes,
     /// The most bytes that one lagging follower may have unacknowledged.
     pub(crate) catch_up_window_bytes: u64,
 }

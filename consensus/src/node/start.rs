@@ -1,7 +1,5 @@
 //! Starts a node from its stored log, after checking that log.
 
-use std::collections::VecDeque;
-
 use raft::{RaftState, RawNode};
 
 use super::{LogCache, LossGuard, Node, NodeConfig, NodeError, RestoredLog, Timeouts, convert, logger};
@@ -63,7 +61,7 @@ impl Node {
             leaving_in: 0,
             loss_guard: LossGuard::default(),
             deferred_reads: Vec::new(),
-            changes: VecDeque::new(),
+            changes: Default::default(),
             catch_up_window_bytes: u64::MAX,
         })
     }

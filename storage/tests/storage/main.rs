@@ -1,5 +1,6 @@
 //! The crate through its public interface.
 
 mod buffer;
+mod contract;
 mod defrag_backlog;
 mod memory;
