@@ -34,9 +34,11 @@ pub trait StateMachine {
     /// repeat.
     fn applied(&self) -> u64;
 
-    /// Whether it rejected the membership change at `index`, which it applied before a restart. Only a durable machine
-    /// that validates changes implements this; the log does not show its verdicts.
-    fn rejected(&self, _index: u64) -> bool {
-        false
+    /// Whether it rejected the membership change at `index`, which it applied before a restart; the log does not show that.
+    /// Return `Some(false)` if it never rejects one.
+    ///
+    /// With the default, `None`, a replayed change takes effect, and a start whose membership lacks one is only warned of.
+    fn rejected(&self, _index: u64) -> Option<bool> {
+        None
     }
 }

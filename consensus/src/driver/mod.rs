@@ -63,7 +63,7 @@ impl<L: LogStore> Driver<L> {
     /// has to stop, and neither node nor log may be used again.
     ///
     /// [`InvalidData`](io::ErrorKind::InvalidData) after a wrong [restart](self#restarting): the machine lacks entries that the
-    /// node will not emit, the membership is older than the node's applied index, or the log has lost entries.
+    /// node will not emit, the membership is missing or [known](StateMachine::rejected) to be outdated, or the log has lost entries.
     pub fn turn(
         &mut self,
         transport: &mut dyn Transport,
@@ -80,7 +80,9 @@ impl<L: LogStore> Driver<L> {
             turn.soft_state = ready.soft_state.or(turn.soft_state);
             turn.read_states.append(&mut ready.read_states);
             let applied = machine.applied();
-            self.node.expect_changes(&ready.committed, &|index| index <= applied && machine.rejected(index));
+            self.node.expect_changes(&ready.committed, &|index| {
+                index <= applied && machine.rejected(index) == Some(true)
+            });
             // A `Ready` with a snapshot, which could lower the applied index, has no committed entries.
             ready.committed.retain(|entry| entry.index() > applied);
             steps.add(ready);

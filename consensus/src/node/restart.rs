@@ -56,7 +56,7 @@ impl Node {
 
     /// Refuses, at the first turn, a membership that is older than the applied index. Without voters there would be no
     /// leader, and with outdated ones there could be two.
-    pub(crate) fn check_membership(&mut self, rejected: &dyn Fn(u64) -> bool) -> io::Result<()> {
+    pub(crate) fn check_membership(&mut self, rejected: &dyn Fn(u64) -> Option<bool>) -> io::Result<()> {
         let applied = self.raw.raft.raft_log.applied;
         if !self.changes.is_start_checked && applied > 0 && self.raw.snap().is_none() {
             let (members, base) = (self.conf_state(), self.first_index() - 1);
@@ -64,16 +64,18 @@ impl Node {
                 return Err(mismatch(format!("it has no voters at index {applied}; {MEMBERSHIP_ADVICE}")));
             }
             let mut changes = self.applied_entries_after(base).unwrap_or_default();
-            changes.retain(|entry| entry.r#type() == EntryType::EntryConfChange && !rejected(entry.index()));
+            changes.retain(|entry| {
+                entry.r#type() == EntryType::EntryConfChange && rejected(entry.index()) != Some(true)
+            });
             if let Some(index) = missing_change(&members, &changes) {
                 let text = format!(
                     "the membership at index {applied} lacks the change at {index}; {MEMBERSHIP_ADVICE}; \
                      if the change was rejected, implement StateMachine::rejected"
                 );
-                if base > 0 {
+                if rejected(index) == Some(false) {
                     return Err(mismatch(text));
                 }
-                // No snapshot record has supplied these voters, so the caller has, who may have rejected the change.
+                // A correct program that has rejected the change looks the same, and must keep starting.
                 tracing::warn!("{text}");
             }
         }

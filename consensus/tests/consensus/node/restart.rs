@@ -18,6 +18,7 @@ struct Recorder {
     applied: u64,
     given: Vec<u64>,
     rejected: Option<u64>,
+    forgets_verdicts: bool,
 }
 
 impl StateMachine for Recorder {
@@ -36,8 +37,8 @@ impl StateMachine for Recorder {
         self.applied
     }
 
-    fn rejected(&self, index: u64) -> bool {
-        self.rejected == Some(index)
+    fn rejected(&self, index: u64) -> Option<bool> {
+        (!self.forgets_verdicts).then_some(self.rejected == Some(index))
     }
 }
 
@@ -116,6 +117,13 @@ fn a_rejected_change_stays_rejected() {
         run(&mut driver, &mut Recorder { rejected: Some(4), ..at(5) }).unwrap();
         assert_eq!(driver.node.conf_state(), voters(&[1]));
     }
+}
+
+#[test]
+fn the_stated_membership_counts_if_the_machine_does_not_know_its_verdicts() {
+    let mut driver = start(log(2), 5);
+    run(&mut driver, &mut Recorder { forgets_verdicts: true, ..at(5) }).unwrap();
+    assert_eq!(driver.node.conf_state(), voters(&[1]));
 }
 
 #[test]
