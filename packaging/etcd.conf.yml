@@ -140,7 +140,7 @@
 # File with the database password; read for every new connection.
 #datastore-password-file: ''
 
-# Capacity of the cache of database records, in bytes.
+# Capacity of the cache of database records, in bytes. Unless it is set, at most half of the memory budget.
 #datastore-cache-bytes: 268435456
 
 # Time after which a silent member is removed, and no longer delays the deletion of old rows.

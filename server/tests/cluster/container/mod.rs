@@ -50,7 +50,7 @@ impl Size {
 
     /// The formula of "Sizing".
     fn predicted_mib(&self) -> u64 {
-        let index_bytes = self.keys() * (KEY_BYTES + 100) + self.updated_keys() * 50;
+        let index_bytes = self.keys() * (KEY_BYTES + 100) + self.updated_keys() * 200;
         48 + self.budget_mib() * 5 / 2 + ((2 * index_bytes) >> 20)
     }
 }
