@@ -8,8 +8,8 @@
 //!   used pages | space for this batch | spare
 //! ```
 //!
-//! A large batch must leave the whole reserve, a small one half of it, and deletions may use it up, so a full engine
-//! can always be emptied. The engine's size limit works the same way.
+//! Only a batch that deletes, and writes little, may use the reserve, so a full engine can always be emptied.
+//! The engine's size limit works the same way.
 
 use crate::{env::Env, error::from_io};
 use oxetcd_storage::{Batch, Error, Result, fs::reserve_space};
@@ -37,22 +37,24 @@ pub(crate) fn spare_bytes(total_bytes: u64) -> u64 {
 pub(crate) struct Demand {
     /// Estimated bytes of the pages that it writes.
     pub(crate) bytes: u64,
-    deletes: bool,
+    /// Whether it deletes and is small.
+    frees_space: bool,
 }
 
 impl Demand {
     /// The demand of `batch`.
     pub(crate) fn of(batch: &Batch, page_bytes: u64) -> Self {
-        let mut demand = Demand { bytes: 0, deletes: false };
+        let mut demand = Demand { bytes: 0, frees_space: false };
         for op in batch.ops() {
             let Some(value) = &op.value else {
-                demand.deletes = true;
+                demand.frees_space = true;
                 continue;
             };
             let bytes = (op.key.len() + value.len() + 16) as u64;
             // Large values use overflow pages.
             demand.bytes += if bytes > page_bytes / 2 { bytes.next_multiple_of(page_bytes) } else { bytes };
         }
+        demand.frees_space &= demand.bytes <= SMALL_BYTES;
         // Allow for partly filled pages and for branches.
         demand.bytes += demand.bytes / 8 + 16 * page_bytes;
         demand
@@ -60,11 +62,7 @@ impl Demand {
 
     /// How much of the reserve this batch must leave.
     fn leaves(self, spare_bytes: u64) -> u64 {
-        match self {
-            Demand { bytes, .. } if bytes > SMALL_BYTES => spare_bytes,
-            Demand { deletes: true, .. } => 0,
-            Demand { .. } => spare_bytes / 2,
-        }
+        if self.frees_space { 0 } else { spare_bytes }
     }
 }
 

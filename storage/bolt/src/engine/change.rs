@@ -71,6 +71,11 @@ impl<'a, S: ReadAt> Change<'a, S> {
         }
     }
 
+    /// Free pages that this commit has not taken.
+    pub(super) fn free_pages(&self) -> u64 {
+        self.free.pages()
+    }
+
     /// Aborts the commit, returning its pages to the free list.
     pub(super) fn undo(self) {
         self.taken.into_iter().for_each(|(first, length)| self.free.add(first, length));

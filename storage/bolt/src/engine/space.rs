@@ -6,7 +6,7 @@ use oxetcd_storage::fs::reserve_space;
 use std::fs::File;
 
 /// Space reserved for deletions.
-const SPARE_BYTES: u64 = 2 << 20;
+pub(super) const SPARE_BYTES: u64 = 2 << 20;
 /// Preallocation increment.
 const STEP_BYTES: u64 = 16 << 20;
 /// File lengths are whole sectors: tools take any other length for a snapshot with a checksum.
@@ -28,8 +28,8 @@ impl Space {
     ///
     /// # Errors
     /// When the disk is full.
-    pub(super) fn take(&mut self, file: &File, end: u64, frees_space: bool) -> Result<()> {
-        let needed = if frees_space { end } else { end + SPARE_BYTES };
+    pub(super) fn take(&mut self, file: &File, end: u64, may_use_reserve: bool) -> Result<()> {
+        let needed = if may_use_reserve { end } else { end + SPARE_BYTES };
         if needed > self.reserved_bytes {
             let mut done = Ok(());
             for wanted in [end + SPARE_BYTES + STEP_BYTES, needed] {

@@ -14,7 +14,7 @@ use super::{
     free::FreePages,
     node::{self, Fill},
     reclaim::Reclaimer,
-    space::Space,
+    space::{SPARE_BYTES, Space},
 };
 use crate::{
     Error, LockedFile, ReadAt, Reader, Result, check::mark_visited, format::LEAF, meta::Meta, page::Page,
@@ -98,7 +98,9 @@ impl Store {
         let (reader, page_bytes) = (Reader::at(&self.file.locked, self.meta), self.meta.page_bytes);
         let mut change = Change::new(&self.file.locked, reader.bounds(), &mut self.free);
         let written = change_buckets(&reader, &mut change, edits).and_then(|root| {
-            self.space.take(self.file.locked.file(), change.high_water * page_bytes, frees_space)?;
+            // Free pages serve as the reserve too. Deletions on a full disk use up the one at the file's end for good.
+            let may_use_reserve = frees_space || change.free_pages() * page_bytes >= SPARE_BYTES;
+            self.space.take(self.file.locked.file(), change.high_water * page_bytes, may_use_reserve)?;
             self.file.write(page_bytes, &change.pages)?;
             Ok(root)
         });
