@@ -34,6 +34,7 @@ impl LockedDir {
     /// # Errors
     /// [`Error::Locked`] while it is locked, by this process or another; I/O errors.
     pub fn lock(path: &Path) -> Result<Self> {
+        let path = &std::path::absolute(path).map_err(|error| from_io(&error, path))?;
         fs::create_dir_all(path).map_err(|error| from_io(&error, path))?;
         let lock_path = path.join("lock");
         let failed = |error| from_io(&error, &lock_path);
@@ -46,6 +47,11 @@ impl LockedDir {
             }
             Err(error) => Err(failed(error)),
         }
+    }
+
+    /// The directory's absolute path, which stays valid when the program changes its working directory.
+    pub fn path(&self) -> &Path {
+        &self.path
     }
 }
 

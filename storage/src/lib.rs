@@ -39,7 +39,11 @@ mod engine;
 mod error;
 mod factory;
 mod file_lease;
+#[doc(hidden)]
+pub mod folder;
 pub mod fs;
+#[doc(hidden)]
+pub mod generations;
 mod memory;
 mod ownership;
 mod remote;

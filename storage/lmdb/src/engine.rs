@@ -59,14 +59,19 @@ impl Lmdb {
     /// # Errors
     /// [`Error::Locked`] while another engine, in any process, uses the directory; [`Error::Corrupt`] for a file that
     /// is not oxetcd's, has a newer format or is truncated.
+    /// It creates no database in a directory that holds another engine's.
     pub fn open(path: impl AsRef<Path>, options: Options) -> Result<Self> {
         let dir = Arc::new(Dir::lock(path.as_ref())?);
-        let (generation, env) = match dir.clean()? {
-            Some(generation) => {
-                (generation, Env::open(dir.clone(), &dir.data_path(generation), false, &options)?)
+        let (generation, env) = match dir.current()? {
+            Some(current) => {
+                let env = Env::open(dir.clone(), &dir.data_path(current.number), None, &options)?;
+                if let Some(replaced) = current.replaced {
+                    drop(dir.remove(&dir.data_path(replaced)));
+                }
+                (current.number, env)
             }
             None => {
-                let mut env = Env::open(dir.clone(), &dir.temporary_path(1), true, &options)?;
+                let mut env = Env::open(dir.clone(), &dir.temporary_path(1), Some(1), &options)?;
                 env.renamed(dir.publish(1)?);
                 (1, env)
             }
@@ -98,7 +103,7 @@ impl Lmdb {
     /// Writes a compact copy of what `reader` sees in `old` to the temporary file of the next generation.
     fn copy_to_temporary(&self, old: &Env, reader: &Reader<'_>, generation: u64) -> Result<(Env, Writer)> {
         let path = self.dir.temporary_path(generation);
-        let new = Env::open(self.dir.clone(), &path, true, &self.options)?;
+        let new = Env::open(self.dir.clone(), &path, Some(generation), &self.options)?;
         let mut space = Space::new(&new)?;
         space.take_for_copy(&new, old.usage()?.total_bytes.saturating_sub(old.free_bytes(None)?))?;
         copy::copy(old, reader.txn(), &new, self.options.map_limit_bytes())?;

@@ -74,9 +74,16 @@ pub(crate) struct Usage {
 }
 
 impl Env {
-    /// Opens the file at `path`, or creates it if `is_new`.
-    pub(crate) fn open(dir: Arc<Dir>, path: &Path, is_new: bool, options: &Options) -> Result<Self> {
-        if !is_new {
+    /// Opens the file at `path`, or creates it as `new_generation`.
+    pub(crate) fn open(
+        dir: Arc<Dir>,
+        path: &Path,
+        new_generation: Option<u64>,
+        options: &Options,
+    ) -> Result<Self> {
+        if new_generation.is_some() {
+            oxetcd_storage::folder::refuse_existing(crate::error::NAME, path)?;
+        } else {
             open::settle(path, dir.has_failed())?;
             dir.forget_failure()?;
             open::check_file(path)?;
@@ -87,7 +94,7 @@ impl Env {
         let page_bytes = env.stat().map_err(|code| from_code(code, path))?.page_size();
         let resident = Resident::new(os::find_map(&file), options.resident_bytes);
         let pages = Pages::new(file, page_bytes as usize);
-        let dbis = open::open_tables(&env, path)?;
+        let dbis = open::open_tables(&env, path, new_generation)?;
         Ok(Env {
             idle: Mutex::default(),
             env,

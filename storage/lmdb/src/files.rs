@@ -4,14 +4,22 @@
 //!   lock             held by the process that uses the directory
 //!   data.7.mdb       the data; defragmenting writes data.8.mdb and then removes it
 //!   data.7.mdb-lock  LMDB's table of readers
-//!   *.tmp            being written; a crash leaves it behind, and the next open removes it
+//!   data.8.mdb.tmp   being written; a crash leaves it behind, and the next open removes it
 //! ```
 //!
-//! A data file is renamed into place only when it is complete and synced. Of two, the higher number is current: the
-//! lower one got no commit after the higher one appeared.
+//! A data file is renamed into place only when it is complete and synced. [`generations`] says which of several
+//! is current.
 
-use crate::error::from_io;
-use oxetcd_storage::{Result, UnlinkedFile, copy_tree_ownership, fs::LockedDir, inherit_owner};
+use crate::{
+    error::{NAME, from_io},
+    open,
+};
+use oxetcd_storage::{
+    Result, UnlinkedFile, copy_tree_ownership, folder,
+    fs::LockedDir,
+    generations::{self, Current},
+    inherit_owner,
+};
 use std::{
     fs::{self, File, OpenOptions},
     io::Write,
@@ -33,7 +41,8 @@ pub(crate) struct Dir {
 impl Dir {
     /// Creates the directory if necessary, and locks it.
     pub(crate) fn lock(path: &Path) -> Result<Self> {
-        Ok(Dir { path: path.to_owned(), _lock: LockedDir::lock(path)? })
+        let lock = LockedDir::lock(path)?;
+        Ok(Dir { path: lock.path().to_owned(), _lock: lock })
     }
 
     /// Records for the next open that a commit failed. The marker is not synced: it warns of stale data in the page
@@ -67,23 +76,18 @@ impl Dir {
         self.path.join(format!("data.{generation}.mdb.tmp"))
     }
 
-    /// The highest generation. Removes leftovers of crashes.
-    pub(crate) fn clean(&self) -> Result<Option<u64>> {
-        let failed = |error: std::io::Error| from_io(&error, &self.path);
-        let mut names = Vec::new();
-        for entry in fs::read_dir(&self.path).map_err(failed)? {
-            names.extend(entry.map_err(failed)?.file_name().into_string());
+    /// The generation to open; `None` if a database may be created. Removes its unfinished successor.
+    pub(crate) fn current(&self) -> Result<Option<Current>> {
+        let names = folder::names(&self.path)?;
+        let numbers = names.iter().filter_map(|name| generations::number(name, "data.", ".mdb"));
+        let path = |number| self.data_path(number);
+        let numbers = numbers.filter(|number| !path(*number).is_dir()).collect();
+        let current = generations::current(numbers, path, |number| open::read_stamp(&path(number)))?;
+        if current.is_none() {
+            folder::refuse_other_engines(NAME, &self.path)?;
         }
-        let newest = names.iter().filter_map(|name| generation(name.strip_suffix(".mdb")?)).max();
-        for name in &names {
-            let stem = name.split_once(".mdb").map(|(stem, _)| stem);
-            let is_ours = stem.and_then(generation).is_some();
-            let is_current = newest.is_some() && stem.and_then(generation) == newest;
-            if is_ours && (!is_current || name.ends_with(".tmp") || name.ends_with(".tmp-lock")) {
-                fs::remove_file(self.path.join(name)).map_err(failed)?;
-            }
-        }
-        Ok(newest)
+        drop(self.remove(&self.temporary_path(current.map_or(1, |current| current.number + 1))));
+        Ok(current)
     }
 
     /// Gives the unfinished files of a generation the owner and mode of those of the data file `original`.
@@ -98,6 +102,7 @@ impl Dir {
     /// Durably renames a complete generation into place. It may be open.
     pub(crate) fn publish(&self, generation: u64) -> Result<PathBuf> {
         let (from, to) = (self.temporary_path(generation), self.data_path(generation));
+        folder::refuse_existing(NAME, &to)?;
         let publish = || {
             fs::rename(readers_path(&from), readers_path(&to))?;
             fs::rename(&from, &to)?;
@@ -117,11 +122,6 @@ impl Dir {
         let _ = fs::remove_file(readers_path(path));
         UnlinkedFile::unlink(path).ok()
     }
-}
-
-/// The number in `data.<number>`.
-fn generation(stem: &str) -> Option<u64> {
-    stem.strip_prefix("data.")?.parse().ok()
 }
 
 fn readers_path(data: &Path) -> PathBuf {

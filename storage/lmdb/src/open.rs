@@ -3,14 +3,14 @@
 use crate::{
     Options,
     error::{from_code, from_io},
-    format::{FORMAT, FORMAT_KEY, FORMAT_TABLE, FORMAT_WITH_PIECES},
+    format::{FORMAT, FORMAT_KEY, FORMAT_TABLE, FORMAT_WITH_PIECES, GENERATION_KEY},
     os,
     pages::{Pages, Tree},
     part::Part,
     raw::{Dbis, WriteTxn},
 };
-use lmdb::{DatabaseFlags, Environment, EnvironmentFlags, Error as Code};
-use oxetcd_storage::{Error, Result};
+use lmdb::{DatabaseFlags, Environment, EnvironmentFlags, Error as Code, Transaction};
+use oxetcd_storage::{Error, Result, generations::Stamp};
 use std::{fs::File, os::unix::fs::FileExt, path::Path};
 
 /// Map sizes are multiples of this; any page size divides it.
@@ -32,6 +32,28 @@ pub(crate) fn open_reserved(path: &Path, options: &Options) -> Result<Environmen
     builder.set_flags(flags).set_max_dbs(Part::COUNT as u32 + 1);
     builder.set_map_size(usize::try_from(bytes).unwrap_or(usize::MAX));
     builder.open(path).map_err(|code| from_code(code, path))
+}
+
+/// Reads the stamp of a file that may be a user's, and so neither changes it nor creates a lock file.
+pub(crate) fn read_stamp(path: &Path) -> Stamp {
+    let read = || {
+        let modified = path.metadata().ok().filter(|file| file.is_file())?.modified().ok()?;
+        check_file(path).ok()?;
+        let flags = EnvironmentFlags::NO_SUB_DIR | EnvironmentFlags::READ_ONLY | EnvironmentFlags::NO_LOCK;
+        // LMDB raises the map's size to that of the data.
+        let env = Environment::new()
+            .set_flags(flags)
+            .set_max_dbs(1)
+            .set_map_size(MAP_STEP as usize)
+            .open(path)
+            .ok()?;
+        let table = env.open_db(Some(FORMAT_TABLE)).ok()?;
+        match env.begin_ro_txn().ok()?.get(table, &GENERATION_KEY) {
+            Err(Code::NotFound) => Some(Stamp::Missing(modified)),
+            number => Some(Stamp::Number(u64::from_be_bytes(number.ok()?.try_into().ok()?))),
+        }
+    };
+    read().unwrap_or(Stamp::Unreadable)
 }
 
 /// One of the two alternating meta pages.
@@ -109,8 +131,8 @@ fn read_root(pages: &Pages, number: u64) -> std::result::Result<Root, Code> {
     root().ok_or(Code::Corrupted)
 }
 
-/// Opens every table. In an empty file, creates them and writes the format version.
-pub(crate) fn open_tables(env: &Environment, path: &Path) -> Result<Dbis> {
+/// Opens every table. In an empty file, creates them and writes the format version and `new_generation`.
+pub(crate) fn open_tables(env: &Environment, path: &Path, new_generation: Option<u64>) -> Result<Dbis> {
     let corrupt = |what: String| Error::Corrupt(format!("{}: {what}", path.display()));
     let failed = |code| from_code(code, path);
     let entries = env.stat().map_err(failed)?.entries();
@@ -135,6 +157,9 @@ pub(crate) fn open_tables(env: &Environment, path: &Path) -> Result<Dbis> {
         }
         None if entries == 0 => txn.put(format, FORMAT_KEY, FORMAT).map_err(failed)?,
         None => return Err(corrupt("has no format version".into())),
+    }
+    if let Some(number) = new_generation {
+        txn.put(format, GENERATION_KEY, &number.to_be_bytes()).map_err(failed)?;
     }
     let mut parts = [format; Part::COUNT];
     for part in Part::all() {

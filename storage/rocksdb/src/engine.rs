@@ -63,6 +63,7 @@ impl RocksDb {
     /// [`Locked`](oxetcd_storage::Error::Locked) while another process, or another engine of this one, uses the
     /// directory; [`Corrupt`](oxetcd_storage::Error::Corrupt) for files that are not ours, of a newer format or
     /// damaged.
+    /// It creates no database in a directory that holds another engine's.
     pub fn open(path: impl AsRef<Path>, options: Options) -> Result<Self> {
         let dir = Dir::lock(path.as_ref())?;
         let path = dir.database(|path| open::open(path, &options, true).map(drop))?;

@@ -6,8 +6,8 @@
 //!   db.tmp/  the same while it is created; a crash leaves it behind, and the next open removes it
 //! ```
 
-use crate::error::from_io;
-use oxetcd_storage::{Error, Result, copy_tree_ownership, fs::LockedDir};
+use crate::error::{NAME, from_io};
+use oxetcd_storage::{Error, Result, copy_tree_ownership, folder, fs::LockedDir};
 use std::{
     fs::{self, File},
     io::{self, Write},
@@ -28,7 +28,8 @@ pub(crate) struct Dir {
 impl Dir {
     /// Creates the directory if necessary, and locks it.
     pub(crate) fn lock(path: &Path) -> Result<Self> {
-        Ok(Dir { path: path.to_owned(), _lock: LockedDir::lock(path)? })
+        let lock = LockedDir::lock(path)?;
+        Ok(Dir { path: lock.path().to_owned(), _lock: lock })
     }
 
     /// The path of the database. If there is none, `make` creates it at a temporary path first.
@@ -39,9 +40,11 @@ impl Dir {
             check_format(&path)?;
             return Ok(path);
         }
-        if temporary.exists() {
+        folder::refuse_other_engines(NAME, &self.path)?;
+        if folder::names(&temporary).is_ok_and(|names| names.iter().all(|name| is_of_new_database(name))) {
             fs::remove_dir_all(&temporary).map_err(failed)?;
         }
+        folder::refuse_existing(NAME, &temporary)?;
         fs::create_dir(&temporary).map_err(failed)?;
         make(&temporary)?;
         let publish = || {
@@ -55,6 +58,14 @@ impl Dir {
         publish().map_err(failed)?;
         Ok(path)
     }
+}
+
+/// Whether the creation of a database writes such a file. One that was in use also has `synced`, or `.sst` files.
+fn is_of_new_database(name: &str) -> bool {
+    let stem: String = name.chars().filter(|character| !character.is_ascii_digit()).collect();
+    let numbered = [".log", ".dbtmp", "MANIFEST-", "OPTIONS-", "OPTIONS-.dbtmp", "LOG.old."];
+    numbered.contains(&&*stem)
+        || ["CURRENT", "IDENTITY", "LOCK", "LOG", "format", "manifest-sum"].contains(&name)
 }
 
 /// Upgrades the format version, since a program of format 1 could not read compressed blocks.

@@ -67,3 +67,25 @@ fn a_database_of_format_1_is_measured_and_upgraded() {
     assert_eq!(engine.size().expect("a size").in_use_bytes, 1000);
     assert_eq!(fs::read(path.join("format")).expect("read"), b"oxetcd rocksdb 2\n");
 }
+
+#[test]
+fn only_an_unused_temporary_database_is_removed() -> Result<()> {
+    let dir = tempfile::tempdir()?;
+    let temporary = dir.path().join("db.tmp");
+    drop(OnRocksDb.open(dir.path())?);
+    fs::rename(dir.path().join("db"), &temporary)?;
+    assert!(OnRocksDb.open(dir.path()).is_err());
+    fs::remove_file(temporary.join("synced"))?;
+    OnRocksDb.open(dir.path()).map(drop)
+}
+
+#[test]
+fn no_database_is_created_beside_another_engines() -> Result<()> {
+    let [new, existing] = [tempfile::tempdir()?, tempfile::tempdir()?];
+    drop(OnRocksDb.open(existing.path())?);
+    for dir in [&new, &existing] {
+        fs::write(dir.path().join("data.1.mdb"), "")?;
+    }
+    assert!(OnRocksDb.open(new.path()).is_err_and(|error| error.to_string().contains("of lmdb")));
+    OnRocksDb.open(existing.path()).map(drop)
+}

@@ -50,7 +50,9 @@ pub(crate) fn prepare(path: &Path) -> Result<Found> {
     if found == Found::Journal {
         let remove =
             |path: PathBuf| if path.is_dir() { fs::remove_dir_all(path) } else { fs::remove_file(path) };
-        sled_files(path).and_then(|files| files.into_iter().try_for_each(remove)).map_err(failed)?;
+        entries(path)
+            .and_then(|files| files.into_iter().filter(|file| is_rebuilt(file)).try_for_each(remove))
+            .map_err(failed)?;
     }
     Ok(found)
 }
@@ -80,7 +82,13 @@ fn inspect(path: &Path) -> io::Result<Found> {
     })
 }
 
-/// The entries of a database that are not ours.
+/// Whether a recovery from the journal replaces this entry. Any other may be a user's, such as a copy of the journal.
+fn is_rebuilt(path: &Path) -> bool {
+    let name = path.file_name().unwrap_or_default().to_string_lossy();
+    ["blobs", "conf", "db", "journal.tmp"].contains(&&*name) || name.starts_with("snap.")
+}
+
+/// The entries under the first checksum. They include the file `generation`, as they do for earlier releases.
 fn sled_files(path: &Path) -> io::Result<Vec<PathBuf>> {
     let mut files = entries(path)?;
     files.retain(|file| {

@@ -50,12 +50,17 @@ impl Sled {
     /// [`Locked`](oxetcd_storage::Error::Locked) while another process, or another engine of this one, uses the
     /// directory; [`Corrupt`](oxetcd_storage::Error::Corrupt) for files that are not ours, of a newer format or
     /// damaged.
+    /// It creates no database in a directory that holds another engine's.
     pub fn open(path: impl AsRef<Path>, options: Options) -> Result<Self> {
         let dir = Arc::new(Dir::lock(path.as_ref())?);
-        let (generation, store) = match dir.clean()? {
-            Some(generation) => {
-                let path = dir.db_path(generation);
-                (generation, Store::open(dir.clone(), &path, false, &options)?)
+        let (generation, store) = match dir.current()? {
+            Some(current) => {
+                let store = Store::open(dir.clone(), &dir.db_path(current.number), false, &options)?;
+                if let Some(replaced) = current.replaced {
+                    dir.retire(replaced);
+                    dir.abort(replaced);
+                }
+                (current.number, store)
             }
             None => {
                 let path = dir.make(1)?;
@@ -189,6 +194,7 @@ impl Engine for Sled {
         }
         self.caught_up.notify_all();
         replaced?;
+        self.dir.retire(generation - 1);
         old.replaced();
         Ok(())
     }

@@ -3,15 +3,23 @@
 //! ```text
 //!   lock          held by the process that uses the directory
 //!   db.7/         sled's files and the journal; defragmenting writes db.8 and then removes this
-//!   db.8/making   marks it as incomplete; a crash leaves it behind, and the next open removes it all
+//!   db.8/making   marks it as incomplete or replaced; a crash leaves it behind, and the next open removes it all
 //! ```
 //!
 //! The file `format` in a database holds its format version. A database is complete and synced once its file `making`
-//! is gone; of two, the higher number is current. The marker is needed because sled opens its files by path, so an open
-//! database cannot be renamed.
+//! is gone; [`generations`] says which of several is current. The marker is needed because sled opens its files by path,
+//! so an open database cannot be renamed.
 
-use crate::{error::from_io, journal::JOURNAL};
-use oxetcd_storage::{Error, Result, UnlinkedFile, copy_tree_ownership, fs::LockedDir, inherit_owner};
+use crate::{
+    error::{NAME, from_io},
+    journal::JOURNAL,
+};
+use oxetcd_storage::{
+    Error, Result, UnlinkedFile, copy_tree_ownership, folder,
+    fs::LockedDir,
+    generations::{self, Current, Stamp},
+    inherit_owner,
+};
 use rustix::fs::{FlockOperation, flock};
 use std::{
     fs::{self, File, OpenOptions},
@@ -27,7 +35,9 @@ const FORMAT_1: &str = "oxetcd sled 1\n";
 
 /// The file with the format version.
 pub(crate) const FORMAT_FILE: &str = "format";
-/// Marker file of an incomplete database.
+/// The file with the number under which the database was created.
+const GENERATION_FILE: &str = "generation";
+/// Marker file of an incomplete or replaced database.
 const MAKING: &str = "making";
 /// How long sled's threads may take to end.
 const END_TIMEOUT: Duration = Duration::from_secs(30);
@@ -42,7 +52,8 @@ pub(crate) struct Dir {
 impl Dir {
     /// Creates the directory if necessary, and locks it.
     pub(crate) fn lock(path: &Path) -> Result<Self> {
-        Ok(Dir { path: path.to_owned(), _lock: LockedDir::lock(path)? })
+        let lock = LockedDir::lock(path)?;
+        Ok(Dir { path: lock.path().to_owned(), _lock: lock })
     }
 
     /// The database of a generation.
@@ -53,12 +64,16 @@ impl Dir {
     /// Creates the directory of a new database, marked as incomplete.
     pub(crate) fn make(&self, generation: u64) -> Result<PathBuf> {
         let path = self.db_path(generation);
-        let temporary = self.path.join(format!("db.{generation}.tmp"));
+        let temporary = self.temporary_path(generation);
+        for path in [&path, &temporary] {
+            remove_leftover(path)?;
+            folder::refuse_existing(NAME, path)?;
+        }
         let make = || {
-            remove(&path)?;
-            remove(&temporary)?;
             fs::create_dir(&temporary)?;
-            for (name, text) in [(MAKING, ""), (FORMAT_FILE, FORMAT)] {
+            for (name, text) in
+                [(MAKING, ""), (FORMAT_FILE, FORMAT), (GENERATION_FILE, &generation.to_string())]
+            {
                 let mut file = File::create_new(temporary.join(name))?;
                 file.write_all(text.as_bytes())?;
                 file.sync_all()?;
@@ -92,7 +107,7 @@ impl Dir {
         path.exists() && !path.join(MAKING).exists()
     }
 
-    /// Removes a database that was not finished.
+    /// Removes a database that was not finished, or was retired.
     pub(crate) fn abort(&self, generation: u64) {
         if !self.is_complete(generation) {
             // Anything that cannot be removed now is removed at the next open.
@@ -100,22 +115,37 @@ impl Dir {
         }
     }
 
-    /// The highest complete generation. Removes leftovers of crashes.
-    pub(crate) fn clean(&self) -> Result<Option<u64>> {
-        let failed = |error: io::Error| from_io(&error, &self.path);
-        let mut names = Vec::new();
-        for entry in fs::read_dir(&self.path).map_err(failed)? {
-            names.extend(entry.map_err(failed)?.file_name().into_string());
+    /// Marks a replaced generation as a leftover. Its readers may outlast its successor, which alone proves that it is one.
+    pub(crate) fn retire(&self, generation: u64) {
+        let path = self.db_path(generation);
+        // Without the marker nothing is lost: at worst, the open after a crash is in doubt.
+        let _ = File::create(path.join(MAKING)).and_then(|_| File::open(&path)?.sync_all());
+    }
+
+    /// The generation to open; `None` if a database may be created. Removes the marked leftovers of crashes.
+    pub(crate) fn current(&self) -> Result<Option<Current>> {
+        let names = folder::names(&self.path)?;
+        let numbers = names.iter().filter_map(|name| generations::number(name, "db.", ""));
+        let path = |number| self.db_path(number);
+        let (leftovers, complete): (Vec<_>, _) =
+            numbers.filter(|number| !path(*number).is_file()).partition(|number| is_leftover(&path(*number)));
+        let current = generations::current(complete, path, |number| read_stamp(&path(number)))?;
+        let Some(Current { number: current_number, .. }) = current else {
+            // An empty directory by itself may be the mount point of a missing volume.
+            let mut empty = leftovers.into_iter().filter(|number| self.is_complete(*number));
+            empty.try_for_each(|number| self.check_format(number))?;
+            return folder::refuse_other_engines(NAME, &self.path).map(|()| None);
+        };
+        self.check_format(current_number)?;
+        for number in leftovers.into_iter().filter(|number| *number <= current_number + 1) {
+            remove_leftover(&path(number))?;
         }
-        let found = names.iter().filter_map(|name| generation(name));
-        let newest = found.filter(|generation| self.is_complete(*generation)).max();
-        for name in &names {
-            let is_old = generation(name).is_some_and(|generation| Some(generation) != newest);
-            if is_old || name.strip_suffix(".tmp").and_then(generation).is_some() {
-                remove(&self.path.join(name)).map_err(failed)?;
-            }
-        }
-        newest.map(|generation| self.check_format(generation).map(|()| generation)).transpose()
+        remove_leftover(&self.temporary_path(current_number + 1))?;
+        Ok(current)
+    }
+
+    fn temporary_path(&self, generation: u64) -> PathBuf {
+        self.path.join(format!("db.{generation}.tmp"))
     }
 
     fn check_format(&self, generation: u64) -> Result<()> {
@@ -173,9 +203,21 @@ pub(crate) fn sync_tree(path: &Path, then: &dyn Fn(&File)) -> io::Result<()> {
     Ok(())
 }
 
-/// The number in `db.<number>`.
-fn generation(name: &str) -> Option<u64> {
-    name.strip_prefix("db.")?.parse().ok()
+fn read_stamp(path: &Path) -> Stamp {
+    let stamp = fs::read_to_string(path.join(GENERATION_FILE)).ok().and_then(|text| text.parse().ok());
+    // Format 1 has no journal.
+    let modified = [JOURNAL, "db"].iter().find_map(|name| path.join(name).metadata().ok()?.modified().ok());
+    let modified = modified.filter(|_| path.join(FORMAT_FILE).is_file());
+    stamp.map(Stamp::Number).or(modified.map(Stamp::Missing)).unwrap_or(Stamp::Unreadable)
+}
+
+/// Whether a directory has the marker, or is empty, as it is just before and after it has that.
+fn is_leftover(path: &Path) -> bool {
+    path.join(MAKING).exists() || fs::read_dir(path).is_ok_and(|mut entries| entries.next().is_none())
+}
+
+fn remove_leftover(path: &Path) -> Result<()> {
+    if is_leftover(path) { remove(path).map_err(|error| from_io(&error, path)) } else { Ok(()) }
 }
 
 /// Removes a database if it exists. The marker is removed last, in case of an interruption.
@@ -205,7 +247,10 @@ impl Drop for Cleanup {
         let Some(path) = &self.0 else { return };
         // What stays behind is removed at the next open.
         if File::open(path.join("db")).is_ok_and(|log| wait_for_sled(&log)) {
-            drop(UnlinkedFile::unlink_all(path));
+            // The large files are freed gradually.
+            drop(["db", JOURNAL].map(|name| UnlinkedFile::unlink(&path.join(name))));
+            drop(UnlinkedFile::unlink_all(&path.join("blobs")));
+            let _ = remove(path);
         }
     }
 }

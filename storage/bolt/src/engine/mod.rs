@@ -80,10 +80,15 @@ impl Bolt {
     ///
     /// # Errors
     /// [`oxetcd_storage::Error::Locked`] while another program has it open; [`oxetcd_storage::Error::Corrupt`] when it
-    /// is damaged or not a bbolt file.
+    /// is damaged or not a bbolt file. It creates no database in a directory that holds another engine's.
     pub fn open(path: impl Into<PathBuf>) -> Result<Self> {
         let path = path.into();
         let failed = |error| error::failed_at(&path, error);
+        if !path.metadata().is_ok_and(|file| file.len() > 0)
+            && let Some(dir) = std::path::absolute(&path)?.parent().filter(|dir| dir.is_dir())
+        {
+            oxetcd_storage::folder::refuse_other_engines(NAME, dir)?;
+        }
         let mut locked = LockedFile::open_or_create(&path).map_err(failed)?;
         let name = Name::new(&path)?;
         let temporary = name.temporary(&locked)?;

@@ -133,7 +133,6 @@ fn what_a_crash_left_behind_is_removed() {
     drop(engine);
     fs::write(dir.path().join("data.2.mdb.tmp"), b"half a copy").unwrap();
     fs::write(dir.path().join("data.2.mdb.tmp-lock"), b"").unwrap();
-    fs::write(dir.path().join("data.0.mdb"), b"replaced").unwrap();
     fs::write(dir.path().join("notes.txt"), b"not ours").unwrap();
     assert_eq!(count(&Lmdb::open(dir.path(), Options::default()).unwrap()), 10);
     assert_eq!(files(dir.path()), ["data.1.mdb", "data.1.mdb-lock", "lock", "notes.txt"]);

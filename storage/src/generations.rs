@@ -1,0 +1,87 @@
+//! Finds the current one among an engine's numbered databases, in a folder that may hold a user's files too.
+//!
+//! A defragmentation writes generation N + 1 and then removes N, so a crash can leave both. A name does not tell that
+//! from a backup such as `db.20260101`. Each generation is therefore stamped with its number when it is created:
+//!
+//! * **A copy** has a stamp that differs from its name. It is opened only if it is alone, as a restored backup.
+//! * **A predecessor** is removed only if its direct successor has its own stamp.
+//! * **Earlier releases wrote no stamps.** Of two consecutive generations without one, the higher is current unless the
+//!   lower was written later. Both stay.
+//! * **Anything else is in doubt**, and the open fails.
+
+use crate::{Error, Result};
+use std::{path::PathBuf, time::SystemTime};
+
+/// What the contents of a generation say about it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Stamp {
+    /// The number under which it was created.
+    Number(u64),
+    /// It has no stamp, and its data was last written at this time.
+    Missing(SystemTime),
+    /// It is damaged, or no database of this engine.
+    Unreadable,
+}
+
+/// The generation to open.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Current {
+    /// Its number.
+    pub number: u64,
+    /// The generation that it has replaced. The engine removes that after a successful open.
+    pub replaced: Option<u64>,
+}
+
+/// Parses the number between `prefix` and `suffix`, if an engine could have written it: not `0`, `007` or `+7`.
+pub fn number(name: &str, prefix: &str, suffix: &str) -> Option<u64> {
+    let digits = name.strip_prefix(prefix)?.strip_suffix(suffix)?;
+    digits
+        .parse()
+        .ok()
+        .filter(|number: &u64| (1..u64::MAX / 2).contains(number) && number.to_string() == digits)
+}
+
+/// Chooses among the complete generations `numbers`; `None` if there are none.
+///
+/// # Errors
+/// [`Error::Corrupt`] in doubt.
+pub fn current(
+    mut numbers: Vec<u64>,
+    path: impl Fn(u64) -> PathBuf,
+    stamp: impl Fn(u64) -> Stamp,
+) -> Result<Option<Current>> {
+    if numbers.len() < 2 {
+        return Ok(numbers.pop().map(|number| Current { number, replaced: None }));
+    }
+    numbers.sort_unstable();
+    choose(numbers.iter().map(|number| (*number, stamp(*number))).collect()).map(Some).ok_or_else(|| {
+        let paths: Vec<_> = numbers.iter().map(|number| path(*number).display().to_string()).collect();
+        let paths = paths.join(", ");
+        Error::Corrupt(format!("cannot tell which of {paths} is current; move the others out of the folder"))
+    })
+}
+
+/// Applies the module's rules to generations in ascending order.
+fn choose(mut found: Vec<(u64, Stamp)>) -> Option<Current> {
+    found.retain(|(number, stamp)| !matches!(stamp, Stamp::Number(original) if original != number));
+    let first_stamped = found.iter().position(|(_, stamp)| matches!(stamp, Stamp::Number(_)));
+    let (&(mut current, mut current_stamp), higher) = found[first_stamped.unwrap_or(0)..].split_first()?;
+    for &(number, stamp) in higher {
+        let is_next = number == current + 1;
+        let may_succeed = match (current_stamp, stamp) {
+            // Only the next number could be a successor that was damaged.
+            (_, Stamp::Unreadable) if !is_next => continue,
+            (_, Stamp::Number(_)) | (Stamp::Unreadable, Stamp::Missing(_)) => true,
+            (Stamp::Missing(lower), Stamp::Missing(higher)) => lower <= higher,
+            _ => false,
+        };
+        if !(is_next && may_succeed) {
+            return None;
+        }
+        (current, current_stamp) = (number, stamp);
+    }
+    let predecessor =
+        found.iter().find(|(number, stamp)| number + 1 == current && *stamp != Stamp::Unreadable);
+    let replaced = predecessor.filter(|_| first_stamped.is_some()).map(|(number, _)| *number);
+    Some(Current { number: current, replaced })
+}
