@@ -9,6 +9,7 @@ pub mod limits;
 mod pb;
 mod range;
 mod requests;
+mod responses;
 mod revision;
 #[cfg(feature = "proptest")]
 pub mod testing;

@@ -16,9 +16,12 @@ use oxetcd_api::{
 use oxetcd_mvcc::{HistoryLimit, Store};
 use oxetcd_watch::{History, HistoryError, ReadLimit};
 use parking_lot::{Mutex, RwLock};
-use std::sync::{
-    OnceLock,
-    atomic::{AtomicI64, Ordering},
+use std::{
+    panic::{AssertUnwindSafe, catch_unwind},
+    sync::{
+        OnceLock,
+        atomic::{AtomicI64, Ordering},
+    },
 };
 
 pub(crate) struct Committed {
@@ -65,6 +68,16 @@ impl Committed {
             self.stop(error.clone());
         }
         result
+    }
+
+    /// Runs `work`. A panic stops the database, because it may have left half a change, or writes that wait for ever.
+    pub(crate) fn stop_on_panic<T>(&self, work: impl FnOnce() -> Result<T>) -> Result<T> {
+        catch_unwind(AssertUnwindSafe(work)).unwrap_or_else(|_| {
+            let message = "a write or a background thread has panicked".into();
+            let error = Error::from(oxetcd_storage::Error::Engine { engine: "db", message });
+            self.stop(error.clone());
+            Err(error)
+        })
     }
 
     pub(crate) fn stop(&self, error: Error) {

@@ -1,6 +1,8 @@
 //! The database handle.
 
-use crate::{DbKv, Error, Result, Watch, shared::Shared, watch, worker};
+#[cfg(doc)]
+use crate::Error;
+use crate::{DbKv, Result, Retention, Watch, running::Running, snapshot, watch, writer::check_txn};
 use bytes::Bytes;
 use oxetcd_api::{
     LeaseId,
@@ -12,18 +14,49 @@ use oxetcd_api::{
 };
 use oxetcd_storage::Engine;
 use oxetcd_watch::History;
-use std::{
-    sync::{Arc, mpsc},
-    thread::{self, JoinHandle},
-};
+use std::{fmt, path::Path, sync::Arc};
 
-/// An open database. Share it between threads by reference, or in an [`Arc`].
+/// An open database. Clones are handles to the same one.
 ///
-/// Dropping it closes the engine, and ends its watches and sessions. Any call can fail with [`Error::Storage`], and a read
+/// Dropping the last clone closes the engine, and ends its watches and sessions. Any call can fail with [`Error::Storage`], and a read
 /// or write with an empty key fails with [`Error::Invalid`].
-pub struct Db {
-    shared: Arc<Shared>,
-    worker: Option<JoinHandle<()>>,
+#[derive(Clone)]
+pub struct Db(Arc<Running>);
+
+/// Opens a database with options; see [`Db::builder`].
+#[derive(Clone, Debug, Default)]
+#[must_use]
+pub struct DbBuilder {
+    retention: Retention,
+}
+
+impl DbBuilder {
+    /// Sets how much history is kept; by default, all.
+    pub fn retention(mut self, retention: Retention) -> Self {
+        self.retention = retention;
+        self
+    }
+
+    /// As [`Db::open`].
+    pub fn open(self, engine: impl Engine) -> Result<Db> {
+        self.open_dyn(Arc::new(engine))
+    }
+
+    /// As [`Db::open_dyn`].
+    pub fn open_dyn(self, engine: Arc<dyn Engine>) -> Result<Db> {
+        Ok(Db(Arc::new(Running::start(engine, self.retention)?)))
+    }
+
+    /// As [`Db::restore`].
+    pub fn restore(self, snapshot: impl AsRef<Path>, engine: impl Engine) -> Result<Db> {
+        self.restore_dyn(snapshot, Arc::new(engine))
+    }
+
+    /// As [`Db::restore`], for an engine that is chosen at run time.
+    pub fn restore_dyn(self, snapshot: impl AsRef<Path>, engine: Arc<dyn Engine>) -> Result<Db> {
+        snapshot::restore(snapshot.as_ref(), &*engine)?;
+        self.open_dyn(engine)
+    }
 }
 
 fn copy(bytes: impl AsRef<[u8]>) -> Bytes {
@@ -31,11 +64,11 @@ fn copy(bytes: impl AsRef<[u8]>) -> Bytes {
 }
 
 impl Db {
-    /// Opens the database in `engine`, reading all of it once. Every lease starts again with its full TTL, so it never
-    /// expires in a program that runs for less.
+    /// Opens the database in `engine`, reading all of it once. Leases continue with the time that they had left at
+    /// a clean close, and with their full TTL after a crash.
     ///
     /// # Errors
-    /// When the engine cannot be read or is damaged.
+    /// When the engine cannot be read or is damaged; [`Error::IncompleteRestore`].
     pub fn open(engine: impl Engine) -> Result<Db> {
         Db::open_dyn(Arc::new(engine))
     }
@@ -46,22 +79,44 @@ impl Db {
     /// # Errors
     /// The same.
     pub fn open_dyn(engine: Arc<dyn Engine>) -> Result<Db> {
-        let (waker, wake_ups) = mpsc::sync_channel(1);
-        let shared = Arc::new(Shared::open(engine, waker)?);
-        let workers = shared.clone();
-        let worker =
-            thread::Builder::new().name("oxetcd-db".into()).spawn(move || worker::run(&workers, &wake_ups));
-        Ok(Db { shared, worker: Some(worker.map_err(|error| Error::Thread(error.into()))?) })
+        Db::builder().open_dyn(engine)
+    }
+
+    /// Options for opening: `Db::builder().retention(Retention::Revisions(10_000)).open(engine)`.
+    pub fn builder() -> DbBuilder {
+        DbBuilder::default()
+    }
+
+    /// Copies a snapshot of a `Db` or a cluster into the empty `engine`, and opens that. The file is only read.
+    ///
+    /// Keys keep their history, and leases start with their full TTL. A cluster's members and alarms are left out. Its
+    /// users and roles have no effect here, but are kept for [`Db::save_snapshot`].
+    ///
+    /// # Errors
+    /// [`Error::Snapshot`], [`Error::NotEmpty`]. A partial copy fails to open, with [`Error::IncompleteRestore`].
+    pub fn restore(snapshot: impl AsRef<Path>, engine: impl Engine) -> Result<Db> {
+        Db::builder().restore(snapshot, engine)
+    }
+
+    /// Durably saves keys, history and leases for `etcdutl snapshot restore` or [`Db::restore`], and returns their
+    /// revision. Other calls continue. An earlier snapshot at `path` is replaced atomically.
+    ///
+    /// # Errors
+    /// [`Error::Snapshot`], also if `path` holds other data.
+    pub fn save_snapshot(&self, path: impl AsRef<Path>) -> Result<i64> {
+        let (checkpoint, revision) =
+            self.0.shared.queue.write_alone(|_| Ok((self.0.engine.checkpoint()?, self.revision())))?;
+        snapshot::save(&*checkpoint, path.as_ref()).map(|()| revision)
     }
 
     /// The revision of the last write; 1 for a new database.
     pub fn revision(&self) -> i64 {
-        self.shared.committed.current_revision()
+        self.0.shared.committed.current_revision()
     }
 
     /// The revision of the last compaction, from which a watch can start; -1 if there was none.
     pub fn compacted_revision(&self) -> i64 {
-        self.shared.committed.compacted_revision()
+        self.0.shared.committed.compacted_revision()
     }
 
     /// Sets a key, and returns the new revision.
@@ -80,12 +135,12 @@ impl Db {
         lease: LeaseId,
     ) -> Result<i64> {
         let put = PutRequest::new(copy(key), copy(value)).with_lease(lease);
-        Ok(self.txn(&TxnRequest::default().and_then(put))?.header.unwrap_or_default().revision)
+        Ok(self.write(TxnRequest::default().and_then(put))?.revision())
     }
 
     /// Deletes a key, and returns whether it existed. [`Db::txn`] deletes ranges.
     pub fn delete(&self, key: impl AsRef<[u8]>) -> Result<bool> {
-        let mut done = self.txn(&TxnRequest::default().and_then(DeleteRangeRequest::key(copy(key))))?;
+        let mut done = self.write(TxnRequest::default().and_then(DeleteRangeRequest::key(copy(key))))?;
         let response = done.responses.pop().and_then(|operation| operation.response);
         Ok(matches!(response, Some(Response::ResponseDeleteRange(response)) if response.deleted > 0))
     }
@@ -93,6 +148,11 @@ impl Db {
     /// The value of a key, with its revisions, version and lease.
     pub fn get(&self, key: impl AsRef<[u8]>) -> Result<Option<KeyValue>> {
         self.get_at(key, 0)
+    }
+
+    /// Only the value of a key.
+    pub fn value(&self, key: impl AsRef<[u8]>) -> Result<Option<Bytes>> {
+        Ok(self.get(key)?.map(|kv| kv.value))
     }
 
     /// As [`Db::get`], at an earlier revision; 0 is the current one.
@@ -113,7 +173,7 @@ impl Db {
     /// # Errors
     /// As [`Db::get_at`].
     pub fn range(&self, request: &RangeRequest) -> Result<RangeResponse> {
-        self.shared.committed.range(request)
+        self.0.shared.committed.range(request)
     }
 
     /// Compares keys, and then runs one of two lists of operations, atomically and in one revision.
@@ -121,7 +181,7 @@ impl Db {
     /// # Errors
     /// Those of its operations, and [`Error::TooLarge`]. A comparison that fails is no error: see `succeeded`.
     pub fn txn(&self, request: &TxnRequest) -> Result<TxnResponse> {
-        self.shared.txn(request)
+        self.write(request.clone())
     }
 
     /// Watches a key or range: from now on, or from the request's `start_revision`. `prev_kv` and `filters` apply, too.
@@ -129,7 +189,7 @@ impl Db {
     /// # Errors
     /// [`Error::InvalidWatch`].
     pub fn watch(&self, request: WatchCreateRequest) -> Result<Watch> {
-        watch::responses(&self.shared, &request).map(Watch::new)
+        watch::responses(&self.0.shared, &request).map(Watch::new)
     }
 
     /// Grants a lease, which ends after `ttl_s` seconds without a renewal.
@@ -137,15 +197,15 @@ impl Db {
     /// # Errors
     /// [`Error::InvalidTtl`].
     pub fn grant(&self, ttl_s: i64) -> Result<LeaseId> {
-        self.shared.grant(ttl_s)
+        self.0.shared.queue.write(move |write| write.grant(ttl_s))
     }
 
-    /// Resets a lease to its full TTL. It writes nothing to the engine.
+    /// Resets a lease to its full TTL. It writes nothing to the engine, and waits for no write.
     ///
     /// # Errors
     /// [`Error::LeaseNotFound`].
     pub fn renew(&self, lease: LeaseId) -> Result<()> {
-        self.shared.renew(lease).map(drop)
+        self.0.shared.deadlines.renew(lease).map(drop)
     }
 
     /// A lease's remaining TTL, in whole seconds.
@@ -153,7 +213,12 @@ impl Db {
     /// # Errors
     /// [`Error::LeaseNotFound`].
     pub fn time_to_live(&self, lease: LeaseId) -> Result<i64> {
-        self.shared.time_to_live(lease)
+        self.0.shared.deadlines.time_to_live(lease)
+    }
+
+    /// All leases, the first to expire first.
+    pub fn leases(&self) -> Result<Vec<LeaseId>> {
+        self.0.shared.deadlines.list()
     }
 
     /// Ends a lease, and deletes its keys in one revision.
@@ -161,28 +226,35 @@ impl Db {
     /// # Errors
     /// [`Error::LeaseNotFound`].
     pub fn revoke(&self, lease: LeaseId) -> Result<()> {
-        self.shared.revoke(lease)
+        self.0.shared.queue.write(move |write| write.revoke(lease))
     }
 
     /// Removes the history before `revision`, and returns when the engine can reuse its space. Other calls continue.
-    /// It first finishes a compaction that was interrupted.
+    /// It first finishes a compaction that was interrupted. It also works on an engine that is too full for a put.
     ///
     /// # Errors
     /// [`Error::Compacted`] if that revision or a later one was compacted already; [`Error::FutureRevision`].
     pub fn compact(&self, revision: i64) -> Result<()> {
-        self.shared.compact(revision)
+        self.0.shared.compact(revision)
     }
 
-    /// A handle for [`concurrency`](crate::concurrency), and for asynchronous watches.
+    /// A handle for [`concurrency`](crate::concurrency), and for asynchronous writes and watches.
     pub fn kv(&self) -> DbKv {
-        DbKv(self.shared.clone())
+        DbKv(self.0.shared.clone())
+    }
+
+    fn write(&self, request: TxnRequest) -> Result<TxnResponse> {
+        check_txn(&request)?;
+        self.0.shared.queue.write(move |write| write.txn(&request))
     }
 }
 
-impl Drop for Db {
-    fn drop(&mut self) {
-        self.shared.committed.close();
-        self.shared.wake_worker();
-        _ = self.worker.take().map(JoinHandle::join);
+impl fmt::Debug for Db {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Db")
+            .field("engine", &self.0.engine.name())
+            .field("revision", &self.revision())
+            .field("compacted_revision", &self.compacted_revision())
+            .finish_non_exhaustive()
     }
 }

@@ -1,7 +1,7 @@
 //! The errors of the database.
 
 use oxetcd_mvcc::check::Invalid;
-use std::{io, sync::Arc};
+use std::{io, path::PathBuf, sync::Arc};
 
 /// With a record's metadata, this fits the 10 MiB that every engine accepts as a value.
 pub(crate) const MAX_REQUEST_BYTES: usize = 10_000_000;
@@ -41,12 +41,26 @@ pub enum Error {
     /// stored completely or not at all.
     #[error(transparent)]
     Storage(Arc<oxetcd_mvcc::Error>),
-    /// The background thread cannot be started.
+    /// A background thread cannot be started.
     #[error("cannot start a thread: {0}")]
     Thread(#[source] Arc<io::Error>),
-    /// The [`Db`](crate::Db) was dropped.
+    /// The last clone of the [`Db`](crate::Db) was dropped.
     #[error("the database is closed")]
     Closed,
+    /// A snapshot cannot be written or read, or is damaged. A running database continues.
+    #[error("snapshot {}: {source}", path.display())]
+    Snapshot {
+        /// The snapshot's file.
+        path: PathBuf,
+        /// The cause.
+        source: Arc<io::Error>,
+    },
+    /// The engine that a snapshot is to be copied into holds data.
+    #[error("a snapshot can only be restored into an empty engine")]
+    NotEmpty,
+    /// A restore into this engine has failed or was interrupted.
+    #[error("the engine holds only part of a snapshot; remove its files, and restore again")]
+    IncompleteRestore,
 }
 
 impl From<oxetcd_mvcc::Error> for Error {

@@ -1,10 +1,15 @@
 //! The database as the store of `oxetcd-concurrency`.
 
-use crate::{Error, Result, shared::Shared, wait::wait, watch};
+use crate::{
+    Error, Result,
+    shared::Shared,
+    wait::block_on,
+    watch,
+    writer::{Write, check_txn},
+};
 use futures::{
     FutureExt, StreamExt,
-    channel::mpsc,
-    future::{BoxFuture, lazy},
+    future::{self, BoxFuture},
     stream::{self, BoxStream},
 };
 use oxetcd_api::{
@@ -12,17 +17,18 @@ use oxetcd_api::{
     etcdserverpb::{RangeRequest, RangeResponse, TxnRequest, TxnResponse, WatchCreateRequest, WatchResponse},
 };
 use oxetcd_concurrency::{Kv, Leases, Renewal};
-use std::{sync::Arc, thread};
+use std::{fmt, sync::Arc, thread};
 
 /// A [`Kv`] with [`Leases`] over a [`Db`](crate::Db), for sessions, locks, elections and STM. Cheap to clone.
 ///
-/// Its futures work on any runtime. They wait for locks and events asynchronously, but block while the engine reads or
-/// syncs. Each session has a thread. Once the database is dropped, calls fail with [`Error::Closed`].
+/// Its futures work on any runtime. They wait for writes, locks and events without blocking; only a range reads the engine
+/// on the polling thread. A write that was polled once may commit even if its future is dropped, as by a timeout.
+/// Each session has a thread. Once the database is dropped, calls fail with [`Error::Closed`].
 ///
 /// ```
 /// use oxetcd_db::concurrency::{Error, Mutex, Session};
 ///
-/// # futures::executor::block_on(async {
+/// # oxetcd_db::block_on(async {
 /// let db = oxetcd_db::Db::open(oxetcd_db::Memory::new())?;
 /// let (first, second) = (Session::new(db.kv(), 60).await?, Session::new(db.kv(), 60).await?);
 /// let mut holder = Mutex::new(&first, "jobs");
@@ -34,9 +40,18 @@ use std::{sync::Arc, thread};
 pub struct DbKv(pub(crate) Arc<Shared>);
 
 impl DbKv {
-    fn call<T>(&self, call: impl FnOnce(&Shared) -> T + Send + 'static) -> BoxFuture<'static, T> {
+    fn write<T: Send + 'static>(
+        &self,
+        change: impl FnOnce(&mut Write<'_>) -> Result<T> + Send + 'static,
+    ) -> BoxFuture<'static, Result<T>> {
         let shared = self.0.clone();
-        lazy(move |_| call(&shared)).boxed()
+        async move { shared.queue.submit(change).await }.boxed()
+    }
+}
+
+impl fmt::Debug for DbKv {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("DbKv").field("revision", &self.0.revision()).finish_non_exhaustive()
     }
 }
 
@@ -44,11 +59,15 @@ impl Kv for DbKv {
     type Error = Error;
 
     fn range(&self, request: RangeRequest) -> BoxFuture<'static, Result<RangeResponse>> {
-        self.call(move |shared| shared.committed.range(&request))
+        let committed = self.0.committed.clone();
+        async move { committed.range(&request) }.boxed()
     }
 
     fn txn(&self, request: TxnRequest) -> BoxFuture<'static, Result<TxnResponse>> {
-        self.call(move |shared| shared.txn(&request))
+        match check_txn(&request) {
+            Ok(()) => self.write(move |write| write.txn(&request)),
+            Err(error) => future::err(error).boxed(),
+        }
     }
 
     fn watch(&self, request: WatchCreateRequest) -> BoxStream<'static, Result<WatchResponse>> {
@@ -56,24 +75,22 @@ impl Kv for DbKv {
     }
 
     fn spawn(&self, work: BoxFuture<'static, ()>) {
-        thread::spawn(move || wait(work, None));
+        thread::spawn(move || block_on(work));
     }
 }
 
 impl Leases for DbKv {
     fn grant(&self, ttl_s: i64) -> BoxFuture<'static, Result<LeaseId>> {
-        self.call(move |shared| shared.grant(ttl_s))
+        self.write(move |write| write.grant(ttl_s))
     }
 
     fn keep_alive(&self, lease: LeaseId) -> BoxStream<'static, Renewal> {
-        let Ok(first) = self.0.renew(lease) else { return stream::empty().boxed() };
-        let (session, later) = mpsc::channel(0);
-        self.0.sessions.lock().push((lease, session));
-        self.0.wake_worker();
+        let Ok(first) = self.0.deadlines.renew(lease) else { return stream::empty().boxed() };
+        let later = self.0.deadlines.keep_alive(lease);
         stream::iter([first]).chain(later).take_until(self.0.committed.stopped()).boxed()
     }
 
     fn revoke(&self, lease: LeaseId) -> BoxFuture<'static, Result<()>> {
-        self.call(move |shared| shared.revoke(lease))
+        self.write(move |write| write.revoke(lease))
     }
 }

@@ -4,16 +4,16 @@
 //! let db = oxetcd_db::Db::open(oxetcd_db::Memory::new())?;
 //! let first = db.put("greeting", "hello")?;
 //! db.put("greeting", "goodbye")?;
-//! assert_eq!(db.get("greeting")?.unwrap().value, "goodbye");
-//! assert_eq!(db.get_at("greeting", first)?.unwrap().value, "hello");
+//! assert_eq!(db.value("greeting")?, Some("goodbye".into()));
+//! assert_eq!(db.get_at("greeting", first)?.map(|old| old.value), Some("hello".into()));
 //! # Ok::<(), oxetcd_db::Error>(())
 //! ```
 //!
-//! For a file, open an engine such as `oxetcd_storage_bolt::Bolt::open("data.db")?` instead of [`Memory`].
+//! For a file, open an engine such as `oxetcd_db::Bolt::open("data.db")?` instead of [`Memory`].
 //!
 //! # Transactions, watches and leases
 //! ```
-//! use oxetcd_db::{Compare, Db, EventType, Memory, PutRequest, TxnRequest, WatchCreateRequest};
+//! use oxetcd_db::{Compare, Db, Memory, PutRequest, TxnRequest, WatchCreateRequest};
 //!
 //! let db = Db::open(Memory::new())?;
 //! let mut changes = db.watch(WatchCreateRequest::prefix("workers/"))?;
@@ -21,47 +21,90 @@
 //! let register = PutRequest::new("workers/1", "idle").with_lease(lease);
 //! assert!(db.txn(&TxnRequest::when([Compare::absent("workers/1")]).and_then(register))?.succeeded);
 //!
-//! assert_eq!(changes.next().unwrap()?.kv.unwrap().value, "idle");
+//! assert_eq!(changes.recv()?.value(), b"idle");
 //! db.revoke(lease)?; // As happens by itself after a minute without `db.renew(lease)`.
-//! assert_eq!(changes.next().unwrap()?.r#type(), EventType::Delete);
+//! assert!(changes.recv()?.is_delete());
 //! # Ok::<(), oxetcd_db::Error>(())
 //! ```
 //!
-//! [`Db::kv`] gives the sessions, locks, elections and STM of [`concurrency`]. They are async: without a runtime, use `block_on` of the
-//! crate `futures`.
+//! # Locks and async
+//! [`Db::kv`] gives async writes, and the sessions, locks, elections and STM of [`concurrency`]. They work on any runtime,
+//! or with [`block_on`].
+//! ```
+//! use oxetcd_db::{Db, Memory, block_on, concurrency::{Mutex, Session}};
+//!
+//! let db = Db::open(Memory::new())?;
+//! let session = block_on(Session::new(db.kv(), 60))?;
+//! let mut mutex = Mutex::new(&session, "jobs");
+//! block_on(mutex.lock())?;
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! ```
+//!
+//! # Retention and snapshots
+//! A snapshot moves the data to another engine, or with `etcdutl snapshot restore` to a cluster.
+//! ```no_run
+//! use oxetcd_db::{Bolt, Db, Memory, Retention};
+//!
+//! let db = Db::builder().retention(Retention::Revisions(10_000)).open(Bolt::open("data.db")?)?;
+//! let revision = db.save_snapshot("backup.db")?;
+//! assert_eq!(Db::restore("backup.db", Memory::new())?.revision(), revision);
+//! # Ok::<(), oxetcd_db::Error>(())
+//! ```
 //!
 //! # Guarantees
 //! * A write is synced to the engine when its call returns. No read or watcher sees it earlier.
-//! * Writes run one at a time, each with its own sync; a transaction writes many keys with one. Reads do not wait for them.
-//! * Every revision is kept until [`Db::compact`] removes it. The index of all keys is in memory.
-//! * After the engine has failed, every call returns [`Error::Storage`]. Drop the database, and open it again.
-//!   If its disk is full, free some space on it first: deletions need some too.
+//! * Writes apply one at a time, and those that wait together share one sync. Reads and renewals do not wait for them.
+//! * Every revision is kept until [`Db::compact`] or the [`Retention`] removes it. The index of all keys is in memory.
+//! * A lease ages only while the database is open. A crash, or closing a full engine, gives it its full TTL again.
+//! * After the engine has failed, every call returns [`Error::Storage`]. Drop all clones of the database, and open it
+//!   again. If the engine was full, compact before you write.
 //!
-//! Calls block. One background thread expires leases and serves watchers that are behind.
+//! The calls of [`Db`] block. Three background threads commit, keep the leases, and serve watchers that are behind; with a
+//! retention, a fourth compacts.
 
 mod committed;
 mod db;
+mod deadlines;
 mod error;
 mod kv;
-mod leases;
+mod meta;
+mod queue;
+mod reserve;
+mod retention;
+mod running;
 mod shared;
+mod snapshot;
 mod wait;
 mod watch;
-mod worker;
+mod writer;
 
-pub use db::Db;
+#[doc(no_inline)]
+pub use bytes::Bytes;
+pub use db::{Db, DbBuilder};
 pub use error::{Error, Result};
+pub use futures;
 pub use kv::DbKv;
 #[doc(no_inline)]
 pub use oxetcd_api::{
     LeaseId,
     etcdserverpb::{
-        Compare, DeleteRangeRequest, PutRequest, RangeRequest, RangeResponse, TxnRequest, TxnResponse,
-        WatchCreateRequest, response_op::Response,
+        self, Compare, DeleteRangeRequest, DeleteRangeResponse, PutRequest, PutResponse, RangeRequest,
+        RangeResponse, RequestOp, ResponseHeader, ResponseOp, TxnRequest, TxnResponse, WatchCreateRequest,
+        WatchResponse,
+        range_request::{SortOrder, SortTarget},
+        response_op::Response,
+        watch_create_request::FilterType,
     },
     mvccpb::{Event, KeyValue, event::EventType},
 };
 pub use oxetcd_concurrency as concurrency;
 #[doc(no_inline)]
+pub use oxetcd_mvcc::{Error as StoreError, check::Invalid};
+pub use oxetcd_storage as storage;
+#[doc(no_inline)]
 pub use oxetcd_storage::{Engine, Memory};
+#[doc(no_inline)]
+pub use oxetcd_storage_bolt::Bolt;
+pub use retention::Retention;
+pub use wait::block_on;
 pub use watch::Watch;

@@ -1,23 +1,15 @@
-//! The state that the database, its handles and its thread share, and the one path of all writes.
+//! The state that the database, its handles and its threads share.
 
-use crate::{Error, Result, committed::Committed, error::MAX_REQUEST_BYTES};
-use futures::channel::mpsc::Sender;
-use oxetcd_api::{
-    EventBatch, LeaseId,
-    etcdserverpb::{TxnRequest, TxnResponse},
+use crate::{
+    Error, Result, committed::Committed, deadlines::Deadlines, meta, queue::Queue, reserve::WithReserve,
+    wait::Signal, writer::Writer,
 };
-use oxetcd_concurrency::Renewal;
 use oxetcd_lease::{LeaseBook, LeaseConfig};
-use oxetcd_mvcc::{Compaction, LeaseBinding, Progress, Ranges, Store, check};
-use oxetcd_storage::{Buffer, Durability, Engine, Step};
-use oxetcd_watch::Hub;
+use oxetcd_mvcc::{Compaction, Progress, Store};
+use oxetcd_storage::{Buffer, Engine, Table};
+use oxetcd_watch::{History, Hub};
 use parking_lot::Mutex;
-use prost::Message;
-use std::{
-    sync::{Arc, mpsc::SyncSender},
-    thread,
-    time::{Duration, Instant},
-};
+use std::{sync::Arc, thread, time::Duration};
 
 /// Records that a compaction processes while writes wait.
 const COMPACTION_RECORDS: usize = 1000;
@@ -26,118 +18,68 @@ const COMPACTION_RETRY: Duration = Duration::from_millis(1);
 
 pub(crate) struct Shared {
     pub(crate) committed: Arc<Committed>,
+    pub(crate) deadlines: Arc<Deadlines>,
+    pub(crate) queue: Queue,
     pub(crate) hub: Arc<Hub>,
-    /// Its lock is the writer's.
-    pub(crate) book: Mutex<LeaseBook>,
-    /// The leases that the worker renews, each for as long as its receiver exists.
-    pub(crate) sessions: Mutex<Vec<(LeaseId, Sender<Renewal>)>>,
+    /// Raised when a watcher is behind.
+    pub(crate) lagging: Arc<Signal>,
     /// Compactions run in order. One that was interrupted goes before the next, so that a full disk does not prevent opening.
-    compacting: Mutex<Option<Compaction>>,
-    worker: SyncSender<()>,
-    opened: Instant,
-}
-
-/// One write in progress.
-pub(crate) struct Write<'a> {
-    pub(crate) store: &'a Store,
-    pub(crate) book: &'a mut LeaseBook,
-    pub(crate) events: Vec<EventBatch>,
-}
-
-impl<'a> Write<'a> {
-    pub(crate) fn step(&self) -> Step<'a> {
-        self.store.buffer().begin()
-    }
+    pub(crate) compacting: Mutex<Option<Compaction>>,
 }
 
 impl Shared {
-    pub(crate) fn open(engine: Arc<dyn Engine>, worker: SyncSender<()>) -> Result<Self> {
-        let buffer = Arc::new(Buffer::new(engine));
-        let mut book = LeaseBook::open(&buffer, LeaseConfig { min_ttl_s: 1, ..LeaseConfig::default() })?;
-        let (store, interrupted) = Store::open(buffer, &mut |key, id| _ = book.attach(id, key))?;
-        let (committed, waker) = (Arc::new(Committed::new(store)), worker.clone());
-        book.promote(0, 0);
-        Ok(Shared {
-            hub: Hub::new(committed.clone(), move || _ = waker.try_send(())),
-            committed,
-            book: Mutex::new(book),
-            sessions: Mutex::default(),
-            compacting: Mutex::new(interrupted),
-            worker,
-            opened: Instant::now(),
-        })
-    }
-
-    pub(crate) fn now_ms(&self) -> u64 {
-        u64::try_from(self.opened.elapsed().as_millis()).unwrap_or(u64::MAX)
-    }
-
-    pub(crate) fn wake_worker(&self) {
-        // A full channel holds a wake-up already.
-        _ = self.worker.try_send(());
-    }
-
-    /// Runs `change`, commits it, and only then shows it to readers and watchers.
-    pub(crate) fn write<T>(&self, change: impl FnOnce(&mut Write<'_>) -> Result<T>) -> Result<T> {
-        let mut book = self.book.lock();
-        self.committed.with(|store| {
-            let mut write = Write { store, book: &mut book, events: Vec::new() };
-            let outcome = change(&mut write)?;
-            store.buffer().commit(Durability::Synced)?;
-            self.committed.advance(store);
-            self.hub.publish(write.events);
-            Ok(outcome)
-        })
-    }
-
-    pub(crate) fn txn(&self, request: &TxnRequest) -> Result<TxnResponse> {
-        check::txn(request, usize::MAX)?;
-        if request.encoded_len() > MAX_REQUEST_BYTES {
-            return Err(Error::TooLarge(request.encoded_len()));
+    pub(crate) fn open(engine: &Arc<dyn Engine>) -> Result<Self> {
+        if engine.get(Table::Meta, meta::RESTORING)?.is_some() {
+            return Err(Error::IncompleteRestore);
         }
-        self.write(|write| {
-            let (response, events) =
-                write.store.apply_txn(&write.step(), request, &mut Bindings(write.book), Ranges::Execute)?;
-            write.events.extend(events);
-            Ok(response)
+        let with_reserve = Arc::new(WithReserve::new(engine.clone()));
+        let buffer = Arc::new(Buffer::new(with_reserve.clone()));
+        let open_book = || LeaseBook::open(&buffer, LeaseConfig { min_ttl_s: 1, ..LeaseConfig::default() });
+        let mut book = open_book()?;
+        let (store, interrupted) = Store::open(buffer.clone(), &mut |key, id| _ = book.attach(id, key))?;
+        if store.compacted() > 0 {
+            with_reserve.note_garbage();
+        }
+        let remaining_ms = meta::take_lease_times(&**engine, store.revision())?;
+        let committed = Arc::new(Committed::new(store));
+        let deadlines = Arc::new(Deadlines::new(committed.clone(), open_book()?, &remaining_ms));
+        let lagging = Arc::new(Signal::default());
+        let signal = lagging.clone();
+        let hub = Hub::new(committed.clone(), move || signal.raise());
+        let writer =
+            Writer { book, committed: committed.clone(), deadlines: deadlines.clone(), hub: hub.clone() };
+        Ok(Shared {
+            committed,
+            deadlines,
+            queue: Queue::new(writer),
+            hub,
+            lagging,
+            compacting: Mutex::new(interrupted),
         })
     }
 
     pub(crate) fn compact(&self, revision: i64) -> Result<()> {
         let mut interrupted = self.compacting.lock();
+        self.committed.check()?;
         interrupted.take().map(|compaction| self.finish(compaction)).transpose()?;
-        self.finish(self.write(|write| Ok(write.store.compact(&write.step(), revision)?))?)
+        // Alone, or it could name an uncommitted revision, and so compact the one that readers see.
+        self.finish(self.queue.write_alone(|write| Ok(write.store.compact(&write.step(), revision)?))?)
     }
 
     fn finish(&self, mut compaction: Compaction) -> Result<()> {
         loop {
-            match self.write(|_| Ok(compaction.run_batch(COMPACTION_RECORDS)?))? {
+            let progress;
+            (progress, compaction) =
+                self.queue.write(move |_| Ok((compaction.run_batch(COMPACTION_RECORDS)?, compaction)))?;
+            match progress {
                 Progress::More => {}
                 Progress::Waiting => thread::sleep(COMPACTION_RETRY),
                 Progress::Done => return Ok(()),
             }
         }
     }
-}
 
-/// Keeps the book's attachments equal to the store's.
-pub(crate) struct Bindings<'a>(pub(crate) &'a mut LeaseBook);
-
-impl LeaseBinding for Bindings<'_> {
-    fn exists(&self, id: LeaseId) -> bool {
-        self.0.contains(id)
-    }
-
-    fn lease_of(&self, key: &[u8]) -> Option<LeaseId> {
-        Some(self.0.lease_of(key).unwrap_or(0))
-    }
-
-    fn attach(&mut self, id: LeaseId, key: &[u8]) {
-        // The store has checked that the lease exists.
-        _ = self.0.attach(id, key);
-    }
-
-    fn detach(&mut self, _: LeaseId, key: &[u8]) {
-        self.0.detach(key);
+    pub(crate) fn revision(&self) -> i64 {
+        self.committed.current_revision()
     }
 }

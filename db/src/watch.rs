@@ -13,6 +13,7 @@ use oxetcd_api::{
 use oxetcd_watch::{QueueLimit, ReplyBody, ReplyQueue, WatchReply};
 use prost::Message;
 use std::{
+    fmt,
     sync::Arc,
     task::{Poll, ready},
     time::{Duration, Instant},
@@ -36,6 +37,14 @@ impl Watch {
         Watch { responses, events: Vec::new().into_iter(), end: None }
     }
 
+    /// Blocks until the next change. Unlike `next`, it needs no `Option`.
+    ///
+    /// # Errors
+    /// The one that has ended the watch, at every call.
+    pub fn recv(&mut self) -> Result<Event> {
+        self.next_before(None).unwrap_or_else(|| Err(self.end.clone().unwrap_or(Error::Closed)))
+    }
+
     /// As `next`, but `None` means only that nothing has changed within `timeout`. A watch that has ended repeats its error.
     pub fn next_timeout(&mut self, timeout: Duration) -> Option<Result<Event>> {
         self.next_before(Instant::now().checked_add(timeout)).or_else(|| self.end.clone().map(Err))
@@ -56,6 +65,12 @@ impl Watch {
             };
             return Some(Err(self.end.insert(error).clone()));
         }
+    }
+}
+
+impl fmt::Debug for Watch {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Watch").field("end", &self.end).finish_non_exhaustive()
     }
 }
 

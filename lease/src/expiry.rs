@@ -84,6 +84,19 @@ impl LeaseBook {
         Ok(Renewal { ttl_s, clear_checkpoint })
     }
 
+    /// Milliseconds until a lease expires; `None` when there is no such lease, or this is not the primary.
+    pub fn remaining_ms(&self, now_ms: u64, id: LeaseId) -> Option<u64> {
+        self.leases.get(id).filter(|_| self.primary).map(|lease| lease.deadline_ms.saturating_sub(now_ms))
+    }
+
+    /// Continues a lease from an earlier [`LeaseBook::remaining_ms`], with at most its TTL. It stores nothing, and does
+    /// nothing when there is no such lease, or this is not the primary.
+    pub fn resume(&mut self, now_ms: u64, id: LeaseId, remaining_ms: u64) {
+        if let Some(ttl_ms) = self.leases.get(id).filter(|_| self.primary).map(Lease::ttl_ms) {
+            self.refresh(now_ms, id, remaining_ms.min(ttl_ms));
+        }
+    }
+
     /// Reports that the checkpoint of 0 requested by the renewal at `renewed_ms` has been applied. Later renewals need
     /// not clear older checkpoints, which either preceded it in the log or will never commit.
     pub fn checkpoint_cleared(&mut self, renewed_ms: u64, id: LeaseId) {

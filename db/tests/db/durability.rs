@@ -1,53 +1,12 @@
 //! What is visible before a commit, and what remains after a failure or reopening.
 
-use bytes::Bytes;
+use crate::hooked::{Hooked, full};
 use oxetcd_db::{Db, Engine, Error, Memory, WatchCreateRequest};
-use oxetcd_storage::{Batch, Checkpoint, Durability, Size, Table, Visit};
-use parking_lot::Mutex;
 use std::{
     sync::{Arc, Barrier},
     thread,
     time::Duration,
 };
-
-type Stored<T> = oxetcd_storage::Result<T>;
-type Hook = Box<dyn FnMut() -> Stored<()> + Send>;
-
-/// An engine that calls a hook before each commit.
-#[derive(Default)]
-struct Hooked(Memory, Mutex<Option<Hook>>);
-
-impl Engine for Hooked {
-    fn name(&self) -> &'static str {
-        "hooked"
-    }
-
-    fn get(&self, table: Table, key: &[u8]) -> Stored<Option<Bytes>> {
-        self.0.get(table, key)
-    }
-
-    fn scan(&self, table: Table, from: &[u8], to: Option<&[u8]>, visit: &mut Visit<'_>) -> Stored<()> {
-        self.0.scan(table, from, to, visit)
-    }
-
-    fn commit(&self, batch: &Batch, durability: Durability) -> Stored<()> {
-        assert_eq!(durability, Durability::Synced);
-        self.1.lock().as_mut().map_or(Ok(()), |hook| hook())?;
-        self.0.commit(batch, durability)
-    }
-
-    fn size(&self) -> Stored<Size> {
-        self.0.size()
-    }
-
-    fn checkpoint(&self) -> Stored<Box<dyn Checkpoint>> {
-        self.0.checkpoint()
-    }
-}
-
-fn full() -> oxetcd_storage::Error {
-    oxetcd_storage::Error::Full("injected".into())
-}
 
 #[test]
 fn a_write_that_fails_to_commit_is_never_seen() -> Result<(), Error> {

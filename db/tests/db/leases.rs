@@ -1,11 +1,13 @@
 //! Expiry, sessions and locks.
 #![expect(clippy::disallowed_methods, reason = "the database needs no runtime")]
 
+use crate::hooked::{Hooked, full};
 use futures::{StreamExt, executor::block_on};
 use oxetcd_db::{
     Db, Error, EventType, Memory, WatchCreateRequest,
     concurrency::{Leases, Session, contract},
 };
+use std::{sync::Arc, time::Instant};
 
 #[test]
 fn an_expired_lease_deletes_its_keys_in_one_revision() -> Result<(), Error> {
@@ -41,4 +43,37 @@ fn the_handle_keeps_the_contract_of_concurrency() -> Result<(), Error> {
     block_on(contract::kv(&db.kv()));
     block_on(contract::leases(&db.kv()));
     Ok(())
+}
+
+/// Opens and closes the database until a lease of 3600 seconds has aged by two, which no single run need take.
+fn aged_lease() -> Result<(Arc<Hooked>, i64), Error> {
+    let engine = Arc::new(Hooked::default());
+    let lease = Db::open_dyn(engine.clone())?.grant(3600)?;
+    assert!((0..2100).any(|_| Db::open_dyn(engine.clone()).unwrap().time_to_live(lease).unwrap() < 3598));
+    Ok((engine, lease))
+}
+
+#[test]
+fn a_lease_ends_across_runs_of_less_than_a_second() -> Result<(), Error> {
+    let engine = Arc::new(Memory::new());
+    Db::open_dyn(engine.clone())?.grant(1)?;
+    // Every run counts for a millisecond at least.
+    assert!((0..1100).any(|_| Db::open_dyn(engine.clone()).unwrap().leases().unwrap().is_empty()));
+    Ok(())
+}
+
+#[test]
+fn a_run_that_stores_no_times_gives_the_full_ttl() -> Result<(), Error> {
+    let (engine, lease) = aged_lease()?;
+    let db = Db::open_dyn(engine.clone())?;
+    *engine.1.lock() = Some(Box::new(|| Err(full())));
+    db.renew(lease)?;
+    drop(db);
+    *engine.1.lock() = None;
+    let began = Instant::now();
+    let remaining_s = Db::open_dyn(engine.clone())?.time_to_live(lease)?;
+    assert!(remaining_s + began.elapsed().as_secs() as i64 >= 3599);
+    // That run has stored its times, which a full engine cannot delete.
+    *engine.1.lock() = Some(Box::new(|| Err(full())));
+    Db::open_dyn(engine)?.renew(lease)
 }

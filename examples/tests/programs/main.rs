@@ -2,6 +2,7 @@
 
 mod client;
 mod db;
+mod db_to_member;
 mod embedded;
 mod faults;
 mod lease;

@@ -1,0 +1,116 @@
+//! Gets a compaction through a full engine.
+//!
+//! Engines keep a small reserve for batches that delete. That is not enough by itself, so a batch that was refused as
+//! full is tried again in three ways:
+//!
+//! * **With a deletion.** A compaction's first and last commit only set a marker in table `meta`.
+//! * **In pieces.** A tree copies every page that it deletes from, which for a whole batch can exceed the reserve.
+//! * **After a defragmentation.** A log-structured engine frees nothing before that, nor does a tree whose pages all keep
+//!   some records.
+
+use bytes::Bytes;
+use oxetcd_storage::{
+    Batch, Checkpoint, Durability, Engine, Error, Op, Remote, Result, Size, Table, Visit, VisitFound,
+};
+use std::sync::{
+    Arc,
+    atomic::{AtomicBool, Ordering::Relaxed},
+};
+
+/// Deletions in one piece.
+const PIECE_RECORDS: usize = 16;
+/// A key that table `meta` never has.
+const ABSENT: &[u8] = b"dbAbsent";
+
+/// Lets a small batch use the engine's reserve, by a deletion that changes nothing.
+pub(crate) fn admit(batch: &mut Batch) -> &Batch {
+    batch.delete(Table::Meta, ABSENT)
+}
+
+/// An engine whose commits are retried when it is full.
+pub(crate) struct WithReserve {
+    engine: Arc<dyn Engine>,
+    /// Whether records were removed since the last defragmentation. Otherwise another would gain nothing.
+    has_garbage: AtomicBool,
+}
+
+/// Only a compaction deletes records.
+fn is_compacted(op: &Op) -> bool {
+    op.table == Table::Key && op.value.is_none()
+}
+
+impl WithReserve {
+    pub(crate) fn new(engine: Arc<dyn Engine>) -> Self {
+        WithReserve { engine, has_garbage: AtomicBool::new(false) }
+    }
+
+    pub(crate) fn note_garbage(&self) {
+        self.has_garbage.store(true, Relaxed);
+    }
+
+    fn commit_whole(&self, batch: &Batch, durability: Durability) -> Result<()> {
+        let mut outcome = self.engine.commit(batch, durability);
+        if matches!(outcome, Err(Error::Full(_))) && batch.ops().iter().all(|op| op.table == Table::Meta) {
+            outcome = self.engine.commit(admit(&mut batch.clone()), durability);
+        }
+        if matches!(outcome, Err(Error::Full(_))) && self.has_garbage.swap(false, Relaxed) {
+            let before_bytes = self.engine.size()?.total_bytes;
+            self.engine.defragment()?;
+            if self.engine.size()?.total_bytes < before_bytes {
+                outcome = self.engine.commit(batch, durability);
+            }
+        }
+        if outcome.is_ok() && batch.ops().iter().any(is_compacted) {
+            self.note_garbage();
+        }
+        outcome
+    }
+
+    /// Compacted records need not go atomically: the compaction's marker is durable by then, and they go in revision
+    /// order, so no tombstone goes before its put. The rest, with the marker of its end, follows as one batch.
+    fn commit_in_pieces(&self, batch: &Batch, durability: Durability) -> Result<()> {
+        let (compacted, rest): (Vec<_>, Vec<_>) = batch.ops().iter().cloned().partition(is_compacted);
+        let mut pieces = compacted.chunks(PIECE_RECORDS).chain([&*rest]).filter(|piece| !piece.is_empty());
+        pieces.try_for_each(|piece| self.commit_whole(&piece.iter().cloned().collect(), durability))
+    }
+}
+
+impl Engine for WithReserve {
+    fn commit(&self, batch: &Batch, durability: Durability) -> Result<()> {
+        if batch.ops().iter().filter(|op| is_compacted(op)).count() <= PIECE_RECORDS {
+            return self.commit_whole(batch, durability);
+        }
+        match self.engine.commit(batch, durability) {
+            Err(Error::Full(_)) => self.commit_in_pieces(batch, durability),
+            outcome => outcome.inspect(|()| self.note_garbage()),
+        }
+    }
+
+    fn name(&self) -> &'static str {
+        self.engine.name()
+    }
+
+    fn get(&self, table: Table, key: &[u8]) -> Result<Option<Bytes>> {
+        self.engine.get(table, key)
+    }
+
+    fn get_many(&self, table: Table, keys: &[&[u8]], visit: &mut VisitFound<'_>) -> Result<()> {
+        self.engine.get_many(table, keys, visit)
+    }
+
+    fn scan(&self, table: Table, from: &[u8], to: Option<&[u8]>, visit: &mut Visit<'_>) -> Result<()> {
+        self.engine.scan(table, from, to, visit)
+    }
+
+    fn size(&self) -> Result<Size> {
+        self.engine.size()
+    }
+
+    fn checkpoint(&self) -> Result<Box<dyn Checkpoint>> {
+        self.engine.checkpoint()
+    }
+
+    fn remote(&self) -> Option<&dyn Remote> {
+        self.engine.remote()
+    }
+}

@@ -1,0 +1,64 @@
+//! Snapshots in etcd's format: a bbolt file with a bucket for each table, followed by its SHA-256.
+
+mod restore;
+mod save;
+
+pub(crate) use restore::restore;
+pub(crate) use save::save;
+
+use crate::{Error, meta};
+use oxetcd_api::leasepb::Lease;
+use oxetcd_storage::{Table, Visit};
+use prost::Message;
+use sha2::{Digest, Sha256};
+use std::{
+    io::{self, Write},
+    ops::ControlFlow,
+    path::Path,
+    sync::Arc,
+};
+
+/// Passes a record to `visit` as it belongs in a copy, if it does.
+///
+/// Users and roles stay although a `Db` ignores them, or a way back to a cluster would turn its authentication off.
+fn copy_record(table: Table, key: &[u8], value: &[u8], visit: &mut Visit<'_>) -> ControlFlow<()> {
+    match table {
+        // They describe the members of another cluster. An alarm would make the next one refuse writes.
+        Table::Members | Table::MembersRemoved | Table::Alarm => ControlFlow::Continue(()),
+        Table::Meta if meta::ALL.contains(&key) => ControlFlow::Continue(()),
+        Table::Lease => match Lease::decode(value) {
+            // A `Db` renews without clearing a member's checkpoint, by which the next cluster would cut the lease short.
+            Ok(lease) => visit(key, &Lease { remaining_ttl: 0, ..lease }.encode_to_vec()),
+            Err(_) => visit(key, value),
+        },
+        _ => visit(key, value),
+    }
+}
+
+fn failed(path: &Path, source: io::Error) -> Error {
+    Error::Snapshot { path: path.to_owned(), source: Arc::new(source) }
+}
+
+fn from_bolt(error: oxetcd_storage_bolt::Error) -> io::Error {
+    match error {
+        oxetcd_storage_bolt::Error::Io(error) => error,
+        error if error.is_damage() => io::Error::new(io::ErrorKind::InvalidData, error),
+        error => io::Error::other(error),
+    }
+}
+
+/// Hashes what is written to `out`.
+struct Hashing<W> {
+    out: W,
+    hash: Sha256,
+}
+
+impl<W: Write> Write for Hashing<W> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.out.write(bytes).inspect(|written| self.hash.update(&bytes[..*written]))
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.out.flush()
+    }
+}

@@ -1,0 +1,91 @@
+//! Copies a snapshot file into an empty engine.
+
+use super::{Hashing, copy_record, failed, from_bolt};
+use crate::{Error, Result, meta};
+use oxetcd_storage::{Batch, Durability, Engine, Table};
+use oxetcd_storage_bolt::{Reader, TRAILER_BYTES, has_trailer};
+use sha2::{Digest, Sha256};
+use std::{
+    fs::File,
+    io::{self, ErrorKind, Read},
+    ops::ControlFlow,
+    path::Path,
+};
+
+/// Bytes of records in one commit.
+const BATCH_BYTES: usize = 4 << 20;
+/// Divides the length of a database without a checksum.
+const SECTOR_BYTES: u64 = 512;
+
+/// The copy takes several commits. The first sets a marker and the last deletes it, so that a part never opens as the whole.
+pub(crate) fn restore(path: &Path, engine: &dyn Engine) -> Result<()> {
+    check_empty(engine)?;
+    let reader = open_verified(path).map_err(|error| failed(path, error))?;
+    let unreadable = |error| failed(path, from_bolt(error));
+    let mut batch = Batch::new();
+    let mut batch_bytes = 0;
+    batch.put(Table::Meta, meta::RESTORING, "1");
+    for table in Table::ALL {
+        let bucket = table.name().as_bytes();
+        // Older releases of etcd lack some.
+        if !reader.has_bucket(bucket).map_err(unreadable)? {
+            continue;
+        }
+        let mut committed = Ok(());
+        let mut put = |key: &[u8], value: &[u8]| {
+            batch.put(table, key.to_vec(), value.to_vec());
+            batch_bytes += key.len() + value.len();
+            if batch_bytes >= BATCH_BYTES {
+                committed = engine.commit(&std::mem::take(&mut batch), Durability::Synced);
+                batch_bytes = 0;
+            }
+            if committed.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+        };
+        reader
+            .scan(bucket, b"", |key, value| copy_record(table, key, value, &mut put))
+            .map_err(unreadable)?;
+        committed?;
+    }
+    Ok(engine.commit(batch.delete(Table::Meta, meta::RESTORING), Durability::Synced)?)
+}
+
+fn check_empty(engine: &dyn Engine) -> Result<()> {
+    if engine.get(Table::Meta, meta::RESTORING)?.is_some() {
+        return Err(Error::IncompleteRestore);
+    }
+    let mut outcome = Ok(());
+    for table in Table::ALL {
+        engine.scan(table, b"", None, &mut |_, _| {
+            outcome = Err(Error::NotEmpty);
+            ControlFlow::Break(())
+        })?;
+    }
+    outcome
+}
+
+/// Checks the pages, and the checksum if there is one: the file of a stopped member has none.
+fn open_verified(path: &Path) -> io::Result<Reader> {
+    let invalid = |reason| Err(io::Error::new(ErrorKind::InvalidData, reason));
+    let reader = Reader::open(path).map_err(from_bolt)?;
+    let mut file = File::open(path)?;
+    let file_bytes = file.metadata()?.len();
+    if has_trailer(file_bytes) {
+        let mut hashing = Hashing { out: io::sink(), hash: Sha256::new() };
+        io::copy(&mut file.by_ref().take(file_bytes - TRAILER_BYTES), &mut hashing)?;
+        let mut stated = Vec::new();
+        file.read_to_end(&mut stated)?;
+        if hashing.hash.finalize()[..] != stated[..] {
+            return invalid("it differs from its checksum");
+        }
+    } else if !file_bytes.is_multiple_of(SECTOR_BYTES) {
+        return invalid("it is truncated");
+    }
+    reader.check().map_err(from_bolt)?;
+    if !reader.has_bucket(Table::Key.name().as_bytes()).map_err(from_bolt)? {
+        return invalid("it is a bbolt file, but not one of etcd");
+    }
+    if reader.get(Table::Meta.name().as_bytes(), meta::RESTORING).map_err(from_bolt)?.is_some() {
+        return invalid("it is itself an incomplete copy of a snapshot");
+    }
+    Ok(reader)
+}

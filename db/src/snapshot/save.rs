@@ -1,0 +1,53 @@
+//! Writes a checkpoint to a snapshot file.
+
+use super::{Hashing, copy_record, failed, from_bolt};
+use crate::Result;
+use oxetcd_storage::{Checkpoint, Table, Visit};
+use oxetcd_storage_bolt::{ExportError, Reader, has_trailer};
+use sha2::{Digest, Sha256};
+use std::{
+    fs::File,
+    io::{self, BufWriter, ErrorKind, Write},
+    path::Path,
+};
+
+/// Writes under a temporary name first, so that a failure leaves the previous snapshot intact.
+pub(crate) fn save(checkpoint: &dyn Checkpoint, path: &Path) -> Result<()> {
+    let save = || {
+        let path = std::path::absolute(path)?;
+        check_replaceable(&path)?;
+        let dir = path.parent().unwrap_or(&path);
+        let temporary = tempfile::Builder::new().prefix("snapshot-").suffix(".part").tempfile_in(dir)?;
+        write(checkpoint, temporary.as_file())?;
+        temporary.persist(&path)?;
+        File::open(dir)?.sync_all()
+    };
+    save().map_err(|error| failed(path, error))
+}
+
+/// A mistaken path could name a file of the database itself.
+fn check_replaceable(path: &Path) -> io::Result<()> {
+    let Ok(found) = path.metadata() else { return Ok(()) };
+    if found.is_file() && (found.len() == 0 || has_trailer(found.len()) && Reader::open(path).is_ok()) {
+        return Ok(());
+    }
+    Err(io::Error::new(ErrorKind::AlreadyExists, "it exists, and is not an earlier snapshot"))
+}
+
+fn write(checkpoint: &dyn Checkpoint, file: &File) -> io::Result<()> {
+    let buckets = Table::ALL.map(Table::name);
+    let scan = |bucket: usize, visit: &mut Visit<'_>| {
+        let table = Table::ALL[bucket];
+        checkpoint.scan(table, b"", &mut |key, value| copy_record(table, key, value, visit))
+    };
+    let out = Hashing { out: BufWriter::new(file), hash: Sha256::new() };
+    let layout = oxetcd_storage_bolt::plan(&buckets, scan);
+    let written = layout.and_then(|layout| oxetcd_storage_bolt::write(&buckets, layout, out, scan));
+    let Hashing { mut out, hash } = written.map_err(|error| match error {
+        ExportError::Scan(error) => io::Error::other(error),
+        ExportError::Bolt(error) => from_bolt(error),
+    })?;
+    out.write_all(&hash.finalize())?;
+    out.flush()?;
+    file.sync_all()
+}

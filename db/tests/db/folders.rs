@@ -1,0 +1,152 @@
+//! Engines in folders that hold more than their own files.
+
+use crate::Outcome;
+use oxetcd_db::{Bolt, Db, Engine, storage};
+use oxetcd_storage_lmdb::Lmdb;
+use oxetcd_storage_sled::Sled;
+use std::{
+    fs::{self, File},
+    io,
+    path::{Path, PathBuf},
+    sync::Arc,
+    time::SystemTime,
+};
+use tempfile::TempDir;
+
+fn open(engine: &str, dir: &Path) -> storage::Result<Arc<dyn Engine>> {
+    Ok(match engine {
+        "bolt" => Arc::new(Bolt::open(dir.join("data.db"))?),
+        "lmdb" => Arc::new(Lmdb::open(dir, Default::default())?),
+        _ => Arc::new(Sled::open(dir, Default::default())?),
+    })
+}
+
+fn copy(from: &Path, to: &Path) -> io::Result<()> {
+    if from.is_file() {
+        return fs::copy(from, to).map(drop);
+    }
+    fs::create_dir_all(to)?;
+    fs::read_dir(from)?.flatten().try_for_each(|entry| copy(&entry.path(), &to.join(entry.file_name())))
+}
+
+/// A database at revision 3, and its backup at revision 2 as the generation `old`.
+struct Folder(&'static str, TempDir);
+
+impl Folder {
+    fn new(engine: &'static str) -> Outcome<Self> {
+        let folder = Folder(engine, tempfile::tempdir()?);
+        Db::open_dyn(folder.open()?)?.put("key", "old")?;
+        copy(&folder.generation("1"), &folder.generation("old"))?;
+        Db::open_dyn(folder.open()?)?.put("key", "new")?;
+        Ok(folder)
+    }
+
+    fn open(&self) -> storage::Result<Arc<dyn Engine>> {
+        open(self.0, self.1.path())
+    }
+
+    fn revision(&self) -> Outcome<i64> {
+        Ok(Db::open_dyn(self.open()?)?.revision())
+    }
+
+    fn generation(&self, number: &str) -> PathBuf {
+        self.1.path().join(if self.0 == "lmdb" {
+            format!("data.{number}.mdb")
+        } else {
+            format!("db.{number}")
+        })
+    }
+}
+
+#[test]
+fn no_database_is_created_beside_another_engines_but_an_existing_one_opens() -> Outcome {
+    let engines = ["bolt", "lmdb", "sled"];
+    let all = tempfile::tempdir()?;
+    for first in engines {
+        let dir = tempfile::tempdir()?;
+        open(first, dir.path())?;
+        for second in engines.into_iter().filter(|second| *second != first) {
+            let error = open(second, dir.path()).err().expect(second).to_string();
+            assert!(error.contains(&format!("is a database of {first}")), "{error}");
+        }
+        copy(dir.path(), all.path())?;
+    }
+    Ok(engines.into_iter().try_for_each(|engine| open(engine, all.path()).map(drop))?)
+}
+
+#[test]
+fn copies_and_stray_files_are_neither_opened_nor_removed() -> Outcome {
+    for folder in [Folder::new("lmdb")?, Folder::new("sled")?] {
+        let copies =
+            ["0", "01", "+1", "2", "20260101", "18446744073709551615"].map(|name| folder.generation(name));
+        copies.iter().try_for_each(|path| copy(&folder.generation("old"), path))?;
+        let files = [
+            "db.7",
+            "db.7.tmp",
+            "data.7.mdb",
+            "data.7.mdb.bak",
+            "data.7.mdb.tmp",
+            "db.8/notes",
+            "db.2.tmp/notes",
+            "data.8.mdb/notes",
+        ]
+        .map(|name| folder.1.path().join(name));
+        for path in &files {
+            fs::create_dir_all(path.parent().unwrap())?;
+            fs::write(path, "mine")?;
+        }
+        assert!(folder.open()?.defragment().is_err(), "a copy has the next generation's name");
+        assert_eq!(folder.revision()?, 3);
+        copies.iter().chain(&files).for_each(|path| assert!(path.exists(), "{path:?}"));
+    }
+    Ok(())
+}
+
+#[test]
+fn only_a_direct_predecessor_is_removed() -> Outcome {
+    for folder in [Folder::new("lmdb")?, Folder::new("sled")?] {
+        let [old, first] = ["old", "1"].map(|name| folder.generation(name));
+        folder.open()?.defragment()?;
+        copy(&old, &first)?;
+        assert!(folder.revision()? == 3 && !first.exists());
+        folder.open()?.defragment()?;
+        copy(&old, &first)?;
+        assert!(folder.revision().unwrap_err().to_string().contains("cannot tell which"));
+        fs::rename(first, folder.generation("20260101"))?;
+        assert_eq!(folder.revision()?, 3);
+        fs::rename(folder.generation("3"), folder.generation("aside"))?;
+        assert_eq!(folder.revision()?, 2, "a backup by itself opens");
+    }
+    Ok(())
+}
+
+#[test]
+fn generations_of_earlier_releases_are_never_removed() -> Outcome {
+    let folder = Folder::new("sled")?;
+    let [old, first, second, dated] = ["old", "1", "2", "20260101"].map(|name| folder.generation(name));
+    [&old, &first].iter().try_for_each(|path| fs::remove_file(path.join("generation")))?;
+    File::open(old.join("journal"))?.set_modified(SystemTime::UNIX_EPOCH)?;
+    for name in [&dated, &second] {
+        fs::rename(&old, name)?;
+        assert!(folder.revision().unwrap_err().to_string().contains("cannot tell which"));
+        fs::rename(name, &old)?;
+    }
+    // As after a crash at the end of a defragmentation.
+    fs::rename(&first, &second)?;
+    fs::rename(&old, &first)?;
+    fs::write(second.join("journal.bak"), "mine")?;
+    assert!(folder.revision()? == 3 && first.exists() && second.join("journal.bak").exists());
+    Ok(())
+}
+
+#[test]
+fn sled_recovers_from_a_crash_while_a_reader_holds_an_early_generation() -> Outcome {
+    let folder = Folder::new("sled")?;
+    let engine = folder.open()?;
+    let _reader = engine.checkpoint()?;
+    engine.defragment().and_then(|()| engine.defragment())?;
+    let crashed = Folder("sled", tempfile::tempdir()?);
+    copy(folder.1.path(), crashed.1.path())?;
+    assert!(crashed.revision()? == 3 && !crashed.generation("1").exists());
+    Ok(())
+}

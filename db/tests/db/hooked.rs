@@ -1,0 +1,58 @@
+//! An engine whose commits a test can hold up or fail.
+
+use oxetcd_db::{Bytes, Engine, Memory};
+use oxetcd_storage::{Batch, Checkpoint, Durability, Size, Table, Visit};
+use parking_lot::Mutex;
+use std::sync::mpsc;
+
+type Stored<T> = oxetcd_storage::Result<T>;
+type Hook = Box<dyn FnMut() -> Stored<()> + Send>;
+
+/// An engine that calls a hook before each commit.
+#[derive(Default)]
+pub(crate) struct Hooked(Memory, pub(crate) Mutex<Option<Hook>>);
+
+impl Hooked {
+    /// From now on each commit arrives at the receiver, and waits for its outcome. Without one it fails.
+    pub(crate) fn gate(&self) -> mpsc::Receiver<mpsc::Sender<Stored<()>>> {
+        let (arrivals, gate) = mpsc::channel();
+        *self.1.lock() = Some(Box::new(move || {
+            let (commit, outcome) = mpsc::channel();
+            _ = arrivals.send(commit);
+            outcome.recv().map_err(|_| full())?
+        }));
+        gate
+    }
+}
+
+impl Engine for Hooked {
+    fn name(&self) -> &'static str {
+        "hooked"
+    }
+
+    fn get(&self, table: Table, key: &[u8]) -> Stored<Option<Bytes>> {
+        self.0.get(table, key)
+    }
+
+    fn scan(&self, table: Table, from: &[u8], to: Option<&[u8]>, visit: &mut Visit<'_>) -> Stored<()> {
+        self.0.scan(table, from, to, visit)
+    }
+
+    fn commit(&self, batch: &Batch, durability: Durability) -> Stored<()> {
+        assert_eq!(durability, Durability::Synced);
+        self.1.lock().as_mut().map_or(Ok(()), |hook| hook())?;
+        self.0.commit(batch, durability)
+    }
+
+    fn size(&self) -> Stored<Size> {
+        self.0.size()
+    }
+
+    fn checkpoint(&self) -> Stored<Box<dyn Checkpoint>> {
+        self.0.checkpoint()
+    }
+}
+
+pub(crate) fn full() -> oxetcd_storage::Error {
+    oxetcd_storage::Error::Full("injected".into())
+}

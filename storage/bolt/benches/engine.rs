@@ -1,0 +1,5 @@
+//! What bolt costs.
+
+use oxetcd_storage_bolt::Bolt;
+
+oxetcd_storage::engine_bench!("bolt", |dir: &std::path::Path| Bolt::open(dir.join("db")).expect("open"));
