@@ -6,7 +6,8 @@ use oxetcd_lease::{LeaseBook, LeaseConfig};
 use oxetcd_storage::{Buffer, Memory};
 use std::{hint::black_box, sync::Arc};
 
-const LEASES: i64 = 1_000_000;
+/// Fewer in a debug build, which only checks that the benchmark runs.
+const LEASES: i64 = if cfg!(debug_assertions) { 1000 } else { 1_000_000 };
 const NOW_MS: u64 = 1_000;
 
 fn filled(buffer: &Buffer) -> LeaseBook {

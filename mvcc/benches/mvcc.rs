@@ -30,6 +30,8 @@ fn apply(store: &Store, request: &PutRequest) {
 }
 
 fn store(keys: u64) -> Store {
+    // A debug build only checks that the benchmark runs.
+    let keys = if cfg!(debug_assertions) { keys.min(2000) } else { keys };
     let buffer = Arc::new(Buffer::new(Arc::new(Memory::new())));
     let (store, _) = Store::open(buffer, &mut |_, _| {}).expect("memory cannot fail");
     for number in 0..keys {

@@ -77,6 +77,11 @@ pub(crate) fn simulation() -> Result<()> {
     command::run(command::cargo(&test).env("SIM_SEEDS", "10000"))
 }
 
+/// Runs every benchmark once, without measuring, on the libraries of the test build.
+pub(crate) fn benches() -> Result<()> {
+    command::run(&mut command::cargo(&["test", "--workspace", "--no-fail-fast", "--bench", "*"]))
+}
+
 /// Fifty clients contend for one lock and one election: a minute in which clients fail, and another in which connections
 /// and members fail too. `cargo test` runs the latter for a few seconds.
 pub(crate) fn contend(postgres: bool, seconds: u64) -> Result<()> {
@@ -95,7 +100,10 @@ pub(crate) fn rocksdb() -> Result<()> {
         oxetcd_testkit::skip("ROCKSDB_LIB_DIR is not set: see docs/engines.md");
         return Ok(());
     };
-    for tests in [&["--test", "rocksdb"][..], &["--test", "data_dir", "--test", "cluster", "engine"]] {
+    for tests in [
+        &["--test", "rocksdb", "--bench", "rocksdb"][..],
+        &["--test", "data_dir", "--test", "cluster", "engine"],
+    ] {
         let mut test =
             command::cargo(&["test", "--workspace", "--features=oxetcd-server/rocksdb", "--no-fail-fast"]);
         command::run(test.args(tests).env("LD_LIBRARY_PATH", &library))?;

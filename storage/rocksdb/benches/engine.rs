@@ -1,6 +1,12 @@
 //! What RocksDB costs.
 
-use oxetcd_storage_rocksdb::{Options, RocksDb};
+#[cfg(feature = "engine")]
+oxetcd_storage::engine_bench!("rocksdb", |dir: &std::path::Path| {
+    oxetcd_storage_rocksdb::RocksDb::open(dir, Default::default()).expect("open")
+});
 
-oxetcd_storage::engine_bench!("rocksdb", |dir: &std::path::Path| RocksDb::open(dir, Options::default())
-    .expect("open"));
+// With `required-features` instead, `--bench '*'` would fail in the default build.
+#[cfg(not(feature = "engine"))]
+fn main() {
+    println!("RocksDB's benchmark needs the feature `engine`");
+}

@@ -78,6 +78,7 @@ const BACKGROUND: [&[Step]; 2] = [
         idle("tidy", || tidy::run(&tidy::Options::default())),
         idle("clippy", checks::clippy),
         idle("doc", checks::doc),
+        idle("benches", checks::benches),
         idle("reduced-builds", checks::reduced_builds),
         idle("single-engines", checks::single_engines),
         // It compiles at idle priority by itself, and then runs servers for a few seconds.
