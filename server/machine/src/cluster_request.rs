@@ -1,7 +1,7 @@
 //! Applies cluster requests: the cluster version, member attributes and downgrades. Only members propose them, and they
 //! never fail.
 
-use crate::{Downgrade, Members, kind::Request, meta};
+use crate::{Downgrade, Members, kind::Request};
 use oxetcd_storage::Step;
 use oxetcd_v2::Elsewhere;
 
@@ -9,8 +9,7 @@ use oxetcd_v2::Elsewhere;
 pub(crate) fn apply(members: &Members, step: &Step<'_>, request: Request<'_>) -> &'static [Elsewhere] {
     match request {
         Request::ClusterVersionSet(set) => {
-            meta::follow_cluster_version(step, &set.ver);
-            members.set_cluster_version(step, set.ver.clone());
+            members.set_versions(step, set.ver.clone());
             &[Elsewhere::Set]
         }
         Request::ClusterMemberAttrSet(set) => {

@@ -3,7 +3,7 @@
 //! A member is added by a configuration change with its id and peer URLs, and publishes its name and client URLs once
 //! it serves. Both are stored as in etcd: JSON in table `members` under the id in hex.
 
-use crate::{Downgrade, Member, MemberChange, Roster};
+use crate::{Downgrade, Member, MemberChange, Roster, meta};
 use oxetcd_storage::{Buffer, Result, Step, Table};
 use parking_lot::RwLock;
 use std::{
@@ -22,6 +22,7 @@ struct State {
     members: BTreeMap<u64, Member>,
     removed: BTreeSet<u64>,
     cluster_version: Option<String>,
+    storage_version: Option<String>,
     downgrade: Downgrade,
 }
 
@@ -35,8 +36,6 @@ impl State {
         member.is_some()
     }
 }
-
-pub(crate) const CLUSTER_VERSION: &[u8] = b"clusterVersion";
 
 impl Members {
     /// Loads the stored members.
@@ -64,8 +63,9 @@ impl Members {
             state.removed.extend(id);
             ControlFlow::Continue(())
         })?;
-        let version = buffer.get(Table::Cluster, CLUSTER_VERSION)?;
+        let version = buffer.get(Table::Cluster, meta::CLUSTER_VERSION)?;
         state.cluster_version = version.map(|v| String::from_utf8_lossy(&v).into_owned());
+        state.storage_version = meta::storage_version(buffer)?;
         state.downgrade = Downgrade::read(buffer)?;
         Ok(Members { state: RwLock::new(state) })
     }
@@ -145,8 +145,22 @@ impl Members {
 
     /// Stores the cluster version.
     pub fn set_cluster_version(&self, step: &Step<'_>, version: String) {
-        step.put(Table::Cluster, CLUSTER_VERSION, version.clone().into_bytes());
+        step.put(Table::Cluster, meta::CLUSTER_VERSION, version.clone().into_bytes());
         self.state.write().cluster_version = Some(version);
+    }
+
+    /// As [`meta::storage_version`], without reading the engine.
+    #[doc(hidden)]
+    pub fn storage_version(&self) -> Option<String> {
+        self.state.read().storage_version.clone()
+    }
+
+    /// Stores the cluster version, and the storage version that follows from it.
+    #[doc(hidden)]
+    pub fn set_versions(&self, step: &Step<'_>, version: String) {
+        meta::follow_cluster_version(step, &version);
+        self.state.write().storage_version = Some(meta::storage_version_under(&version).to_owned());
+        self.set_cluster_version(step, version);
     }
 
     /// The downgrade in progress, if any.

@@ -3,12 +3,13 @@
 //! The applied index is written in the same step as the data that it covers. After a crash the log is replayed from
 //! there, so every entry is applied exactly once.
 
-use crate::members::CLUSTER_VERSION;
 use oxetcd_storage::{Batch, Buffer, Engine, Result, Step, Table};
 
 const APPLIED_INDEX: &[u8] = b"consistent_index";
 const APPLIED_TERM: &[u8] = b"term";
 const CONF_STATE: &[u8] = b"confState";
+/// Key of the cluster version, in table `cluster`.
+pub(crate) const CLUSTER_VERSION: &[u8] = b"clusterVersion";
 /// Key of the storage version.
 pub const STORAGE_VERSION: &[u8] = b"storageVersion";
 /// Key that marks a database which etcd may have written last, or which came from another member. etcd lets some records go stale,
@@ -123,9 +124,13 @@ pub fn storage_version(buffer: &Buffer) -> Result<Option<String>> {
             .get(Table::Cluster, CLUSTER_VERSION)?
             .map(text)
             .filter(|version| is_unrecorded(version))
-            // Also under the provisional cluster version 3.0, which is no storage version.
-            .map(|_| "3.5.0".to_owned())),
+            .map(|version| storage_version_under(&version).to_owned())),
     }
+}
+
+/// The storage version under a cluster version. The provisional 3.0 is no storage version, and counts as 3.5.
+pub(crate) fn storage_version_under(cluster_version: &str) -> &str {
+    if is_unrecorded(cluster_version) { "3.5.0" } else { cluster_version }
 }
 
 fn is_unrecorded(version: &str) -> bool {

@@ -1,7 +1,7 @@
 //! Applies v2 requests: those of the v2 API, and the cluster updates of etcd 3.5 and older.
 
 use crate::{
-    ApplyError, Machine, MemberChange, Outcome, Response, meta,
+    ApplyError, Machine, MemberChange, Outcome, Response,
     v2_records::V2Records,
     v2_request::{self, V2Change},
 };
@@ -19,8 +19,7 @@ pub(crate) fn request(machine: &Machine, step: &Step<'_>, request: &Request) -> 
             members_changed(machine, step, if known { &[Elsewhere::Set] } else { &[] });
         }
         V2Change::ClusterVersion(version) => {
-            meta::follow_cluster_version(step, &version);
-            members.set_cluster_version(step, version);
+            members.set_versions(step, version);
             members_changed(machine, step, &[Elsewhere::Set]);
         }
         V2Change::None => {

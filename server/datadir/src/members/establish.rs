@@ -225,8 +225,7 @@ fn from_v2_store(
 ) -> Result<Membership, EstablishError> {
     if let Some(version) = replayed.cluster_version {
         let (members, step) = (Members::open(buffer)?, buffer.begin());
-        meta::follow_cluster_version(&step, &version);
-        members.set_cluster_version(&step, version);
+        members.set_versions(&step, version);
     }
     let mut membership = replayed.membership;
     // The v2 store has a founder's name only once that has started.

@@ -6,3 +6,4 @@ mod members;
 mod old_entries;
 mod replay;
 mod rights;
+mod versions;

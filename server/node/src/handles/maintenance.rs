@@ -18,7 +18,7 @@ use oxetcd_api::etcdserverpb::{
     HashKvResponse, HashResponse, RangeRequest, ResponseHeader, StatusResponse, alarm_request::AlarmAction,
     downgrade_request::DowngradeAction,
 };
-use oxetcd_machine::{Downgrade, meta};
+use oxetcd_machine::Downgrade;
 use oxetcd_mvcc::HashPair;
 use std::{sync::Arc, time::Instant};
 use tokio::sync::Semaphore;
@@ -152,7 +152,7 @@ impl Maintenance<'_> {
 
     /// The version of the database's layout.
     pub fn storage_version(self) -> Result<Option<String>, Error> {
-        Ok(meta::storage_version(self.0.machine().buffer())?)
+        Ok(self.0.machine().members().storage_version())
     }
 
     /// The revision that a restore bumped the store to, if any.
