@@ -1,8 +1,10 @@
 //! Sorts reserve their memory first, and are refused only if they cannot fit.
 
-use crate::memory::{CHARGED, DELAYED, MIB, connect, metric, start, unread};
+use crate::memory::{CHARGED, DELAYED, MIB, connect, metric, start, unread, until};
 use http_body_util::BodyExt;
-use oxetcd_api::etcdserverpb::{PutRequest, RangeRequest, TxnRequest, range_request::SortTarget};
+use oxetcd_api::etcdserverpb::{
+    LeaseTimeToLiveRequest, PutRequest, RangeRequest, TxnRequest, range_request::SortTarget,
+};
 use oxetcd_grpc::etcdserverpb::kv_client::KvClient;
 use prost::Message;
 use tonic::Code;
@@ -58,4 +60,21 @@ async fn sorted_keys_beyond_the_container_are_refused_before_anything_is_written
     }
     assert_eq!(kv.range(RangeRequest::key("a")).await.unwrap().into_inner().count, 0);
     assert_eq!(kv.range(half).await.unwrap().into_inner().kvs.len(), 25, "more than the budget");
+}
+
+#[tokio::test]
+async fn the_keys_of_a_lease_wait_for_the_memory_to_build_them() {
+    // Three responses of 2.4 MiB fit the 8 MiB, but building one takes twice its size.
+    let (_dir, server) = start(2).await;
+    let put = PutRequest { lease: 1, ..PutRequest::new("k".repeat(400 << 10), "") };
+    KvClient::new(connect(&server).await).put(put).await.unwrap();
+    let message = LeaseTimeToLiveRequest { id: 1, keys: true }.encode_to_vec();
+    let list = || unread(&server, "Lease/LeaseTimeToLive", &message);
+    let held = [list().await.unwrap(), list().await.unwrap()];
+    assert!(metric(&server, CHARGED) < 6 * MIB && metric(&server, DELAYED) == 0);
+    let (third, ()) = tokio::join!(list(), async {
+        until("a delay", || metric(&server, DELAYED) > 0).await;
+        drop(held);
+    });
+    assert!(third.unwrap().collect().await.unwrap().to_bytes().len() > 2 * MIB);
 }

@@ -2,6 +2,7 @@
 
 use super::{
     read,
+    sort_size::SMALL_BYTES,
     write::{entry, response, write},
 };
 use crate::{
@@ -29,6 +30,10 @@ use std::sync::Arc;
 const INLINE_ITEMS: usize = 1000;
 /// Keys whose permissions are checked before the task yields its worker.
 const CHECKS_PER_TURN: usize = 512;
+/// The memory for sorting and encoding one lease of a list.
+const LISTED_LEASE_BYTES: usize = 32;
+/// The same for one key of a lease, without the two copies of the key itself.
+const LISTED_KEY_BYTES: usize = 64;
 
 /// Grants, renews and revokes leases. With auth enabled, clients' requests need an authenticated user.
 #[derive(Clone, Copy)]
@@ -122,6 +127,36 @@ impl Leases<'_> {
         Ok(LeaseLeasesResponse { header: self.0.complete_header(None), leases })
     }
 
+    /// The memory that listing the keys of a lease takes; zero if it needs no reservation.
+    #[doc(hidden)]
+    pub async fn sort_bytes_of_keys(self, context: &Context, id: LeaseId) -> Result<usize, Error> {
+        let caller = context.require_user(self.0).await?;
+        let client = Client::new(caller.as_ref(), context.client);
+        // A caller without the permission gets no thread and no memory.
+        if let Some(caller) = caller {
+            self.check_keys(caller, id, Access::Read).await?;
+        }
+        let Some(keys) = self.0.machine().leases().lock().keys_of(id) else { return Ok(0) };
+        let measured = self.sized(&client, keys.len(), move |_, pause| {
+            let mut bytes = 0;
+            for (done, key) in (1..).zip(keys.iter()) {
+                bytes += LISTED_KEY_BYTES + 2 * key.len();
+                if done % INLINE_ITEMS == 0 {
+                    pause();
+                }
+            }
+            bytes
+        });
+        measured.await.map(zero_if_small)
+    }
+
+    /// The memory that [`Leases::list`] takes; zero if it needs no reservation.
+    #[doc(hidden)]
+    pub async fn sort_bytes_of_list(self, context: &Context) -> Result<usize, Error> {
+        context.require_user(self.0).await?;
+        Ok(zero_if_small(self.0.machine().leases().lock().len() * LISTED_LEASE_BYTES))
+    }
+
     /// Serves a renewal that a follower has authorized and forwarded. Returns the TTL in seconds.
     pub async fn forwarded_keep_alive(self, id: LeaseId) -> Result<i64, Error> {
         Ok(lessor::renew_here(self.0, id).await?)
@@ -177,6 +212,10 @@ impl Leases<'_> {
         }
         Ok(())
     }
+}
+
+fn zero_if_small(bytes: usize) -> usize {
+    if bytes < SMALL_BYTES { 0 } else { bytes }
 }
 
 /// All leases, if `reader` may read their keys. `None` is a caller that may read everything.

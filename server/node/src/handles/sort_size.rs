@@ -13,7 +13,7 @@ use oxetcd_mvcc::{Budget, SortSize, check};
 use std::sync::Arc;
 
 /// Smaller sorts need no reservation.
-const SMALL_BYTES: usize = 64 << 10;
+pub(super) const SMALL_BYTES: usize = 64 << 10;
 /// What measuring one range may do on an async worker: about as many keys as a small sort has.
 const MEASURING: Budget = Budget::of_records(50);
 

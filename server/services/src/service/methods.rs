@@ -230,9 +230,14 @@ async fn range(call: Received<'_>, memory: &mut CallMemory) -> Result<Encoded, S
 }
 
 async fn time_to_live(call: Received<'_>, memory: &mut CallMemory) -> Result<Encoded, Status> {
+    let request: pb::LeaseTimeToLiveRequest = call.decode()?;
+    if request.keys {
+        let bytes =
+            call.node.leases().sort_bytes_of_keys(call.context, request.id).await.map_err(status::of)?;
+        memory.expect_sort(0, bytes).await?;
+    }
     let read = || async {
-        let response =
-            call.node.leases().time_to_live(call.context, call.decode()?).await.map_err(status::of)?;
+        let response = call.node.leases().time_to_live(call.context, request).await.map_err(status::of)?;
         let items = response.keys.len();
         encode_many(response, items).await
     };
@@ -241,6 +246,8 @@ async fn time_to_live(call: Received<'_>, memory: &mut CallMemory) -> Result<Enc
 
 async fn leases(call: Received<'_>, memory: &mut CallMemory) -> Result<Encoded, Status> {
     let pb::LeaseLeasesRequest {} = call.decode()?;
+    let bytes = call.node.leases().sort_bytes_of_list(call.context).await.map_err(status::of)?;
+    memory.expect_sort(0, bytes).await?;
     let read = || async {
         let response = call.node.leases().list(call.context).await.map_err(status::of)?;
         let items = response.leases.len();
