@@ -16,6 +16,9 @@
 //! 2. If the machine is behind the log's snapshot record, restore it from that snapshot.
 //!
 //! The machine then gets only the entries above its applied index, and raft all membership changes.
+//!
+//! A crash just after [`StateMachine::restore`] can leave the machine ahead of the log. The leader's next snapshot repairs
+//! that. If a leader sends entries instead, the turn fails as for a lost log: compact that leader's log, and restart.
 
 pub mod contract;
 mod log_store;
