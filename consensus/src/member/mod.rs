@@ -58,6 +58,8 @@ impl<S: Replicated> Member<S> {
     /// # Errors
     /// If the settings are invalid, or the directory is in use, damaged or another member's.
     pub fn open(dir: impl AsRef<Path>, config: MemberConfig, state: S) -> Result<Self, MemberError> {
+        // Later snapshots and segments are created by path, maybe after the working directory has changed.
+        let dir = std::path::absolute(&dir).unwrap_or_else(|_| dir.as_ref().to_owned());
         Member::open_on(Arc::new(OsDisk), dir, config, state)
     }
 
