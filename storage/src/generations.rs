@@ -4,13 +4,19 @@
 //! from a backup such as `db.20260101`. Each generation is therefore stamped with its number when it is created:
 //!
 //! * **A copy** has a stamp that differs from its name. It is opened only if it is alone, as a restored backup.
-//! * **A predecessor** is removed only if its direct successor has its own stamp.
+//! * **A predecessor** is removed only if its direct successor has its own stamp, and is [marked](mark_replacing) as
+//!   replacing it. Without the marker, either could be a backup under its original name.
 //! * **Earlier releases wrote no stamps.** Of two consecutive generations without one, the higher is current unless the
 //!   lower was written later. Both stay.
 //! * **Anything else is in doubt**, and the open fails.
 
-use crate::{Error, Result};
-use std::{path::PathBuf, time::SystemTime};
+use crate::{Error, Result, fs::from_io};
+use std::{
+    fs::{self, File},
+    io,
+    path::{Path, PathBuf},
+    time::SystemTime,
+};
 
 /// What the contents of a generation say about it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -54,11 +60,41 @@ pub fn current(
         return Ok(numbers.pop().map(|number| Current { number, replaced: None }));
     }
     numbers.sort_unstable();
-    choose(numbers.iter().map(|number| (*number, stamp(*number))).collect()).map(Some).ok_or_else(|| {
+    let chosen = choose(numbers.iter().map(|number| (*number, stamp(*number))).collect());
+    let is_certain = |current: &Current| current.replaced.is_none() || marker(&path(current.number)).exists();
+    chosen.filter(is_certain).map(Some).ok_or_else(|| {
         let paths: Vec<_> = numbers.iter().map(|number| path(*number).display().to_string()).collect();
         let paths = paths.join(", ");
         Error::Corrupt(format!("cannot tell which of {paths} is current; move the others out of the folder"))
     })
+}
+
+/// Durably records that the generation at the absolute path `successor` replaces the previous one, before it is complete.
+///
+/// # Errors
+/// I/O errors.
+pub fn mark_replacing(successor: &Path) -> Result<()> {
+    let marker = marker(successor);
+    File::create(&marker).and_then(|_| sync_parent(&marker)).map_err(|error| from_io(&error, &marker))
+}
+
+/// Removes the marker of [`mark_replacing`], once either generation is gone. After a failure, the next open does that.
+pub fn unmark_replacing(successor: &Path) {
+    let marker = marker(successor);
+    // The sync keeps a power cut from bringing back both generations without it.
+    if marker.exists() && sync_parent(&marker).is_ok() {
+        _ = fs::remove_file(marker);
+    }
+}
+
+fn marker(successor: &Path) -> PathBuf {
+    let mut path = successor.as_os_str().to_owned();
+    path.push(".replacing");
+    path.into()
+}
+
+fn sync_parent(path: &Path) -> io::Result<()> {
+    File::open(path.parent().unwrap_or(path))?.sync_all()
 }
 
 /// Applies the module's rules to generations in ascending order.

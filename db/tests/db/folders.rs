@@ -108,7 +108,12 @@ fn only_a_direct_predecessor_is_removed() -> Outcome {
         let [old, first] = ["old", "1"].map(|name| folder.generation(name));
         folder.open()?.defragment()?;
         copy(&old, &first)?;
+        // As after a crash at the end of that defragmentation.
+        storage::generations::mark_replacing(&folder.generation("2"))?;
         assert!(folder.revision()? == 3 && !first.exists());
+        copy(&old, &first)?;
+        assert!(folder.revision().is_err(), "the marker counts only once");
+        fs::rename(&first, folder.generation("kept"))?;
         folder.open()?.defragment()?;
         copy(&old, &first)?;
         assert!(folder.revision().unwrap_err().to_string().contains("cannot tell which"));
@@ -116,6 +121,22 @@ fn only_a_direct_predecessor_is_removed() -> Outcome {
         assert_eq!(folder.revision()?, 3);
         fs::rename(folder.generation("3"), folder.generation("aside"))?;
         assert_eq!(folder.revision()?, 2, "a backup by itself opens");
+    }
+    Ok(())
+}
+
+#[test]
+fn a_backup_under_its_original_name_does_not_replace_the_live_database() -> Outcome {
+    for folder in [Folder::new("lmdb")?, Folder::new("sled")?] {
+        let [old, first, second, backup] = ["old", "1", "2", "backup"].map(|name| folder.generation(name));
+        folder.open()?.defragment()?;
+        fs::rename(&second, &backup)?;
+        fs::rename(old, first)?;
+        Db::open_dyn(folder.open()?)?.put("key", "live")?;
+        fs::rename(&backup, &second)?;
+        assert!(folder.revision().unwrap_err().to_string().contains("cannot tell which"));
+        fs::rename(second, backup)?;
+        assert_eq!(Db::open_dyn(folder.open()?)?.value("key")?, Some("live".into()));
     }
     Ok(())
 }

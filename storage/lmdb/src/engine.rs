@@ -68,6 +68,8 @@ impl Lmdb {
                 if let Some(replaced) = current.replaced {
                     drop(dir.remove(&dir.data_path(replaced)));
                 }
+                dir.end_replacing(current.number);
+                dir.end_replacing(current.number + 1);
                 (current.number, env)
             }
             None => {
@@ -310,9 +312,11 @@ impl Engine for Lmdb {
             drop(self.dir.remove(&self.dir.temporary_path(generation)));
         }
         self.caught_up.notify_all();
-        replaced?;
-        old.replaced(&self.dir);
-        Ok(())
+        if replaced.is_ok() {
+            old.replaced(&self.dir);
+        }
+        self.dir.end_replacing(generation);
+        replaced
     }
 
     fn checkpoint(&self) -> Result<Box<dyn Checkpoint>> {

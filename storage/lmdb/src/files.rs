@@ -103,6 +103,9 @@ impl Dir {
     pub(crate) fn publish(&self, generation: u64) -> Result<PathBuf> {
         let (from, to) = (self.temporary_path(generation), self.data_path(generation));
         folder::refuse_existing(NAME, &to)?;
+        if generation > 1 {
+            generations::mark_replacing(&to)?;
+        }
         let publish = || {
             fs::rename(readers_path(&from), readers_path(&to))?;
             fs::rename(&from, &to)?;
@@ -114,6 +117,13 @@ impl Dir {
             from_io(&error, &to)
         })?;
         Ok(to)
+    }
+
+    /// Removes the marker of the defragmentation into `generation`, unless that has left two databases.
+    pub(crate) fn end_replacing(&self, generation: u64) {
+        if !(self.data_path(generation - 1).exists() && self.data_path(generation).exists()) {
+            generations::unmark_replacing(&self.data_path(generation));
+        }
     }
 
     /// Unlinks a replaced or incomplete generation. Open readers still see it; drop the result after the last of them.

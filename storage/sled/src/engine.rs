@@ -60,6 +60,8 @@ impl Sled {
                     dir.retire(replaced);
                     dir.abort(replaced);
                 }
+                dir.end_replacing(current.number);
+                dir.end_replacing(current.number + 1);
                 (current.number, store)
             }
             None => {
@@ -193,10 +195,12 @@ impl Engine for Sled {
             self.dir.abort(generation);
         }
         self.caught_up.notify_all();
-        replaced?;
-        self.dir.retire(generation - 1);
-        old.replaced();
-        Ok(())
+        if replaced.is_ok() {
+            self.dir.retire(generation - 1);
+            old.replaced();
+        }
+        self.dir.end_replacing(generation);
+        replaced
     }
 
     fn checkpoint(&self) -> Result<Box<dyn Checkpoint>> {

@@ -90,6 +90,9 @@ impl Dir {
     /// Marks a generation as complete, which makes it current. It may be open.
     pub(crate) fn finish(&self, generation: u64) -> Result<()> {
         let path = self.db_path(generation);
+        if generation > 1 {
+            generations::mark_replacing(&path)?;
+        }
         let finish = || {
             copy_tree_ownership(&self.db_path(generation - 1), &path)?;
             inherit_owner(&self.path)?;
@@ -120,6 +123,13 @@ impl Dir {
         let path = self.db_path(generation);
         // Without the marker nothing is lost: at worst, the open after a crash is in doubt.
         let _ = File::create(path.join(MAKING)).and_then(|_| File::open(&path)?.sync_all());
+    }
+
+    /// Removes the marker of the defragmentation into `generation`, unless that has left two databases.
+    pub(crate) fn end_replacing(&self, generation: u64) {
+        if !(self.is_complete(generation - 1) && self.is_complete(generation)) {
+            generations::unmark_replacing(&self.db_path(generation));
+        }
     }
 
     /// The generation to open; `None` if a database may be created. Removes the marked leftovers of crashes.
