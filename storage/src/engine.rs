@@ -1,6 +1,6 @@
 //! The `Engine` trait: everything that a member needs from storage.
 
-use crate::{Batch, Remote, Result, Table};
+use crate::{Batch, FileCopy, Remote, Result, Resumable, Table};
 use bytes::Bytes;
 use std::ops::ControlFlow;
 
@@ -99,6 +99,12 @@ pub trait Engine: Send + Sync + 'static {
     fn remote(&self) -> Option<&dyn Remote> {
         None
     }
+
+    /// `Some` if the engine can vouch for a cache of the key index.
+    #[doc(hidden)]
+    fn resumable(&self) -> Option<&dyn Resumable> {
+        None
+    }
 }
 
 /// All tables at one point in time.
@@ -108,4 +114,13 @@ pub trait Checkpoint: Send {
     /// # Errors
     /// As [`Engine::get`].
     fn scan(&self, table: Table, from: &[u8], visit: &mut Visit<'_>) -> Result<()>;
+
+    /// Plans a copy of the engine's own file, if that is the better way to export these tables.
+    ///
+    /// # Errors
+    /// As [`Engine::get`].
+    #[doc(hidden)]
+    fn file_copy(&self) -> Result<Option<Box<dyn FileCopy + '_>>> {
+        Ok(None)
+    }
 }

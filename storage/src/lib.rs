@@ -45,6 +45,7 @@ pub mod folder;
 pub mod fs;
 #[doc(hidden)]
 pub mod generations;
+mod large;
 mod memory;
 mod nonblocking;
 mod ownership;
@@ -63,6 +64,8 @@ pub use engine::{Checkpoint, Durability, Engine, Size, Visit, VisitFound};
 pub use error::{Error, Result};
 pub use factory::EngineFactory;
 pub use file_lease::is_open_for_writing;
+#[doc(hidden)]
+pub use large::{FileCopy, Resumable};
 pub use memory::Memory;
 #[doc(hidden)]
 pub use nonblocking::{FileReads, without_blocking};

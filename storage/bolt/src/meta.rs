@@ -18,6 +18,41 @@ const SUMMED_BYTES: usize = META_BYTES - 8;
 /// Follows the meta in pages that the engine commits. bbolt ignores these bytes, and zeroes them with its own commit.
 const SIGNATURE: &[u8; 6] = b"oxetcd";
 const SIGNATURE_AT: usize = HEADER_BYTES + META_BYTES;
+/// A [`Stamp`] follows the signature: token, unused pages, and a checksum of the page up to there.
+const STAMP_AT: usize = SIGNATURE_AT + 8;
+const STAMP_SUM_AT: usize = STAMP_AT + 24;
+
+/// What a member that caches its key index adds to its commits. Like the signature, it is erased by anybody else's commit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Stamp {
+    /// Names the cache.
+    pub(crate) token: u128,
+    /// Pages outside the commit's tree. With it the quota is exact before the free pages are found.
+    pub(crate) unused_pages: u64,
+}
+
+impl Stamp {
+    /// Adds it to a page from [`Meta::signed_page`].
+    pub(crate) fn encode(self, page: &mut [u8]) {
+        page[STAMP_AT..][..16].copy_from_slice(&self.token.to_le_bytes());
+        page[STAMP_AT + 16..][..8].copy_from_slice(&self.unused_pages.to_le_bytes());
+        let sum = fnv1a(&page[..STAMP_SUM_AT]);
+        page[STAMP_SUM_AT..][..8].copy_from_slice(&sum.to_le_bytes());
+    }
+
+    /// The stamp of the commit `meta`, if it has a valid one.
+    pub(crate) fn read(source: &impl ReadAt, meta: &Meta) -> Result<Option<Stamp>> {
+        let (id, signed) = meta.signed_page();
+        let mut page = [0; STAMP_SUM_AT + 8];
+        source.read_exact_at(&mut page, id * meta.page_bytes)?;
+        let is_valid = page.starts_with(&signed[..STAMP_AT])
+            && u64_at(&page, STAMP_SUM_AT) == fnv1a(&page[..STAMP_SUM_AT]);
+        Ok(is_valid.then(|| Stamp {
+            token: u128::from(u64_at(&page, STAMP_AT)) | u128::from(u64_at(&page, STAMP_AT + 8)) << 64,
+            unused_pages: u64_at(&page, STAMP_AT + 16),
+        }))
+    }
+}
 
 /// A meta page's content.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -105,6 +140,12 @@ impl Meta {
         let mut found = [0; SIGNATURE_AT + SIGNATURE.len()];
         source.read_exact_at(&mut found, id * self.page_bytes)?;
         Ok(signed.starts_with(&found))
+    }
+
+    /// Appends both meta pages of a new file with this tree. The first is the newer one, as in any file that bbolt copies.
+    pub(crate) fn encode_for_copy(&self, out: &mut Vec<u8>) {
+        Meta { transaction: 2, free_list: None, ..*self }.encode(0, out);
+        Meta { transaction: 1, free_list: None, ..*self }.encode(1, out);
     }
 
     /// Appends the meta page `id` to `out`.

@@ -172,6 +172,11 @@ impl Page {
         self.data.len()
     }
 
+    /// Those bytes.
+    pub(crate) fn as_bytes(&self) -> &[u8] {
+        &self.data
+    }
+
     /// Returns the buffer for reuse.
     pub(crate) fn into_buffer(self) -> Vec<u8> {
         self.data

@@ -29,7 +29,7 @@ impl Layout {
         self.pages
     }
 
-    /// Appends both meta pages. The first is the newer one, as in any file that bbolt copies.
+    /// Appends both meta pages.
     pub(crate) fn encode_metas(&self, out: &mut Vec<u8>) {
         let meta = Meta {
             page_bytes: PAGE_BYTES as u64,
@@ -38,8 +38,7 @@ impl Layout {
             high_water: self.pages,
             transaction: 2,
         };
-        meta.encode(0, out);
-        Meta { transaction: 1, ..meta }.encode(1, out);
+        meta.encode_for_copy(out);
     }
 }
 

@@ -43,6 +43,8 @@ pub(crate) struct Walk<'a, S> {
     stack: Vec<Frame>,
     /// Buffers for reuse.
     spare: Vec<Vec<u8>>,
+    /// Pages below this depth are left out.
+    last_depth: usize,
 }
 
 impl<'a, S: ReadAt> Walk<'a, S> {
@@ -57,7 +59,18 @@ impl<'a, S: ReadAt> Walk<'a, S> {
             from: Some(from),
             stack: Vec::new(),
             spare: Vec::new(),
+            last_depth: usize::MAX,
         }
+    }
+
+    /// Leaves out the pages below `last_depth`. The root is at depth 1.
+    pub(crate) fn down_to(self, last_depth: usize) -> Self {
+        Walk { last_depth, ..self }
+    }
+
+    /// The current page, and the key at which its interval ends.
+    pub(crate) fn current(&self) -> Option<(&Page, Option<&[u8]>)> {
+        self.stack.split_last().map(|(frame, above)| (&frame.page, interval_end(above)))
     }
 
     /// The next page, and the index of its first element at or after the start key.
@@ -103,6 +116,9 @@ impl<'a, S: ReadAt> Walk<'a, S> {
             }
             return Ok(Some(page));
         }
+        if self.stack.len() >= self.last_depth {
+            self.spare.extend(self.stack.pop().map(|frame| frame.page.into_buffer()));
+        }
         while let Some(frame) = self.stack.last_mut() {
             if !frame.page.is_leaf() && frame.next < frame.page.count() {
                 if frame.next >= frame.unannounced {
@@ -128,12 +144,8 @@ impl<'a, S: ReadAt> Walk<'a, S> {
         let Some(last) = page.count().checked_sub(1) else {
             return Err(page.damage("an empty page that is not a root"));
         };
-        // The page's interval begins at its key in the branch and ends at the next key there, or at the end
-        // of the branch's own interval.
-        let mut above = self.stack.iter().rev();
-        let lower = above.clone().next().map(|frame| frame.page.key(frame.next - 1));
-        let upper =
-            above.find(|frame| frame.next < frame.page.count()).map(|frame| frame.page.key(frame.next));
+        let lower = self.stack.last().map(|frame| frame.page.key(frame.next - 1));
+        let upper = interval_end(&self.stack);
         if lower.is_some_and(|lower| page.key(0) < lower)
             || upper.is_some_and(|upper| page.key(last) >= upper)
         {
@@ -141,4 +153,9 @@ impl<'a, S: ReadAt> Walk<'a, S> {
         }
         Ok(page)
     }
+}
+
+/// A page's interval ends at the next key in its branch, or else where the branch's own interval does.
+fn interval_end(above: &[Frame]) -> Option<&[u8]> {
+    above.iter().rfind(|frame| frame.next < frame.page.count()).map(|frame| frame.page.key(frame.next))
 }

@@ -37,6 +37,11 @@ impl FreePages {
         self.insert(first, length);
     }
 
+    /// Adds runs that are not free yet.
+    pub(super) fn merge(&mut self, other: FreePages) {
+        other.runs.into_iter().for_each(|(first, length)| self.add(first, length));
+    }
+
     /// Allocates `length` consecutive pages; `None` if no run is long enough.
     pub(super) fn take(&mut self, length: u64) -> Option<u64> {
         let &(found, first) = self.by_length.range((length, 0)..).next()?;

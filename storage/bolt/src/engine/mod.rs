@@ -8,6 +8,7 @@
 mod adopt;
 mod cache;
 mod change;
+mod copy;
 mod dense;
 mod error;
 mod file;
@@ -16,8 +17,10 @@ mod lookup;
 mod name;
 mod node;
 mod reclaim;
+mod resume;
 mod space;
 mod store;
+mod sweep;
 mod view;
 
 use crate::{Error, LockedFile, MAX_KEY_BYTES, MAX_VALUE_BYTES, ReadAt, Reader, format::precedes};
@@ -26,8 +29,8 @@ use error::{NAME, failed};
 use name::Name;
 use node::Content;
 use oxetcd_storage::{
-    Batch, Checkpoint, DefragBacklog, Durability, Engine, Op, Result, Size, Table, Visit, VisitFound,
-    catch_up,
+    Batch, Checkpoint, DefragBacklog, Durability, Engine, Op, Result, Resumable, Size, Table, Visit,
+    VisitFound, catch_up,
 };
 use parking_lot::{Condvar, Mutex, RwLock};
 use std::{
@@ -64,6 +67,8 @@ pub struct Bolt {
     /// The last attempt to restore an unlinked file has failed.
     is_restore_failing: AtomicBool,
     cache_limit_bytes: u64,
+    /// After [`Bolt::resume`]: the first commit, until its pages are checked.
+    unswept: Mutex<Option<View>>,
 }
 
 struct Writer {
@@ -85,7 +90,10 @@ impl Bolt {
     /// [`oxetcd_storage::Error::Locked`] while another program has it open; [`oxetcd_storage::Error::Corrupt`] when it
     /// is damaged or not a bbolt file. It creates no database in a directory that holds another engine's.
     pub fn open(path: impl Into<PathBuf>) -> Result<Self> {
-        let path = path.into();
+        Bolt::open_with(path.into(), Store::open)
+    }
+
+    fn open_with(path: PathBuf, open: fn(LockedFile) -> crate::Result<Store>) -> Result<Self> {
         let failed = |error| error::failed_at(&path, error);
         if !path.metadata().is_ok_and(|file| file.len() > 0)
             && let Some(dir) = std::path::absolute(&path)?.parent().filter(|dir| dir.is_dir())
@@ -104,7 +112,7 @@ impl Bolt {
             let _ = fs::remove_file(temporary);
         }
         name.sync()?;
-        Ok(Bolt::over(Store::open(locked).map_err(failed)?, name))
+        Ok(Bolt::over(open(locked).map_err(failed)?, name))
     }
 
     /// Opens the engine on a reader from [`Reader::open_alone`], keeping its lock. `path` is the reader's file.
@@ -116,9 +124,11 @@ impl Bolt {
     }
 
     fn over(store: Store, name: Arc<Name>) -> Self {
+        let current = Published::new(&store);
         Bolt {
             name,
-            current: RwLock::new(Published::new(store.file.clone(), store.meta())),
+            unswept: Mutex::new(store.token().map(|_| current.view())),
+            current: RwLock::new(current),
             writer: Mutex::new(Writer { store, backlog: None }),
             caught_up: Condvar::new(),
             copying: Mutex::default(),
@@ -161,6 +171,8 @@ impl Bolt {
             catch_up(&self.writer, &self.caught_up, |batch| copy.borrow_mut().repeat(batch), flush)?;
         flush()?;
         writer.store.check_usable().map_err(failed)?;
+        // The copy has the same records, so the cache of their index stays valid.
+        copy.borrow_mut().store.set_token(writer.store.token()).map_err(failed)?;
         #[cfg(feature = "failpoints")]
         oxetcd_failpoints::hit("defragBeforeRename");
         if !self.name.replace(temporary, &file.locked, &writer.store.file.locked)? {
@@ -169,7 +181,7 @@ impl Bolt {
         // After an error the path may refer to either file.
         self.name.sync().inspect_err(|_| writer.store.is_failed = true)?;
         let store = copy.into_inner().store;
-        *self.current.write() = Published::new(file, store.meta());
+        *self.current.write() = Published::new(&store);
         let old = std::mem::replace(&mut writer.store, store);
         old.file.locked.set_retired();
         // Closing the old file may take a while.
@@ -265,8 +277,16 @@ impl Engine for Bolt {
         }
         let current = self.current.read().clone();
         let frees_space = batch.ops().iter().any(|op| op.value.is_none()) && bytes(batch) <= SMALL_BYTES;
-        writer.store.commit(&edits, &current.views(), frees_space, is_synced).map_err(failed)?;
-        current.publish(writer.store.meta());
+        while let Err(error) =
+            writer.store.commit(&edits, &current.views(), frees_space, is_synced).map_err(failed)
+        {
+            // The file may have room that is not known yet.
+            let is_full = matches!(error, oxetcd_storage::Error::Full(_)) && !writer.store.is_failed;
+            if !(is_full && writer.store.find_free_pages().map_err(failed)?) {
+                return Err(error);
+            }
+        }
+        current.publish(&writer.store);
         if let Some(backlog) = &mut writer.backlog {
             backlog.note(batch);
         }
@@ -299,6 +319,10 @@ impl Engine for Bolt {
 
     fn checkpoint(&self) -> Result<Box<dyn Checkpoint>> {
         Ok(Box::new(self.view()))
+    }
+
+    fn resumable(&self) -> Option<&dyn Resumable> {
+        Some(self)
     }
 }
 

@@ -6,7 +6,7 @@
 //! * a later sync has made the commit's meta page durable, since until then a power cut restores the previous tree;
 //! * no reader uses a tree that contains them.
 //!
-//! Like etcd's, the file stores no free list. Opening it finds the pages that are in no tree.
+//! Like etcd's, the file stores no free list. The pages that are in no tree are found at opening, or soon after.
 
 use super::{
     change::{Change, Edit},
@@ -17,8 +17,14 @@ use super::{
     space::{SPARE_BYTES, Space},
 };
 use crate::{
-    Error, LockedFile, ReadAt, Reader, Result, check::mark_visited, format::LEAF, meta::Meta, page::Page,
-    page_set::PageSet, prefetch::Prefetch, walk::Root,
+    Error, LockedFile, ReadAt, Reader, Result,
+    check::mark_visited,
+    format::LEAF,
+    meta::{Meta, Stamp},
+    page::Page,
+    page_set::PageSet,
+    prefetch::Prefetch,
+    walk::Root,
 };
 use bytes::Bytes;
 use oxetcd_storage::Table;
@@ -34,38 +40,105 @@ pub(super) struct Store {
     /// The newest commit that survives a power cut.
     durable: u64,
     free: FreePages,
+    unswept: Option<Unswept>,
     replaced: Reclaimer,
+    /// See [`Stamp`].
+    token: Option<u128>,
     space: Space,
     /// A write or sync has failed, so the state on disk is unknown.
     pub(super) is_failed: bool,
 }
 
+/// The commit at opening, while its free pages are counted but not found. New pages go to the end of the file meanwhile.
+#[derive(Clone, Copy)]
+struct Unswept {
+    meta: Meta,
+    free_pages: u64,
+}
+
 impl Store {
-    /// Opens a file, and finds its free pages.
+    /// Opens a file, and finds its free pages. The first commit erases its token.
     pub(super) fn open(locked: LockedFile) -> Result<Self> {
-        let (file, meta) = DbFile::open(locked)?;
-        let reader = Reader::at(&file.locked, meta);
-        let mut used = used_pages(&reader)?;
-        let mut replaced = Reclaimer::default();
-        // bbolt's own tools store a free list. bbolt reads it until a commit without one is durable.
-        if let Some(list) = meta.free_list {
-            let overflow = reader.bounds().header(&file.locked, list)?.overflow;
-            mark_visited(&mut used, list, overflow)?;
-            let run = (list, u64::from(overflow) + 1);
-            replaced.record(meta.transaction.saturating_add(1), vec![run], std::iter::empty());
+        let mut store = Store::unswept(locked)?;
+        store.find_free_pages()?;
+        Ok(store)
+    }
+
+    /// As [`Store::open`], but a file with a token keeps it, and its free pages are left for later. Until then the caller must hold a
+    /// view of the first commit.
+    pub(super) fn resume(locked: LockedFile) -> Result<Self> {
+        let mut store = Store::unswept(locked)?;
+        match Stamp::read(&store.file.locked, &store.meta)? {
+            Some(stamp) => {
+                store.token = Some(stamp.token);
+                store.unswept = Some(Unswept { meta: store.meta, free_pages: stamp.unused_pages });
+            }
+            None => _ = store.find_free_pages()?,
         }
-        let mut free = FreePages::default();
-        used.missing(2..meta.high_water, |first, length| free.add(first, length));
-        let space = Space::new(file.locked.total_bytes()?);
+        Ok(store)
+    }
+
+    fn unswept(locked: LockedFile) -> Result<Self> {
+        let (file, meta) = DbFile::open(locked)?;
         Ok(Store {
+            space: Space::new(file.locked.total_bytes()?),
             file: Arc::new(file),
             meta,
             durable: meta.transaction,
-            free,
-            replaced,
-            space,
+            free: FreePages::default(),
+            unswept: Some(Unswept { meta, free_pages: 0 }),
+            replaced: Reclaimer::default(),
+            token: None,
             is_failed: false,
         })
+    }
+
+    /// Finds the pages that were free at opening. Returns `false` if they were known.
+    pub(super) fn find_free_pages(&mut self) -> Result<bool> {
+        let Some(Unswept { meta, .. }) = self.unswept else { return Ok(false) };
+        let reader = Reader::at(&self.file.locked, meta);
+        let mut used = used_pages(&reader)?;
+        // bbolt's own tools store a free list. bbolt reads it until a commit without one is durable.
+        if let Some(list) = meta.free_list {
+            let overflow = reader.bounds().header(&self.file.locked, list)?.overflow;
+            mark_visited(&mut used, list, overflow)?;
+            let run = (list, u64::from(overflow) + 1);
+            self.replaced.record(meta.transaction.saturating_add(1), vec![run], std::iter::empty());
+        }
+        let mut free = FreePages::default();
+        used.missing(2..meta.high_water, |first, length| free.add(first, length));
+        self.add_free_pages(free);
+        Ok(true)
+    }
+
+    /// Takes the pages that were free at opening, unless they are known by now: some may be in use again then.
+    pub(super) fn add_free_pages(&mut self, found: FreePages) {
+        if self.unswept.take().is_some() {
+            let freed_since = std::mem::replace(&mut self.free, found);
+            self.free.merge(freed_since);
+        }
+    }
+
+    pub(super) fn token(&self) -> Option<u128> {
+        self.token
+    }
+
+    /// Commits the same tree with another token, durably.
+    pub(super) fn set_token(&mut self, token: Option<u128>) -> Result<()> {
+        if self.token == token {
+            return Ok(());
+        }
+        let meta = Meta { free_list: None, transaction: self.next_transaction()?, ..self.meta };
+        // The other meta page is about to be overwritten, so the current one must be durable.
+        self.sync()?;
+        self.token = token;
+        self.write_meta(meta).inspect_err(|_| self.is_failed = true)?;
+        self.meta = meta;
+        self.sync()
+    }
+
+    fn next_transaction(&self) -> Result<u64> {
+        self.meta.transaction.checked_add(1).ok_or(Error::Meta("the last transaction id"))
     }
 
     /// The meta page of the newest commit.
@@ -75,7 +148,8 @@ impl Store {
 
     /// Pages outside the newest tree, whether or not a reader still pins them.
     pub(super) fn unused_pages(&self) -> u64 {
-        self.free.pages() + self.replaced.pages()
+        (self.free.pages() + self.replaced.pages())
+            .saturating_add(self.unswept.map_or(0, |unswept| unswept.free_pages))
     }
 
     /// Commits `edits`. `views` are the commits that have readers, in ascending order. With `frees_space` the commit
@@ -92,8 +166,7 @@ impl Store {
         is_synced: bool,
     ) -> Result<()> {
         self.check_usable()?;
-        let transaction =
-            self.meta.transaction.checked_add(1).ok_or(Error::Meta("the last transaction id"))?;
+        let transaction = self.next_transaction()?;
         self.replaced.release(self.durable, views, &mut self.free);
         let (reader, page_bytes) = (Reader::at(&self.file.locked, self.meta), self.meta.page_bytes);
         let mut change = Change::new(&self.file.locked, reader.bounds(), &mut self.free);
@@ -114,15 +187,19 @@ impl Store {
         let Change { high_water, pages, freed, unused, .. } = change;
         self.sync()?;
         let meta = Meta { root, free_list: None, high_water, transaction, ..self.meta };
-        self.write_meta(meta).inspect_err(|_| self.is_failed = true)?;
-        self.meta = meta;
         unused.into_iter().for_each(|(first, length)| self.free.add(first, length));
         self.replaced.record(transaction, freed, pages.into_keys());
+        self.write_meta(meta).inspect_err(|_| self.is_failed = true)?;
+        self.meta = meta;
         if is_synced { self.sync() } else { Ok(()) }
     }
 
     pub(super) fn write_meta(&self, meta: Meta) -> io::Result<()> {
-        self.file.write(meta.page_bytes, &[meta.signed_page()].into())
+        let (id, mut page) = meta.signed_page();
+        if let Some(token) = self.token {
+            Stamp { token, unused_pages: self.unused_pages() }.encode(&mut page);
+        }
+        self.file.write(meta.page_bytes, &[(id, page)].into())
     }
 
     /// Makes everything durable.

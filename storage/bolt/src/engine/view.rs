@@ -1,16 +1,18 @@
 //! Read views: the tree of one commit, in the file that was current at that time.
 
 use super::{
+    copy::PageCopy,
     error::failed,
     file::{DbFile, Holds},
     lookup::Lookup,
+    store::Store,
 };
 use crate::{
     Error, LockedFile, Reader, Result,
     meta::Meta,
     reader::{bucket_root, plain_record},
 };
-use oxetcd_storage::{Checkpoint, Table, Visit, VisitFound};
+use oxetcd_storage::{Checkpoint, FileCopy, Table, Visit, VisitFound};
 use parking_lot::Mutex;
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -22,18 +24,22 @@ pub(super) struct Published {
 
 struct State {
     meta: Meta,
+    unused_pages: u64,
     /// Number of views by commit.
     views: BTreeMap<u64, usize>,
 }
 
 impl Published {
-    pub(super) fn new(file: Arc<DbFile>, meta: Meta) -> Arc<Self> {
-        Arc::new(Published { file, state: Mutex::new(State { meta, views: BTreeMap::new() }) })
+    pub(super) fn new(store: &Store) -> Arc<Self> {
+        let state = State { meta: store.meta(), unused_pages: store.unused_pages(), views: BTreeMap::new() };
+        Arc::new(Published { file: store.file.clone(), state: Mutex::new(state) })
     }
 
     /// Makes a newer commit visible.
-    pub(super) fn publish(&self, meta: Meta) {
-        self.state.lock().meta = meta;
+    pub(super) fn publish(&self, store: &Store) {
+        let mut state = self.state.lock();
+        state.meta = store.meta();
+        state.unused_pages = store.unused_pages();
     }
 
     /// The commits that have readers, in ascending order.
@@ -46,13 +52,14 @@ impl Published {
         let mut state = self.state.lock();
         let meta = state.meta;
         *state.views.entry(meta.transaction).or_default() += 1;
-        View { meta, of: self.clone() }
+        View { meta, unused_pages: state.unused_pages, of: self.clone() }
     }
 }
 
 /// All tables as of one commit. Their pages are not reused while this exists.
 pub(super) struct View {
     meta: Meta,
+    unused_pages: u64,
     of: Arc<Published>,
 }
 
@@ -111,5 +118,10 @@ impl Drop for View {
 impl Checkpoint for View {
     fn scan(&self, table: Table, from: &[u8], visit: &mut Visit<'_>) -> oxetcd_storage::Result<()> {
         self.visit(table, from, visit).map_err(failed)
+    }
+
+    fn file_copy(&self) -> oxetcd_storage::Result<Option<Box<dyn FileCopy + '_>>> {
+        let copy = PageCopy::plan(self.reader(), self.unused_pages).map_err(failed)?;
+        Ok(copy.map(|copy| Box::new(copy) as _))
     }
 }

@@ -9,3 +9,4 @@ mod power;
 mod reads;
 mod replacement;
 mod round_trip;
+mod sweeps;

@@ -1,0 +1,130 @@
+//! Passes in the order of the file: snapshots as copies, and the search for free pages after a resumed open.
+
+use oxetcd_storage::{Batch, Checkpoint, Durability, Engine, Error, Result, Resumable, Table};
+use oxetcd_storage_bolt::{Bolt, Reader};
+use std::{fs, ops::ControlFlow, os::unix::fs::FileExt, path::Path};
+
+const SECRET: &[u8] = b"a deleted secret";
+
+fn write(engine: &Bolt, keys: impl Iterator<Item = u64>, value: Option<&[u8]>) {
+    let mut batch = Batch::new();
+    for key in keys {
+        match value {
+            Some(value) => {
+                batch.put(Table::Key, key.to_be_bytes().to_vec(), value.repeat(1 + key as usize % 300))
+            }
+            None => batch.delete(Table::Key, key.to_be_bytes().to_vec()),
+        };
+    }
+    engine.commit(&batch, Durability::Synced).unwrap();
+}
+
+/// 2,500 records in a tree of three levels, whose leaves are out of order and between free pages.
+fn aged(path: &Path) -> Bolt {
+    let engine = Bolt::open(path).unwrap();
+    for hundred in (0..30).map(|at| at * 7 % 30) {
+        write(
+            &engine,
+            hundred * 100..(hundred + 1) * 100,
+            Some(if hundred < 5 { SECRET } else { b"a value to keep." }),
+        );
+    }
+    write(&engine, 0..500, None);
+    engine
+}
+
+fn copy(view: &dyn Checkpoint) -> Result<Vec<u8>> {
+    let copy = view.file_copy()?.unwrap();
+    let mut file = Vec::new();
+    copy.write(&mut file)?.unwrap();
+    assert_eq!(file.len() as u64, copy.bytes());
+    Ok(file)
+}
+
+fn records(file: &[u8]) -> Vec<Vec<u8>> {
+    let mut records = Vec::new();
+    let visit = |key: &[u8], value: &[u8]| {
+        records.push([key, value].concat());
+        ControlFlow::Continue(())
+    };
+    Reader::new(file).unwrap().scan(b"key", b"", visit).unwrap();
+    records
+}
+
+#[test]
+fn a_copy_holds_its_commit_and_nothing_deleted() {
+    let file = tempfile::tempdir().unwrap();
+    let path = file.path().join("db");
+    let engine = aged(&path);
+    engine.set_token(Some(7)).unwrap();
+    let original = fs::read(&path).unwrap();
+    let view = engine.checkpoint().unwrap();
+    (0..3).for_each(|_| write(&engine, 900..950, Some(SECRET)));
+    let copied = copy(&*view).unwrap();
+    let has_secret = |file: &[u8]| file.windows(SECRET.len()).any(|bytes| bytes == SECRET);
+    assert!(has_secret(&original) && !has_secret(&copied));
+    assert!(records(&copied) == records(&original));
+    let reader = Reader::new(&copied).unwrap();
+    assert_eq!(reader.check().unwrap().depth, 3);
+    assert!(!reader.is_last_commit_ours().unwrap());
+    fs::write(file.path().join("copy"), &copied).unwrap();
+    assert_eq!(Bolt::resume(file.path().join("copy")).unwrap().token(), None);
+
+    write(&engine, 0..2500, None);
+    assert!(engine.checkpoint().unwrap().file_copy().unwrap().is_none(), "it is mostly free");
+}
+
+#[test]
+fn a_copy_fails_on_the_damage_that_a_check_finds() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("db");
+    let engine = aged(&path);
+    let mut bytes = fs::read(&path).unwrap();
+    let file = fs::File::options().write(true).open(&path).unwrap();
+    let mut random = fastrand::Rng::with_seed(1);
+    let mut found = 0;
+    while found < 40 {
+        let at = random.usize(2..bytes.len() / 4096) * 4096 + random.usize(..64);
+        bytes[at] ^= 0x40;
+        file.write_all_at(&bytes[at..=at], at as u64).unwrap();
+        let is_damaged = Reader::new(&bytes).unwrap().check().is_err();
+        let copied = copy(&*engine.checkpoint().unwrap());
+        assert_eq!(matches!(copied, Err(Error::Corrupt(_))), is_damaged, "byte {at}");
+        found += usize::from(is_damaged);
+        bytes[at] ^= 0x40;
+        file.write_all_at(&bytes[at..=at], at as u64).unwrap();
+    }
+}
+
+#[test]
+fn a_resumed_engine_commits_before_it_knows_its_free_pages() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("db");
+    aged(&path).set_token(Some(7)).unwrap();
+    let size = Bolt::open(&path).unwrap().size().unwrap();
+    let engine = Bolt::resume(&path).unwrap();
+    assert_eq!((engine.token(), engine.size().unwrap()), (Some(7), size));
+    (0..3).for_each(|_| write(&engine, 2950..3050, Some(b"new")));
+    let grown_bytes = engine.size().unwrap().total_bytes;
+    assert!(grown_bytes > size.total_bytes);
+
+    assert!(!engine.finish_open(&mut |_, _| ControlFlow::Break(())).unwrap());
+    let mut count = 0;
+    let visit = &mut |_: &[u8], _: &[u8]| {
+        count += 1;
+        ControlFlow::Continue(())
+    };
+    assert!(engine.finish_open(visit).unwrap());
+    assert_eq!(count, 2500);
+    write(&engine, 4000..4200, Some(SECRET));
+    let size = engine.size().unwrap();
+    assert_eq!(size.total_bytes, grown_bytes);
+    drop(engine);
+    assert_eq!(Reader::open(&path).unwrap().check().unwrap().records, 2750);
+
+    let other_program = Bolt::open(&path).unwrap();
+    assert_eq!(other_program.size().unwrap(), size);
+    write(&other_program, 0..1, Some(b"new"));
+    drop(other_program);
+    assert_eq!(Bolt::resume(&path).unwrap().token(), None);
+}
