@@ -36,6 +36,11 @@ impl Store {
             && step.buffer().get(Table::Key, &rev_key)?.is_none()
             && self.shared.bump.set(revision).is_ok();
         if restores {
+            // A start from the index cache reads only newer records, and would miss this one.
+            if let Some(engine) = step.buffer().engine().resumable() {
+                let _token = self.shared.drift.lock();
+                engine.set_token(None)?;
+            }
             step.put(Table::Key, Bytes::copy_from_slice(&rev_key), Bytes::new());
         }
         Ok(restores)

@@ -152,12 +152,20 @@ impl Compaction {
             shared.hashes.add(hasher.finish());
         }
         shared.has_unindexed_records.store(false, Ordering::Relaxed);
+        if self.walks_index {
+            shared.drift.lock().names_removed_records = false;
+        }
         self.done = true;
         Ok(Progress::Done)
     }
 
     /// Chooses between the scan and the walk through the index.
     fn begin(&mut self) -> Result<()> {
+        let mut drift = self.shared.drift.lock();
+        drift.pruned_to = drift.pruned_to.max(self.revision);
+        // A scan cannot find those.
+        self.walks_index |= drift.names_removed_records;
+        drop(drift);
         let follows_unfinished = self.shared.has_unindexed_records.swap(true, Ordering::Relaxed);
         if self.shared.buffer.engine().remote().is_some() {
             // Other members may still need a record that its deletion would replace in the buffer. This also

@@ -179,6 +179,27 @@ impl History {
         if before.any(Entry::is_tombstone) { None } else { Some(newest) }
     }
 
+    /// The number of versions, tombstones included.
+    pub(crate) fn len(&self) -> usize {
+        match self {
+            History::One(_) => 1,
+            History::Many(log) => log.len(),
+        }
+    }
+
+    /// The versions after revision `main`, oldest first, each with its `create_revision`.
+    pub(crate) fn after(&self, main: i64) -> impl Iterator<Item = (i64, Entry)> {
+        let first = match self {
+            History::One(one) => usize::from(one.main.get() <= main),
+            History::Many(log) => log.find(main).map_or(0, |at| at + 1),
+        };
+        (first..self.len()).map(move |at| match self {
+            History::One(one) => (one.created(), one.entry()),
+            History::Many(log) if log.get(at).is_tombstone() => (0, *log.get(at)),
+            History::Many(log) => (log.created(at), *log.get(at)),
+        })
+    }
+
     /// The versions that a compaction at `main` removes.
     pub(crate) fn superseded(&self, main: i64) -> impl Iterator<Item = &Entry> {
         let log = match self {

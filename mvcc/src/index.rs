@@ -211,6 +211,21 @@ impl Index {
         tree.leaves_after(from).next().map(|(bound, _)| bound.as_slice().to_vec())
     }
 
+    /// Passes all keys to `visit`, deleted ones too.
+    pub(crate) fn all_histories(&self, mut visit: impl FnMut(KeyRef<'_>, &History)) {
+        let mut next = Some(Vec::new());
+        while let Some(from) = next {
+            next = self.histories(&from, &mut visit);
+        }
+    }
+
+    /// Counts the versions of all keys.
+    pub(crate) fn versions(&self) -> u64 {
+        let mut count = 0;
+        self.all_histories(|_, history| count += history.len() as u64);
+        count
+    }
+
     /// Drops the versions of `keys` that a compaction at `main` removes.
     pub(crate) fn compact<'a>(&self, keys: impl Iterator<Item = &'a [u8]>, main: i64) {
         let mut garbage = Garbage::new();

@@ -90,6 +90,8 @@ mod hash;
 mod hashes;
 mod history;
 mod index;
+#[doc(hidden)]
+pub mod index_cache;
 mod intervals;
 mod key;
 mod leaf;

@@ -34,6 +34,8 @@ struct Loaded {
 /// What the records hold.
 pub(crate) struct Contents {
     pub(crate) index: Index,
+    /// Whether every record is in the index. A tombstone of a key that was already deleted is not.
+    pub(crate) is_complete: bool,
     /// The newest revision; 1 if there is none.
     pub(crate) newest: i64,
     /// The revision of the newest bump marker.
@@ -42,77 +44,119 @@ pub(crate) struct Contents {
     pub(crate) leases: Vec<(Revision, LeaseId)>,
 }
 
-/// Reads all records, and from a remote engine only their metadata.
-pub(crate) fn contents(buffer: &Buffer) -> Result<Contents> {
-    let mut loader = Loader { newest: 1, ..Loader::default() };
-    let (first, mut outcome) = (Revision::new(1, 0).to_bytes(), Ok(()));
-    let mut add = |rev_key: &[u8], record: &[u8], len: usize| {
-        outcome = loader.add(rev_key, record, len);
-        if outcome.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
-    };
-    if let Some(remote) = buffer.engine().remote() {
-        buffer.commit(Durability::Buffered)?;
-        remote.scan_metadata(&mut add)?;
-    } else {
-        buffer.scan(Table::Key, &first, None, &mut |rev_key, record| add(rev_key, record, record.len()))?;
-    }
-    outcome?;
-    loader.merge();
-    let Loader { tree, newest, bump, leases, .. } = loader;
-    Ok(Contents { index: Index::new(tree), newest, bump, leases })
+/// One change of a key, with all that the index and the leases need of its record.
+pub(crate) struct Version<'a> {
+    pub(crate) key: &'a [u8],
+    pub(crate) created: i64,
+    pub(crate) entry: Entry,
+    pub(crate) lease: LeaseId,
 }
 
+/// What a record of the key table is.
+pub(crate) enum Parsed<'a> {
+    Version(Version<'a>),
+    /// A bump marker at this revision.
+    Bump(i64),
+}
+
+/// Valid revisions and versions, with a margin against overflow.
+pub(crate) const SANE: std::ops::Range<i64> = 1..i64::MAX / 2;
+
+/// `record` may lack its value; `len` is its length with it.
+pub(crate) fn parse<'a>(rev_key: &[u8], record: &'a [u8], len: usize) -> Result<Parsed<'a>> {
+    let damaged = || Error::Corrupt(format!("{rev_key:02x?} holds an invalid record"));
+    let (revision, tombstone) = Revision::from_bytes(rev_key).ok_or_else(damaged)?;
+    let fields = record::fields(record)?;
+    let version = if tombstone { 0 } else { fields.version };
+    let sub = u32::try_from(revision.sub).map_err(|_| damaged())?;
+    let is_marker = bump::is_marker(record);
+    if !SANE.contains(&revision.main) || !tombstone && !is_marker && !SANE.contains(&version) {
+        return Err(damaged());
+    }
+    if is_marker {
+        return Ok(Parsed::Bump(revision.main));
+    }
+    let record = if tombstone { RecordInfo::default() } else { RecordInfo::new(len, fields.lease != 0) };
+    Ok(Parsed::Version(Version {
+        key: fields.key,
+        created: if tombstone { 0 } else { fields.create_revision },
+        entry: Entry { main: revision.main, version, sub, record },
+        lease: fields.lease,
+    }))
+}
+
+/// Builds an index from versions. Those of one key must come oldest first.
 #[derive(Default)]
-struct Loader {
+pub(crate) struct Loader {
     tree: Tree,
     arena: Vec<u8>,
     group: Vec<Loaded>,
-    newest: i64,
-    bump: Option<i64>,
+    /// The revision up to which it has all versions.
+    pub(crate) newest: i64,
+    pub(crate) bump: Option<i64>,
+    /// The number of versions added.
+    pub(crate) versions: u64,
     leases: Vec<(Revision, LeaseId)>,
     /// Whether a group is in the tree already.
     begun: bool,
 }
 
 impl Loader {
-    /// `record` may lack its value; `len` is its length with it.
-    fn add(&mut self, rev_key: &[u8], record: &[u8], len: usize) -> Result<()> {
-        let damaged = || Error::Corrupt(format!("{rev_key:02x?} holds an invalid record"));
-        let (revision, tombstone) = Revision::from_bytes(rev_key).ok_or_else(damaged)?;
-        let fields = record::fields(record)?;
-        let version = if tombstone { 0 } else { fields.version };
-        let sub = u32::try_from(revision.sub).map_err(|_| damaged())?;
-        // Leaves a margin against overflow.
-        let sane = 1..i64::MAX / 2;
-        let is_marker = bump::is_marker(record);
-        if !sane.contains(&revision.main) || !tombstone && !is_marker && !sane.contains(&version) {
-            return Err(damaged());
+    /// Adds the records after `newest`; from a remote engine, the metadata of all.
+    pub(crate) fn finish(mut self, buffer: &Buffer) -> Result<Contents> {
+        let first = Revision::new(self.newest + 1, 0).to_bytes();
+        let mut outcome = Ok(());
+        let mut add = |rev_key: &[u8], record: &[u8], len: usize| {
+            outcome = parse(rev_key, record, len).map(|parsed| self.add_record(parsed));
+            if outcome.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+        };
+        if let Some(remote) = buffer.engine().remote() {
+            buffer.commit(Durability::Buffered)?;
+            remote.scan_metadata(&mut add)?;
+        } else {
+            buffer
+                .scan(Table::Key, &first, None, &mut |rev_key, record| add(rev_key, record, record.len()))?;
         }
-        self.newest = revision.main;
-        if is_marker {
-            self.bump = Some(revision.main);
-            return Ok(());
+        outcome?;
+        self.merge();
+        let Loader { tree, newest, bump, mut leases, versions, .. } = self;
+        leases.sort_unstable();
+        let index = Index::new(tree);
+        Ok(Contents { is_complete: index.versions() == versions, index, newest: newest.max(1), bump, leases })
+    }
+
+    fn add_record(&mut self, parsed: Parsed<'_>) {
+        match parsed {
+            Parsed::Bump(revision) => {
+                self.newest = revision;
+                self.bump = Some(revision);
+            }
+            Parsed::Version(version) => {
+                self.newest = version.entry.main;
+                self.add(&version);
+            }
         }
-        let record = RecordInfo::new(len, !tombstone && fields.lease != 0);
-        let entry = Entry { main: revision.main, version, sub, record };
+    }
+
+    pub(crate) fn add(&mut self, &Version { key, created, entry, lease }: &Version<'_>) {
         let mut head = [0; 8];
-        let head_len = fields.key.len().min(8);
-        head[..head_len].copy_from_slice(&fields.key[..head_len]);
+        let head_len = key.len().min(8);
+        head[..head_len].copy_from_slice(&key[..head_len]);
         self.group.push(Loaded {
             head: u64::from_be_bytes(head),
             key_at: self.arena.len(),
-            key_len: fields.key.len(),
-            created: if tombstone { 0 } else { fields.create_revision },
+            key_len: key.len(),
+            created,
             entry,
         });
-        self.arena.extend_from_slice(fields.key);
-        if fields.lease != 0 {
-            self.leases.push((revision, fields.lease));
+        self.arena.extend_from_slice(key);
+        self.versions += 1;
+        if lease != 0 {
+            self.leases.push((entry.revision(), lease));
         }
         if self.group.len() == GROUP_RECORDS {
             self.merge();
         }
-        Ok(())
     }
 
     /// Moves the group into the tree.

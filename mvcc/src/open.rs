@@ -2,7 +2,13 @@
 
 #[cfg(doc)]
 use crate::Error;
-use crate::{Compaction, Result, Store, index::Walk, load, marks, shared::Shared, span::Span};
+use crate::{
+    Compaction, Result, Store,
+    index::Walk,
+    load, marks,
+    shared::{Drift, Shared},
+    span::Span,
+};
 use oxetcd_api::{LeaseId, Revision};
 use oxetcd_storage::Buffer;
 use std::{ops::ControlFlow, sync::Arc};
@@ -17,12 +23,26 @@ impl Store {
         buffer: Arc<Buffer>,
         leased: &mut dyn FnMut(&[u8], LeaseId),
     ) -> Result<(Store, Option<Compaction>)> {
+        let contents = load::Loader::default().finish(&buffer)?;
+        Store::assemble(buffer, contents, leased)
+    }
+
+    pub(crate) fn assemble(
+        buffer: Arc<Buffer>,
+        contents: load::Contents,
+        leased: &mut dyn FnMut(&[u8], LeaseId),
+    ) -> Result<(Store, Option<Compaction>)> {
         let finished = marks::read(&buffer, marks::FINISHED)?;
         let scheduled = marks::read(&buffer, marks::SCHEDULED)?;
-        let load::Contents { index, newest, bump, leases } = load::contents(&buffer)?;
+        let load::Contents { index, is_complete, newest, bump, leases } = contents;
         // A compaction may have removed the newest records, if they were tombstones. The revision must not decrease.
         let current = newest.max(finished.unwrap_or(-1)).max(scheduled.unwrap_or(-1));
         let shared = Arc::new(Shared::new(buffer, index, finished.unwrap_or(-1), current, bump));
+        *shared.drift.lock() = Drift {
+            pruned_to: scheduled.max(finished).unwrap_or(-1),
+            has_stray_tombstones: !is_complete,
+            names_removed_records: false,
+        };
         attachments(&shared, &leases, leased);
         let compacted = shared.pins.compacted();
         let interrupted = scheduled.filter(|scheduled| *scheduled > compacted);

@@ -7,10 +7,22 @@ use crate::{
     pins::{Pin, Pins},
 };
 use oxetcd_storage::Buffer;
+use parking_lot::Mutex;
 use std::sync::{
     Arc, OnceLock,
     atomic::{AtomicBool, AtomicI64, AtomicU64, AtomicUsize, Ordering},
 };
+
+/// How the index may differ from the records. That decides whether it can be cached.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Drift {
+    /// The revision of the newest compaction that may have begun.
+    pub(crate) pruned_to: i64,
+    /// Some tombstones delete nothing, and so are not in the index.
+    pub(crate) has_stray_tombstones: bool,
+    /// The index comes from a cache, and still has versions that an interrupted compaction has removed.
+    pub(crate) names_removed_records: bool,
+}
 
 /// State behind every handle.
 pub(crate) struct Shared {
@@ -20,6 +32,8 @@ pub(crate) struct Shared {
     pub(crate) hashes: Hashes,
     /// Whether a compaction has begun and not finished. It prunes the index ahead of its deletions.
     pub(crate) has_unindexed_records: AtomicBool,
+    /// Also held while the engine's token changes.
+    pub(crate) drift: Mutex<Drift>,
     /// Revision of the newest bump marker.
     pub(crate) bump: OnceLock<i64>,
     /// Bytes of the keys and values that were put since the store was opened.
@@ -43,6 +57,7 @@ impl Shared {
             pins: Pins::new(compacted),
             hashes: Hashes::default(),
             has_unindexed_records: AtomicBool::new(false),
+            drift: Mutex::default(),
             bump: bump.map(OnceLock::from).unwrap_or_default(),
             put_bytes: AtomicU64::new(0),
             current: AtomicI64::new(current),

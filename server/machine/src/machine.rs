@@ -33,8 +33,24 @@ impl Machine {
     /// # Errors
     /// When it cannot be read, or is damaged.
     pub fn open(buffer: Arc<Buffer>, leases: LeaseConfig) -> Result<(Self, Option<Compaction>), Failure> {
+        Machine::open_with(buffer, leases, Store::open)
+    }
+
+    /// As [`Machine::open`], with another function in place of [`Store::open`].
+    ///
+    /// # Errors
+    /// As [`Machine::open`].
+    #[doc(hidden)]
+    pub fn open_with(
+        buffer: Arc<Buffer>,
+        leases: LeaseConfig,
+        open_store: impl FnOnce(
+            Arc<Buffer>,
+            &mut dyn FnMut(&[u8], LeaseId),
+        ) -> oxetcd_mvcc::Result<(Store, Option<Compaction>)>,
+    ) -> Result<(Self, Option<Compaction>), Failure> {
         let mut leases = LeaseBook::open(&buffer, leases)?;
-        let (store, compaction) = Store::open(buffer.clone(), &mut |key: &[u8], lease: LeaseId| {
+        let (store, compaction) = open_store(buffer.clone(), &mut |key: &[u8], lease: LeaseId| {
             // A key may name a lease that no longer exists.
             let _ = leases.attach(lease, key);
         })

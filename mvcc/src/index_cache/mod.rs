@@ -1,0 +1,30 @@
+//! The key index as blocks of bytes, from which a store opens without reading its old records. The caller keeps them in a file.
+//!
+//! A cache is a sequence of *segments*. The first holds the whole index up to a revision, and each later one the versions since its
+//! predecessor. Two rules keep deleted keys from coming back:
+//!
+//! * **The first segment is not written during a compaction.** The index is pruned before the deletions are durable, so it would lack
+//!   records that still exist. No later compaction would remove them, but it would remove the tombstones that hide them.
+//! * **No compaction passes the cache's revision.** It could remove a newer tombstone, and leave no trace that a cached key was deleted.
+//!   So the caller adds a segment first. If it has not, the cache is refused.
+
+mod block;
+mod check;
+mod open;
+mod write;
+
+pub use check::IndexCheck;
+pub use open::CachedIndex;
+
+/// What a cache describes at the end of a segment.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Coverage {
+    /// It has all versions up to this revision.
+    pub revision: i64,
+    /// The last finished compaction when its first segment was written. It still has what later ones removed.
+    pub compacted: i64,
+    /// The revision of the bump marker.
+    pub bump: Option<i64>,
+    /// The number of versions in all segments.
+    pub versions: u64,
+}
