@@ -14,6 +14,7 @@ use crate::{
     DatadirError,
     dirs::is_mount_point,
     engine::{AUTO, BOLT, EngineOptions, IN_FOLDERS, MEMORY, check_known, open_compiled},
+    index_cache::IndexCache,
     scratch::Scratch,
 };
 use oxetcd_storage::{Batch, Durability, Engine, EngineFactory};
@@ -44,6 +45,7 @@ pub struct EngineHome {
     snap_dir: PathBuf,
     options: EngineOptions,
     cache_limit_bytes: usize,
+    is_resuming: bool,
     factory: Option<Factory>,
 }
 
@@ -70,6 +72,7 @@ impl EngineHome {
             snap_dir: snap_dir.to_owned(),
             options,
             cache_limit_bytes: usize::MAX,
+            is_resuming: false,
             factory: None,
         }
     }
@@ -97,6 +100,16 @@ impl EngineHome {
     #[must_use]
     pub fn with_cache_limit(self, cache_limit_bytes: usize) -> Self {
         EngineHome { cache_limit_bytes, ..self }
+    }
+
+    /// Opens `bolt` without reading its file, if `cache` may spare the store that too. The store must then be opened through `cache`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_index_cache(self, cache: &IndexCache) -> Self {
+        EngineHome {
+            is_resuming: self.is_in_place() && cache.allows_resuming(&self.snap_dir.join(DATABASE)),
+            ..self
+        }
     }
 
     /// The engine that has a data directory in `snap_dir`, if any. Never `bolt`, which has only a file.
@@ -263,6 +276,8 @@ impl EngineHome {
         let name = &self.name;
         let opened = match &self.factory {
             Some(factory) => crate::make_dir(path).map_err(Into::into).and_then(|()| factory.open(path)),
+            None if self.is_resuming => Bolt::resume(path)
+                .map(|engine| Arc::new(engine.with_cache_limit(self.cache_limit_bytes as u64)) as _),
             None => open_compiled(name, path, self.options, self.cache_limit_bytes)
                 .ok_or_else(|| DatadirError::EngineNotCompiled { name: name.clone() })?,
         };

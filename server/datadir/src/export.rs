@@ -10,7 +10,7 @@ use oxetcd_machine::{
     Members, V2Records,
     meta::{self, Notes},
 };
-use oxetcd_storage::{Batch, Buffer, Checkpoint, Durability, Engine, Memory, Table, Visit};
+use oxetcd_storage::{Batch, Buffer, Checkpoint, Durability, Engine, FileCopy, Memory, Table, Visit};
 use oxetcd_storage_bolt::{ExportError, Layout, plan, write};
 use std::{io::Write, ops::ControlFlow, sync::Arc};
 
@@ -96,6 +96,30 @@ impl Export {
         write(&buckets(), layout, out, |at, visit| self.scan(Table::ALL[at], visit))
     }
 
+    /// Plans a snapshot in the cheaper of two ways: as a copy of the engine's file, or as [`Export::plan`] does.
+    ///
+    /// # Errors
+    /// As [`Export::plan`].
+    #[doc(hidden)]
+    pub fn snapshot_file(&self) -> Result<SnapshotFile<'_>, ExportFailure> {
+        let copy = if self.omits_storage_version() {
+            None
+        } else {
+            self.checkpoint.file_copy().map_err(ExportError::Scan)?
+        };
+        Ok(SnapshotFile(match copy {
+            Some(copy) => Source::Pages(copy),
+            None => Source::Records(self, self.plan()?),
+        }))
+    }
+
+    /// etcd before 3.6 recognises its storage version by the absence of that key.
+    fn omits_storage_version(&self) -> bool {
+        let is_recorded = meta::version_parts(self.storage_version())
+            .is_some_and(|version| version >= FIRST_RECORDED_VERSION);
+        self.notes.storage_version.is_some() && !is_recorded
+    }
+
     /// Signs a written file that stays in the data directory, so that a start does not take it for one that etcd wrote last.
     ///
     /// # Errors
@@ -106,15 +130,44 @@ impl Export {
     }
 
     fn scan(&self, table: Table, visit: &mut Visit<'_>) -> oxetcd_storage::Result<()> {
-        let named = meta::version_parts(self.storage_version())
-            .is_some_and(|version| version >= FIRST_RECORDED_VERSION);
-        if table != Table::Meta || named {
+        if table != Table::Meta || !self.omits_storage_version() {
             return self.checkpoint.scan(table, &[], visit);
         }
-        // etcd before 3.6 recognises its storage version by the absence of this key.
         self.checkpoint.scan(table, &[], &mut |key, value| {
             if key == meta::STORAGE_VERSION { ControlFlow::Continue(()) } else { visit(key, value) }
         })
+    }
+}
+
+/// A planned snapshot.
+pub struct SnapshotFile<'a>(Source<'a>);
+
+enum Source<'a> {
+    Pages(Box<dyn FileCopy + 'a>),
+    Records(&'a Export, Layout),
+}
+
+impl SnapshotFile<'_> {
+    /// Its exact length.
+    pub fn bytes(&self) -> u64 {
+        match &self.0 {
+            Source::Pages(copy) => copy.bytes(),
+            Source::Records(_, layout) => layout.bytes(),
+        }
+    }
+
+    /// Writes it sequentially, and returns `out`.
+    ///
+    /// # Errors
+    /// As [`Export::write`].
+    pub fn write<W: Write>(&self, mut out: W) -> Result<W, ExportFailure> {
+        match &self.0 {
+            Source::Pages(copy) => {
+                let written = copy.write(&mut out).map_err(ExportError::Scan)?;
+                written.map(|()| out).map_err(|error| ExportError::Bolt(error.into()))
+            }
+            Source::Records(export, layout) => export.write(*layout, out),
+        }
     }
 }
 

@@ -2,6 +2,7 @@
 //!
 //! ```text
 //!   member/wal/                     the write-ahead log
+//!   member/index-cache              the key index of a large store; safe to delete
 //!   member/snap/db                  the data in etcd's own file, on which the bolt engine works in place
 //!   member/snap/<engine>[.<index>]  the data in another engine's files: see [`EngineHome`]
 //!   member/snap/<term>-<index>.snap the membership, as etcd 3.6 and older read it
@@ -25,6 +26,8 @@ mod file_engine;
 mod file_status;
 mod identity;
 mod import;
+#[doc(hidden)]
+pub mod index_cache;
 #[doc(hidden)]
 pub mod members;
 pub mod membership_json;
@@ -56,6 +59,8 @@ pub use dirs::{make_dir, sync_name};
 pub use engine::{EngineOptions, validate_engine};
 pub use engine_home::{EngineHome, Opened, remove};
 pub use error::{DatadirError, MigrateError, OwnershipError, ReplaceError};
+#[doc(hidden)]
+pub use export::SnapshotFile;
 pub use export::{Export, ExportFailure};
 pub use file_engine::FileEngine;
 pub use file_status::FileStatus;

@@ -21,6 +21,7 @@ mod forgotten;
 mod growth;
 mod harness;
 mod history;
+mod index_cache;
 mod leadership;
 mod leases;
 mod life;

@@ -22,8 +22,8 @@ pub(super) fn upload(
     mark: Mark,
     view: &View,
 ) -> Result<(), Error> {
-    let layout = view.plan()?;
-    let count = (layout.bytes() + TRAILER_BYTES).div_ceil(PART_BYTES as u64) as u32;
+    let file = view.snapshot_file()?;
+    let count = (file.bytes() + TRAILER_BYTES).div_ceil(PART_BYTES as u64) as u32;
     let Segment { history, chain, .. } = head;
     let next =
         Part { history, chain, mark, upload: fastrand::u32(..), number: 1, count, sum: Sum::default() };
@@ -36,7 +36,7 @@ pub(super) fn upload(
         names: Vec::new(),
         error: None,
     };
-    let written = view.write(layout, &mut parts).map(drop);
+    let written = file.write(&mut parts).map(drop);
     let finished = written.map_err(Error::from).and_then(|()| {
         let trailer = parts.sha.clone().finalize();
         parts.write_all(&trailer)?;

@@ -14,7 +14,9 @@ use oxetcd_config::ClusterConfig;
 use oxetcd_consensus::{
     Disk, Node, NodeConfig, OsDisk, SnapStore, Wal, WalOptions, replica::Start, wal::WalEntries,
 };
-use oxetcd_datadir::{DatadirError, EngineHome, EngineOptions, members::Established};
+use oxetcd_datadir::{
+    DatadirError, EngineHome, EngineOptions, index_cache::IndexCache, members::Established,
+};
 use oxetcd_lease::LeaseConfig;
 use oxetcd_machine::{Machine, Member, meta};
 use oxetcd_metrics::Metrics;
@@ -89,6 +91,7 @@ pub struct Booted {
     pub(crate) entries: WalEntries,
     pub(crate) wal_dir: PathBuf,
     pub(crate) machine: Machine,
+    pub(crate) index_cache: IndexCache,
     /// The engine's kind and location, and its current directory.
     pub(crate) home: EngineHome,
     pub(crate) engine_dir: Option<PathBuf>,
@@ -127,7 +130,9 @@ pub(crate) fn boot(options: &BootOptions, cache_limit_bytes: usize) -> Result<Bo
     let wal_options = WalOptions { fsync: options.fsync, ..WalOptions::default() };
     let known = Wal::exists(&*disk, &wal_dir);
     let is_founder = options.joining.as_ref().is_none_or(|joining| joining.is_founder);
-    let home = engine_home(options, &snap_dir)?.with_cache_limit(cache_limit_bytes);
+    let mut index_cache = IndexCache::of(&options.data_dir);
+    let home =
+        engine_home(options, &snap_dir)?.with_cache_limit(cache_limit_bytes).with_index_cache(&index_cache);
     // Open the WAL first: the process that holds its lock owns the other files too. It is dropped last.
     let reopened = if known { Some(reopen(&disk, &wal_dir, wal_options, options)?) } else { None };
     let mut log;
@@ -149,20 +154,16 @@ pub(crate) fn boot(options: &BootOptions, cache_limit_bytes: usize) -> Result<Bo
     let state = install::catch_up(&home, state, &log.restored, &path)?;
     let applied = state.applied()?.index;
     check_together(log.last_index(), applied, &wal_dir)?;
-    let (established, machine, compaction) = load(state.buffer, &mut log, options).map_err(unreadable)?;
+    let (established, machine, compaction) =
+        load(state.buffer, &mut index_cache, &mut log, options).map_err(unreadable)?;
     defragment_if_worth_it(machine.buffer(), options.defrag_threshold_mb)?;
     if known && options.force_new_cluster {
         let (membership, max_learners) = (established.membership, options.cluster.max_learners);
         force_new_cluster::rewrite(&mut log, applied, membership, max_learners)?;
     }
-    let config = NodeConfig {
-        election_ticks: options.election_ticks,
-        pre_vote: options.pre_vote,
-        applied,
-        ..NodeConfig::new(log.member_id)
-    };
     let snapshot_index = log.restored.snapshot_index;
-    let node = Node::on_wal(&config, log.restored, log.entries.clone())?;
+    let node =
+        Node::on_wal(&node_config(options, log.member_id, applied), log.restored, log.entries.clone())?;
     rollback.commit(state.dir.as_deref());
     // A volatile engine needs the snapshot's database again at the next start.
     let needed = if home.is_volatile() { snapshot_index } else { applied + 1 };
@@ -179,6 +180,7 @@ pub(crate) fn boot(options: &BootOptions, cache_limit_bytes: usize) -> Result<Bo
         entries: log.entries,
         wal_dir: wal_dir.clone(),
         machine,
+        index_cache,
         home,
         engine_dir: state.dir,
         stop_export: StopExport { disk, snap_dir, wal_dir, wal_options, timeout, is_engine_volatile },
@@ -189,9 +191,19 @@ pub(crate) fn boot(options: &BootOptions, cache_limit_bytes: usize) -> Result<Bo
     })
 }
 
+fn node_config(options: &BootOptions, member_id: u64, applied: u64) -> NodeConfig {
+    NodeConfig {
+        election_ticks: options.election_ticks,
+        pre_vote: options.pre_vote,
+        applied,
+        ..NodeConfig::new(member_id)
+    }
+}
+
 /// Establishes the membership, and builds the state machine on the engine's data.
 fn load(
     buffer: Arc<Buffer>,
+    index_cache: &mut IndexCache,
     log: &mut Log,
     options: &BootOptions,
 ) -> Result<(Established, Machine, Option<Compaction>), FatalError> {
@@ -199,7 +211,8 @@ fn load(
         MemberStart::of_boot(options).establish(&buffer, &log.restored, &log.entries, log.member_id)?;
     members::log_warnings(&established);
     log.restored.conf_state = established.membership.raft.to_conf_state();
-    let (machine, compaction) = Machine::open(buffer, options.leases)?;
+    let (machine, compaction) =
+        Machine::open_with(buffer, options.leases, |buffer, leased| index_cache.open_store(buffer, leased))?;
     Ok((established, machine, compaction))
 }
 

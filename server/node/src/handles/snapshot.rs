@@ -1,8 +1,7 @@
 //! A snapshot for clients: the whole state as a bbolt file, streamed.
 //!
-//! The file is never on disk here. Its layout is planned in a first pass over a consistent view of the engine,
-//! which gives its size; the second pass sends its bytes in order. At the end comes the SHA-256 of all of them.
-//! Both passes read the engine only: writers are not delayed.
+//! The file is never on disk here. It is planned on a consistent view of the engine, which gives its size, and then sent in
+//! order. At the end comes the SHA-256 of all its bytes. Writers are not delayed.
 
 use super::sender::UNREAD_TIMEOUT;
 use crate::{Error, overload::background, shared::OpenView};
@@ -102,12 +101,12 @@ impl Client {
 }
 
 fn send(export: &OpenView, client: &Client) -> Result<(), ExportFailure> {
-    let layout = export.plan()?;
-    let (total, version) = (layout.bytes(), export.storage_version());
+    let file = export.snapshot_file()?;
+    let (total, version) = (file.bytes(), export.storage_version());
     tracing::info!("total-bytes" = total, "sending database snapshot to client");
     let sending =
         Sending { client, version, left: total, sha: Sha256::new(), chunk: Vec::new(), block: Vec::new() };
-    let mut out = export.write(layout, sending)?;
+    let mut out = file.write(sending)?;
     let sha = Bytes::copy_from_slice(&out.sha.finalize());
     let last = SnapshotResponse { blob: sha, version: version.to_owned(), ..Default::default() };
     out.block.push(last);

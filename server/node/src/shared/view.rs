@@ -6,9 +6,9 @@
 use super::{Shared, Shutdown, damage};
 use oxetcd_datadir::Export;
 use oxetcd_metrics::Metrics;
-use oxetcd_storage::{Buffer, Checkpoint, Table, Visit};
+use oxetcd_storage::{Buffer, Checkpoint, FileCopy, Table, Visit};
 use prometheus::{Histogram, IntGauge};
-use std::{ops::Deref, sync::Arc, time::Instant};
+use std::{io, ops::Deref, sync::Arc, time::Instant};
 
 /// A view as a database that can be written out.
 pub struct OpenView {
@@ -77,12 +77,36 @@ struct Guarded {
     member_id: u64,
 }
 
+impl Guarded {
+    fn check(&self, error: &oxetcd_storage::Error) {
+        if damage::is_engine_damage(error) {
+            damage::stop(&self.shutdown, self.member_id, error);
+        }
+    }
+}
+
 impl Checkpoint for Guarded {
     fn scan(&self, table: Table, from: &[u8], visit: &mut Visit<'_>) -> oxetcd_storage::Result<()> {
-        self.checkpoint.scan(table, from, visit).inspect_err(|error| {
-            if damage::is_engine_damage(error) {
-                damage::stop(&self.shutdown, self.member_id, error);
-            }
-        })
+        self.checkpoint.scan(table, from, visit).inspect_err(|error| self.check(error))
+    }
+
+    fn file_copy(&self) -> oxetcd_storage::Result<Option<Box<dyn FileCopy + '_>>> {
+        let copy = self.checkpoint.file_copy().inspect_err(|error| self.check(error))?;
+        Ok(copy.map(|copy| Box::new(GuardedCopy { copy, guard: self }) as _))
+    }
+}
+
+struct GuardedCopy<'a> {
+    copy: Box<dyn FileCopy + 'a>,
+    guard: &'a Guarded,
+}
+
+impl FileCopy for GuardedCopy<'_> {
+    fn bytes(&self) -> u64 {
+        self.copy.bytes()
+    }
+
+    fn write(&self, out: &mut dyn io::Write) -> oxetcd_storage::Result<io::Result<()>> {
+        self.copy.write(out).inspect_err(|error| self.guard.check(error))
     }
 }

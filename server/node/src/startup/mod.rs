@@ -29,7 +29,7 @@ use crate::{
 use arc_swap::ArcSwap;
 use crossbeam_channel::Sender;
 use oxetcd_config::Config;
-use oxetcd_datadir::EngineOptions;
+use oxetcd_datadir::{EngineOptions, index_cache::IndexCache};
 use oxetcd_lease::LeaseConfig;
 use oxetcd_machine::Machine;
 use oxetcd_metrics::Metrics;
@@ -93,6 +93,7 @@ struct Parts {
     machine: Machine,
     /// A compaction that was interrupted.
     compaction: Option<Compaction>,
+    index_cache: Option<IndexCache>,
     log: Arc<dyn Log>,
     /// Receives the raft messages of peers. With another log it is closed.
     peer_inbox: Inbox,
@@ -189,11 +190,12 @@ fn start(
 ) -> Result<Started, FatalError> {
     let (apply_queue, committed) = crossbeam_channel::unbounded();
     let compaction = parts.compaction.take();
+    let index_cache = parts.index_cache.take();
     let (shared, install) = share(config, parts, apply_queue)?;
     let watching = Watching::start(Arc::new(history(&shared)))?;
     let limits = CommitLimits { interval: config.storage.batch_interval, ops: config.storage.batch_limit };
     let (commits, commit) = CommitLoop::start(shared.clone(), limits)?;
-    let (compactions, compact) = CompactLoop::start(&shared, config)?;
+    let (compactions, compact) = CompactLoop::start(&shared, config, index_cache)?;
     if let Some(compaction) = compaction {
         compactions.run(&shared.machine.load(), compaction);
     }

@@ -146,6 +146,7 @@ async fn with_member(test: impl AsyncFnOnce(&Node, &MemoryLog) -> Outcome) -> Ou
         machine: Machine::open(buffer, super::lease_config(&config))?.0,
         compaction: None,
         log: log.clone(),
+        index_cache: None,
         peer_inbox: Inbox::new().0,
         peer_host: Box::new(|host| Arc::new(host)),
         install: Box::new(|_, _| unreachable!("this log sends no snapshots")),

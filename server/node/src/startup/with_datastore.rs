@@ -32,6 +32,7 @@ pub(crate) fn run_on_datastore(
         machine,
         compaction,
         log: Arc::new(DatastoreLog { mailbox: mailbox.clone(), max_learners: config.cluster.max_learners }),
+        index_cache: None,
         peer_inbox: Inbox::new().0,
         peer_host: Box::new(|member| Arc::new(DatastoreHost { member, mailbox, engine: registry })),
         // This log delivers no snapshots.

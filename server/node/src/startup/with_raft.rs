@@ -56,6 +56,7 @@ pub(crate) fn run(
         cluster_id: booted.cluster_id,
         machine: booted.machine,
         compaction: booted.compaction,
+        index_cache: Some(booted.index_cache),
         log: Arc::new(RaftLog { inbox: inbox.clone(), snapshotter }),
         peer_inbox: inbox,
         peer_host: Box::new(|host| Arc::new(host)),

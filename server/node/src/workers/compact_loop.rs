@@ -1,9 +1,11 @@
 //! The compaction loop: removes superseded records in small batches with pauses between, so that requests are not
-//! delayed.
+//! delayed. Between compactions it writes the index cache.
 
+use super::index_caching::IndexCaching;
 use crate::{FatalError, shared::Shared, space::defrag};
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, unbounded};
 use oxetcd_config::Config;
+use oxetcd_datadir::index_cache::IndexCache;
 use oxetcd_machine::Machine;
 use oxetcd_mvcc::{Compaction, Progress};
 use oxetcd_storage::Durability;
@@ -19,6 +21,8 @@ use std::{
 const SLICE_RECORDS: usize = 100;
 /// A batch with this many deletions is committed at once. The commit loop would write ten such batches together.
 const COMMIT_RECORDS: u64 = 50;
+/// How often an idle loop checks whether the index cache is due.
+const TICK: Duration = Duration::from_secs(1);
 
 /// A handle on the compaction loop.
 pub(crate) struct CompactLoop(Sender<Job>);
@@ -31,6 +35,7 @@ struct Job {
 
 struct Worker {
     shared: Weak<Shared>,
+    caching: Option<IndexCaching>,
     batch_limit: usize,
     pause: Duration,
     data_dir: PathBuf,
@@ -47,10 +52,12 @@ impl CompactLoop {
     pub(crate) fn start(
         shared: &Arc<Shared>,
         config: &Config,
+        index_cache: Option<IndexCache>,
     ) -> std::io::Result<(CompactLoop, JoinHandle<()>)> {
         let (jobs, queue) = unbounded();
         let mut worker = Worker {
             shared: Arc::downgrade(shared),
+            caching: index_cache.map_or(Ok(None), |cache| IndexCaching::start(shared, cache))?,
             batch_limit: config.storage.compaction_batch_limit,
             pause: config.storage.compaction_sleep_interval,
             data_dir: config.member.data_dir.clone(),
@@ -71,7 +78,29 @@ impl CompactLoop {
 
 impl Worker {
     fn run(&mut self) {
-        while let Some(mut job) = self.waiting.pop_front().or_else(|| self.queue.recv().ok()) {
+        self.run_jobs();
+        self.cache(IndexCaching::stop);
+    }
+
+    fn cache(&mut self, work: impl FnOnce(&mut IndexCaching, &Shared)) {
+        if let (Some(caching), Some(shared)) = (&mut self.caching, self.shared.upgrade()) {
+            work(caching, &shared);
+        }
+    }
+
+    /// `None` once the apply loop has ended.
+    fn next_job(&mut self) -> Option<Job> {
+        loop {
+            match self.waiting.pop_front().map_or_else(|| self.queue.recv_timeout(TICK), Ok) {
+                Ok(job) => return Some(job),
+                Err(RecvTimeoutError::Timeout) => self.cache(IndexCaching::tick),
+                Err(RecvTimeoutError::Disconnected) => return None,
+            }
+        }
+    }
+
+    fn run_jobs(&mut self) {
+        while let Some(mut job) = self.next_job() {
             let Some(shared) = self.shared.upgrade() else { return };
             let Some(machine) = job.machine.upgrade() else { continue };
             if machine.buffer().engine().remote().is_none() && !shared.decide_compaction_hash() {
@@ -82,6 +111,7 @@ impl Worker {
                 }
                 job.compaction.skip_hash();
             }
+            self.cache(|caching, shared| caching.before_compaction(shared, machine.store()));
             if let Err(error) = self.compact(&shared, &machine, job.compaction) {
                 shared.shutdown.fail(error);
                 return;
@@ -169,6 +199,9 @@ impl Worker {
             "number-of-keys-compacted" = job.removed(),
             "finished scheduled compaction"
         );
+        self.cache(|caching, shared| caching.after_compaction(shared, machine.store()));
+        // Compactions may follow each other without a pause.
+        self.cache(IndexCaching::tick);
         Ok(())
     }
 }

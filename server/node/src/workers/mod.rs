@@ -19,6 +19,7 @@ mod commit_loop;
 mod compact_loop;
 mod compaction_schedule;
 mod history;
+mod index_caching;
 mod leader_watch;
 mod lease_loop;
 mod sampling;

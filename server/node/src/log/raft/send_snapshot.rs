@@ -48,9 +48,9 @@ fn send(
 ) -> Result<(), FatalError> {
     let export = sink.view(true)?;
     let snapshot = export.raft_snapshot()?;
-    let layout = export.plan()?;
-    if opened.send((snapshot, layout.bytes())).is_ok() {
-        export.write(layout, Sending(sender))?;
+    let file = export.snapshot_file()?;
+    if opened.send((snapshot, file.bytes())).is_ok() {
+        file.write(Sending(sender))?;
     }
     Ok(())
 }

@@ -1,0 +1,190 @@
+//! `member/index-cache`: the key index and the lease attachments, so that a start reads only the newer records.
+//!
+//! The file is only a cache. It counts up to the segment whose random token the database holds, and any other program's commit erases
+//! that token. In any doubt the start reads all records. [`oxetcd_mvcc::index_cache`] has the rules for compactions.
+
+mod file;
+
+use file::{SPARE_BYTES, SegmentEnd, SegmentWriter, free_bytes};
+use oxetcd_api::LeaseId;
+use oxetcd_mvcc::{
+    Compaction, Store,
+    index_cache::{Coverage, IndexCheck},
+};
+use oxetcd_storage::Buffer;
+use std::{
+    fs::{self, File},
+    io,
+    ops::ControlFlow,
+    path::{Path, PathBuf},
+    sync::Arc,
+};
+
+/// The lease of a key, if it is known without reading its record.
+pub type LeaseOf<'a> = dyn Fn(&[u8]) -> Option<LeaseId> + 'a;
+
+/// Why the cache was not updated.
+#[derive(Debug, thiserror::Error)]
+pub enum IndexCacheError {
+    /// Its file cannot be written. The member can do without.
+    #[error(transparent)]
+    File(#[from] io::Error),
+    /// The database has failed.
+    #[error(transparent)]
+    Store(#[from] oxetcd_mvcc::Error),
+}
+
+/// The index cache of one member.
+#[derive(Debug)]
+pub struct IndexCache {
+    path: PathBuf,
+    /// The last segment that was read or written.
+    end: Option<SegmentEnd>,
+    check: Option<IndexCheck>,
+}
+
+impl IndexCache {
+    /// The cache of the member in `data_dir`. It is outside `snap`, where etcd would warn of it.
+    pub fn of(data_dir: &Path) -> Self {
+        IndexCache { path: data_dir.join("member/index-cache"), end: None, check: None }
+    }
+
+    /// Whether there is a cache, and room for `database` to grow until its free pages are found.
+    pub(crate) fn allows_resuming(&self, database: &Path) -> bool {
+        let has_room = |file: File| Ok(free_bytes(&file)? >= SPARE_BYTES + file.metadata()?.len() / 16);
+        self.path.is_file() && File::open(database).and_then(has_room).unwrap_or(false)
+    }
+
+    /// As [`Store::open`], from the cache if possible. Call [`IndexCache::take_check`] afterwards.
+    ///
+    /// # Errors
+    /// As [`Store::open`]. A bad cache is no error.
+    pub fn open_store(
+        &mut self,
+        buffer: Arc<Buffer>,
+        leased: &mut dyn FnMut(&[u8], LeaseId),
+    ) -> oxetcd_mvcc::Result<(Store, Option<Compaction>)> {
+        let engine = buffer.engine().resumable();
+        let reason = match engine.and_then(|engine| engine.token()).map(|token| file::read(&self.path, token))
+        {
+            None => "another program wrote the database last, or the disk is nearly full".to_owned(),
+            Some(Err(error)) => error.to_string(),
+            Some(Ok((index, end))) => match index.open(end.coverage, buffer.clone(), leased)? {
+                None => "it does not cover the last compaction".to_owned(),
+                Some((store, compaction, check)) => {
+                    tracing::info!(
+                        "cached-revision" = end.coverage.revision,
+                        revision = store.revision(),
+                        "loaded the index cache"
+                    );
+                    self.end = Some(end);
+                    self.check = Some(check);
+                    return Ok((store, compaction));
+                }
+            },
+        };
+        if self.path.exists() {
+            tracing::info!(path = %self.path.display(), reason, "cannot use the index cache; reading all records");
+        }
+        self.remove();
+        if let Some(engine) = engine {
+            engine.finish_open(&mut |_, _| ControlFlow::Continue(()))?;
+        }
+        Store::open(buffer, leased)
+    }
+
+    /// If the store was opened from the cache: what remains to be done, by [`run_check`].
+    pub fn take_check(&mut self) -> Option<IndexCheck> {
+        self.check.take()
+    }
+
+    /// What the cache has of `store`. `None` also if a snapshot has replaced the database.
+    pub fn coverage(&self, store: &Store) -> Option<Coverage> {
+        let token = store.buffer().engine().resumable()?.token()?;
+        self.end.filter(|end| end.token == token).map(|end| end.coverage)
+    }
+
+    /// Brings the cache to the store's revision, by appending if possible. Returns `false` if a compaction must finish first.
+    ///
+    /// # Errors
+    /// See [`IndexCacheError`].
+    pub fn update(&mut self, store: &Store, lease_of: &LeaseOf<'_>) -> Result<bool, IndexCacheError> {
+        if let (Some(coverage), Some(end)) = (self.coverage(store), self.end)
+            && let Ok(writer) = SegmentWriter::append(&self.path, &end)
+            && (coverage.revision == store.revision()
+                || self.write(writer, Some(coverage), store, lease_of)?)
+        {
+            return Ok(true);
+        }
+        self.rewrite(store, lease_of)
+    }
+
+    /// As [`IndexCache::update`], in a new file that lacks the versions which compactions have removed.
+    ///
+    /// # Errors
+    /// See [`IndexCacheError`].
+    pub fn rewrite(&mut self, store: &Store, lease_of: &LeaseOf<'_>) -> Result<bool, IndexCacheError> {
+        let temporary = self.temporary();
+        let _ = fs::remove_file(&temporary);
+        let written =
+            self.write(SegmentWriter::create(&temporary)?, None, store, lease_of).and_then(|is_written| {
+                if is_written {
+                    fs::rename(&temporary, &self.path)?;
+                    crate::sync_name(&self.path)?;
+                }
+                Ok(is_written)
+            });
+        let _ = fs::remove_file(&temporary);
+        written
+    }
+
+    /// Writes a segment, and then commits its token.
+    fn write(
+        &mut self,
+        mut writer: SegmentWriter,
+        previous: Option<Coverage>,
+        store: &Store,
+        lease_of: &LeaseOf<'_>,
+    ) -> Result<bool, IndexCacheError> {
+        let emit = &mut |block: &[u8]| writer.block(block).map_err(IndexCacheError::File);
+        let Some(coverage) = store.write_cache_segment(previous, lease_of, emit)? else { return Ok(false) };
+        let end = writer.finish(coverage)?;
+        self.end = Some(end);
+        Ok(store.commit_cache_token(coverage, end.token)?)
+    }
+
+    /// Deletes the file, so that the next start reads and checks all records.
+    pub fn remove(&mut self) {
+        self.end = None;
+        // Usually they do not exist.
+        let _ = fs::remove_file(&self.path);
+        let _ = fs::remove_file(self.temporary());
+    }
+
+    fn temporary(&self) -> PathBuf {
+        self.path.with_extension("tmp")
+    }
+}
+
+/// Reads the whole database once: checks its pages, finds the free ones, and compares its records with the index. Returns `false` if
+/// `is_cancelled` has ended it early.
+///
+/// # Errors
+/// When the database is damaged, or its records are not those of the index.
+pub fn run_check(
+    mut check: IndexCheck,
+    buffer: &Buffer,
+    is_cancelled: &dyn Fn() -> bool,
+) -> oxetcd_mvcc::Result<bool> {
+    let Some(engine) = buffer.engine().resumable() else { return Ok(false) };
+    let mut outcome = Ok(());
+    let is_complete = engine.finish_open(&mut |rev_key, record| {
+        outcome = check.add(rev_key, record);
+        if outcome.is_err() || is_cancelled() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+    })?;
+    outcome?;
+    if is_complete {
+        check.finish()?;
+    }
+    Ok(is_complete)
+}

@@ -1,0 +1,121 @@
+//! When a member writes its index cache, and the check that follows a start from it.
+//!
+//! The compaction loop calls this between its jobs, because the two must not overlap. A small store has no cache: reading it takes a
+//! moment, and finds damage before the member serves.
+
+use crate::{overload::background, shared::Shared};
+use oxetcd_datadir::index_cache::{IndexCache, IndexCacheError, LeaseOf, run_check};
+use oxetcd_mvcc::{Store, index_cache::IndexCheck};
+use std::{
+    io,
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+/// After a crash, a start reads about so many bytes or revisions of records at most.
+const UNCACHED_BYTES: u64 = 256 << 20;
+const UNCACHED_REVISIONS: i64 = 500_000;
+/// The pause after an attempt that has failed.
+const RETRY_AFTER: Duration = Duration::from_secs(60);
+
+/// Keeps the index cache current.
+pub(super) struct IndexCaching {
+    cache: IndexCache,
+    /// The store's count of bytes at the last update; `None` before the first.
+    put_bytes: Option<u64>,
+    retry_at: Instant,
+}
+
+impl IndexCaching {
+    /// `None` if the engine cannot have a cache.
+    pub(super) fn start(shared: &Arc<Shared>, mut cache: IndexCache) -> io::Result<Option<Self>> {
+        if let Some(check) = cache.take_check() {
+            check_in_background(shared, check)?;
+        }
+        let is_supported = shared.machine().buffer().engine().resumable().is_some();
+        Ok(is_supported.then(|| IndexCaching { cache, put_bytes: None, retry_at: Instant::now() }))
+    }
+
+    /// Updates the cache if there is none, or if it lacks much.
+    pub(super) fn tick(&mut self, shared: &Shared) {
+        if shared.has_small_store() || Instant::now() < self.retry_at {
+            return;
+        }
+        let store = shared.machine().store().clone();
+        let is_due = match (self.cache.coverage(&store), self.put_bytes) {
+            (Some(coverage), Some(put_bytes)) => {
+                store.put_bytes().abs_diff(put_bytes) >= UNCACHED_BYTES
+                    || store.revision() - coverage.revision >= UNCACHED_REVISIONS
+            }
+            _ => true,
+        };
+        if is_due {
+            self.write(shared, IndexCache::update);
+        }
+    }
+
+    /// A compaction beyond the cache's revision would make it useless.
+    pub(super) fn before_compaction(&mut self, shared: &Shared, store: &Store) {
+        if self.cache.coverage(store).is_some() {
+            self.write(shared, IndexCache::update);
+        }
+    }
+
+    /// Rewrites the cache once a fifth of it is compacted away. A start loads those versions too, before it drops them.
+    pub(super) fn after_compaction(&mut self, shared: &Shared, store: &Store) {
+        let is_due = self.cache.coverage(store).is_some_and(|coverage| {
+            shared.has_small_store() || coverage.versions - coverage.versions / 5 > store.indexed_versions()
+        });
+        if is_due {
+            self.write(shared, IndexCache::rewrite);
+        }
+    }
+
+    /// Call it when the last entry is applied.
+    pub(super) fn stop(&mut self, shared: &Shared) {
+        self.write(shared, IndexCache::update);
+    }
+
+    fn write(
+        &mut self,
+        shared: &Shared,
+        how: fn(&mut IndexCache, &Store, &LeaseOf<'_>) -> Result<bool, IndexCacheError>,
+    ) {
+        if shared.check_files().is_err() {
+            return;
+        }
+        // After a fatal error the index may be half changed, or the database damaged. The next start must find out before it serves.
+        if shared.shutdown.failure().is_some() || shared.has_small_store() {
+            return self.cache.remove();
+        }
+        let machine = shared.machine.load_full();
+        let put_bytes = machine.store().put_bytes();
+        match how(&mut self.cache, machine.store(), &|key| machine.leases().lock().lease_of(key)) {
+            Ok(true) => self.put_bytes = Some(put_bytes),
+            Ok(false) => self.retry_at = Instant::now() + RETRY_AFTER,
+            Err(IndexCacheError::File(error)) => {
+                tracing::warn!(%error, "cannot write the index cache; the next start may have to read all records");
+                self.retry_at = Instant::now() + RETRY_AFTER;
+            }
+            Err(IndexCacheError::Store(error)) => shared.shutdown.fail(error),
+        }
+    }
+}
+
+/// Reads the database at low priority, and stops the member if it is damaged.
+fn check_in_background(shared: &Arc<Shared>, check: IndexCheck) -> io::Result<()> {
+    let shared = shared.clone();
+    let buffer = shared.machine().buffer().clone();
+    background::with_low_priority("check", move || {
+        let _guard = shared.shutdown.fail_on_panic();
+        let began = Instant::now();
+        let is_cancelled = || shared.shutdown.is_over() || !Arc::ptr_eq(shared.machine().buffer(), &buffer);
+        match run_check(check, &buffer, &is_cancelled) {
+            Ok(true) => {
+                tracing::info!(took = ?began.elapsed(), "checked the database against the index cache")
+            }
+            Ok(false) => {}
+            Err(error) => shared.stop_damaged(&error),
+        }
+    })
+}

@@ -1,0 +1,87 @@
+//! A member with a large store starts from its index cache, and checks its database afterwards.
+
+use crate::harness::{
+    ask::{self, ANSWER_LIMIT, connect, within},
+    cluster::{Cluster, require_ours},
+    verdict::ask_until,
+};
+use oxetcd_api::etcdserverpb::{LeaseGrantRequest, LeaseRevokeRequest, PutRequest};
+use oxetcd_grpc::etcdserverpb::{kv_client::KvClient, lease_client::LeaseClient};
+use std::{fs::File, os::unix::fs::FileExt};
+
+const LOADED: &str = "loaded the index cache";
+const CHECKED: &str = "checked the database against the index cache";
+
+/// A member that has restarted from its cache. Its key `leased` belongs to lease 7.
+async fn restarted() -> Cluster {
+    let mut cluster = Cluster::start_alone_with(1, &["--unsafe-no-fsync"]).await;
+    let member = cluster.member(0);
+    let url = member.url();
+    let channel = connect(&url).await.unwrap();
+    LeaseClient::new(channel.clone()).lease_grant(LeaseGrantRequest { id: 7, ttl: 3600 }).await.unwrap();
+    KvClient::new(channel)
+        .put(PutRequest { key: "leased".into(), lease: 7, ..Default::default() })
+        .await
+        .unwrap();
+    let value = "v".repeat(1 << 20);
+    for key in (0..140).map(|number| number.to_string()) {
+        ask_until(|| ask::put(&url, &key, &value)).await;
+    }
+    let cache = member.data_dir().join("member/index-cache");
+    member.process().wait_until_async(|| cache.exists().then_some(())).await.unwrap();
+    member.terminate().await;
+    member.launch();
+    member.ready().await;
+    assert!(member.log().contains(LOADED), "{}", member.log());
+    member.logs(CHECKED, 1).await;
+    cluster
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_key_that_was_revoked_and_compacted_stays_deleted_after_a_kill() {
+    if !require_ours() {
+        return;
+    }
+    let mut cluster = restarted().await;
+    let member = cluster.member(0);
+    let url = member.url();
+    let mut leases = LeaseClient::new(connect(&url).await.unwrap());
+    within(ANSWER_LIMIT, leases.lease_revoke(LeaseRevokeRequest { id: 7 })).await.unwrap();
+    ask_until(|| ask::put(&url, "before", "v")).await;
+    ask_until(|| ask::compact(&url)).await;
+    ask_until(|| ask::put(&url, "after", "v")).await;
+    let hash = ask_until(|| ask::hash_kv(&url, 0)).await.hash;
+    member.kill();
+    member.launch();
+    member.ready().await;
+    assert!(member.log().contains(LOADED), "{}", member.log());
+    member.logs(CHECKED, 1).await;
+    let url = member.url();
+    assert_eq!(ask_until(|| ask::get(&url, "leased")).await.count, 0);
+    assert_eq!(ask_until(|| ask::hash_kv(&url, 0)).await.hash, hash);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn damage_stops_the_member_and_its_next_start_reads_everything() {
+    if !require_ours() {
+        return;
+    }
+    let mut cluster = restarted().await;
+    let member = cluster.member(0);
+    member.terminate().await;
+    let file = File::options().write(true).open(member.data_dir().join("member/snap/db")).unwrap();
+    // The first page of every leaf of long values in the middle of the file gets a wrong id.
+    let bytes = std::fs::read(member.data_dir().join("member/snap/db")).unwrap();
+    for (id, page) in bytes.chunks(4096).enumerate().skip(10_000).take(5_000) {
+        if page.starts_with(&(id as u64).to_le_bytes()) && page.ends_with(b"vvvv") {
+            file.write_all_at(&[0; 8], id as u64 * 4096).unwrap();
+        }
+    }
+    for is_from_cache in [true, false] {
+        member.launch();
+        assert!(!member.end().await.success());
+        let log = member.log();
+        assert!(log.contains("bbolt file is damaged"), "{log}");
+        assert_eq!(log.contains(LOADED), is_from_cache, "{log}");
+    }
+}
