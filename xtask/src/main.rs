@@ -73,6 +73,8 @@ enum Task {
     BenchArchive(bench::archive::Options),
     /// Compare the storage engines on Kubernetes objects.
     BenchEngines(bench::engines::Options),
+    /// Time starts, a compaction and a new member on a large store, beside the official etcd.
+    BenchLarge(bench::large::Options),
     /// Run members of the official etcd and ours in one cluster, under load.
     Mixed(mixed::Options),
     /// Generate valid and invalid certificates for testing TLS.
@@ -114,6 +116,7 @@ fn main() -> ExitCode {
         Task::Bench(options) => bench::run(&options),
         Task::BenchArchive(options) => bench::archive::run(&options),
         Task::BenchEngines(options) => bench::engines::run(&options),
+        Task::BenchLarge(options) => bench::large::run(&options),
         Task::Mixed(options) => mixed::run(&options),
         Task::Certs(options) => certs::run(&options),
         Task::Dist(options) => dist::run(&options),

@@ -7,6 +7,7 @@
 pub(crate) mod archive;
 mod drive;
 pub(crate) mod engines;
+pub(crate) mod large;
 mod page;
 mod report;
 mod sample;

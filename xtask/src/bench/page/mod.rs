@@ -2,7 +2,7 @@
 
 pub(super) mod growth;
 mod loads;
-mod table;
+pub(super) mod table;
 
 use super::Options;
 use crate::{

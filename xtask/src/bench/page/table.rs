@@ -3,7 +3,7 @@
 use std::fmt;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Figure {
+pub(in crate::bench) enum Figure {
     Rate,
     GreedyRate,
     P99,
@@ -45,17 +45,17 @@ impl Cells {
     }
 }
 
-pub(super) struct Table {
+pub(in crate::bench) struct Table {
     servers: Vec<String>,
     cells: Vec<Cells>,
 }
 
 impl Table {
-    pub(super) fn new(servers: Vec<String>) -> Table {
+    pub(in crate::bench) fn new(servers: Vec<String>) -> Table {
         Table { servers, cells: Vec::new() }
     }
 
-    pub(super) fn add(&mut self, load: &str, figure: Figure, column: usize, value: f64) {
+    pub(in crate::bench) fn add(&mut self, load: &str, figure: Figure, column: usize, value: f64) {
         let at = self.position(load, figure).unwrap_or_else(|| {
             self.cells.push(Cells {
                 load: load.to_owned(),
@@ -74,7 +74,7 @@ impl Table {
     }
 
     /// Names each figure in which another server beats the last.
-    pub(super) fn where_last_is_worse(&self) -> impl Iterator<Item = String> {
+    pub(in crate::bench) fn where_last_is_worse(&self) -> impl Iterator<Item = String> {
         self.cells.iter().filter_map(|cells| {
             let mut values = cells.medians();
             let sign = if matches!(cells.figure, Figure::Rate | Figure::GreedyRate) { -1.0 } else { 1.0 };
@@ -113,7 +113,7 @@ impl fmt::Display for Table {
 }
 
 /// Small values get decimals, large ones thousands separators.
-pub(super) fn number(value: f64) -> String {
+pub(in crate::bench) fn number(value: f64) -> String {
     match value {
         ..10.0 => format!("{value:.2}"),
         10.0..100.0 => format!("{value:.1}"),
