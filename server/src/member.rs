@@ -179,7 +179,7 @@ impl Member {
             let port = Arc::new(Port { apis: apis.clone(), speaks, memory, renewals });
             self.servers.spawn(serve(listener, port, limits, self.closing.clone()));
         }
-        // Scripts wait for both lines: see docs/operations.md.
+        // Scripts wait for both lines: see docs/logs.md.
         tracing::info!(service = "", status = "SERVING", "grpc service status changed");
         tracing::info!("ready to serve client requests");
     }

@@ -16,7 +16,7 @@ ETCDCTL_ENDPOINTS=$endpoints follow docs/operations.md "Check a cluster"
 { ETCDCTL_ENDPOINTS=$endpoints follow docs/doctor.md "Run it" || true; } >printed
 grep -E '^[A-Z]+: .* \(3 members\)$' printed
 ETCDCTL_ENDPOINTS=$endpoints follow docs/operations.md Defragmentation
-follow docs/operations.md "Add and remove members"
+ETCDCTL_ENDPOINTS=$endpoints follow docs/operations.md "Add and remove members"
 eventually members 3
 stop_members
 

@@ -1,4 +1,4 @@
-//! The log lines that entry points and test libraries wait for: see docs/operations.md.
+//! The log lines that entry points and test libraries wait for: see docs/logs.md.
 
 use crate::harness::cluster::{Cluster, is_ours};
 
