@@ -31,7 +31,7 @@ pub(super) fn check(root: &Path) -> Result<()> {
 }
 
 /// A page without its code blocks.
-fn prose(text: &str) -> String {
+pub(super) fn prose(text: &str) -> String {
     text.split("```").step_by(2).collect()
 }
 

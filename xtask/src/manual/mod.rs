@@ -1,9 +1,10 @@
-//! `cargo xtask manual`: runs the commands of the manual as they are written, and checks its links.
+//! `cargo xtask manual`: runs the commands of the manual as they are written, and checks its links and paths.
 //!
 //! Each script in `xtask/manual` follows sections of some pages and checks the outcome. It runs in an empty folder
 //! outside the checkout, and in namespaces of its own: the pages' fixed ports are free there, and no process outlives it.
 
 mod links;
+mod source_paths;
 
 use crate::{build, command, official, paths};
 use anyhow::{Context, Result, bail, ensure};
@@ -16,14 +17,17 @@ use std::{
 };
 use tempfile::TempDir;
 
-const PARTS: [&str; 14] = [
+const PARTS: [&str; 17] = [
     "links",
+    "paths",
     "tutorial",
     "single",
     "networking",
     "autopilot",
     "security",
     "recovery",
+    "archive",
+    "upgrading",
     "moving",
     "engines",
     "keys",
@@ -58,6 +62,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     for part in PARTS.into_iter().filter(wanted) {
         let outcome = match part {
             "links" => links::check(&paths::root()).map(|()| Outcome::Passed),
+            "paths" => source_paths::check(&paths::root()).map(|()| Outcome::Passed),
             _ => script(part, &programs, options),
         };
         match outcome {
