@@ -45,7 +45,6 @@ pub mod folder;
 pub mod fs;
 #[doc(hidden)]
 pub mod generations;
-mod large;
 mod memory;
 mod nonblocking;
 mod ownership;
@@ -61,11 +60,11 @@ pub use defrag_backlog::{DefragBacklog, catch_up};
 #[allow(deprecated)]
 pub use deprecated::{Doomed, Meanwhile};
 pub use engine::{Checkpoint, Durability, Engine, Size, Visit, VisitFound};
+#[doc(hidden)]
+pub use engine::{FileCopy, Resumable};
 pub use error::{Error, Result};
 pub use factory::EngineFactory;
 pub use file_lease::is_open_for_writing;
-#[doc(hidden)]
-pub use large::{FileCopy, Resumable};
 pub use memory::Memory;
 #[doc(hidden)]
 pub use nonblocking::{FileReads, without_blocking};
