@@ -141,10 +141,10 @@ async fn a_large_store_is_hashed_only_in_the_background_or_on_request() {
     compact_and_hash().await;
     let unhashed = compact_and_hash().await;
     assert_eq!(unhashed.compact_revision, unhashed.hash_revision);
-    let peer = cluster.member(leader).peer_url().replace("http://", "");
+    let peer = cluster.member(leader).peer.to_string();
     let body = format!(r#"{{"revision":{}}}"#, unhashed.hash_revision);
     let as_peer = move || oxetcd_testkit::http::http(&peer, "GET", "/members/hashkv", &body);
-    tokio::task::spawn_blocking(as_peer).await.unwrap();
+    assert_eq!(tokio::task::spawn_blocking(as_peer).await.unwrap().status, 200);
     assert_eq!(compact_and_hash().await.compact_revision, unhashed.hash_revision);
 
     cluster.put_everywhere("key", "value").await;

@@ -40,7 +40,8 @@ pub(crate) struct Member {
     former_proxies: Vec<Proxy>,
     network: Network,
     client: SocketAddr,
-    peer: SocketAddr,
+    /// Behind the proxy, which lets only members through.
+    pub(crate) peer: SocketAddr,
     /// The latest process, kept after its exit for its log.
     process: Option<Process>,
     paused: bool,
