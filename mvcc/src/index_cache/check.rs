@@ -82,7 +82,8 @@ impl IndexCheck {
             return Ok(());
         }
         Err(Error::Corrupt(format!(
-            "its {} records are not the {} that the index cache lists",
+            "its records differ from those that the index cache lists ({} stored, {} listed), so they have changed on disk; \
+             the next start has no cache, and cannot notice this",
             self.stored.versions, self.indexed.versions
         )))
     }

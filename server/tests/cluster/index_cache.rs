@@ -1,11 +1,11 @@
-//! A member with a large store starts from its index cache, and checks its database afterwards.
+//! A member with a large store starts from its index cache, and checks its database afterwards. Its snapshots are copies of its file.
 
 use crate::harness::{
     ask::{self, ANSWER_LIMIT, connect, within},
     cluster::{Cluster, require_ours},
     verdict::ask_until,
 };
-use oxetcd_api::etcdserverpb::{LeaseGrantRequest, LeaseRevokeRequest, PutRequest};
+use oxetcd_api::etcdserverpb::{DefragmentRequest, LeaseGrantRequest, LeaseRevokeRequest, PutRequest};
 use oxetcd_grpc::etcdserverpb::{kv_client::KvClient, lease_client::LeaseClient};
 use std::{fs::File, os::unix::fs::FileExt};
 
@@ -59,6 +59,13 @@ async fn a_key_that_was_revoked_and_compacted_stays_deleted_after_a_kill() {
     let url = member.url();
     assert_eq!(ask_until(|| ask::get(&url, "leased")).await.count, 0);
     assert_eq!(ask_until(|| ask::hash_kv(&url, 0)).await.hash, hash);
+
+    let cache = member.data_dir().join("member/index-cache");
+    let has_name = || std::fs::read(&cache).unwrap().windows(6).any(|bytes| bytes == b"leased");
+    assert!(has_name());
+    ask::maintenance(&url).await.unwrap().defragment(DefragmentRequest {}).await.unwrap();
+    member.terminate().await;
+    assert!(!has_name());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -84,4 +91,23 @@ async fn damage_stops_the_member_and_its_next_start_reads_everything() {
         assert!(log.contains("bbolt file is damaged"), "{log}");
         assert_eq!(log.contains(LOADED), is_from_cache, "{log}");
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_snapshot_has_no_free_pages_that_would_exceed_the_quota_of_etcd() {
+    if !require_ours() {
+        return;
+    }
+    let mut cluster = Cluster::start(1).await;
+    let url = cluster.member(0).url();
+    let value = "v".repeat(100_000);
+    for key in (0..100).map(|number| (number % 75).to_string()) {
+        ask_until(|| ask::put(&url, &key, &value)).await;
+    }
+    ask_until(|| ask::compact(&url)).await;
+    assert!(cluster.backup(0).await.metadata().unwrap().len() > 9_000_000);
+    cluster.member(0).terminate().await;
+    cluster.member(0).flags.push("--quota-backend-bytes=9000000".to_owned());
+    cluster.restart(0).await;
+    assert!(cluster.backup(0).await.metadata().unwrap().len() < 9_000_000);
 }

@@ -83,7 +83,7 @@ impl IndexCache {
                 }
             },
         };
-        if self.path.exists() {
+        if self.path.is_file() {
             tracing::info!(path = %self.path.display(), reason, "cannot use the index cache; reading all records");
         }
         self.remove();

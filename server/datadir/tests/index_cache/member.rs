@@ -106,7 +106,8 @@ impl Member {
         assert_eq!(self.leases, other.leases);
         for revision in self.store.compacted().max(1)..=self.store.revision() {
             let all = RangeRequest { key: "k".into(), range_end: "l".into(), revision, ..Default::default() };
-            let [ours, theirs] = [self, other].map(|member| member.store.range(&all).unwrap().kvs.decode().unwrap());
+            let [ours, theirs] =
+                [self, other].map(|member| member.store.range(&all).unwrap().kvs.decode().unwrap());
             assert!(ours == theirs, "at revision {revision}");
         }
         let [ours, theirs] = [self, other].map(|member| member.store.hash_kv(0).unwrap());

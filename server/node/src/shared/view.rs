@@ -39,6 +39,7 @@ impl OpenView {
             checkpoint: buffer.checkpoint()?,
             shutdown: member.shutdown.clone(),
             member_id: member.member_id,
+            quota_bytes: member.limits.quota_bytes,
         };
         OpenView::over(Box::new(guarded), &buffer, member.metrics())
     }
@@ -75,6 +76,7 @@ struct Guarded {
     checkpoint: Box<dyn Checkpoint>,
     shutdown: Shutdown,
     member_id: u64,
+    quota_bytes: Option<u64>,
 }
 
 impl Guarded {
@@ -92,6 +94,8 @@ impl Checkpoint for Guarded {
 
     fn file_copy(&self) -> oxetcd_storage::Result<Option<Box<dyn FileCopy + '_>>> {
         let copy = self.checkpoint.file_copy().inspect_err(|error| self.check(error))?;
+        // etcd counts free pages against its quota. An official receiver of a larger file would raise NOSPACE for the whole cluster.
+        let copy = copy.filter(|copy| self.quota_bytes.is_none_or(|quota| copy.bytes() <= quota / 4 * 3));
         Ok(copy.map(|copy| Box::new(GuardedCopy { copy, guard: self }) as _))
     }
 }

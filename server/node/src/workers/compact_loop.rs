@@ -111,7 +111,7 @@ impl Worker {
                 }
                 job.compaction.skip_hash();
             }
-            self.cache(|caching, shared| caching.before_compaction(shared, machine.store()));
+            self.cache(IndexCaching::before_compaction);
             if let Err(error) = self.compact(&shared, &machine, job.compaction) {
                 shared.shutdown.fail(error);
                 return;
@@ -124,7 +124,11 @@ impl Worker {
         let end = Instant::now() + self.pause;
         loop {
             match self.queue.recv_deadline(end) {
-                Ok(job) => self.waiting.push_back(job),
+                Ok(job) => {
+                    // After a crash, a start could not tell that this one has not begun.
+                    self.cache(IndexCaching::before_compaction);
+                    self.waiting.push_back(job);
+                }
                 Err(RecvTimeoutError::Timeout) => return true,
                 Err(RecvTimeoutError::Disconnected) => return false,
             }

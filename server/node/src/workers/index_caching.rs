@@ -24,6 +24,8 @@ pub(super) struct IndexCaching {
     /// The store's count of bytes at the last update; `None` before the first.
     put_bytes: Option<u64>,
     retry_at: Instant,
+    /// The number of defragmentations that the file is newer than.
+    defragmentations: u64,
 }
 
 impl IndexCaching {
@@ -33,11 +35,17 @@ impl IndexCaching {
             check_in_background(shared, check)?;
         }
         let is_supported = shared.machine().buffer().engine().resumable().is_some();
-        Ok(is_supported.then(|| IndexCaching { cache, put_bytes: None, retry_at: Instant::now() }))
+        Ok(is_supported.then(|| IndexCaching {
+            cache,
+            put_bytes: None,
+            retry_at: Instant::now(),
+            defragmentations: 0,
+        }))
     }
 
     /// Updates the cache if there is none, or if it lacks much.
     pub(super) fn tick(&mut self, shared: &Shared) {
+        self.follow_defragmentation(shared);
         if shared.has_small_store() || Instant::now() < self.retry_at {
             return;
         }
@@ -55,8 +63,8 @@ impl IndexCaching {
     }
 
     /// A compaction beyond the cache's revision would make it useless.
-    pub(super) fn before_compaction(&mut self, shared: &Shared, store: &Store) {
-        if self.cache.coverage(store).is_some() {
+    pub(super) fn before_compaction(&mut self, shared: &Shared) {
+        if self.cache.coverage(shared.machine().store()).is_some() {
             self.write(shared, IndexCache::update);
         }
     }
@@ -71,8 +79,17 @@ impl IndexCaching {
         }
     }
 
+    /// A defragmentation rids the database of deleted keys. Their names must not live on in the cache.
+    fn follow_defragmentation(&mut self, shared: &Shared) {
+        let count = shared.metrics.disk.backend_defrag.get_sample_count();
+        if std::mem::replace(&mut self.defragmentations, count) != count {
+            self.write(shared, IndexCache::rewrite);
+        }
+    }
+
     /// Call it when the last entry is applied.
     pub(super) fn stop(&mut self, shared: &Shared) {
+        self.follow_defragmentation(shared);
         self.write(shared, IndexCache::update);
     }
 
@@ -115,7 +132,13 @@ fn check_in_background(shared: &Arc<Shared>, check: IndexCheck) -> io::Result<()
                 tracing::info!(took = ?began.elapsed(), "checked the database against the index cache")
             }
             Ok(false) => {}
-            Err(error) => shared.stop_damaged(&error),
+            Err(error) => {
+                shared.check_read(&error);
+                // It cannot run on after a passing error either: its free pages would never be reused.
+                if !shared.shutdown.is_over() {
+                    shared.shutdown.fail(error);
+                }
+            }
         }
     })
 }
