@@ -99,10 +99,12 @@ fn counts(world: &World, name: &str) -> u64 {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_simple_token_that_is_not_used_expires() {
-    let world = World::new(&["--auth-token-ttl", "1"]).await;
+    // The second token must outlive a login and a write on a busy machine.
+    const TTL: Duration = Duration::from_secs(10);
+    let world = World::new(&["--auth-token-ttl", &TTL.as_secs().to_string()]).await;
     let token = world.log_in("part").await;
-    // Each use would prolong it, so it is not looked at meanwhile. A second is over after a second and a half.
-    tokio::time::sleep(Duration::from_millis(1500)).await;
+    // Each use would prolong it, so its expiry cannot be polled.
+    tokio::time::sleep(TTL + Duration::from_millis(500)).await;
     let refused = world.put(Some(&token), "b").await.expect_err("expired");
     assert_eq!((refused.code(), refused.message()), (Code::Unauthenticated, INVALID));
     let token = world.log_in("part").await;

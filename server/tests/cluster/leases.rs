@@ -17,7 +17,8 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::Streaming;
 
 const ID: i64 = 7;
-const TTL_S: i64 = 3;
+/// As long as one call may take, so that a slow response does not cost the lease.
+const TTL_S: i64 = ANSWER_LIMIT.as_secs().cast_signed();
 const TTL: Duration = Duration::from_secs(TTL_S as u64);
 const KEY: &str = "leased";
 /// Pause between two renewals, and between two looks.

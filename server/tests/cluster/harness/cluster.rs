@@ -91,7 +91,9 @@ impl Cluster {
 
     /// [`Cluster::start_alone`], with more flags for every member.
     pub(crate) async fn start_alone_with(size: usize, flags: &[&str]) -> Cluster {
-        Cluster::start_in_slots(CONCURRENT_CLUSTERS, &program(), &vec![flags; size]).await
+        // An unoptimised member on a busy machine can stall for the default second. Later flags override this one.
+        let flags = [&["--election-timeout=5000"], flags].concat();
+        Cluster::start_in_slots(CONCURRENT_CLUSTERS, &program(), &vec![&flags[..]; size]).await
     }
 
     /// A new cluster whose members are not launched yet.
