@@ -13,7 +13,7 @@
 //! | `OXETCD_CONTEND_CLIENTS` | how many clients contend |
 //! | `OXETCD_CONTEND_HOLD_MS` | how long a lock is held; faults slow down with it |
 //! | `OXETCD_CONTEND_FAULTS=clients` | that only clients fail |
-//! | `OXETCD_SEED` | which faults are drawn |
+//! | `OXETCD_SEED` | which faults are drawn, and which calls are dropped |
 //! | `OXETCD_TEST_POOLER=1` | that members reach PostgreSQL through PgBouncer |
 //! | `OXETCD_SERVER_PROGRAM`, `OXETCD_PROXY_PROGRAM` | another `etcd` for the members, or for the proxies |
 
@@ -163,7 +163,8 @@ async fn run(flags: &[&str], database: Option<FaultyPostgres>) {
     let client = crate::members::client(members.endpoints()).await;
     let board = Arc::new(Board::follow(&client));
     let clients = 0..setting("OXETCD_CONTEND_CLIENTS").unwrap_or(DEFAULT_CLIENTS);
-    let contenders = clients.map(|number| Contender::start(number, route(number), board.clone())).collect();
+    let contenders =
+        clients.map(|number| Contender::start(number, route(number), board.clone(), seed)).collect();
     let watchers: Vec<_> =
         (0..WATCHERS).map(|number| tokio::spawn(watcher::watch(route(number), board.clone()))).collect();
     let mut world = World { contenders, relays, members, database };

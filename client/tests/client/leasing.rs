@@ -9,6 +9,7 @@ use oxetcd_api::etcdserverpb::{
     RangeResponse, TxnRequest,
 };
 use oxetcd_client::{Client, Error, ErrorKind, leasing::Leasing};
+use rand::{Rng as _, SeedableRng as _, rngs::StdRng};
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
@@ -83,7 +84,8 @@ async fn reads_that_race_with_a_write_or_are_dropped_leave_nothing_stale() {
     own(&reader, "ready").await;
     for round in 0..100 {
         let key = format!("k{round}");
-        let moment = || Duration::from_micros(rand::random_range(0..5000));
+        let mut random = StdRng::seed_from_u64(round);
+        let mut moment = || Duration::from_micros(random.random_range(0..5000));
         // Sent now, and its answer looked at only after the write.
         let mut overtaken = std::pin::pin!(get(&reader, &key));
         let pending = timeout(moment(), &mut overtaken).await.is_err();
@@ -135,12 +137,17 @@ async fn the_owners_dropped_and_concurrent_writes_leave_nothing_stale() {
     for round in 0..100 {
         let key = format!("k{round}");
         own(&owner, &key).await;
-        let moment = || Duration::from_micros(rand::random_range(0..3000));
-        let put = async |keys: &Leasing, value| {
-            timeout(moment(), keys.put(PutRequest::new(key.clone(), value))).await
+        let mut random = StdRng::seed_from_u64(round);
+        let mut moment = || Duration::from_micros(random.random_range(0..3000));
+        let put = async |keys: &Leasing, value, limit| {
+            timeout(limit, keys.put(PutRequest::new(key.clone(), value))).await
         };
         let second = if round % 2 == 0 { &owner } else { &other };
-        drop(tokio::join!(put(&owner, "first"), put(second, "second"), get(&owner, &key)));
+        drop(tokio::join!(
+            put(&owner, "first", moment()),
+            put(second, "second", moment()),
+            get(&owner, &key)
+        ));
         for _ in 0..3 {
             let version = |read: RangeResponse| read.kvs.first().map_or(0, |kv| kv.version);
             let current = version(direct.range(RangeRequest::key(key.clone())).await.expect("a read"));

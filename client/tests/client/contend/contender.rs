@@ -11,7 +11,7 @@ use oxetcd_client::{
     Client, Error,
     concurrency::{self, Election, Mutex, Session},
 };
-use rand::Rng as _;
+use rand::{Rng as _, SeedableRng as _, rngs::StdRng};
 use std::{
     sync::Arc,
     time::{Duration, Instant},
@@ -35,13 +35,16 @@ pub(super) struct Contender {
     number: usize,
     endpoints: Vec<String>,
     board: Arc<Board>,
+    /// Seeds each life of the client.
+    random: StdRng,
     runtime: Option<Runtime>,
     task: Option<JoinHandle<()>>,
 }
 
 impl Contender {
-    pub(super) fn start(number: usize, endpoints: Vec<String>, board: Arc<Board>) -> Self {
-        let mut contender = Contender { number, endpoints, board, runtime: None, task: None };
+    pub(super) fn start(number: usize, endpoints: Vec<String>, board: Arc<Board>, seed: u64) -> Self {
+        let random = StdRng::seed_from_u64(seed ^ ((number as u64 + 1) << 32));
+        let mut contender = Contender { number, endpoints, board, random, runtime: None, task: None };
         contender.begin();
         contender
     }
@@ -49,7 +52,8 @@ impl Contender {
     fn begin(&mut self) {
         let new = || Builder::new_multi_thread().worker_threads(1).enable_all().build().expect("a runtime");
         let runtime = self.runtime.get_or_insert_with(new);
-        let work = contend(self.number, self.endpoints.clone(), self.board.clone());
+        let random = StdRng::from_rng(&mut self.random);
+        let work = contend(self.number, self.endpoints.clone(), self.board.clone(), random);
         self.task = Some(runtime.spawn(work));
     }
 
@@ -84,10 +88,10 @@ impl Drop for Contender {
     }
 }
 
-async fn contend(number: usize, endpoints: Vec<String>, board: Arc<Board>) {
+async fn contend(number: usize, endpoints: Vec<String>, board: Arc<Board>, mut random: StdRng) {
     let client = crate::members::client(endpoints).await;
     loop {
-        if let Err(error) = presence(number, &client, &board).await {
+        if let Err(error) = presence(number, &client, &board, &mut random).await {
             board.failed(&error);
             tokio::time::sleep(PAUSE).await;
         }
@@ -95,33 +99,37 @@ async fn contend(number: usize, endpoints: Vec<String>, board: Arc<Board>) {
 }
 
 /// Takes turns for as long as one session lives.
-async fn presence(number: usize, client: &Client, board: &Board) -> Result<(), Failure> {
+async fn presence(number: usize, client: &Client, board: &Board, random: &mut StdRng) -> Result<(), Failure> {
     let session = Session::new(client.clone(), TTL_S).await?;
     let lock_first = number.is_multiple_of(2);
     loop {
         if lock_first {
-            lock(number, &session, board).await?;
+            lock(number, &session, board, random).await?;
         }
-        lead(number, &session, board).await?;
+        lead(number, &session, board, random).await?;
         if !lock_first {
-            lock(number, &session, board).await?;
+            lock(number, &session, board, random).await?;
         }
     }
 }
 
-async fn lock(number: usize, session: &Session<Client>, board: &Board) -> Result<(), Failure> {
+async fn lock(
+    number: usize,
+    session: &Session<Client>,
+    board: &Board,
+    random: &mut StdRng,
+) -> Result<(), Failure> {
     let mut mutex = Mutex::new(session, Line::Lock.name());
-    while !in_time(timeout(patience(), mutex.lock()).await, board)? {}
+    while !in_time(timeout(patience(random), mutex.lock()).await, board)? {}
     let (key, fence) = mutex.key().cloned().zip(mutex.revision()).expect("the lock was taken");
     let owner = mutex.is_owner().expect("the lock was taken");
     hold(number, session, board, Line::Lock, owner, key, fence).await?;
     // The release continues after its caller is dropped, and the session takes the next turn.
-    in_time(timeout(patience(), mutex.unlock()).await, board).map(drop)
+    in_time(timeout(patience(random), mutex.unlock()).await, board).map(drop)
 }
 
 /// How long the next call may take until it is dropped, and the session goes on with another one.
-fn patience() -> Duration {
-    let mut random = rand::rng();
+fn patience(random: &mut StdRng) -> Duration {
     match random.random_range(0..4) {
         0 => SHORT.mul_f64(random.random()),
         // In the midst of the first questions.
@@ -141,14 +149,19 @@ fn in_time(outcome: Result<Result<(), Failure>, Elapsed>, board: &Board) -> Resu
     }
 }
 
-async fn lead(number: usize, session: &Session<Client>, board: &Board) -> Result<(), Failure> {
+async fn lead(
+    number: usize,
+    session: &Session<Client>,
+    board: &Board,
+    random: &mut StdRng,
+) -> Result<(), Failure> {
     let mut election = Election::new(session, Line::Election.name());
-    while !in_time(timeout(patience(), election.campaign(format!("client {number}"))).await, board)? {}
+    while !in_time(timeout(patience(random), election.campaign(format!("client {number}"))).await, board)? {}
     let leader = election.leader_key().expect("the election was won").clone();
     let owner = election.is_leader().expect("the election was won");
     hold(number, session, board, Line::Election, owner, leader.key, leader.rev).await?;
-    in_time(timeout(patience(), election.proclaim("and goes")).await, board)?;
-    in_time(timeout(patience(), election.resign()).await, board).map(drop)
+    in_time(timeout(patience(random), election.proclaim("and goes")).await, board)?;
+    in_time(timeout(patience(random), election.resign()).await, board).map(drop)
 }
 
 /// Does what only a holder may, and notes how long it was one.

@@ -134,9 +134,10 @@ struct Subject {
 }
 
 impl Subject {
-    fn start(database: &MemoryStore, reader: u64) -> Self {
+    fn start(database: &MemoryStore, reader: u64, faults: Rng) -> Self {
         let store = database.connect();
-        store.set_faults(|call| match fastrand::u8(..40) {
+        let faults = parking_lot::Mutex::new(faults);
+        store.set_faults(move |call| match faults.lock().u8(..40) {
             0 => Some(Fault::Fail(Severity::Transient)),
             1 => Some(Fault::LostResponse),
             // A late registration would rightly stop the next process.
@@ -173,7 +174,9 @@ impl Subject {
 fn run(seed: u64) {
     let mut rng = Rng::with_seed(seed);
     let (reference, database) = (Reference::new(&mut rng), MemoryStore::default());
-    let mut subjects: Vec<Subject> = (0..3).map(|reader| Subject::start(&database, reader)).collect();
+    let mut faults = Rng::with_seed(!seed);
+    let mut subjects: Vec<Subject> =
+        (0..3).map(|reader| Subject::start(&database, reader, faults.fork())).collect();
     let mut term = 0;
     while subjects.iter().any(|subject| subject.member.index < ENTRIES as u64) {
         let at = rng.usize(..subjects.len());
@@ -200,7 +203,7 @@ fn run(seed: u64) {
                 }
                 subject.member.engine.close();
                 assert!(subject.member.fatal.lock().is_empty(), "{:?}", subject.member.fatal.lock());
-                *subject = Subject::start(&database, at as u64);
+                *subject = Subject::start(&database, at as u64, faults.fork());
                 subject.check(&reference);
             }
             // Lets the background threads run. The outcome must not depend on how far they get.
@@ -224,7 +227,7 @@ fn run(seed: u64) {
         let bytes: usize = tables.records.values().map(|record| record.data.len()).sum();
         assert_eq!(tables.progress.record_bytes, bytes as u64);
     });
-    subjects.push(Subject::start(&database, 3));
+    subjects.push(Subject::start(&database, 3, faults.fork()));
     let live_bytes: usize = database.with_tables(|tables| {
         tables.records.values().filter(|record| !record.tombstone).map(|record| record.data.len()).sum()
     });
