@@ -13,7 +13,6 @@ use std::{
     net::{TcpListener, TcpStream},
     sync::Arc,
     thread,
-    time::Instant,
 };
 
 /// Repeats a call through a few transient failures, as a member does.
@@ -112,14 +111,6 @@ async fn all_connections_leave_a_former_primary() {
     retry(async || log.set_halted(Some("behind".into())).await).await;
 }
 
-/// A search gives an older timeline one second to answer and to commit. Only a search that took longer may miss it.
-async fn finds_first_term(search: impl AsyncFn() -> u64) {
-    let began = Instant::now();
-    while search().await != 1 {
-        assert!((1..100).contains(&began.elapsed().as_secs()), "the promoted standby was chosen");
-    }
-}
-
 #[tokio::test]
 async fn a_primary_that_still_commits_stays_in_use_until_its_log_is_behind() {
     let Some(old) = Postgres::start() else { return };
@@ -127,15 +118,14 @@ async fn a_primary_that_still_commits_stays_in_use_until_its_log_is_behind() {
     let url = Postgres::url_at(&[new.port(), old.port()]);
     let running = open(&url).await.log();
     old.sql("ALTER SYSTEM RESET synchronous_standby_names");
+    // A search gives the older timeline one second to commit, and a sync on a busy disk can take longer.
+    old.sql("ALTER SYSTEM SET fsync = off");
     old.sql("SELECT pg_reload_conf()");
     new.promote();
     lead(&*running).await;
-    finds_first_term(async || {
-        running.reconnect();
-        running.head().await.unwrap().term
-    })
-    .await;
-    finds_first_term(async || open(&url).await.log().head().await.unwrap().term).await;
+    running.reconnect();
+    assert_eq!(running.head().await.unwrap().term, 1, "a search chose the promoted standby");
+    assert_eq!(open(&url).await.log().head().await.unwrap().term, 1, "a start chose the promoted standby");
 
     new.sql(&format!("UPDATE {}.head SET term = 2, beat = 2", Postgres::schema_of(&url)));
     assert_eq!(open(&url).await.log().head().await.unwrap().term, 2);
