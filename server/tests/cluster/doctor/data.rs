@@ -33,7 +33,7 @@ pub(super) async fn the_quota_fills(program: &Path, metric: &str) {
     let doctor = Doctor::at(&url);
     fill(&mut cluster, metric, 0.7).await;
     doctor.finds(&["never-compacted"]).await.paste("never-compacted").await;
-    doctor.finds(&[]).await;
+    doctor.after(&["never-compacted"]).finds(&[]).await;
 
     fill(&mut cluster, metric, 0.97).await;
     let report = doctor.finds(&["quota"]).await;
@@ -42,7 +42,7 @@ pub(super) async fn the_quota_fills(program: &Path, metric: &str) {
     let (remedy, files) = (report.lines("quota", "remedy"), TempDir::new().expect("a folder"));
     let folder = files.path().display();
     shell(&format!("cd '{folder}'\n{remedy}")).await;
-    doctor.finds(&[]).await;
+    doctor.after(&["quota"]).finds(&[]).await;
     let saved = fs::read_dir(files.path()).expect("listed").flatten().next().expect("a snapshot").path();
     let history = fs::read(&saved).expect("read");
     shell(&format!("cd '{folder}'; set +e\n{remedy}true")).await;
@@ -52,10 +52,10 @@ pub(super) async fn the_quota_fills(program: &Path, metric: &str) {
     while !ask::put(&url, "key", &value).await.is_err_and(|error| error.message().contains("space exceeded"))
     {
     }
-    let report = doctor.finds(&["alarm-nospace"]).await;
+    let report = doctor.after(&["quota"]).finds(&["alarm-nospace"]).await;
     report.assert_shows("alarm-nospace", "critical", "alarm NOSPACE for m0");
     report.paste("alarm-nospace").await;
-    doctor.finds(&[]).await;
+    doctor.after(&["alarm-nospace", "quota"]).finds(&[]).await;
     assert_eq!(ask_until(|| ask::get(&url, "key")).await.kvs[0].value, value);
     ask_until(|| ask::put(&url, "key", "fits again")).await;
 }
@@ -84,7 +84,7 @@ async fn a_corrupt_member() {
     report.decide("alarm-corrupt", "member remove").await;
     cluster.member(2).end().await;
     report.decide("alarm-corrupt", "alarm disarm").await;
-    doctor.finds(&["even-voters"]).await;
+    doctor.after(&["alarm-corrupt"]).finds(&["even-voters"]).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -103,5 +103,5 @@ async fn an_archive_that_cannot_be_written() {
     fs::remove_file(&store).unwrap();
     fs::create_dir_all(&store).unwrap();
     report.paste("stale-archive").await;
-    doctor.finds(&[]).await;
+    doctor.after(&["stale-archive"]).finds(&[]).await;
 }

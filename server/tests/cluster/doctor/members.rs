@@ -19,6 +19,12 @@ async fn a_new_cluster_is_healthy_and_nothing_is_logged() {
     let mut cluster = Cluster::start_alone_with(3, &["--unsafe-no-fsync"]).await;
     let url = cluster.member(0).url();
     let doctor = Doctor::at(&url).minding(&NOISE);
+    // Members serve before all their links are up. From then on, only a starved machine may cause a finding.
+    doctor.finds(&[]).await;
+    for _ in 0..5 {
+        let report = doctor.with(&["--command-timeout=60s"]).report().await;
+        assert!(report.checks().all(|check| NOISE.contains(&check)), "a false alarm: {:#?}", report.0);
+    }
     let index = async || ask_until(|| ask::status(&url)).await.raft_index;
     // A new cluster logs entries of its own for a while.
     let end = Instant::now() + LIMIT;
@@ -99,7 +105,7 @@ async fn a_missing_voter_is_replaced_by_the_learner() {
     let remedy = report.lines("even-voters", "remedy");
     assert!(!remedy.contains("member remove") && !remedy.contains("member add"), "{remedy}");
     report.decide("even-voters", "member promote").await;
-    doctor.finds(&[]).await;
+    doctor.after(&["even-voters"]).finds(&[]).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -112,10 +118,10 @@ async fn a_learner_is_not_started_then_forgotten_then_an_even_voter() {
     doctor.with(&["--learner-age=1h"]).finds(&[]).await;
     let doctor = doctor.with(&["--learner-age=1s"]);
     doctor.finds(&["forgotten-learner"]).await.decide("forgotten-learner", "member promote").await;
-    let report = doctor.finds(&["even-voters"]).await;
+    let report = doctor.after(&["forgotten-learner"]).finds(&["even-voters"]).await;
     report.decide("even-voters", "member remove").await;
     let survivor = usize::from(report.lines("even-voters", "remedy").contains("such as m0"));
-    Doctor::at(&cluster.member(survivor).url()).finds(&[]).await;
+    Doctor::at(&cluster.member(survivor).url()).after(&["even-voters"]).finds(&[]).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -162,6 +168,6 @@ async fn official_members_and_mixed_versions() {
         cluster.member(2).terminate().await;
         cluster.member(2).program = program;
         cluster.restart(2).await;
-        Doctor::at(&url).finds(found).await;
+        Doctor::at(&url).after(&["mixed-versions"]).finds(found).await;
     }
 }

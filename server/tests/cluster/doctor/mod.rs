@@ -23,18 +23,41 @@ use tempfile::TempDir;
 /// What a starved machine may truly cause in any test.
 const NOISE: [&str; 3] = ["slow-disk", "slow-peer", "frequent-elections"];
 
+/// What is true for a moment while members start, stop, elect or reconnect.
+const TRANSIENT: [&str; 13] = [
+    "no-leader",
+    "fragile-quorum",
+    "not-serving",
+    "member-down",
+    "member-behind",
+    "member-stuck",
+    "broken-link",
+    "endpoint",
+    "unreachable",
+    "login",
+    "status",
+    "member-list",
+    "metrics",
+];
+
 /// A command line of `etcdctl doctor`.
 #[derive(Clone)]
 struct Doctor {
     flags: Vec<String>,
     ignored: Vec<&'static str>,
+    ending: Vec<&'static str>,
     awaited: &'static str,
 }
 
 impl Doctor {
     fn at(endpoints: &str) -> Doctor {
         let flags = ["--sample-time=1s", "--command-timeout=3s", "--endpoints", endpoints];
-        Doctor { flags: flags.map(str::to_owned).into(), ignored: NOISE.into(), awaited: "" }
+        Doctor {
+            flags: flags.map(str::to_owned).into(),
+            ignored: NOISE.into(),
+            ending: Vec::new(),
+            awaited: "",
+        }
     }
 
     /// With more flags; later ones override earlier ones.
@@ -55,6 +78,11 @@ impl Doctor {
         Doctor { ignored: [&self.ignored, checks].concat(), ..self.clone() }
     }
 
+    /// Also waits for the end of these findings, whose remedy takes a moment to show.
+    fn after(&self, checks: &[&'static str]) -> Doctor {
+        Doctor { ending: checks.into(), ..self.clone() }
+    }
+
     /// Also waits for this text in the report, where a timeout or noise could cause the same findings.
     fn awaiting(&self, awaited: &'static str) -> Doctor {
         Doctor { awaited, ..self.clone() }
@@ -66,24 +94,39 @@ impl Doctor {
         output(command).await
     }
 
-    /// Runs until it finds exactly `checks`. Every run must have its findings in order, and the exit code of the first.
+    /// Runs once. The findings must be in order, and the exit code that of the first.
+    async fn report(&self) -> Report {
+        let output = self.with(&["-w", "json"]).run().await;
+        let json: Value = serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{output:?}"));
+        let report = Report(json["findings"].as_array().expect("a list").clone());
+        let order = ["critical", "warning", "unknown", "ok"];
+        let rank = |severity: &Value| order.iter().position(|name| severity == name).expect("a severity");
+        let ranks: Vec<usize> = report.0.iter().map(|finding| rank(&finding["severity"])).collect();
+        let worst = ranks.first().copied().unwrap_or(3);
+        assert!(ranks.is_sorted(), "{json:#}");
+        assert_eq!((rank(&json["status"]), output.status.code()), (worst, Some([2, 1, 3, 0][worst])));
+        report
+    }
+
+    /// Runs until it finds exactly `checks`.
+    ///
+    /// Any other finding fails at once, unless it is [`TRANSIENT`], [`NOISE`], or named by [`Doctor::after`].
     async fn finds(&self, checks: &[&str]) -> Report {
         let end = Instant::now() + 2 * LIMIT;
         loop {
-            let output = self.with(&["-w", "json"]).run().await;
-            let json: Value = serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{output:?}"));
-            let report = Report(json["findings"].as_array().expect("a list").clone());
-            let order = ["critical", "warning", "unknown", "ok"];
-            let rank = |severity: &Value| order.iter().position(|name| severity == name).expect("a severity");
-            let ranks: Vec<usize> = report.0.iter().map(|finding| rank(&finding["severity"])).collect();
-            let worst = ranks.first().copied().unwrap_or(3);
-            assert!(ranks.is_sorted(), "{json:#}");
-            assert_eq!((rank(&json["status"]), output.status.code()), (worst, Some([2, 1, 3, 0][worst])));
-            let found = report.0.iter().map(|finding| finding["check"].as_str().expect("a name"));
-            let found: BTreeSet<&str> = found.filter(|check| !self.ignored.contains(check)).collect();
+            let report = self.report().await;
+            let json = Value::from(report.0.clone());
+            let found: BTreeSet<&str> =
+                report.checks().filter(|check| !self.ignored.contains(check)).collect();
             if found == checks.iter().copied().collect() && json.to_string().contains(self.awaited) {
                 return report;
             }
+            let possible = [checks, &TRANSIENT, &NOISE, &self.ending].concat();
+            assert!(
+                found.iter().all(|check| possible.contains(check)),
+                "a false alarm beside {checks:?}: {json:#}"
+            );
+            println!("waiting for {checks:?}, found {found:?}");
             assert!(Instant::now() < end, "expected {checks:?}: {json:#}");
         }
     }
@@ -92,6 +135,10 @@ impl Doctor {
 struct Report(Vec<Value>);
 
 impl Report {
+    fn checks(&self) -> impl Iterator<Item = &str> {
+        self.0.iter().map(|finding| finding["check"].as_str().expect("a name"))
+    }
+
     fn finding(&self, check: &str) -> &Value {
         self.0.iter().find(|finding| finding["check"] == check).expect("it was found")
     }

@@ -185,5 +185,5 @@ async fn a_watcher_that_does_not_read() {
     }
     Doctor::at(&url).finds(&["slow-watchers"]).await.assert_shows("slow-watchers", "warning", "m0");
     watcher.kill();
-    Doctor::at(&url).finds(&[]).await;
+    Doctor::at(&url).after(&["slow-watchers"]).finds(&[]).await;
 }
