@@ -2,10 +2,10 @@
 
 use super::{
     files::{assert_serves, fails, shell, succeeds},
-    server::Server,
+    server::{PATIENCE, Server},
 };
 use oxetcd_testkit::skip;
-use std::fs;
+use std::{fs, time::Instant};
 
 /// A stopped member with 3 MB in values of 2 KB, which take a page each on LMDB.
 fn filled_member(engine: &str) -> Server {
@@ -109,7 +109,9 @@ fn tools_refuse_an_engine_that_has_lost_entries() {
         "http",
         &["--backend", "lmdb", "--snapshot-count", "2", "--stop-export-timeout", "0s"],
     );
+    let end = Instant::now() + PATIENCE;
     while succeeds(server.dir.path(), "find data -name '*.snap'").lines().count() < 2 {
+        assert!(Instant::now() < end, "no second snapshot");
         assert_eq!(server.ctl(&["put", "k", "v"]).0, Some(0));
     }
     server.stop();

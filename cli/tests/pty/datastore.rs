@@ -3,7 +3,7 @@
 //! covers: etcdutl snapshot restore --datastore-endpoint --datastore-password-file
 //! covers: etcdctl snapshot restore --datastore-endpoint --datastore-password-file
 
-use super::server::Server;
+use super::{deadline::OutputInTime as _, server::Server};
 use oxetcd_testkit::Postgres;
 use std::process::Command;
 
@@ -11,7 +11,7 @@ use std::process::Command;
 fn restore(snapshot: &str, url: &str, flags: &[&str]) -> (bool, String) {
     let mut command = Command::new(env!("CARGO_BIN_EXE_etcdutl"));
     command.args(["snapshot", "restore", snapshot, "--datastore-endpoint", url]).args(flags);
-    let output = command.output().expect("etcdutl starts");
+    let output = command.output_in_time().expect("etcdutl starts");
     let messages = String::from_utf8_lossy(&output.stderr).into_owned();
     assert!(!messages.contains(Postgres::PASSWORD), "{messages}");
     (output.status.success(), messages)

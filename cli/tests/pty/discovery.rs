@@ -3,7 +3,10 @@
 //! covers: etcdctl --discovery-srv -d --discovery-srv-name --insecure-discovery
 //! covers: etcdctl2 --discovery-srv
 
-use super::server::{ETCDCTL, Server};
+use super::{
+    deadline::OutputInTime as _,
+    server::{ETCDCTL, Server},
+};
 use oxetcd_dns::{NAME_SERVER_VARIABLE, testing::NameServer};
 use std::process::{Command, Stdio};
 
@@ -13,7 +16,7 @@ fn ctl(names: &NameServer, args: &[&str]) -> (Option<i32>, String, String) {
         .env(NAME_SERVER_VARIABLE, names.address().to_string())
         .args(args)
         .stdin(Stdio::null())
-        .output()
+        .output_in_time()
         .expect("etcdctl can be started");
     let text = |bytes: Vec<u8>| String::from_utf8_lossy(&bytes).into_owned();
     (output.status.code(), text(output.stdout), text(output.stderr))
@@ -45,7 +48,7 @@ fn members_are_found_by_a_domain() {
         "--timeout=100s",
         "--total-timeout=100s",
     ]);
-    let set = v2.args(["set", "k", "two"]).output().expect("etcdctl can be started");
+    let set = v2.args(["set", "k", "two"]).output_in_time().expect("etcdctl can be started");
     assert_eq!(set.stdout, b"two\n", "{set:?}");
 
     // Addresses without TLS are not good enough, and nothing is left: the given ones count again.

@@ -9,6 +9,7 @@
 //! covers: etcdutl migrate-v2 --cacert --cert --key --from-cacert --from-cert --from-key
 
 use super::{
+    deadline::{OutputInTime as _, exit_in_time},
     server::{ETCDCTL, Server},
     terminal::Terminal,
 };
@@ -25,13 +26,14 @@ fn a_mirror_can_be_encrypted() {
     let trusted = format!("--dest-cacert={certificate}");
     let mut mirror =
         Terminal::open(&server, &["make-mirror", &address, &trusted, "--dest-insecure-transport=false"]);
-    let mut audience = Command::new(ETCDCTL)
+    super::signals::restore_interrupt();
+    let audience = Command::new(ETCDCTL)
         .args(["--endpoints", &address, "--cacert", &certificate, "--command-timeout=100s"])
         .args(["watch", "a", "--rev=1", "--", "sh", "-c", "kill -INT $PPID"])
         .spawn()
         .expect("etcdctl can be started");
     // It ends when it has seen the key arrive.
-    assert!(!audience.wait().expect("it can be waited for").success());
+    assert!(!exit_in_time(audience).success());
     mirror.interrupt();
     assert!(!mirror.wait().success());
 
@@ -57,7 +59,7 @@ fn the_health_of_a_cluster_is_asked_from_each_member() {
 
     let output = Command::new(ETCDCTL)
         .args(["cluster-health", "--endpoints=127.0.0.1:1", "--command-timeout=1s"])
-        .output()
+        .output_in_time()
         .expect("etcdctl can be started");
     assert_eq!(output.status.code(), Some(1));
     let said = String::from_utf8_lossy(&output.stdout);
@@ -79,7 +81,8 @@ fn the_largest_prefixes_are_shown_once() {
 #[test]
 fn recovery_says_what_it_needs() {
     let recover = |args: &[&str]| {
-        let output = Command::new(ETCDUTL).arg("recover").args(args).output().expect("it can be started");
+        let output =
+            Command::new(ETCDUTL).arg("recover").args(args).output_in_time().expect("it can be started");
         (output.status.code(), String::from_utf8_lossy(&output.stderr).into_owned())
     };
     let (code, problem) = recover(&["--dry-run"]);
@@ -96,7 +99,7 @@ fn the_data_dir_of_a_member_that_stopped_is_copied() {
     let place = |name: &str| server.dir.path().join(name);
     let flag = |name: &str, at: &str| format!("--{name}={}", place(at).display());
     let backup = |args: &[String]| {
-        let output = Command::new(ETCDCTL).env("ETCDCTL_API", "2").arg("backup").args(args).output();
+        let output = Command::new(ETCDCTL).env("ETCDCTL_API", "2").arg("backup").args(args).output_in_time();
         let output = output.expect("etcdctl can be started");
         assert_eq!(output.stdout, b"");
         (output.status.code(), String::from_utf8_lossy(&output.stderr).into_owned())
@@ -125,7 +128,8 @@ fn the_data_dir_of_a_member_that_stopped_is_copied() {
 #[test]
 fn keys_of_version_2_are_not_read_with_files_that_are_missing() {
     let migrate = |args: &[&str]| {
-        let output = Command::new(ETCDUTL).arg("migrate-v2").args(args).output().expect("it can be started");
+        let output =
+            Command::new(ETCDUTL).arg("migrate-v2").args(args).output_in_time().expect("it can be started");
         (
             output.status.code(),
             String::from_utf8_lossy(&output.stderr).lines().next().unwrap_or("").to_owned(),

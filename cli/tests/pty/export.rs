@@ -4,6 +4,7 @@
 //! covers: etcdutl export --rev --skip-hash-check
 
 use super::{
+    deadline::{OutputInTime as _, exit_in_time},
     server::PATIENCE,
     store::{Store, line},
     terminal::Terminal,
@@ -21,8 +22,11 @@ use std::{
 
 fn utl(store: &Store, line: &str) -> (bool, String) {
     let mut command = Command::new(env!("CARGO_BIN_EXE_etcdutl"));
-    let output =
-        command.args(line.split(' ')).current_dir(store.server.dir.path()).output().expect("it starts");
+    let output = command
+        .args(line.split(' '))
+        .current_dir(store.server.dir.path())
+        .output_in_time()
+        .expect("it starts");
     (output.status.success(), String::from_utf8([output.stdout, output.stderr].concat()).expect("text"))
 }
 
@@ -41,8 +45,8 @@ fn arbitrary_keys_and_values_come_back_unchanged() {
             source.put([prefix.as_bytes(), key].concat(), value);
         }
         let mut export = source.command(&format!("export {prefix}")).spawn().expect("it starts");
-        let import = target.command("import -").stdin(export.stdout.take().expect("a pipe")).output().expect("it starts");
-        prop_assert!(export.wait().expect("it ends").success() && import.status.success(), "{import:?}");
+        let import = target.command("import -").stdin(export.stdout.take().expect("a pipe")).output_in_time().expect("it starts");
+        prop_assert!(exit_in_time(export).success() && import.status.success(), "{import:?}");
         prop_assert_eq!(target.keys(&prefix), keys);
     });
 }
@@ -66,7 +70,7 @@ fn an_export_is_of_one_revision_whatever_the_sizes() {
     store.put("/159", "changed");
     store.ok("del /158");
     output.read_to_string(&mut text).expect("the rest");
-    assert!(export.wait().expect("it ends").success() && text == before);
+    assert!(exit_in_time(export).success() && text == before);
     store.fails("export / --max-recv-bytes=5000", 1, "raise --max-recv-bytes");
 }
 
@@ -78,7 +82,7 @@ fn a_deleted_folder_comes_back_from_history_or_a_snapshot() {
     store.file(r#"{"key":"/app/leased","value":"","lease":"a","ttl":3600}"#);
     store.ok("import f");
     let (revision, before) = (store.put("/app/b", b"\xff"), store.keys("/app/"));
-    assert!(store.command("snapshot save s.db").output().expect("it starts").status.success());
+    assert!(store.command("snapshot save s.db").output_in_time().expect("it starts").status.success());
     let (_, from_snapshot) = utl(&store, "export s.db /app/");
     assert!(from_snapshot.contains(r#""lease":"000000000000000a","ttl":3600}"#), "{from_snapshot}");
     assert_eq!(
@@ -107,7 +111,7 @@ fn a_deleted_folder_comes_back_from_history_or_a_snapshot() {
 fn a_snapshot_of_another_length_is_not_read_in_silence() {
     let store = Store::start(&[]);
     store.put("a", "1");
-    assert!(store.command("snapshot save s.db").output().expect("it starts").status.success());
+    assert!(store.command("snapshot save s.db").output_in_time().expect("it starts").status.success());
     let whole = std::fs::read(store.server.dir.path().join("s.db")).expect("a snapshot");
     for (file, is_read, message) in [
         (&whole[..whole.len() - 10], false, "is damaged, compressed or no snapshot"),
@@ -132,8 +136,10 @@ fn a_member_without_a_quorum_exports_its_own_keys() {
     while !store.ok("endpoint status -w fields").contains("\"Leader\" : 0\n") {
         assert!(Instant::now() < end, "the member still leads");
     }
-    let output =
-        store.command(&format!("export  --consistency s --endpoints {absent}")).output().expect("it starts");
+    let output = store
+        .command(&format!("export  --consistency s --endpoints {absent}"))
+        .output_in_time()
+        .expect("it starts");
     let (text, warning) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
     assert!(
         output.status.success() && warning.starts_with("Warning: leases are exported without"),
@@ -146,7 +152,7 @@ fn a_member_without_a_quorum_exports_its_own_keys() {
 fn a_database_that_lags_its_wal_gets_a_warning() {
     let mut store = Store::start(&["--backend=bolt"]);
     let first = store.put("a", "1");
-    assert!(store.command("snapshot save s.db").output().expect("it starts").status.success());
+    assert!(store.command("snapshot save s.db").output_in_time().expect("it starts").status.success());
     store.put("ab", "2");
     store.server.stop();
     let (_, whole) = utl(&store, "export data a");

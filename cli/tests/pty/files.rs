@@ -4,7 +4,10 @@
 //!
 //! covers: etcdctl defrag --data-dir
 
-use super::server::{ETCDCTL, Server};
+use super::{
+    deadline::OutputInTime as _,
+    server::{ETCDCTL, Server},
+};
 use oxetcd_testkit::skip;
 use std::{
     collections::BTreeMap,
@@ -22,7 +25,7 @@ const ENGINES: [&str; 3] = ["bolt", "lmdb", "sled"];
 pub(crate) fn shell(dir: &Path, line: &str) -> Output {
     let mut command = Command::new("sh");
     command.args(["-c", &format!("umask 077; {line}")]).env("UTL", ETCDUTL).env("CTL", ETCDCTL);
-    command.current_dir(dir).output().expect("sh starts")
+    command.current_dir(dir).output_in_time().expect("sh starts")
 }
 
 pub(crate) fn succeeds(dir: &Path, line: &str) -> String {

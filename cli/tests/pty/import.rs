@@ -2,7 +2,10 @@
 //!
 //! covers: etcdctl import --base64 --dest-prefix --dry-run --lease-ttl --leases --overwrite --prefix --skip-existing
 
-use super::store::{Store, line};
+use super::{
+    deadline::{OutputInTime as _, in_time},
+    store::{Store, line},
+};
 use std::{io::Write as _, process::Stdio};
 
 fn many(count: usize) -> String {
@@ -48,10 +51,10 @@ fn a_missing_permission_changes_nothing() {
         "user grant-role u k",
         "auth enable",
     ] {
-        assert!(store.command(setup).output().expect("it starts").status.success(), "{setup}");
+        assert!(store.command(setup).output_in_time().expect("it starts").status.success(), "{setup}");
     }
     store.file(many(300) + &line("/z", ""));
-    let refused = store.command("import f --user u:p").output().expect("it starts");
+    let refused = store.command("import f --user u:p").output_in_time().expect("it starts");
     let problem = String::from_utf8_lossy(&refused.stderr);
     assert!(problem.contains("line 301: key \"/z\": etcdserver: permission denied"), "{problem}");
     assert!(
@@ -62,7 +65,7 @@ fn a_missing_permission_changes_nothing() {
     store.file(
         many(300) + r#"{"key":"/k/z","value":"","lease":"a","ttl":60}"# + &line("/k/y", &"-".repeat(50)),
     );
-    let refused = store.command("import f --user u:p").output().expect("it starts");
+    let refused = store.command("import f --user u:p").output_in_time().expect("it starts");
     let problem = String::from_utf8_lossy(&refused.stderr);
     assert!(problem.contains("line 301") && problem.contains("all keys of that lease"), "{problem}");
     assert_eq!(store.ok("ls /k/ --user u:p"), "");
@@ -183,7 +186,7 @@ fn a_rounded_lease_id_is_not_taken_for_another_lease() {
     let key = |key| format!(r#"{{"key":"{key}","value":"MQ==","mod_revision":2,"lease":{OTHER}}}"#);
     store.file(key("YQ==") + &key("Yg=="));
     store.fails("import f", 3, "line 1: the lease id of key \"a\" is rounded");
-    assert!(store.command("import f --lease-ttl 3600").output().expect("it starts").status.success());
+    assert!(store.command("import f --lease-ttl 3600").output_in_time().expect("it starts").status.success());
     assert!(![0, OTHER].contains(&store.lease_of("a")) && store.lease_of("a") == store.lease_of("b"));
 
     // The header of a response shows that nothing was rounded.
@@ -208,7 +211,7 @@ fn endless_input_is_refused() {
             (import.stdin.take().expect("a pipe"), piece.repeat((1 << 20) / piece.len()));
         input.write_all(start.as_bytes()).expect("it reads");
         assert!((0..100).any(|_| input.write_all(piece.as_bytes()).is_err()), "{start} is read on");
-        let output = import.wait_with_output().expect("it ends");
+        let output = in_time(move || import.wait_with_output()).expect("it ends");
         let problem = String::from_utf8_lossy(&output.stderr);
         assert!(output.status.code() == Some(3) && problem.contains(message), "{problem:.500}");
     }

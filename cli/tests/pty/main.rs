@@ -8,6 +8,7 @@ mod convert;
 mod coordination;
 #[cfg(feature = "postgres")]
 mod datastore;
+mod deadline;
 mod directories;
 mod discovery;
 mod elsewhere;
@@ -23,6 +24,7 @@ mod screen;
 mod scripts;
 mod server;
 mod shells;
+mod signals;
 mod store;
 mod terminal;
 mod typed;

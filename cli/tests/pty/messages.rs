@@ -1,6 +1,7 @@
 //! What a person reads: causes, hints, the server's log, and output that fits the window.
 
 use super::{
+    deadline::OutputInTime as _,
     server::{ETCDCTL, Server},
     terminal::Terminal,
 };
@@ -8,7 +9,8 @@ use std::process::Command;
 
 /// The last line of a command that fails.
 fn refusal(line: &str) -> String {
-    let output = Command::new(ETCDCTL).args(line.split(' ')).output().expect("etcdctl can be started");
+    let output =
+        Command::new(ETCDCTL).args(line.split(' ')).output_in_time().expect("etcdctl can be started");
     assert!(!output.status.success(), "{line}");
     String::from_utf8_lossy(&output.stderr).lines().last().unwrap_or_default().to_owned()
 }

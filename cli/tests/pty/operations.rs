@@ -3,6 +3,7 @@
 //! covers: etcdctl top --interval --once --depth --limit --sort
 
 use super::{
+    deadline::OutputInTime as _,
     server::{ETCDCTL, Server},
     terminal::Terminal,
 };
@@ -48,7 +49,7 @@ fn without_a_terminal_top_shows_one_picture() {
 }
 
 fn recover(args: &[&str]) -> (Option<i32>, String, String) {
-    let output = Command::new(env!("CARGO_BIN_EXE_etcdutl")).arg("recover").args(args).output();
+    let output = Command::new(env!("CARGO_BIN_EXE_etcdutl")).arg("recover").args(args).output_in_time();
     let output = output.expect("etcdutl can be started");
     let text = |bytes: Vec<u8>| String::from_utf8_lossy(&bytes).into_owned();
     (output.status.code(), text(output.stdout), text(output.stderr))
@@ -134,7 +135,7 @@ fn a_snapshot_that_hangs_ends_with_the_timeout() {
         .args(["--endpoints", &stalling(server.endpoint().to_owned(), 200_000)])
         .args(["--command-timeout=3s", "snapshot", "save"])
         .arg(&file)
-        .output()
+        .output_in_time()
         .expect("etcdctl can be started");
     assert!(!output.status.success());
     assert!(String::from_utf8_lossy(&output.stderr).contains("context deadline exceeded"), "{output:?}");

@@ -1,6 +1,7 @@
 //! Password prompts and log lines stay out of the data of the commands that etcd lacks.
 
 use super::{
+    deadline::{OutputInTime as _, in_time},
     server::ETCDCTL,
     store::{Store, line},
     terminal::Terminal,
@@ -16,7 +17,7 @@ fn guarded() -> Store {
     let store = Store::start(&["--bcrypt-cost=4"]);
     store.put("a", "1");
     for setup in ["user add root:secret", "user grant-role root root", "auth enable"] {
-        assert!(store.command(setup).output().expect("it starts").status.success(), "{setup}");
+        assert!(store.command(setup).output_in_time().expect("it starts").status.success(), "{setup}");
     }
     store
 }
@@ -25,7 +26,7 @@ fn piped(store: &Store, line: &str, input: &str) -> Output {
     let mut child =
         store.command(line).stdin(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("it starts");
     child.stdin.take().expect("a pipe").write_all(input.as_bytes()).expect("it reads");
-    child.wait_with_output().expect("it ends")
+    in_time(move || child.wait_with_output()).expect("it ends")
 }
 
 /// Runs a script in which `ctl` is etcdctl as root, and answers its prompts.

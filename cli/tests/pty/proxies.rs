@@ -3,7 +3,10 @@
 //! Destinations are ports of 0.0.0.0, which is no loopback address to the proxy rules. Nobody listens on them: only the proxy
 //! knows where they lead.
 
-use super::server::{ETCDCTL, Server};
+use super::{
+    deadline::OutputInTime as _,
+    server::{ETCDCTL, Server},
+};
 use oxetcd_testkit::{Process, free_port, server_program};
 use std::{
     collections::HashMap,
@@ -84,7 +87,7 @@ fn command(program: impl AsRef<std::ffi::OsStr>, environment: &[(&str, &str)], l
 }
 
 fn ctl(environment: &[(&str, &str)], line: &str) -> Output {
-    command(ETCDCTL, environment, line).output().expect("etcdctl can be started")
+    command(ETCDCTL, environment, line).output_in_time().expect("etcdctl can be started")
 }
 
 #[test]

@@ -5,7 +5,10 @@
 //! covers: etcdctl snapshot restore --initial-cluster-token --initial-memory-map-size --mark-compacted --name
 //! covers: etcdctl snapshot restore --skip-hash-check --wal-dir
 
-use super::server::{ETCDCTL, Server};
+use super::{
+    deadline::OutputInTime as _,
+    server::{ETCDCTL, Server},
+};
 use std::{
     io,
     net::{Shutdown, TcpListener, TcpStream},
@@ -20,8 +23,11 @@ fn ctl(server: &Server, line: &str) -> (Option<i32>, String, String) {
         .env("ETCDCTL_API", "3")
         .env("ETCDCTL_ENDPOINTS", server.endpoint())
         .env("ETCDCTL_COMMAND_TIMEOUT", "100s");
-    let output =
-        command.args(line.split_whitespace()).current_dir(server.dir.path()).output().expect("it starts");
+    let output = command
+        .args(line.split_whitespace())
+        .current_dir(server.dir.path())
+        .output_in_time()
+        .expect("it starts");
     let text = |bytes: Vec<u8>| String::from_utf8_lossy(&bytes).into_owned();
     (output.status.code(), text(output.stdout), text(output.stderr))
 }
@@ -86,7 +92,7 @@ fn kubespray_finds_the_texts_that_it_searches_for() {
     let silent = TcpListener::bind("127.0.0.1:0").expect("a port is free");
     let endpoint = format!("--endpoints={}", silent.local_addr().expect("it is bound"));
     let args = [&endpoint, "--dial-timeout=100ms", "--command-timeout=100ms", "endpoint", "health"];
-    let output = Command::new(ETCDCTL).args(args).output().expect("it starts");
+    let output = Command::new(ETCDCTL).args(args).output_in_time().expect("it starts");
     let said = String::from_utf8_lossy(&output.stderr);
     assert!(said.contains(" is unhealthy") && said.ends_with("Error: unhealthy cluster\n"), "{said}");
     assert_eq!((output.status.code(), &output.stdout[..]), (Some(1), &b""[..]));
@@ -121,7 +127,7 @@ fn only_a_failed_command_warns() {
     slow.args(["--endpoints", &slow_relay(server.endpoint().to_owned()), "--user=root:pw"]);
     let output = slow
         .args(["--dial-timeout=100s", "--command-timeout=100s", "put", "k", "v"])
-        .output()
+        .output_in_time()
         .expect("it starts");
     assert_eq!((&output.stdout[..], &output.stderr[..]), (&b"OK\n"[..], &b""[..]), "{output:?}");
 

@@ -1,5 +1,6 @@
 //! A member in a temporary directory, and etcdctl calls to it.
 
+use super::deadline::OutputInTime as _;
 use std::{
     path::PathBuf,
     process::{Command, Stdio},
@@ -63,7 +64,7 @@ impl Server {
             .args(["--command-timeout=100s", "--endpoints", self.endpoint()])
             .args(args)
             .stdin(Stdio::null())
-            .output()
+            .output_in_time()
             .expect("etcdctl can be started");
         let text = |bytes: Vec<u8>| String::from_utf8_lossy(&bytes).into_owned();
         (output.status.code(), text(output.stdout), text(output.stderr))

@@ -1,6 +1,6 @@
 //! The completion scripts, in the shells that they are for. The test of a missing shell is skipped.
 
-use super::{server::ETCDCTL, terminal::Terminal};
+use super::{deadline::OutputInTime as _, server::ETCDCTL, terminal::Terminal};
 use oxetcd_testkit::require_program;
 use std::{
     fs,
@@ -16,7 +16,8 @@ fn path() -> String {
 }
 
 fn script(shell: &str) -> String {
-    let output = Command::new(ETCDCTL).args(["completion", shell]).output().expect("etcdctl can be started");
+    let output =
+        Command::new(ETCDCTL).args(["completion", shell]).output_in_time().expect("etcdctl can be started");
     assert!(output.status.success());
     String::from_utf8(output.stdout).expect("scripts are text")
 }
@@ -107,7 +108,7 @@ fn fish_completes() {
             .env("HOME", folder.path())
             .current_dir(folder.path())
             .stdin(Stdio::null())
-            .output()
+            .output_in_time()
             .expect("fish can be started");
         String::from_utf8(output.stdout).expect("words are text").trim_end().to_owned()
     };
@@ -145,7 +146,7 @@ fn the_script_for_powershell_is_whole() {
     }
     assert!(open.is_empty(), "{open:?} is missing at the end");
     // It adds a pair of quotes for a word that is not begun.
-    let output = Command::new(ETCDCTL).args(["__complete", "alarm", "\"\""]).output();
+    let output = Command::new(ETCDCTL).args(["__complete", "alarm", "\"\""]).output_in_time();
     let offered = output.expect("etcdctl can be started").stdout;
     assert!(String::from_utf8_lossy(&offered).starts_with("disarm\t"));
 }

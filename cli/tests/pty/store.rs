@@ -1,6 +1,9 @@
 //! A member whose keys a test reads and writes as bytes, through the client library.
 
-use super::server::{ETCDCTL, Server};
+use super::{
+    deadline::OutputInTime as _,
+    server::{ETCDCTL, Server},
+};
 use bytes::Bytes;
 use oxetcd_api::etcdserverpb::{PutRequest, RangeRequest};
 use oxetcd_client::{Client, Config};
@@ -66,7 +69,7 @@ impl Store {
     /// The output of a command that must succeed without a warning.
     #[track_caller]
     pub(crate) fn ok(&self, line: &str) -> String {
-        let output = self.command(line).output().expect("it starts");
+        let output = self.command(line).output_in_time().expect("it starts");
         let problem = String::from_utf8_lossy(&output.stderr);
         assert!(output.status.success() && problem.is_empty(), "{line}: {problem}");
         String::from_utf8(output.stdout).expect("text")
@@ -76,7 +79,7 @@ impl Store {
     #[track_caller]
     pub(crate) fn fails(&self, line: &str, code: i32, message: &str) {
         let before = self.keys("");
-        let output = self.command(line).output().expect("it starts");
+        let output = self.command(line).output_in_time().expect("it starts");
         let problem = String::from_utf8_lossy(&output.stderr);
         assert!(
             output.status.code() == Some(code) && problem.contains(message),

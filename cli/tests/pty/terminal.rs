@@ -36,6 +36,7 @@ impl Terminal {
 
     /// Any program, in this folder and with these variables added to its environment.
     pub(crate) fn run(program: &str, args: &[&str], folder: &Path, environment: &[(&str, &str)]) -> Self {
+        super::signals::restore_interrupt();
         let (pty, pts) = open().expect("a pseudo-terminal can be had");
         pty.resize(Size::new(24, 120)).expect("it can be resized");
         let child = Command::new(program)

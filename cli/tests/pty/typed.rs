@@ -6,7 +6,7 @@
 //! covers: etcdctl make-mirror --rev --max-txn-ops
 //! covers: etcdctl watch --progress-notify
 
-use super::{server::Server, terminal::Terminal};
+use super::{deadline::in_time, server::Server, terminal::Terminal};
 use rustix::fs::{CWD, Mode, mkfifoat};
 
 #[test]
@@ -67,7 +67,7 @@ fn a_snapshot_goes_into_a_pipe() {
     let is_pipe = std::os::unix::fs::FileTypeExt::is_fifo(&pipe.metadata().expect("it is there").file_type());
     assert!(is_pipe, "it is not replaced");
     // Whole pages, and a checksum behind them.
-    assert_eq!(reader.join().expect("read").len() % 512, 32);
+    assert_eq!(in_time(move || reader.join()).expect("read").len() % 512, 32);
 }
 
 #[test]

@@ -1,6 +1,9 @@
 //! Words of the command line that look unusual, and mean what they mean to etcd's program.
 
-use super::server::{ETCDCTL, Server};
+use super::{
+    deadline::OutputInTime as _,
+    server::{ETCDCTL, Server},
+};
 use std::{
     ffi::OsStr,
     os::unix::ffi::OsStrExt as _,
@@ -8,7 +11,7 @@ use std::{
 };
 
 fn etcdctl(endpoint: &str, args: &[&OsStr]) -> Output {
-    let run = Command::new(ETCDCTL).args(["--endpoints", endpoint]).args(args).output();
+    let run = Command::new(ETCDCTL).args(["--endpoints", endpoint]).args(args).output_in_time();
     run.expect("etcdctl can be started")
 }
 
@@ -54,7 +57,7 @@ fn save_and_restore_log_the_lines_that_scripts_wait_for_and_leave_no_spare_file(
     let restored = std::process::Command::new(env!("CARGO_BIN_EXE_etcdutl"))
         .args(["snapshot", "restore", &file, "--bump-revision=10", "--mark-compacted", "--data-dir"])
         .arg(&data)
-        .output()
+        .output_in_time()
         .expect("etcdutl can be started");
     let log = String::from_utf8_lossy(&restored.stderr);
     for line in
