@@ -19,10 +19,7 @@ pub(crate) fn release() -> Result<PathBuf> {
 
 /// Builds the server for release with all engines, and returns its path.
 pub(crate) fn release_with_rocksdb() -> Result<PathBuf> {
-    command::run(
-        command::cargo(&["build", "--release", "--bin=etcd", "--features=oxetcd-server/rocksdb"])
-            .args(PROGRAMS),
-    )?;
+    command::run(command::cargo(&["build", "--release", "--bin=etcd", "--features=rocksdb"]).args(PROGRAMS))?;
     Ok(paths::target().join("release/etcd"))
 }
 
