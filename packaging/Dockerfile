@@ -2,6 +2,8 @@
 FROM rust:1-bookworm AS build
 WORKDIR /src
 COPY . .
+# The context has no .git: pass --build-arg OXETCD_COMMIT=$(git rev-parse HEAD).
+ARG OXETCD_COMMIT
 RUN cargo xtask dist --format tar \
     && mkdir /unpacked \
     && tar -xzf target/packages/oxetcd-*.tar.gz --strip-components=1 -C /unpacked

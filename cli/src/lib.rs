@@ -5,6 +5,7 @@
 //! [`utl`] is etcdutl, and [`v2ctl`] is etcdctl for the v2 API.
 
 pub mod args;
+mod build_info;
 mod completion;
 mod connectivity;
 pub mod ctl;

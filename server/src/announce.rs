@@ -8,8 +8,9 @@ use std::{path::Path, time::Duration};
 
 /// Logs all settings, as one line.
 pub(crate) fn announce(config: &Config) {
-    let line =
-        Notice::new(Level::Info, "starting an etcd server").with("etcd-version", oxetcd_config::VERSION);
+    let line = Notice::new(Level::Info, "starting an etcd server")
+        .with("etcd-version", oxetcd_config::VERSION)
+        .with("git-sha", env!("OXETCD_GIT_SHA"));
     let line = requests(cluster(addresses(member(line, config), config), config), config);
     oxetcd_logging::log_notices(&[line]);
 }

@@ -2,7 +2,7 @@
 
 use oxetcd_server::{
     Member, check_config,
-    config::{self, Config, Exit, Program, Run},
+    config::{self, Config, Program, Run},
     logging, notify, raise_limit,
 };
 use std::{future::Future, process::ExitCode, time::Duration};
@@ -54,7 +54,7 @@ fn main() -> ExitCode {
             log_and_run(&log, style, &notices, Builder::new_current_thread(), member(config))
         }),
     };
-    outcome.unwrap_or_else(Exit::report)
+    outcome.unwrap_or_else(|exit| exit.with_commit(env!("OXETCD_GIT_SHA")).report())
 }
 
 /// Installs the logger and runs `program` to completion.
@@ -72,6 +72,10 @@ fn log_and_run(
             return ExitCode::FAILURE;
         }
     };
+    let build = logging::Notice::new(logging::Level::Info, "starting oxetcd")
+        .with("oxetcd-version", env!("CARGO_PKG_VERSION"))
+        .with("git-sha", env!("OXETCD_GIT_SHA"));
+    logging::log_notices(&[build]);
     logging::log_notices(notices);
     let runtime = runtime.enable_all().build();
     let outcome = match runtime {

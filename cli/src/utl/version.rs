@@ -2,6 +2,7 @@
 
 use crate::{
     args::{Command, Failure, Invocation},
+    build_info,
     ctl::{API_VERSION, VERSION_NUMBER},
 };
 
@@ -13,5 +14,6 @@ pub(super) static VERSION: Command = Command {
 async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
     invocation.out.line(format_args!("etcdutl version: {VERSION_NUMBER}"));
     invocation.out.line(format_args!("API version: {API_VERSION}"));
+    invocation.out.line(build_info::LINE);
     Ok(())
 }

@@ -63,6 +63,7 @@ async fn begin(args: Vec<Vec<u8>>, out: &Output) -> Result<(), Failure> {
     if globals.bool(&global::VERSION) {
         out.line(format_args!("etcdctl version: {VERSION_NUMBER}"));
         out.line("API version: 2");
+        out.line(crate::build_info::LINE);
         return Ok(());
     }
     let mut path: Vec<&'static Command> = vec![&ETCDCTL2];

@@ -15,7 +15,9 @@ impl ConfigError {
     pub fn usage_exit(&self) -> Option<Exit> {
         match self {
             ConfigError::Help => Some(Exit { code: 0, stdout: help::flags(), stderr: help::usage() }),
-            ConfigError::Version => Some(Exit { code: 0, stdout: help::version(), stderr: String::new() }),
+            ConfigError::Version => {
+                Some(Exit { code: 0, stdout: help::version(None), stderr: String::new() })
+            }
             ConfigError::BadFlagSyntax(_)
             | ConfigError::UnknownFlag(_)
             | ConfigError::MissingValue(_)
@@ -52,6 +54,17 @@ impl Exit {
         let _ = io::stderr().lock().write_all(for_stderr(self.stderr).as_bytes());
         let _ = io::stdout().lock().write_all(self.stdout.as_bytes());
         ExitCode::from(self.code)
+    }
+
+    /// Names `commit` if this is the output of `--version`. The program supplies it, so that a new commit does not
+    /// rebuild this crate and its dependents.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_commit(mut self, commit: &str) -> Self {
+        if self.stdout == help::version(None) {
+            self.stdout = help::version(Some(commit));
+        }
+        self
     }
 
     /// How `etcd` reports `error`. If it is logged, the `notices` collected so far come first.

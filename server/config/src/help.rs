@@ -38,7 +38,8 @@ pub(super) fn usage() -> String {
 }
 
 /// The version, with the lines that scripts look for.
-pub(super) fn version() -> String {
+pub(super) fn version(commit: Option<&str>) -> String {
+    let commit = commit.unwrap_or("unknown");
     let (version, build) = (crate::VERSION, env!("CARGO_PKG_VERSION"));
     let arch = match std::env::consts::ARCH {
         "x86_64" => "amd64",
@@ -46,7 +47,7 @@ pub(super) fn version() -> String {
         other => other,
     };
     format!(
-        "etcd Version: {version}\nGit SHA: oxetcd {build}\nGo Version: none (Rust)\nGo OS/Arch: {}/{arch}\n",
+        "etcd Version: {version}\nGit SHA: {commit} (oxetcd {build})\nGo Version: none (Rust)\nGo OS/Arch: {}/{arch}\n",
         std::env::consts::OS
     )
 }

@@ -4,6 +4,7 @@ mod admission;
 mod audit;
 mod bad_input;
 #[cfg(target_os = "linux")]
+mod build_info;
 mod cold_reads;
 mod compaction;
 mod coordination;

@@ -33,6 +33,8 @@ impl Normaliser {
     pub(crate) fn new(client: &str, peer: &str, folders: &[(&str, &'static str)]) -> Self {
         let regex = |pattern| Regex::new(pattern).expect("the patterns are constants, and tested");
         let rules = [
+            // Our tools add this last line to their version.
+            (r"(API version: .*\n)Git SHA: \w+ \(oxetcd <version>\)\n$", "$1"),
             // Right-aligned in a field that most ids fill.
             (r"(?m)^(Member) +([0-9a-f])", "$1 $2"),
             // Go's protobuf library varies the spaces in its text format on purpose.

@@ -1,0 +1,27 @@
+//! The server names its commit and release.
+
+use crate::support::Server;
+use oxetcd_testkit::Process;
+use std::process::Command;
+
+const COMMIT: &str = env!("OXETCD_GIT_SHA");
+const RELEASE: &str = env!("CARGO_PKG_VERSION");
+
+#[test]
+fn version_output_names_the_build() {
+    let mut server = Command::new(env!("CARGO_BIN_EXE_etcd"));
+    server.arg("--version");
+    let process = Process::spawn(server);
+    assert!(process.wait().success());
+    assert_eq!(process.log().lines().nth(1), Some(&*format!("Git SHA: {COMMIT} (oxetcd {RELEASE})")));
+}
+
+#[test]
+fn first_log_line_names_the_build() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let server = Server::start(dir.path(), &[]);
+    let log = server.process().log();
+    let first: serde_json::Value = serde_json::from_str(log.lines().next().expect("a line")).expect("JSON");
+    assert_eq!(first["git-sha"], COMMIT);
+    assert_eq!(first["oxetcd-version"], RELEASE);
+}
