@@ -2,7 +2,7 @@
 needs dpkg dpkg-shlibdeps useradd strip python3
 touch probe
 chown 999 probe || skip "installing packages needs root"
-"$XTASK" dist --programs "$NEW" --out out
+"$XTASK" dist --programs "$NEW" --notices notices --out out
 
 # What a container runtime adds to a root.
 runtime() {
@@ -30,6 +30,7 @@ serves() {
     wait
     chroot "$1" "$2/bin/etcdutl" defrag --data-dir /var/lib/etcd
     grep -x ".SS etcdctl member add" "$1$2/share/man/man1/etcdctl.1"
+    grep "The OpenLDAP Public License" "$1$2/share/doc/oxetcd/THIRD-PARTY-NOTICES"
     ls "$1$2"/share/{bash-completion/completions/etcdctl,doc/oxetcd/docs/moving.md}
 }
 # Root, prefix, user: configures the service and runs the commands of its unit.

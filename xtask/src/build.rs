@@ -10,7 +10,8 @@ use std::{collections::BTreeMap, env, path::PathBuf, process::Command};
 pub(crate) const PREBUILT: &str = "OXETCD_CI_TESTS";
 
 /// The feature has no package prefix: `oxetcd-server/` would name the dev-dependency of that crate on itself, and do nothing.
-const PROGRAMS: [&str; 6] = ["--locked", "-p", "oxetcd-server", "-p", "oxetcd-cli", "--features=strip-trace"];
+pub(crate) const PROGRAMS: [&str; 6] =
+    ["--locked", "-p", "oxetcd-server", "-p", "oxetcd-cli", "--features=strip-trace"];
 
 /// Builds the server and the command-line tools for release, and returns their directory.
 pub(crate) fn release() -> Result<PathBuf> {

@@ -58,6 +58,7 @@ pub(super) fn install(programs: &Programs, tree: &Tree, layout: &Layout<'_>) -> 
     let unit = if local { unit.replace("/usr/bin/", "/usr/local/bin/") } else { unit };
     tree.write(&format!("{prefix}/lib/systemd/system/etcd.service"), &unit)?;
     tree.copy(&packaging.join("etcd.conf.yml"), &format!("{etc}/etcd/etcd.conf.yml"), 0o644)?;
+    tree.write(&format!("{prefix}/share/doc/oxetcd/THIRD-PARTY-NOTICES"), &programs.notices)?;
     DOCUMENTS.iter().try_for_each(|name| document(name, tree, prefix))
 }
 

@@ -4,8 +4,11 @@ mod contents;
 mod deb;
 mod image;
 mod man;
+mod notices;
 mod programs;
 mod tree;
+
+pub(crate) use notices::notices;
 
 use crate::{build, command, paths};
 use anyhow::{Context, Result};
@@ -29,6 +32,9 @@ pub(crate) struct Options {
     /// Directory with etcd, etcdctl and etcdutl; by default they are built with the `dist` profile.
     #[arg(long)]
     programs: Option<PathBuf>,
+    /// File with the licence notices of the programs' dependencies; by default Cargo lists those of the default features.
+    #[arg(long, value_name = "FILE")]
+    notices: Option<PathBuf>,
     /// Packages to build, comma-separated.
     #[arg(long, value_delimiter = ',', default_value = "tar,image,deb")]
     format: Vec<Format>,
@@ -50,7 +56,11 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         (None, Some(target)) => build::cross(&target.triple())?,
         (None, None) => build::dist()?,
     };
-    let programs = Programs { dir, target: options.target };
+    let notices = match &options.notices {
+        Some(file) => fs::read_to_string(file).with_context(|| format!("cannot read {}", file.display()))?,
+        None => notices(options.target.map(Target::triple).as_deref())?,
+    };
+    let programs = Programs { dir, target: options.target, notices };
     let out = options.out.clone().unwrap_or_else(|| paths::target().join("packages"));
     fs::create_dir_all(&out).with_context(|| format!("cannot create {}", out.display()))?;
     // Modes in the packages must not depend on the builder's settings.

@@ -38,6 +38,8 @@ pub(super) struct Programs {
     pub(super) dir: PathBuf,
     /// `None` for the host's target and its shared libraries.
     pub(super) target: Option<Target>,
+    /// The licence notices of their dependencies.
+    pub(super) notices: String,
 }
 
 impl Programs {
@@ -92,7 +94,7 @@ mod tests {
     fn a_target_decides_names_and_the_emulator() {
         let expected = [("linux-x86_64-musl", "amd64"), ("linux-aarch64-musl", "arm64")];
         for (&target, (platform, arch)) in Target::value_variants().iter().zip(expected) {
-            let programs = Programs { dir: "dir".into(), target: Some(target) };
+            let programs = Programs { dir: "dir".into(), target: Some(target), notices: String::new() };
             assert_eq!((&*programs.platform(), programs.oci_arch()), (platform, arch));
             assert_eq!(programs.command("etcd").get_program() == "dir/etcd", target.arch() == ARCH);
             assert_eq!(target.to_possible_value().unwrap().get_name(), target.triple());

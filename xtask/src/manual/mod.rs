@@ -5,7 +5,7 @@
 
 mod links;
 
-use crate::{build, command, official, paths};
+use crate::{build, command, dist, official, paths};
 use anyhow::{Context, Result, bail, ensure};
 use clap::Args;
 use std::{
@@ -90,6 +90,10 @@ fn script(name: &str, programs: &Path, options: &Options) -> Result<Outcome> {
         };
     }
     let dir = TempDir::with_prefix("manual-")?;
+    if name == "packages" {
+        // Cargo cannot run in the script, which has neither its environment nor a network.
+        fs::write(dir.path().join("notices"), dist::notices(None)?)?;
+    }
     let log = dir.path().join("shell.log");
     let out = File::create(&log)?;
     shell.arg("bash").arg(paths::root().join("xtask/manual/run.sh")).arg(name).current_dir(dir.path());
