@@ -11,13 +11,20 @@ permissions:
 jobs:
   ci:
     runs-on: ubuntu-latest
-    timeout-minutes: 90
+    timeout-minutes: 150
     container:
       # `.ci/run` installs Debian's packages. Its tests make network namespaces and loop devices.
-      image: rust:bookworm
+      # The compiler is pinned because warnings are errors, and each release adds lints.
+      image: rust:1.95.0-bookworm
       options: --privileged --init
+      # A container does not otherwise see loop devices that are created after its start.
+      volumes: ["/dev:/dev"]
+    env:
+      # Holds the tools, the official programs and Cargo's target directory.
+      OXETCD_CACHE: /var/cache/oxetcd
     steps:
       - uses: actions/checkout@v4
+      - run: apt-get update && apt-get install -y --no-install-recommends python3-pip zstd
       - uses: actions/setup-go@v5
         with:
           go-version: "1.26"
@@ -25,5 +32,15 @@ jobs:
       - uses: actions/setup-node@v4
         with:
           node-version: 20
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          micromamba-binary-path: /usr/local/bin/micromamba
+          init-shell: none
+      - uses: actions/cache@v4
+        with:
+          path: |
+            /usr/local/cargo/registry
+            /var/cache/oxetcd
+          key: ci-${{ hashFiles('Cargo.lock', '.ci/run', '.github/workflows/ci.yml') }}
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: .ci/run
