@@ -25,6 +25,7 @@ mod paths;
 mod pauses;
 mod postgres;
 mod process;
+mod release;
 mod scrape;
 mod secured;
 mod soak;
@@ -79,6 +80,8 @@ enum Task {
     Certs(certs::Options),
     /// Build the tarball, the Debian package and the container image.
     Dist(dist::Options),
+    /// Run a step of a release, before or after `dist`.
+    Release(release::Options),
     /// Run the commands of the manual, and check its links.
     Manual(manual::Options),
     /// Run scripted commands against the official programs and ours, and compare.
@@ -117,6 +120,7 @@ fn main() -> ExitCode {
         Task::Mixed(options) => mixed::run(&options),
         Task::Certs(options) => certs::run(&options),
         Task::Dist(options) => dist::run(&options),
+        Task::Release(options) => release::run(&options),
         Task::Manual(options) => manual::run(&options),
         Task::Compat(options) => compat::run(&options),
         Task::Cuts(options) => cuts::run(&options),

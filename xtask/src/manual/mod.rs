@@ -73,6 +73,15 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     Ok(())
 }
 
+/// Runs one script on `programs`. A skip is a failure.
+pub(crate) fn require(part: &str, programs: &Path) -> Result<()> {
+    match script(part, programs, &Options::default()).with_context(|| format!("manual: {part}"))? {
+        Outcome::Passed => println!("manual: {part} ok"),
+        Outcome::Skipped(why) => bail!("manual: {part} cannot run: {why}"),
+    }
+    Ok(())
+}
+
 enum Outcome {
     Passed,
     Skipped(String),
