@@ -19,6 +19,7 @@ mod script;
 mod starts;
 mod surface;
 mod v2;
+mod waiver;
 
 pub(crate) use clients::fetch_clients;
 pub(crate) use official::official;
@@ -41,7 +42,7 @@ use std::{
 
 #[derive(Args)]
 pub(crate) struct Options {
-    /// Folder of the official `etcd` and `etcdctl`; by default release 3.5.1 from PyPI, kept in the cache.
+    /// Folder of the official `etcd` and `etcdctl`; by default the current release, and 3.5.1 for the v2 API and start-up.
     #[arg(long)]
     official: Option<PathBuf>,
     /// Folder of our `etcd` and `etcdctl`; by default they are built.
@@ -89,7 +90,6 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         return clients::run(&ours.join("etcd"), &options.only);
     }
     if options.only == "surface" {
-        let current = || crate::official::release(crate::official::CURRENT);
         let ours = options.ours.clone().map_or_else(build::debug, Ok)?;
         return compare_surface(&options.official.clone().map_or_else(current, Ok)?, &ours);
     }
@@ -108,12 +108,13 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         }
         return Ok(());
     }
-    let columns = columns(options)?;
-    let mut records = run_grid(&scripts, &columns, options.jobs.max(1)).into_iter();
     let mut summary = report::Summary::default();
-    for script in &scripts {
-        let of_script: Vec<Result<run::Records>> = records.by_ref().take(columns.len()).collect();
-        report::compare(script, &columns, of_script, options.show, &mut summary);
+    let (of_v2, of_v3): (Vec<_>, Vec<_>) = scripts.into_iter().partition(|script| script.api == "2");
+    if !of_v3.is_empty() {
+        compare_scripts(&of_v3, &options.official.clone().map_or_else(current, Ok)?, options, &mut summary)?;
+    }
+    if !of_v2.is_empty() {
+        compare_scripts(&of_v2, &official_with_v2(options)?, options, &mut summary)?;
     }
     println!("\n{summary}");
     if summary.failed() {
@@ -122,6 +123,33 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     if options.only.is_empty() {
         run_v2(options)?;
         run_starts(options, "")?;
+    }
+    Ok(())
+}
+
+fn current() -> Result<PathBuf> {
+    crate::official::release(crate::official::CURRENT)
+}
+
+/// etcd dropped the v2 API in 3.6.
+fn official_with_v2(options: &Options) -> Result<PathBuf> {
+    match &options.official {
+        Some(dir) if Version::of_server(dir)? < Version::parse("3.6")? => Ok(dir.clone()),
+        _ => official(),
+    }
+}
+
+fn compare_scripts(
+    scripts: &[Script],
+    official: &Path,
+    options: &Options,
+    summary: &mut report::Summary,
+) -> Result<()> {
+    let columns = columns(options, official)?;
+    let mut records = run_grid(scripts, &columns, options.jobs.max(1)).into_iter();
+    for script in scripts {
+        let of_script = records.by_ref().take(columns.len()).collect();
+        report::compare(script, &columns, of_script, options.show, summary);
     }
     Ok(())
 }
@@ -188,16 +216,15 @@ fn read(file: &Path) -> Result<Script> {
 }
 
 /// The expected pair first, then those to compare with it.
-fn columns(options: &Options) -> Result<Vec<Column>> {
-    let official = options.official.clone().map_or_else(official, Ok)?;
+fn columns(options: &Options, official: &Path) -> Result<Vec<Column>> {
     let ours = match &options.ours {
         Some(dir) => dir.clone(),
-        None if options.pairs.iter().all(|pair| pair == "oo") => official.clone(),
+        None if options.pairs.iter().all(|pair| pair == "oo") => official.to_owned(),
         None => build::debug()?,
     };
     let pairs = std::iter::once("oo").chain(options.pairs.iter().map(String::as_str));
-    let version = Version::of_server(&official)?;
-    pairs.map(|pair| Column::new(pair, &official, &ours, version)).collect()
+    let version = Version::of_server(official)?;
+    pairs.map(|pair| Column::new(pair, official, &ours, version)).collect()
 }
 
 #[cfg(test)]

@@ -39,6 +39,9 @@ impl Normaliser {
             (r"(?m)^(Member) +([0-9a-f])", "$1 $2"),
             // Go's protobuf library varies the spaces in its text format on purpose.
             (r"(memberID:\d+) +(alarm:[A-Z]+) ?", "$1 $2"),
+            // So it does in JSON and in its errors, from one build to the next.
+            (r#"(["\d}\]]|true|false), (["{])"#, "$1,$2"),
+            ("proto:\u{a0}", "proto: "),
             // TTLs, which count down while the script runs.
             (r"remaining\(-?\d+s\)", "remaining(<time>)"),
             (r#"("ttl":|"TTL" : )-?\d+(,"granted-ttl"|\n"GrantedTTL")"#, "$1<time>$2"),

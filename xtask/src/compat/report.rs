@@ -78,7 +78,7 @@ fn compare_pair(script: &Script, column: &Column, expected: &Records, got: &Reco
         summary.compared += 1;
         if expected == got {
             summary.equal += 1;
-        } else if let Some(reason) = step.reason(column) {
+        } else if let Some(reason) = step.reason(column, expected, got) {
             summary.explained += 1;
             println!("\n{}\n    differs because {reason}", place(script, step, column));
         } else {

@@ -33,7 +33,7 @@ const LARGE_BYTES: usize = 4096;
 const POLL: Duration = Duration::from_millis(5);
 
 /// The normalised output of a command.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Record {
     pub(crate) status: String,
     pub(crate) stdout: String,

@@ -16,13 +16,20 @@
 //! printed W 3                     waits until W has printed three lines
 //! watchers 1                      waits until the server has exactly one watcher
 //! ! server it says so             why the line before may differ when the server (ctl, any) is ours
-//! ! ctl by 3.7: it says so        the same, but only against an older official program
+//! - exit 2                        after a reason: whole lines that only the official pair prints (see `waiver.rs`)
+//! + stderr: Error: .*             whole lines that only the compared pair prints
+//! ~ "hash":\d+                    text to disregard in both
+//! ! ctl by 3.7: it says so        a reason only against an older `--official`; it needs no pattern
 //! ```
 //!
 //! A word `NAME=value` before the command is an environment variable. `{client}` is the server's address,
 //! `{dir}` an empty folder, `{large}` a word of 4 KiB. A job's stdin stays open until it is stopped. All of a file runs on one server, in order.
 
-use super::column::{Column, Maker, Version};
+use super::{
+    column::{Column, Maker, Version},
+    run::Record,
+    waiver::Waiver,
+};
 use anyhow::{Context, Result, bail, ensure};
 
 /// A script file.
@@ -82,6 +89,7 @@ struct Reason {
     /// The first official release that behaves like ours.
     by: Option<Version>,
     words: String,
+    waiver: Waiver,
 }
 
 impl Reason {
@@ -92,7 +100,7 @@ impl Reason {
         ensure!(["ctl", "server", "any"].contains(&side), "a reason must apply to ctl, server or any");
         let by = why.strip_prefix("by ").and_then(|rest| rest.split(':').next());
         let by = by.map(Version::parse).transpose()?;
-        Ok(Reason { ctl, server, by, words: why.to_owned() })
+        Ok(Reason { ctl, server, by, words: why.to_owned(), waiver: Waiver::default() })
     }
 }
 
@@ -109,6 +117,10 @@ impl Script {
         let mut case = String::new();
         for (number, line) in (1..).zip(text.lines()) {
             script.parse_line(number, line, &mut case).with_context(|| format!("line {number}: {line}"))?;
+        }
+        for step in &script.steps {
+            let is_named = step.reasons.iter().all(|reason| reason.by.is_some() || !reason.waiver.is_empty());
+            ensure!(is_named, "line {}: a reason needs the expected difference", step.line);
         }
         Ok(script)
     }
@@ -144,10 +156,8 @@ impl Script {
                 call.stdin.push('\n');
                 return Ok(());
             }
-            "!" => {
-                let step = self.steps.last_mut().context("a reason without a step")?;
-                step.reasons.push(Reason::parse(rest)?);
-                return Ok(());
+            "!" | "-" | "+" | "~" => {
+                return self.steps.last_mut().context("a reason without a step")?.explain(mark, rest);
             }
             "$" | "%" | "@" => {
                 let (command, capture) = match rest.split_once(" => ") {
@@ -218,12 +228,22 @@ impl Step {
         }
     }
 
-    /// Why this step may differ in `column`, if it may.
-    pub(crate) fn reason(&self, column: &Column) -> Option<&str> {
+    /// Adds a reason, or a pattern to the last reason.
+    fn explain(&mut self, mark: &str, text: &str) -> Result<()> {
+        if mark == "!" {
+            self.reasons.push(Reason::parse(text)?);
+            return Ok(());
+        }
+        self.reasons.last_mut().context("a pattern without a reason")?.waiver.add(mark, text)
+    }
+
+    /// Why `column` may print `got` instead of `expected`, if it may.
+    pub(crate) fn reason(&self, column: &Column, expected: &Record, got: &Record) -> Option<&str> {
         let applies = |reason: &&Reason| {
             let ours = (reason.ctl && column.ctl_maker == Maker::Ours)
                 || (reason.server && column.server_maker == Maker::Ours);
             ours && reason.by.is_none_or(|by| column.official < by)
+                && (reason.waiver.is_empty() || reason.waiver.accepts(expected, got))
         };
         self.reasons.iter().find(applies).map(|reason| reason.words.as_str())
     }
@@ -274,7 +294,7 @@ mod tests {
     #[test]
     fn reads_every_kind_of_line() {
         let text = "# c\nserver --max-txn-ops=2\n\ncase one\n$ ETCDCTL_API=3 put 'a b' c => X\n< in\n<\n\
-                    ! server why\n& W watch a=b\n. W 3\nwatchers 0\n";
+                    ! server why\n+ new\n& W watch a=b\n. W 3\nwatchers 0\n";
         let script = Script::parse("t", text).unwrap();
         assert_eq!(script.server_args, ["--max-txn-ops=2"]);
         assert_eq!((script.steps.len(), script.commands()), (4, 2));
@@ -293,15 +313,25 @@ mod tests {
             let official = Version::parse(official).unwrap();
             Column::new(pair, "o".as_ref(), "u".as_ref(), official).unwrap()
         };
-        assert_eq!(script.steps[0].reason(&column("ou", "3.5")), Some("by 3.6: new"));
-        assert_eq!(script.steps[0].reason(&column("uo", "3.5")), None);
-        assert_eq!(script.steps[0].reason(&column("ou", "3.10")), None);
+        let any = Record::default();
+        assert_eq!(script.steps[0].reason(&column("ou", "3.5"), &any, &any), Some("by 3.6: new"));
+        assert_eq!(script.steps[0].reason(&column("uo", "3.5"), &any, &any), None);
+        assert_eq!(script.steps[0].reason(&column("ou", "3.10"), &any, &any), None);
     }
 
     #[test]
     fn refuses_what_it_does_not_know() {
-        for text in ["case a\n? x", "$ get x", "case a\n$ get 'x", "< in", "! server x", "case a\n. W", " x"]
-        {
+        for text in [
+            "case a\n? x",
+            "$ get x",
+            "case a\n$ get 'x",
+            "< in",
+            "! server x",
+            "case a\n. W",
+            " x",
+            "case a\n$ get x\n! ctl why",
+            "case a\n$ get x\n+ new",
+        ] {
             assert!(Script::parse("t", text).is_err(), "{text:?}");
         }
     }
