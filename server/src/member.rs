@@ -118,6 +118,7 @@ impl Member {
         announce(&config);
         let root_password = read_root_password(&config)?;
         let mut prepared = PreparedNode::new(config).await?;
+        prepared.metrics().server.identify_build(env!("CARGO_PKG_VERSION"), env!("OXETCD_GIT_SHA"));
         waiting::wait_for_cluster(&mut prepared, &runtime, factory.is_some()).await?;
         let config = prepared.config().clone();
         let sockets = Sockets::bind(&prepared, &runtime.control).await?;

@@ -67,6 +67,7 @@ struct Families {
     clients: [OnceLock<Client>; CLIENT_VERSIONS],
     server_id: IntGaugeVec,
     version: IntGaugeVec,
+    build: IntGaugeVec,
     cluster_version: IntGaugeVec,
     features: IntGaugeVec,
     alarms: IntGaugeVec,
@@ -119,6 +120,11 @@ impl Families {
                 "etcd_server_version",
                 "1, with the server version as label.",
                 &["server_version"],
+            ),
+            build: to.gauges(
+                "oxetcd_build_info",
+                "1, with oxetcd's release and commit as labels.",
+                &["version", "git_sha"],
             ),
             cluster_version: to.gauges(
                 "etcd_cluster_version",
@@ -234,6 +240,12 @@ impl ServerMetrics {
     pub fn identify(&self, member_id: u64, version: &str) {
         self.families.server_id.with_label_values(&[&format!("{member_id:x}")]).set(1);
         self.families.version.with_label_values(&[version]).set(1);
+    }
+
+    /// Records oxetcd's own release and commit.
+    #[doc(hidden)]
+    pub fn identify_build(&self, version: &str, commit: &str) {
+        self.families.build.with_label_values(&[version, commit]).set(1);
     }
 
     /// Records the cluster version, as `major.minor`.

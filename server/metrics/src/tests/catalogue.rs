@@ -31,6 +31,7 @@ pub(super) fn used() -> Arc<Metrics> {
     server.client_request(Some("3.7"), false);
     server.learner_promote_failed("no reason");
     server.identify(1, "3.7.1");
+    server.identify_build("0.1.1", "unknown");
     server.set_cluster_version("3.7");
     server.set_feature("AllAlpha", "ALPHA", false);
     server.set_alarm(1, "NOSPACE", true);
