@@ -6,7 +6,7 @@
 mod links;
 mod source_paths;
 
-use crate::{build, command, official, paths};
+use crate::{build, command, dist, official, paths};
 use anyhow::{Context, Result, bail, ensure};
 use clap::Args;
 use std::{
@@ -78,6 +78,15 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     Ok(())
 }
 
+/// Runs one script on `programs`. A skip is a failure.
+pub(crate) fn require(part: &str, programs: &Path) -> Result<()> {
+    match script(part, programs, &Options::default()).with_context(|| format!("manual: {part}"))? {
+        Outcome::Passed => println!("manual: {part} ok"),
+        Outcome::Skipped(why) => bail!("manual: {part} cannot run: {why}"),
+    }
+    Ok(())
+}
+
 enum Outcome {
     Passed,
     Skipped(String),
@@ -95,6 +104,10 @@ fn script(name: &str, programs: &Path, options: &Options) -> Result<Outcome> {
         };
     }
     let dir = TempDir::with_prefix("manual-")?;
+    if name == "packages" {
+        // Cargo cannot run in the script, which has neither its environment nor a network.
+        fs::write(dir.path().join("notices"), dist::notices(None)?)?;
+    }
     let log = dir.path().join("shell.log");
     let out = File::create(&log)?;
     shell.arg("bash").arg(paths::root().join("xtask/manual/run.sh")).arg(name).current_dir(dir.path());
