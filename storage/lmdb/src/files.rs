@@ -15,7 +15,7 @@ use crate::{
     open,
 };
 use oxetcd_storage::{
-    Result, UnlinkedFile, copy_tree_ownership, folder,
+    Error, Result, UnlinkedFile, copy_tree_ownership, folder,
     fs::LockedDir,
     generations::{self, Current},
     inherit_owner,
@@ -85,6 +85,14 @@ impl Dir {
         let current = generations::current(numbers, path, |number| open::read_stamp(&path(number)))?;
         if current.is_none() {
             folder::refuse_other_engines(NAME, &self.path)?;
+            // A new database would rival that file once it is put back. Only the first creation can leave such a lock file by itself.
+            let mut locks = names.iter().filter_map(|name| generations::number(name, "data.", ".mdb-lock"));
+            if let Some(lost) = locks.find(|number| *number > 1) {
+                return Err(Error::Corrupt(format!(
+                    "{} is missing; put it back, or remove its lock file to start empty",
+                    path(lost).display()
+                )));
+            }
         }
         drop(self.remove(&self.temporary_path(current.map_or(1, |current| current.number + 1))));
         Ok(current)
