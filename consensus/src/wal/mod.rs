@@ -48,6 +48,11 @@ use crate::pb::{raftpb, walpb};
 
 /// Buffered records beyond this size are written even without a sync.
 const UNSYNCED_BYTES: usize = 1 << 20;
+/// Small appends fill the segment with zeros in steps of this size: see [`Wal::zero_ahead`].
+const ZEROED_BYTES: u64 = 256 << 10;
+/// Larger appends gain little from that, and need the disk's bandwidth.
+const SMALL_APPEND_BYTES: u64 = 16 << 10;
+const PAGE_BYTES: usize = 4096;
 
 /// A write-ahead log, open for appending.
 pub struct Wal {
@@ -91,7 +96,7 @@ impl Wal {
         let done = if self.offset + pending as u64 >= self.options.segment_bytes {
             self.cut()
         } else if sync {
-            self.write_and_sync()
+            self.zero_ahead(pending as u64).and_then(|()| self.write_and_sync())
         } else if pending >= UNSYNCED_BYTES {
             self.write()
         } else {
@@ -232,6 +237,27 @@ impl Wal {
             self.offset += pending.len() as u64;
             self.written_bytes += pending.len() as u64;
             self.encoder.clear();
+        }
+        Ok(())
+    }
+
+    /// Writes zeros behind the `pending_bytes`, if those reach into a new step of the segment.
+    ///
+    /// The first sync of a preallocated block must also record that the block is in use, which doubles its time. This pays that once
+    /// for many appends. The blocks have read as zeros before, so no crash can show a difference.
+    fn zero_ahead(&mut self, pending_bytes: u64) -> Result<(), WalError> {
+        let end = self.offset + pending_bytes;
+        let step_end = (end / ZEROED_BYTES + 1) * ZEROED_BYTES;
+        let is_new_step = end / ZEROED_BYTES > self.offset / ZEROED_BYTES;
+        if self.options.fsync
+            && is_new_step
+            && pending_bytes < SMALL_APPEND_BYTES
+            && step_end <= self.options.segment_bytes
+        {
+            // Page by page: one large write would be cached as one unit, which each append would then dirty.
+            for offset in (end.next_multiple_of(PAGE_BYTES as u64)..step_end).step_by(PAGE_BYTES) {
+                self.segments.last()?.write(&[0; PAGE_BYTES], offset)?;
+            }
         }
         Ok(())
     }
