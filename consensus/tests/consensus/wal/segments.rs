@@ -247,3 +247,18 @@ fn a_leaders_snapshot_and_what_follows_it_survive_in_order() {
         }
     }
 }
+
+#[test]
+fn zeros_written_ahead_cover_no_entry_and_do_not_extend_a_segment() {
+    const SEGMENT_BYTES: u64 = 900_000;
+    let disk = MemDisk::new();
+    let mut wal = create(&disk, SEGMENT_BYTES);
+    let entries: Vec<_> = (1..=170).map(|index| entry(1, index, 5000)).collect();
+    for (at, appended) in entries.chunks(1).enumerate() {
+        wal.append(appended, None, at % 3 != 0).unwrap();
+    }
+    drop(wal);
+    disk.crash(1);
+    assert_eq!(disk.contents(&segments(&disk)[0]).unwrap().len() as u64, SEGMENT_BYTES);
+    assert!(open(&disk, SEGMENT_BYTES).unwrap().1.entries == entries);
+}
