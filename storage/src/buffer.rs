@@ -211,7 +211,8 @@ impl Buffer {
             return self.engine.scan(table, from, to, visit).map(Some);
         }
         let mut flow = ControlFlow::Continue(());
-        // Opening a remote view may always take longer than a commit. Its records are immutable, so a newer one will do.
+        // Skip the check for a remote engine's records: opening its view may take longer than a commit every time, so
+        // retries might never end. Records are immutable, so a newer view is safe.
         let mut is_mixed = (table == Table::Key && self.engine.remote().is_some()).then_some(false);
         let mut check = || *is_mixed.get_or_insert_with(|| self.layers.read().seals != seals);
         self.engine.scan(table, from, to, &mut |key, value| {

@@ -10,9 +10,9 @@ use crate::{Batch, Op, Result, defrag_spool::DefragSpool};
 use parking_lot::{Condvar, Mutex, MutexGuard};
 use std::{io, path::PathBuf};
 
-/// The memory of a backlog that has no directory for a spool.
+/// The memory limit of a backlog without a spool directory.
 const UNSPOOLED_BYTES: usize = 128 << 20;
-/// The memory of one that has: beyond it, batches move to the spool.
+/// The memory limit of a backlog with a spool directory. Beyond it, batches move to the spool.
 const SPOOLED_BYTES: usize = 4 << 20;
 /// Bytes and changes that may be left for the final phase, in which commits are blocked.
 const SMALL_BYTES: usize = 256 << 10;

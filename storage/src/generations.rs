@@ -81,7 +81,7 @@ pub fn mark_replacing(successor: &Path) -> Result<()> {
 /// Removes the marker of [`mark_replacing`], once either generation is gone. After a failure, the next open does that.
 pub fn unmark_replacing(successor: &Path) {
     let marker = marker(successor);
-    // The sync keeps a power cut from bringing back both generations without it.
+    // Sync the directory first, or a power cut could bring back both generations without the marker.
     if marker.exists() && sync_parent(&marker).is_ok() {
         _ = fs::remove_file(marker);
     }

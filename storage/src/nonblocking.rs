@@ -43,7 +43,8 @@ impl Drop for Restore {
     }
 }
 
-/// Runs `read`. Returns `None` if it would have waited for the disk, whatever it has made of that error. It must not write.
+/// Runs `read` in non-blocking mode. Returns `None` if a file read would have waited for the disk, even if `read`
+/// handled that error. `read` must not write.
 pub fn without_blocking<T>(read: impl FnOnce() -> T) -> Option<T> {
     let _restore = Restore(MODE.replace(Mode::Nonblocking));
     let result = read();
@@ -88,13 +89,13 @@ fn miss() -> io::Error {
     rustix::io::Errno::AGAIN.into()
 }
 
-/// Whether the page cache has filled all of `buffer`; `None` if the system cannot tell.
+/// Reads from the page cache only. Returns whether that filled `buffer`; `None` if the system has no such reads.
 #[cfg(target_os = "linux")]
 fn read_cached(file: &File, buffer: &mut [u8], offset: u64) -> Option<bool> {
     use rustix::io::{Errno, ReadWriteFlags, preadv2};
     match preadv2(file, &mut [io::IoSliceMut::new(buffer)], offset, ReadWriteFlags::NOWAIT) {
         Ok(bytes) => Some(bytes == buffer.len()),
-        // From the file system, an old kernel, or a filter of system calls.
+        // The file system, an old kernel or a system call filter rejects `RWF_NOWAIT`.
         Err(Errno::OPNOTSUPP | Errno::INVAL | Errno::NOSYS | Errno::PERM) => None,
         // If the file is short or unreadable, the blocking read reports that.
         Err(_) => Some(false),

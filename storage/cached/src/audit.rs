@@ -16,7 +16,7 @@ const SETTLE_INTERVALS: u32 = 10;
 pub(crate) struct Audit {
     /// The flushed revision at the start.
     pub(crate) revision: i64,
-    /// The least total length of the records up to it.
+    /// A lower bound on the total length of the records up to `revision`.
     bytes: u64,
 }
 

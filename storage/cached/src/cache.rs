@@ -36,7 +36,7 @@ impl Cache {
         Cache { entries: HashMap::new(), probation, main, bytes: 0, probation_bytes: 0, capacity_bytes }
     }
 
-    /// New records of this weight in all do not evict each other.
+    /// The probation queue's share of the capacity, in bytes. New records that fit into it do not evict each other.
     pub(crate) fn probation_share(&self) -> usize {
         self.capacity_bytes / 4
     }

@@ -36,7 +36,7 @@ impl Shared {
         if control.is_closed {
             return Err(Error::Closed);
         }
-        // Otherwise every read would hold a thread until it times out.
+        // Fail fast during an outage: otherwise every read would block a thread until its call times out.
         if control.is_unreachable {
             return Err(Error::Unreachable);
         }
@@ -47,8 +47,9 @@ impl Shared {
         })
     }
 
-    /// Succeeds if nothing that this member needs was deleted before this call. Otherwise the next heartbeat stops the
-    /// member, unless it was a stale server that lacked the registration.
+    /// Checks that this member is still registered as a reader, which proves that nothing it needs has been deleted. If
+    /// the registration is gone, the read fails and the next heartbeat stops the member, unless the answer came from a
+    /// stale server.
     pub(crate) fn check_registered(&self) -> Result<(), Error> {
         self.call(|store| {
             let checked = self.check_session(store.session(self.options.reader)?);

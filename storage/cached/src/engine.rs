@@ -23,7 +23,7 @@ use std::{collections::BTreeMap, ops::ControlFlow, sync::Arc, time::Duration};
 
 /// How long closing waits for the last flush.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
-/// More than fits into the gaps of the pages that a table already has.
+/// The minimum size of a probe for disk space: too large for the free space in a table's existing pages.
 const PROBE_BYTES_MIN: usize = 32 << 10;
 
 /// An engine over a shared database; see the crate's documentation.
@@ -90,22 +90,23 @@ impl CachedEngine {
         self.shared.control.lock().unconfirmed_since.map_or(Duration::ZERO, |since| since.elapsed())
     }
 
-    /// Has the background thread find out whether the log has room for a batch of `bytes`, and at least for a few pages.
-    /// It tries until there is.
+    /// Asks the background thread to probe whether the log has room for a batch of `bytes` (at least
+    /// `PROBE_BYTES_MIN`). The thread repeats the probe until it succeeds.
     #[doc(hidden)]
     pub fn probe_space(&self, bytes: usize) {
         let wanted = &mut self.shared.control.lock().probe_bytes;
         *wanted = (*wanted).max(Some(bytes.max(PROBE_BYTES_MIN)));
     }
 
-    /// Whether the database has refused the last such probe.
+    /// Whether the database refused the last probe that `probe_space` requested.
     #[doc(hidden)]
     pub fn is_refused(&self) -> bool {
         self.shared.control.lock().is_refused
     }
 
-    /// Ends all retries and waits: reads that need the database fail from now on. If it is reachable, flushes as the
-    /// leader, and unregisters; that blocks for two seconds at most. Then closes the store. Dropping does the same.
+    /// Closes the engine, as dropping it does. All retries and waits end, and reads that need the database fail from
+    /// now on. If the database is reachable, a leader flushes and the member unregisters, which blocks for two seconds
+    /// at most. Then the store is closed.
     pub fn close(&self) {
         let shared = &self.shared;
         shared.update(|control| control.is_closed = true);
@@ -237,7 +238,7 @@ impl Remote for CachedEngine {
     }
 
     fn prefetch(&self, keys: &[&[u8]]) -> Result<()> {
-        // The last group may exceed the budget by as much again.
+        // Budget only half the probation queue, because the last group fetched may overshoot by a whole budget.
         let budget_bytes = self.shared.local.read().cache.probation_share() / 2;
         let (slots, mut bytes) = (self.shared.slots(keys), 0);
         let _ =

@@ -113,7 +113,7 @@ impl Local {
         }
         let tables = Batch::from_iter(tables);
         self.tables.commit(&tables, Durability::Buffered)?;
-        // A change that no entry made is flushed with the next entry.
+        // A commit that does not advance the applied index is flushed with the next log entry.
         let flushed_with = index.max(self.index + 1);
         tables.ops().iter().for_each(|op| self.note_change(op, flushed_with));
         self.commits += 1;
@@ -131,7 +131,8 @@ impl Local {
     }
 
     fn note_change(&mut self, op: &Op, index: u64) {
-        // That mark is each member's own. The database has `Progress::compacted` instead.
+        // Skip changes that are already flushed, and the finished-compaction mark, which is local to each member. The
+        // database has `Progress::compacted` instead.
         if index <= self.flushed.index || (op.table, &op.key[..]) == (Table::Meta, FINISHED_COMPACTION) {
             return;
         }
@@ -172,7 +173,8 @@ impl Local {
         (recent.revision == revision && !recent.is_deleted).then_some(&recent.data)
     }
 
-    /// What takes the database from any index since `flushed.index` to this member's; `None` if it is not behind.
+    /// Builds the flush that brings the database up to this member's applied index, from `flushed.index` or any later
+    /// index. Returns `None` if the database is not behind.
     pub(crate) fn to_flush(&self) -> Option<Flush> {
         let op = |((table, key), change): (&(Table, Bytes), &Change)| Op {
             table: *table,
@@ -228,7 +230,8 @@ impl Local {
         }
     }
 
-    /// The bytes of the small tables and the records. Only the total has those that are compacted but not yet deleted.
+    /// The size of the small tables and the records. Records that are compacted but not yet deleted from the database
+    /// count in `total_bytes`, but not in `in_use_bytes`.
     pub(crate) fn size(&self) -> Result<Size> {
         let (tables, in_use) = (self.tables.size()?.in_use_bytes, self.usage.bytes(self.compacted));
         let stored = self.flushed.record_bytes + self.unflushed_bytes as u64;

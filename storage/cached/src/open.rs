@@ -32,7 +32,7 @@ pub(crate) fn load(store: Arc<dyn RecordStore>, options: Options) -> Result<(Sha
     let audit = retry(pause, || Audit::new(&*store, local.flushed))?;
     let (holds, control, changed) = Default::default();
     let shared = Shared { store, options, session, local: local.into(), holds, control, changed };
-    // Proves that what was loaded is durable.
+    // A successful heartbeat is a commit, and so proves that the state loaded above is durable.
     let status = retry(pause, || shared.store.heartbeat(shared.reader(1)))?;
     shared.accept(&status)?;
     Ok((shared, audit))
@@ -69,7 +69,8 @@ fn local(Stored { progress, state, last_deleted }: Stored, options: &Options) ->
     }
     if let Some(revision) = compaction {
         let mark = Revision::new(revision, 0).to_bytes().to_vec();
-        // Otherwise the store runs the compaction again, which names the records that remain to be deleted.
+        // Mark the compaction as finished only if all its records are deleted. Otherwise the MVCC store runs it again,
+        // which tells the engine which records remain to be deleted.
         if revision <= progress.compacted {
             batch.put(Table::Meta, FINISHED_COMPACTION, mark.clone());
         }

@@ -10,7 +10,8 @@ use std::{
 #[derive(Clone)]
 pub(crate) struct Compaction {
     pub(crate) revision: i64,
-    /// An index at which it was scheduled. Until that is flushed, a starting member needs its records.
+    /// A log index by which the compaction was scheduled. Until that index is flushed, a starting member still needs
+    /// the compacted records.
     pub(crate) index: u64,
     /// What it removed, in no order.
     pub(crate) records: Arc<Vec<Revision>>,
@@ -23,7 +24,8 @@ pub(crate) struct Removed {
     /// What the running compaction has removed.
     open: Vec<Revision>,
     finished: VecDeque<Compaction>,
-    /// Changes when records are forgotten. A list that was read before may still name them.
+    /// Incremented whenever records are forgotten. A listing from an earlier generation may still contain those
+    /// records.
     pub(crate) generation: u64,
 }
 

@@ -22,7 +22,8 @@ pub struct Restore<'a> {
     piece: Vec<Record>,
     piece_bytes: usize,
     newest_main: i64,
-    /// The newest bump marker. It has compacted the older ones, which no index names, so no member would delete them.
+    /// The newest revision-bump marker, the only one that is restored. Older markers are compacted, but are in no key
+    /// index, so no member would ever delete them.
     marker: Option<Revision>,
     state: BTreeMap<(Table, Bytes), Bytes>,
 }

@@ -13,7 +13,7 @@ pub(crate) struct Shared {
     pub(crate) options: Options,
     pub(crate) session: u64,
     pub(crate) local: RwLock<Local>,
-    /// The number of open views, by the compaction that was the last finished one when they were taken.
+    /// The number of open views, keyed by the last compaction that had finished when each view was opened.
     pub(crate) holds: Mutex<BTreeMap<i64, usize>>,
     pub(crate) control: Mutex<Control>,
     /// Signals changes of `control`, and of the backlog.
@@ -28,11 +28,11 @@ pub(crate) struct Control {
     pub(crate) heartbeats: u64,
     /// The members' names, by their readers' ids. Set once this member follows the log.
     pub(crate) names: Option<BTreeMap<u64, String>>,
-    /// When the first heartbeat began that has not succeeded.
+    /// The start of the first heartbeat attempt since the last successful one.
     pub(crate) unconfirmed_since: Option<Instant>,
-    /// The size of the row that the database has yet to prove room for.
+    /// The row size for the pending probe of disk space; `None` if no probe is pending.
     pub(crate) probe_bytes: Option<usize>,
-    /// Whether it has refused that row.
+    /// Whether the database refused the last probe of disk space.
     pub(crate) is_refused: bool,
     /// Whether the background thread may have work.
     pub(crate) is_woken: bool,
@@ -96,7 +96,7 @@ impl Shared {
         Ok(())
     }
 
-    /// Frees what the database has taken over or deleted by `progress`, and lets waiting commits go on.
+    /// Records the database's `progress`, frees the memory of flushed and deleted records, and wakes waiting commits.
     pub(crate) fn advance(&self, progress: Progress) {
         self.local.write().advance(progress);
         self.repeat(|local| local.trim());
@@ -110,7 +110,7 @@ impl Shared {
         }
     }
 
-    /// Repeats `step` while it returns `true`, and lets readers in between.
+    /// Repeats `step` under the write lock while it returns `true`. Yields the lock every `LOCKED_RECORDS` steps.
     pub(crate) fn repeat(&self, mut step: impl FnMut(&mut Local) -> bool) {
         let mut local = self.local.write();
         while (0..LOCKED_RECORDS).all(|_| step(&mut local)) {

@@ -70,7 +70,7 @@ impl View {
         with_values: bool,
         visit: &mut VisitMetadata<'_>,
     ) -> Result<()> {
-        // A caller that sets an end has fitted it to the density of the records.
+        // A bounded scan starts with its whole range as the window: the caller has sized it to the records' density.
         let window =
             if last_main == i64::MAX { PAGE_RECORDS as i64 } else { (last_main - next.main).max(0) + 1 };
         let last_main = last_main.min(self.newest_main);
@@ -165,7 +165,7 @@ impl Cursor {
     }
 }
 
-/// The main revision in which any byte string falls as a bound.
+/// The main revision of a scan bound, which may be any byte string: its first eight bytes, padded with zeros.
 fn main_of(bound: &[u8]) -> i64 {
     let mut main = [0; 8];
     main.iter_mut().zip(bound).for_each(|(to, from)| *to = *from);

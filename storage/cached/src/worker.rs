@@ -143,7 +143,7 @@ impl Worker {
                     tracing::warn!(%error, bytes, "the database refuses a write of this size");
                 }
             }
-            // It says nothing about space, and the heartbeats report an outage.
+            // Other errors say nothing about disk space. The heartbeats report an outage.
             Err(_) => {}
         }
     }

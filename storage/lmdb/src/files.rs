@@ -85,7 +85,9 @@ impl Dir {
         let current = generations::current(numbers, path, |number| open::read_stamp(&path(number)))?;
         if current.is_none() {
             folder::refuse_other_engines(NAME, &self.path)?;
-            // A new database would rival that file once it is put back. Only the first creation can leave such a lock file by itself.
+            // A lock file without its data file means that the data was lost or moved. Refuse to start empty: a new
+            // database would conflict with the file once it is put back. Generation 1 is exempt, because an interrupted
+            // first creation leaves such a lock file too.
             let mut locks = names.iter().filter_map(|name| generations::number(name, "data.", ".mdb-lock"));
             if let Some(lost) = locks.find(|number| *number > 1) {
                 return Err(Error::Corrupt(format!(
@@ -120,14 +122,14 @@ impl Dir {
             File::open(&self.path)?.sync_all()
         };
         publish().map_err(|error| {
-            // Otherwise the next open would prefer it, losing later commits to the old generation.
+            // Remove the new file, or the next open would prefer it and lose later commits to the old generation.
             drop(self.remove(&to));
             from_io(&error, &to)
         })?;
         Ok(to)
     }
 
-    /// Removes the marker of the defragmentation into `generation`, unless that has left two databases.
+    /// Removes the marker that says `generation` replaces its predecessor, unless both data files still exist.
     pub(crate) fn end_replacing(&self, generation: u64) {
         if !(self.data_path(generation - 1).exists() && self.data_path(generation).exists()) {
             generations::unmark_replacing(&self.data_path(generation));

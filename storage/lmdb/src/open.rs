@@ -91,8 +91,9 @@ pub(crate) fn check_file(path: &Path) -> Result<()> {
     newest.trees.iter().try_for_each(check).map_err(failed)
 }
 
-/// Makes the page cache match the disk. After a failed sync it may hold more, such as the last meta page, and commits
-/// on top of that would free pages that the previous one needs. `has_failed`: a commit is known to have failed.
+/// Makes the page cache match the disk. After a failed sync the cache may hold pages that the disk lacks, such as the
+/// last meta page. Commits on top of those would free pages that the last durable commit needs. `has_failed` says that
+/// a commit is known to have failed.
 pub(crate) fn settle(path: &Path, has_failed: bool) -> Result<()> {
     let file = File::open(path).map_err(|error| from_io(&error, path))?;
     // An unreported write error is returned by the next sync. Reads then see the same as after a power cut.

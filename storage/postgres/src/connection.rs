@@ -27,11 +27,13 @@ use tokio_postgres::{
 /// A call fails once the connection has neither sent nor received anything for this long.
 pub(crate) const SILENCE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The pause before each request to cancel. One that arrives between two statements has no effect.
+/// The pauses before successive cancel requests. Several are sent, because a request that arrives between two
+/// statements has no effect.
 const CANCEL_PAUSES: [Duration; 3] =
     [Duration::from_millis(500), Duration::from_millis(500), Duration::from_secs(4)];
 
-/// Whether the session got this client's startup message. A pooler starts sessions itself, and passes these on with `SET`.
+/// Tests that no pooler is in between: the two settings then come from this client's startup message. A pooler opens
+/// sessions itself, and applies the settings with `SET`.
 const IS_DIRECT: &str = "SELECT bool_and(source = 'client') FROM pg_settings WHERE name IN ('application_name', 'client_encoding')";
 
 /// The parameters of a statement. With their types given, it needs no name and only one round trip.
@@ -43,7 +45,7 @@ pub(crate) struct Connection {
     /// Its prepared statements, by the keys that their callers gave.
     statements: HashMap<i64, Statement>,
     target: Target,
-    /// Whether it is known not to lead through a pooler.
+    /// Whether the connection is known to go straight to the server, without a pooler.
     is_direct: bool,
 }
 

@@ -18,11 +18,11 @@ use tokio_postgres::error::SqlState;
 
 /// How long the known primary has to answer before the other addresses are tried too.
 const HEAD_START: Duration = Duration::from_secs(1);
-/// How long a search waits for a better server once it has found one. It doubles while no write succeeds,
-/// and is longest at a start, when no request waits.
+/// How long a search waits for a better server once it has found a writable one. The wait doubles with each search
+/// until a write succeeds. At startup the longest wait applies, because no request is waiting yet.
 const GRACE: Duration = Duration::from_millis(200);
 const MAX_DOUBLINGS: u32 = 4;
-/// Before a member settles on a timeline, how long the other servers have to answer, and then to commit.
+/// How long servers on other timelines get to answer, and then to commit, before a member adopts a new timeline.
 const RIVAL_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// What all pools of a process know about the hosts, so that they fail over together.
@@ -48,7 +48,7 @@ type Address = (usize, Option<IpAddr>);
 #[derive(Clone, Copy, PartialEq)]
 struct Server {
     address: Address,
-    /// Some hosted databases withhold it.
+    /// The server's WAL timeline; `None` on hosted databases that do not expose it.
     timeline: Option<u32>,
 }
 
@@ -121,7 +121,8 @@ impl Hosts {
         let (mut waiting, mut failures, mut writable) = (Vec::new(), Vec::new(), Vec::new());
         let (mut has_head_start, mut deadline) = (trusted.is_some(), Instant::now() + HEAD_START);
         let grace = GRACE * (1 << primary.map_or(MAX_DOUBLINGS, |_| searches.min(MAX_DOUBLINGS)));
-        // Among equals the known server stays, unless a search has already failed to help: then each has its turn.
+        // Prefer the newest timeline. On a tie, keep the known primary; but if no write has succeeded since the last
+        // search, rotate to the next address.
         let rank = |server: &Server| {
             let known = primary.map(|primary| primary.address);
             let is_next =
@@ -170,7 +171,8 @@ impl Hosts {
         Ok(self.choose(newest, writable).await)
     }
 
-    /// Returns `newest`, unless one of `others` is a primary that it has failed to replace.
+    /// Chooses the primary: `newest`, unless one of `others` on an older timeline is not behind and still commits. That
+    /// happens when a standby is promoted while its primary keeps running.
     async fn choose(
         &self,
         mut newest: (Connection, Server),

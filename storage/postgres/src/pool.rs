@@ -17,15 +17,15 @@ use tokio::{
     time::timeout,
 };
 
-/// How long an abandoned connection still counts while its query is being cancelled. A frozen server never confirms that,
-/// and must not keep a member from another.
+/// How long an abandoned connection keeps its permit while its query is being cancelled. A frozen server never confirms
+/// the cancellation, and must not prevent connections to another server.
 const CANCEL_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Its connections belong to the runtime that opened them.
 pub(crate) struct Pool {
     pub(crate) hosts: Arc<Hosts>,
     idle: Mutex<Vec<(Connection, u64)>>,
-    /// One for each connection that is not idle. A new one takes the place of an idle one, if there is any.
+    /// One permit per connection in use. A new connection replaces an idle one, if there is any.
     permits: Arc<Semaphore>,
 }
 

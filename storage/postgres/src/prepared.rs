@@ -13,12 +13,13 @@ use tokio_postgres::{Row, types::Type};
 pub(crate) struct Prepared {
     sql: String,
     token: i64,
-    /// Set for good once a connection has changed its session.
+    /// Set permanently once a pooler is seen to switch sessions. The statement then runs unprepared.
     is_pooled: AtomicBool,
 }
 
 impl Prepared {
-    /// `statement` gets a condition, without which it must change nothing and return no row. With it, it must return one.
+    /// Builds the SQL by passing the token check, an SQL condition, to `statement`. If the condition is false, the SQL
+    /// must change nothing and return no row. If it is true, the SQL must return a row.
     pub(crate) fn new(parameter_count: usize, statement: impl FnOnce(&str) -> String) -> Prepared {
         let token = rand::random_range(1..=i64::MAX);
         let sql = statement(&format!("${} = {token}", parameter_count + 1));

@@ -12,7 +12,7 @@ const TABLES: [&str; 7] = ["cluster", "head", "log", "progress", "readers", "rec
 /// Citus creates every shard in turn.
 const CREATE_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// With `IF NOT EXISTS` it would need the privilege even if the schema exists.
+/// Creates the schema. `IF NOT EXISTS` would not help: it needs the `CREATE` privilege even if the schema exists.
 const CREATE_SCHEMA: &str = "CREATE SCHEMA {s};";
 
 /// Name, whether it is logged, whether the role may use it, and whether it marks the schema as ours.
@@ -189,8 +189,8 @@ fn creation(name: &str, schema_exists: bool, has_citus: bool) -> String {
     sql
 }
 
-/// The length of the records that are counted in `progress` but absent, if two reads agree on it. On Citus they do not
-/// while members write. A server that is too slow to tell counts as whole; a starting member checks that again.
+/// Returns the total length of the records that `progress` counts but the database lacks. Returns 0 unless two reads
+/// agree, which on Citus they do not while members write. A timeout also gives 0; a starting member repeats the check.
 pub(crate) async fn missing_bytes(connection: &mut Connection, schema: &Schema) -> Result<u64> {
     let sql = schema.sql(MISSING_BYTES);
     let mut seen = None;

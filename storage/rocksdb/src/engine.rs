@@ -254,7 +254,7 @@ impl Engine for RocksDb {
         options.set_bottommost_level_compaction(BottommostLevelCompaction::Force);
         let before = shared.sst_files()?;
         shared.db.compact_range_opt(None::<&[u8]>, None::<&[u8]>, &options);
-        // That call returns no status. If it succeeds, it has rewritten every file.
+        // `compact_range_opt` returns no status. A success rewrites every file, so a surviving file means failure.
         let after = shared.sst_files()?;
         if let Some(kept) = before.intersection(&after).next() {
             // Returns the error that has stopped RocksDB, if there is one.

@@ -20,7 +20,7 @@ use std::{fs, path::Path};
 const MANIFEST_SUM: &str = "manifest-sum";
 /// A member reserves 150 descriptors for its log, its peers and its engine.
 const OPEN_FILES: i32 = 64;
-/// Several Kubernetes objects, which compress mostly by what they share.
+/// The block size. A block holds several Kubernetes objects, which compress much better together than alone.
 const BLOCK_BYTES: usize = 16 << 10;
 
 fn settings(path: &Path, options: &Options) -> Result<(rocksdb::Options, [ColumnFamilyDescriptor; 1])> {
@@ -28,7 +28,7 @@ fn settings(path: &Path, options: &Options) -> Result<(rocksdb::Options, [Column
     table.set_block_cache(&Cache::new_lru_cache(options.cache_bytes));
     table.set_block_size(BLOCK_BYTES);
     table.set_bloom_filter(10.0, false);
-    // Stops the replay at a missing WAL file, which has no setter.
+    // `track_and_verify_wals` stops the replay at a missing WAL file. The bindings have no setter for this option.
     let config = rocksdb::Options::default().get_options_from_string("track_and_verify_wals=true");
     let mut config = config.map_err(|error| from_rocksdb(&error, path))?;
     config.set_block_based_table_factory(&table);

@@ -88,7 +88,7 @@ fn is_rebuilt(path: &Path) -> bool {
     ["blobs", "conf", "db", "journal.tmp"].contains(&&*name) || name.starts_with("snap.")
 }
 
-/// The entries under the first checksum. They include the file `generation`, as they do for earlier releases.
+/// Lists the entries that the checksum of sled's files covers. As in earlier releases, that includes `generation`.
 fn sled_files(path: &Path) -> io::Result<Vec<PathBuf>> {
     let mut files = entries(path)?;
     files.retain(|file| {

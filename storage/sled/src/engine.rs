@@ -156,7 +156,8 @@ impl Engine for Sled {
             return Err(engine("a commit has failed; the engine must be opened again"));
         }
         let store = self.store();
-        // A member can replay the other commits from its own log, so their loss must not keep it from starting.
+        // Only `Synced` commits raise the synced mark. A member can replay `Buffered` commits from its own log, so
+        // losing them must not keep it from starting.
         let mark = || (durability == Durability::Synced).then(|| store.mark_synced());
         if batch.is_empty() {
             mark();

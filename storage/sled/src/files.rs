@@ -118,14 +118,15 @@ impl Dir {
         }
     }
 
-    /// Marks a replaced generation as a leftover. Its readers may outlast its successor, which alone proves that it is one.
+    /// Marks a replaced generation as a leftover, for the next open to remove. Otherwise only its direct successor
+    /// would prove it obsolete, and open readers may keep it on disk for longer than that successor.
     pub(crate) fn retire(&self, generation: u64) {
         let path = self.db_path(generation);
-        // Without the marker nothing is lost: at worst, the open after a crash is in doubt.
+        // A failure loses no data: at worst, the open after a crash cannot tell which generation is current.
         let _ = File::create(path.join(MAKING)).and_then(|_| File::open(&path)?.sync_all());
     }
 
-    /// Removes the marker of the defragmentation into `generation`, unless that has left two databases.
+    /// Removes the marker that says `generation` replaces its predecessor, unless both are still complete databases.
     pub(crate) fn end_replacing(&self, generation: u64) {
         if !(self.is_complete(generation - 1) && self.is_complete(generation)) {
             generations::unmark_replacing(&self.db_path(generation));
@@ -141,7 +142,7 @@ impl Dir {
             numbers.filter(|number| !path(*number).is_file()).partition(|number| is_leftover(&path(*number)));
         let current = generations::current(complete, path, |number| read_stamp(&path(number)))?;
         let Some(Current { number: current_number, .. }) = current else {
-            // An empty directory by itself may be the mount point of a missing volume.
+            // Refuse to start beside an empty database directory: it may be the mount point of a missing volume.
             let mut empty = leftovers.into_iter().filter(|number| self.is_complete(*number));
             empty.try_for_each(|number| self.check_format(number))?;
             return folder::refuse_other_engines(NAME, &self.path).map(|()| None);
@@ -221,7 +222,8 @@ fn read_stamp(path: &Path) -> Stamp {
     stamp.map(Stamp::Number).or(modified.map(Stamp::Missing)).unwrap_or(Stamp::Unreadable)
 }
 
-/// Whether a directory has the marker, or is empty, as it is just before and after it has that.
+/// Whether a directory has the `MAKING` marker, or is empty, as it is just before the marker is created and just after
+/// it is removed.
 fn is_leftover(path: &Path) -> bool {
     path.join(MAKING).exists() || fs::read_dir(path).is_ok_and(|mut entries| entries.next().is_none())
 }

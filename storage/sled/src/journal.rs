@@ -143,7 +143,7 @@ impl Journal {
     }
 }
 
-/// Whether a frame's header fits that of its first change, which spares most checksums.
+/// Whether `start` is a plausible frame header followed by a change header. This cheap test avoids most checksums.
 fn may_begin_frame(mut start: &[u8]) -> bool {
     let (length, _checksum, table) = (start.get_u64_le(), start.get_u32_le(), start.get_u8());
     let (key_bytes, value_bytes) = (start.get_u32_le(), start.get_u32_le());

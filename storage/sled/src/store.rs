@@ -60,7 +60,7 @@ pub(crate) struct Store {
     is_replaced: AtomicBool,
     /// Removes the files of a replaced database. Declared after `db`, so that it is dropped later.
     cleanup: Cleanup,
-    /// The directory stays locked until then.
+    /// Keeps the directory locked until the fields above have been dropped.
     _dir: Arc<Dir>,
 }
 
@@ -120,7 +120,8 @@ impl Store {
         }
         store.flush()?;
         store.mark_synced();
-        // Until a commit builds on what was recovered, the journal stays the only source: it may yet be repaired.
+        // A store rebuilt from the journal stays dirty until its first commit. The next open then replays the journal
+        // again, which an operator may have repaired meanwhile.
         store.is_dirty.store(found == Found::Journal && !is_new, Ordering::Relaxed);
         Ok(store)
     }

@@ -16,7 +16,8 @@ impl Buffer {
         Step { buffer: self, _turn: self.step.lock(), _retrying: Retrying::begin() }
     }
 
-    /// Guards `work` that waits for the open step to end.
+    /// Checks that this thread has no open step, before an operation that waits for the open step to end. `work` names
+    /// that operation in the error.
     ///
     /// # Errors
     /// When the calling thread holds that step, and so would deadlock. The buffer stays usable.

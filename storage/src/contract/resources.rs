@@ -85,7 +85,7 @@ pub(super) fn defragment_without_space<S: Subject>(subject: &S, dir: &Path) {
     let mut model = Model::read(&engine);
     let mut file = File::create(&ballast).expect("create");
     while file.write_all(&[0; 1 << 16]).is_ok() {}
-    // Enough to begin.
+    // Free 1.5 MiB: enough for the defragmentation to start, but not to finish.
     file.set_len(file.metadata().expect("look").len() - (3 << 19)).expect("truncate");
     engine.defragment().expect_err("3 MiB of records were copied into 1.5 MiB");
     file.set_len(0).expect("truncate");

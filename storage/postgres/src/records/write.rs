@@ -15,7 +15,7 @@ const INSERT: &str = "\
         ON CONFLICT DO NOTHING RETURNING octet_length(data) AS len) \
     SELECT coalesce(sum(len), 0)::bigint FROM inserted";
 
-/// The sum is null if nothing was deleted.
+/// Deletes records by revision. The sum of their lengths is null if nothing was deleted.
 const DELETE: &str = "\
     WITH deleted AS (DELETE FROM {s}.records WHERE revision = ANY($1) RETURNING octet_length(data) AS len) \
     SELECT sum(len)::bigint FROM deleted";
