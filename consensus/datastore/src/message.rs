@@ -21,7 +21,7 @@ pub enum Message {
     Propose {
         /// The term in which the sender believes the recipient to lead.
         term: u64,
-        /// How long their clients still wait.
+        /// The time left until the proposals' clients time out.
         ttl_ms: u64,
         /// The proposals.
         entries: Vec<Entry>,

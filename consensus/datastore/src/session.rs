@@ -4,7 +4,8 @@
 //! was made. But a session that starts on the copy is never in the original. So two members belong together only if each
 //! has read the other's session in its own database.
 
-/// The high bits of the session of a member that seals its messages. Earlier releases drew all bits at random.
+/// The high bits of every new session, which show that its member sends a `Seal` with each message. Earlier releases
+/// drew all bits at random.
 const MARK: u64 = 0x5e_a1ed;
 const RANDOM_BITS: u32 = 40;
 
@@ -40,7 +41,8 @@ pub struct Seal {
 }
 
 impl Seal {
-    /// Whether the sender is among the `registered` sessions. One that names none passes while an earlier release runs.
+    /// Whether the sender's session is among the `registered` ones. A message without a session is accepted only while
+    /// a member of an earlier release is registered.
     pub fn is_from(&self, mut registered: impl Iterator<Item = u64>) -> bool {
         registered.any(|session| match self.from {
             0 => session >> RANDOM_BITS != MARK,

@@ -33,8 +33,9 @@ pub trait LogStore: Send + Sync {
     /// Sets or clears [`Head::halted`].
     fn set_halted(&self, reason: Option<String>) -> StoreFuture<'_, ()>;
 
-    /// If the head is halted or the evidence [refutes](Evidence::refutes) it: writes [`Head::halted`], with `reason` unless
-    /// it has one, and returns it. Otherwise changes nothing. The default is not atomic, so it suits only a single server.
+    /// Halts the cluster if `evidence` [refutes](Evidence::refutes) the head: sets [`Head::halted`] to `reason`. If the
+    /// head is halted already, its reason is written again instead. Returns the stored reason, or `None` if nothing was
+    /// written. The default implementation is not atomic, so it suits only a single server.
     #[doc(hidden)]
     fn halt_if_behind(&self, evidence: Evidence, reason: String) -> StoreFuture<'_, Option<String>> {
         Box::pin(async move {

@@ -72,7 +72,7 @@ pub(crate) struct Connection {
     sender: SendRequest<Outgoing>,
     host: HeaderValue,
     pub(crate) url: PeerUrl,
-    /// `None` for a connection that is encrypted, or direct in any case.
+    /// The forward proxies to prepare requests for; `None` with TLS, or if the connector uses no proxies.
     proxies: Option<&'static Proxies>,
     redial: Arc<Redial>,
     /// Whether a request on it was answered.

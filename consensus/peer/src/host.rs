@@ -44,7 +44,7 @@ pub trait PeerHost: Send + Sync + 'static {
         None
     }
 
-    /// Whether a peer with this session may open a stream, which ends the last one under its id.
+    /// Whether a peer with this session may open a stream. A new stream closes the previous one of the same member id.
     #[doc(hidden)]
     fn admits(&self, session: Option<u64>) -> bool {
         let _ = session;

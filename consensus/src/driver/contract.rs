@@ -68,7 +68,7 @@ pub fn log_store<L: LogStore>(mut log: L, mut reopen: impl FnMut(L) -> (L, Resto
         check(log, "a snapshot beyond the end replaces the log", &entries(21..=22, 3), state(3, 20));
     assert_eq!(start, (20, 3, [members().voters, vec![]]), "the newest snapshot record counts");
 
-    // No `f64` holds these numbers, and the lowest byte of the entries' indexes wraps.
+    // Use numbers that an `f64` cannot represent, and indexes whose lowest byte wraps around.
     let (index, term, id) = ((1 << 53) + 253, (1 << 53) + 1, u64::MAX - 1);
     let conf_state = Some(ConfState { voters: vec![1, id], learners: vec![3], ..ConfState::default() });
     log.save_snapshot(&walpb::Snapshot { conf_state, ..record(index, term) }).expect("save a snapshot");

@@ -131,7 +131,7 @@ impl<S: Replicated> Host<u64> for Applier<S> {
         !self.is_awaited(*read)
     }
 
-    /// Only early elections ask, and a member has none.
+    /// Always true: only early elections use this, and a `Member` does not hold those.
     fn is_connected(&self, _: u64) -> bool {
         true
     }

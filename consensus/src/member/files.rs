@@ -18,7 +18,7 @@ use crate::replica::order::snapshot_record;
 use crate::snap::{SnapError, SnapStore};
 use crate::wal::Wal;
 
-/// Covers the directory and the header of entries.
+/// The format version of the directory layout and of the entry header.
 const FORMAT: u32 = 1;
 const FIRST: Position = Position { term: 1, index: 1 };
 
@@ -73,7 +73,7 @@ impl Files {
         Ok((Files { wal, snaps }, replay.into()))
     }
 
-    /// Removes what the recorded snapshot at `index` has made needless.
+    /// Removes the WAL segments and snapshot files that the recorded snapshot at `index` has made obsolete.
     pub(super) fn release(&mut self, index: u64) -> Result<(), MemberError> {
         self.wal.release_to(index);
         self.wal.purge(1)?;

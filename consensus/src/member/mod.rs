@@ -229,8 +229,9 @@ impl<S: Replicated> Member<S> {
         Ok(())
     }
 
-    /// Saves the state. The entries since the previous snapshot stay in memory, so that a short lag costs no transfer. Raft
-    /// gets the snapshot unasked: under load, one that it has to ask for could be outdated by the next heartbeat, every time.
+    /// Saves a snapshot of the state. The entries since the previous snapshot stay in memory, so that a slightly
+    /// lagging follower needs no snapshot transfer. The snapshot is offered to raft at once: under load, one offered
+    /// only on request could be outdated by the next heartbeat, every time.
     fn take_snapshot(&mut self) -> Result<(), MemberError> {
         let snapshot = snapshot_of(&self.applier.state, self.applier.applied, &self.config)?;
         self.files.snaps.save(&snapshot)?;

@@ -44,7 +44,7 @@ pub(super) struct LogCache {
     /// The last entry that is not in memory. Without a WAL it is the base.
     evicted_index: u64,
     entries: VecDeque<Entry>,
-    /// The size of their data.
+    /// The total payload size of `entries`.
     bytes: usize,
     pub(super) append_content: AppendContent,
     /// Raft panics at an error of its storage, so a failed read returns no entries and is reported here.
@@ -249,7 +249,7 @@ impl Storage for LogCache {
         if high > self.last() + 1 {
             return Err(StorageError::Unavailable.into());
         }
-        // Of raft's reads, only those for a follower may be put off.
+        // Raft sets `can_async` only when it reads entries to send to a follower.
         let is_for_follower = context.can_async();
         match self.append_content {
             AppendContent::InMemory if is_for_follower && self.is_evicted(low) => {

@@ -17,7 +17,7 @@ use super::cache::AppendContent;
 /// Appends read for one acknowledgement. Several let the window fill; many would delay heartbeats on a slow disk.
 const APPENDS_PER_RESPONSE: usize = 4;
 
-/// A follower's response to an append of this leader, with its state before raft has processed that.
+/// A follower's response to an append, with the follower's progress from before raft processed the response.
 #[derive(Clone, Copy)]
 pub(super) struct AppendResponse {
     from: u64,

@@ -12,7 +12,7 @@ use crate::pb::raftpb::{self, EntryType};
 pub(super) struct Changes {
     /// Committed, but not yet applied to raft.
     pending: VecDeque<raftpb::Entry>,
-    /// Whether the membership of the start has passed `check_membership`.
+    /// Whether the membership that the node started with has passed `check_membership`.
     pub(super) is_start_checked: bool,
 }
 

@@ -25,12 +25,12 @@ impl Node {
                     0 => message.reject_hint,
                     term => raft.raft_log.find_conflict_by_term(message.reject_hint, term).0,
                 };
-                // Without a term, raft takes the hint as it is.
+                // A `log_term` of 0 makes raft use the hint unchanged.
                 (message.reject_hint, message.log_term) = (hint.max(matched), 0);
                 Some(message)
             }
             MessageType::MsgReadIndex if !raft.commit_to_current_term() => {
-                // A member has one round open, and a response to its newest request completes that.
+                // Keep only each member's newest request: it has one read round open, which that request completes.
                 self.deferred_reads.retain(|earlier| earlier.from != message.from);
                 self.deferred_reads.push(message);
                 None

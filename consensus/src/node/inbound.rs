@@ -103,7 +103,7 @@ fn check_against_log<S: Storage>(
             Err(NodeError::BadMessage("unsolicited vote response"))
         }
         MessageType::MsgTransferLeader if node.raft.state != StateRole::Leader => {
-            // Raft would forward it as its own.
+            // Raft would forward the request to the leader as if this member had made it.
             Err(NodeError::BadMessage("transfer request to a non-leader"))
         }
         MessageType::MsgSnapshot => check_snapshot(message),

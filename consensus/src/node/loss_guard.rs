@@ -74,7 +74,7 @@ impl Node {
         if !current || message.commit <= last {
             return Ok(());
         }
-        // Two leaders of one term say nothing about this log.
+        // A heartbeat from a second leader in this leader's own term does not prove that entries were lost.
         if raft.state != StateRole::Leader || message.term > raft.term {
             self.loss_guard.lost =
                 Some(LostEntries { leader: message.from, confirmed: message.commit, last });

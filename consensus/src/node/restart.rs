@@ -18,8 +18,8 @@ fn mismatch(text: String) -> io::Error {
 }
 
 impl Node {
-    /// Refuses a machine that lacks proposals which the node will not emit. It may lack other entries: a founder can start
-    /// after those of [`bootstrap`](super::bootstrap).
+    /// Checks that the state machine has applied every proposal up to the index at which the node resumes. Other
+    /// entries may be missing: a founding member can start after those of [`bootstrap`](super::bootstrap).
     pub(crate) fn check_machine_has_prefix(&self, applied: u64) -> io::Result<()> {
         let start = self.raw.raft.raft_log.applied;
         let is_proposal =
@@ -75,7 +75,7 @@ impl Node {
                 if rejected(index) == Some(false) {
                     return Err(mismatch(text));
                 }
-                // A correct program that has rejected the change looks the same, and must keep starting.
+                // Only warn: the state machine may have rejected the change, and must then be able to start.
                 tracing::warn!("{text}");
             }
         }
@@ -110,7 +110,7 @@ impl Node {
     }
 }
 
-/// The index of a member's last change, if `members` does not show its effect.
+/// Returns the index of a change that `members` does not reflect. Only each member's last change is checked.
 fn missing_change(members: &ConfState, changes: &[Entry]) -> Option<u64> {
     let mut changed_later = BTreeSet::new();
     changes.iter().rev().find_map(|entry| {

@@ -27,7 +27,8 @@ pub(crate) async fn read(peer: &Peer, kind: Kind) {
         let error = match dial(peer, kind).await {
             Ok(body) => {
                 let _reading = peer.status.reads();
-                // Bitnami's entry point takes this line for proof that the member still belongs to the cluster.
+                // Keep this log text: Bitnami's entrypoint treats it as proof that the member still belongs to the
+                // cluster.
                 tracing::info!(
                     "stream-reader-type" = kind.etcd_name(),
                     "local-member-id" = %Id(peer.common.id),
@@ -59,7 +60,7 @@ pub(crate) async fn read(peer: &Peer, kind: Kind) {
     }
 }
 
-/// In etcd's words, which scripts search for.
+/// Logs a cluster id mismatch with etcd's exact message, which scripts search for.
 fn log_cluster_mismatch(peer: &Peer, cluster: &str) {
     tracing::warn!(
         "remote-peer-id" = %Id(peer.id),

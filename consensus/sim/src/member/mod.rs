@@ -140,7 +140,8 @@ impl Host<u64> for View {
         true
     }
 
-    /// The operator stops a removed member. Until then it must not serve stale reads, even unaware.
+    /// Always false: the simulated operator stops a removed member. Until then the member must serve no stale read,
+    /// even though it does not know of its removal.
     fn is_removed(&self) -> bool {
         false
     }

@@ -52,8 +52,9 @@ impl World {
         })
     }
 
-    /// Makes a request at every member, again and again until `done`. A try does not count if the members use it to catch
-    /// up on entries that existed before the first: one entry in flight and slow syncs can make that take very long.
+    /// Sends `request` to every member, and retries until `done`. An attempt does not count against `TRIES` if members
+    /// made progress on the entries that they lacked at the start: with one entry in flight and slow syncs, catching up
+    /// can take very long.
     fn until(&mut self, request: fn(&mut Context<'_>) -> u64, done: impl Fn(&World) -> bool) -> Check {
         let backlog_end = self.last_indexes().max().unwrap_or(0);
         let backlog =

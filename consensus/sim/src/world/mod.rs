@@ -134,7 +134,7 @@ impl World {
         self.happen(event)
     }
 
-    /// The member that an event has to wait for.
+    /// The id of the member that `event` is for, if that member is paused and the event must therefore wait.
     fn busy(&self, event: &Event) -> Option<u64> {
         let id = match event {
             Event::Tick { id, .. }
@@ -258,7 +258,7 @@ impl World {
         self.run(id, Process::tick)?;
         let Some(process) = self.process(id) else { return Ok(()) };
         let clock = &self.members[&id].clock;
-        // A replica that is overdue waits for its disk or its machine, and ticks when it goes on.
+        // A replica past its deadline is blocked on its disk or state machine. It ticks when it resumes.
         let left = (process.replica.deadline().as_millis() as u64).saturating_sub(clock.at(self.now));
         let delay = if left == 0 { clock.tick_time } else { (left * clock.tick_time).div_ceil(TICK) };
         self.after(delay, Event::Tick { id, life });
