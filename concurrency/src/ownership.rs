@@ -45,7 +45,7 @@ struct Entry {
     key: Option<KeyRevision>,
     /// An unknown client with the same lease may hold it.
     foreign: bool,
-    /// Where others claim keys with the same lease: the revision of the unknown write that made the key `foreign`.
+    /// The revision of the unknown write that made the key `foreign`. Set only if other clients share the lease.
     unknown_write: Option<i64>,
     /// A response was lost, so its request may still commit.
     uncertain: bool,
@@ -70,7 +70,8 @@ impl Ownership {
     /// The store has confirmed a claim.
     pub(crate) fn confirmed(&self, key: &Bytes, at: KeyRevision, found: Found) {
         self.at(key, |entry| {
-            // Responses arrive in any order. An older one shows that the key is ours only if it accounts for the unknown write.
+            // Responses arrive in any order. An outdated response proves that a `foreign` key is ours only if its own
+            // write is the `unknown_write`.
             let is_older = entry.key.is_some_and(|known| at < known);
             if is_older && entry.foreign && entry.unknown_write.is_some_and(|write| write != at.changed) {
                 return;
@@ -153,7 +154,7 @@ impl Ownership {
     /// Records whether a response about the key was lost, and returns the previous state.
     pub(crate) fn mark_uncertain(&self, key: &Bytes, uncertain: bool) -> bool {
         self.at(key, |entry| {
-            // The key that was found may be our own.
+            // A key that looked foreign may have been written by our own request whose response was lost.
             entry.foreign &= !uncertain;
             std::mem::replace(&mut entry.uncertain, uncertain)
         })

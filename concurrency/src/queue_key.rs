@@ -64,8 +64,9 @@ impl<K: Kv> QueueKey<K> {
         receiver
     }
 
-    /// Deletes the key created at `at.created`. A key modified since is deleted too if it is certainly unclaimed: in
-    /// our own session, if no local call wants it; in a detached one, if the caller still awaits the delete.
+    /// Deletes the key created at `at.created`. If the key was modified since `at`, the delete is retried only if no
+    /// local call wants the key. In a detached session other clients may have claimed it, so there the caller must also
+    /// still be waiting for the delete.
     async fn delete<T>(
         &self,
         mut at: KeyRevision,

@@ -48,14 +48,15 @@ impl Default for Attached {
     }
 }
 
-/// An entry of a hash table. With the hash here, neither growth nor a probe reads other keys, each of which costs two cache misses.
+/// A hash table entry. It stores the key's hash, so that growing and probing need not read other keys, each of which
+/// costs two cache misses.
 #[derive(Clone, Copy, Debug)]
 struct Slot {
     hash: u32,
     node: u32,
 }
 
-/// A table uses the lowest and the highest bits of a hash.
+/// Copies a 32-bit hash into both halves of a `u64`, because the table uses both the lowest and the highest bits.
 fn widened(hash: u32) -> u64 {
     u64::from(hash) << 32 | u64::from(hash)
 }

@@ -24,8 +24,8 @@ impl LeaseBook {
     /// As [`LeaseBook::promote`], for a primary whose predecessors may have renewed leases without clearing their checkpoints.
     /// Unless `are_valid`, every lease gets its full TTL.
     ///
-    /// Returns the stored checkpoints, or else the zeros that clear them. The caller replicates them as it does those of
-    /// [`LeaseBook::checkpoint_due`].
+    /// Returns the stored checkpoints if `are_valid`, and otherwise checkpoints of 0 that clear them. The caller
+    /// replicates them as it does those of [`LeaseBook::checkpoint_due`].
     pub fn promote_and_checkpoint(
         &mut self,
         now_ms: u64,

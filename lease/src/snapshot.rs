@@ -88,7 +88,8 @@ pub(crate) fn sorted<'a>(nodes: &'a Nodes, list: List, pause: &dyn Fn()) -> Vec<
             step();
             a.0.cmp(&b.0)
         });
-        // Keys are distinct, so those that tie have a whole digit.
+        // Sort ties by the next digit. Keys are distinct, so tied keys fill this digit and the next offset is in
+        // bounds.
         for tied in run.chunk_by(|a, b| a.0 == b.0) {
             unsorted.extend((tied.len() > 1).then(|| (start..start + tied.len(), offset + DIGIT_BYTES)));
             start += tied.len();
@@ -97,7 +98,7 @@ pub(crate) fn sorted<'a>(nodes: &'a Nodes, list: List, pause: &dyn Fn()) -> Vec<
     keys.into_iter().map(|(_, key)| key).collect()
 }
 
-/// The first bytes of `rest`, padded with zeros, and then their number.
+/// Packs a sort digit: up to `DIGIT_BYTES` of `rest`, padded with zeros, then one byte for how many were taken.
 fn digit(rest: &[u8]) -> u64 {
     let (mut digit, len) = ([0; DIGIT_BYTES + 1], rest.len().min(DIGIT_BYTES));
     digit[..len].copy_from_slice(&rest[..len]);

@@ -57,14 +57,15 @@ impl Hub {
             }
             match outcome {
                 Ok(()) => {}
-                // The next round ends the watchers that it concerns.
+                // Record the compaction. The next round cancels the watchers that are behind it.
                 Err(HistoryError::Compacted(revision)) if members.iter().any(|m| m.next < revision) => {
                     self.locked(|state| state.compacted = state.compacted.max(revision));
                 }
                 Err(_) => return CatchUp::Failed,
             }
         }
-        // Not `locked`: moving watchers has set the wake-up flag, but the caller is already awake.
+        // Bypass `locked`, which would call the waker: moving watchers has set the wake-up flag, but the catch-up
+        // thread is already running.
         let mut state = self.state().lock();
         state.take_wake();
         if state.ready_len() > 0 { CatchUp::More } else { CatchUp::Idle }

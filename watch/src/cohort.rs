@@ -87,7 +87,7 @@ impl State {
             self.events_sent += events.len() as u64;
             return member.advance(next);
         }
-        // It wants nothing before these events, so that part of the history is not read again.
+        // The sink refused the events. Resume at the first of them, so that the earlier history is not read again.
         watcher.next = events.get(0).0.revision.main;
         watcher.needs_scan = member.needs_scan;
         self.block(member.key);

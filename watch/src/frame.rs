@@ -85,8 +85,9 @@ impl WatchReply {
 }
 
 impl Frames {
-    /// The next message and the length of its events, for previous values that are not looked up but have the lengths
-    /// `previous_len`. The message consists of [`Frame::encode_fields`], and [`Frame::encode_event`] for each event.
+    /// Returns the next message and the encoded length of its events, for a caller that reads previous values later.
+    /// `previous_len` gives the length of each event's previous value. Write the message with [`Frame::encode_fields`],
+    /// and then [`Frame::encode_event`] for each event.
     #[doc(hidden)]
     pub fn next_measured(
         &mut self,
@@ -174,7 +175,8 @@ impl Frame {
         }
     }
 
-    /// Writes one step of a [`FrameWriter`](crate::FrameWriter) up to the record that ends it, and returns that record.
+    /// Writes the framing of one step of a [`FrameWriter`](crate::FrameWriter). Returns the record that must follow it,
+    /// if any, without copying that record.
     pub(crate) fn encode_step(&self, step: usize, out: &mut impl BufMut) -> Option<&Bytes> {
         let Some(step) = step.checked_sub(1) else {
             self.encode_fields(out);

@@ -60,7 +60,7 @@ impl Hub {
         self.budget.used_bytes()
     }
 
-    /// Whether that exceeds the limit, because many streams hold one large revision each.
+    /// Whether `memory_bytes` exceeds the limit, as it can when many streams hold one large revision each.
     pub fn is_overdrawn(&self) -> bool {
         self.budget.is_overdrawn()
     }

@@ -25,7 +25,7 @@ pub struct MemoryHistory {
 struct Events {
     /// From the compacted revision on.
     log: VecDeque<Event>,
-    /// The same by key, after the last put before them.
+    /// The events of `log` by key. A key's list also keeps the put that precedes them, for previous values.
     by_key: BTreeMap<Bytes, VecDeque<Event>>,
 }
 

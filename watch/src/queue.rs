@@ -19,7 +19,7 @@ const IDLE_REPLIES: usize = 16;
 /// The capacity of a [`ReplyQueue`], beyond which events are rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct QueueLimit {
-    /// Replies; or one for each watcher of the stream, if that is more.
+    /// The maximum number of replies. It is raised to the stream's number of watchers, if that is higher.
     pub replies: usize,
     /// Bytes on the wire; the last reply taken may exceed it.
     pub size_bytes: usize,

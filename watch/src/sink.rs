@@ -45,7 +45,7 @@ pub trait Sink: Send + Sync {
 }
 
 impl dyn Sink {
-    /// Whether it has used up its share of the budget.
+    /// Whether this sink's unsent replies have used up its share of the budget.
     pub(crate) fn exceeds(&self, budget: &Budget) -> bool {
         budget.share_bytes().is_some_and(|share| self.backlog_bytes() >= share)
     }

@@ -54,7 +54,7 @@ pub(crate) struct Watcher {
 }
 
 impl Watcher {
-    /// Offers it events. On success it has seen everything before revision `next`.
+    /// Queues `events` in the sink, then advances the watcher to revision `next`. On an error the watcher is unchanged.
     pub(crate) fn offer(
         &mut self,
         events: &EventSet,

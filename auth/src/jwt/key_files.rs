@@ -10,7 +10,7 @@ use p521::pkcs8::{
 /// The content of a key file.
 pub(super) fn der(file: &[u8]) -> Result<Vec<u8>, JwtError> {
     let bad = |error| match error {
-        // Its text quotes the line, which may be a part of the private key.
+        // Omit the parser's message: it quotes the line, which may be part of the private key.
         pem::PemError::InvalidHeader(_) => JwtError::Key("the key has an invalid PEM header".to_owned()),
         _ => JwtError::Key(format!("the key is not PEM encoded: {error}")),
     };
@@ -26,7 +26,7 @@ pub(super) fn der(file: &[u8]) -> Result<Vec<u8>, JwtError> {
     Ok(block.into_contents())
 }
 
-/// The parser takes whatever precedes a blank line for headers, so only a blank line after a header stays.
+/// Removes blank lines, except directly after a header. The PEM parser treats all text before a blank line as headers.
 fn without_blank_lines(file: &[u8]) -> Vec<u8> {
     let (mut kept, mut follows_header) = (Vec::with_capacity(file.len()), false);
     for line in file.split_inclusive(|byte| *byte == b'\n') {

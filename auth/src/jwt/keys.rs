@@ -63,7 +63,7 @@ impl Keys {
             return Ok(Keys { signer: None, verifier: given.ok_or(JwtError::Missing)? });
         };
         let keys = Keys { signer: Some(signer), verifier: given.unwrap_or(verifier) };
-        // Also finds an RSA key that is too short for the digest.
+        // A test signature checks that the keys match, and that an RSA key is long enough for the digest.
         keys.verify(b"probe", &keys.sign(b"probe")?).then_some(keys).ok_or(JwtError::Mismatch)
     }
 

@@ -55,7 +55,8 @@ pub fn ops() -> impl Strategy<Value = Vec<Op>> {
     prop::collection::vec(op, 1..120).prop_map(|ops| [vec![Op::Promote { extend_ms: 0 }], ops].concat())
 }
 
-/// As [`ops`], but some leases have extreme ids. A lease keeps its id through a sequence, so operations meet as often.
+/// As [`ops`], but some leases have extreme ids. An id is replaced throughout a sequence, so operations hit the same
+/// lease just as often.
 pub fn wide_ops() -> impl Strategy<Value = Vec<Op>> {
     let replacements = prop::collection::vec((1_i64..5, wide::extreme_number()), 0..4);
     (replacements, ops()).prop_map(|(replacements, mut ops)| {

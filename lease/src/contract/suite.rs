@@ -29,7 +29,7 @@ pub fn check_store<S: Subject>(new: impl Fn() -> S) -> Result<(), Failure> {
     check_steps(Default::default(), wide_ops(), |ops| {
         let mut store = new();
         let mut test = Test { book: store.reopen(CONFIG), store, model: Model::new(CONFIG), now_ms: 7 };
-        // The ending shows what the store holds.
+        // End with a crash and a promotion, so that the last comparison checks what was stored.
         let ending = [Op::Restart { clean: false }, Op::Promote { extend_ms: 0 }];
         ops.iter().chain(&ending).try_for_each(|op| test.run(*op).and_then(|()| test.compare()))
     })

@@ -23,7 +23,7 @@ const FRAGMENT_BYTES: usize = 60;
 /// What one watcher has asked for and got.
 struct Expected {
     request: WatchCreateRequest,
-    /// Everything before this revision was received, and the first `within` of its events.
+    /// The watcher has received all events before this revision, and the first `within` events of this revision.
     next: i64,
     within: usize,
 }
