@@ -76,7 +76,8 @@ impl Client {
         let Some(first) = request.compare.first().filter(|_| only_compares) else {
             return self.txn_in_order(request).await;
         };
-        // etcd answers from a member's own state unless there is a linearizable range. This one needs no further permission.
+        // etcd serves a read-only transaction from local state unless it has a linearizable range, so add one. Reading
+        // a compared key needs no further permission.
         request
             .failure
             .push(RangeRequest { count_only: true, ..RangeRequest::key(first.key.clone()) }.into());

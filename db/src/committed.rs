@@ -31,7 +31,7 @@ pub(crate) struct Committed {
     compacted: AtomicI64,
     /// Why all calls fail from now on.
     failure: OnceLock<Error>,
-    /// Dropped with the failure, which resolves `stopped`.
+    /// Dropped when `failure` is set, which resolves `stopped`.
     running: Mutex<Option<oneshot::Sender<()>>>,
     stopped: future::Shared<oneshot::Receiver<()>>,
 }
@@ -91,7 +91,7 @@ impl Committed {
         self.store.write().take();
     }
 
-    /// Shows what the writer has just committed.
+    /// Makes the revision and the compaction that the writer has just committed visible to readers.
     pub(crate) fn advance(&self, store: &Store) {
         self.revision.store(store.revision(), Ordering::Release);
         self.compacted.store(store.compacted(), Ordering::Release);

@@ -59,7 +59,8 @@ impl Deadlines {
         u64::try_from(self.opened.elapsed().as_millis()).unwrap_or(u64::MAX)
     }
 
-    /// Checks for a stop under the lock, so that no renewal follows the times that a close stores.
+    /// Locks the book, or fails if the database has stopped. Checking under the lock ensures that no lease is renewed
+    /// after closing has read the remaining times that it stores.
     fn running(&self) -> Result<MutexGuard<'_, LeaseBook>> {
         let book = self.book.lock();
         self.committed.check().map(|()| book)
@@ -87,7 +88,7 @@ impl Deadlines {
     }
 
     pub(crate) fn renew(&self, id: LeaseId) -> Result<Renewal> {
-        // Before the book's time.
+        // Read this clock before the book's, so that `valid_until` is never later than the lease's deadline.
         let began = Instant::now();
         let renewal = self.running()?.renew(self.now_ms() + 1, id).map_err(|_| Error::LeaseNotFound)?;
         Ok(Renewal { valid_until: began + Duration::from_secs(renewal.ttl_s.unsigned_abs()) })
@@ -112,7 +113,8 @@ impl Deadlines {
         Ok(snapshot.ids(&|| {}))
     }
 
-    /// The time left of each lease, least first. The run is rounded up, so that even the shortest one counts.
+    /// The time left of each lease, least first. The elapsed time is rounded up, so that leases age even if the
+    /// database is open for less than a millisecond.
     pub(crate) fn remaining_ms(&self) -> Vec<(LeaseId, u64)> {
         let book = self.book.lock();
         let now_ms = self.now_ms() + 1;

@@ -50,7 +50,7 @@ struct Waiting {
 }
 
 impl Waiting {
-    /// The end of the gathering, while a group of `writes` should wait for more.
+    /// The deadline until which a group of `writes` writes should wait for more; `None` if it should commit now.
     fn gathering(&self, writes: usize) -> Option<Instant> {
         self.gather_until.filter(|until| writes < self.expected && Instant::now() < *until)
     }

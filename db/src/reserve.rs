@@ -66,8 +66,9 @@ impl WithReserve {
         outcome
     }
 
-    /// Compacted records need not go atomically: the compaction's marker is durable by then, and they go in revision
-    /// order, so no tombstone goes before its put. The rest, with the marker of its end, follows as one batch.
+    /// Commits a compaction's deletions in small batches, and then the rest of `batch`, with any end marker, as one.
+    /// The deletions need not be atomic: the compaction's start marker is already durable, and they are in revision
+    /// order, so no tombstone is deleted before its put.
     fn commit_in_pieces(&self, batch: &Batch, durability: Durability) -> Result<()> {
         let (compacted, rest): (Vec<_>, Vec<_>) = batch.ops().iter().cloned().partition(is_compacted);
         let mut pieces = compacted.chunks(PIECE_RECORDS).chain([&*rest]).filter(|piece| !piece.is_empty());

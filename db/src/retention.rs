@@ -5,7 +5,7 @@ use oxetcd_storage::{Batch, Table};
 use oxetcd_watch::History;
 use std::time::{Duration, Instant, SystemTime};
 
-/// History may exceed its limit by one such part, because each compaction reads all older records.
+/// History may exceed its limit by `1 / PARTS` before it is compacted, because each compaction reads all older records.
 const PARTS: u64 = 10;
 /// Bounds of the pause between two checks. Within them, compacting takes a tenth of the time.
 const PAUSE_MIN: Duration = Duration::from_millis(100);

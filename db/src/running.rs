@@ -29,7 +29,8 @@ impl Running {
         })?;
         running.spawn("watch", serve_lagging_watchers)?;
         if retention != Retention::All {
-            // Before the first write, which may need the space, and which may be all that a short run does.
+            // Compact now: the first write may need the space, and a short-lived program may exit right after that
+            // write.
             retention.enforce(&running.shared)?;
             running.spawn("compact", move |shared| retention.run(shared))?;
         }
@@ -55,7 +56,7 @@ fn serve_lagging_watchers(shared: &Shared) -> Result<()> {
     }
 }
 
-/// Nobody can be told of a failure here. It only gives the leases their full TTL, as a crash does.
+/// Closes the database. Errors cannot be reported here; after one, leases get their full TTL, as after a crash.
 impl Drop for Running {
     fn drop(&mut self) {
         let Shared { committed, deadlines, queue, lagging, compacting, .. } = &*self.shared;
@@ -71,11 +72,12 @@ impl Drop for Running {
         }
         deadlines.changed.raise();
         lagging.raise();
-        // One of these threads is here itself if it has dropped a waker whose task owned the last clone.
+        // Do not join the current thread. A background thread gets here if it drops a waker whose task owned the last
+        // clone of the `Db`.
         for other in self.threads.drain(..).filter(|other| other.thread().id() != thread::current().id()) {
             _ = other.join();
         }
-        // Both hold the engine, and handles outlive the database.
+        // Release the engine explicitly: the compaction and the store both hold it, and handles may outlive the `Db`.
         compacting.lock().take();
         committed.close();
     }

@@ -23,7 +23,8 @@ pub(crate) struct Shared {
     pub(crate) hub: Arc<Hub>,
     /// Raised when a watcher is behind.
     pub(crate) lagging: Arc<Signal>,
-    /// Compactions run in order. One that was interrupted goes before the next, so that a full disk does not prevent opening.
+    /// The interrupted compaction, if any; the lock also serialises compactions. It is finished before the next
+    /// compaction rather than at open, so that a full disk does not prevent opening.
     pub(crate) compacting: Mutex<Option<Compaction>>,
 }
 
@@ -62,7 +63,8 @@ impl Shared {
         let mut interrupted = self.compacting.lock();
         self.committed.check()?;
         interrupted.take().map(|compaction| self.finish(compaction)).transpose()?;
-        // Alone, or it could name an uncommitted revision, and so compact the one that readers see.
+        // Use a commit of its own. In a group, `revision` could be uncommitted, and compacting at it would remove the
+        // revision that readers still see.
         self.finish(self.queue.write_alone(|write| Ok(write.store.compact(&write.step(), revision)?))?)
     }
 

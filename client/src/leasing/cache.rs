@@ -35,7 +35,7 @@ struct State {
 
 #[derive(Debug)]
 enum Entry {
-    /// Its ticket is out. The channel closes when that is dropped.
+    /// A `Ticket` has been issued for the key. The channel closes when the ticket is dropped.
     Pending(watch::Receiver<()>),
     Owned {
         response: RangeResponse,
@@ -138,7 +138,7 @@ impl Cache {
             _ => None,
         };
         if let Some(mut channel) = earlier {
-            // Nothing is sent, so this is the error of its closing.
+            // Nothing is ever sent on the channel: `changed` returns when the earlier ticket is dropped.
             let _ = tokio::time::timeout(TICKET_WAIT, channel.changed()).await;
         }
         let mut state = self.state();

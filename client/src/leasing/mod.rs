@@ -125,7 +125,7 @@ impl Leasing {
                 .and_then(read.clone())
                 .and_then(PutRequest::new(marker.clone(), "").with_lease(ticket.lease))
         };
-        // A dropped call has left the marker. Putting it again fences a dropped write that is still in flight.
+        // A dropped call may have left our own marker. Putting it again fences any dropped write still in flight.
         let is_ours = vec![has_lease(marker.clone(), ticket.lease), Compare::value_eq(marker.clone(), "")];
         let txn = acquiring(vec![Compare::absent(marker.clone())])
             .or_else(acquiring(is_ours).or_else(read.clone()));

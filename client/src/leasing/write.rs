@@ -101,7 +101,7 @@ impl Leasing {
         let mut done = match keys.txn(txn).await {
             Ok(done) if done.succeeded => done,
             Ok(_) => return Ok(None),
-            // The added read may be the cause.
+            // The read added above may have caused the refusal, so fall back to the ordinary write.
             Err(error) if REFUSALS.into_iter().any(|kind| error.is_kind(kind)) => return Ok(None),
             Err(error) => return Err(error),
         };

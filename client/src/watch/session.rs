@@ -165,8 +165,8 @@ impl Session {
                     self.keys.insert(response.watch_id, key);
                     let header = response.header.unwrap_or_default();
                     if entry.request.start_revision == 0 {
-                        // Not the next revision: servers read theirs after registering the watch, so its first event
-                        // may have this one.
+                        // Resume at the header's revision, not the next one: a server reads its revision after
+                        // registering the watch, so the first event may have that revision.
                         entry.request.start_revision = header.revision;
                     }
                     actions.push(Action::Confirm(key, header));

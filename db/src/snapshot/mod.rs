@@ -18,16 +18,18 @@ use std::{
     sync::Arc,
 };
 
-/// Passes a record to `visit` as it belongs in a copy, if it does.
+/// Passes a record to `visit` in the form that a saved or restored copy needs, or skips it if the copy must not have
+/// it.
 ///
-/// Users and roles stay although a `Db` ignores them, or a way back to a cluster would turn its authentication off.
+/// Users and roles are kept although a `Db` ignores them. Otherwise restoring the data to a cluster would turn
+/// authentication off.
 fn copy_record(table: Table, key: &[u8], value: &[u8], visit: &mut Visit<'_>) -> ControlFlow<()> {
     match table {
-        // They describe the members of another cluster. An alarm would make the next one refuse writes.
+        // These tables describe the source cluster's members. An alarm would make a restored cluster refuse writes.
         Table::Members | Table::MembersRemoved | Table::Alarm => ControlFlow::Continue(()),
         Table::Meta if meta::ALL.contains(&key) => ControlFlow::Continue(()),
         Table::Lease => match Lease::decode(value) {
-            // A `Db` renews without clearing a member's checkpoint, by which the next cluster would cut the lease short.
+            // Clear the checkpoint: a `Db` renews without clearing it, so a restored cluster would end the lease early.
             Ok(lease) => visit(key, &Lease { remaining_ttl: 0, ..lease }.encode_to_vec()),
             Err(_) => visit(key, value),
         },

@@ -25,7 +25,8 @@ pub(crate) fn save(checkpoint: &dyn Checkpoint, path: &Path) -> Result<()> {
     save().map_err(|error| failed(path, error))
 }
 
-/// A mistaken path could name a file of the database itself.
+/// Checks that `path` is absent, an empty file or an earlier snapshot. A mistaken path could name the database's own
+/// file.
 fn check_replaceable(path: &Path) -> io::Result<()> {
     let Ok(found) = path.metadata() else { return Ok(()) };
     if found.is_file() && (found.len() == 0 || has_trailer(found.len()) && Reader::open(path).is_ok()) {
