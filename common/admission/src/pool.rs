@@ -22,7 +22,7 @@ pub struct Pool {
 
 #[derive(Default)]
 struct Waiters {
-    /// The cost of each is its amount.
+    /// The waiters. A waiter's cost in the queue is the amount that it requests.
     queue: FairQueue<Option<Waker>>,
     wanted: usize,
 }
@@ -112,7 +112,8 @@ impl Pool {
         Permit { pool: self.clone(), amount, ticket: Some(ticket) }
     }
 
-    /// An amount above half the capacity needs only that half, or it might never be granted.
+    /// Whether `amount` can be granted while `used` units are held. At most half the capacity has to be free, or a
+    /// large request might never be granted.
     fn fits_beside(&self, used: usize, amount: usize) -> bool {
         used + amount.min(self.capacity.div_ceil(2)) <= self.capacity
     }

@@ -48,7 +48,7 @@ pub struct FairQueue<T> {
 
 struct Lane<T> {
     start: u64,
-    /// With their costs.
+    /// The waiting items, each with its cost.
     items: BTreeMap<Ticket, (u64, T)>,
 }
 
@@ -130,7 +130,7 @@ impl<T> FairQueue<T> {
         let lane = self.lanes.entry(client).or_insert_with(|| Lane { start: now, items: BTreeMap::new() });
         match lane.head() {
             Some(head) => drop(self.heads.remove(&head)),
-            // An idle client saves nothing up.
+            // A client earns no credit while it is idle.
             None => lane.start = lane.start.max(now),
         }
         let result = change(lane);

@@ -15,7 +15,7 @@ const QUANTUM: Duration = Duration::from_millis(5);
 /// Limits the long reads that run at once.
 pub struct Threads {
     running: Arc<Pool>,
-    /// A read that gives up its turn keeps its stack and its buffers, so only so many may.
+    /// Limits the reads that have yielded their turn, because each keeps its stack and its buffers.
     suspended: Arc<Pool>,
 }
 
@@ -54,7 +54,7 @@ impl Turn {
         if running.has_waiters()
             && let Some(_suspended) = suspended.try_acquire(self.ticket.client(), 1)
         {
-            // It queues before it releases its thread, and so may well go next.
+            // The read queues again before the assignment drops its old permit, so it may well be the next to run.
             self.permit = running.request(1, |_| self.ticket);
             block_on(self.permit.granted());
         }

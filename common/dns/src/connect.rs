@@ -36,7 +36,8 @@ pub async fn connect_from(address: &str, local: Option<IpAddr>) -> io::Result<Tc
     let (host, port) = hosts::split(address)?;
     let mut query = hosts::query(host)?;
     let known = query.answer().await?;
-    // Those may be stale, and an address that was given up often drops packets.
+    // The cached addresses may be stale, and dialling a retired address often hangs. So start over if the resolver
+    // returns a new one.
     let changed =
         async { query.finished().await.ok().filter(|fresh| fresh.iter().any(|new| !known.contains(new))) };
     tokio::select! {

@@ -51,7 +51,8 @@ enum ProxyError {
 
 impl From<ProxyError> for io::Error {
     fn from(error: ProxyError) -> Self {
-        // Without the cause's kind and the chain of sources, by which callers would blame the destination.
+        // Keep only the text: given the cause's kind or source chain, callers would blame the destination, not the
+        // proxy.
         io::Error::other(error.to_string())
     }
 }

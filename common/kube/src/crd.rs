@@ -9,7 +9,7 @@ const PER_VERSION: [(&str, &str); 4] = [
     ("additionalPrinterColumns", "additionalPrinterColumns"),
     ("selectableFields", "selectableFields"),
 ];
-/// Each version gets a copy of those. Beyond these limits, the definition is left as it is stored.
+/// Limits on copying the `PER_VERSION` fields into each version. Beyond them, the definition is left as it is stored.
 const MAX_VERSIONS: usize = 16;
 const MAX_COPIED_BYTES: usize = 16 << 20;
 

@@ -48,7 +48,8 @@ impl Tree {
         }
     }
 
-    /// A number in JSON's syntax. Before an exponent YAML 1.1 requires a point, and in it a sign.
+    /// Converts a JSON number. With an exponent, YAML 1.1 requires a decimal point and an exponent sign, so both are
+    /// added.
     pub(crate) fn decimal(text: &str) -> Tree {
         let Some((digits, exponent)) = text.split_once(['e', 'E']) else { return Tree::number(text) };
         let point = if digits.contains('.') { "" } else { ".0" };

@@ -80,7 +80,8 @@ fn pad(out: &mut String, indent: usize) {
     out.extend(std::iter::repeat_n(' ', indent));
 }
 
-/// Whether `text` has several lines, needs no escapes or indicators, and does not drown in its indentation.
+/// Whether to write `text` as a block scalar: it has several lines, needs no escapes or indicators, and its indentation
+/// adds at most eight times its length.
 fn fits_block(text: &str, indent: usize) -> bool {
     text.contains('\n')
         && !text.starts_with([' ', '\t', '\n'])
@@ -130,7 +131,7 @@ fn is_plain(text: &str) -> bool {
         && !is_number_or_date(text)
 }
 
-/// Errs on the side of yes: quotes do no harm.
+/// Whether YAML might read unquoted `text` as a number or a date. A false positive only adds quotes.
 fn is_number_or_date(text: &str) -> bool {
     if text == "." || !text.starts_with(|c: char| c.is_ascii_digit() || "+-.".contains(c)) {
         return false;

@@ -99,7 +99,7 @@ impl ServerTls {
         ServerTls { names_of: None, config: self.config.clone(), check_address, ..*self }
     }
 
-    /// The same acceptor, which agrees on no application protocol. Clients that can then use HTTP/1.1.
+    /// A copy of this acceptor that offers no ALPN protocol, so that clients fall back to HTTP/1.1 if they can.
     #[must_use]
     #[doc(hidden)]
     pub fn without_alpn(&self) -> ServerTls {

@@ -92,8 +92,8 @@ fn host(server: &str) -> &str {
     }
 }
 
-/// The configuration, with an empty host that no certificate matches, and the validator that each connection pairs with
-/// its own host.
+/// Builds the rustls configuration and the certificate validator. The configuration's verifier has an empty host, which
+/// no certificate matches; each connection makes its own verifier from the validator and its host.
 fn config(
     options: &TlsOptions,
     protocol: Protocol,

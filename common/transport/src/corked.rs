@@ -52,7 +52,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Corked<S> {
     fn poll_flush(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         let Corked { stream, cork } = self.get_mut();
         let outcome = cork.poll_flush(stream, context);
-        // tonic spawns the connection, so nothing can run after its poll.
+        // Wake here: tonic spawns the connection's task, so there is no hook after its poll.
         cork.owed_flush().wake_if_owed(context);
         outcome
     }

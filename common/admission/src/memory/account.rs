@@ -57,7 +57,7 @@ struct Connection {
 pub struct Reservation {
     account: Arc<Account>,
     shared: Permit,
-    /// Set if it did not fit, and came out of a [fallback](Account::fallback).
+    /// The permit of the [fallback](Account::fallback) pool, if the reservation did not fit into the main pool.
     fallback: Option<Permit>,
     awaits_client: bool,
     /// The interval in which it was made.
@@ -211,8 +211,8 @@ impl Account {
         Ok(self.wait(bytes, idle_bytes).await)
     }
 
-    /// As [`Account::reserve`], for a call that is too far along to be refused. Keep polling it: what it is granted meanwhile belongs
-    /// to no connection.
+    /// As [`Account::reserve`], for a call that is too far along to be refused. Keep polling the future: memory that is
+    /// granted between polls counts for no connection until the next poll.
     pub async fn wait(self: &Arc<Self>, bytes: usize, idle_bytes: usize) -> Reservation {
         if let Some(reservation) = self.try_reserve(bytes) {
             return reservation;
@@ -246,7 +246,8 @@ impl Account {
         self.connection.traffic.close.poll(context)
     }
 
-    /// Is ready when the call must be reset. Poll it after the call: it registers no waker before that has waited for its client.
+    /// Ready when the call must be reset. Poll the call first: this registers no waker until the call has waited for
+    /// its client.
     pub fn poll_reset(&self, context: &Context<'_>) -> Poll<()> {
         if self.id.get().is_some() { self.progress.reset.poll(context) } else { Poll::Pending }
     }
@@ -279,7 +280,8 @@ impl Account {
         self.connection.id
     }
 
-    /// For a stalled call on a connection that has `stalled_calls`.
+    /// Chooses how to end this stalled call. `stalled_calls` counts the stalled calls of its connection, this one
+    /// included.
     pub(super) fn remedy(&self, stalled_calls: usize) -> Remedy {
         // One account is the connection's own.
         let has_other_calls = Arc::strong_count(&self.connection) > 1 + stalled_calls;

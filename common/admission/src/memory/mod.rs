@@ -42,7 +42,7 @@ enum Part {
 /// The memory of one [`Part`].
 struct Pools {
     main: Arc<Pool>,
-    /// Another eighth, for reservations of medium size. A crowd of large ones can block the queue for minutes.
+    /// An extra eighth of the limit, for medium-sized reservations. Many large ones can block `main` for minutes.
     reserve: Arc<Pool>,
 }
 
@@ -68,7 +68,7 @@ pub struct Memory {
     now: AtomicU32,
     /// What the watch hub holds.
     event_bytes: AtomicUsize,
-    /// What the calls that wait for it hold meanwhile.
+    /// The bytes held by calls that are waiting for a reservation.
     waiting_bytes: AtomicUsize,
     accounts: Mutex<HashMap<u64, Weak<Account>>>,
     next_account: AtomicU64,
@@ -79,7 +79,8 @@ impl Memory {
     /// How often [`Memory::close_stalled`] must be called.
     pub const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-    /// Memory of `limit_bytes`, and as much for watch streams. Calls that wait for it hold a little more than as much again.
+    /// Creates a budget of `limit_bytes` for calls, and another of the same size for watch streams. On top of that,
+    /// calls that wait for a reservation may hold slightly more than `limit_bytes`.
     pub fn new(limit_bytes: usize, report: impl Fn(&Account, Shortage) + Send + Sync + 'static) -> Arc<Self> {
         Arc::new(Memory {
             parts: [limit_bytes; 2].map(Pools::new),
@@ -107,7 +108,7 @@ impl Memory {
         self.pools(Part::Calls).is_overdrawn()
     }
 
-    /// The bytes that can be taken for speed rather than need: half of the limit stays free.
+    /// The bytes available for optional uses that only add speed. Those must leave half of the limit free.
     pub fn spare_bytes(&self) -> usize {
         self.pools(Part::Calls).spare_bytes()
     }
@@ -138,11 +139,11 @@ impl Memory {
         id
     }
 
-    /// Counts an interval. If the next waiter cannot be served beside the stalled calls, it ends those that hold most, as many as
-    /// all waiters need.
+    /// Advances the clock by one interval. If stalled calls hold so much that the next waiter cannot be served, ends
+    /// them, largest first, until there is room for all waiters.
     pub fn close_stalled(&self) {
         self.now.fetch_add(1, Relaxed);
-        // An account that is dropped takes this lock.
+        // Release the lock before any account is dropped, because dropping an account takes it too.
         let mut accounts: Vec<_> = self.accounts.lock().values().filter_map(Weak::upgrade).collect();
         accounts.retain(|account| account.count_interval());
         let mut by_connection = HashMap::new();
@@ -161,8 +162,9 @@ impl Memory {
         }
     }
 
-    /// Most events wait for no memory, so stalled watch streams also end when they hold more than the limit. The largest message
-    /// is exempt, because a revision cannot be split: its watcher would only come back for it.
+    /// Ends stalled watch streams that together hold more than the limit. Most events are queued without waiting for
+    /// memory, so no waiter would trigger this. The largest message is not counted: a revision cannot be split, so its
+    /// watcher would only reconnect and request it again.
     fn free_for_watches(&self, stalled: &[(&Account, Remedy)], held_bytes: usize) {
         let sizes = stalled.iter().map(|(account, _)| account.event_bytes());
         let largest_bytes = sizes.clone().max().unwrap_or(0);
@@ -172,7 +174,7 @@ impl Memory {
         self.free(stalled, excess_bytes, |account| account.held_bytes() + account.event_bytes());
     }
 
-    /// Ends the calls and connections of the greatest `size`, until that adds up to `missing_bytes`.
+    /// Ends stalled calls or their connections, largest `size` first, until `missing_bytes` are freed.
     fn free(&self, stalled: &[(&Account, Remedy)], mut missing_bytes: usize, size: fn(&Account) -> usize) {
         let mut targets = HashMap::new();
         for &(account, remedy) in stalled {

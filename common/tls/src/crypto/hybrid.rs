@@ -60,7 +60,7 @@ impl ActiveKeyExchange for Offer {
         Ok([&secret, self.curve.complete(point)?.secret_bytes()].concat().into())
     }
 
-    /// Offered as a share of its own, which saves an older server a round trip.
+    /// Offers the X25519 half as a separate key share, which saves a round trip with servers that lack ML-KEM.
     fn hybrid_component(&self) -> Option<(NamedGroup, &[u8])> {
         Some((NamedGroup::X25519, self.curve.pub_key()))
     }

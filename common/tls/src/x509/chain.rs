@@ -155,7 +155,8 @@ fn issuers<'a>(pool: &'a [Certificate], child: &Certificate) -> std::vec::IntoIt
     found.into_iter()
 }
 
-/// Cross-signed authorities form loops of different certificates.
+/// Whether two certificates have the same subject, key and alternative names. This detects loops of cross-signed CAs,
+/// whose certificates otherwise differ.
 fn is_same_subject(one: &Certificate, other: &Certificate) -> bool {
     one.subject == other.subject
         && one.key.encoded == other.key.encoded

@@ -59,7 +59,7 @@ impl IpRanges {
         IpRanges(ranges)
     }
 
-    /// `None` if there are no ranges.
+    /// Whether a range contains `address`, by Go's search; `None` if there are no ranges.
     pub(super) fn contain(&self, address: IpAddr) -> Option<bool> {
         let (v4, v6) = self.0.split_at(self.0.partition_point(|range| range.start.is_ipv4()));
         let family = if address.is_ipv4() { v4 } else { v6 };

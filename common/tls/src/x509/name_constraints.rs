@@ -45,7 +45,8 @@ impl NameConstraints {
         !self.permitted.has_unknown_kind && !self.excluded.has_unknown_kind
     }
 
-    /// `contain` says whether a list has the name, or `None` if it has nothing of that kind.
+    /// Checks that a name is permitted and not excluded. `contain` returns whether a list has the name, or `None` if
+    /// the list has no names of that kind.
     fn admit(
         &self,
         kind: &'static str,

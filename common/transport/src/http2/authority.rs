@@ -60,7 +60,7 @@ impl Rewriter {
             copied = block.len() - rest.len();
             match edit {
                 Edit::Index(index) => field.write(index, &mut out),
-                // Two already make h2 refuse the request; more would only inflate the block.
+                // Drop further invalid authorities: two already make h2 refuse the request.
                 Edit::Replace if replaced == 2 => {}
                 Edit::Replace => {
                     replaced += 1;

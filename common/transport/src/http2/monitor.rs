@@ -89,7 +89,8 @@ impl SentError {
         let (code, debug_data) =
             payload.get(if head.kind == GOAWAY { 4 } else { 0 }..)?.split_first_chunk()?;
         match (head.kind, Reason::from(u32::from_be_bytes(*code))) {
-            // A call ended early or failed in its handler, or frames crossed such a reset.
+            // Not client errors: a call ended early or failed in its handler, or frames were in flight when it was
+            // reset.
             (_, Reason::NO_ERROR)
             | (RST_STREAM, Reason::CANCEL | Reason::INTERNAL_ERROR | Reason::STREAM_CLOSED) => None,
             (RST_STREAM, reason) => Some(SentError::Stream { id: head.stream, reason }),

@@ -88,7 +88,8 @@ impl Activity {
         self.0.lock().last_io = Instant::now();
     }
 
-    /// Records the outcome of a read, which gave `bytes`. One that waits fails when a header or a body is overdue.
+    /// Records a read that returned `bytes`. Turns a pending read into a timeout error if a header or a body is
+    /// overdue.
     pub(super) fn read(
         &self,
         outcome: Poll<io::Result<()>>,
@@ -119,7 +120,7 @@ impl Activity {
 }
 
 impl InProgress {
-    /// Lasts as long as the body of `response`.
+    /// Keeps the request counted as in progress until the body of `response` is dropped.
     pub(super) fn until_sent(self, response: Response<Body>) -> Response<Body> {
         if response.status() == StatusCode::SWITCHING_PROTOCOLS {
             // A WebSocket lasts as long as its connection.

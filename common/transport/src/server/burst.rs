@@ -10,7 +10,7 @@ use tokio::task::coop;
 
 const LIMIT_BYTES: usize = 64 << 10;
 
-/// Decoding so much costs one of the 128 units that tokio allows a task per poll.
+/// The message bytes that cost one unit of tokio's cooperative budget, which has 128 units per poll.
 const UNIT_BYTES: usize = 1 << 10;
 
 /// Spends tokio's budget for a message that was received. hyper's bodies do not, so a stream could run for as long as it has input.

@@ -17,8 +17,8 @@ const RESERVED: u64 = 150;
 /// The parts of that for the peer listeners and the metrics listeners.
 const PEER_RESERVE: usize = 40;
 const METRICS_RESERVE: usize = 4;
-/// The silence after which a connection may be evicted: without a whole request, and with one. Raft's streams are never
-/// silent for that long.
+/// How long a connection must be silent before it may be evicted: `IDLE_AFTER` without a complete request in progress,
+/// `STALLED_AFTER` with one. Raft's streams are never silent for that long.
 const IDLE_AFTER: Duration = Duration::from_millis(250);
 const STALLED_AFTER: Duration = Duration::from_secs(5);
 

@@ -251,7 +251,7 @@ impl Server {
             .max_buf_size(HTTP1_BUFFER_BYTES)
             // Scripts search for `Content-Type:` in this spelling.
             .title_case_headers(true)
-            // It would also close idle connections, which etcd keeps. `Activity` has the timeout.
+            // hyper's timeout would also close idle connections, which etcd keeps. `Activity` enforces ours instead.
             .header_read_timeout(None);
         builder
     }

@@ -29,7 +29,7 @@ pub(super) struct Filtered<S> {
     log: Arc<RefusalLog>,
     batch: Batch,
     activity: Activity,
-    /// About one batch, while frames are so small that a read would hold several.
+    /// Caps a read at about one batch of frames, while frames are so small that a full read would hold several batches.
     read_limit_bytes: usize,
     filter: Filter,
     /// Output of the filter, and how much of it hyper has read.

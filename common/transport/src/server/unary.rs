@@ -173,7 +173,7 @@ fn respond(frames: Frames) -> http::Response<Body> {
     response
 }
 
-/// The default capacity would take six times the memory.
+/// A map with one header and minimal capacity. The default capacity would take six times the memory.
 fn one_header(name: HeaderName, value: HeaderValue) -> HeaderMap {
     let mut headers = HeaderMap::with_capacity(1);
     headers.insert(name, value);

@@ -85,7 +85,8 @@ impl HttpBody for Outgoing {
 }
 
 impl Charge {
-    /// Moves the part of the charge that is for `data` into it, to last until its last slice is dropped.
+    /// Moves `data.len()` bytes of this charge into the returned `Bytes`. They stay charged until its last slice is
+    /// dropped.
     #[doc(hidden)]
     pub fn move_into(&self, data: Bytes) -> Bytes {
         let mut charge = self.lock();
@@ -95,8 +96,9 @@ impl Charge {
         Bytes::from_owner(Reserved { data, _reservation: reservation })
     }
 
-    /// Wraps a response that holds `buffered_bytes` now, and `working_bytes` for as long as it lasts. Each frame takes its part of the
-    /// charge along, also into a translator to JSON. Whoever produces more frames meanwhile adds them to it.
+    /// Ties this charge to a response: `buffered_bytes` for the frames that exist now, and `working_bytes` until the
+    /// response ends. Each frame carries its part of the charge with it, also through translation to JSON. A producer
+    /// of further frames must add their size to the charge.
     pub fn sending(
         self,
         mut response: Response<Body>,

@@ -60,7 +60,7 @@ impl Account {
         &self.inner
     }
 
-    /// Whether a message is worth a charge. The smallest are, once the connection has very many open calls.
+    /// Whether a message must be charged. Small messages are exempt, unless the connection has very many open calls.
     pub fn counts(&self, message_bytes: usize) -> bool {
         message_bytes >= CHARGED_BYTES || Arc::strong_count(&self.calls) > UNCHARGED_CALLS
     }
@@ -101,8 +101,8 @@ impl Account {
         self.inner.wait(bytes, idle_bytes).await.into()
     }
 
-    /// As [`Account::wait`], inside a response body. That is polled only as its client reads, so a task does the waiting, and memory
-    /// that it is granted counts as the client's until the body takes it.
+    /// As [`Account::wait`], inside a response body. A body is polled only while its client reads, so a separate task
+    /// waits for the memory. Until the body takes the reservation, it counts as waiting for the client.
     #[doc(hidden)]
     pub async fn wait_in_body(&self, bytes: usize) -> Charge {
         if let Some(charge) = self.try_reserve(bytes) {
@@ -124,8 +124,9 @@ impl Account {
         reservation.into()
     }
 
-    /// Builds a response whose `size` is known only afterwards, and reserves that. If there is no room, it drops the response,
-    /// waits for as much, and builds it again. `idle_bytes` is as for [`Account::reserve`].
+    /// Builds a response, and then reserves its `size`, which is not known in advance. If there is no room, drops the
+    /// response, waits for a reservation of that size, and builds it again. `idle_bytes` is as for
+    /// [`Account::reserve`].
     ///
     /// # Errors
     /// Those of `build`, and as [`Account::reserve`].

@@ -1,6 +1,7 @@
 //! The memory of a request, and of the copies that the member makes of it.
 //!
-//! Half of that is reserved while it arrives. The rest may overdraw the memory, so that a request waits only once.
+//! Half of the total is reserved while the request arrives. The rest may overdraw the limit, so that a request waits
+//! only once.
 
 use super::{Account, Charge, Exhausted};
 use crate::limits::server::CALL_BYTES;
