@@ -220,7 +220,7 @@ fn decode<T: Txn>(txn: T, encoded: Bytes) -> Result<T, DecodeError> {
                 level.open = Some((tag, operation, rest));
                 continue;
             }
-            // The outermost transaction is not in the list, nor is this one.
+            // `outer` lacks three levels: the outermost transaction, the current one, and the one about to be decoded.
             if outer.len() + 3 > limits::TXN_LEVELS {
                 return Err(error("transactions are nested too deeply"));
             }

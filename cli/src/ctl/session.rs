@@ -52,7 +52,8 @@ impl Session {
         Session::read(invocation, Some(Prompt::Stdio(&out)))
     }
 
-    /// [`Session::begin`] for what etcd lacks: no prompt goes to standard output, and no log line precedes an error.
+    /// [`Session::begin`] for commands that etcd lacks: no prompt goes to standard output, and no log line precedes an
+    /// error.
     pub(crate) fn begin_extension(invocation: &mut Invocation) -> Result<Self, Failure> {
         log::hide_failed_calls();
         Session::read(invocation, Some(Prompt::BesideOutput))

@@ -50,7 +50,7 @@ impl Decoder {
             self.raw(&mut page, &kv.key);
         }
         let decoded = decode(&kv.value);
-        // A comment is a document only after a marker.
+        // An encrypted value is printed as a comment, which counts as a YAML document only after `---`.
         if self.is_stream && (!self.is_first || matches!(decoded, Ok(Decoded::Encrypted(_)))) {
             line!(page, "---");
         }

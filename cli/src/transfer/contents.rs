@@ -2,7 +2,7 @@
 
 use super::{InputError, Problem, SETTLE, encoding::Decoder, rounding::Rounding};
 
-/// `--base64` holds for a whole file, so it would also decode the lines that are right.
+/// Advice for a file of mixed encodings. `--base64` applies to a whole file, so it would also decode the plain lines.
 const APART: &str = "import those lines on their own, and";
 
 #[derive(Debug, Default)]
@@ -10,7 +10,7 @@ pub(crate) struct Contents {
     pub(crate) keys: u64,
     pub(super) headers: u64,
     pub(super) ends: u64,
-    /// The sum of the counts in last lines.
+    /// The total number of keys that the exports' closing lines declare.
     pub(super) announced: Option<i64>,
     pub(super) flagged_keys: u64,
     /// Whether a key of `get -w json` in the open list, or else outside all lists, has a value. `None` before the first key.
@@ -30,13 +30,14 @@ impl Contents {
         self.has_list_without_values || self.has_value == Some(false)
     }
 
-    /// Judges a list, such as the `kvs` of one response, and returns to the keys around it.
+    /// Ends a list, such as the `kvs` of one response: records whether it lacked values, and resets `has_value` to
+    /// `outer`.
     pub(super) fn end_list(&mut self, outer: Option<bool>) {
         self.has_list_without_values = self.lacks_values();
         self.has_value = outer;
     }
 
-    /// Whether the ids that look rounded are not those of their keys' leases.
+    /// Whether the file's lease ids were rounded, so that those which look rounded cannot be trusted.
     pub(crate) fn has_rounded_leases(&self) -> bool {
         self.rounding.is_rounded()
     }

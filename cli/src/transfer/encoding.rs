@@ -48,7 +48,7 @@ impl Base64 {
 pub(super) struct Decoder {
     /// `--base64`, which overrides every format.
     pub(super) stated: Option<Base64>,
-    /// Base64 is ASCII, so this is about the fields that are text.
+    /// Evidence of text garbled by a code page. Only text fields contribute, because base64 is ASCII.
     pub(super) garbling: Garbling,
     /// Between an export's first and last line, where text that looks like base64 is not tallied.
     pub(super) is_in_export: bool,
@@ -159,7 +159,7 @@ struct Tally {
     invalid: u64,
     /// Strings that are valid base64.
     total: u64,
-    /// Those of them that text would hardly be by chance.
+    /// Valid base64 strings that are unlikely to be ordinary text.
     encoded: u64,
     /// Those that read as words, numbers or paths, and decode to noise.
     words: u64,
@@ -201,7 +201,8 @@ fn is_plain(text: &str) -> bool {
     !text.contains("//") && text.bytes().skip(1).all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'/'))
 }
 
-/// Two in five characters of base64 are capitals, and as many are small letters.
+/// Whether `text` is cased like words: no lower case at all, or at most a quarter capitals. In base64, about two in
+/// five characters are capitals, and as many are lower case.
 fn has_case_of_words(text: &str) -> bool {
     !text.bytes().any(|byte| byte.is_ascii_lowercase())
         || 4 * text.bytes().filter(u8::is_ascii_uppercase).count() <= text.len()

@@ -17,7 +17,7 @@ pub(super) struct Rounding {
 }
 
 impl Rounding {
-    /// Whether the leases that look rounded are.
+    /// Whether the lease ids that look rounded really were rounded, judging by the file's other numbers.
     pub(super) fn is_rounded(&self) -> bool {
         self.has_round_lease && (self.is_certain || !self.has_exact_number)
     }

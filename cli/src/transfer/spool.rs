@@ -51,7 +51,7 @@ impl Spool {
 
     /// Fails if a key occurs twice. Takes eight bytes of memory per key, unless the keys are sorted.
     pub(crate) fn check_unique(&mut self) -> Result<(), InputError> {
-        /// Enough that not all of them are collisions of different keys.
+        /// How many repeated hashes are checked for duplicate keys: enough that not all can be mere collisions.
         const MAX_SUSPECTS: usize = 1000;
         if self.is_ascending {
             return Ok(());

@@ -112,8 +112,8 @@ async fn restore(invocation: &mut Invocation) -> Result<(), Failure> {
     show(&invocation.out, style, &report::Reached { restored: &restored, output: &output, bump })
 }
 
-/// A revision above all that clients have seen. The time in microseconds outruns every cluster, also one that was restored
-/// before and is not in this archive.
+/// Chooses a revision above any that clients have seen. Unix time in microseconds grows faster than any cluster's
+/// revision, so it also exceeds that of an earlier restore which this archive does not cover.
 fn bumped_revision(highest: i64, now: jiff::Timestamp) -> i64 {
     const MARGIN: i64 = 1_000_000_000;
     if now.as_microsecond() > highest {

@@ -108,9 +108,10 @@ struct Sampler<'a> {
     tls: Option<Arc<ClientTls>>,
     /// Only to read a chain that `tls` has rejected. Nothing is sent through it.
     unverified: Option<Arc<ClientTls>>,
-    /// One for all members, because learners and members without a leader serve no login.
+    /// The token shared by all URLs, because learners and members without a leader serve no login.
     token: Option<String>,
-    /// Those of the URLs that do not accept it, such as the other side of a split brain; `None` if users are off there.
+    /// The tokens of URLs that reject the shared one, such as the other side of a split brain; `None` if auth is
+    /// disabled there.
     own_tokens: RefCell<HashMap<String, Option<String>>>,
 }
 
@@ -194,7 +195,7 @@ impl Sampler<'_> {
         };
         let ((mut status, members, read), page) =
             tokio::join!(calls, until(deadline, client.http_get(url, "/metrics")));
-        // Only then, because a TLS server logs a connection without a handshake.
+        // Probe the port only after a timeout, because a TLS server logs every connection without a handshake.
         if matches!(status, Err(ReadError::Timeout))
             && timeout(CONNECT_TIMEOUT, Endpoint::parse(url).is_listening()).await == Ok(true)
         {

@@ -103,7 +103,7 @@ async fn may_have_auth(client: &Client) -> Result<bool, Error> {
     match client.auth_status(AuthStatusRequest {}).await {
         Ok(auth) => Ok(auth.enabled),
         Err(Error::DeadlineExceeded) => Err(Error::DeadlineExceeded),
-        // Some releases tell only administrators, and old ones lack the call.
+        // Assume that auth is enabled: some releases answer only administrators, and old ones lack the call.
         Err(_) => Ok(true),
     }
 }

@@ -77,7 +77,7 @@ impl Step {
 pub(super) struct Planner<'a> {
     pub(super) client: &'a Client,
     policy: Policy,
-    /// Draws new ids for leases whose own were rounded, and may now be those of other leases.
+    /// Generates new ids for leases whose ids were rounded in the file, and so may collide with other leases.
     new_ids: Option<RandomState>,
 }
 

@@ -108,7 +108,7 @@ async fn ensure_lease(client: &Client, id: LeaseId, ttl: i64) -> Result<(), Erro
     }
 }
 
-/// A lease can expire during the import.
+/// Whether to retry a batch after `error`. That includes `LeaseNotFound`, because a lease can expire during the import.
 fn is_transient(error: &Error) -> bool {
     matches!(error.kind(), Some(ErrorKind::LeaseNotFound | ErrorKind::TooManyRequests))
         || matches!(error.code(), Code::Unavailable | Code::DeadlineExceeded)

@@ -11,7 +11,8 @@ use super::{
     Cluster, is_active,
 };
 
-/// A member that was forced tells the others that they were removed, and they exit. One that does not answer may be such a member.
+/// Warns that a member started with `--force-new-cluster` tells the others that they were removed, and they exit. Any
+/// member that does not answer may have been started that way.
 const FORCED: &str = "If a member was started with --force-new-cluster, first copy all data directories: when it reaches the \
                       others, they exit, and their later writes are lost.";
 
@@ -32,7 +33,7 @@ pub(super) fn check(cluster: &Cluster, report: &mut Report) {
 
 fn cluster_ids(cluster: &Cluster, report: &mut Report) {
     let evidence = cluster.evidence;
-    // An advertised URL such as localhost may lead elsewhere only from here.
+    // An advertised URL such as localhost may reach another cluster from this machine although its member is fine.
     let is_of_member_down = |url: &str| {
         cluster
             .nodes
@@ -123,7 +124,7 @@ fn committed(cluster: &Cluster) -> u64 {
     cluster.nodes.iter().filter_map(|node| Some(node.committed()?[0])).max().unwrap_or(0)
 }
 
-/// What shows that a member serves nothing, although it names a leader and is not behind.
+/// Returns the symptom if a member serves nothing, although it reports a leader and is not behind.
 fn stuck(cluster: &Cluster, node: &Node) -> Option<&'static str> {
     let [before, applied] = node.applied().filter(|_| !node.is_leaderless())?;
     let is_pending = node.values("etcd_server_proposals_pending").is_some_and(|both| !both.contains(&0.0));

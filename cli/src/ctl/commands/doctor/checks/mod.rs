@@ -123,7 +123,7 @@ impl Cluster<'_> {
         !node.answers() && self.is_connected(node) == Some(false) && !self.voters().any(follows)
     }
 
-    /// Only these notice that a leader is gone, because learners never campaign.
+    /// The voting members. Only they notice that a leader is gone, because learners never campaign.
     fn voters(&self) -> impl Iterator<Item = &Node<'_>> {
         self.nodes.iter().filter(|node| !node.is_learner())
     }

@@ -94,7 +94,8 @@ fn usage_text(node: &Node) -> Option<String> {
     ))
 }
 
-/// `is_intact` is false beside an alarm of another kind. Returns whether the remedy compacts.
+/// Reports a nearly used or exceeded quota, and returns whether the remedy compacts. `is_intact` is false if an alarm
+/// other than `NOSPACE` is active.
 fn quota(cluster: &Cluster, alarms: &[(u64, &str)], is_intact: bool, report: &mut Report) -> bool {
     let is_full = |node: &Node| usage(node).is_some_and(|(used, quota)| used / quota > NEARLY_FULL);
     let mut full: Vec<_> = cluster.nodes.iter().filter(|node| !alarms.is_empty() || is_full(node)).collect();
@@ -122,7 +123,8 @@ fn quota(cluster: &Cluster, alarms: &[(u64, &str)], is_intact: bool, report: &mu
             .note("Save the history, and discard it. Current values stay, but reads and watches of older revisions then fail.")
             .run(compaction(cluster, revision));
     }
-    // etcd serves nothing while it defragments, so the leader is last. Ours count no free pages, and need none.
+    // etcd serves nothing while it defragments, so the leader goes last. oxetcd members need no defragmentation,
+    // because their quota ignores free pages.
     full.sort_by_key(|node| node.is_leader());
     for (node, url) in
         full.iter().filter(|node| node.engine().is_none()).filter_map(|node| Some((node, node.url?)))

@@ -98,7 +98,8 @@ impl Side<'_> {
         self.views.iter().all(|view| value(view).as_ref() == Some(&first)).then_some(first)
     }
 
-    /// That of the member's process, unless it has restarted, or a gateway has passed a scrape to another member.
+    /// The start time of the member's process; `None` if it restarted between the samples, or a gateway passed a scrape
+    /// to another member.
     fn start_time(&self) -> Option<f64> {
         let id = self.constant(|view| Some(view.member_id));
         let [first, last] = [&self.probe.first, &self.probe.last].map(|sample| {
