@@ -21,7 +21,8 @@ use oxetcd_consensus::{NodeError, SnapError, WalError, replica::ReplicaError};
 use std::sync::Arc;
 use tonic::{Code, Status};
 
-// Earlier releases had these. The types now hold errors, which are only ever replaced whole.
+// Earlier releases implemented `UnwindSafe` for these types. That is still sound: the errors that they now
+// hold are only ever replaced whole.
 impl std::panic::UnwindSafe for Logins {}
 impl std::panic::UnwindSafe for Shutdown {}
 

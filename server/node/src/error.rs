@@ -135,7 +135,8 @@ pub enum Error {
     /// The cluster has `--max-learners` learners.
     #[error("etcdserver: too many learner members in cluster")]
     TooManyLearners,
-    /// A follower cannot forward a promotion that a client certificate authenticates to an official leader.
+    /// A follower cannot forward a promotion to a leader that runs etcd, because the caller has authenticated
+    /// with a client certificate.
     #[error(
         "etcdserver: the leader accepts no client certificate through a follower: send the promotion to the leader, \
          or log in with a password"
@@ -276,7 +277,8 @@ fn auth_kind(error: AuthError) -> ErrorKind {
     }
 }
 
-/// etcd sends clients other texts than it logs, with one exception.
+/// The text that etcd sends to clients for `error`. Except for `NoPasswordUser`, it differs from the text
+/// that etcd logs.
 fn auth_text(error: AuthError) -> String {
     let text = match error {
         AuthError::NoPasswordUser => return error.to_string(),

@@ -112,7 +112,8 @@ pub(crate) async fn time_to_live(
     client: ClientId,
 ) -> Result<TimeToLive, LessorError> {
     let at_other = move |leader| async move {
-        // The leader cannot tell this member's clients apart, so none may fill its queue for the lease.
+        // Forwards one key listing per client and lease at a time. The leader cannot tell this member's
+        // clients apart, so a single client could otherwise fill its queue for the lease.
         let _turn =
             if request.keys { Some(shared.admission().exclusive((client, request.id)).await) } else { None };
         let request = LeaseInternalRequest { lease_time_to_live_request: Some(request) };
@@ -262,7 +263,8 @@ async fn confirm_leadership(shared: &Shared) -> Result<(), LessorError> {
     Ok(())
 }
 
-/// Waits for a read barrier if the lease's grant may be committed but not yet applied, or its revocation is.
+/// Waits for a read barrier if the lease book may be stale: the lease is unknown, so its grant may not be
+/// applied yet, or its revocation is committed but not applied.
 async fn wait_for_grant(shared: &Shared, id: LeaseId) -> Result<(), LessorError> {
     if !shared.is_revocation_pending(id) && shared.machine().leases().lock().contains(id) {
         return Ok(());

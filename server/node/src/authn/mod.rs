@@ -69,8 +69,9 @@ impl Logins {
 
     /// The user of a valid token.
     pub(crate) fn caller(&self, token: &str, now_ms: u64) -> Option<Caller> {
-        // Not the auth store's revision, which advances before tokens are invalidated: a stale token could pair with it.
-        // Read before the token, so that the token was still valid at this revision.
+        // The auth store's own revision advances before tokens are invalidated, so it could be paired with a
+        // stale token. `self.revision` is used instead. It is read before the token is looked up, so a token
+        // that is found was still valid at this revision.
         let revision = self.revision.load(Ordering::Acquire);
         self.tokens.caller(token, revision, now_ms)
     }

@@ -18,7 +18,7 @@ pub struct Context {
     pub(crate) credentials: Option<Credentials>,
     pub(crate) client: Remote,
     pub(crate) span: Option<ParentSpan>,
-    /// That of the connection. It learns the user's name, for its reports.
+    /// The connection's memory account. It is given the user's name, for overload reports.
     pub(crate) account: Option<Arc<Account>>,
 }
 
@@ -39,7 +39,7 @@ impl Context {
         Context { credentials: None, client: Remote::Unix, span: None, account: None }
     }
 
-    /// Sets the client's address. It identifies a client without a user, where clients take turns.
+    /// Sets the client's address. The fair queues identify an anonymous client by it.
     #[must_use]
     pub fn with_client(self, client: Remote) -> Self {
         Context { client, ..self }

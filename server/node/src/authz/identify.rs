@@ -31,7 +31,7 @@ pub(crate) async fn identify(shared: &Shared, credentials: &Credentials) -> Resu
 
 async fn identify_by_token(shared: &Shared, token: &str) -> Result<Caller, AuthError> {
     if let Some(index) = SimpleTokens::index_of(token).filter(|_| shared.logins.are_simple()) {
-        // The login is the entry after that index, and may not have been applied here yet.
+        // The token holds the index before that of its login entry, which may not be applied here yet.
         let index = index.saturating_add(1);
         if index > shared.progress().applied {
             // Boxed, or the timer would enlarge the future of every request.
@@ -54,7 +54,8 @@ pub fn permissions(machine: &Machine, caller: Option<Caller>) -> Permissions<'_>
     Permissions::new(machine.auth(), caller)
 }
 
-/// Fails if users or roles have changed since `caller` was identified, and so possibly during its read.
+/// Fails if users or roles have changed since `caller` was identified: the caller may have lost its
+/// permission during its read.
 pub(crate) fn check_unchanged(machine: &Machine, caller: Option<&Caller>) -> Result<(), AuthError> {
     match caller {
         Some(caller) if machine.auth().is_enabled() && caller.revision != machine.auth().revision() => {

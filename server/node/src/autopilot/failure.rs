@@ -1,6 +1,7 @@
-//! Which failures a replacement of the member ends.
+//! Decides which fatal errors autopilot may repair by replacing the member.
 //!
-//! Not a divergence: that member may hold writes which the others lack. Nor a wrong setting, a missing permission or a full disk.
+//! A diverged member is not replaced, because it may hold writes that the others lack. Neither is a member
+//! that failed on a wrong setting, a missing permission or a full disk.
 
 use super::MemberFiles;
 use crate::{DataError, DataLoss, FatalError, MembershipError};
@@ -22,7 +23,7 @@ pub fn note_failure(config: &Config, error: &FatalError) -> bool {
     }
     let Ok(mut record) = files.load().map(Option::unwrap_or_default) else { return false };
     let is_lost = match error {
-        // An operator's restore makes a new directory, without the record.
+        // An operator's restore makes a new directory without an autopilot record, so it does not match.
         FatalError::Membership(MembershipError::DataLoss { id, kind: DataLoss::Restored }) => {
             *id == record.id
         }

@@ -29,7 +29,8 @@ pub(crate) struct MemberFiles {
     pub(super) has_log: bool,
 }
 
-/// Differs after a volume was mounted, or data was put in place or taken away.
+/// A fingerprint of the member's directories. It changes when a volume is mounted, or when data is moved in
+/// or out.
 #[derive(PartialEq, Eq)]
 pub(super) struct Stamp {
     /// The device and inode of `member`, `snap` and the WAL's directory.
@@ -49,7 +50,8 @@ impl MemberFiles {
         }
     }
 
-    /// Notes the identity of the opened data. Without autopilot an earlier record would go stale, so it is removed.
+    /// Saves the ids and the peers of the opened data in the autopilot record. Without autopilot, removes an
+    /// existing record instead, because it would go stale.
     pub(crate) fn opened(&self, config: &Config, booted: &Booted) -> Result<(), FatalError> {
         if config.features.autopilot().is_none() {
             return if self.record.exists() {
@@ -82,7 +84,8 @@ impl MemberFiles {
         Ok(serde_json::from_slice(&bytes).inspect_err(warn).ok())
     }
 
-    /// Replaces the record atomically and durably. An unchanged one needs no free space.
+    /// Replaces the record atomically and durably. An unchanged record is not written, so saving it works on
+    /// a full disk.
     pub(super) fn save(&self, record: &Record) -> Result<(), FatalError> {
         let save = || {
             let bytes = serde_json::to_vec(record)?;
@@ -100,7 +103,8 @@ impl MemberFiles {
         save().map_err(failed(&self.record))
     }
 
-    /// What the directories hold. One that cannot be listed is an error, because it may hold data.
+    /// Reports the data, the set-aside copies and the free space in the member's directories. A directory
+    /// that cannot be listed is an error, because it may hold data.
     pub(super) fn inspect(&self) -> Result<Files, FatalError> {
         make_dir(&self.member_dir).map_err(failed(&self.member_dir))?;
         let copies =
@@ -119,14 +123,15 @@ impl MemberFiles {
         Stamp { dirs, has_log: Wal::exists(&OsDisk, &self.wal_dir) }
     }
 
-    /// The free space for the database, or that of a separate WAL's volume if a new WAL does not fit there.
+    /// The free bytes on the database's volume. If the WAL's volume has no room for a new WAL, returns the
+    /// free bytes there instead.
     fn free_bytes(&self) -> u64 {
         let free =
             |dir| rustix::fs::statvfs(dir).ok().map(|disk| disk.f_bavail.saturating_mul(disk.f_frsize));
         free(&self.wal_dir).filter(|bytes| *bytes < WAL_BYTES).or_else(|| free(&self.member_dir)).unwrap_or(0)
     }
 
-    /// Whether the database can be renamed, which a link or a mount point cannot.
+    /// Whether the `snap` directory can be moved aside. A symbolic link or a mount point cannot.
     pub(super) fn can_set_aside(&self) -> bool {
         !self.snap_dir.exists() || self.is_own_dir(&self.snap_dir)
     }

@@ -12,7 +12,7 @@ use std::collections::BTreeSet;
 /// Call it once the member has published its attributes, or has learned of its removal.
 ///
 /// # Errors
-/// If it was removed, but not by an operator, so that it is to join again.
+/// If the member was removed, but not by an operator, and so must join again.
 pub(crate) async fn joined(config: &Config, shared: &Shared) -> Result<(), FatalError> {
     if shared.autopilot.is_none() {
         return Ok(());

@@ -25,7 +25,8 @@ use oxetcd_machine::Member;
 use oxetcd_metrics::Metrics;
 use std::time::{Duration, Instant};
 
-/// How long a reason for waiting holds before it is logged. Its advice would be wrong during an election.
+/// How long a reason for waiting must persist before it is logged. During an election, the advice in the
+/// message would be wrong.
 const LOG_AFTER: Duration = Duration::from_secs(3);
 /// How often a lasting wait is logged as a warning.
 const WARN_INTERVAL: Duration = Duration::from_secs(30);
@@ -67,7 +68,7 @@ fn record_action(metrics: &Metrics, action: &str, id: u64, reason: &str) {
     tracing::info!(action, member = format!("{id:x}"), reason, "autopilot acted");
 }
 
-/// Why autopilot waits.
+/// Logs why autopilot waits, at a limited rate.
 #[derive(Default)]
 struct WaitLog {
     reason: String,
@@ -76,7 +77,7 @@ struct WaitLog {
 }
 
 impl WaitLog {
-    /// An empty reason ends the wait.
+    /// Records the current reason for waiting, and logs it when due. An empty `reason` ends the wait.
     fn set(&mut self, reason: String, metrics: &Metrics) {
         let now = Instant::now();
         metrics.autopilot.waiting.set(i64::from(!reason.is_empty()));

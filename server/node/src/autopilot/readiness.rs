@@ -15,12 +15,14 @@ pub struct Unreached {
 }
 
 impl Pilot {
-    /// Fails while the peers cannot dial this member where it is listed. Restarting another could then part the two for good.
+    /// Fails while the peers cannot dial this member at its listed peer URLs. Restarting another member in
+    /// that state could disconnect the two permanently.
     pub(crate) fn check_reached(&self, shared: &Shared) -> Result<(), Unreached> {
         let members = shared.machine().members().list().iter().map(listed).collect();
         let (own, id) = (Running { members, ..Running::default() }, shared.member_id);
         let advertised = sorted(&self.config.cluster.advertise_peer);
-        // Peers without a leader also dial a moved member where it is not listed yet.
+        // Being dialed is not enough: peers without a leader also dial a moved member at its new, unlisted
+        // URLs.
         let is_listed = own.lists_at(id, &advertised) || self.answers_where_listed.load(Ordering::Relaxed);
         let is_alone = own.members.len() == 1;
         if is_alone || is_listed && own.is_reached(id, |peer| shared.peers.is_dialed_by(peer)) {

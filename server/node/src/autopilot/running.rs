@@ -22,7 +22,7 @@ use std::{
 
 /// The pause between two rounds. A healthy member lags by less.
 const PAUSE: Duration = Duration::from_secs(1);
-/// How often the leader repeats that it could replace no member.
+/// How often the leader repeats its warning that it would be unable to replace a member.
 const NO_PLACE_INTERVAL: Duration = Duration::from_secs(3600);
 
 impl Pilot {
@@ -38,7 +38,7 @@ impl Pilot {
         }
     }
 
-    /// Notes the comma-separated peer URLs of a process that applies, or has moved.
+    /// Records the comma-separated peer URLs of a process that wants to join or has moved.
     pub(crate) fn called_by(&self, urls: &str) {
         self.callers.lock().add(urls);
     }
@@ -115,7 +115,7 @@ impl Pilot {
         }
     }
 
-    /// Calls all others until the member list has this member where it is.
+    /// Announces this member's advertised peer URLs to all other members, unless the member list has them.
     async fn announce_move(&self, shared: &Shared, own: &Running) {
         let own_urls = sorted(&self.config.cluster.advertise_peer);
         if own.lists_at(shared.member_id, &own_urls) {
@@ -139,7 +139,8 @@ impl Pilot {
         }
     }
 
-    /// Carries out an action that was decided in `term` on the state `own`. Returns why it failed, or nothing.
+    /// Carries out an action that was decided in `term` on the state `own`. Returns why it failed, or else an
+    /// empty string.
     async fn act(&self, shared: &Shared, term: u64, own: &Running, action: Action) -> String {
         let (kind, id, reason) = describe(&action, &self.config);
         let acted = tokio::time::timeout(shared.limits().request_timeout, async {
@@ -193,7 +194,8 @@ fn warn_of(warning: Option<NoPlace>, warned_at: &mut Option<Instant>) {
     }
 }
 
-/// Whoever can join gets all data, so the peer listeners must not be weaker than the clients'.
+/// Whether the security settings let autopilot change the membership. Whoever can join gets all data, so if
+/// clients must authenticate, peers must too.
 fn may_change(config: &Config, has_users: bool) -> bool {
     let (client, peer) = (&config.security.client, &config.security.peer);
     // Auto TLS accepts any certificate.
@@ -209,7 +211,8 @@ async fn progress(shared: &Shared) -> BTreeMap<u64, Progress> {
     members.map(|member| of(member.id, member.matched)).collect()
 }
 
-/// Dials moved members where they are now. If all have moved, they could otherwise never elect the leader that lists them there.
+/// Points the transport at the new URLs of moved members. If all members have moved, they could otherwise
+/// never elect the leader that would update the member list.
 fn redirect(shared: &Shared, own: &Running, answers: &[Answer]) {
     for Answer { report, .. } in answers.iter().filter(|answer| answer.is_direct()) {
         let is_member = report.running.as_ref().is_some_and(|seen| seen.cluster_id == own.cluster_id);

@@ -1,4 +1,4 @@
-//! The rounds of a process without usable data, until it has a place in a cluster.
+//! The autopilot loop of a process without usable data, which runs until it can found or join a cluster.
 
 use super::{
     MemberFiles, WaitLog,
@@ -25,7 +25,7 @@ const PAUSE: Duration = Duration::from_millis(250);
 /// A process that waits for a cluster. Its peer listeners must serve [`WaitingRoom::report`] meanwhile.
 pub struct WaitingRoom {
     files: MemberFiles,
-    /// Of the directories that the applicant was told about.
+    /// The fingerprint of the directories when they were inspected for the applicant.
     stamp: Stamp,
     /// Why its data is unusable, if it has any.
     fault: Option<String>,
@@ -38,13 +38,15 @@ pub struct WaitingRoom {
 
 /// How a wait has ended.
 pub(crate) enum Outcome {
-    /// The record holds a seat and any old data is set aside, or that data is to be tried again.
+    /// The member can open its data directory. Either the record holds a seat and any old data is set aside,
+    /// or the old data is to be tried again.
     Open,
-    /// The data directory is another one now, and must be looked at anew.
+    /// The data directory changed during the wait, and must be inspected again.
     DirectoryChanged,
 }
 
-/// The place that the member has taken, if its log may not be complete yet.
+/// The ids and the member list of the seat that autopilot has recorded. There is one only while the member's
+/// log may still be incomplete.
 pub(crate) fn joining(config: &Config) -> Result<Option<Joining>, FatalError> {
     let seat = MemberFiles::of(config).load()?.and_then(|record| record.seat);
     Ok(seat.map(|seat| Joining {
@@ -56,7 +58,7 @@ pub(crate) fn joining(config: &Config) -> Result<Option<Joining>, FatalError> {
 }
 
 impl WaitingRoom {
-    /// `None` if the member can open its data.
+    /// Creates the waiting room; `None` if the member can open its data without waiting.
     pub(crate) fn enter(config: &Config, metrics: &Arc<Metrics>) -> Result<Option<Arc<Self>>, FatalError> {
         let (files, founders) = (MemberFiles::of(config), founders(config)?);
         let record = files.load()?;
@@ -124,7 +126,7 @@ impl WaitingRoom {
             let record = self.record();
             let urls = scout.urls(&contacts, &record);
             let (answers, failures) = survey(client, &urls).await;
-            // Right before any step, which would overwrite the record on a volume that was mounted meanwhile.
+            // Checked right before acting: a step would overwrite the record on a newly mounted volume.
             if self.files.stamp() != self.stamp {
                 tracing::info!("the data dir has changed while autopilot waited; reading it again");
                 return Ok(Outcome::DirectoryChanged);
@@ -191,7 +193,7 @@ fn fresh_id() -> u64 {
     rand::random_range(1..u64::MAX)
 }
 
-/// Adds the ignored answers and the failed requests to a wait that they may cause.
+/// Formats `wait`. Appends the ignored answers and the failed requests if they may be its cause.
 fn describe(wait: &Wait, strangers: &[Stranger], failures: &[String]) -> String {
     let mut text = wait.to_string();
     if matches!(wait, Wait::Founding | Wait::Applied | Wait::Held(_)) {

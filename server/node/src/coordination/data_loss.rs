@@ -48,7 +48,7 @@ pub struct Returning {
 }
 
 impl Returning {
-    /// Reads them from the opened data.
+    /// Reads the identity and position from the opened data.
     pub fn new(booted: &Booted) -> Self {
         Returning {
             id: booted.member_id,
@@ -72,7 +72,8 @@ impl Returning {
             let patience = if self.members.len() < 2 { limit + GRACE } else { Duration::MAX };
             let lists = tokio::time::timeout(patience, ask_for_lists(client, &others, limit)).await;
             let lists = lists.unwrap_or_default();
-            // Autopilot's ids are random, so a restore never has those of the cluster that still runs.
+            // Autopilot's ids are random, so a restored member never has the ids of the cluster that still
+            // runs. The member is looked for by name instead.
             let mut others =
                 lists.iter().filter(|list| list.cluster_id != self.cluster_id).flat_map(|list| &list.members);
             let is_listed = others.any(|its| its.name == config.member.name && !its.client_urls.is_empty());

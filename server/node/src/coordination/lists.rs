@@ -131,7 +131,7 @@ fn find(name: &str, expected: &[(String, Vec<String>)], members: &[Member]) -> R
         let matches = |urls: &[String], member: &Member| {
             BTreeSet::from_iter(urls) == BTreeSet::from_iter(&member.peer_urls)
         };
-        // Only URLs without a literal match cost a look-up.
+        // DNS is queried only for URLs that have no literal match.
         let by_address = || {
             let addresses = resolved(&member.peer_urls)?;
             let mut unmatched =

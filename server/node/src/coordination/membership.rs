@@ -136,8 +136,9 @@ pub(crate) async fn promote_here(shared: &Shared, id: u64) -> Option<Result<Vec<
     Some(outcome)
 }
 
-/// A client certificate cannot be forwarded. So the leader only checks that the learner is ready, and this member
-/// proposes the change. `None` when the request to the leader must be retried.
+/// Promotes a learner for a caller that has only a client certificate, which cannot be forwarded. The leader
+/// just checks that the learner is ready, and this member proposes the change. Returns `None` when the
+/// request to the leader must be retried.
 async fn promote_without_token(shared: &Shared, leader: u64, id: u64) -> Option<Result<Vec<Member>, Error>> {
     let reply = shared.ask(leader, PeerRequest::get(&format!("{PROMOTABLE}{id}"))).await.ok()?;
     match reply.status {
@@ -170,7 +171,7 @@ async fn forward_promotion(
     shared.ask(leader, request).await.ok()
 }
 
-/// `None` when the request to the leader must be retried.
+/// Parses the leader's response to a forwarded promotion; `None` when the request must be retried.
 fn promotion_outcome(reply: &PeerResponse) -> Option<Result<Vec<Member>, Error>> {
     match reply.status {
         StatusCode::OK => {

@@ -74,8 +74,9 @@ async fn once(shared: &Shared, name: &str, client_urls: &[String]) -> Result<(),
     shared.submit(request)?.await.map(drop)
 }
 
-/// Whether a member that is down may still run a release that reads only the v2 form. etcd 3.7 crashes on that form, so it takes
-/// a version that the members have really reported.
+/// Whether to publish by a v2 request, because a member that is down may run a release that reads no other
+/// form. etcd 3.7 crashes on a v2 request, so the provisional cluster version, which no member has reported,
+/// does not count.
 fn needs_v2(cluster_version: Option<Version>, has_member_without_v2: bool) -> bool {
     cluster_version.is_some_and(|version| version != PROVISIONAL && version < OLDEST_MEMBER)
         && !has_member_without_v2

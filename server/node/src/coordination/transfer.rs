@@ -41,7 +41,8 @@ pub(crate) async fn transfer(member: &Shared, to: u64, timeout: Duration) -> Res
     Ok(())
 }
 
-/// Makes another voter lead, if this member does, because it is about to stop. Returns the time of the transfer.
+/// Transfers leadership to another voter before shutdown, if this member leads. Returns the instant of the
+/// transfer.
 pub async fn hand_over_before_stopping(member: &Shared, timeout: Duration) -> Option<Instant> {
     let local = format!("{:x}", member.header().member_id);
     let status = tokio::time::timeout(timeout, member.replication()).await.ok().flatten()?;

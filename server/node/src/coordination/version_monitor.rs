@@ -152,7 +152,8 @@ pub(super) async fn versions(shared: &Shared) -> Option<Vec<Version>> {
     versions.chain([own]).collect()
 }
 
-/// A leader passes its `term`: once deposed, it must not replace the version that its successor has set.
+/// Proposes a new cluster version. A leader passes its `term`, so that once deposed it cannot overwrite the
+/// version that its successor has set.
 async fn set(shared: &Shared, (major, minor): Version, term: Option<u64>) -> Result<(), Error> {
     let ver = format!("{major}.{minor}.0");
     tracing::info!("cluster-version" = ver, "setting the cluster version");

@@ -14,7 +14,7 @@ use std::{
     sync::{Arc, OnceLock},
 };
 
-/// What the methods below lend.
+/// The lazily created budget and scheduler that the methods below return references to.
 #[derive(Default)]
 pub(crate) struct Wrappers(OnceLock<(Arc<Budget>, Arc<Scheduler>)>);
 

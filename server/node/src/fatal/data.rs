@@ -64,7 +64,7 @@ pub enum DataError {
     SnapshotBehind { path: PathBuf, applied: u64, index: u64 },
     #[error(transparent)]
     V2Store(#[from] oxetcd_v2::DecodeError),
-    /// The failed read's own error goes to its client, so only the message is kept.
+    /// A read found the database damaged. The error itself goes to the client, so only its message is kept.
     #[error("member {id:x} cannot read its database: {message}. {}", replace_member(*id))]
     Damaged { id: u64, message: String },
     #[error("{} needs {needed} bytes of disk space, and the device has {free}", path.display())]

@@ -29,7 +29,7 @@ impl Deferred {
         Some(Box::new(Deferred { machine: machine.clone(), ranges }))
     }
 
-    /// Adds their results to the transaction's response.
+    /// Runs the deferred reads, and adds their results to the transaction's response.
     pub(super) async fn complete(
         mut self: Box<Self>,
         shared: &Arc<Shared>,
@@ -106,7 +106,8 @@ impl Reread {
     }
 }
 
-/// The transaction has been applied, so an error must not suggest otherwise.
+/// Converts the error of a deferred read. The transaction has been applied, so an error that would look like
+/// a rejection becomes a timeout, which leaves the outcome open.
 fn failed(shared: &Shared, error: StoreError) -> Error {
     if error.is_deterministic() { Error::Timeout } else { shared.read_failed(error) }
 }

@@ -1,8 +1,9 @@
 //! Encodes the events of a watch reply with their previous values, part by part. It holds nothing per event, because many watchers
 //! may be sending the same large revision.
 //!
-//! While memory is short, a part may end within an event, whose previous value is then read again for the next one. A crowd of slow
-//! watchers would otherwise hold a long record each, and the others wait for them.
+//! While memory is short, a part may end within an event, whose previous value is then read again for the
+//! next one. Otherwise many slow watchers could each hold a large record, and starve the other watchers of
+//! memory.
 
 use bytes::Bytes;
 use oxetcd_api::Event;
@@ -12,11 +13,11 @@ use std::sync::Arc;
 
 /// A part of this size comes out of its connection's allowance, and so waits for no other client.
 pub(super) const SMALL_PART_BYTES: usize = 48 << 10;
-/// The size of a part while memory is spare. It exists twice while it is encoded.
+/// The size of a part while there is spare memory. Encoding a part takes twice its size.
 const LARGE_PART_BYTES: usize = 1 << 20;
 /// A part is freed in buffers of this size.
 const BUFFER_BYTES: usize = 64 << 10;
-/// At least the tags and lengths of an event.
+/// An upper bound on the protobuf tags and length prefixes of one event, in bytes.
 const FRAMING_BYTES: usize = 24;
 /// Events that are measured between two pauses.
 const MEASURED_EVENTS: usize = 512;
@@ -27,19 +28,21 @@ pub(super) struct EventReader {
     pub(super) previous: Arc<PreviousReader>,
     /// The first event that is not read yet.
     next: usize,
-    /// What earlier parts had of that event.
+    /// The bytes of event `next` that earlier parts already contained.
     taken_len: usize,
     pub(super) remaining_len: usize,
     longest_len: usize,
 }
 
-/// As in etcd, a creation has no previous value, even if its transaction has deleted the key before.
+/// The length of the previous record of `event`. As in etcd, a creation has no previous value, even if its
+/// transaction has deleted the key before.
 pub(super) fn previous_len(previous: &PreviousReader, event: &Event) -> Option<usize> {
     if event.created { None } else { previous.record_len(event) }
 }
 
 impl EventReader {
-    /// Also returns `frames`, which carry `events`, each with the length of its share. Reads only the index.
+    /// Creates the reader. Also returns the frames that carry `events`, each with the encoded length of its
+    /// events. Reads only the key index.
     pub(super) fn open(
         events: EventSet,
         mut frames: Frames,
@@ -79,7 +82,7 @@ impl EventReader {
         let (mut buffers, mut open) = (Vec::new(), Vec::new());
         for (at, (event, record)) in events.iter().zip(self.previous.read(&events, pause)?).enumerate() {
             Frame::encode_event(event, record.as_ref().filter(|_| !event.created), &mut open);
-            // Only an event that is alone in its part can exceed that.
+            // Splits an event that exceeds `max_bytes`. Such an event is always alone in its part.
             let start = std::mem::take(&mut self.taken_len);
             if open.len() - start > max_bytes {
                 self.taken_len = start + max_bytes;

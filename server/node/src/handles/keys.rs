@@ -95,7 +95,8 @@ impl Keys<'_> {
         check::delete_range(&request)?;
         let mut span = spans::delete_range(context.span.as_ref(), &request);
         if request.prev_kv && !request.range_end.is_empty() {
-            // Only a transaction can defer the previous values, and still have the permission to read them checked.
+            // Runs the deletion as a transaction: only that form can defer reading the previous values and
+            // still have the read permission checked.
             let mut txn = TxnRequest::default().and_then(request.clone());
             if let deferred @ Some(_) = Deferred::take(self.0, &mut txn) {
                 // Boxed to keep the future of every deletion small.
@@ -169,13 +170,14 @@ impl Keys<'_> {
         previous_len::of_put(self.0.machine().store(), request)
     }
 
-    /// The same for the deletion of a single key.
+    /// The size of the previous value that the deletion of a single key would return now, in bytes.
     #[doc(hidden)]
     pub fn previous_len_of_delete(self, request: &DeleteRangeRequest) -> usize {
         previous_len::of_delete(self.0.machine().store(), request)
     }
 
-    /// The same for the single keys of a transaction.
+    /// The size of the previous values that a transaction's single-key writes would return or write again
+    /// now, in bytes.
     #[doc(hidden)]
     pub fn previous_len_of_txn(self, request: &TxnRequest) -> usize {
         previous_len::of_txn(self.0.machine().store(), request)
@@ -197,7 +199,7 @@ impl Keys<'_> {
     }
 }
 
-/// Only long reads need it, so it is made late.
+/// Builds the fair-queue identity lazily; only long reads queue.
 fn client_of(caller: Option<Caller>, context: &Context) -> impl FnOnce() -> Client {
     move || Client::new(caller.as_ref(), context.client)
 }

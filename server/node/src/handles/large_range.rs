@@ -23,14 +23,14 @@ pub(crate) struct Cursor {
     source: Source,
     /// The size of a small part.
     pub(super) part_bytes: usize,
-    /// The size of a part in spare memory.
+    /// The size of a part while there is spare memory.
     pub(super) large_part_bytes: usize,
     pub(super) charge: Option<oxetcd_transport::server::Charge>,
     pub(super) is_of_write: bool,
 }
 
 enum Source {
-    /// The segments are of this machine's store.
+    /// The remaining segments, and the state machine whose store they read.
     Store(Arc<Machine>, VecDeque<Segment>),
     Spool(Spool),
 }
@@ -97,7 +97,7 @@ fn read_segments(
 }
 
 impl RangeRemainder {
-    /// All of `segments`, which are of `machine`'s store.
+    /// Creates a remainder that covers all of `segments`, which read from `machine`'s store.
     pub(super) fn new(
         shared: &Arc<Shared>,
         client: Client,
@@ -128,7 +128,7 @@ impl RangeRemainder {
         }
     }
 
-    /// The memory that it holds for them, in bytes.
+    /// The memory that this reader holds for the remaining records, in bytes.
     pub fn working_bytes(&self) -> usize {
         match &self.0.source {
             Source::Store(_, segments) => segments.iter().map(Segment::buffered_len).sum(),
@@ -162,7 +162,8 @@ impl RangeRemainder {
         .await
     }
 
-    /// Moves the rest to a file, which releases its revision. Nothing changes if the disk has no room.
+    /// Writes the remaining records to a spool file, which unpins their revision. Nothing changes if the disk
+    /// has no room.
     pub(super) async fn spool(self) -> Result<Self, Error> {
         let len = self.encoded_len();
         let spooled = self.in_background(move |cursor, pause| {

@@ -32,7 +32,7 @@ const INLINE_ITEMS: usize = 1000;
 const CHECKS_PER_TURN: usize = 512;
 /// The memory for sorting and encoding one lease of a list.
 const LISTED_LEASE_BYTES: usize = 32;
-/// The same for one key of a lease, without the two copies of the key itself.
+/// The memory for sorting and encoding one key of a lease, not counting the two copies of the key itself.
 const LISTED_KEY_BYTES: usize = 64;
 
 /// Grants, renews and revokes leases. With auth enabled, clients' requests need an authenticated user.
@@ -79,7 +79,8 @@ impl Leases<'_> {
         if let Some(caller) = context.require_user(self.0).await? {
             self.check_keys(caller, id, Access::Write).await?;
         }
-        // Read first: the lease was alive at this revision, but may not be at a later one.
+        // The header is read before the renewal: the lease was then alive at the header's revision, but may
+        // not be at a later one.
         let header = self.0.complete_header(None);
         let ttl = match lessor::renew(self.0, id).await {
             Err(LessorError::NotFound) => 0,
@@ -95,7 +96,8 @@ impl Leases<'_> {
         request: LeaseTimeToLiveRequest,
     ) -> Result<LeaseTimeToLiveResponse, Error> {
         let caller = context.require_user(self.0).await?;
-        // Not the token's revision: as in etcd, an administrator's older token is accepted here.
+        // Uses the current auth revision, not the token's: as in etcd, an administrator's older token is
+        // accepted.
         let checked_at = self.0.machine().auth().revision();
         if let Some(caller) = caller.as_ref().filter(|_| request.keys) {
             self.check_keys(caller.clone(), request.id, Access::Read).await?;
@@ -132,7 +134,7 @@ impl Leases<'_> {
     pub async fn sort_bytes_of_keys(self, context: &Context, id: LeaseId) -> Result<usize, Error> {
         let caller = context.require_user(self.0).await?;
         let client = Client::new(caller.as_ref(), context.client);
-        // A caller without the permission gets no thread and no memory.
+        // Checked first, so that an unauthorized caller cannot occupy a thread or reserve memory.
         if let Some(caller) = caller {
             self.check_keys(caller, id, Access::Read).await?;
         }
@@ -192,7 +194,8 @@ impl Leases<'_> {
         read::in_background(self.0, client, |shared, pause| Ok(work(shared, pause))).await
     }
 
-    /// Checks the caller's access to the keys of a lease. It stays on the async worker, where a renewal waits for no other read.
+    /// Checks the caller's access to the keys of a lease. The check runs on the async worker, so that a
+    /// renewal never queues behind long reads.
     async fn check_keys(self, caller: Caller, id: LeaseId, access: Access) -> Result<(), AuthError> {
         let machine = self.0.machine();
         let permissions = authz::permissions(&machine, Some(caller));

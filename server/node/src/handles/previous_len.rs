@@ -1,4 +1,5 @@
-//! The previous values of single keys that a write will return or write again. They can be far larger than its request, and cannot be read later.
+//! Measures the previous values that single-key writes will return or write again. These values can be far
+//! larger than the request, and reading them cannot be deferred.
 
 use oxetcd_api::etcdserverpb::{DeleteRangeRequest, PutRequest, TxnRequest, request_op::Request};
 use oxetcd_mvcc::Store;
@@ -12,7 +13,7 @@ pub(super) fn of_delete(store: &Store, delete: &DeleteRangeRequest) -> usize {
     if delete.prev_kv && delete.range_end.is_empty() { store.record_len(&delete.key) } else { 0 }
 }
 
-/// That of the larger branch.
+/// The total size of the previous values in the larger branch of `txn`, in bytes.
 pub(super) fn of_txn(store: &Store, txn: &TxnRequest) -> usize {
     let branches = [&txn.success, &txn.failure].map(|branch| {
         let lengths = branch.iter().map(|operation| match &operation.request {

@@ -1,7 +1,7 @@
 //! The read path: barrier, permission check, read, second permission check, metrics.
 //!
-//! A read is judged by its work, not by its form. It starts on the async worker with the budget [`INLINE`]. If that runs
-//! out, it is dropped and repeated [in the background](in_background).
+//! Whether a read is long is found by trying it. Every read starts on the async worker with the budget
+//! [`INLINE`]. If that runs out, it is dropped and repeated [in the background](in_background).
 
 use crate::{
     Error,
@@ -43,8 +43,9 @@ pub(super) trait Outcome {
     }
 }
 
-/// Runs `work` on a background thread when it is `client`'s turn. `work` gets the function to call between its batches,
-/// and must hold no lock then: other reads run meanwhile, and it ends there if the caller has gone.
+/// Runs `work` on a background thread when it is `client`'s turn. `work` must call the given pause function
+/// between batches, with no lock held. That function lets other reads run, and ends `work` if the caller was
+/// cancelled.
 pub(super) async fn in_background<T: Send + 'static>(
     shared: &Arc<Shared>,
     client: &Client,

@@ -23,7 +23,7 @@ const PREV_KVS: u32 = 3;
 /// A section of an encoded response.
 pub(super) enum Segment {
     Encoded(Bytes),
-    /// With the function that makes a repeated field of each part.
+    /// Unread records, and the function that encodes each part of them as a repeated field.
     Records(Box<RangeReader>, fn(EncodedKvs) -> Vec<Bytes>),
     Events(Box<EventReader>),
 }

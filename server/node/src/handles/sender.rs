@@ -15,13 +15,15 @@ use tokio::{
 
 /// A response that is not read for this long ends.
 pub(super) const UNREAD_TIMEOUT: Duration = Duration::from_secs(600);
-/// The same for a read that holds back a compaction, because the disk has no room for its spool file.
+/// The shorter timeout for an unread response that holds back a compaction, because the disk has no room for
+/// its spool file.
 const UNSPOOLED_TIMEOUT: Duration = Duration::from_secs(10);
 /// How often a wait for the client is interrupted to check for a compaction.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 impl RangeRemainder {
-    /// Adds the records that are read but not yet sent to `charge`, which is that of their response.
+    /// Sets the response's memory charge. Records count against it from when they are read until they are
+    /// sent.
     #[must_use]
     pub fn charged_to(mut self, charge: Option<Charge>) -> Self {
         self.0.charge = charge;
@@ -51,15 +53,15 @@ impl RangeRemainder {
 
 struct Sending<E> {
     sender: Sender<Result<Vec<Bytes>, E>>,
-    /// Records that are read, and part of the response's charge.
+    /// Records that were read but not yet sent. They count against the response's charge.
     ready: VecDeque<Bytes>,
-    /// For what the remainder holds itself, such as the order of a sort.
+    /// The reservation for the remainder's working memory, such as the order of a sort.
     held: Option<Reservation>,
     may_spool: bool,
 }
 
 impl<E> Sending<E> {
-    /// Returns the last buffers.
+    /// Sends the remainder part by part. Returns the last buffers and `suffix`, for the caller to send.
     async fn run(mut self, mut remainder: RangeRemainder, suffix: Bytes) -> Result<Vec<Bytes>, Error> {
         while remainder.encoded_len() > 0 {
             remainder = self.wait_for_client(remainder).await?;
@@ -106,7 +108,9 @@ impl<E> Sending<E> {
         if let Some(held) = &mut self.held {
             let (account, held_bytes) = (held.account().clone(), held.bytes());
             max_bytes = max_bytes.min(account.spare_bytes()).max(part_bytes);
-            // No call may wait for memory while it holds some that its client cannot free. One that holds much overdraws instead.
+            // A call must not wait for memory while it holds some that its client cannot free by reading. So
+            // a small reservation is released before the wait, and a call with a large one overdraws the
+            // budget instead of waiting.
             reserved = Some(if held_bytes < part_bytes {
                 held.resize(0);
                 account.wait(max_bytes, held_bytes).await

@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 /// Smaller sorts need no reservation.
 pub(super) const SMALL_BYTES: usize = 64 << 10;
-/// What measuring one range may do on an async worker: about as many keys as a small sort has.
+/// The budget for measuring one range on an async worker: about as many keys as a small sort has.
 const MEASURING: Budget = Budget::of_records(50);
 
 impl Keys<'_> {
@@ -41,7 +41,7 @@ impl Keys<'_> {
             if !ranges.is_empty() {
                 check::txn(request, self.0.limits().max_txn_ops)?;
             }
-            // They run one after the other.
+            // The sorts run in sequence, so each one's peak adds only to what the earlier ones keep.
             let mut kept_bytes = 0;
             for range in ranges {
                 // Boxed to keep the future of every transaction small.
@@ -59,8 +59,8 @@ impl Keys<'_> {
         if size.is_some_and(|size| size.peak_bytes < SMALL_BYTES) || check::range(request).is_err() {
             return Ok(SortSize::default());
         }
-        // A caller without the permission gets no thread, no memory and no size. The request itself reports the error, because
-        // only that waits for recent changes of users.
+        // An unauthorized caller must not occupy a thread, reserve memory or learn the size. The error is
+        // left to the request itself, which unlike this check waits for recent auth changes.
         let Ok(caller) = context.caller(self.0).await else { return Ok(SortSize::default()) };
         if authz::permissions(&self.0.machine(), caller.clone()).range(request).is_err() {
             return Ok(SortSize::default());
@@ -77,7 +77,8 @@ impl Keys<'_> {
         if size.peak_bytes < SMALL_BYTES {
             return Ok(SortSize::default());
         }
-        // The reservation becomes that of the response, without another wait.
+        // Includes the beginning of the response, which then takes over the reservation without waiting
+        // again.
         size.peak_bytes += size.unread_bytes.min(large_range::beginning_bytes(self.0, size.longest_bytes));
         Ok(size)
     }
@@ -88,7 +89,7 @@ impl Keys<'_> {
     }
 }
 
-/// Both branches of a nested transaction count.
+/// Collects the sorted ranges in `operations`, including both branches of nested transactions.
 fn collect_sorted<'a>(operations: &'a [RequestOp], ranges: &mut Vec<&'a RangeRequest>) {
     for operation in operations {
         match &operation.request {

@@ -1,4 +1,4 @@
-//! Executes a transaction that only reads, and holds the response of any.
+//! Executes read-only transactions, and defines the partly encoded response of all transactions.
 
 use super::{
     deferred::Reread,

@@ -136,7 +136,7 @@ impl Users<'_> {
             let applied =
                 write(self.0, &Context::default(), 0, &mut None, entry!(authenticate: login)).await?;
             let Response::Login { token, revision } = applied else { return Err(Error::UnexpectedResponse) };
-            // Otherwise the password may have changed since it was verified.
+            // If the auth revision has moved, the password may have changed, so it is verified again.
             if revision == verified_at {
                 let token = logins.issue(name, token, revision)?;
                 return Ok(pb::AuthenticateResponse { header: self.0.complete_header(None), token });

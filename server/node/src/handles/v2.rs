@@ -12,9 +12,9 @@ use oxetcd_machine::Response;
 use oxetcd_v2::{Event, Sink, Stats, V2Error, Watch, WatchId};
 use std::{sync::Arc, time::Duration};
 
-/// Larger reads leave the async workers.
+/// Reads above this size run on a background thread.
 const INLINE_BYTES: usize = 32 << 10;
-/// How long an async worker waits for the tree to read it.
+/// How long a read on an async worker waits for the v2 tree's lock.
 const MAX_LOCK_WAIT: Duration = Duration::from_micros(500);
 
 /// The v2 store, by its full paths. It authorizes nothing: v2 keeps its users in this very store, so the protocol
@@ -36,7 +36,7 @@ impl V2<'_> {
         encode: impl FnOnce(Event) -> T + Send + 'static,
     ) -> Result<T, Error> {
         let machine = Arc::clone(&self.0.machine());
-        // A tree that is locked may be locked by a large write.
+        // The wait is bounded, because a large write may hold the lock.
         let small = machine.v2().try_lock_for(MAX_LOCK_WAIT).and_then(|mut tree| {
             (!tree.get_exceeds(path, recursive, INLINE_BYTES))
                 .then(|| tree.get(path, recursive, unix_nanos()))

@@ -24,7 +24,8 @@ pub(super) async fn write(
     quota::check(shared, quota_bytes).await?;
     let caller = context.caller(shared).await?;
     let proposal = shared.submit(entry().by(caller))?;
-    // A call that is cancelled frees its memory, but its entry stays in the log.
+    // A cancelled call frees its memory, but its entry stays in the log. So on cancellation the entry is
+    // charged to the account, until it is applied or times out.
     let cancelled = scopeguard::guard((proposal.id, proposal.entry_bytes), |(id, bytes)| {
         context.account.iter().for_each(|account| shared.waiters.keep(id, account.charge(bytes)));
     });

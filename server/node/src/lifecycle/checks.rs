@@ -85,7 +85,7 @@ pub fn check_initial_cluster(config: &Config) -> Result<(), FatalError> {
         return Ok(());
     }
     match config.cluster.state {
-        // A member that is not listed joins.
+        // With autopilot, a member that `--initial-cluster` does not list is valid: it joins.
         _ if config.features.autopilot().is_some() => config.cluster.members()?,
         ClusterState::New => config.cluster.members_for_bootstrap(&config.member.name)?,
         ClusterState::Existing => config.cluster.members_for_join(&config.member.name)?,

@@ -151,7 +151,7 @@ impl RunningNode {
             spawn_blocking(move || threads.join()).await.unwrap_or_else(|error| Err(error.into())).err();
         archiving::finish(shared).await;
         let metrics = shared.metrics.clone();
-        // It may wait for the collector.
+        // Stopping the tracer may block on the trace collector.
         let _ = spawn_blocking(move || metrics.traces.stop()).await;
         shared.shutdown.stop();
         shared.peers.stop();
@@ -173,7 +173,7 @@ impl RunningNode {
         shutdown.failure().map(FatalError::Failed).or(self.panic.take()).map_or(Ok(()), Err)
     }
 
-    /// Raft itself gives a transferee one election timeout.
+    /// How long to wait for a leadership transfer. Raft itself gives the transferee one election timeout.
     fn transfer_timeout(&self) -> Duration {
         self.config.raft.election_timeout() * 3 / 2
     }

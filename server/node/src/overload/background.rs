@@ -29,7 +29,8 @@ const NICE_REQUEST: i32 = 5;
 /// An idle thread of the pool exits after this time, and gives up its memory.
 const KEEP_ALIVE: Duration = Duration::from_millis(500);
 
-/// Only its blocking threads are used. Those of the member's runtime must keep their priority.
+/// The pool of background threads: a runtime of which only the blocking threads are used. It is separate from
+/// the member's runtime, whose threads must keep their priority.
 static POOL: LazyLock<Option<Runtime>> = LazyLock::new(|| {
     let mut pool = Builder::new_current_thread();
     pool.thread_name("background").thread_keep_alive(KEEP_ALIVE);
@@ -77,8 +78,9 @@ pub async fn on_thread<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'sta
     catch_unwind(AssertUnwindSafe(|| pool.spawn_blocking(work))).ok()?.await.ok()
 }
 
-/// As [`on_thread`], but `work` ends early when this future is dropped: the function that it gets then unwinds the thread. It
-/// must call that only where it holds no lock and has changed no shared state.
+/// As [`on_thread`], but `work` can end early. It is given a function that unwinds the thread if this future
+/// has been dropped. `work` must call that function only where it holds no lock and has changed no shared
+/// state.
 pub(crate) async fn cancellable<T: Send + 'static>(
     work: impl FnOnce(&dyn Fn()) -> T + Send + 'static,
 ) -> Option<T> {
@@ -86,7 +88,7 @@ pub(crate) async fn cancellable<T: Send + 'static>(
     let watched = Arc::downgrade(&caller);
     let end_if_cancelled = move || {
         if cfg!(panic = "unwind") && watched.strong_count() == 0 {
-            // Unlike a panic, it is not reported.
+            // Unlike `panic!`, this does not run the panic hook.
             resume_unwind(Box::new(()));
         }
     };

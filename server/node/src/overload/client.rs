@@ -1,4 +1,4 @@
-//! Who takes turns on the threads, and the reports of those who were held back.
+//! A client's identity in the fair queue for threads, and the reporting of throttled clients.
 
 use oxetcd_admission::{Account, ClientId, Shortage};
 use oxetcd_auth::Caller;
@@ -29,13 +29,14 @@ impl Client {
         Client { id, user: user.map(Arc::from), remote }
     }
 
-    /// A client that has turns of its own under `name`.
+    /// A client that is identified by `name` and `remote`, and so queues apart from its connection.
     pub(crate) fn named(name: impl std::hash::Hash, remote: Remote) -> Self {
         Client { id: ClientId::of((name, remote)), user: None, remote }
     }
 }
 
-/// Names the clients that are held back. Only the log has their users, because the metrics need no login.
+/// Logs and counts throttled clients. User names appear only in the log, because the metrics can be read
+/// without authentication.
 pub(super) struct Reporter {
     metrics: Arc<Metrics>,
     /// By reason: when it was last logged, and the number of events since.

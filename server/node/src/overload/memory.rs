@@ -11,12 +11,12 @@ const DEFAULT_DIVISOR: u64 = 4;
 const FALLBACK_BYTES: u64 = 1 << 30;
 /// A smaller budget is raised to this.
 const MIN_BYTES: u64 = 16 << 20;
-/// A larger write buffer or event queue only adds delay.
+/// The cap on the write buffer and on queued events. More would only add delay.
 const MAX_QUEUE_BYTES: usize = 256 << 20;
 /// The budget that justifies one more async worker and one more thread for long reads. Between them, they keep several
 /// megabytes in buffers and in the allocator's per-thread heaps.
 const BYTES_PER_THREAD: usize = 32 << 20;
-/// With fewer, one slow request would stop all others.
+/// The minimum number of threads. With fewer, one slow request would block all others.
 const MIN_THREADS: usize = 2;
 
 /// The number of async workers for clients. Tokio's own variable overrides it.
@@ -25,7 +25,8 @@ pub fn async_workers(config: &Config) -> usize {
     given.unwrap_or_else(|| MemoryBudget::of(config).threads()).max(MIN_THREADS)
 }
 
-/// The capacity of the cache of an external database's records. Only the default yields to the budget.
+/// The capacity of the cache of an external database's records. The memory budget caps the default, but not a
+/// configured size.
 pub fn datastore_cache_bytes(config: &Config) -> u64 {
     let datastore = config.datastore();
     let is_chosen =
@@ -93,7 +94,8 @@ impl MemoryBudget {
         self.connections_bytes()
     }
 
-    /// The most that the sorts of one request may take: the container of which the budget is the default share, without that share.
+    /// The most memory that the sorts of one request may take. The default budget is a quarter of the
+    /// available memory, and this is the other three quarters.
     pub(crate) fn max_sort_bytes(self) -> usize {
         self.total_bytes * (DEFAULT_DIVISOR as usize - 1)
     }
@@ -122,7 +124,7 @@ fn available_bytes(read: &dyn Fn(&Path) -> Option<String>) -> Option<u64> {
         kib.checked_mul(1024)
     });
     let files = limit_files(&text("/proc/self/cgroup"), &text("/proc/self/mountinfo"));
-    // No limit reads `max` in version 2, and is a huge number in version 1.
+    // An unlimited cgroup shows `max` in cgroup v2, and a huge number in v1.
     files.iter().filter_map(|file| read(file)?.trim().parse().ok()).chain(physical).min()
 }
 

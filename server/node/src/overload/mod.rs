@@ -29,7 +29,7 @@ pub struct Admission {
     pub(crate) memory: MemoryBudget,
     /// The part of `memory` for client connections.
     pub(crate) connections: Arc<Memory>,
-    /// What the spool files of responses hold together.
+    /// The total size of the responses' spool files.
     pub(crate) spooled_bytes: Arc<AtomicU64>,
     threads: Arc<Threads>,
     exclusive: Mutex<HashMap<ClientId, Weak<tokio::sync::Mutex<()>>>>,

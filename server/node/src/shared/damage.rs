@@ -54,7 +54,8 @@ pub(crate) fn is_store_damage(error: &StoreError) -> bool {
     }
 }
 
-/// Running out of descriptors, memory or reader slots is transient, and clients can cause it.
+/// Whether `error` means that the database is damaged. Running out of descriptors, memory or reader slots
+/// does not: that is transient, and clients can cause it.
 pub(crate) fn is_engine_damage(error: &EngineError) -> bool {
     match error {
         error if error.is_unavailable() => false,

@@ -1,4 +1,5 @@
-//! Hashes of the store, each of which reads all of it: which are computed, and how callers share them.
+//! Decides which hashes of the store are computed, and lets callers share them. Each hash reads the whole
+//! store.
 //!
 //! Callers that ask for the same records share one *running* scan, which ends when the last of them has gone. No result is
 //! remembered, because a later check must read the disk again to find new damage.
@@ -24,9 +25,11 @@ use tokio::sync::Semaphore;
 
 /// A store up to this size is read in about a second even from a slow disk, so no check is put off or left out for its cost.
 const SMALL_STORE_BYTES: u64 = 128 << 20;
-/// Scans at once. They have permits of their own, so that snapshots and defragmentations never wait for them.
+/// The most concurrent scans. Scans have permits of their own, so that snapshots and defragmentations never
+/// wait for them.
 const SCANS: usize = 2;
-/// Compactions that are hashed after a peer has asked for such a hash. A leader that checks them keeps asking.
+/// How many further compactions are hashed after a peer has asked for a compaction's hash. A leader that
+/// checks these hashes keeps asking, which resets the count.
 const HASHED_ON_REQUEST: u8 = 10;
 
 /// The hashes, and the store's revision.
@@ -78,8 +81,8 @@ impl Shared {
         self.size().in_use_bytes <= SMALL_STORE_BYTES
     }
 
-    /// Whether this member hashes its compactions of its own accord. Only then does it ask others for theirs, or they would
-    /// keep each other scanning for ever.
+    /// Whether this member hashes its compactions without being asked by a peer. Only such a member asks
+    /// others for their hashes; otherwise members would keep each other scanning forever.
     pub(crate) fn wants_compaction_hashes(&self) -> bool {
         self.hashing.is_compact_check_requested || self.has_small_store()
     }
@@ -113,7 +116,8 @@ impl Shared {
         let is_cached = machine.store().compaction_hashes().iter().any(|hash| hash.revision == revision);
         let reads_records = is_current || (revision >= compacted.max(1) && !is_cached);
         let scan = || self.clone().run_hash(machine.clone(), revision, reads_records);
-        // These callers want the store's revision as of their own call.
+        // A request that needs no scan is not shared: its caller wants the store's revision as of its own
+        // call.
         if !reads_records {
             return scan().await;
         }
@@ -121,7 +125,7 @@ impl Shared {
         match self.hashing.share(scope, scan().map_err(Arc::new).boxed()).await.map_err(Arc::into_inner) {
             Ok((hashes, revision_at_start)) => Ok((hashes, revision_at_start.max(current))),
             Err(Some(error)) => Err(error),
-            // Another caller gets the error, which cannot be cloned.
+            // Another caller takes the shared error, which cannot be cloned, so this one scans again.
             Err(None) => scan().await,
         }
     }

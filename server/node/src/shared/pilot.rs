@@ -10,7 +10,7 @@ use std::{
 };
 use tokio_util::sync::CancellationToken;
 
-/// How long a caller's URL is asked after its last call, and how many are kept.
+/// How long a caller's URL is still polled after its last call, and how many URLs are kept.
 const CALLER_LIFETIME: Duration = Duration::from_secs(15);
 const MAX_CALLERS: usize = 64;
 
@@ -20,9 +20,9 @@ pub(crate) struct Pilot {
     pub(crate) began: Instant,
     pub(crate) disk: Mutex<DiskMonitor>,
     pub(crate) callers: Mutex<Callers>,
-    /// Why it makes no change although one is due.
+    /// Why autopilot is holding back a change that is due.
     pub(crate) hold: Mutex<String>,
-    /// Whether its listed peer URLs lead to it although it advertises others, as of the last round.
+    /// Whether this member answered at its listed peer URLs in the last round, although it advertises others.
     pub(crate) answers_where_listed: AtomicBool,
     /// Whether the leader promotes learners by itself. A learner assumes so until it has asked.
     pub(crate) leader_promotes: AtomicBool,

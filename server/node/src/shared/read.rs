@@ -27,7 +27,8 @@ impl Shared {
     /// before the call.
     pub(crate) fn read_barrier(&self) -> ReadBarrier {
         let is_local = self.position.sole_leader.load(Ordering::Acquire);
-        // In etcd a sleep at these points stalls reads too, and its suite relies on that to keep histories checkable.
+        // Goes through the log while these failpoints are set. In etcd a sleep there stalls reads too, and
+        // its robustness suite relies on that to keep histories checkable.
         #[cfg(feature = "failpoints")]
         let is_local =
             is_local && !["raftBeforeSave", "raftAfterSave"].into_iter().any(oxetcd_failpoints::is_set);
@@ -170,7 +171,7 @@ impl Shared {
 pub(crate) enum ReadBarrier {
     /// Nothing to wait for.
     Ready,
-    /// The external database is away.
+    /// The external database is unavailable.
     Unavailable,
     /// Resolves when the read may proceed.
     Waiting(oneshot::Receiver<()>),

@@ -20,7 +20,7 @@ const LEASE_REVOKE_FIELD: u32 = 9;
 pub(crate) struct Revocations(Mutex<HashMap<LeaseId, u64>>);
 
 impl Revocations {
-    /// Notes those among `entries`, and forgets those up to the index `applied`.
+    /// Records the revocations among `entries`, and forgets those up to the index `applied`.
     pub(crate) fn commit(&self, entries: &[Entry], applied: u64) {
         let mut pending = self.0.lock();
         pending.retain(|_, index| *index > applied);
@@ -36,7 +36,8 @@ impl Revocations {
     }
 }
 
-/// Skips all other fields, because the log loop must not spend time on decoding large requests.
+/// The lease that an encoded request revokes, if any. Skips all other fields, because the log loop must not
+/// spend time on decoding large requests.
 fn revoked_lease(mut request: &[u8]) -> Option<LeaseId> {
     while !request.is_empty() {
         let (field, wire_type) = decode_key(&mut request).ok()?;

@@ -16,7 +16,8 @@ impl Sink for Shared {
             Committed::Entries(entries) => (entries.last().map_or(0, |entry| entry.index), &entries[..]),
             Committed::Snapshot(snapshot) => (snapshot.index, &[][..]),
         };
-        // First: a removed member keeps its clients until it has applied what it knows to be committed.
+        // Stored before `update_peers` can signal this member's removal: a removed member keeps its clients
+        // until it has applied this index.
         self.position.committed.store(last, Ordering::Relaxed);
         self.position.unapplied_bytes.fetch_add(Entry::total_bytes(entries), Ordering::Relaxed);
         if self.has_datastore() {

@@ -31,14 +31,14 @@ pub(crate) struct Position {
     pub(crate) applied: AtomicU64,
     /// The size of the entries that are committed and not yet applied.
     pub(crate) unapplied_bytes: AtomicUsize,
-    /// The revocations among them; only on an external database.
+    /// The lease revocations that are committed and not yet applied; only on an external database.
     pub(crate) revocations: super::revocations::Revocations,
     /// Set while this member leads and is the only member: every acknowledged write has then been applied
     /// here, and a linearizable read has nothing to wait for.
     pub(crate) sole_leader: AtomicBool,
-    /// Set while the external database is away.
+    /// Set while the external database is unavailable.
     pub(crate) is_unavailable: AtomicBool,
-    /// Set while this member cannot write to it, even if its leader can.
+    /// Set while this member cannot write to the external database, even if its leader can.
     pub(crate) is_detached: AtomicBool,
     /// Whether this member is a learner.
     pub(crate) learner: AtomicBool,
@@ -71,7 +71,8 @@ pub struct Shared {
     pub(crate) downgrade_saved: AtomicBool,
     /// The metrics.
     pub metrics: Arc<Metrics>,
-    /// Uploads the applied entries, with `--archive-url`; and the file that keeps the rest at a stop.
+    /// With `--archive-url`: the archiver, and the file in which a stopping member saves the entries that are
+    /// not uploaded yet.
     pub(crate) archiver: Option<(Arc<oxetcd_archive::Archiver>, std::path::PathBuf)>,
     /// With `--autopilot`.
     pub(crate) autopilot: Option<super::Pilot>,
@@ -141,7 +142,8 @@ impl Shared {
     /// Logs and counts it if the member list and raft's configuration disagree. Call it between turns of the apply loop.
     pub(crate) fn check_membership(&self) {
         let machine = self.machine.load();
-        // In term 1 a founder's configuration has all founders before its list has. Other reads report a failing engine.
+        // Skips term 1, in which raft's configuration has all initial members before the member list does.
+        // Engine errors are ignored here, because other reads report them.
         if self.has_datastore() || machine.applied().is_ok_and(|applied| applied.term <= 1) {
             return;
         }

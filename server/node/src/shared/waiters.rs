@@ -22,7 +22,7 @@ struct Waiter {
     /// A client's write, which need not enter the log once the client has gone.
     is_cancellable: bool,
     answer: oneshot::Sender<Settled>,
-    /// For the entry, once its call no longer holds any memory.
+    /// The entry's memory, which is kept here after its call was cancelled.
     reservation: Option<Box<Reservation>>,
 }
 

@@ -32,7 +32,8 @@ pub(crate) fn run(shared: &Shared) -> oxetcd_storage::Result<()> {
         .inspect_err(|error| tracing::warn!(%error, "failed to defragment"))
 }
 
-/// Defragments if the member is still full. Records deleted from between others leave their pages in use.
+/// Defragments if the member still has no room in its quota. A compaction that deletes scattered records
+/// leaves their pages in use.
 pub(crate) fn if_still_full(shared: &Shared, data_dir: &Path) {
     let in_use_bytes = shared.size().in_use_bytes;
     if shared.has_datastore()

@@ -83,7 +83,7 @@ pub(crate) fn lease_config(config: &Config) -> LeaseConfig {
     LeaseConfig { min_ttl_s, ..LeaseConfig::default() }
 }
 
-/// Gives another log the messages of peers.
+/// Wraps the transport's host, so that a log other than raft can receive the peers' messages.
 type WrapHost = Box<dyn FnOnce(MemberHost) -> Arc<dyn PeerHost>>;
 
 /// The components of a member.

@@ -25,11 +25,14 @@ use std::{
 
 /// The most entries per turn. A turn blocks the commit loop.
 const TURN_LIMIT: usize = 512;
-/// A turn also ends once it has put so much, which the size of its entries does not tell: a put may keep the stored value.
+/// A turn also ends once it has put this many bytes. The size of its entries is no measure of that, because a
+/// put with `ignore_value` writes the stored value again.
 const TURN_BYTES: u64 = 4 << 20;
-/// And after an entry that took so long, so that a response waits for no more than one such entry behind it.
+/// A turn also ends after an entry that took this long, so that a response waits for at most one slow entry
+/// after its own.
 const TURN_ENTRY_TIME: Duration = Duration::from_millis(1);
-/// A remote engine has a backlog of its own, so applying waits for it at this many bytes at the latest.
+/// The cap on the write buffer with a remote engine, which has a backlog of its own. Beyond it, applying
+/// waits.
 const REMOTE_PENDING_LIMIT_BYTES: usize = 64 << 20;
 /// The log is notified after this many applied entries, so that it can free them.
 const NOTIFY_AFTER: u64 = 256;
@@ -118,7 +121,7 @@ impl ApplyLoop {
             self.compactions.run(&machine, compaction);
         }
         shared.compacted.send_if_modified(|done| std::mem::replace(done, compacted.max(*done)) < compacted);
-        // Before reads are released: they pair their tokens with this revision.
+        // Publishes the auth revision before reads are released, because they pair their tokens with it.
         shared.logins.replaced(machine.auth().revision());
         shared.position.applied.store(applied, Ordering::Release);
         shared.applied_waits.reached(applied);
@@ -225,7 +228,8 @@ impl ApplyLoop {
         if !changed.is_empty() {
             shared.check_membership();
         }
-        // Before waiters are woken: a removed member then fails every pending proposal.
+        // Answers the proposers before the applied index is announced: at that point a removed member fails
+        // every pending proposal.
         for (id, outcome) in changed {
             shared.waiters.answer(id, outcome);
         }

@@ -48,7 +48,7 @@ pub(crate) fn open(
 ) -> Result<Option<(Arc<Archiver>, PathBuf)>, SettingError> {
     let tail_file = config.member.data_dir.join("member/snap/archive.tail");
     let Some(Settings { store, options, unreadable }) = settings(config)? else {
-        // It holds values, and nothing else would ever remove it.
+        // Archiving is off. A leftover tail file holds clients' values, and nothing else would remove it.
         let _ = std::fs::remove_file(tail_file);
         return Ok(None);
     };
@@ -81,7 +81,8 @@ pub(crate) async fn start(shared: &Arc<Shared>) -> Result<(), FatalError> {
     Ok(())
 }
 
-/// Uploads the rest, after the apply loop has ended, and keeps what the store has not taken.
+/// Uploads the remaining entries, and saves those that could not be uploaded in the tail file. Call it after
+/// the apply loop has ended.
 pub(crate) async fn finish(shared: &Shared) {
     if let Some((archiver, tail_file)) = shared.archiver.clone() {
         let (machine, has_datastore) = (shared.machine.load_full(), shared.has_datastore());

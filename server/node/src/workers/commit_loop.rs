@@ -84,9 +84,9 @@ impl Worker {
         let buffer = machine.buffer();
         // No sync is needed: after a power loss the entries are replayed from the log.
         buffer.commit(Durability::Buffered)?;
-        // Hashes, snapshots and compactions commit too.
+        // The metric counts all commits, including those of hashes, snapshots and compactions.
         let commits = self.shared.metrics.disk.backend_commit.get_sample_count();
-        // A remote engine's total shrinks later, when the leader deletes the records.
+        // A remote engine is always measured: it shrinks later, when the leader deletes the records.
         if std::mem::replace(&mut self.measured_commits, commits) != commits
             || buffer.engine().remote().is_some()
         {

@@ -125,7 +125,8 @@ impl Worker {
         loop {
             match self.queue.recv_deadline(end) {
                 Ok(job) => {
-                    // After a crash, a start could not tell that this one has not begun.
+                    // Updates the index cache although this compaction is only queued: after a crash, the
+                    // member could not tell that it had not begun.
                     self.cache(IndexCaching::before_compaction);
                     self.waiting.push_back(job);
                 }

@@ -12,7 +12,8 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// After a crash, a start reads about so many bytes or revisions of records at most.
+/// The cache is updated once it lags by this many bytes or revisions, which bounds what a start after a crash
+/// must read.
 const UNCACHED_BYTES: u64 = 256 << 20;
 const UNCACHED_REVISIONS: i64 = 500_000;
 /// The pause after an attempt that has failed.
@@ -24,7 +25,7 @@ pub(super) struct IndexCaching {
     /// The store's count of bytes at the last update; `None` before the first.
     put_bytes: Option<u64>,
     retry_at: Instant,
-    /// The number of defragmentations that the file is newer than.
+    /// The number of defragmentations that the cache file already reflects.
     defragmentations: u64,
 }
 
@@ -62,7 +63,7 @@ impl IndexCaching {
         }
     }
 
-    /// A compaction beyond the cache's revision would make it useless.
+    /// Updates an existing cache, because a compaction beyond the cache's revision would make it useless.
     pub(super) fn before_compaction(&mut self, shared: &Shared) {
         if self.cache.coverage(shared.machine().store()).is_some() {
             self.write(shared, IndexCache::update);
@@ -79,7 +80,8 @@ impl IndexCaching {
         }
     }
 
-    /// A defragmentation rids the database of deleted keys. Their names must not live on in the cache.
+    /// Rewrites the cache after a defragmentation. That erases deleted keys from the database, and their
+    /// names must not survive in the cache.
     fn follow_defragmentation(&mut self, shared: &Shared) {
         let count = shared.metrics.disk.backend_defrag.get_sample_count();
         if std::mem::replace(&mut self.defragmentations, count) != count {
@@ -87,7 +89,7 @@ impl IndexCaching {
         }
     }
 
-    /// Call it when the last entry is applied.
+    /// Updates the cache at shutdown. Call it after the last entry is applied.
     pub(super) fn stop(&mut self, shared: &Shared) {
         self.follow_defragmentation(shared);
         self.write(shared, IndexCache::update);
@@ -134,7 +136,8 @@ fn check_in_background(shared: &Arc<Shared>, check: IndexCheck) -> io::Result<()
             Ok(false) => {}
             Err(error) => {
                 shared.check_read(&error);
-                // It cannot run on after a passing error either: its free pages would never be reused.
+                // A transient error stops the member too: without a complete check, the database's free pages
+                // would never be reused.
                 if !shared.shutdown.is_over() {
                     shared.shutdown.fail(error);
                 }

@@ -84,11 +84,12 @@ impl LeaseLoop {
         };
         let leads = caught_up && self.leads_in(self.shared.leadership.seen(), seen.term);
         let (shared, extend_ms) = (self.shared.clone(), self.extend_ms);
-        // It sorts all leases, which heartbeats must not wait for.
+        // Promotion sorts all leases, so it runs on another thread, where it does not delay heartbeats.
         let promote = move || {
             let machine = shared.machine.load();
             let are_valid = shared.checkpoints_leases && machine.checkpoints_count_in(seen.term);
-            // Locked until they are proposed: a renewal cancels a checkpoint, and must follow it in the log.
+            // The book stays locked until the checkpoints are proposed: a renewal clears a checkpoint, and
+            // that entry must follow the checkpoint in the log.
             let mut book = machine.leases().lock();
             let repeated = book.promote_and_checkpoint(shared.clock.now_ms(), extend_ms, are_valid);
             for part in repeated.chunks(CHECKPOINTS_PER_ENTRY) {
@@ -134,7 +135,8 @@ impl LeaseLoop {
         if !self.shared.checkpoints_leases {
             return;
         }
-        // Locked until it is proposed: a renewal cancels the checkpoint, and must follow it in the log.
+        // The book stays locked until the checkpoints are proposed: a renewal clears a checkpoint, and that
+        // entry must follow the checkpoint in the log.
         let mut book = machine.leases().lock();
         let due = book.checkpoint_due(now_ms, CHECKPOINTS_PER_ENTRY);
         if !due.is_empty() {
@@ -152,7 +154,7 @@ impl LeaseLoop {
     }
 }
 
-/// Does not wait for the result: a lost proposal is retried in a later round.
+/// Proposes `request` in `term` without waiting for the result. A lost proposal is retried in a later round.
 fn propose(shared: &Shared, request: InternalRaftRequest, term: u64) {
     if let Err(error) = shared.submit_in_term(request, term) {
         tracing::warn!(%error, "failed to propose a lease revocation or checkpoint");

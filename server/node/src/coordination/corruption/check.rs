@@ -69,9 +69,10 @@ async fn check_all_data(shared: &Arc<Shared>) {
 
 async fn compare_all_data(member: &Arc<Shared>) -> Result<(), Error> {
     let revision = member.machine().store().revision();
-    // At the compacted revision only "the current one" reads the records, instead of returning the compaction's hash.
+    // A request for the compacted revision would return the compaction's cached hash. Revision 0, which means
+    // the current one, forces a scan of the records.
     let own_revision = if revision == member.machine().store().compacted() { 0 } else { revision };
-    // All members scan at once. Hashes with a compaction between their starts could not be compared.
+    // All members scan concurrently: a compaction between two scans would make their hashes incomparable.
     let (own, mut asked) =
         tokio::join!(member.hash_in_background(own_revision), ask_all(member, revision, Wait::WhileAlive));
     let (own, _) = own?;

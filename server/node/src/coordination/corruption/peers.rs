@@ -64,7 +64,7 @@ pub(super) const NO_RECORDS: i64 = -1;
 
 /// How long a comparison in the background may hold back a compaction. Kubernetes compacts at this interval.
 const COMPACTION_DELAY: Duration = Duration::from_secs(300);
-/// How often such a comparison looks whether it should go on.
+/// How often a background comparison checks for a compaction, and probes the peers.
 const POLL_INTERVAL: Duration = Duration::from_secs(10);
 /// A peer that fails this many probes in a row is not waited for.
 const FAILED_PROBES: usize = 3;
@@ -73,12 +73,14 @@ const FAILED_PROBES: usize = 3;
 #[derive(Clone, Copy)]
 pub(super) enum Wait {
     AtMost(Duration),
-    /// As long as it answers other requests: the time of a scan grows with the store.
+    /// For as long as the peer answers probes. No fixed timeout fits, because a scan's time grows with the
+    /// store.
     WhileAlive,
 }
 
 impl Asked {
-    /// Reports etcd's hash in place of one that [matches](HashPair::matches) `own`.
+    /// If the peer's hash [matches](HashPair::matches) `own`, replaces it by `own.etcd.hash`, so that hashes
+    /// can be compared for equality.
     pub(super) fn normalize(&mut self, own: HashPair) {
         if let Ok(sample) = &mut self.answer
             && own.matches(sample.hash)
@@ -88,7 +90,8 @@ impl Asked {
     }
 }
 
-/// Runs a comparison, but drops it, and with it the scans on all members, once they have delayed a compaction for too long.
+/// Runs `comparison`. Returns `None` once it has delayed a compaction by `COMPACTION_DELAY`; that cancels the
+/// scans on all members.
 pub(super) async fn yielding_to_compaction<T>(
     member: &Shared,
     comparison: impl Future<Output = T>,
@@ -159,7 +162,8 @@ pub(crate) async fn has_lost_revision(
         && sample(client, peer, &request).await.is_ok_and(is_behind)
 }
 
-/// It must carry no `User-Agent`: by that our members know to respond with [`HashPair::legacy`].
+/// Builds the request for a peer's hash at `revision`. It must carry no `User-Agent`: the header's absence
+/// tells an oxetcd peer to respond with [`HashPair::legacy`].
 fn hash_request(cluster_id: u64, revision: i64) -> PeerRequest {
     let body = format!("{{\"revision\":{revision}}}");
     PeerRequest::get("/members/hashkv").with_body("application/json", body).within_cluster(cluster_id)

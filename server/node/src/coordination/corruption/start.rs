@@ -94,7 +94,7 @@ impl StartCheck {
         let mut pause = PAUSE;
         loop {
             sleep(pause).await;
-            // A store that takes longer than its compactions allow would do so again.
+            // A check that timed out for a compaction is not retried: it would time out again.
             let Some(decided) = yielding_to_compaction(&self.member, self.decide()).await else { return };
             match decided {
                 Ok(true) => return tracing::info!("finished the repeated initial corruption check"),
@@ -122,7 +122,7 @@ impl StartCheck {
         MembershipError::Diverged { id: self.member.member_id, evidence: Divergence::NoMajority }.into()
     }
 
-    /// Runs a round, and more for a while if it is disputed.
+    /// Runs a round of comparisons, and repeats it for up to `DISPUTE_TIMEOUT` while the result is disputed.
     async fn settle(&self) -> AtStart {
         let deadline = Instant::now() + DISPUTE_TIMEOUT;
         loop {
@@ -143,7 +143,8 @@ impl StartCheck {
         }
         let reached = self.member.machine().store().revision();
         let hashed_at = if self.compares_hashes { reached } else { NO_RECORDS };
-        // It runs while the peers scan. If it finds damage it stops the member; other errors only make the round inconclusive.
+        // The local scan runs while the peers scan. If it finds damage it stops the member; other errors only
+        // make the round inconclusive.
         let own = self
             .member
             .hash_in_background(hashed_at)

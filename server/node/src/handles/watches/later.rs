@@ -12,7 +12,7 @@ use std::{
 };
 use tokio::sync::mpsc;
 
-/// A frame, and what takes the place of its events, if anything.
+/// A frame, and the source of its events if they are read while it is sent.
 pub(super) type Message = (Frame, Option<LaterEvents>);
 
 /// The encoded events of one message. Take all of them before those of the next message.
@@ -25,7 +25,7 @@ pub struct LaterEvents {
 pub(super) struct Feed {
     ready: VecDeque<Bytes>,
     parts: Option<mpsc::Receiver<Result<Vec<Bytes>, Error>>>,
-    /// For the parts that are read, and not yet in `ready`.
+    /// The memory charge for the parts that were read, but are not yet in `ready`.
     charge: Option<Charge>,
 }
 
@@ -39,7 +39,7 @@ impl Feed {
         Feed { ready: VecDeque::new(), parts: Some(parts), charge }
     }
 
-    /// Gives each frame its length of the feed.
+    /// Pairs each frame with a reader for its share of the feed, whose length `frames` gives.
     pub(super) fn divide(self, frames: Vec<(Frame, usize)>) -> Vec<Message> {
         let feed = Arc::new(Mutex::new(self));
         let message =

@@ -54,8 +54,8 @@ impl Watches<'_> {
         self.0.hub.get().and_then(Weak::upgrade).is_some_and(|hub| hub.is_overdrawn())
     }
 
-    /// Opens a stream that serves `requests`. Their end leaves the watchers running; an error in them ends the stream.
-    /// When `closing` is cancelled, the stream ends with [`Error::Stopped`].
+    /// Opens a stream that serves `requests`. When `requests` ends, the watchers keep running; when it yields
+    /// an error, the stream ends. When `closing` is cancelled, the stream ends with [`Error::Stopped`].
     pub fn open<E: 'static>(
         self,
         context: Context,
@@ -92,14 +92,14 @@ pub struct WatchStream {
     session: Arc<Session>,
     header: Header,
     limit_bytes: usize,
-    /// Taken from the queue, and permitted.
+    /// Replies that were taken from the queue and have passed the permission check.
     replies: VecDeque<WatchReply>,
     lookups: Lookups,
     /// The remaining messages of the reply that is being sent.
     frames: Option<Frames>,
-    /// The same for a reply that lacked previous values.
+    /// The remaining messages of a reply whose previous values had to be looked up.
     looked_up: std::vec::IntoIter<Message>,
-    /// That of the first of `replies`.
+    /// The running lookup of previous values for the first of `replies`.
     lookup: Option<Pending>,
     ended: bool,
     meter: WatchMeter,

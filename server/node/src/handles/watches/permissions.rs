@@ -114,7 +114,7 @@ impl Permissions {
         let state = auth_state(&machine);
         let Watchers { allowed, users, revoked } = watchers;
         for (user, checked) in users.iter_mut().filter(|_| state & 1 == 1) {
-            // A deleted user has no revision, which differs from all that it had.
+            // A deleted user counts as revision 0, which differs from every revision that it had.
             let revision = Some(machine.auth().rights_revision(user).unwrap_or(0));
             if std::mem::replace(checked, revision) == revision {
                 continue;
@@ -128,7 +128,7 @@ impl Permissions {
                 }
                 !denied
             });
-            // A check that auth's being disabled let pass must be repeated.
+            // If auth was disabled meanwhile, the check passed trivially, and must be repeated.
             if auth_state(&machine) != state {
                 *checked = None;
             }

@@ -28,7 +28,8 @@ use std::{collections::VecDeque, sync::Arc};
 const LOOKUPS_PER_TURN: usize = 128;
 /// A stream reads up to this much on its worker, and without a reservation.
 const SHORT_BYTES: usize = 64 << 10;
-/// The limits of shared values: the events of one read of the history, and one value of the largest usual size.
+/// The limits up to which previous values are shared: as many events as one read of the history returns, and
+/// as many bytes as the largest usual value.
 const SHARED_EVENTS: usize = 1024;
 const SHARED_BYTES: usize = 2 << 20;
 
@@ -49,7 +50,7 @@ pub(super) struct Lookups {
 
 impl Lookups {
     pub(super) fn new(shared: Arc<Shared>, context: &Context) -> Self {
-        // A client of its own, so that events do not wait for the connection's reads.
+        // A separate fair-queue identity, so that events do not queue behind the connection's reads.
         let client = Client::named("watch", context.client);
         Lookups {
             shared,
@@ -147,7 +148,7 @@ struct Lookup {
     reply: WatchReply,
     events: EventSet,
     frames: Frames,
-    /// That of the first event.
+    /// The revision of the first event.
     revision: i64,
     /// See [`Lookups::plan_prefetch`].
     ahead: Vec<Event>,
@@ -189,7 +190,8 @@ impl Lookup {
         !self.is_in_parts || (bytes <= SHARED_BYTES && self.events.can_keep_previous(bytes))
     }
 
-    /// Chooses the way only now: other streams may have filled the hub while this one waited for a thread.
+    /// Reads the previous values, or only measures them if they are private and large. Sharing is decided
+    /// only now, because other streams may have filled the hub while this one waited for a thread.
     fn read(&self, bytes: usize, pause: &dyn Fn()) -> oxetcd_mvcc::Result<Outcome> {
         if self.may_share(bytes) {
             self.reply.look_up_previous_with(|events| self.previous.read(events, pause))?;

@@ -28,7 +28,7 @@ pub(crate) struct Calls {
 /// How a call has ended.
 pub(super) enum Outcome {
     Completed(Response),
-    /// With the reason, if the cluster is halted.
+    /// The database was checked. Holds the reason if the cluster is halted.
     Verified(Option<String>),
 }
 
@@ -131,7 +131,7 @@ impl Calls {
             .any(|lane| lane.has_failed || lane.began.is_some_and(|began| began.elapsed() > limit))
     }
 
-    /// A leader works, so earlier failures no longer matter.
+    /// Clears the lanes' failures. Called while there is a leader, when they no longer matter.
     pub(super) fn forget_failures(&mut self) {
         self.lanes.iter_mut().for_each(|lane| lane.has_failed = false);
     }

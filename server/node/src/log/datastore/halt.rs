@@ -1,5 +1,6 @@
-//! Marks a database that has lost commits, when a member stops for another reason. Otherwise a supervisor would restart
-//! the member, which would then serve the older state as if nothing were lost.
+//! Checks for lost commits when a member stops for another reason, and if there are any, marks the cluster as
+//! halted in the database. Otherwise a supervisor would restart the member, which would then serve the older
+//! state as if nothing were lost.
 
 use crate::{DatastoreError, FatalError, log::Read};
 use oxetcd_datastore::{Evidence, LogStore, Replica, Severity, Stop};
@@ -7,12 +8,13 @@ use oxetcd_storage_cached::Error as EngineError;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 
-/// How long a member that the database has stopped keeps trying, and the pause between attempts.
+/// How long a stopping member retries the rollback check, and the pause between attempts.
 const PATIENCE: Duration = Duration::from_secs(10);
 const RETRY_DELAY: Duration = Duration::from_millis(200);
 
-/// Checks the log once more before the member stops, and halts the cluster after a rollback. Returns why the member stops.
-/// This takes at most `limit`, unless the database is the cause of `failure`: then that time begins with `stopped`.
+/// Checks the log once more before the member stops, and halts the cluster after a rollback. Returns why the
+/// member stops. This takes at most `limit`, unless the database is the cause of `failure`: then `limit`
+/// counts from when `stopped` resolves.
 pub(super) async fn if_rolled_back(
     store: &dyn LogStore,
     replica: &Replica<Read>,
@@ -23,7 +25,7 @@ pub(super) async fn if_rolled_back(
     let (mut evidence, mut reason) = (replica.evidence(), replica.rollback().to_string());
     let mut has_gone_back = false;
     match &failure {
-        // The mark has committed.
+        // The database already records the halt.
         Some(FatalError::Datastore(
             DatastoreError::Halted(_) | DatastoreError::Protocol(Stop::RolledBack { .. }),
         )) => {
@@ -58,8 +60,9 @@ pub(super) async fn if_rolled_back(
     failure
 }
 
-/// Tries for [`PATIENCE`], or without limit if a loss is likely. So it is once the tables were found missing: an older dump
-/// may replace them at any time, and only a member that knew the old ones can tell.
+/// Calls `halt_if_behind` until it succeeds; `None` if it gives up. Retries for [`PATIENCE`], or without
+/// limit if a loss is likely. Missing tables make a loss likely: an older dump may replace them at any time,
+/// and only a member that knew the old tables can detect that.
 async fn check(
     store: &dyn LogStore,
     evidence: Evidence,

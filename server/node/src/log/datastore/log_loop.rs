@@ -50,7 +50,7 @@ struct Worker {
     is_available: bool,
     roster: Roster,
     next_eviction: Instant,
-    /// Set once the member stops: how long it may take to resign.
+    /// The deadline for resigning; set once the member begins to stop.
     stop_by: Option<Instant>,
 }
 
@@ -148,7 +148,7 @@ impl Worker {
                 }
                 Output::Discovered(leader) => self.discover(leader),
                 Output::Deliver { first_index, term, entries } => {
-                    // First: a change may remove their recipient.
+                    // Sends the queued messages first: a membership change may remove their recipient.
                     self.parts.peers.send(std::mem::take(&mut messages));
                     self.deliver(first_index, term, entries)?;
                 }
@@ -209,17 +209,20 @@ impl Worker {
         if std::mem::replace(&mut self.term, term) != term {
             self.parts.sink.report(Event::Term(term));
         }
-        // On a full disk each term ends with a batch that does not fit, while heartbeats and reads still succeed.
+        // Has the engine probe for room for the largest unconfirmed batch. On a full disk, each term ends
+        // with a batch that does not fit, while heartbeats and reads still succeed.
         self.parts.engine.probe_space(std::mem::take(&mut self.parts.calls.unconfirmed_bytes));
         self.leader = leader;
         self.parts.sink.report(Event::Leader { leader, term });
-        // A member that resigns to stop still flushes. A successor's flush fences it.
+        // A leader that resigns for shutdown keeps its term in the engine, so that it can still flush. Its
+        // successor's flush fences it off.
         if self.stop_by.is_none() {
             self.parts.engine.set_leader_term((leader == self.parts.id).then_some(term));
         }
     }
 
-    /// Requests wait through a short outage, as they do through an election. After that they fail at once.
+    /// Reports when the database becomes unavailable or available. Requests wait through a short outage, as
+    /// they do through an election. After that they fail at once.
     fn update_availability(&mut self, now: Instant) {
         let LogLoop { calls, sink, election_timeout, .. } = &mut self.parts;
         if self.leader != 0 {

@@ -135,10 +135,10 @@ impl Log for DatastoreLog {
         self.mailbox.len.load(Ordering::Relaxed)
     }
 
-    /// The loop asks its sink instead.
+    /// Does nothing: the log loop reads the applied index from its sink.
     fn applied(&self, _: u64) {}
 
-    /// The engine trims the log when it has flushed.
+    /// Does nothing: the engine trims the log after it has flushed.
     fn checkpoint(&self, _: &dyn Sink, _: bool) -> Result<(), FatalError> {
         Ok(())
     }

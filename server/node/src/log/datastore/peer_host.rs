@@ -44,7 +44,7 @@ fn unwrap(mut message: raftpb::Message) -> Option<Message> {
 
 /// Connects the transport to the log loop.
 pub(crate) struct DatastoreHost {
-    /// Answers what does not depend on the log.
+    /// Handles the transport's calls that do not depend on the kind of log.
     pub(crate) member: MemberHost,
     pub(crate) mailbox: Mailbox,
     pub(crate) engine: Arc<CachedEngine>,
@@ -82,14 +82,16 @@ impl PeerHost for DatastoreHost {
         Seal { from: session.unwrap_or(0), ..Seal::default() }.is_from(registered)
     }
 
-    /// The peer may use a copy of the database. A member reads of its removal in its own.
+    /// Ignores the peer's claim, because the peer may run on a copy of the database. A member learns of its
+    /// removal from its own database.
     fn this_member_was_removed(&self) {}
 
     fn open_snapshot(&self, _: &raftpb::Message) -> BoxFuture<'static, io::Result<OutgoingSnapshot>> {
         std::future::ready(Err(io::ErrorKind::Unsupported.into())).boxed()
     }
 
-    /// Members load their state from the database. No file can be created at this path.
+    /// Returns a path at which no file can be created. Members load their state from the database, and accept
+    /// no snapshots.
     fn snapshot_path(&self, _: u64) -> PathBuf {
         PathBuf::from("\0/snapshot")
     }

@@ -1,4 +1,4 @@
-//! Passes the registrations that the engine reads on to the replica, and reports what is wrong with them.
+//! Passes the members' registrations from the engine to the replica, and logs problems with them.
 
 use super::{LogLoop, reader_id};
 use crate::log::Event;
@@ -8,11 +8,12 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// The interval between two looks at the engine.
+/// How often the engine is polled.
 const INTERVAL: Duration = Duration::from_millis(50);
 /// A member is not ready once it has failed to write to the database for this many election timeouts.
 const OUTAGE_TIMEOUTS: u32 = 3;
-/// A peer that has just started is refused until its registration is read, which is worth no warning.
+/// The delay before the first warning about a refused peer. A peer that has just started is refused until its
+/// registration is read, which is normal.
 const FIRST_WARNING: Duration = Duration::from_secs(5);
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 const MAX_STRANGERS: usize = 64;
@@ -21,7 +22,7 @@ pub(super) struct Roster {
     next_refresh: Instant,
     heartbeats: u64,
     is_attached: bool,
-    /// Sessions that the leader has reported.
+    /// The sessions that reach the database but not this leader, and have been logged already.
     stranded: Vec<u64>,
     /// The sessions of refused peers, and when to warn of each.
     strangers: BTreeMap<u64, Instant>,
@@ -38,7 +39,8 @@ impl Roster {
         }
     }
 
-    /// `clock` is `now` in the replica's time.
+    /// Passes the engine's outage and registrations to the replica, at most once per `INTERVAL`. `clock` is
+    /// `now` on the replica's clock.
     pub(super) fn refresh(&mut self, log: &mut LogLoop, now: Instant, clock: Duration) {
         if now < self.next_refresh {
             return;

@@ -12,7 +12,7 @@ use std::{
     time::Instant,
 };
 
-/// The most entries in a round, and their size. It bounds the time for which the loop is deaf.
+/// The most entries and bytes in one round. They bound how long heartbeats and votes wait for the loop.
 const ROUND_ENTRIES: usize = 4096;
 const ROUND_BYTES: usize = 4 << 20;
 
@@ -100,7 +100,8 @@ pub(crate) struct Rounds {
 }
 
 impl Rounds {
-    /// Waits for events until `deadline`, and appends those of the next round: entries up to a limit, and all others.
+    /// Waits for events until `deadline`, and appends those of the next round: events with entries up to the
+    /// round's limits, and all other events.
     pub(crate) fn next(&mut self, deadline: Instant, round: &mut Vec<Mail>) {
         let (mut entries, mut bytes, before) = (0, 0, round.len());
         let mut fits = |load: Option<(usize, usize)>| {

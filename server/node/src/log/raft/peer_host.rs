@@ -130,7 +130,7 @@ impl PeerHost for MemberHost {
     }
 
     fn observer(&self, id: u64) -> Arc<dyn PeerObserver> {
-        // Scrapes do this too, but there may be none.
+        // Drops the metrics of removed members. Scrapes do this too, but the member may never be scraped.
         self.metrics.forget_removed(self.id, |id| self.is_removed(id));
         let peer = self.metrics.network.peer(self.id, id);
         Arc::new(Traffic { id, peer, metrics: self.metrics.clone() })

@@ -180,7 +180,8 @@ impl Drop for Closing<'_> {
     }
 }
 
-/// The result is smaller than its argument, so collecting a batch reuses the vector.
+/// Converts a raft entry that holds data. The result is smaller than its argument, so collecting a batch
+/// reuses the vector.
 fn data_entry(entry: raftpb::Entry) -> Entry {
     Entry { index: entry.index(), term: entry.term(), payload: Payload::Data(entry.data.unwrap_or_default()) }
 }

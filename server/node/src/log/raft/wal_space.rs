@@ -4,7 +4,7 @@ use crate::{FatalError, overload::background};
 use oxetcd_consensus::{Wal, disk::DiskFile, wal::WalEntries};
 use std::{path::PathBuf, time::Duration};
 
-/// What followers may lack even of a small database, if the disk has room.
+/// The bytes of entries kept for lagging followers even if the database is smaller, disk space permitting.
 const MIN_KEPT_BYTES: u64 = 1 << 30;
 
 /// See the module's header.
@@ -18,7 +18,7 @@ pub(crate) struct WalSpace {
 }
 
 impl WalSpace {
-    /// How often the limit is computed, and segments are looked for that raft no longer needs.
+    /// How often to recompute the limit, and to look for segments that raft no longer needs.
     pub(super) const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
     pub(crate) fn new(dir: PathBuf, entries: WalEntries, max_wals: usize) -> Self {
@@ -50,8 +50,9 @@ impl WalSpace {
     }
 }
 
-/// Beyond the size of the database, a snapshot is cheaper than the entries. And they get only half of the space that would be
-/// free without them, because a slow follower must never fill its leader's disk.
+/// The most bytes of entries to keep for followers. Beyond the size of the database, a snapshot is cheaper.
+/// The entries get at most half of the space that would be free without them, because a slow follower must
+/// never fill its leader's disk.
 fn limit_bytes(database_bytes: u64, available_bytes: u64) -> u64 {
     database_bytes.max(MIN_KEPT_BYTES).min(available_bytes / 2)
 }
