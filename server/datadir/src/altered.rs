@@ -64,7 +64,8 @@ impl<'a> Altered<'a> {
         self.write_signed_if(false, path, progress)
     }
 
-    /// As [`Altered::write_to`]; with `is_ours`, a start does not take the file for one that etcd wrote last.
+    /// As [`Altered::write_to`]. With `is_ours` the file is signed, so that the next start does not treat it
+    /// as last written by etcd.
     pub(crate) fn write_signed_if(
         &self,
         is_ours: bool,

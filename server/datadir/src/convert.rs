@@ -104,7 +104,8 @@ impl Conversion<'_> {
             Offline::Engine(opened) => {
                 let export = opened.engine.checkpoint().and_then(Export::new)?;
                 let layout = export.plan()?;
-                // The export replaces both: the second is what a killed one has left.
+                // The export replaces both files, so their space counts as free. `tmp-db` is left by a killed
+                // export.
                 let [old, partial] = ["db", "tmp-db"]
                     .map(|name| self.snap_dir.join(name).metadata().map_or(0, |file| file.len()));
                 self.check_space(
@@ -198,7 +199,7 @@ impl Conversion<'_> {
         let home = EngineHome::beside_others(self.target, self.snap_dir);
         let opened =
             home.build_then(notes.applied.index, |engine| altered.copy_into(engine, progress), retire)?;
-        // The conversion is done, whatever this returns.
+        // The conversion has succeeded, so a failure to measure the size is ignored.
         Ok(opened.engine.size().unwrap_or_default().in_use_bytes)
     }
 }

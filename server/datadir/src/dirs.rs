@@ -15,7 +15,7 @@ pub(crate) const LOST_AND_FOUND: &str = "lost+found";
 /// # Errors
 /// File system errors.
 pub fn make_dir(dir: &Path) -> io::Result<()> {
-    // `mkdir` refuses a closing `/.`.
+    // Strips a trailing `/.`, which `mkdir` rejects.
     let dir = dir.components().as_path();
     let is_missing = |dir: &&Path| !dir.as_os_str().is_empty() && !dir.exists();
     let missing: Vec<&Path> = dir.ancestors().take_while(is_missing).collect();

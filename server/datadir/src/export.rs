@@ -113,14 +113,16 @@ impl Export {
         }))
     }
 
-    /// etcd before 3.6 recognises its storage version by the absence of that key.
+    /// Whether the export must leave out the storage version key. etcd before 3.6 recognises its storage
+    /// version by the absence of that key.
     fn omits_storage_version(&self) -> bool {
         let is_recorded = meta::version_parts(self.storage_version())
             .is_some_and(|version| version >= FIRST_RECORDED_VERSION);
         self.notes.storage_version.is_some() && !is_recorded
     }
 
-    /// Signs a written file that stays in the data directory, so that a start does not take it for one that etcd wrote last.
+    /// Signs a written file that stays in the data directory, so that the next start does not treat it as
+    /// last written by etcd.
     ///
     /// # Errors
     /// When the file cannot be read or written.

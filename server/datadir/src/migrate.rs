@@ -126,7 +126,7 @@ fn set(offline: &Offline, target: (u64, u64), wait: Duration) -> Result<(), Data
     let set_in_file = |path: &Path| {
         let reader = open_waiting(path, wait, |path| Reader::open_alone(path))?;
         let mut batch = batch.clone();
-        // This commit would hide that etcd made the previous one.
+        // This commit signs the file, which would hide that etcd wrote it last, so a marker records that.
         if !reader.is_last_commit_ours()? {
             batch.put(Table::Meta, meta::V2_STALE, "");
         }

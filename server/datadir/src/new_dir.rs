@@ -33,7 +33,7 @@ pub(crate) struct NewDir {
     data_dir: PathBuf,
     /// The directories created, outermost first.
     made: Vec<PathBuf>,
-    /// It may have existed, and hold other files.
+    /// The WAL directory. It may have existed before, and hold other files.
     wal_dir: PathBuf,
     has_made_wal: bool,
     /// Parent directories created for the WAL.
@@ -50,9 +50,9 @@ impl NewDir {
     /// # Errors
     /// When the member directory is in use, a WAL exists, or a directory cannot be created.
     pub(crate) fn begin(data_dir: &Path, wal_dir: &Path) -> Result<Self, DatadirError> {
-        // `mkdir` refuses a closing `/.`.
+        // Strips a trailing `/.`, which `mkdir` rejects.
         let (data_dir, wal_dir) = (data_dir.components().as_path(), wal_dir.components().as_path());
-        // A volume may be mounted at either.
+        // A volume may be mounted at `member` or at the data directory, so either can supply the owner.
         let existing = [data_dir.join("member").metadata(), data_dir.metadata()];
         let mut owners = existing.iter().flatten().map(Ownership::of);
         let owner = owners.find(|owner| geteuid().is_root() && owner.uid != 0);
@@ -157,7 +157,7 @@ impl Drop for NewDir {
         let member_dir = self.data_dir.join("member");
         let is_inside = |dir: &&PathBuf| dir.starts_with(&member_dir) && **dir != member_dir;
         let mut inside = self.made.iter().rev().chain(&self.wal_parents).filter(is_inside);
-        // The marker flags anything that cannot be removed.
+        // If anything cannot be removed, the marker stays, and flags the directory as incomplete.
         if inside.all(|dir| crate::engine_home::remove(dir).is_ok()) && self.mark.is_some() {
             let _ = fs::remove_file(member_dir.join(MARK));
         }
@@ -179,7 +179,8 @@ pub(crate) fn is_vacant(dir: &Path, wal_dir: &Path) -> bool {
     fs::read_dir(dir).is_ok_and(|mut entries| entries.all(|entry| entry.is_ok_and(is_expected)))
 }
 
-/// An existing directory keeps its owner. A member that cannot create files in it would stop at its next WAL segment.
+/// Checks that `user` may write to an existing directory, which keeps its owner. A member that cannot create
+/// files in it would stop at its next WAL segment.
 fn check_writable(dir: &Path, user: Ownership) -> io::Result<()> {
     let Ownership { uid, gid, mode } = Ownership::of(&dir.metadata()?);
     if uid == user.uid || (gid == user.gid && mode & 0o020 != 0) || mode & 0o002 != 0 {

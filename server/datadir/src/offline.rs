@@ -88,7 +88,7 @@ impl Offline {
             let in_engine = meta::applied_in(&*opened.engine)?.index;
             match in_file {
                 Ok(notes) if notes.applied.index > in_engine => return Ok(Offline::File(file)),
-                // Whatever it held beyond the engine is in the log.
+                // The damaged `db` can be ignored: the WAL has any entries that it held beyond the engine's.
                 Err(error) if error.is_damaged_file() && newest_snapshot(&snap_dir)? <= in_engine => {}
                 in_file => drop(in_file?),
             }

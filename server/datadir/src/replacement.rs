@@ -25,7 +25,7 @@ use std::{
 const LINKS_MAX: usize = 40;
 /// The mode bits of a directory that is sticky and writable by all.
 const SHARED: u32 = 0o1002;
-/// It follows the header of a database's first page.
+/// bbolt's magic number, which follows the header of a database's first page.
 const BOLT_MAGIC: u32 = 0xED0C_DAED;
 
 /// The new version of a file, which need not exist yet. Dropped before [`Replacement::commit`], it is removed.
@@ -108,7 +108,7 @@ impl Drop for Replacement {
         if is_at(&self.file, &self.temporary) {
             let _ = fs::remove_file(&self.temporary);
         }
-        // Closing is not enough while a forked child has the descriptor.
+        // Unlocks explicitly: closing does not release the lock while a forked child has the descriptor.
         let _ = flock(&self.file, FlockOperation::Unlock);
     }
 }
@@ -149,7 +149,8 @@ fn resolve(path: &Path) -> Result<(PathBuf, Option<Metadata>), ReplaceError> {
     Err(failed(Errno::LOOP.into()))
 }
 
-/// The rule of Linux's `fs.protected_symlinks` and `fs.protected_regular`.
+/// Whether a link may be followed, or a file's owner and mode inherited. This is the rule of Linux's
+/// `fs.protected_symlinks` and `fs.protected_regular`.
 fn is_trusted(path: &Path, entry: &Metadata) -> bool {
     entry.uid() == geteuid().as_raw()
         || path

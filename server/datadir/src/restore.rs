@@ -126,7 +126,8 @@ pub(crate) fn bump(
     let amount = i64::try_from(revisions).ok();
     let bumped = amount.and_then(|amount| newest.checked_add(amount)).filter(|main| *main < i64::MAX / 2);
     let bumped = bumped.ok_or(DatadirError::RevisionOverflow { revision: newest, bump: revisions })?;
-    // etcd counts from 0 in a store without records, although that is at revision 1.
+    // Bumps to at least 2, because etcd counts from 0 in a store without records, although such a store is at
+    // revision 1.
     let key = Revision::new(bumped.max(2), 0).to_bytes().to_vec();
     altered.add_key(key.clone(), Vec::new());
     altered.table(Table::Meta).map_err(damaged)?.insert(SCHEDULED.to_vec(), key);
@@ -158,7 +159,7 @@ fn alter(altered: &mut Altered<'_>, cluster: &InitialCluster) -> Result<(), oxet
     };
     notes.put_into(&mut batch);
     let meta = altered.table(Table::Meta)?;
-    // Terms begin anew, and leases may have been renewed since the backup.
+    // Invalidates the lease checkpoints: terms restart, and leases may have been renewed since the backup.
     meta.remove(oxetcd_machine::meta::CHECKPOINT_TERM);
     for op in batch.ops() {
         meta.insert(op.key.to_vec(), op.value.as_deref().unwrap_or_default().to_vec());

@@ -40,7 +40,8 @@ impl Scratch {
         self.dir.path()
     }
 
-    /// Makes the engine that is open on the copy read-only. The copy lasts as long as it and its checkpoints.
+    /// Wraps `engine`, which is open on the copy, as a read-only engine. The copy is kept until the wrapper
+    /// and its checkpoints are dropped.
     pub(crate) fn hold(self, engine: Arc<dyn Engine>) -> Arc<dyn Engine> {
         Arc::new(OnScratch { inner: engine, scratch: Arc::new(self) })
     }
@@ -48,7 +49,7 @@ impl Scratch {
 
 impl Drop for Scratch {
     fn drop(&mut self) {
-        // Closing is not enough while a forked child has the descriptor.
+        // Unlocks explicitly: closing does not release the lock while a forked child has the descriptor.
         let _ = self.lock.as_ref().map(|lock| flock(lock, FlockOperation::Unlock));
     }
 }

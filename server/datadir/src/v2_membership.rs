@@ -27,7 +27,7 @@ fn directory(path: &str, index: u64, children: Map<String, Value>) -> Value {
 pub(crate) struct Saved(Vec<(String, String)>);
 
 impl Saved {
-    /// Reads them; there are none in a store that cannot be decoded.
+    /// Extracts the membership files from `store`. A store that cannot be decoded has none.
     pub(crate) fn decode(store: &[u8]) -> Self {
         Saved(oxetcd_v2::membership_files(store).unwrap_or_default())
     }

@@ -7,13 +7,15 @@
 //! * **They count only for the leader of the next term in the log.** Their own leader has cleared each one that it renewed, and
 //!   any leader in between has left an entry. The new leader logs them again in its own term.
 //!
-//! In doubt a lease gets its full TTL. That is safe on each member by itself, whatever the others have stored.
+//! In doubt a lease gets its full TTL. Each member can safely decide that alone, whatever the other members
+//! have stored.
 
 use crate::meta::{self, CHECKPOINT_TERM};
 use oxetcd_storage::{Buffer, Result, Step, Table};
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
-/// Only the applying thread changes it. A leader reads it after a read barrier.
+/// The terms that decide whether the stored lease checkpoints are valid. Only the applying thread changes
+/// them. A leader reads them after a read barrier.
 pub(crate) struct CheckpointTerm {
     /// The term in which the stored checkpoints were logged; 0 if that is unknown.
     logged_in: AtomicU64,

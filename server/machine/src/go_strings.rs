@@ -15,7 +15,7 @@ use prost::{
     encoding::{self, DecodeContext, WireType},
 };
 
-/// The new content of a length-delimited field with this number; `None` keeps it.
+/// Maps the number and content of a length-delimited field to its new content; `None` keeps the field.
 type Convert<'a> = &'a dyn Fn(u32, &[u8]) -> Option<Vec<u8>>;
 
 /// Decodes a v3 request.
@@ -41,7 +41,8 @@ fn string_fields(number: u32) -> Option<&'static [u32]> {
         // `authenticate`, and changes of users: all their length-delimited fields are strings, but for the options.
         1012 | 1101..=1105 => Some(&[1, 2, 3]),
         1100 => Some(&[1, 2, 4]),
-        // Changes of roles, whose keys are bytes, and versions.
+        // Role requests and version requests. Only field 1 is a string: the keys in role requests are
+        // `bytes`.
         1200..=1204 | 1300 | 9900 => Some(&[1]),
         _ => None,
     }

@@ -11,7 +11,7 @@ macro_rules! kinds {
         #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
         pub enum Kind {
             $($(#[$doc])* $kind,)*
-            /// None of these, or nothing at all.
+            /// An unknown or empty request.
             #[default]
             Other,
         }

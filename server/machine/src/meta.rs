@@ -61,7 +61,7 @@ impl Notes {
         }
     }
 
-    /// Adds them to a batch. Without a storage version, the stored one is left unchanged.
+    /// Adds the metadata to `batch`. Without a storage version, the stored one is left unchanged.
     pub fn put_into(&self, batch: &mut Batch) {
         batch.put(Table::Meta, APPLIED_INDEX, self.applied.index.to_be_bytes().to_vec());
         batch.put(Table::Meta, APPLIED_TERM, self.applied.term.to_be_bytes().to_vec());
@@ -89,7 +89,8 @@ pub fn applied(buffer: &Buffer) -> Result<Applied> {
 /// When the engine cannot be read.
 pub fn applied_in(engine: &dyn Engine) -> Result<Applied> {
     let read = |key| engine.get(Table::Meta, key).map(number);
-    // Index first: a commit between the two reads then makes the term newer at most.
+    // The index is read first, so a commit between the two reads can only make the term too new, never the
+    // index.
     Ok(Applied { index: read(APPLIED_INDEX)?, term: read(APPLIED_TERM)? })
 }
 
@@ -128,7 +129,8 @@ pub fn storage_version(buffer: &Buffer) -> Result<Option<String>> {
     }
 }
 
-/// The storage version under a cluster version. The provisional 3.0 is no storage version, and counts as 3.5.
+/// The storage version that `cluster_version` implies. Anything below 3.6, including the provisional 3.0,
+/// gives 3.5.
 pub(crate) fn storage_version_under(cluster_version: &str) -> &str {
     if is_unrecorded(cluster_version) { "3.5.0" } else { cluster_version }
 }

@@ -120,8 +120,8 @@ impl<'a> Permissions<'a> {
         keys_of(id).map_or(Ok(()), |keys| self.write_checks(&keys).collect())
     }
 
-    /// The checks of write access to the keys of a lease, made as the iterator advances. There are none if the caller may write
-    /// their common prefix.
+    /// Lazily checks write access to each key of a lease. The iterator is empty if the caller may write the
+    /// keys' common prefix.
     pub fn write_checks(&self, keys: &LeaseKeys) -> impl Iterator<Item = Result<(), AuthError>> {
         checks(keys, |key, range_end| self.store.may_write(&self.caller, key, range_end))
     }

@@ -1,4 +1,5 @@
-//! Reads ahead for a turn, so that it holds its locks through no round trip to a remote engine.
+//! Prefetches the records that a turn will read, so that the turn does not wait for a remote engine while it
+//! holds its locks.
 
 use crate::{Failure, Machine, kind::Request};
 use bytes::Bytes;

@@ -23,7 +23,7 @@ struct Entry {
 }
 
 impl Roster {
-    /// The roster of these members, and of these that were removed.
+    /// Builds a roster from the current members and the ids of removed members.
     pub fn new<'a>(
         members: impl IntoIterator<Item = &'a Member>,
         removed: impl IntoIterator<Item = u64>,

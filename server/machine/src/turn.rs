@@ -63,7 +63,8 @@ impl LeaseBinding for Bindings<'_> {
     }
 }
 
-/// The bindings while a lease's keys are deleted. They are detached afterwards, in the book's own order, which is faster.
+/// The lease bindings during a revocation, which detach nothing. The keys are detached afterwards in the
+/// lease book's own order, which is faster.
 struct Revoking(LeaseId);
 
 impl LeaseBinding for Revoking {
@@ -183,7 +184,8 @@ impl Turn<'_> {
         }
     }
 
-    /// As in etcd, an alarm is reported before a missing permission.
+    /// Rejects a request that an active alarm forbids. As in etcd, an alarm is reported before a missing
+    /// permission.
     fn check_alarms(&self, request: Request<'_>) -> Result<(), ApplyError> {
         match request {
             Request::Put(_) | Request::LeaseGrant(_) => self.may_grow(),
@@ -258,7 +260,7 @@ impl Turn<'_> {
         let mut bindings = Revoking(revoke.id);
         let mut txn = self.machine.store().begin(&self.step, &mut bindings);
         txn.delete_keys(&keys.sorted(&|| {})).map_err(ApplyError::Store)?;
-        // Otherwise detaching would copy the snapshot.
+        // `keys` is a copy-on-write snapshot. While it lives, detaching would copy the lease's key set.
         drop(keys);
         while self.leases.lock().detach_some(revoke.id, DETACH_KEYS) {}
         // Locked across both, so that the lease and its keys disappear at once.

@@ -24,7 +24,8 @@ const FORMAT: &[u8] = b"oxetcd index cache 1";
 const BLOCK: u8 = 1;
 const SEGMENT_END: u8 = 2;
 const SEGMENT_END_BYTES: usize = 48;
-/// Bounds the memory that a damaged length costs. A block is 256 KiB and one key.
+/// The largest payload, which bounds the allocation for a damaged length field. A block holds at most 256 KiB
+/// plus one key.
 const PAYLOAD_BYTES_MAX: usize = 16 << 20;
 /// Free space that the cache leaves to the write-ahead log and the database.
 pub(super) const SPARE_BYTES: u64 = 256 << 20;

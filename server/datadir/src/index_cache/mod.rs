@@ -1,7 +1,8 @@
 //! `member/index-cache`: the key index and the lease attachments, so that a start reads only the newer records.
 //!
-//! The file is only a cache. It counts up to the segment whose random token the database holds, and any other program's commit erases
-//! that token. In any doubt the start reads all records. [`oxetcd_mvcc::index_cache`] has the rules for compactions.
+//! The file is only a cache. It is valid up to the segment whose random token the database holds, and any
+//! other program's commit erases that token. In any doubt the start reads all records.
+//! [`oxetcd_mvcc::index_cache`] has the rules for compactions.
 
 mod file;
 
@@ -49,7 +50,8 @@ impl IndexCache {
         IndexCache { path: data_dir.join("member/index-cache"), end: None, check: None }
     }
 
-    /// Whether there is a cache, and room for `database` to grow until its free pages are found.
+    /// Whether a start may use the cache: the file exists, and the disk has room for `database` to grow until
+    /// the background check has found its free pages.
     pub(crate) fn allows_resuming(&self, database: &Path) -> bool {
         let has_room = |file: File| Ok(free_bytes(&file)? >= SPARE_BYTES + file.metadata()?.len() / 16);
         self.path.is_file() && File::open(database).and_then(has_room).unwrap_or(false)
@@ -93,12 +95,14 @@ impl IndexCache {
         Store::open(buffer, leased)
     }
 
-    /// If the store was opened from the cache: what remains to be done, by [`run_check`].
+    /// Takes the pending check, to be passed to [`run_check`]; `None` unless the store was opened from the
+    /// cache.
     pub fn take_check(&mut self) -> Option<IndexCheck> {
         self.check.take()
     }
 
-    /// What the cache has of `store`. `None` also if a snapshot has replaced the database.
+    /// The part of `store` that the cache covers; `None` if there is no cache, or a snapshot has replaced the
+    /// database.
     pub fn coverage(&self, store: &Store) -> Option<Coverage> {
         let token = store.buffer().engine().resumable()?.token()?;
         self.end.filter(|end| end.token == token).map(|end| end.coverage)

@@ -10,7 +10,8 @@ use oxetcd_storage::{Buffer, Table};
 use oxetcd_v2::Tree;
 use std::ops::ControlFlow;
 
-/// Key in table `meta` with the index of a snapshot that etcd could not start from. It lasts until a start gets to write a newer one.
+/// Key in table `meta` with the index of a snapshot that etcd could not start from. The mark lasts until the
+/// member has written a newer snapshot.
 const OUTDATED_SNAPSHOT: &[u8] = b"outdatedSnapshot";
 
 /// When the membership is established.
@@ -101,10 +102,11 @@ fn check_own(
 ) -> Result<(), EstablishError> {
     let mut stored = Membership::stored(buffer)?;
     if stored.raft.voters.is_empty() {
-        // Early releases stored none after taking over from etcd 3.4.
+        // Early releases of oxetcd stored no raft configuration after taking over from etcd 3.4.
         stored.raft = stored.listed_roles();
     }
-    // A founder's configuration has all founders before its list has.
+    // A mismatch in the founding term is normal: raft's configuration has all initial members before the
+    // member list does.
     if let Some(mismatch) = stored.mismatch().filter(|_| applied.term != FOUNDING_TERM)
         && let Some(proven) = repair::proven(&stored, files, applied.index)
     {
@@ -123,7 +125,8 @@ fn take_over(
     found: &mut Established,
 ) -> Result<(), EstablishError> {
     let (applied, release) = (applied_in_log(buffer, files)?, release(buffer)?);
-    // Until a leader has been elected, the last writer is a restore. That of etcd 3.4 leaves the old cluster's member tables.
+    // If no leader was ever elected, a restore wrote the database last. etcd 3.4's restore leaves the old
+    // cluster's member tables in place.
     let is_fresh_restore = applied.term == FOUNDING_TERM && applied.index == files.log.snapshot_index;
     let listed = Membership::listed_in(buffer)?;
     let replayed = files.replay(applied.index, &listed, |found| !found.members.is_empty());
@@ -155,7 +158,7 @@ fn take_over(
             }
         }
         Err(cause) if release == Release::V35 => return Err(Refusal::NoSnapshot(cause).into()),
-        // These releases have no v2 keys, and 3.7 starts without the file.
+        // etcd 3.6 and 3.7 have no v2 keys to lose, and 3.7 starts without a `.snap` file.
         Err(cause) => {
             found.is_snapshot_outdated = true;
             found
@@ -168,7 +171,7 @@ fn take_over(
         found.membership.raft = Roles::of(&files.log.conf_state);
     }
     match invalid_name(buffer)? {
-        // Here a refusal would keep a cluster from recovering.
+        // Only warns: refusing a snapshot, a forced start or a restore would keep a cluster from recovering.
         Some(name) if !matches!(occasion, Occasion::Start(_)) || is_fresh_restore => {
             found.warnings.push(name.to_string())
         }
@@ -177,7 +180,7 @@ fn take_over(
     }
     let step = buffer.begin();
     meta::set_applied(&step, applied);
-    // etcd 3.5 does not store the entries that clear a lease's checkpoint.
+    // Invalidates the lease checkpoints: etcd 3.5 does not store the entries that clear them.
     step.delete(Table::Meta, meta::CHECKPOINT_TERM);
     step.delete(Table::Meta, meta::V2_STALE);
     Ok(())
@@ -204,8 +207,9 @@ fn release(buffer: &Buffer) -> Result<Release, EstablishError> {
     })
 }
 
-/// A member whose role depends on the patch release. Early ones list a learner as a voter once it has new URLs, and then refuse to
-/// promote it, while raft keeps it a learner. A later one shows itself by storing the new URLs with the role unchanged.
+/// Finds a member whose role depends on which patch release of etcd 3.5 ran. Early releases list a learner as
+/// a voter once its URLs are updated, and then refuse to promote it, while raft keeps it a learner. There is
+/// no doubt if the database lists the member as a learner with the new URLs, as only later releases do.
 fn doubtful_learner(replayed: &Replayed, listed: &Membership) -> Option<u64> {
     let mut updated = replayed.updated_learners.iter().filter_map(|id| replayed.membership.members.get(id));
     let is_confirmed = |member: &Member| {
@@ -228,7 +232,7 @@ fn from_v2_store(
         members.set_versions(&step, version);
     }
     let mut membership = replayed.membership;
-    // The v2 store has a founder's name only once that has started.
+    // The v2 store has an initial member's name only after that member has started.
     for member in membership.members.values_mut().filter(|member| member.name.is_empty()) {
         member.name = listed.members.get(&member.id).map(|listed| listed.name.clone()).unwrap_or_default();
     }
@@ -245,8 +249,9 @@ fn with_promotions(mut membership: Membership) -> Membership {
 
 /// Stores the replayed v2 tree.
 ///
-/// etcd 3.6 drops what it overlooks in a `.snap` file of 3.5. Members that have written a newer file no longer have it, so it is
-/// dropped here too. The exception is a tree that the database has at the same index: then oxetcd wrote it, and no etcd ran since.
+/// etcd 3.6 silently drops the hidden keys and empty directories in a `.snap` file of 3.5. Members that have
+/// written a newer file no longer have them, so they are dropped here too. The exception is a tree that the
+/// database has at the same index: then oxetcd wrote it, and no etcd ran since.
 fn store_tree(
     buffer: &Buffer,
     tree: &mut Tree,

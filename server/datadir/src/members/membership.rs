@@ -20,7 +20,7 @@ pub struct Roles {
 }
 
 impl Roles {
-    /// Those of a raft configuration. etcd never uses joint consensus.
+    /// The roles in a raft configuration. etcd never uses joint consensus.
     pub fn of(state: &ConfState) -> Self {
         Roles {
             voters: state.voters.iter().copied().collect(),
@@ -162,7 +162,8 @@ pub struct Mismatch {
 }
 
 impl Mismatch {
-    /// The ids that do not vote in raft and are listed otherwise, if that is the whole difference. Removing them changes no quorum.
+    /// Formats the ids that do not vote in raft, and whose listed role raft does not give them. Removing
+    /// these members changes no quorum. `None` if the list and the configuration differ in any other way.
     pub fn surplus(&self) -> Option<String> {
         let Mismatch { listed, raft } = self;
         let surplus =

@@ -9,8 +9,8 @@
 //! | etcd 3.7 | the database's member tables | derived from that list |
 //! | oxetcd | the database's member tables | the database's `confState`, which no etcd reads |
 //!
-//! `establish` takes what the last writer takes, and stores it in our places. The log also holds the changes that were refused,
-//! so each is validated again as it is replayed.
+//! `establish` reads the membership from where the last writer reads it, and stores it where oxetcd reads it.
+//! The log also holds the changes that were refused, so each is validated again as it is replayed.
 
 mod change;
 mod establish;

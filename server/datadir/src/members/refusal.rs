@@ -1,4 +1,4 @@
-//! Why a data directory of etcd is not taken over. docs/moving.md has the same ways out.
+//! Why a data directory of etcd is not taken over. docs/moving.md has the same recovery steps.
 
 use super::Mismatch;
 use crate::DatadirError;
@@ -12,7 +12,7 @@ pub enum EstablishError {
     /// A record is damaged.
     #[error(transparent)]
     Files(#[from] DatadirError),
-    /// The directory is left to etcd.
+    /// The takeover is refused, and the directory stays usable by etcd.
     #[error(transparent)]
     Refused(#[from] Refusal),
 }
@@ -23,7 +23,7 @@ const SNAPSHOTS: &str = "make every member start from a new raft snapshot: resta
      again without that flag";
 const RESTORE: &str = "run `etcdctl snapshot save`, stop all members, and make their new data dirs with `etcdutl snapshot restore`";
 
-/// What etcd has left that cannot be reconciled or served. It is not damage: the data may be whole.
+/// A state left by etcd that oxetcd cannot reconcile or serve. This is not damage: the data may be intact.
 #[derive(Debug, thiserror::Error)]
 pub enum Refusal {
     /// The member list and raft's configuration disagree.

@@ -1,7 +1,7 @@
 //! Repairs a membership that an earlier release of ours took from stale records, and has stored since.
 //!
-//! That release validated later changes against its wrong list, so a replay is a proof only if it confirms one of the two stored
-//! halves. Otherwise nothing is changed.
+//! That release validated later changes against its wrong list, so a replay is a proof only if it confirms
+//! either the stored member list or the stored raft configuration. Otherwise nothing is changed.
 
 use super::{Membership, RaftFiles, Roles};
 
@@ -15,7 +15,8 @@ pub(super) fn proven(stored: &Membership, files: &RaftFiles<'_>, applied: u64) -
         // Only the list was wrong, and no quorum depends on that.
         return Some(proof);
     }
-    // After a change the stored configuration no longer shows by which quorums earlier entries were committed.
+    // A repair is unsafe after a membership change: the stored configuration then no longer shows which
+    // quorums committed the earlier entries.
     let is_safe = !replayed.has_changed && needed_true_majority(&stored.raft, &proof.raft);
     (is_safe && proof.raft == stored.listed_roles())
         .then(|| Membership { raft: proof.raft, ..stored.clone() })
@@ -25,7 +26,7 @@ pub(super) fn proven(stored: &Membership, files: &RaftFiles<'_>, applied: u64) -
 /// by a minority, and under the right configuration the others could overwrite it, or already have other entries in its place.
 fn needed_true_majority(used: &Roles, right: &Roles) -> bool {
     let quorum = |roles: &Roles| roles.voters.len() / 2 + 1;
-    // An id that is no member's acknowledges nothing.
+    // Only real members are counted: any other id cannot have acknowledged an entry.
     let members = used.voters.iter().filter(|id| right.has(**id)).count();
     let learners = used.voters.intersection(&right.learners).count();
     members < quorum(used) || quorum(used) >= quorum(right) + learners

@@ -12,7 +12,7 @@ use oxetcd_machine::{MemberChange, V2Change, cluster_change, v2_counts, v2_repla
 use oxetcd_v2::Tree;
 use std::{collections::BTreeSet, path::Path, sync::Arc};
 
-/// The term of the entries that found a cluster, new or restored. No leader has it.
+/// The term of the initial entries of a new or restored cluster. No leader is ever elected in it.
 pub(super) const FOUNDING_TERM: u64 = 1;
 
 /// A member's log and snapshot files.
@@ -50,7 +50,7 @@ impl RaftFiles<'_> {
     /// membership.
     ///
     /// # Errors
-    /// If there is no such snapshot, why the newest was unfit.
+    /// If there is no such snapshot. The error says why the newest one was unusable.
     pub(crate) fn replay(
         &self,
         last: u64,
@@ -112,8 +112,8 @@ impl Replayed {
         if entry.r#type() == EntryType::EntryConfChange {
             // An entry that cannot be decoded stops a member before it is applied.
             let Ok((_, change)) = decode_change(entry) else { return };
-            // The limit of learners is 1 unless a flag had raised it, which no file records. But only an accepted learner is in the
-            // database.
+            // The learner limit is 1 unless a flag raised it, which no file records. But a learner that the
+            // database knows must have been accepted, so no limit applies to it.
             let max_learners = if stored.knows(change.id()) { usize::MAX } else { 1 };
             if self.membership.apply(&change, max_learners) {
                 v2_counts(&change).iter().for_each(|counted| self.tree.count_elsewhere(*counted));

@@ -336,7 +336,8 @@ fn a_name_that_is_not_utf_8_is_the_cause_of_a_refusal() {
     assert!(refusal.contains(r#"role "caf\xe9" is not UTF-8"#), "{refusal}");
 }
 
-/// The configuration after a start on what an earlier release has stored for the voters 1 to 3, and has since written a snapshot of.
+/// Returns raft's voters after a start. The true voters are 1 to 3, but an earlier release has written
+/// `stored` to the database and to a snapshot.
 fn after_repair(stored: &[u64], changes: &[MemberChange]) -> Vec<u64> {
     let mut dir = Dir::of(&[1, 2, 3]);
     dir.log(changes.iter().cloned());
