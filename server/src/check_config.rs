@@ -173,7 +173,8 @@ enum PathError {
     NotWritable { flag: &'static str, path: PathBuf, source: io::Error },
 }
 
-/// Finds the errors of binding that need no socket. [`check_tls`] covers the certificates of the other listeners.
+/// Finds the bind errors that can be detected without opening a socket. [`check_tls`] covers the certificates
+/// of the other listeners.
 fn check_listeners(config: &Config) -> Result<(), BindError> {
     let (listen, peer_tls) = (&config.listen, &config.security.peer);
     if let Some(url) = listen.peer.iter().find(|url| url.is_tls())

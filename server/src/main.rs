@@ -11,7 +11,8 @@ use tokio::{
     signal::unix::{Signal, SignalKind, signal},
 };
 
-/// Costs less CPU than the system's under many threads. Built without huge pages, which were half of the process.
+/// mimalloc costs less CPU than the system allocator under many threads. It is built without huge pages,
+/// which took half of the process's memory.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 

@@ -91,7 +91,8 @@ impl Member {
         }
     }
 
-    /// Whether autopilot replaces a member that has stopped with `error`, if it is launched again with `config`.
+    /// Records `error` in the data directory if autopilot can repair it by replacing the member. Returns
+    /// whether it did; the caller should then launch the member again with `config`.
     #[doc(hidden)]
     pub fn prepare_replacement(config: &Config, error: &Error) -> bool {
         matches!(error, Error::Node(error) if oxetcd_node::note_failure(config, error))

@@ -16,7 +16,8 @@ pub fn ready() {
     }
 }
 
-/// etcd supports abstract sockets; sd-notify would take the name for a path.
+/// Sends the notification to an abstract socket. etcd supports those, but sd-notify would take the name for a
+/// path.
 #[cfg(target_os = "linux")]
 fn notify_abstract_socket(name: &[u8]) -> std::io::Result<()> {
     use std::os::{

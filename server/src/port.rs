@@ -74,7 +74,8 @@ impl Handler for Port {
         }
     }
 
-    /// A learner would end the watches of clients that list its address. Turned away, they use the voters.
+    /// Refuses HTTP/2 while this learner awaits its promotion, so that clients fail over to the voters. A
+    /// learner would otherwise end the watches of clients that list its address.
     fn accepts_http2(&self) -> bool {
         !self.apis.http.member.cluster().awaits_promotion()
     }

@@ -138,7 +138,8 @@ fn reach(revision: Option<i64>) -> String {
     }
 }
 
-/// HTTP clients report "error sending request", and leave "connection refused" to their sources.
+/// Formats `error` with its root cause. HTTP clients report "error sending request", and leave "connection
+/// refused" to their sources.
 fn with_root_cause(error: &(dyn std::error::Error + 'static)) -> String {
     let text = error.to_string();
     let root = std::iter::successors(Some(error), |error| error.source()).last().map(ToString::to_string);

@@ -13,7 +13,8 @@ mod files;
 
 use http::{HeaderValue, Method, Response, StatusCode, header};
 
-/// Trusted Types without a policy make the browser refuse every conversion of a string to markup.
+/// The content security policy. Trusted Types without a policy make the browser refuse every conversion of a
+/// string to markup.
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; \
     base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'";
 

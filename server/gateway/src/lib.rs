@@ -101,7 +101,7 @@ async fn respond(gateway: Arc<Gateway>, request: Request<Body>, remote: Remote) 
         let responses = Responses::new(inner, &route.method);
         let mut response =
             if streams { stream_response(responses).await } else { unary_response(responses).await? };
-        // They tell the connection whose progress it is when the client reads.
+        // The extensions tell the connection which call makes progress when the client reads.
         *response.extensions_mut() = extensions;
         Ok(response)
     };
@@ -160,7 +160,7 @@ async fn call(
     let path = http::Uri::try_from(route.grpc_path.as_str());
     *inner.uri_mut() = path.map_err(|error| Status::internal(error.to_string()))?;
     let Ok(response) = (gateway.grpc)(inner, remote).await;
-    // A stream may keep its extensions for as long as it is open.
+    // Released explicitly: a stream may keep its extensions, and so the charge, for as long as it is open.
     charge.iter().for_each(Charge::release);
     Ok(response)
 }

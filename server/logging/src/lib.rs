@@ -78,7 +78,7 @@ pub fn install(options: &LogOptions, style: LogStyle) -> Result<Logging, LogErro
     let logging = Logging::open(options, style)?;
     let subscriber = tracing_subscriber::registry().with(ZapLayer(logging.core.clone()));
     tracing::subscriber::set_global_default(subscriber).map_err(|_| LogError::AlreadyInstalled)?;
-    // The subscriber was set for the first time, so this is too.
+    // `set_global_default` succeeds only once, so `CURRENT` is still unset.
     CURRENT.get_or_init(|| Arc::downgrade(&logging.core));
     Ok(logging)
 }

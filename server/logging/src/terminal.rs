@@ -10,7 +10,8 @@ const HIDDEN: [&str; 5] = ["ts", "level", "msg", "caller", "local-member-id"];
 /// The settings that the startup line shows.
 const SETTINGS: [&str; 4] = ["etcd-version", "name", "data-dir", "backend"];
 
-/// Whether stderr is a terminal with a size. Harnesses that parse the log, etcd's own among them, open one without.
+/// Whether stderr is a terminal with a size. Harnesses that parse the log, etcd's own among them, open a
+/// terminal without a size.
 pub(super) fn has_window() -> bool {
     rustix::termios::tcgetwinsize(io::stderr()).is_ok_and(|size| size.ws_col > 0)
 }

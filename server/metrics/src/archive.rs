@@ -15,7 +15,7 @@ pub struct ArchiveMetrics {
     pub revision: IntGauge,
     /// Failed attempts to update the archive.
     pub failures: IntCounter,
-    /// Times that the newest state had lost an object.
+    /// How often an object needed to restore the newest state was found missing.
     #[doc(hidden)]
     pub losses: IntCounter,
 }

@@ -106,7 +106,7 @@ impl Traces {
             .with_attributes([
                 KeyValue::new("rpc.system.name", "grpc"),
                 KeyValue::new("rpc.method", method.to_owned()),
-                // The names of etcd 3.6 and older, as `rpc.grpc.status_code` is.
+                // The attribute names of etcd 3.6 and older; `rpc.grpc.status_code` is another.
                 KeyValue::new("rpc.system", "grpc"),
                 KeyValue::new("rpc.service", service.to_owned()),
             ])

@@ -79,7 +79,8 @@ impl Dispatch {
     where
         B: http_body::Body<Data = Bytes, Error: Display> + Send + Unpin + 'static,
     {
-        // Outside the future, which would otherwise have room for the request's head until the call ends.
+        // Done outside the future, which would otherwise need space for the request's head until the call
+        // ends.
         let mut call = Call::begin(self.node.metrics(), path, request.headers());
         let admitted =
             gate::admit(&self.node, path, request.headers()).and(timeout::deadline(request.headers()));
@@ -231,7 +232,7 @@ impl Handler for Dispatch {
         self.rpc(request, remote, account)
     }
 
-    /// These writes only wait for the log.
+    /// The methods that need no task of their own: these writes only wait for the log.
     fn inline_paths(&self) -> &'static [&'static str] {
         &[
             "/etcdserverpb.KV/Put",

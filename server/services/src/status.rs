@@ -39,7 +39,7 @@ pub(crate) fn as_grpc_go(response: http::Response<Body>) -> http::Response<Body>
     }
 }
 
-/// tonic reports the sizes only as text.
+/// Parses the size and the limit from tonic's error message, the only place where it reports them.
 fn size_and_limit(message: &str) -> Option<(usize, usize)> {
     let rest = message.strip_prefix("Error, decoded message length too large: found ")?;
     let (length, rest) = rest.split_once(" bytes, the limit is: ")?;

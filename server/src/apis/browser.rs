@@ -4,7 +4,8 @@
 //! The gateway refuses certificates that name a user, and gRPC accepts them. A browser can send a gRPC request but cannot
 //! read its trailers. So the console sends the gateway's JSON to the gRPC method's own path, with a gRPC content type.
 //!
-//! Invariant: such a call admits nobody new. It has the path, the checks and the credentials of the same call in protobuf.
+//! Invariant: such a call grants no additional access. It has the same path, checks and credentials as the
+//! call in protobuf.
 
 use http::{HeaderName, HeaderValue, Request, Response, StatusCode, Version, header};
 use oxetcd_tls::Identity;
@@ -37,7 +38,7 @@ pub(super) fn adapter<B, R>(request: &Request<B>) -> impl FnOnce(Response<R>) ->
         HeaderValue::try_from(name.bytes().map(|byte| format!("%{byte:02X}")).collect::<String>()).ok()
     });
     move |mut response| {
-        // After a 401 a browser forgets the password of a proxy's basic authentication.
+        // Responds with 403, because a 401 makes a browser forget a reverse proxy's basic-auth password.
         if is_console && response.status() == StatusCode::UNAUTHORIZED {
             *response.status_mut() = StatusCode::FORBIDDEN;
             response.headers_mut().remove(header::WWW_AUTHENTICATE);

@@ -54,7 +54,7 @@ impl WaitingHttp {
                 if let Some(urls) = request.headers().get("x-peerurls").and_then(|urls| urls.to_str().ok()) {
                     self.room.dialed_by(urls);
                 }
-                // The dialer logs each new text.
+                // Omits the reason, which changes: the dialing peer logs every new error text.
                 Text::error(StatusCode::SERVICE_UNAVAILABLE, "autopilot waits")
             }
             _ => Text::error(

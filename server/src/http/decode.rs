@@ -14,7 +14,8 @@ use tokio::sync::Semaphore;
 /// The route.
 pub(crate) struct Decode {
     max_request_bytes: usize,
-    /// One value is decoded at a time, which bounds the memory and the CPU that strangers can take.
+    /// One value is decoded at a time, which bounds the memory and the CPU that unauthenticated callers can
+    /// take.
     turn: Arc<Semaphore>,
 }
 

@@ -121,7 +121,8 @@ fn foreign_origin<B>(request: &Request<B>) -> Option<&str> {
         // Browsers send that header only over TLS and to loopback, and not all of them for WebSockets.
         None => {
             let is = |scheme: &str| same_origin(origin, &format!("{scheme}://{}", authority(request)));
-            // A reverse proxy may have changed the scheme. But anybody on the network can forge a page over plain HTTP.
+            // Either scheme is accepted, because a reverse proxy may have changed it. With a client
+            // certificate only HTTPS is, because anybody on the network can forge a plain HTTP page.
             is("https") || is("http") && !has_certificate(request)
         }
     };
@@ -132,7 +133,7 @@ fn has_certificate<B>(request: &Request<B>) -> bool {
     request.extensions().get::<Arc<Identity>>().is_some_and(|identity| identity.has_cert)
 }
 
-/// Browsers omit a scheme's default port, which `--cors` requires.
+/// Compares two origins, ignoring default ports: browsers omit them, and `--cors` requires them.
 fn same_origin(one: &str, other: &str) -> bool {
     fn without_default_port(origin: &str) -> &str {
         let port = if origin.starts_with("https:") { ":443" } else { ":80" };

@@ -32,7 +32,7 @@ pub(super) async fn answer(member: &Node, request: Request<Drained>) -> Text {
     let Ok(body) = Limited::new(body, BODY_LIMIT_BYTES).collect().await else {
         return bad("error reading body".to_owned());
     };
-    // After the body, which the client can delay until it has lost its rights.
+    // Authorizes after reading the body, which a client could delay until after it has lost its permission.
     if let Err(error) = member.users().require_admin(&context(&Request::from_parts(head, ()))).await {
         return Text::error(StatusCode::FORBIDDEN, error.to_string());
     }

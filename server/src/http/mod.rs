@@ -67,7 +67,7 @@ impl Http {
         request: Request<Drained>,
         remote: Remote,
     ) -> http::Response<tonic::body::Body> {
-        // The member that forwards the first two has recorded them, and autopilot logs its actions.
+        // Lease requests are audited by the member that forwards them, and autopilot logs its own actions.
         let is_recorded = [LEASE_RENEW, LEASE_TIME_TO_LIVE, AUTOPILOT].contains(&request.uri().path());
         let audit = self.audit.as_ref().filter(|_| !request.method().is_safe() && !is_recorded);
         audited(audit, request, remote, |request| self.route(request)).await

@@ -31,7 +31,8 @@ pub(super) async fn promotable(member: &Node, id: &str) -> Text {
     response.of_cluster(member.cluster_id())
 }
 
-/// Only the token counts: the connection's certificate is the follower's, not the client's.
+/// Builds a context from the request's token alone. The connection's certificate is the follower's, not the
+/// client's.
 fn forwarded_token(request: &Request<Drained>) -> Context {
     let mut bare = Request::new(());
     if let Some(slot) = request.extensions().get::<UserSlot>() {

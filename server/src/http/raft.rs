@@ -10,7 +10,8 @@ use tokio::{runtime::Handle, task::JoinSet};
 /// Serves other members.
 pub(crate) struct PeerHttp {
     pub(crate) http: Arc<Http>,
-    /// Runs everything but raft's messages, lease renewals and autopilot's reports, which must not wait behind it.
+    /// The runtime for all requests except raft messages, lease renewals and autopilot reports, which must
+    /// not queue behind the others.
     pub(crate) workers: Handle,
 }
 
@@ -18,7 +19,8 @@ impl Handler for PeerHttp {
     fn handle(self: &Arc<Self>, request: Request<Incoming>, remote: Remote) -> ResponseFuture {
         let path = request.uri().path();
         let is_raft = path == "/raft" || path.starts_with("/raft/");
-        // The same CA often signs the certificates of both members and browsers.
+        // Raft's routes need the origin check too: one CA often signs the certificates of members and
+        // browsers.
         if is_raft && !self.http.access.borrows_certificate(&request) {
             let peers = self.http.member.cluster().transport().clone();
             return boxed(async move { peers.handle(request).await.map(tonic::body::Body::new) });

@@ -1,4 +1,4 @@
-//! `--root-password-file`: turns users on before the member serves its first client.
+//! `--root-password-file`: enables auth before the member serves its first client.
 
 use crate::Error;
 use oxetcd_api::etcdserverpb::{
@@ -30,7 +30,8 @@ pub(crate) fn read_password(config: &Config) -> Result<Option<String>, Error> {
         .map_err(|source| Error::RootPassword { path: path.to_owned(), source })
 }
 
-/// Resolves when users are on. All members may try at once: after one has succeeded, the others' requests are refused.
+/// Resolves when auth is enabled. All members may try at once: after one has succeeded, the others' requests
+/// are refused.
 pub(super) async fn enable_users(node: &Node, password: &str) {
     while !node.users().is_enabled() {
         match try_enable(node, password).await {
@@ -47,12 +48,13 @@ pub(super) async fn enable_users(node: &Node, password: &str) {
 async fn try_enable(node: &Node, password: &str) -> Result<(), oxetcd_node::Error> {
     let (users, context) = (node.users(), &Context::default());
     if users.is_passwordless(ROOT) {
-        // A change of its password would succeed without effect, and lock the operator out.
+        // Recreates a passwordless root: changing its password would succeed without effect, and lock the
+        // operator out.
         users.user_delete(context, AuthUserDeleteRequest { name: ROOT.into() }).await?;
     }
     let add = AuthUserAddRequest { name: ROOT.into(), password: password.into(), ..Default::default() };
     if users.user_add(context, add).await.is_err() {
-        // While users were off, anybody could have added root, with any password.
+        // Overwrites the password: while auth was disabled, anybody could have added root.
         let change = AuthUserChangePasswordRequest {
             name: ROOT.into(),
             password: password.into(),
@@ -60,7 +62,7 @@ async fn try_enable(node: &Node, password: &str) -> Result<(), oxetcd_node::Erro
         };
         users.user_change_password(context, change).await?;
     }
-    // It may exist, and the grant works without it.
+    // An error is ignored: the role may exist already, and the grant works without it.
     let _ = users.role_add(context, AuthRoleAddRequest { name: ROOT.into() }).await;
     users.user_grant_role(context, AuthUserGrantRoleRequest { user: ROOT.into(), role: ROOT.into() }).await?;
     users.auth_enable(context, AuthEnableRequest {}).await.map(drop)

@@ -14,7 +14,7 @@ use tokio::runtime::{Builder, Handle, Runtime};
 
 /// How long closing waits for work that cannot be cancelled, such as a defragmentation or a hung disk.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(10);
-/// One for each other member of a cluster of five.
+/// The most worker threads of the control runtime: one per peer in a cluster of five.
 const MAX_CONTROL_WORKERS: usize = 4;
 
 /// Stops the member's threads and tasks when it is dropped.

@@ -32,7 +32,7 @@ pub(super) struct Sockets {
 }
 
 impl Sockets {
-    /// The peer sockets belong to the runtime `control`.
+    /// Binds all listeners. The peer sockets are registered with the runtime `control`.
     pub(super) async fn bind(node: &PreparedNode, control: &Handle) -> Result<Sockets, Error> {
         let listen = &node.config().listen;
         let bind = async |urls: &[Url], tls| {

@@ -8,7 +8,7 @@ use std::{io, sync::Arc};
 use tempfile::TempDir;
 use tokio::sync::watch;
 
-/// Tests run many members at once.
+/// Worker threads per member. They are few, because tests run many members at once.
 const WORKERS: usize = 2;
 
 /// A member for a test: `TestMember::start().await?`, then connect to [`client_url`](TestMember::client_url).

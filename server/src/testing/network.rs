@@ -53,7 +53,7 @@ impl Route {
     }
 }
 
-/// Members are named by their number at the cluster's start.
+/// The active faults. Members are identified by their number at the cluster's start.
 #[derive(Default)]
 pub(super) struct Faults {
     /// One side of the partition.

@@ -48,8 +48,8 @@ impl Tree {
         })
     }
 
-    /// Whether etcd 3.6 would refuse a snapshot of it. That release overlooks hidden keys, and the directories and the switch that
-    /// remain of auth data once all users and roles are deleted.
+    /// Whether etcd 3.6 would refuse a snapshot of it. That release overlooks hidden keys, and the auth
+    /// directories and `enabled` flag that remain once all users and roles are deleted.
     #[doc(hidden)]
     pub fn has_visible_content(&self) -> bool {
         const AUTH: &str = "2";

@@ -58,7 +58,8 @@ impl Watching {
         next.unwrap_or_else(|| Some(Err(io::Error::other("the member is stopping"))))
     }
 
-    /// Waits for an event. It waits for memory only if that is overdrawn, since its queue is short.
+    /// Waits for an event, and encodes it. Waits for memory only while the budget is congested, because the
+    /// watch's queue is short.
     async fn receive(&mut self) -> Option<io::Result<Bytes>> {
         let event = self.events.recv().await?;
         let encode = || std::future::ready(Ok(self.encode(&event)));

@@ -6,9 +6,10 @@ use bytes::Bytes;
 use sha2::{Digest, Sha256};
 use std::io::{Read, Write};
 
-/// The fastest regular level, because it runs beside requests.
+/// The zstd level: the fastest regular one, because compression competes with requests for CPU.
 const LEVEL: i32 = 1;
-/// No member writes a larger object, so a forged one cannot exhaust memory.
+/// The limit on an object's decompressed size, so that a forged object cannot exhaust memory. No member
+/// writes a larger one.
 const MAX_PLAIN_BYTES: u64 = 1 << 30;
 
 /// The first half of the SHA-256 of a name's stem and the stored bytes.

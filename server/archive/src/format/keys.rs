@@ -91,7 +91,7 @@ impl Identities {
     }
 }
 
-/// The words of a file outside `#` comments, each with its place for messages.
+/// The words of a file outside `#` comments, each with its line and path for error messages.
 fn read_keys(path: &Path) -> Result<Vec<(String, String)>, Error> {
     let bytes = std::fs::read(path).map_err(|source| Error::File { path: path.to_owned(), source })?;
     // Keys are ASCII, so UTF-16, as PowerShell writes it, needs only its zero bytes removed.

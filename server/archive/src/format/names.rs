@@ -10,7 +10,7 @@ pub(crate) const ROOT: &str = "v1";
 /// The folder of the head markers of all histories.
 pub(crate) const HEADS: &str = "v1/heads";
 
-/// A cluster's life from its founding or restore, within which each revision has one meaning.
+/// Identifies a history: a cluster's life since its founding or restore, within which no revision is reused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct HistoryId {
     pub(crate) cluster_id: u64,
@@ -66,7 +66,7 @@ impl fmt::Display for Sum {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Segment {
     pub(crate) history: HistoryId,
-    /// A run of segments without a gap, and the bases taken during it.
+    /// The id of its chain: a run of segments without a gap, and the bases taken during it.
     pub(crate) chain: u32,
     pub(crate) after: Mark,
     pub(crate) last: Mark,

@@ -18,8 +18,9 @@ pub struct Moment {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Mark {
     pub(crate) index: u64,
-    /// Identifies the log up to here. Index and term do not: a restored cluster uses them again. But a request id is
-    /// proposed only once, so two logs that have it at the same index are equal up to there.
+    /// A hash that identifies the log up to this entry. Index and term cannot do that, because a restored
+    /// cluster reuses them. A request id is proposed only once, so two logs with the same id at the same
+    /// index are equal up to that index.
     pub(crate) anchor: u64,
     pub(crate) revision: i64,
     pub(crate) time_us: i64,
@@ -30,7 +31,7 @@ impl Mark {
         Moment { revision: self.revision, time_us: self.time_us }
     }
 
-    /// What all members agree on.
+    /// The index and the anchor, which, unlike the time, are the same on all members.
     pub(crate) fn position(self) -> (u64, u64) {
         (self.index, self.anchor)
     }
@@ -80,12 +81,12 @@ pub(crate) struct Record {
 /// The entries that a stopped member had not seen in the archive. It stays in the data directory.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct SavedTail {
-    /// The mark before them, with the anchor as its id.
+    /// The mark before the first entry, as a record whose `id` holds the anchor.
     #[prost(message, required, tag = "1")]
     pub(crate) start: Record,
     #[prost(message, repeated, tag = "2")]
     pub(crate) records: Vec<Record>,
-    /// When the oldest change was applied that is not archived, by the wall clock.
+    /// The wall-clock time at which the oldest unarchived change was applied.
     #[prost(int64, optional, tag = "3")]
     pub(crate) pending_us: Option<i64>,
     /// The term of the last entry applied.

@@ -80,7 +80,8 @@ impl Object {
     }
 }
 
-/// Visits `objects` in order, with what `prepare` makes of their stored bytes on another thread, or with their [`Damage`].
+/// Downloads `objects`, and runs `prepare` on their stored bytes, on another thread. Calls `visit` for each
+/// in order, with the result or the object's [`Damage`].
 pub(super) fn each<T: Send>(
     store: &Store,
     objects: &[Object],

@@ -18,9 +18,9 @@ pub struct Archive {
     identities: Identities,
     /// Ordered by their last change.
     histories: Vec<Catalog>,
-    /// The part of them that was listed, unless that is all.
+    /// The part of the histories that was listed; `None` if the listing was complete.
     scope: Option<Scope>,
-    /// Of all histories in the store.
+    /// The highest revision of any history in the store.
     highest_revision: i64,
 }
 
@@ -40,7 +40,7 @@ pub struct History {
     pub bytes: u64,
 }
 
-/// Two states, and all between them.
+/// A range of restorable states, including both ends.
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
 pub struct Span {
@@ -80,8 +80,8 @@ pub struct Restored {
     /// Whether the log ends, or is interrupted by a restart, before the time asked for. The archive cannot tell whether the
     /// cluster was idle until then, or made changes that it did not upload.
     pub log_ends_early: bool,
-    /// The revisions between which the time asked for lies, if the archive cannot tell that it is at the one reached.
-    /// The second is `None` if there is no upper bound.
+    /// Set if the archive cannot tell that the revision reached was the current one at the requested time.
+    /// Holds the lowest and the highest possible revision; the highest is `None` if there is no upper bound.
     #[doc(hidden)]
     pub between: Option<(i64, Option<i64>)>,
     /// The highest revision that any history in the store has reached.
@@ -227,7 +227,8 @@ impl Archive {
         listed.into_iter().find(|listed| listed.id == catalog.id).ok_or(Error::UnknownHistory(id))
     }
 
-    /// Tries the routes of `catalog` that avoid the objects in `bypassed`, and adds to those.
+    /// Tries the routes of `catalog` that avoid the objects in `bypassed`, and adds the damaged objects that
+    /// it finds to `bypassed`.
     fn restore_from(
         &self,
         catalog: &mut Catalog,
@@ -249,7 +250,8 @@ impl Archive {
             };
             match replay::restore(&self.store, &self.identities, &plan, output, progress) {
                 Ok(mut cursor) => {
-                    // The file is written. Without these segments, only the warning names a wider range.
+                    // An error is ignored, because the file is already written. The following segments only
+                    // narrow the range of revisions in the warning.
                     let _ = self.settle(&mut cursor, plan.following(catalog));
                     return Ok(Restored {
                         history: catalog.id.to_string(),
@@ -268,7 +270,7 @@ impl Archive {
         }
     }
 
-    /// Reads on until an entry was certainly committed after the target.
+    /// Reads the `following` segments until it finds an entry that was certainly committed after the target.
     fn settle(&self, cursor: &mut Cursor, following: &[Stored<Segment>]) -> Result<(), Error> {
         for group in following.chunks(16) {
             if cursor.is_settled() {

@@ -93,7 +93,7 @@ struct Replay {
 impl Replay {
     fn open(database: &Path, plan: &Plan) -> Result<Replay, Error> {
         let buffer = Arc::new(Buffer::new(Arc::new(Bolt::open(database)?)));
-        // The records hold the TTLs that were granted.
+        // No minimum TTL is applied, because the records hold the TTLs as they were granted.
         let commits = Commits { buffer: buffer.clone(), running: None };
         let (machine, compaction) =
             Machine::open(buffer, LeaseConfig { min_ttl_s: 0, ..LeaseConfig::default() })?;
@@ -155,7 +155,7 @@ impl Commits {
         Ok(())
     }
 
-    /// Call it outside a turn.
+    /// Starts a background commit if the write buffer holds a full batch. Call it outside a turn.
     fn start_if_full(&mut self) -> Result<(), Error> {
         let running = self.running.as_ref().filter(|(thread, _)| !thread.is_finished());
         let (leaving, pending) = (running.map(|(_, size)| *size).unwrap_or_default(), self.buffer.pending());

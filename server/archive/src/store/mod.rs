@@ -34,7 +34,8 @@ use url::Url;
 
 /// How long a server may be silent.
 const STALL_TIMEOUT: Duration = Duration::from_secs(30);
-/// Ends the wait for a hung network file system. It limits one object, or one step of a listing.
+/// The timeout for one object, or one step of a listing, in a folder. It guards against a hung network file
+/// system.
 const FOLDER_TIMEOUT: Duration = Duration::from_secs(300);
 const PROBE_TIMEOUT: Duration = Duration::from_secs(15);
 /// The most threads that wait for a file system.
@@ -43,11 +44,12 @@ const IO_THREADS: usize = 8;
 const SLOWEST_LINK: u64 = 1 << 10;
 const FASTEST_LINK: u64 = 256 << 10;
 
-/// The place of an archive. Clones share their connections and their cancellation.
+/// The folder or object store that holds an archive. Clones share their connections and their cancellation.
 #[derive(Clone)]
 pub struct Store {
     url: String,
-    /// Made at the first call that can, because they depend on the host's certificates and credentials.
+    /// Created lazily, and tried again at each call until that succeeds, because the clients depend on the
+    /// host's certificates and credentials.
     clients: Arc<Mutex<Option<Clients>>>,
     link: Arc<Link>,
     prefix: Path,
@@ -85,7 +87,8 @@ impl Clients {
     }
 }
 
-/// The assumed speed of uploads, which report no progress.
+/// The assumed upload speed, in bytes per second. Uploads report no progress, so their deadlines derive from
+/// it.
 struct Link(AtomicU64);
 
 impl Link {
@@ -93,7 +96,8 @@ impl Link {
         STALL_TIMEOUT + Duration::from_secs(bytes / self.0.load(Ordering::Relaxed))
     }
 
-    /// Assumes a quarter of the speed that an upload had, or would have had if it had ended at its deadline.
+    /// Sets the assumed speed to a quarter of an upload's measured speed. An upload that timed out counts as
+    /// if it had finished at its deadline.
     fn measure(&self, bytes: u64, took: Duration) {
         // The time of a small object says nothing about the link.
         if bytes >= SLOWEST_LINK * STALL_TIMEOUT.as_secs() {
@@ -162,7 +166,7 @@ impl Store {
                 tempfile::tempfile_in(existing).map(drop)
             });
         }
-        // As deep as a head marker.
+        // The probe's name has as many path components as a head marker's.
         let (name, mut is_listed) = (format!("{HEADS}/probe/{:016x}", fastrand::u64(..)), false);
         store.put(&name, Bytes::new())?;
         let listed = store.list_names(HEADS, None, &mut |listed, _, _| {
@@ -281,7 +285,8 @@ impl Store {
         self.visit_listing(listing, is_sorted, visit)
     }
 
-    /// Takes one object at a time: a poll beyond the end of a page requests the next, which `visit` may not need.
+    /// Passes `listing` to `visit` one object at a time: a poll beyond the end of a page requests the next,
+    /// which `visit` may not need.
     fn visit_listing(
         &self,
         mut listing: BoxStream<'_, object_store::Result<ObjectMeta>>,

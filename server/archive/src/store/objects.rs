@@ -21,7 +21,7 @@ impl Objects for Store {
         };
         let offset = (index > 0).then(|| format!("{folder}/{index:020}"));
         self.list_names(&folder, offset.as_deref(), &mut |name, bytes, modified_us| {
-            // Not all servers that speak S3 start where they are told.
+            // Filters by `offset` again, because some S3-compatible servers ignore it.
             let object = Object::parse(name).filter(|_| offset.as_deref().is_none_or(|offset| name > offset));
             object.map_or(Flow::Continue, |object| visit(Stored { object, bytes, modified_us }))
         })

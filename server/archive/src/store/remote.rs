@@ -84,7 +84,8 @@ fn client(
     client.map_err(|error| failed(url.as_str(), error))
 }
 
-/// Makes HTTP clients whose look-ups outlive their connect timeout, and that lack object_store's limit of 30 s per request.
+/// Builds HTTP clients whose DNS look-ups continue past the connect timeout, and which do not have
+/// `object_store`'s limit of 30 s per request.
 #[derive(Clone, Copy, Debug)]
 struct Connector {
     read_timeout: Option<Duration>,

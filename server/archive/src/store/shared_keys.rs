@@ -29,7 +29,8 @@ impl SharedKeys {
         SharedKeys { file, profile, values }
     }
 
-    /// Whether the file now has other keys. One that lacks either half may be in the middle of being rewritten.
+    /// Whether the file now has other keys. A file that lacks the key id or the secret does not count,
+    /// because it may be half written.
     pub(super) fn are_outdated(&self) -> bool {
         let now = SharedKeys::read(self.file.clone(), self.profile.clone()).values;
         let has = |wanted: &AmazonS3ConfigKey| now.iter().any(|(key, _)| key == wanted);

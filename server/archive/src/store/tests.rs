@@ -58,7 +58,8 @@ fn every_call_to_a_folder_that_hangs_times_out() {
     let dir = tempfile::tempdir().unwrap();
     let store = Store::open(dir.path().to_str().unwrap()).unwrap();
     store.put("log/1", Bytes::new()).unwrap();
-    // As calls that hang in the file system would, these take all threads. Only a call on the caller's own could succeed.
+    // Occupies all I/O threads, as calls to a hung file system would. Only a call that ran on the caller's
+    // own thread could still succeed.
     let gate = Arc::new(parking_lot::RwLock::new(()));
     let _closed = gate.write();
     for gate in vec![gate.clone(); IO_THREADS] {

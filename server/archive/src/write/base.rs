@@ -45,7 +45,8 @@ pub(super) fn upload(
     match finished {
         Ok(()) => Ok(()),
         Err(error) => {
-            // If this fails too, retention deletes them. The last part may have arrived although its upload failed.
+            // Deletes the parts of an incomplete base; if that fails too, retention does it. A failure at the
+            // last part deletes nothing, because that part may have arrived and completed the base.
             if parts.next.number < count {
                 let _ = store.delete_names(parts.names.into_iter().rev().collect());
             }
@@ -60,7 +61,7 @@ struct Parts<'a> {
     next: Part,
     plain: Vec<u8>,
     sha: Sha256,
-    /// Those that may be in the store.
+    /// The names of the parts that may be in the store.
     names: Vec<String>,
     /// The cause of a failed write.
     error: Option<Error>,

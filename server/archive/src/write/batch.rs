@@ -46,7 +46,8 @@ impl<'a> Batch<'a> {
         self.records.push((Record { index, term, revision, ..record }, is_change));
     }
 
-    /// Whether an entry needs an upload. The others, which an idle cluster logs too, go with the next change.
+    /// Whether an entry counts as a change, which triggers an upload. Other entries, which even an idle
+    /// cluster logs, are uploaded with the next change.
     fn is_change(&mut self, data: &Bytes, outcome: &Outcome, effects: &Effects) -> bool {
         match effects.kind {
             // A v2 request, or a leader's empty entry.
@@ -71,8 +72,8 @@ impl<'a> Batch<'a> {
         }
     }
 
-    /// Stamps the entries and hands them over. Call it before their clients get responses, so that a restore to a later
-    /// time includes them.
+    /// Timestamps the entries and appends them to the tail. Call it before their clients get responses, so
+    /// that a restore to a later time includes them.
     pub fn finish(self) {
         let now = self.context.now();
         // A copy, because an entry may be a slice of a much larger network buffer.
@@ -87,7 +88,8 @@ impl<'a> Batch<'a> {
     }
 }
 
-/// A lease grant with the TTL that it got. The minimum follows from the member's election timeout, which a replay lacks.
+/// Rewrites a lease grant to hold the TTL that was granted. The minimum TTL depends on the member's election
+/// timeout, which a replay does not know.
 fn with_ttl(data: &Bytes, ttl: i64) -> Bytes {
     let Ok(mut request) = InternalRaftRequest::decode(data.clone()) else { return data.clone() };
     match &mut request.lease_grant {

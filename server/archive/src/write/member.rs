@@ -40,7 +40,8 @@ impl Drop for Task {
 }
 
 impl Member {
-    /// Keeps a lower bound of the commit times of the entries to come, until `stopping` disconnects.
+    /// Passes a read barrier periodically, until `stopping` disconnects. Each barrier gives a lower bound on
+    /// the commit times of the entries after it.
     pub(super) fn confirm(&self, stopping: &mpsc::Receiver<()>) {
         while stopping.recv_timeout(CONFIRM_EVERY) == Err(mpsc::RecvTimeoutError::Timeout) {
             let asked = self.now();

@@ -30,7 +30,7 @@ use std::{
 
 /// How long a stopping member waits for its last uploads.
 const STOP_TIMEOUT: Duration = Duration::from_secs(20);
-/// How long it waits for a deletion, if all is archived.
+/// How long a stopping member waits for retention's deletions, if everything is archived.
 const RETENTION_STOP_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A consistent view of the applied state.
@@ -47,7 +47,7 @@ pub trait Source: Send + Sync {
     /// Resolves once it has applied all entries committed before the call, with its applied index; `None` without a quorum.
     fn catch_up(&self) -> BoxFuture<'static, Option<u64>>;
 
-    /// Logs its name and URLs again, which changes nothing.
+    /// Publishes the member's name and URLs again, which appends a log entry but changes no state.
     #[doc(hidden)]
     fn announce(&self) -> BoxFuture<'static, ()> {
         Box::pin(async {})
@@ -89,7 +89,7 @@ pub struct Options {
 
 impl Options {
     fn settings(&self, cluster_id: u64) -> Settings {
-        // About 70 years, which leaves room for sums.
+        // Capped at about 70 years, so that sums cannot overflow.
         let us = |duration: Duration| duration.as_micros().min(1 << 51) as i64;
         Settings {
             cluster_id,
@@ -119,7 +119,7 @@ impl Default for Options {
     }
 }
 
-/// How far the archive is, as one member knows it.
+/// The archive's progress, as one member knows it.
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
 pub struct Status {
@@ -129,7 +129,7 @@ pub struct Status {
     pub revision: i64,
     /// Failed attempts to upload or delete.
     pub failures: u64,
-    /// How often objects were found missing that the newest state needed.
+    /// How often an object needed to restore the newest state was found missing.
     #[doc(hidden)]
     pub losses: u64,
 }
@@ -151,7 +151,8 @@ impl Context {
         Now { wall_us, monotonic_us: self.began.elapsed().as_micros() as i64 }
     }
 
-    /// Removes the file of the last stop once its entries have left the tail. Until then, another start may need it.
+    /// Removes the tail file saved at the last shutdown, once its entries have left the tail. Until then,
+    /// another start may need it.
     fn expire_loaded(&self) {
         let mut loaded = self.loaded.lock();
         if let Some((path, _)) =
@@ -277,7 +278,7 @@ impl Archiver {
         self.uploader.lock().take();
     }
 
-    /// How far the archive is.
+    /// The archive's progress.
     pub fn status(&self) -> Status {
         let tail = self.context.tail.lock();
         let age_us = tail.age_us(self.context.now()).map_or(0, |age_us| age_us.max(1));

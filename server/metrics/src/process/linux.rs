@@ -60,7 +60,7 @@ impl KernelMetrics {
             self.resident_bytes.set(gauge(resident_kib * 1024));
         }
         if let Ok(count) = process.fd_count() {
-            // `process` itself holds one.
+            // Leaves out the descriptor that `process` itself holds.
             let open = gauge(count.saturating_sub(1) as u64);
             self.open_fds.set(open);
             self.fd_used.set(open);

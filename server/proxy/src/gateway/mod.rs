@@ -18,7 +18,7 @@ use tokio::{
 /// The timeout for connecting to a member.
 const DIAL_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How long the start waits for the names of endpoints that cannot be the gateway itself.
+/// How long start-up waits for DNS to resolve an endpoint that cannot be the gateway itself.
 const RESOLVE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Settings of the gateway.

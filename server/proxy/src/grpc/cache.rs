@@ -25,7 +25,8 @@ pub(crate) const MAX_AGE: Duration = Duration::from_secs(1);
 /// The caller's token, and the request with `serializable` set.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct CacheKey {
-    /// What all keys of the request begin with. It orders the entries, so that a write finds those that it may touch.
+    /// The common prefix of the requested keys. Entries are sorted by it, so that a write can find those that
+    /// it may invalidate.
     prefix: Bytes,
     token: Option<Bytes>,
     request: Bytes,
@@ -100,7 +101,7 @@ impl Cache {
         };
         let mut state = self.0.lock();
         let Some(response) = response.filter(|_| state.generation == generation) else {
-            // The client must not get an older response next.
+            // Drops any cached response too, or the client could next get one that is older than this one.
             state.entries.remove(&cache_key);
             return;
         };

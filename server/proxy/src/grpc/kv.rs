@@ -46,7 +46,7 @@ macro_rules! send {
     };
 }
 
-/// A namespace would turn an empty key into a valid one.
+/// Rejects an empty key. The member cannot, because a namespace's prefix would make the key valid.
 fn require_key(key: &Bytes) -> Result<(), Status> {
     if key.is_empty() { Err(Status::invalid_argument("etcdserver: key is not provided")) } else { Ok(()) }
 }
@@ -116,7 +116,8 @@ impl KvProxy {
 
     pub(crate) async fn txn(&self, metadata: MetadataMap, txn: TxnRequest) -> Result<Bytes, Status> {
         if txn.success.is_empty() && txn.failure.is_empty() {
-            // The client makes comparisons alone linearizable, which an official member would not.
+            // Goes through the client library, which makes a transaction of only comparisons linearizable. An
+            // official member would not.
             let response = Box::pin(self.upstream.keys_for(&metadata).txn(txn)).await;
             return encoded(response).map_err(|error| status(&error));
         }

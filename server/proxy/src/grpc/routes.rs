@@ -28,7 +28,7 @@ use tonic::{Status, body::Body, metadata::MetadataMap};
 const ENVELOPE_BYTES: usize = 512 << 10;
 /// A response up to this size is copied behind its prefix, which saves a frame.
 const COPIED_BYTES: usize = 16 << 10;
-/// Calls after which a client may no longer see what is cached for it.
+/// Calls that may revoke a client's permission to read what is cached for it.
 const RESTRICTING: [&str; 7] = [
     "/etcdserverpb.Auth/AuthEnable",
     "/etcdserverpb.Auth/UserDelete",
@@ -57,7 +57,7 @@ impl Handler for Port {
         }
     }
 
-    /// None: a write may search many of the cache's entries.
+    /// Every call gets a task of its own, because a write may search many cache entries.
     fn inline_paths(&self) -> &'static [&'static str] {
         &[]
     }

@@ -84,7 +84,7 @@ fn watch(lines: &mut Vec<u8>, request: WatchRequest) {
     }
 }
 
-/// All comparisons, and all operations of both branches: which of them ran is not known here.
+/// Appends all comparisons, and the operations of both branches, because which branch ran is not known here.
 fn txn(lines: &mut Vec<u8>, txn: TxnRequest) {
     let mut compares = Vec::new();
     lines.extend_from_slice(b",\"operations\":[");
@@ -128,7 +128,7 @@ fn role(lines: &mut Vec<u8>, role: &str) {
     name(lines, "of_role", role.as_bytes());
 }
 
-/// Leases, members, users and roles.
+/// Appends the fields of a request about leases, members, users or roles.
 fn administrative(lines: &mut Vec<u8>, method: &str, request: &[u8]) {
     match method {
         "LeaseGrant" => decoded(lines, request, |lines, grant: LeaseGrantRequest| {

@@ -14,7 +14,7 @@ use tonic::Code;
 #[doc(hidden)]
 pub struct HttpCall {
     audit: Arc<Audit>,
-    /// Method and path. The query can hold a value.
+    /// The HTTP method and path. The query is left out, because it can hold a key's value.
     method: String,
     remote: Remote,
     user: UserSlot,
@@ -22,7 +22,7 @@ pub struct HttpCall {
     details: HttpDetails,
 }
 
-/// What only the record of an HTTP request has.
+/// The fields that only the audit record of an HTTP request has.
 #[derive(Default)]
 pub(crate) struct HttpDetails {
     pub(super) names: RequestNames,
@@ -30,7 +30,8 @@ pub(crate) struct HttpDetails {
 }
 
 impl HttpCall {
-    /// Gives `request` the extensions that receive its user and its names.
+    /// Starts the record, and adds extensions to `request` in which its handler leaves the user and the names
+    /// to log.
     pub fn begin<B>(audit: &Arc<Audit>, request: &mut Request<B>, remote: Remote) -> Self {
         let (user, details) = (UserSlot::default(), HttpDetails::default());
         request.extensions_mut().insert(user.clone());
@@ -39,7 +40,7 @@ impl HttpCall {
         HttpCall { audit: audit.clone(), method, remote, user, began: Instant::now(), details }
     }
 
-    /// The response has this status.
+    /// Ends the call with the response's `status`.
     pub fn end(mut self, status: StatusCode) {
         self.details.status = Some(status);
     }

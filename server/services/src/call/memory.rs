@@ -1,8 +1,9 @@
 //! The memory of a unary call, charged to its connection's account.
 //!
-//! The size of a response is known only when it exists. If there is no room for it then, a read drops it, waits for that
-//! much, and runs again. A write repeats only its deferred reads, and has reserved its other previous values beforehand.
-//! A sort is too large to try, so its memory is reserved first, and then becomes that of the response.
+//! The size of a response is known only once it is built. If it does not fit the budget then, a read drops
+//! the response, waits for that much memory, and runs again. A write repeats only its deferred reads; it has
+//! reserved memory for its other previous values beforehand. A sort is too large to run on trial, so its
+//! memory is reserved first, and the response then takes over the reservation.
 
 use crate::status;
 use bytes::Bytes;
@@ -52,7 +53,8 @@ pub(crate) struct CallMemory {
 }
 
 impl CallMemory {
-    /// `extensions` hold the charge of a request that was translated from JSON, or decompressed.
+    /// Starts the accounting of a call. Takes from `extensions` the charge of a request that was translated
+    /// from JSON, or decompressed.
     pub(crate) fn take(account: Option<Account>, extensions: &mut Extensions) -> Self {
         let (charge, failure) = (extensions.remove(), extensions.remove());
         CallMemory { account, charge, failure, request_bytes: 0, has_written: false, is_sorting: false }
@@ -78,7 +80,8 @@ impl CallMemory {
         bytes
     }
 
-    /// Reserves the `previous_bytes` that a write will return. It can still be refused, since nothing is written yet.
+    /// Reserves memory for the `previous_bytes` of previous values that a write will return. This may refuse
+    /// the call, which is safe because nothing is written yet.
     pub(crate) async fn expect(&mut self, previous_bytes: usize) -> Result<(), Status> {
         let account =
             self.account.as_ref().filter(|account| previous_bytes > 0 && account.counts(previous_bytes));

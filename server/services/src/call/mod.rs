@@ -39,7 +39,7 @@ pub(crate) struct Call {
     ended: bool,
     /// The record for the audit log, if that is enabled.
     audited: Option<Box<Audited>>,
-    /// Set if the call is traced. Boxed, because it is most of a call otherwise.
+    /// Set if the call is traced. Boxed, because it would be most of this struct's size.
     span: Option<Box<Span>>,
 }
 

@@ -24,7 +24,7 @@ pub(crate) struct Until<B> {
 }
 
 impl<B> Until<B> {
-    /// `body`, which ends with the status that `interrupted` resolves to, if it does not end before.
+    /// Wraps `body`. If `interrupted` resolves before the body ends, the stream ends with that status.
     pub(crate) fn new(body: B, interrupted: impl Future<Output = Status> + Send + 'static) -> Self {
         Until { body: Some(body), interrupted: Box::pin(interrupted), messages: Messages::default() }
     }
@@ -46,7 +46,7 @@ impl<B: Body<Data = Bytes> + Unpin> Body for Until<B> {
             }
             return Poll::Ready(frame);
         }
-        // A client would report the truncated message instead of the status.
+        // Never interrupts within a message: the client would report the truncation instead of the status.
         if self.messages.is_within() {
             return Poll::Pending;
         }

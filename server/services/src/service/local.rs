@@ -103,7 +103,8 @@ fn change(response: WatchResponse) -> Result<Option<WatchResponse>, LocalError> 
     }
 }
 
-/// etcd runs these services over its own client library, so their errors reach the caller with a text but no code.
+/// Converts an error to a status with the code `Unknown`. etcd runs these services over its own client
+/// library, so their errors reach the caller with a text but no specific code.
 pub(super) fn failure(error: impl std::fmt::Display) -> Status {
     Status::unknown(error.to_string())
 }

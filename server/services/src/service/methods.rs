@@ -39,7 +39,7 @@ impl Received<'_> {
 pub(crate) type Serve =
     for<'a> fn(Received<'a>, &'a mut CallMemory) -> BoxFuture<'a, Result<Encoded, Status>>;
 
-/// Makes [`find`] of rows `"path" => serve;`.
+/// Generates [`find`] and `has_service` from rows that map a method's path to its handler.
 macro_rules! table {
     ($($path:literal => $serve:expr;)*) => {
         /// Whether `service` has unary methods.
@@ -80,7 +80,8 @@ macro_rules! write {
     };
 }
 
-/// A method that waits for another client, who may need memory to let it go on.
+/// A method that waits for another client. It releases its memory first, because the other client may need
+/// memory to unblock it.
 macro_rules! blocking {
     ($serve:path) => {
         async |call: Received<'_>, memory: &mut CallMemory| {

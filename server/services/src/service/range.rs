@@ -10,10 +10,10 @@ use prost::Message;
 use std::collections::VecDeque;
 use tonic::Status;
 
-/// Up to this size, a copy costs less than another frame.
+/// A response up to this size is copied into one buffer, which costs less than another frame.
 const SMALL_BYTES: usize = 16 << 10;
 
-/// Fails if the response exceeds gRPC's 4 GiB.
+/// Frames a range response. Fails if it exceeds gRPC's limit of 4 GiB.
 pub(crate) fn encode_range(range: EncodedRange) -> Result<Encoded, Status> {
     let EncodedRange { header, kvs, remainder, more, count, .. } = range;
     let head = RangeResponse { header: Some(header), ..Default::default() };

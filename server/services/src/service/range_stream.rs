@@ -1,4 +1,4 @@
-//! `KV.RangeStream`. Each page has its memory until the connection has taken it.
+//! `KV.RangeStream`. Each page stays charged to the memory budget until the connection has taken it.
 
 use super::{Whole, only_request};
 use crate::status;
@@ -34,7 +34,8 @@ pub(crate) async fn serve(node: Node, request: Request<Body>) -> Result<Response
             let Some(pages) = rest else { return Ok(None) };
             let mut charge = None;
             if let Some(account) = &account {
-                // Pages grow by a factor of two at most, while their records are alike.
+                // Reserves twice the last page: with records of similar size, a page grows by no more than
+                // that.
                 charge = Some(account.wait_in_body(2 * last_bytes).await);
             }
             let Some(Page { message, rest }) = next_page(pages).await? else { return Ok(None) };
@@ -46,7 +47,8 @@ pub(crate) async fn serve(node: Node, request: Request<Body>) -> Result<Response
     Ok(streaming::respond(stream::iter([Ok(Whole::of(&message).charged_to(charge))]).chain(rest).boxed()))
 }
 
-/// A sorted result has all its memory from the start, because it may not wait for more while it holds its order.
+/// Serves a sorted range. All its memory is reserved up front, because a call must not wait for more while it
+/// holds the sort order.
 async fn sorted(
     node: &Node,
     context: &Context,
@@ -82,7 +84,7 @@ async fn sorted(
 }
 
 struct Page {
-    /// It is encoded only once it has its memory.
+    /// The page, which is encoded only after its memory is reserved.
     message: RangeStreamResponse,
     /// `None` after the last page, which has the header.
     rest: Option<RangePages>,

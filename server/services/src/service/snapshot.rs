@@ -43,7 +43,8 @@ impl Outgoing for Chunk {
         self.0.as_ref().map_or(0, Message::encoded_len)
     }
 
-    /// Fields keep their order, which the gateway's JSON shows: the version follows the blob, in a second step.
+    /// Writes the chunk in two steps, so that `version` follows `blob`. The order of the fields matters,
+    /// because it shows in the gateway's JSON.
     fn write_next(&mut self, out: &mut BytesMut) -> Option<Bytes> {
         let mut message = self.0.take()?;
         let blob = std::mem::take(&mut message.blob);

@@ -1,4 +1,4 @@
-//! What the methods with one request and a stream of responses share.
+//! Helpers for server-streaming methods.
 
 use bytes::{Bytes, BytesMut};
 use futures::StreamExt;
@@ -19,7 +19,7 @@ pub(super) async fn only_request<M: Message + Default>(
     let (mut head, body) = request.into_parts();
     let mut requests = streaming::requests(&head.headers, body, node.limits().max_message_bytes())?;
     let message = requests.next().await.ok_or_else(|| Status::internal("Missing request message."))??;
-    // That of its JSON. No call may wait for memory while it holds some.
+    // Releases the charge for a gateway request's JSON: no call may wait for memory while it holds some.
     head.extensions.remove::<Charge>().iter().for_each(Charge::release);
     Ok((
         head.extensions.remove().unwrap_or_default(),

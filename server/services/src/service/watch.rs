@@ -15,7 +15,8 @@ use std::task::{Context, Poll, ready};
 use tokio_util::sync::CancellationToken;
 use tonic::{Status, body::Body};
 
-/// A smaller message is hardly more than its pieces, which the connection charges anyway.
+/// Messages from this size on get a charge of their own. For smaller ones, the connection's charges for their
+/// pieces suffice.
 const LARGE_BYTES: usize = 64 << 10;
 /// Smaller buffers are copied, and share a piece.
 const COPIED_BYTES: usize = 16 << 10;
@@ -53,7 +54,8 @@ impl WatchService {
             .headers
             .get(USER_AGENT)
             .is_some_and(|agent| streaming::drops_cancel_reasons(agent.as_bytes()));
-        // The same client ends its watches when their stream is reset.
+        // Such a client also gives up its watches after a stream reset, but resumes them after a lost
+        // connection.
         account.iter().filter(|_| drops_reasons).for_each(|account| account.inner().prefer_close());
         let responses = frames.in_parts().map(move |message| {
             let (frame, later) = message.map_err(status::of)?;
@@ -69,7 +71,8 @@ impl WatchService {
 struct WatchFrame {
     length: usize,
     source: Source,
-    /// Empty. It shows whether the client reads, also on a WebSocket, whose frames have no charges.
+    /// A charge of zero bytes, which only tracks whether the client reads. That works on a WebSocket too,
+    /// whose frames have no charges.
     charge: Option<Charge>,
 }
 

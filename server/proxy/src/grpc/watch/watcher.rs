@@ -129,14 +129,15 @@ impl Watcher {
         };
         let subscription = self.groups.join(key, &self.keys, header.revision);
         if start == 0 {
-            // Events that were already broadcast precede this watcher.
+            // The watcher starts after the events that the group has already broadcast.
             header.revision = header.revision.max(subscription.from - 1);
         }
         let next = if start == 0 { header.revision + 1 } else { start };
         Ok((header, Source { subscription, dedicated, next }))
     }
 
-    /// Without filters: every event shows how far the watcher has caught up.
+    /// Opens a dedicated upstream watch. It has no filters, because every event shows how far the watcher has
+    /// caught up.
     fn open_dedicated(&self, start_revision: i64) -> Box<Watch> {
         let create = WatchCreateRequest { start_revision, filters: Vec::new(), ..self.create.clone() };
         Box::new(self.dedicated.open().watch(create))
@@ -157,14 +158,16 @@ impl Watcher {
         loop {
             if let Some(watch) = &mut source.dedicated {
                 if !source.subscription.covers(source.next) {
-                    // Taking an update makes the upstream watch read another, of up to a megabyte.
+                    // Waits for room first: taking an update makes the upstream watch read another, of up to
+                    // a megabyte.
                     self.sink.responses.has_room().await;
                     return watch.next().await.map(Arc::new);
                 }
                 source.dedicated = None;
                 self.repeat_progress_request();
             }
-            // A compaction may end the group's watch, and spare the revisions that this watcher needs.
+            // Ignores a compaction that ends the group's watch but keeps the revisions that this watcher
+            // needs.
             let applies =
                 |update: &Arc<WatchUpdate>| !(1..=source.next).contains(&update.response.compact_revision);
             if let Some(update) = source.subscription.next().await.filter(applies) {
@@ -174,7 +177,8 @@ impl Watcher {
         }
     }
 
-    /// The client may have requested progress before the watcher began to read from its group.
+    /// Sends a pending progress request upstream again, because the client may have made it before the
+    /// watcher began to read from its group.
     fn repeat_progress_request(&self) {
         if self.sink.progress.is_pending() {
             self.keys.client().request_progress();
