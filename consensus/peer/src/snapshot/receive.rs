@@ -10,7 +10,6 @@ use http::StatusCode;
 use http_body::Body;
 use http_body_util::BodyExt;
 use oxetcd_consensus::raftpb::{Message, MessageType};
-use oxetcd_pace::SyncPace;
 use std::{
     fmt, io,
     path::{Path, PathBuf},
@@ -20,11 +19,15 @@ use std::{
 use tokio::{
     fs::{self, File},
     io::AsyncWriteExt,
+    task::JoinHandle,
     time::timeout,
 };
 
 /// Size of the write buffer.
-const WRITE_BYTES: usize = 256 << 10;
+const WRITE_BYTES: usize = 1 << 20;
+/// Bytes between the starts of two syncs. At most twice as many are unsynced, which bounds the delay of other processes'
+/// syncs and the dirty pages of a small container. This member's own WAL is idle until the snapshot has arrived.
+const SYNC_BYTES: usize = 8 << 20;
 
 /// Why a snapshot was not received. Displays the response text.
 #[derive(Debug, thiserror::Error)]
@@ -166,7 +169,8 @@ where
     let begun = Instant::now();
     let (mut file, temp) = create(path.parent().unwrap_or(Path::new("."))).await?;
     let mut bytes = rest.len() as u64;
-    let (mut buffer, mut pace) = (rest, SyncPace::default());
+    let mut buffer = rest;
+    let mut sync = BackgroundSync::default();
     loop {
         let next = input.next().await?;
         if let Some(data) = &next {
@@ -175,12 +179,7 @@ where
         }
         if buffer.len() >= WRITE_BYTES || next.is_none() {
             file.write_all(&buffer).await?;
-            if pace.wrote(buffer.len()) {
-                file.flush().await?;
-                let syncing = Instant::now();
-                file.sync_data().await?;
-                pace.synced(syncing.elapsed());
-            }
+            sync.wrote(&mut file, buffer.len()).await?;
             buffer.clear();
         }
         if next.is_none() {
@@ -188,7 +187,40 @@ where
         }
     }
     file.flush().await?;
+    sync.wait().await?;
     Ok(Received { message, path, file, temp, bytes, begun })
+}
+
+/// Syncs what was written while more is received, so that the network and the disk work at the same time.
+#[derive(Default)]
+struct BackgroundSync {
+    unsynced_bytes: usize,
+    running: Option<JoinHandle<io::Result<()>>>,
+}
+
+impl BackgroundSync {
+    /// Counts bytes written to `file`. When a sync is due, waits for the previous one and starts it.
+    async fn wrote(&mut self, file: &mut File, bytes: usize) -> io::Result<()> {
+        self.unsynced_bytes += bytes;
+        if self.unsynced_bytes < SYNC_BYTES {
+            return Ok(());
+        }
+        self.unsynced_bytes = 0;
+        self.wait().await?;
+        file.flush().await?;
+        let file = file.try_clone().await?;
+        self.running = Some(tokio::spawn(async move { file.sync_data().await }));
+        Ok(())
+    }
+
+    /// Returns the result of the running sync. None may be skipped: the kernel reports a lost write only once, so the final
+    /// sync would succeed on a file with a hole.
+    async fn wait(&mut self) -> io::Result<()> {
+        match self.running.take() {
+            Some(running) => running.await?,
+            None => Ok(()),
+        }
+    }
 }
 
 /// A temporary file, removed on drop unless it was renamed.
