@@ -6,11 +6,13 @@
 //! and newer ones keep.
 
 use crate::{
-    Error, HashPair, KeyValueHash, Result, Store, bump,
-    history::History,
-    record,
-    scan::{Scan, Scanned},
-    shared::Shared,
+    Error, HashPair, KeyValueHash, Result, Store,
+    index::history::History,
+    record::{
+        self,
+        scan::{Scan, Scanned},
+    },
+    store::{bump, shared::Shared},
 };
 use oxetcd_api::Revision;
 use oxetcd_storage::{Buffer, Table};

@@ -73,74 +73,41 @@
 //! ([`Store::events`]). [`check`] says which requests are invalid whatever is stored. Inside: `history` and
 //! `log` (versions of one key), `leaf`, `tree` and `index` (all keys), `record` (bytes), `range`.
 
-mod apply;
-mod bump;
 pub mod check;
 mod compaction;
-mod compare;
 #[cfg(feature = "contract")]
 pub mod contract;
-mod cursor;
-mod deferred;
-mod encoded;
 mod error;
 mod events;
-mod gather;
 mod hash;
-mod hashes;
-mod history;
 mod index;
 #[doc(hidden)]
 pub mod index_cache;
-mod intervals;
-mod key;
-mod leaf;
 mod lease;
-mod load;
-mod log;
-mod marks;
 mod open;
-mod part;
-mod pins;
-mod prefetch;
-mod previous;
-mod query;
 mod range;
-mod read;
-mod reader;
 mod record;
-mod scan;
-mod shared;
-mod sort;
-mod sort_size;
-mod span;
 mod store;
-mod stream;
-mod summary;
-mod tree;
 mod txn;
-mod value_order;
-mod view;
 mod work;
-mod write;
 
 pub use compaction::{Compaction, Progress};
-pub use deferred::DeferredRanges;
-pub use encoded::EncodedKvs;
 pub use error::{Error, Result};
 pub use events::HistoryLimit;
-pub use hashes::{HashPair, KeyValueHash};
+#[doc(hidden)]
+pub use events::previous::PreviousReader;
 pub use lease::{LeaseBinding, NoLeases};
-pub use pins::Pin;
-pub use prefetch::Prefetch;
-#[doc(hidden)]
-pub use previous::PreviousReader;
 pub use range::RangeResult;
-pub use reader::{RangeReader, TxnReader};
+pub use range::reader::{RangeReader, TxnReader};
 #[doc(hidden)]
-pub use sort_size::SortSize;
+pub use range::sort::size::SortSize;
+pub use range::stream::{PageEnd, RangePage, RangeStream};
+pub use record::encoded::EncodedKvs;
 pub use store::Store;
-pub use stream::{PageEnd, RangePage, RangeStream};
+pub use store::pins::Pin;
+pub use store::recent_hashes::{HashPair, KeyValueHash};
 pub use txn::Ranges;
+pub use txn::deferred::DeferredRanges;
+pub use txn::prefetch::Prefetch;
+pub use txn::write::WriteTxn;
 pub use work::Budget;
-pub use write::WriteTxn;

@@ -3,15 +3,15 @@
 //! A leaf knows its number of live keys and its last change. So a walk passes over leaves of deleted or unchanged keys,
 //! and counts whole leaves, without looking at their contents.
 
-use super::Index;
-use crate::{
+use super::{
+    Index,
     history::{At, KeyVersion},
     leaf::{KeyRef, LEAF_KEYS, Leaf},
     span::Span,
     summary::Summary,
     tree::Tree,
-    work::Work,
 };
+use crate::work::Work;
 use std::ops::{ControlFlow, Range};
 
 /// Approximate number of keys that a reader visits per hold of the lock.

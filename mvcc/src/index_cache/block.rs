@@ -7,8 +7,8 @@
 //! A tombstone has version 0. The lease is given only for a key's newest version.
 
 use crate::{
-    load::{SANE, Version},
-    log::{Entry, RecordInfo},
+    index::version_log::{Entry, RecordInfo},
+    open::load::{SANE, Version},
 };
 use prost::encoding::{decode_varint, encode_varint};
 

@@ -4,9 +4,8 @@
 
 use crate::{
     Error, Result,
-    index::Index,
-    load::{Parsed, parse},
-    log::Entry,
+    index::{Index, version_log::Entry},
+    open::load::{Parsed, parse},
 };
 use oxetcd_api::Revision;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};

@@ -1,7 +1,7 @@
 //! Opens a store from a cache: adds the newer records, and repeats the later compactions on the index.
 
 use super::{Coverage, IndexCheck, block};
-use crate::{Compaction, Result, Store, index::Index, load::Loader, marks};
+use crate::{Compaction, Result, Store, compaction::marks, index::Index, open::load::Loader};
 use oxetcd_api::LeaseId;
 use oxetcd_storage::Buffer;
 use std::sync::Arc;
@@ -33,7 +33,7 @@ impl CachedIndex {
         let is_overtaken = scheduled.max(finished) > coverage.revision;
         if is_overtaken
             || self.0.versions != coverage.versions
-            || !crate::load::SANE.contains(&coverage.revision)
+            || !crate::open::load::SANE.contains(&coverage.revision)
         {
             return Ok(None);
         }

@@ -1,7 +1,13 @@
 //! Writes a segment of the cache, while requests go on.
 
 use super::{Coverage, block::Block};
-use crate::{Error, Result, Store, load::Version, log::Entry, marks, read, record};
+use crate::{
+    Error, Result, Store,
+    compaction::marks,
+    index::version_log::Entry,
+    open::load::Version,
+    record::{self, fetch},
+};
 use oxetcd_api::LeaseId;
 use oxetcd_storage::Durability;
 
@@ -80,7 +86,7 @@ impl Store {
     }
 
     fn recorded_lease(&self, entry: &Entry) -> Result<LeaseId> {
-        read::fetch_one(self.buffer(), entry.revision(), |record| Ok(record::fields(record)?.lease))
+        fetch::one(self.buffer(), entry.revision(), |record| Ok(record::fields(record)?.lease))
     }
 
     /// Makes all that a cache covers durable, and then stores its token in the engine. Returns whether it did.

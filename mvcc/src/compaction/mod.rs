@@ -1,0 +1,289 @@
+//! Compaction: removal of superseded versions.
+//!
+//! One log entry schedules it: from then on reads below its revision fail, and a marker in `meta` records that it is
+//! pending. The caller then runs it in batches of up to `limit` records, in revision order. Each record that is not
+//! visible at the compacted revision is deleted from the table and the index. The records are hashed along the way, for
+//! members to compare. After a crash the marker makes the compaction start again.
+//!
+//! That scan reads the whole store, only for the sake of the hash. [Without the hash](Compaction::skip_hash), and always on a remote
+//! engine, the index names the superseded records instead. They are collected in groups of whole keys, and each group is deleted
+//! in revision order. That is the engine's order, and it makes a crash harmless: a tombstone goes only after all that it hides.
+
+pub(crate) mod marks;
+
+use crate::{
+    Error, Result, Store,
+    hash::Hasher,
+    index::version_log::Entry,
+    record::{self, scan::Scan},
+    store::shared::Shared,
+};
+use bytes::Bytes;
+use oxetcd_api::Revision;
+use oxetcd_storage::{Durability, Step, Table};
+use std::{
+    cmp::Reverse,
+    ops::ControlFlow,
+    sync::{Arc, atomic::Ordering},
+};
+
+/// Records deleted per step, and keys pruned per hold of the index lock.
+const STEP_RECORDS: usize = 32;
+/// Looking at so many keys of the index counts as processing one record.
+const KEYS_PER_RECORD: usize = 16;
+/// Deletions that are sorted together, in 6 MiB. Those of one key always are.
+const GROUP_RECORDS: usize = 1 << 18;
+
+/// The result of one compaction batch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Progress {
+    /// There is more to do.
+    More,
+    /// A reader has pinned an older revision. Nothing was done; retry later.
+    Waiting,
+    /// The compaction is finished.
+    Done,
+}
+
+/// A scheduled compaction. If it is dropped unfinished, the next compaction or the next start of the store completes
+/// its work.
+pub struct Compaction {
+    shared: Arc<Shared>,
+    revision: i64,
+    previous: i64,
+    /// Whether the previous compaction had finished, so that the hash is comparable between members.
+    hash_counts: bool,
+    hasher: Option<Hasher>,
+    scan: Scan,
+    has_begun: bool,
+    walks_index: bool,
+    /// Where the walk through the index continues; `None` at its end.
+    next_key: Option<Vec<u8>>,
+    /// Records that the walk has taken out of the index: the group that is growing, and the one being deleted, newest first.
+    collected: Vec<Entry>,
+    sorted: Vec<Entry>,
+    removed: u64,
+    done: bool,
+}
+
+impl Store {
+    /// Schedules a compaction at `revision`: reads below it fail with [`Error::Compacted`] from now on. The caller runs
+    /// the returned compactions in the order in which they were scheduled.
+    ///
+    /// # Errors
+    /// [`Error::Compacted`] when one at or above `revision` was already scheduled; [`Error::FutureRevision`].
+    pub fn compact(&self, step: &Step<'_>, revision: i64) -> Result<Compaction> {
+        let previous = self.compacted();
+        if revision <= previous {
+            return Err(Error::Compacted);
+        }
+        if revision > self.revision() {
+            return Err(Error::FutureRevision);
+        }
+        let scheduled = marks::read(step.buffer(), marks::SCHEDULED)?;
+        let idle = scheduled == marks::read(step.buffer(), marks::FINISHED)?;
+        #[cfg(feature = "failpoints")]
+        oxetcd_failpoints::hit("compactBeforeCommitScheduledCompact");
+        marks::write(step, marks::SCHEDULED, revision);
+        #[cfg(feature = "failpoints")]
+        oxetcd_failpoints::hit("compactAfterCommitScheduledCompact");
+        self.shared.pins.compact(revision);
+        Ok(Compaction::new(self.shared.clone(), revision, previous, idle))
+    }
+}
+
+impl Compaction {
+    pub(crate) fn new(shared: Arc<Shared>, revision: i64, previous: i64, hash_counts: bool) -> Self {
+        let scan = Scan::new(Revision::new(0, 0), revision);
+        Compaction {
+            shared,
+            revision,
+            previous,
+            hash_counts,
+            hasher: None,
+            scan,
+            has_begun: false,
+            walks_index: false,
+            next_key: Some(Vec::new()),
+            collected: Vec::new(),
+            sorted: Vec::new(),
+            removed: 0,
+            done: false,
+        }
+    }
+
+    /// The revision compacted at.
+    pub fn revision(&self) -> i64 {
+        self.revision
+    }
+
+    /// Makes it read only the records that it removes, instead of all. It then adds nothing to [`Store::compaction_hashes`].
+    /// Has no effect once it has begun.
+    pub fn skip_hash(&mut self) {
+        self.walks_index |= !self.has_begun;
+    }
+
+    /// Records removed so far.
+    pub fn removed(&self) -> u64 {
+        self.removed
+    }
+
+    /// Processes up to `limit` records. It opens steps of its own, so call it outside any step.
+    ///
+    /// # Errors
+    /// [`Error::Storage`] and [`Error::Corrupt`]: the member must stop. Inside an open step it fails with
+    /// [`Error::Storage`] before it has done anything, and can be called again.
+    pub fn run_batch(&mut self, limit: usize) -> Result<Progress> {
+        if self.done {
+            return Ok(Progress::Done);
+        }
+        let shared = self.shared.clone();
+        shared.buffer.check_outside_step("a compaction batch")?;
+        if shared.pins.any_below(self.revision) {
+            return Ok(Progress::Waiting);
+        }
+        if !self.has_begun {
+            self.begin()?;
+        }
+        let more = if self.walks_index { self.remove_by_index(limit) } else { self.remove_by_scan(limit)? };
+        if more {
+            #[cfg(feature = "failpoints")]
+            oxetcd_failpoints::hit("compactAfterCommitBatch");
+            return Ok(Progress::More);
+        }
+        #[cfg(feature = "failpoints")]
+        oxetcd_failpoints::hit("compactBeforeSetFinishedCompact");
+        self.mark_finished()?;
+        #[cfg(feature = "failpoints")]
+        oxetcd_failpoints::hit("compactAfterSetFinishedCompact");
+        if let Some(hasher) = self.hasher.as_ref().filter(|_| self.hash_counts) {
+            shared.hashes.add(hasher.finish());
+        }
+        shared.has_unindexed_records.store(false, Ordering::Relaxed);
+        if self.walks_index {
+            shared.drift.lock().names_removed_records = false;
+        }
+        self.done = true;
+        Ok(Progress::Done)
+    }
+
+    /// Chooses between the scan and the walk through the index.
+    fn begin(&mut self) -> Result<()> {
+        let mut drift = self.shared.drift.lock();
+        drift.pruned_to = drift.pruned_to.max(self.revision);
+        // A scan cannot find those.
+        self.walks_index |= drift.names_removed_records;
+        drop(drift);
+        let follows_unfinished = self.shared.has_unindexed_records.swap(true, Ordering::Relaxed);
+        if self.shared.buffer.engine().remote().is_some() {
+            // Other members may still need a record that its deletion would replace in the buffer. This also
+            // separates the deletions from those of the previous compaction.
+            self.shared.buffer.commit(Durability::Buffered)?;
+            self.walks_index = true;
+        } else if follows_unfinished {
+            // Only a scan finds what that one has left. A leftover put would revive its key once the key's tombstone is gone.
+            self.walks_index = false;
+        }
+        self.has_begun = true;
+        Ok(())
+    }
+
+    /// Hashes the next records, and removes the superseded ones among them. Returns whether there are more.
+    fn remove_by_scan(&mut self, limit: usize) -> Result<bool> {
+        let shared = &*self.shared;
+        let keeps_any = || shared.index.any(self.revision, &|history| history.kept(self.revision));
+        let hasher = self.hasher.get_or_insert_with(|| {
+            Hasher::new(self.previous, self.revision, keeps_any(), shared.bump_revision())
+                .with_alternatives(shared)
+        });
+        let mut removed: Vec<(Bytes, Box<[u8]>)> = Vec::new();
+        let more = self.scan.fill(&shared.buffer, limit.max(1), &mut |scanned| {
+            let kept = shared.keeps(&scanned, self.revision)?;
+            hasher.add(&scanned, &|| Ok(kept), &|| Ok(true))?;
+            if !kept {
+                let key = record::fields(scanned.record)?.key;
+                removed.push((Bytes::copy_from_slice(scanned.rev_key), key.into()));
+            }
+            Ok(ControlFlow::Continue(()))
+        })?;
+        #[cfg(feature = "failpoints")]
+        oxetcd_failpoints::hit("compactBeforeCommitBatch");
+        self.removed += removed.len() as u64;
+        for chunk in removed.chunks(STEP_RECORDS) {
+            shared.index.compact(chunk.iter().map(|(_, key)| &**key), self.revision);
+            let step = shared.buffer.begin();
+            chunk.iter().for_each(|(rev_key, _)| step.delete(Table::Key, rev_key.clone()));
+        }
+        Ok(more)
+    }
+
+    /// Collects the superseded records of the next keys, or deletes those collected. Returns whether there are more.
+    fn remove_by_index(&mut self, limit: usize) -> bool {
+        // A remote engine orders the deletions itself. It cannot be scanned for leftovers, so a batch finishes its group.
+        let is_remote = self.shared.buffer.engine().remote().is_some();
+        let group_records = if is_remote { 1 } else { GROUP_RECORDS };
+        let mut keys_left = limit.max(1).saturating_mul(KEYS_PER_RECORD);
+        while keys_left > 0 || (is_remote && !self.sorted.is_empty()) {
+            let work = if !self.sorted.is_empty() {
+                self.delete_oldest((keys_left / KEYS_PER_RECORD).clamp(1, STEP_RECORDS)) * KEYS_PER_RECORD
+            } else if let Some(from) = self.next_key.take() {
+                let visited = self.collect_leaf(&from);
+                if self.collected.len() >= group_records || self.next_key.is_none() {
+                    self.sorted = std::mem::take(&mut self.collected);
+                    self.sorted.sort_unstable_by_key(|entry| Reverse(entry.revision()));
+                }
+                visited
+            } else {
+                break;
+            };
+            keys_left = keys_left.saturating_sub(work);
+        }
+        self.next_key.is_some() || !self.sorted.is_empty()
+    }
+
+    /// Moves the superseded versions of one leaf from the index to `collected`. Returns the work, in keys.
+    fn collect_leaf(&mut self, from: &[u8]) -> usize {
+        let mut keys = Vec::new();
+        let mut visited = 1;
+        self.next_key = self.shared.index.histories(from, |key, history| {
+            let before = self.collected.len();
+            self.collected.extend(history.superseded(self.revision));
+            keys.extend((self.collected.len() > before).then(|| key.to_vec()));
+            visited += 1;
+        });
+        for chunk in keys.chunks(STEP_RECORDS) {
+            self.shared.index.compact(chunk.iter().map(Vec::as_slice), self.revision);
+        }
+        visited
+    }
+
+    /// Deletes up to `count` records of `sorted` in one step. Returns how many.
+    fn delete_oldest(&mut self, count: usize) -> usize {
+        let oldest = self.sorted.split_off(self.sorted.len().saturating_sub(count));
+        let step = self.shared.buffer.begin();
+        oldest.iter().for_each(|entry| step.delete(Table::Key, rev_key(entry)));
+        drop(step);
+        if let Some(remote) = self.shared.buffer.engine().remote() {
+            let puts = oldest.iter().filter(|entry| !entry.is_tombstone());
+            remote.compacted(puts.map(|entry| u64::from(entry.record.len())).sum());
+        }
+        self.removed += oldest.len() as u64;
+        oldest.len()
+    }
+
+    /// Sets the "finished" marker, unless a later compaction has.
+    fn mark_finished(&self) -> Result<()> {
+        let step = self.shared.buffer.begin();
+        let finished = marks::read(&self.shared.buffer, marks::FINISHED)?;
+        if finished.is_none_or(|finished| finished < self.revision) {
+            marks::write(&step, marks::FINISHED, self.revision);
+        }
+        Ok(())
+    }
+}
+
+/// The key of a version's record.
+fn rev_key(entry: &Entry) -> Vec<u8> {
+    let revision = entry.revision();
+    if entry.is_tombstone() { revision.to_tombstone_bytes().into() } else { revision.to_bytes().into() }
+}

@@ -1,0 +1,211 @@
+//! History for watchers: the events since a revision, and previous values.
+
+pub(crate) mod previous;
+
+use crate::{
+    Error, Result, Store,
+    index::{history::History, span::Span, version_log::Entry},
+    record::{
+        self, Fields, fetch,
+        scan::{Scan, Scanned},
+    },
+    store::bump,
+};
+use bytes::Bytes;
+use oxetcd_api::{Event, EventBatch, EventKind, KeyRange, Revision};
+use oxetcd_storage::Table;
+use std::ops::ControlFlow;
+
+/// Records per engine scan.
+const SCAN_RECORDS: usize = 512;
+/// Records examined per call.
+const CALL_RECORDS: usize = 16_384;
+/// Leaves, keys and changes that a lookup may examine in the index, about 50 µs under its lock.
+const LOOKUP_WORK: usize = 4096;
+/// Changes of one key per lookup.
+const LOOKUP_CHANGES: usize = 1000;
+/// Changes per round trip to a remote engine.
+const PREFETCH_CHANGES: usize = 128;
+
+/// How much of history one call may return.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct HistoryLimit {
+    /// Revisions with changes in the range.
+    pub revisions: usize,
+    /// Bytes of their records, exceeded by no more than one revision's.
+    pub bytes: usize,
+}
+
+impl Store {
+    /// The changes in `range` from revision `from` on, in order, and the revision to continue from, which is
+    /// `revision() + 1` at the end. A call examines a bounded number of records, so an empty result need not be the
+    /// end. A revision is never split.
+    ///
+    /// # Errors
+    /// [`Error::Compacted`] when `from` lies below the compacted revision (whose own changes are kept).
+    pub fn events(&self, range: &KeyRange, from: i64, limit: HistoryLimit) -> Result<(Vec<EventBatch>, i64)> {
+        let current = self.revision();
+        if from > current {
+            return Ok((Vec::new(), from));
+        }
+        // A compaction below `from` removes nothing that is read here.
+        let pin = self.shared.pins.pin_from(from).ok_or(Error::Compacted)?;
+        let mut scan = Scan::new(Revision::new(from.max(1), 0), current);
+        let mut found = Found { range, limit, batches: Vec::new(), bytes: 0, looked_at: 0, next: None };
+        while found.next.is_none()
+            && scan.next(&self.shared.buffer, SCAN_RECORDS, &mut |scanned| found.look_at(&scanned))?
+        {}
+        drop(pin);
+        Ok((found.batches, found.next.unwrap_or(current + 1)))
+    }
+
+    /// As [`Store::events`], but finds the changes in the index, so that it reads only their records. `None` if the range
+    /// has too many keys or changes for that; a single key never has.
+    ///
+    /// # Errors
+    /// As [`Store::events`].
+    pub fn indexed_events(
+        &self,
+        range: &KeyRange,
+        from: i64,
+        limit: HistoryLimit,
+    ) -> Result<Option<(Vec<EventBatch>, i64)>> {
+        let current = self.revision();
+        if from > current {
+            return Ok(Some((Vec::new(), from)));
+        }
+        let _pin = self.shared.pins.pin_from(from).ok_or(Error::Compacted)?;
+        let Some((changes, end)) = self.changes(range, from, current + 1) else { return Ok(None) };
+        let mut found = Found { range, limit, batches: Vec::new(), bytes: 0, looked_at: 0, next: None };
+        let mut rest = &changes[..];
+        for revision in changes.chunk_by(|a, b| a.main == b.main) {
+            if found.is_full() {
+                return Ok(Some((found.batches, revision[0].main)));
+            }
+            for change in revision {
+                if (changes.len() - rest.len()) % PREFETCH_CHANGES == 0 {
+                    self.prefetch_changes(&rest[..rest.len().min(PREFETCH_CHANGES)])?;
+                }
+                rest = &rest[1..];
+                self.read_change(change, &mut found)?;
+            }
+        }
+        Ok(Some((found.batches, end)))
+    }
+
+    /// The changes in `range` from revision `from` on, in order, and the revision before which they are complete, which
+    /// is at most `end`.
+    fn changes(&self, range: &KeyRange, from: i64, mut end: i64) -> Option<(Vec<Entry>, i64)> {
+        let successor;
+        let span = match range {
+            KeyRange::Single(key) => {
+                successor = [key, &[0][..]].concat();
+                Span { start: key, end: Some(&successor) }
+            }
+            KeyRange::Between(start, end) => Span { start, end: Some(end) },
+            KeyRange::From(start) => Span { start, end: None },
+        };
+        let mut changes: Vec<Entry> = Vec::new();
+        let mut collect = |history: &History| {
+            let before = changes.len();
+            let History::Many(log) = history else {
+                changes.extend(history.kept(i64::MAX).filter(|change| change.main >= from));
+                return 0;
+            };
+            for at in log.find(from.saturating_sub(1)).map_or(0, |at| at + 1)..log.len() {
+                let change = *log.get(at);
+                let enough = changes.len() - before >= LOOKUP_CHANGES && log.get(at - 1).main < change.main;
+                if enough || change.main >= end {
+                    end = end.min(change.main);
+                    break;
+                }
+                changes.push(change);
+            }
+            changes.len() - before
+        };
+        if !self.shared.index.changed_since(span, from, LOOKUP_WORK, &mut collect) {
+            return None;
+        }
+        changes.retain(|change| change.main < end);
+        changes.sort_unstable_by_key(|change| (change.main, change.sub));
+        Some((changes, end))
+    }
+
+    fn read_change(&self, change: &Entry, found: &mut Found<'_>) -> Result<()> {
+        let (revision, tombstone) = (change.revision(), change.is_tombstone());
+        let (put_key, tombstone_key) = (revision.to_bytes(), revision.to_tombstone_bytes());
+        let rev_key: &[u8] = if tombstone { &tombstone_key } else { &put_key };
+        let mut outcome = None;
+        self.shared.buffer.get_many(Table::Key, &[rev_key], &mut |_, record| {
+            outcome = record.map(|record| found.add(&Scanned { revision, tombstone, rev_key, record }));
+            ControlFlow::Break(())
+        })?;
+        match outcome {
+            Some(outcome) => outcome,
+            // A compaction at this revision keeps only the last change of a key, and may be running.
+            None if revision.main <= self.compacted() => Ok(()),
+            None => Err(fetch::missing(revision)),
+        }
+    }
+}
+
+struct Found<'a> {
+    range: &'a KeyRange,
+    limit: HistoryLimit,
+    batches: Vec<EventBatch>,
+    bytes: usize,
+    looked_at: usize,
+    /// Where to continue, if the scan stopped early.
+    next: Option<i64>,
+}
+
+impl Found<'_> {
+    fn is_full(&self) -> bool {
+        self.batches.len() >= self.limit.revisions
+            || self.bytes >= self.limit.bytes && !self.batches.is_empty()
+            || self.looked_at >= CALL_RECORDS
+    }
+
+    fn look_at(&mut self, scanned: &Scanned<'_>) -> Result<ControlFlow<()>> {
+        // Stop only at the first record of a revision.
+        if scanned.revision.sub == 0 && self.is_full() {
+            self.next = Some(scanned.revision.main);
+            return Ok(ControlFlow::Break(()));
+        }
+        self.add(scanned).map(ControlFlow::Continue)
+    }
+
+    fn add(&mut self, scanned: &Scanned<'_>) -> Result<()> {
+        self.looked_at += 1;
+        let (main, fields) = (scanned.revision.main, record::fields(scanned.record)?);
+        if bump::is_marker(scanned.record) || !self.range.contains(fields.key) {
+            return Ok(());
+        }
+        let event = event(scanned, &fields);
+        self.bytes += event.kv.len();
+        match self.batches.last_mut().filter(|batch| batch.revision == main) {
+            Some(batch) => batch.events.push(event),
+            None => self.batches.push(EventBatch { revision: main, events: vec![event] }),
+        }
+        Ok(())
+    }
+}
+
+/// The event of a stored record.
+fn event(scanned: &Scanned<'_>, fields: &Fields<'_>) -> Event {
+    let revision = scanned.revision;
+    if scanned.tombstone {
+        let record = record::encode_tombstone(revision, fields.key.into());
+        return Event {
+            kind: EventKind::Delete,
+            key: record.key,
+            revision,
+            created: false,
+            kv: record.event,
+        };
+    }
+    let kv = Bytes::copy_from_slice(scanned.record);
+    let key_at = fields.key.as_ptr() as usize - scanned.record.as_ptr() as usize;
+    let key = kv.slice(key_at..key_at + fields.key.len());
+    Event { kind: EventKind::Put, key, revision, created: fields.version == 1, kv }
+}

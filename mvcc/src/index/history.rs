@@ -1,0 +1,308 @@
+//! The index entry of one key: its versions.
+//!
+//! Most keys have one live version, which takes 24 bytes inline. All others use a [`Log`].
+
+use super::version_log::{Entry, Garbage, Log, RecordInfo};
+use oxetcd_api::Revision;
+use std::num::NonZeroI64;
+
+/// A live version of a key: its record's revision, and the record's fields that the index holds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct KeyVersion {
+    pub(crate) revision: Revision,
+    /// `create_revision` of the record.
+    pub(crate) created: i64,
+    /// `version` of the record.
+    pub(crate) version: i64,
+    /// Whether the record names a lease.
+    pub(crate) leased: bool,
+    /// Length of the record.
+    pub(crate) len: u32,
+}
+
+/// A state of the store: after revision `main`, or inside it.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct At {
+    pub(crate) main: i64,
+    /// If set, only so many changes of `main` are visible.
+    pub(crate) changes: Option<u32>,
+}
+
+impl From<i64> for At {
+    fn from(main: i64) -> Self {
+        At { main, changes: None }
+    }
+}
+
+impl At {
+    /// The newest revision that is visible as a whole.
+    pub(crate) fn complete(self) -> i64 {
+        self.main - i64::from(self.changes.is_some())
+    }
+
+    fn sees(self, entry: &Entry) -> bool {
+        entry.main < self.main || entry.main == self.main && self.changes.is_none_or(|end| entry.sub < end)
+    }
+}
+
+/// The compact form of a single live version whose numbers fit.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct One {
+    main: NonZeroI64,
+    /// Revisions since the key was created.
+    age: u32,
+    version: u32,
+    sub: u32,
+    record: RecordInfo,
+}
+
+impl One {
+    fn new(created: i64, entry: &Entry) -> Option<One> {
+        let main = NonZeroI64::new(entry.main)?;
+        let age = u32::try_from(entry.main.checked_sub(created)?).ok()?;
+        let version = u32::try_from(entry.version).ok().filter(|version| *version > 0)?;
+        Some(One { main, age, version, sub: entry.sub, record: entry.record })
+    }
+
+    fn created(&self) -> i64 {
+        self.main.get() - i64::from(self.age)
+    }
+
+    fn entry(&self) -> Entry {
+        Entry { main: self.main.get(), version: i64::from(self.version), sub: self.sub, record: self.record }
+    }
+}
+
+impl KeyVersion {
+    /// The version that the put `entry` made, of a key created at revision `created`.
+    pub(crate) fn new(created: i64, entry: &Entry) -> Self {
+        let (leased, len) = (entry.record.leased(), entry.record.len());
+        KeyVersion { revision: entry.revision(), created, version: entry.version, leased, len }
+    }
+}
+
+/// The versions of one key that are not compacted away; at least one.
+#[derive(Debug)]
+#[cfg_attr(test, derive(Clone))]
+pub(crate) enum History {
+    /// A single live version.
+    One(One),
+    /// Anything else.
+    Many(Box<Log>),
+}
+
+impl History {
+    /// A history that starts with `entry`, in a generation created at revision `created`.
+    pub(crate) fn new(created: i64, entry: Entry) -> Self {
+        match One::new(created, &entry) {
+            Some(one) => History::One(one),
+            None => History::Many(Box::new(Log::new(created, entry))),
+        }
+    }
+
+    /// The version that a reader sees.
+    #[inline]
+    pub(crate) fn at(&self, at: impl Into<At>) -> Option<KeyVersion> {
+        let at = at.into();
+        match self {
+            History::One(one) => at.sees(&one.entry()).then(|| KeyVersion::new(one.created(), &one.entry())),
+            History::Many(log) => {
+                let found = (0..=log.find(at.main)?).rfind(|number| at.sees(log.get(*number)))?;
+                let entry = log.get(found);
+                (!entry.is_tombstone()).then(|| KeyVersion::new(log.created(found), entry))
+            }
+        }
+    }
+
+    /// The version after all changes.
+    pub(crate) fn newest(&self) -> Option<KeyVersion> {
+        self.at(i64::MAX)
+    }
+
+    /// Revision of the latest change, also if that was a deletion.
+    pub(crate) fn modified(&self) -> Revision {
+        match self {
+            History::One(one) => one.entry().revision(),
+            History::Many(log) => log.newest().revision(),
+        }
+    }
+
+    /// Adds a put, and returns the fields of its record. `record` gets its `create_revision` and `version`.
+    pub(crate) fn put(
+        &mut self,
+        main: i64,
+        sub: u32,
+        record: impl FnOnce(i64, i64) -> RecordInfo,
+    ) -> KeyVersion {
+        let (created, version) = match self.newest() {
+            Some(old) => (old.created, old.version + 1),
+            None => (main, 1),
+        };
+        let entry = Entry { main, version, sub, record: record(created, version) };
+        self.push(entry);
+        KeyVersion::new(created, &entry)
+    }
+
+    /// Adds a tombstone after a live version.
+    pub(crate) fn delete(&mut self, main: i64, sub: u32) {
+        self.push(Entry { main, version: 0, sub, record: RecordInfo::default() });
+    }
+
+    fn push(&mut self, entry: Entry) {
+        match self {
+            History::Many(log) => log.push(entry),
+            History::One(one) => {
+                let mut log = Log::new(one.created(), one.entry());
+                log.push(entry);
+                *self = History::Many(Box::new(log));
+            }
+        }
+    }
+
+    /// The one record at or below `main` that a compaction at `main` keeps: the one visible at `main`. A tombstone is
+    /// kept only if it belongs to that revision, so that watchers starting there get its event.
+    pub(crate) fn kept(&self, main: i64) -> Option<Entry> {
+        let entry = match self {
+            History::One(one) => Some(one.entry()).filter(|entry| entry.main <= main),
+            History::Many(log) => log.find(main).map(|at| *log.get(at)),
+        };
+        entry.filter(|entry| !entry.is_tombstone() || entry.main == main)
+    }
+
+    /// The version that etcd's hash counts at `main`: the one that a reader sees, but none if that revision deleted the
+    /// key and then put it again.
+    pub(crate) fn hashed(&self, main: i64) -> Option<Entry> {
+        let newest = self.kept(main).filter(|entry| !entry.is_tombstone())?;
+        let History::Many(log) = self else { return Some(newest) };
+        let mut before =
+            (0..log.find(main)?).rev().map(|at| log.get(at)).take_while(|entry| entry.main == main);
+        if before.any(Entry::is_tombstone) { None } else { Some(newest) }
+    }
+
+    /// The number of versions, tombstones included.
+    pub(crate) fn len(&self) -> usize {
+        match self {
+            History::One(_) => 1,
+            History::Many(log) => log.len(),
+        }
+    }
+
+    /// The versions after revision `main`, oldest first, each with its `create_revision`.
+    pub(crate) fn after(&self, main: i64) -> impl Iterator<Item = (i64, Entry)> {
+        let first = match self {
+            History::One(one) => usize::from(one.main.get() <= main),
+            History::Many(log) => log.find(main).map_or(0, |at| at + 1),
+        };
+        (first..self.len()).map(move |at| match self {
+            History::One(one) => (one.created(), one.entry()),
+            History::Many(log) if log.get(at).is_tombstone() => (0, *log.get(at)),
+            History::Many(log) => (log.created(at), *log.get(at)),
+        })
+    }
+
+    /// The versions that a compaction at `main` removes.
+    pub(crate) fn superseded(&self, main: i64) -> impl Iterator<Item = &Entry> {
+        let log = match self {
+            History::One(_) => None,
+            History::Many(log) => {
+                log.find(main).map(|found| (log, found + usize::from(self.kept(main).is_none())))
+            }
+        };
+        log.into_iter().flat_map(|(log, count)| (0..count).map(|at| log.get(at)))
+    }
+
+    /// Drops the versions that a compaction at `main` removes. `false` if none is left, and the key must be removed.
+    pub(crate) fn compact(&mut self, main: i64, garbage: &mut Garbage) -> bool {
+        let History::Many(log) = self else { return true };
+        let Some(found) = log.find(main) else { return true };
+        let kept = log.get(found);
+        let first = if kept.is_tombstone() && kept.main < main { found + 1 } else { found };
+        if first == log.len() {
+            return false;
+        }
+        garbage.append(&mut log.prune(first));
+        if log.len() == 1
+            && let Some(one) = One::new(log.created(0), log.newest())
+        {
+            *self = History::One(one);
+        }
+        true
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn put(main: i64, version: i64) -> Entry {
+        Entry { main, version, sub: 0, record: RecordInfo::default() }
+    }
+
+    fn record(leased: bool) -> impl Fn(i64, i64) -> RecordInfo {
+        move |_, _| RecordInfo::new(9, leased)
+    }
+
+    /// Put at 2 and 4, deleted at 6, put at 8.
+    fn sample() -> History {
+        let mut history = History::new(2, put(2, 1));
+        assert_eq!(history.put(4, 0, record(true)).version, 2);
+        history.delete(6, 0);
+        assert_eq!(history.put(8, 3, record(false)).created, 8);
+        history
+    }
+
+    #[test]
+    fn takes_no_more_room_than_promised() {
+        assert_eq!(size_of::<History>(), 24);
+        assert_eq!(size_of::<Entry>(), 24);
+    }
+
+    #[test]
+    fn readers_see_the_version_of_their_revision() {
+        let history = sample();
+        let seen: Vec<_> = (1..10)
+            .map(|main| history.at(main).map(|key_version| (key_version.created, key_version.version)))
+            .collect();
+        let (first, second, third) = (Some((2, 1)), Some((2, 2)), Some((8, 1)));
+        assert_eq!(seen, [None, first, first, second, second, None, None, third, third]);
+        assert!(history.at(5).is_some_and(|key_version| key_version.leased));
+        assert_eq!(history.modified(), Revision::new(8, 3));
+    }
+
+    #[test]
+    fn compaction_keeps_what_its_revision_sees() {
+        let kept: Vec<_> = (1..10).map(|main| sample().kept(main).map(|entry| entry.main)).collect();
+        assert_eq!(kept, [None, Some(2), Some(2), Some(4), Some(4), Some(6), None, Some(8), Some(8)]);
+        for main in 1..10 {
+            let (mut compacted, full) = (sample(), sample());
+            assert!(compacted.compact(main, &mut Garbage::new()));
+            for at in main..10 {
+                assert_eq!(compacted.at(at), full.at(at), "compacted at {main}, read at {at}");
+            }
+            assert_eq!(compacted.put(10, 0, record(false)), full.clone().put(10, 0, record(false)));
+        }
+    }
+
+    #[test]
+    fn a_deleted_key_is_removed_one_revision_after_its_tombstone() {
+        let mut history = History::new(2, put(2, 1));
+        history.delete(3, 0);
+        assert!(history.compact(3, &mut Garbage::new()));
+        assert_eq!((history.at(2), history.at(3), history.modified().main), (None, None, 3));
+        assert!(!history.compact(4, &mut Garbage::new()));
+    }
+
+    #[test]
+    fn numbers_too_large_for_the_small_form_are_kept_whole() {
+        let version = i64::from(u32::MAX) + 5;
+        let mut history =
+            History::new(3, Entry { main: 9, version, sub: u32::MAX, record: RecordInfo::new(9, true) });
+        let key_version = history.newest().expect("it is live");
+        assert_eq!(
+            (key_version.created, key_version.version, key_version.revision.sub),
+            (3, version, i64::from(u32::MAX))
+        );
+        assert_eq!(history.put(10, 0, record(false)).version, version + 1);
+        assert_eq!(history.at(10).map(|key_version| key_version.created), Some(3));
+    }
+}

@@ -1,0 +1,305 @@
+//! A leaf of the index tree: some tens of neighbouring keys with their histories, as four flat arrays.
+//!
+//! Adjacent keys usually share a prefix, which a leaf stores once. The next eight bytes of each key are kept as
+//! integers in their own array, so a search touches few cache lines and compares whole keys only on ties. The leaf also
+//! tracks its number of live keys and its last change, so that counting can usually skip its contents.
+
+use super::{
+    history::{History, KeyVersion},
+    summary::Summary,
+    version_log::{Garbage, RecordInfo},
+};
+use std::sync::OnceLock;
+
+/// Keys of a full leaf.
+pub(crate) const LEAF_KEYS: usize = 128;
+/// A leaf with more bytes of keys than this is full too: an insert moves half of them.
+const LEAF_BYTES: usize = 64 << 10;
+/// Capacity grows by this many keys: doubling would leave a third of the index empty.
+const GROWTH_KEYS: usize = 16;
+/// A search first finds a block of this many keys.
+const BLOCK_KEYS: usize = 16;
+
+/// A key in two parts.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct KeyRef<'a> {
+    pub(crate) prefix: &'a [u8],
+    pub(crate) suffix: &'a [u8],
+}
+
+impl<'a> From<&'a [u8]> for KeyRef<'a> {
+    fn from(key: &'a [u8]) -> Self {
+        KeyRef { prefix: &[], suffix: key }
+    }
+}
+
+impl KeyRef<'_> {
+    pub(crate) fn len(&self) -> usize {
+        self.prefix.len() + self.suffix.len()
+    }
+
+    pub(crate) fn to_vec(self) -> Vec<u8> {
+        [self.prefix, self.suffix].concat()
+    }
+}
+
+/// Keys in order, with their histories.
+#[derive(Debug, Default)]
+pub(crate) struct Leaf {
+    prefix: Box<[u8]>,
+    /// First bytes of each suffix, big-endian, padded with zeros.
+    heads: Vec<u64>,
+    /// Where each suffix ends in `suffixes`.
+    ends: Vec<u32>,
+    suffixes: Vec<u8>,
+    histories: Vec<History>,
+    /// Upper bound of the revisions of its changes.
+    newest: i64,
+    live: u32,
+    /// Computed on demand, and dropped when a live key changes.
+    summary: OnceLock<Option<Box<Summary>>>,
+}
+
+fn head(suffix: &[u8]) -> u64 {
+    if let Some(first) = suffix.first_chunk() {
+        return u64::from_be_bytes(*first);
+    }
+    let mut bytes = [0; 8];
+    bytes[..suffix.len()].copy_from_slice(suffix);
+    u64::from_be_bytes(bytes)
+}
+
+fn common_len(a: &[u8], b: &[u8]) -> usize {
+    a.iter().zip(b).take_while(|(a, b)| a == b).count()
+}
+
+/// The shortest key that is above `left` and not above `right`.
+fn separator(left: &[u8], right: &[u8]) -> Vec<u8> {
+    right[..right.len().min(common_len(left, right) + 1)].to_vec()
+}
+
+/// Grows a full vector as described at [`GROWTH_KEYS`].
+fn grow<T>(vec: &mut Vec<T>, more: usize) {
+    if vec.capacity() == vec.len() {
+        vec.reserve_exact(more);
+    }
+}
+
+impl Leaf {
+    pub(crate) fn len(&self) -> usize {
+        self.heads.len()
+    }
+
+    pub(crate) fn is_full(&self) -> bool {
+        self.len() >= LEAF_KEYS || self.suffixes.len() > LEAF_BYTES && self.len() > 1
+    }
+
+    /// Number of live keys.
+    pub(crate) fn live(&self) -> u32 {
+        self.live
+    }
+
+    /// As of this revision and later, [`Leaf::live`] keys are live.
+    pub(crate) fn newest(&self) -> i64 {
+        self.newest
+    }
+
+    /// The summary of its live keys as of [`Leaf::newest`], if there are any. Adds the keys that it visits to `visited`.
+    pub(crate) fn summary(&self, visited: &mut usize) -> Option<&Summary> {
+        let summarize = || {
+            *visited += self.len();
+            Summary::of(self.histories.iter().filter_map(History::newest)).map(Box::new)
+        };
+        self.summary.get_or_init(summarize).as_deref()
+    }
+
+    pub(crate) fn key(&self, at: usize) -> KeyRef<'_> {
+        KeyRef { prefix: &self.prefix, suffix: self.suffix(at) }
+    }
+
+    pub(crate) fn history(&self, at: usize) -> &History {
+        &self.histories[at]
+    }
+
+    fn start(&self, at: usize) -> usize {
+        if at == 0 { 0 } else { self.ends[at - 1] as usize }
+    }
+
+    fn suffix(&self, at: usize) -> &[u8] {
+        &self.suffixes[self.start(at)..self.ends[at] as usize]
+    }
+
+    /// The index of `key`, or where it would be inserted.
+    pub(crate) fn search(&self, key: &[u8]) -> Result<usize, usize> {
+        let Some(suffix) = key.strip_prefix(&*self.prefix) else {
+            return Err(if *key < *self.prefix { 0 } else { self.len() });
+        };
+        let head = head(suffix);
+        // Unlike those of a binary search, these loads do not depend on each other, so their cache misses overlap.
+        let start = BLOCK_KEYS
+            * self.heads.chunks_exact(BLOCK_KEYS).filter(|block| block[BLOCK_KEYS - 1] < head).count();
+        let first =
+            start + self.heads[start..].iter().take(BLOCK_KEYS).filter(|other| **other < head).count();
+        let same = self.heads[first..].iter().take_while(|other| **other == head).count();
+        let (mut low, mut high) = (first, first + same);
+        while low < high {
+            let middle = low + (high - low) / 2;
+            match self.suffix(middle).cmp(suffix) {
+                std::cmp::Ordering::Less => low = middle + 1,
+                std::cmp::Ordering::Equal => return Ok(middle),
+                std::cmp::Ordering::Greater => high = middle,
+            }
+        }
+        Err(low)
+    }
+
+    /// Number of keys below `key`.
+    pub(crate) fn count_below(&self, key: &[u8]) -> usize {
+        self.search(key).unwrap_or_else(|at| at)
+    }
+
+    /// Inserts a new key at index `at`.
+    pub(crate) fn insert(&mut self, at: usize, key: &[u8], history: History) {
+        if self.len() == 0 {
+            self.prefix = key.into();
+        } else if !key.starts_with(&self.prefix) {
+            self.set_prefix(common_len(&self.prefix, key));
+        }
+        let suffix = &key[self.prefix.len()..];
+        self.summary.take();
+        self.live += u32::from(history.newest().is_some());
+        self.newest = self.newest.max(history.modified().main);
+        let start = self.start(at);
+        grow(&mut self.heads, GROWTH_KEYS);
+        grow(&mut self.ends, GROWTH_KEYS);
+        grow(&mut self.histories, GROWTH_KEYS);
+        if self.suffixes.capacity() - self.suffixes.len() < suffix.len() {
+            self.suffixes.reserve_exact(suffix.len().max(self.suffixes.len() / 8));
+        }
+        self.heads.insert(at, head(suffix));
+        self.ends.insert(at, start as u32);
+        self.histories.insert(at, history);
+        self.ends[at..].iter_mut().for_each(|end| *end += suffix.len() as u32);
+        let end = self.suffixes.len();
+        self.suffixes.resize(end + suffix.len(), 0);
+        self.suffixes.copy_within(start..end, start + suffix.len());
+        self.suffixes[start..][..suffix.len()].copy_from_slice(suffix);
+    }
+
+    /// Removes a key.
+    pub(crate) fn remove(&mut self, at: usize) {
+        let suffix = self.start(at)..self.ends[at] as usize;
+        self.summary.take();
+        self.live -= u32::from(self.histories[at].newest().is_some());
+        self.ends[at..].iter_mut().for_each(|end| *end -= suffix.len() as u32);
+        self.suffixes.drain(suffix);
+        self.heads.remove(at);
+        self.ends.remove(at);
+        self.histories.remove(at);
+        if self.histories.capacity() > 2 * (self.len() + GROWTH_KEYS) {
+            self.shrink();
+        }
+    }
+
+    /// Releases unused capacity.
+    pub(crate) fn shrink(&mut self) {
+        self.heads.shrink_to_fit();
+        self.ends.shrink_to_fit();
+        self.histories.shrink_to_fit();
+        self.suffixes.shrink_to_fit();
+    }
+
+    /// Splits a full leaf before `key` is inserted. Returns the right half and its lower bound. Ascending inserts leave
+    /// the left half full.
+    pub(crate) fn split(&mut self, key: &[u8]) -> (Vec<u8>, Leaf) {
+        let last = self.key(self.len() - 1).to_vec();
+        if *last < *key {
+            return (separator(&last, key), Leaf::default());
+        }
+        let middle = self.len() / 2;
+        let bound = separator(&self.key(middle - 1).to_vec(), &self.key(middle).to_vec());
+        let cut = self.start(middle);
+        let mut right = Leaf {
+            prefix: self.prefix.clone(),
+            heads: self.heads.split_off(middle),
+            ends: self.ends.split_off(middle),
+            suffixes: self.suffixes.split_off(cut),
+            histories: self.histories.split_off(middle),
+            newest: self.newest,
+            live: 0,
+            summary: OnceLock::new(),
+        };
+        right.ends.iter_mut().for_each(|end| *end -= cut as u32);
+        right.live = right.histories.iter().filter(|history| history.newest().is_some()).count() as u32;
+        self.summary.take();
+        self.live -= right.live;
+        self.lengthen_prefix();
+        right.lengthen_prefix();
+        (bound, right)
+    }
+
+    /// Appends all keys of the next leaf.
+    pub(crate) fn append(&mut self, mut next: Leaf) {
+        for (at, history) in std::mem::take(&mut next.histories).into_iter().enumerate() {
+            self.insert(self.len(), &next.key(at).to_vec(), history);
+        }
+    }
+
+    /// Moves the common start of all suffixes into the prefix.
+    fn lengthen_prefix(&mut self) {
+        let common = common_len(self.suffix(0), self.suffix(self.len() - 1));
+        if common > 0 {
+            self.set_prefix(self.prefix.len() + common);
+        }
+        self.shrink();
+    }
+
+    /// Sets the prefix to the first `len` bytes, which all keys share.
+    fn set_prefix(&mut self, len: usize) {
+        let whole = self.key(0).to_vec();
+        let more = self.prefix.get(len..).unwrap_or_default();
+        let less = len.saturating_sub(self.prefix.len());
+        let mut suffixes = Vec::with_capacity(self.suffixes.len() + self.len() * more.len());
+        let mut ends = Vec::with_capacity(self.ends.capacity());
+        for at in 0..self.len() {
+            let start = suffixes.len();
+            suffixes.extend_from_slice(more);
+            suffixes.extend_from_slice(&self.suffix(at)[less..]);
+            ends.push(suffixes.len() as u32);
+            self.heads[at] = head(&suffixes[start..]);
+        }
+        (self.suffixes, self.ends) = (suffixes, ends);
+        self.prefix = whole[..len].into();
+    }
+
+    /// Adds a put; returns the previous version and the new one.
+    pub(crate) fn put(
+        &mut self,
+        at: usize,
+        main: i64,
+        sub: u32,
+        record: impl FnOnce(i64, i64) -> RecordInfo,
+    ) -> (Option<KeyVersion>, KeyVersion) {
+        let before = self.histories[at].newest();
+        let key_version = self.histories[at].put(main, sub, record);
+        self.summary.take();
+        self.live += u32::from(before.is_none());
+        self.newest = self.newest.max(main);
+        (before, key_version)
+    }
+
+    /// Adds a tombstone if the key is live; returns the previous version.
+    pub(crate) fn delete(&mut self, at: usize, main: i64, sub: u32) -> Option<KeyVersion> {
+        let before = self.histories[at].newest()?;
+        self.histories[at].delete(main, sub);
+        self.summary.take();
+        self.live -= 1;
+        self.newest = self.newest.max(main);
+        Some(before)
+    }
+
+    /// Drops the versions that a compaction at `main` removes; `false` if none is left.
+    pub(crate) fn compact(&mut self, at: usize, main: i64, garbage: &mut Garbage) -> bool {
+        self.histories[at].compact(main, garbage)
+    }
+}

@@ -1,0 +1,228 @@
+//! Rebuilding the index from the records.
+//!
+//! Records arrive in revision order, but the tree is in key order. Inserting a million keys in random order would miss
+//! the CPU cache at every step, so records are collected in bounded groups, sorted by key, and inserted in that order.
+//! The first group, often the only one, is bulk-loaded. Only the indexed fields of a record are read, and keys are
+//! copied into one arena.
+
+use crate::{
+    Error, Result,
+    index::{
+        Index,
+        history::History,
+        leaf::Leaf,
+        tree::Tree,
+        version_log::{Entry, RecordInfo},
+    },
+    record,
+    store::bump,
+};
+use oxetcd_api::{LeaseId, Revision};
+use oxetcd_storage::{Buffer, Durability, Table};
+use std::ops::ControlFlow;
+
+/// Records of a group: a compromise between order and memory (about 20 MiB).
+const GROUP_RECORDS: usize = 1 << 18;
+
+/// A record of the group.
+struct Loaded {
+    /// First bytes of the key, big-endian: most comparisons end here.
+    head: u64,
+    key_at: usize,
+    key_len: usize,
+    created: i64,
+    entry: Entry,
+}
+
+/// What the records hold.
+pub(crate) struct Contents {
+    pub(crate) index: Index,
+    /// Whether every record is in the index. A tombstone of a key that was already deleted is not.
+    pub(crate) is_complete: bool,
+    /// The newest revision; 1 if there is none.
+    pub(crate) newest: i64,
+    /// The revision of the newest bump marker.
+    pub(crate) bump: Option<i64>,
+    /// The records that name a lease, in order.
+    pub(crate) leases: Vec<(Revision, LeaseId)>,
+}
+
+/// One change of a key, with all that the index and the leases need of its record.
+pub(crate) struct Version<'a> {
+    pub(crate) key: &'a [u8],
+    pub(crate) created: i64,
+    pub(crate) entry: Entry,
+    pub(crate) lease: LeaseId,
+}
+
+/// What a record of the key table is.
+pub(crate) enum Parsed<'a> {
+    Version(Version<'a>),
+    /// A bump marker at this revision.
+    Bump(i64),
+}
+
+/// Valid revisions and versions, with a margin against overflow.
+pub(crate) const SANE: std::ops::Range<i64> = 1..i64::MAX / 2;
+
+/// `record` may lack its value; `len` is its length with it.
+pub(crate) fn parse<'a>(rev_key: &[u8], record: &'a [u8], len: usize) -> Result<Parsed<'a>> {
+    let damaged = || Error::Corrupt(format!("{rev_key:02x?} holds an invalid record"));
+    let (revision, tombstone) = Revision::from_bytes(rev_key).ok_or_else(damaged)?;
+    let fields = record::fields(record)?;
+    let version = if tombstone { 0 } else { fields.version };
+    let sub = u32::try_from(revision.sub).map_err(|_| damaged())?;
+    let is_marker = bump::is_marker(record);
+    if !SANE.contains(&revision.main) || !tombstone && !is_marker && !SANE.contains(&version) {
+        return Err(damaged());
+    }
+    if is_marker {
+        return Ok(Parsed::Bump(revision.main));
+    }
+    let record = if tombstone { RecordInfo::default() } else { RecordInfo::new(len, fields.lease != 0) };
+    Ok(Parsed::Version(Version {
+        key: fields.key,
+        created: if tombstone { 0 } else { fields.create_revision },
+        entry: Entry { main: revision.main, version, sub, record },
+        lease: fields.lease,
+    }))
+}
+
+/// Builds an index from versions. Those of one key must come oldest first.
+#[derive(Default)]
+pub(crate) struct Loader {
+    tree: Tree,
+    arena: Vec<u8>,
+    group: Vec<Loaded>,
+    /// The revision up to which it has all versions.
+    pub(crate) newest: i64,
+    pub(crate) bump: Option<i64>,
+    /// The number of versions added.
+    pub(crate) versions: u64,
+    leases: Vec<(Revision, LeaseId)>,
+    /// Whether a group is in the tree already.
+    begun: bool,
+}
+
+impl Loader {
+    /// Adds the records after `newest`; from a remote engine, the metadata of all.
+    pub(crate) fn finish(mut self, buffer: &Buffer) -> Result<Contents> {
+        let first = Revision::new(self.newest + 1, 0).to_bytes();
+        let mut outcome = Ok(());
+        let mut add = |rev_key: &[u8], record: &[u8], len: usize| {
+            outcome = parse(rev_key, record, len).map(|parsed| self.add_record(parsed));
+            if outcome.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+        };
+        if let Some(remote) = buffer.engine().remote() {
+            buffer.commit(Durability::Buffered)?;
+            remote.scan_metadata(&mut add)?;
+        } else {
+            buffer
+                .scan(Table::Key, &first, None, &mut |rev_key, record| add(rev_key, record, record.len()))?;
+        }
+        outcome?;
+        self.merge();
+        let Loader { tree, newest, bump, mut leases, versions, .. } = self;
+        leases.sort_unstable();
+        let index = Index::new(tree);
+        Ok(Contents { is_complete: index.versions() == versions, index, newest: newest.max(1), bump, leases })
+    }
+
+    fn add_record(&mut self, parsed: Parsed<'_>) {
+        match parsed {
+            Parsed::Bump(revision) => {
+                self.newest = revision;
+                self.bump = Some(revision);
+            }
+            Parsed::Version(version) => {
+                self.newest = version.entry.main;
+                self.add(&version);
+            }
+        }
+    }
+
+    pub(crate) fn add(&mut self, &Version { key, created, entry, lease }: &Version<'_>) {
+        let mut head = [0; 8];
+        let head_len = key.len().min(8);
+        head[..head_len].copy_from_slice(&key[..head_len]);
+        self.group.push(Loaded {
+            head: u64::from_be_bytes(head),
+            key_at: self.arena.len(),
+            key_len: key.len(),
+            created,
+            entry,
+        });
+        self.arena.extend_from_slice(key);
+        self.versions += 1;
+        if lease != 0 {
+            self.leases.push((entry.revision(), lease));
+        }
+        if self.group.len() == GROUP_RECORDS {
+            self.merge();
+        }
+    }
+
+    /// Moves the group into the tree.
+    fn merge(&mut self) {
+        let arena = &self.arena;
+        let key = |loaded: &Loaded| &arena[loaded.key_at..loaded.key_at + loaded.key_len];
+        let order = |loaded: &Loaded| (loaded.entry.main, loaded.entry.sub);
+        self.group.sort_unstable_by(|a, b| {
+            let keys = a.head.cmp(&b.head).then_with(|| key(a).cmp(key(b)));
+            keys.then_with(|| order(a).cmp(&order(b)))
+        });
+        let same_key = |a: &Loaded, b: &Loaded| a.head == b.head && key(a) == key(b);
+        let runs = self.group.chunk_by(same_key);
+        if std::mem::replace(&mut self.begun, true) {
+            add_sorted(&mut self.tree, runs.map(|run| (key(&run[0]), run)));
+        } else {
+            self.tree = Tree::from_sorted(runs.map(|run| (key(&run[0]), history(run))));
+        }
+        self.group.clear();
+        self.arena.clear();
+    }
+}
+
+/// Adds the changes of keys in ascending order, with one descent for all that share a leaf.
+fn add_sorted<'a>(tree: &mut Tree, runs: impl Iterator<Item = (&'a [u8], &'a [Loaded])>) {
+    let mut runs = runs.peekable();
+    while let Some((first, _)) = runs.peek() {
+        let (leaf, end) = tree.leaf_and_end(first);
+        while let Some((key, run)) =
+            runs.next_if(|(key, _)| end.as_ref().is_none_or(|end| *key < end.as_slice()))
+        {
+            match leaf.search(key) {
+                Ok(at) => extend(leaf, at, run),
+                Err(at) if !leaf.is_full() => leaf.insert(at, key, history(run)),
+                Err(_) => {
+                    tree.insert(key, history(run));
+                    break;
+                }
+            }
+        }
+    }
+}
+
+/// The history made of one key's changes.
+fn history(run: &[Loaded]) -> History {
+    let mut history = History::new(run[0].created, run[0].entry);
+    for Loaded { entry, .. } in &run[1..] {
+        if !entry.is_tombstone() {
+            history.put(entry.main, entry.sub, |_, _| entry.record);
+        } else if history.newest().is_some() {
+            history.delete(entry.main, entry.sub);
+        }
+    }
+    history
+}
+
+/// Adds changes of a key that is in the tree already.
+fn extend(leaf: &mut Leaf, at: usize, run: &[Loaded]) {
+    for Loaded { entry, .. } in run {
+        if entry.is_tombstone() {
+            leaf.delete(at, entry.main, entry.sub);
+        } else {
+            leaf.put(at, entry.main, entry.sub, |_, _| entry.record);
+        }
+    }
+}

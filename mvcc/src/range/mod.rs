@@ -1,0 +1,157 @@
+//! Range queries: filtering, sorting, limits and counts.
+//!
+//! The index alone handles filters, limits, counts and every order except by value. So a range first selects its records,
+//! and then reads only those, part by part.
+
+mod cursor;
+pub(crate) mod options;
+pub(crate) mod reader;
+pub(crate) mod sort;
+pub(crate) mod stream;
+pub(crate) mod view;
+
+use self::{
+    cursor::Cursor,
+    options::{Filters, Shape},
+    sort::Sort,
+};
+use crate::{
+    EncodedKvs, Result,
+    index::history::At,
+    record::{gather::Location, part::Part},
+    store::shared::Shared,
+    work::Work,
+};
+use oxetcd_api::etcdserverpb::{
+    RangeRequest, RangeResponse, ResponseHeader,
+    range_request::{SortOrder, SortTarget},
+};
+
+/// The result of a range request.
+#[derive(Clone, Debug, Default)]
+pub struct RangeResult {
+    /// The store's current revision, for the header; not the revision that was read.
+    pub revision: i64,
+    /// Number of live keys in the range, regardless of limit and filters.
+    pub count: i64,
+    /// Whether the limit truncated the result.
+    pub more: bool,
+    /// The records.
+    pub kvs: EncodedKvs,
+}
+
+impl RangeResult {
+    /// The result as a message, for transactions and tests.
+    ///
+    /// # Errors
+    /// [`Error::Corrupt`](crate::Error::Corrupt) when a stored record is invalid.
+    pub fn to_message(&self) -> Result<RangeResponse> {
+        Ok(RangeResponse {
+            header: Some(ResponseHeader { revision: self.revision, ..ResponseHeader::default() }),
+            kvs: self.kvs.decode()?,
+            more: self.more,
+            count: self.count,
+        })
+    }
+}
+
+/// The records of a response that are yet to be read.
+#[derive(Clone)]
+pub(crate) enum Selection {
+    InKeyOrder(Cursor),
+    Sorted {
+        locations: std::vec::IntoIter<Location>,
+        more: bool,
+    },
+    /// Selecting them has encoded them.
+    Encoded {
+        kvs: EncodedKvs,
+        more: bool,
+    },
+}
+
+impl Selection {
+    /// Selects the records of `request`. `at` must be pinned whenever the selection is used.
+    pub(crate) fn new(shared: &Shared, request: &RangeRequest, at: At, work: &Work<'_>) -> Result<Self> {
+        if request.count_only {
+            return Ok(Selection::Encoded { kvs: EncodedKvs::default(), more: false });
+        }
+        let Some(sort) = Sort::new(shared, request, at, work) else {
+            let descending = request.sort_order() == SortOrder::Descend;
+            return Ok(Selection::InKeyOrder(Cursor::new(request, at, descending)));
+        };
+        let encoded = |(kvs, more)| Selection::Encoded { kvs, more };
+        let sorted =
+            |(locations, more): (Vec<_>, _)| Selection::Sorted { locations: locations.into_iter(), more };
+        Ok(match (sort.target, Shape::of(request)) {
+            (SortTarget::Value, shape) if sort.can_keep_values() => encoded(sort.values(shape)?),
+            (SortTarget::Value, Shape::Whole) => sorted(sort.locations_by_value()?),
+            (SortTarget::Value, _) => encoded(sort.keys_by_value()?),
+            (_, Shape::Whole) => sorted(sort.locations()),
+            _ => encoded(sort.keys()),
+        })
+    }
+
+    /// As [`Cursor::measure`]. Records that are encoded already count as one.
+    pub(crate) fn measure(&self, shared: &Shared, work: &Work<'_>, mut add: impl FnMut(usize)) -> bool {
+        match self {
+            Selection::InKeyOrder(cursor) => cursor.measure(&shared.index, work, add),
+            Selection::Sorted { locations, more } => {
+                locations.as_slice().iter().for_each(|location| add(location.framed_len()));
+                *more
+            }
+            Selection::Encoded { kvs, more } => {
+                add(kvs.encoded_len());
+                *more
+            }
+        }
+    }
+
+    /// Once all records are read: whether the limit truncated the range.
+    pub(crate) fn more(&self) -> Option<bool> {
+        match self {
+            Selection::InKeyOrder(cursor) => cursor.more(),
+            Selection::Sorted { locations, more } => (locations.len() == 0).then_some(*more),
+            Selection::Encoded { kvs, more } => kvs.is_empty().then_some(*more),
+        }
+    }
+
+    /// Reads the next records, in a part that may grow to `large_bytes`.
+    pub(crate) fn next_part(
+        &mut self,
+        shared: &Shared,
+        large_bytes: usize,
+        work: &Work<'_>,
+    ) -> Result<EncodedKvs> {
+        let mut part = Part::new(large_bytes);
+        match self {
+            Selection::InKeyOrder(cursor) => cursor.fill(&shared.index, &mut part, work),
+            Selection::Sorted { locations, .. } => {
+                // It advances only after the read, so that a failed one can be repeated.
+                part.fill(&mut locations.as_slice().iter().copied(), work);
+                let kvs = part.read(&shared.buffer, work)?;
+                locations.by_ref().take(kvs.len()).for_each(drop);
+                return Ok(kvs);
+            }
+            Selection::Encoded { kvs, .. } => return Ok(std::mem::take(kvs)),
+        }
+        part.read(&shared.buffer, work)
+    }
+}
+
+/// The number of live keys in the range of `request`.
+pub(crate) fn count(shared: &Shared, request: &RangeRequest, at: At, work: &Work<'_>) -> i64 {
+    Cursor::new(request, at, false).count(&shared.index, work)
+}
+
+/// Serves a range at `at`, which the caller has pinned. The result's revision is left 0.
+pub(crate) fn whole(shared: &Shared, request: &RangeRequest, at: At, work: &Work<'_>) -> Result<RangeResult> {
+    let (mut selection, mut kvs) = (Selection::new(shared, request, at, work)?, EncodedKvs::default());
+    while selection.more().is_none() && !work.is_spent() {
+        kvs.append(selection.next_part(shared, shared.part_bytes(), work)?);
+    }
+    let more = selection.more() == Some(true);
+    let is_all = !(more || request.count_only || Filters::new(request).any());
+    let count = if is_all { kvs.len() as i64 } else { count(shared, request, at, work) };
+    Ok(RangeResult { revision: 0, count, more, kvs })
+}

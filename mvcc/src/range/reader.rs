@@ -1,0 +1,148 @@
+//! A response that is measured first and then read part by part, so that it is never in memory as a whole.
+
+use super::{Selection, view::View};
+use crate::{EncodedKvs, Error, PageEnd, Pin, Result, Store, index::history::At, range, txn, work::Work};
+use oxetcd_api::etcdserverpb::{RangeRequest, TxnRequest, request_op::Request};
+use std::sync::Arc;
+
+/// A smaller limit for a part is raised to this.
+const MIN_PART_BYTES: usize = 64 << 10;
+
+/// The response to a range request. It pins its revision, and so holds back compactions until it is dropped.
+///
+/// A sort by value of up to 8 MiB and a sort of keys only are held in memory; any other sort keeps 16 bytes per record.
+pub struct RangeReader {
+    store: Store,
+    pin: Arc<Pin>,
+    selection: Selection,
+    totals: PageEnd,
+    remaining_len: usize,
+    longest_len: usize,
+}
+
+/// The response to a transaction that only reads.
+#[non_exhaustive]
+pub struct TxnReader {
+    /// The store's revision, for the header.
+    pub revision: i64,
+    /// Whether all comparisons held.
+    pub succeeded: bool,
+    /// The ranges of the chosen branch.
+    pub ranges: Vec<RangeReader>,
+}
+
+impl Store {
+    /// Selects and measures the records of a range. `pause` is called between batches, with no lock held.
+    ///
+    /// # Errors
+    /// As [`Store::range`].
+    pub fn open_range(&self, request: &RangeRequest, pause: &dyn Fn()) -> Result<RangeReader> {
+        let work = Work::paced(pause);
+        let (view, pin) = View::pinned(&self.shared, &work);
+        self.open_in(&view, &Arc::new(pin), request)
+    }
+
+    /// Decides a transaction that only reads, and opens its ranges as [`Store::open_range`] does. Operations that write
+    /// are left out.
+    ///
+    /// # Errors
+    /// As [`Store::read_txn`].
+    pub fn open_read_txn(&self, request: &TxnRequest, pause: &dyn Fn()) -> Result<TxnReader> {
+        let work = Work::paced(pause);
+        let (view, pin) = View::pinned(&self.shared, &work);
+        let (succeeded, pin) = (txn::decide_read(&view, request)?, Arc::new(pin));
+        let ranges =
+            txn::branch(request, succeeded).iter().filter_map(|operation| match &operation.request {
+                Some(Request::RequestRange(range)) => Some(self.open_in(&view, &pin, range)),
+                _ => None,
+            });
+        Ok(TxnReader { revision: view.current, succeeded, ranges: ranges.collect::<Result<_>>()? })
+    }
+
+    /// `pin` holds the view's revision.
+    fn open_in(&self, view: &View<'_>, pin: &Arc<Pin>, request: &RangeRequest) -> Result<RangeReader> {
+        let View { shared, work, current, .. } = *view;
+        let pin = match view.revision_of(request)? {
+            revision if revision == current => pin.clone(),
+            revision => Arc::new(shared.pins.pin(revision).ok_or(Error::Compacted)?),
+        };
+        let at = At::from(pin.revision());
+        self.open_at(pin, request, at, current, work)
+    }
+
+    /// `pin` holds `at`; `current` is the revision for the header.
+    pub(crate) fn open_at(
+        &self,
+        pin: Arc<Pin>,
+        request: &RangeRequest,
+        at: At,
+        current: i64,
+        work: &Work<'_>,
+    ) -> Result<RangeReader> {
+        let shared = &self.shared;
+        let selection = Selection::new(shared, request, at, work)?;
+        let (mut remaining_len, mut longest_len) = (0, 0);
+        let more = selection.measure(shared, work, |len| {
+            remaining_len += len;
+            longest_len = longest_len.max(len);
+        });
+        let totals = PageEnd { revision: current, count: range::count(shared, request, at, work), more };
+        Ok(RangeReader { store: self.clone(), pin, selection, totals, remaining_len, longest_len })
+    }
+}
+
+impl RangeReader {
+    /// The fields of the response other than its records.
+    pub fn totals(&self) -> PageEnd {
+        self.totals
+    }
+
+    /// The encoded length of the records that are yet to be read, in bytes.
+    pub fn remaining_len(&self) -> usize {
+        self.remaining_len
+    }
+
+    /// The memory that it holds for them, in bytes: the records themselves, or their order.
+    pub fn buffered_len(&self) -> usize {
+        match &self.selection {
+            Selection::InKeyOrder(_) => 0,
+            Selection::Sorted { locations, .. } => size_of_val(locations.as_slice()),
+            Selection::Encoded { .. } => self.remaining_len,
+        }
+    }
+
+    /// The most by which a part can exceed its limit: usually the length of the longest record, in bytes.
+    pub fn longest_len(&self) -> usize {
+        self.longest_len
+    }
+
+    /// Whether a compaction waits for this reader.
+    pub fn holds_back_compaction(&self) -> bool {
+        self.store.compacted() > self.pin.revision()
+    }
+
+    /// The next records: about 1 MiB, or [more](Store::set_part_bytes) of those that are scattered over the engine's pages.
+    /// `None` after the last. `pause` is called between batches, with no lock held.
+    ///
+    /// # Errors
+    /// [`Error::Storage`] and [`Error::Corrupt`].
+    pub fn next_part(&mut self, pause: &dyn Fn()) -> Result<Option<EncodedKvs>> {
+        self.next_part_within(usize::MAX, pause)
+    }
+
+    /// As [`RangeReader::next_part`], but a part ends at `max_bytes`, or 64 KiB if that is more. Its last record may exceed that.
+    ///
+    /// # Errors
+    /// As [`RangeReader::next_part`].
+    pub fn next_part_within(&mut self, max_bytes: usize, pause: &dyn Fn()) -> Result<Option<EncodedKvs>> {
+        if self.remaining_len == 0 {
+            return Ok(None);
+        }
+        let shared = &self.store.shared;
+        let large_bytes = max_bytes.max(MIN_PART_BYTES).min(shared.part_bytes());
+        let kvs = self.selection.next_part(shared, large_bytes, &Work::paced(pause))?;
+        let left = self.remaining_len.checked_sub(kvs.encoded_len()).filter(|_| !kvs.is_empty());
+        self.remaining_len = left.ok_or_else(|| Error::Corrupt("a pinned range has changed".into()))?;
+        Ok(Some(kvs))
+    }
+}

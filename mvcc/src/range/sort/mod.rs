@@ -1,0 +1,273 @@
+//! Orders other than by key. A sort keeps only as many candidates as its limit, and only one by value reads records.
+//!
+//! Ties stay in ascending key order, whatever the direction.
+
+mod by_value;
+pub(crate) mod size;
+
+use super::{
+    cursor::Cursor,
+    options::{self, Filters, Shape},
+};
+use crate::{
+    EncodedKvs, Result,
+    index::{
+        history::{At, KeyVersion},
+        leaf::KeyRef,
+    },
+    record::{
+        self,
+        encoded::Encoder,
+        gather::{self, Location},
+        part::{self, Part},
+    },
+    store::shared::Shared,
+    work::{self, Work},
+};
+use oxetcd_api::etcdserverpb::{
+    RangeRequest,
+    range_request::{SortOrder, SortTarget},
+};
+use std::{cmp::Ordering, collections::BinaryHeap, ops::Range};
+
+/// Steps for keeping a candidate in order.
+const CANDIDATE_STEPS: usize = 8;
+/// Records encoded between two pauses.
+const ENCODE_RECORDS: usize = 128;
+
+/// The least `limit` items of those offered.
+struct Least<T> {
+    limit: usize,
+    /// Holds the items until there are `limit`, which without a limit is for ever.
+    few: Vec<T>,
+    heap: BinaryHeap<T>,
+}
+
+impl<T: Ord> Least<T> {
+    fn new(limit: usize) -> Self {
+        Least { limit, few: Vec::new(), heap: BinaryHeap::new() }
+    }
+
+    /// The item that a new one must be less than, if there is no room.
+    fn threshold(&self) -> Option<&T> {
+        self.heap.peek()
+    }
+
+    /// Adds an item that is less than the threshold.
+    fn insert(&mut self, item: T) {
+        if let Some(mut greatest) = self.heap.peek_mut() {
+            *greatest = item;
+            return;
+        }
+        self.few.push(item);
+        if self.few.len() == self.limit {
+            self.heap = std::mem::take(&mut self.few).into();
+        }
+    }
+
+    fn into_sorted(self, work: &Work<'_>) -> Vec<T> {
+        if work.is_spent() {
+            return Vec::new();
+        }
+        let mut items = if self.heap.is_empty() { self.few } else { self.heap.into_vec() };
+        work.sort(&mut items, T::cmp);
+        items
+    }
+}
+
+/// A payload that is ordered by `key` alone.
+struct Ranked<K, P> {
+    key: K,
+    payload: P,
+}
+
+impl<K: Ord, P> Ord for Ranked<K, P> {
+    fn cmp(&self, other: &Self) -> Ordering {
+        self.key.cmp(&other.key)
+    }
+}
+
+impl<K: Ord, P> PartialOrd for Ranked<K, P> {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl<K: Ord, P> PartialEq for Ranked<K, P> {
+    fn eq(&self, other: &Self) -> bool {
+        self.key == other.key
+    }
+}
+
+impl<K: Ord, P> Eq for Ranked<K, P> {}
+
+/// A record that is ordered by its value.
+#[derive(PartialEq, Eq)]
+struct ByValue {
+    record: Box<[u8]>,
+    value: Range<usize>,
+    /// Its position in key order.
+    number: usize,
+    descending: bool,
+}
+
+impl ByValue {
+    /// Compares with another record's value and number.
+    fn compare(&self, value: &[u8], number: usize) -> Ordering {
+        let order = self.record[self.value.clone()].cmp(value);
+        if self.descending { order.reverse() } else { order }.then(self.number.cmp(&number))
+    }
+}
+
+impl Ord for ByValue {
+    fn cmp(&self, other: &Self) -> Ordering {
+        self.compare(&other.record[other.value.clone()], other.number)
+    }
+}
+
+impl PartialOrd for ByValue {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+/// One sort. Each method also returns whether the limit truncated the result.
+pub(crate) struct Sort<'a> {
+    pub(crate) shared: &'a Shared,
+    pub(crate) work: &'a Work<'a>,
+    /// The keys to sort, ascending.
+    pub(crate) candidates: Cursor,
+    pub(crate) target: SortTarget,
+    pub(crate) descending: bool,
+    pub(crate) limit: usize,
+}
+
+impl<'a> Sort<'a> {
+    /// `None` if `request` needs no sort. `at` must be pinned.
+    pub(crate) fn new(
+        shared: &'a Shared,
+        request: &RangeRequest,
+        at: At,
+        work: &'a Work<'a>,
+    ) -> Option<Self> {
+        if !crate::check::is_sorted(request) {
+            return None;
+        }
+        let limit = options::limit(request);
+        // As in etcd, without a sort order the limit (plus one, to compute `more`) applies before sorting.
+        let cut_first = options::is_default_order(request) && !Filters::new(request).any();
+        let first = if cut_first { limit.saturating_add(1) } else { usize::MAX };
+        let candidates = Cursor::new(request, at, false).limited(first);
+        let descending = request.sort_order() == SortOrder::Descend;
+        Some(Sort { shared, work, candidates, target: request.sort_target(), descending, limit })
+    }
+
+    /// Sorts by a field of the index.
+    pub(crate) fn locations(mut self) -> (Vec<Location>, bool) {
+        let (mut locations, more) = self.by_field(|_, key_version| Location::of(key_version));
+        // They were collected in place, and may be kept for long.
+        locations.shrink_to_fit();
+        (locations, more)
+    }
+
+    /// As [`Sort::locations`], for a response of keys only.
+    pub(crate) fn keys(mut self) -> (EncodedKvs, bool) {
+        let work = self.work;
+        let (keys, more) = self.by_field(|key, key_version| {
+            work.charge(CANDIDATE_STEPS + work::copy_steps(key.len()));
+            Box::new((key.to_vec(), *key_version))
+        });
+        let mut encoder = Encoder::default();
+        encoder.expect(keys.len());
+        for (done, kept) in keys.into_iter().enumerate() {
+            encoder.push_meta(kept.0[..].into(), &kept.1);
+            if done % ENCODE_RECORDS == 0 {
+                work.pause();
+            }
+        }
+        (encoder.finish(), more)
+    }
+
+    fn by_field<P>(&mut self, payload: impl Fn(KeyRef<'_>, &KeyVersion) -> P) -> (Vec<P>, bool) {
+        let (mut least, mut number) = (Least::<Ranked<(i64, usize), P>>::new(self.limit), 0);
+        self.candidates.advance(&self.shared.index, self.work, |key, key_version| {
+            let field = match self.target {
+                SortTarget::Version => key_version.version,
+                SortTarget::Create => key_version.created,
+                SortTarget::Mod | SortTarget::Key | SortTarget::Value => key_version.revision.main,
+            };
+            let rank = (if self.descending { !field } else { field }, number);
+            if least.threshold().is_none_or(|threshold| rank < threshold.key) {
+                self.work.charge(CANDIDATE_STEPS);
+                least.insert(Ranked { key: rank, payload: payload(key, key_version) });
+            }
+            number += 1;
+            true
+        });
+        (least.into_sorted(self.work).into_iter().map(|ranked| ranked.payload).collect(), number > self.limit)
+    }
+
+    /// As [`Sort::values`], for records that are too large to keep.
+    pub(crate) fn locations_by_value(mut self) -> Result<(Vec<Location>, bool)> {
+        let mut locations = Vec::new();
+        self.candidates.advance(&self.shared.index, self.work, |_, key_version| {
+            locations.push(Location::of(key_version));
+            self.work.charge(work::record_steps(key_version.len))
+        });
+        let more = locations.len() > self.limit;
+        Ok((by_value::sort(self.shared, locations, self.descending, self.limit, self.work)?, more))
+    }
+
+    /// As [`Sort::locations_by_value`], for a response of keys only. That has their leases, which the index lacks.
+    pub(crate) fn keys_by_value(self) -> Result<(EncodedKvs, bool)> {
+        let Sort { shared, work, .. } = self;
+        let (locations, more) = self.locations_by_value()?;
+        let mut encoder = Encoder::default();
+        encoder.expect(locations.len());
+        let mut locations = locations.into_iter();
+        while locations.len() > 0 {
+            let mut part = Part::new(part::SMALL_BYTES);
+            part.fill(&mut locations, work);
+            part.read(&shared.buffer, work)?
+                .records()
+                .try_for_each(|record| encoder.push_without_value(&record))?;
+        }
+        Ok((encoder.finish(), more))
+    }
+
+    /// Sorts by value: the one order for which all records must be read.
+    pub(crate) fn values(mut self, shape: Shape) -> Result<(EncodedKvs, bool)> {
+        let Sort { shared, work, descending, .. } = self;
+        let (mut least, mut count) = (Least::<ByValue>::new(self.limit), 0);
+        let records_max = part::records_max(shared.part_bytes());
+        while self.candidates.more().is_none() {
+            let mut wanted = Vec::new();
+            self.candidates.advance(&shared.index, work, |_, key_version| {
+                let has_room = wanted.len() < records_max;
+                if has_room {
+                    work.charge(work::record_steps(key_version.len));
+                    wanted.push((Location::of(key_version), count));
+                    count += 1;
+                }
+                has_room
+            });
+            gather::visit(&shared.buffer, wanted, work, |number, record| {
+                let fields = record::fields(record)?;
+                if least.threshold().is_none_or(|threshold| threshold.compare(fields.value, number).is_gt()) {
+                    let value = fields.value_field.end - fields.value.len()..fields.value_field.end;
+                    least.insert(ByValue { record: record.into(), value, number, descending });
+                }
+                Ok(())
+            })?;
+        }
+        let (sorted, mut encoder) = (least.into_sorted(work), Encoder::default());
+        encoder.expect(sorted.len());
+        for (done, item) in sorted.into_iter().enumerate() {
+            shape.push(&mut encoder, &item.record)?;
+            if done % ENCODE_RECORDS == 0 {
+                work.pause();
+            }
+        }
+        Ok((encoder.finish(), count > self.limit))
+    }
+}

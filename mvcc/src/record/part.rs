@@ -1,0 +1,111 @@
+//! The records of a response that are read together.
+//!
+//! A small part stays in the CPU's cache and holds little memory. But scattered records share the engine's pages only if
+//! many are read together, so their parts grow: the shorter the records, the larger.
+
+use super::{
+    encoded::{Encoder, framed_len},
+    gather::{self, Location},
+};
+use crate::{
+    EncodedKvs, Result,
+    index::{history::KeyVersion, leaf::KeyRef},
+    record,
+    work::{self, Work},
+};
+use oxetcd_storage::Buffer;
+
+/// Size of a part whose records are long, or were written in order.
+pub(crate) const SMALL_BYTES: usize = 1 << 20;
+/// Size of a part of short, scattered records, unless the store has another limit.
+pub(crate) const LARGE_BYTES: usize = 16 << 20;
+/// Bytes that selecting and sorting take for each record.
+const SORT_BYTES: usize = 64;
+/// A part reaches its limit if the engine has to seek once per so many bytes. With half as many seeks, it is half as large.
+const BYTES_PER_SEEK: usize = 1 << 10;
+
+/// Collects records in response order: either stored ones, or ones made from the index.
+pub(crate) struct Part {
+    large_bytes: usize,
+    /// The exact number of records wanted, as far as memory allows.
+    records: Option<usize>,
+    locations: Vec<Location>,
+    metas: Encoder,
+    len: usize,
+    bytes: usize,
+    seeks: usize,
+}
+
+/// The most records that are read together, in parts of `large_bytes`.
+pub(crate) fn records_max(large_bytes: usize) -> usize {
+    large_bytes / SORT_BYTES
+}
+
+impl Part {
+    /// A part that grows up to `large_bytes` if its records are scattered.
+    pub(crate) fn new(large_bytes: usize) -> Self {
+        let (locations, metas) = Default::default();
+        Part { large_bytes, records: None, locations, metas, len: 0, bytes: 0, seeks: 0 }
+    }
+
+    /// A part of `records` records, unless those exceed `max_bytes`.
+    pub(crate) fn of_records(records: usize, max_bytes: usize) -> Self {
+        Part { records: Some(records.max(1)), ..Part::new(max_bytes.clamp(SMALL_BYTES, LARGE_BYTES)) }
+    }
+
+    pub(crate) fn is_full(&self) -> bool {
+        let is_enough = match self.records {
+            Some(records) => self.len >= records,
+            None => self.bytes >= SMALL_BYTES && self.bytes >= self.wanted_bytes(),
+        };
+        is_enough || self.bytes >= self.large_bytes || self.len >= records_max(self.large_bytes)
+    }
+
+    /// The size that the seeks so far call for.
+    fn wanted_bytes(&self) -> usize {
+        self.large_bytes.saturating_mul(self.seeks) / (self.bytes / BYTES_PER_SEEK).max(1)
+    }
+
+    /// Adds a stored record.
+    pub(crate) fn push(&mut self, location: Location, work: &Work<'_>) {
+        self.seeks += usize::from(self.locations.last().is_some_and(|last| !location.is_near(*last)));
+        self.locations.push(location);
+        self.len += 1;
+        self.bytes += location.framed_len();
+        work.charge(work::record_steps(location.len));
+    }
+
+    /// Adds stored records until it is full.
+    pub(crate) fn fill(&mut self, locations: &mut impl Iterator<Item = Location>, work: &Work<'_>) {
+        while !self.is_full()
+            && let Some(location) = locations.next()
+        {
+            self.push(location, work);
+        }
+    }
+
+    /// Adds a record with only the fields that the index holds.
+    pub(crate) fn push_meta(&mut self, key: KeyRef<'_>, key_version: &KeyVersion, work: &Work<'_>) {
+        let bytes = meta_framed_len(key, key_version);
+        // Chunks double in size, up to their limit.
+        self.metas.expect(self.len.max(64));
+        self.metas.push_meta(key, key_version);
+        self.len += 1;
+        self.bytes += bytes;
+        work.charge(2 + work::copy_steps(bytes));
+    }
+
+    /// Reads the records.
+    pub(crate) fn read(self, buffer: &Buffer, work: &Work<'_>) -> Result<EncodedKvs> {
+        if self.locations.is_empty() {
+            Ok(self.metas.finish())
+        } else {
+            gather::encode(buffer, &self.locations, work)
+        }
+    }
+}
+
+/// Bytes that a record without value and lease takes in a response.
+pub(crate) fn meta_framed_len(key: KeyRef<'_>, key_version: &KeyVersion) -> usize {
+    framed_len(record::meta_len(key, key_version.created, key_version.revision.main, key_version.version))
+}

@@ -1,0 +1,124 @@
+//! The store handle, shared between one writer and many readers.
+
+pub(crate) mod bump;
+pub(crate) mod pins;
+pub(crate) mod recent_hashes;
+pub(crate) mod shared;
+
+use self::shared::Shared;
+use crate::{
+    Budget, Error, KeyValueHash, Pin, RangeResult, Result, WriteTxn, lease::LeaseBinding, range::view::View,
+    work::Work,
+};
+use oxetcd_api::etcdserverpb::RangeRequest;
+use oxetcd_storage::{Buffer, Step};
+use std::sync::{Arc, atomic::Ordering};
+
+/// A multi-version key-value store over a write buffer. Clones are handles to the same store.
+///
+/// Any thread may read. Writes come from one thread at a time: the holder of the buffer's [`Step`]. They are lost with
+/// the store unless the caller runs [`Buffer::commit`].
+#[derive(Clone)]
+pub struct Store {
+    pub(crate) shared: Arc<Shared>,
+}
+
+impl Store {
+    /// The underlying write buffer.
+    pub fn buffer(&self) -> &Arc<Buffer> {
+        &self.shared.buffer
+    }
+
+    /// Revision of the last finished transaction that changed something; 1 for a store never written.
+    pub fn revision(&self) -> i64 {
+        self.shared.current()
+    }
+
+    /// Revision of the last compaction, -1 before the first. It can still be read; none below can.
+    pub fn compacted(&self) -> i64 {
+        self.shared.pins.compacted()
+    }
+
+    /// Sets how many bytes of short, scattered records a large read fetches in one pass over the engine: 16 MiB by default, and
+    /// at least 1 MiB. Sorting them takes up to as much again. Records above 1 KiB get less, in inverse proportion to their length.
+    pub fn set_part_bytes(&self, bytes: usize) {
+        self.shared.set_part_bytes(bytes.max(crate::record::part::SMALL_BYTES));
+    }
+
+    /// Number of live keys.
+    pub fn live_keys(&self) -> i64 {
+        self.shared.index.live()
+    }
+
+    /// Bytes of the keys and values that were put since the store was opened.
+    pub fn put_bytes(&self) -> u64 {
+        self.shared.put_bytes.load(Ordering::Relaxed)
+    }
+
+    /// Bytes of the current record of `key`; 0 if there is none. Reads only the index.
+    pub fn record_len(&self, key: &[u8]) -> usize {
+        self.record_len_at(key, self.revision())
+    }
+
+    pub(crate) fn record_len_at(&self, key: &[u8], revision: i64) -> usize {
+        self.shared.index.get(key, revision).map_or(0, |found| found.len as usize)
+    }
+
+    /// Serves a range request from all finished writes, including those not yet committed to the engine. The result is
+    /// consistent despite concurrent writes and compactions, and no other request is blocked.
+    ///
+    /// # Errors
+    /// [`Error::Compacted`] and [`Error::FutureRevision`] for a revision out of range.
+    pub fn range(&self, request: &RangeRequest) -> Result<RangeResult> {
+        self.range_with_pauses(request, &|| {})
+    }
+
+    /// As [`Store::range`], for large results: `pause` is called between batches of keys, with no lock held, and may
+    /// block.
+    ///
+    /// # Errors
+    /// As [`Store::range`].
+    pub fn range_with_pauses(&self, request: &RangeRequest, pause: &dyn Fn()) -> Result<RangeResult> {
+        self.range_with(request, &Work::paced(pause))
+    }
+
+    /// As [`Store::range`], but gives up with `None` once it has spent `budget`.
+    ///
+    /// # Errors
+    /// As [`Store::range`].
+    pub fn try_range(&self, request: &RangeRequest, budget: Budget) -> Result<Option<RangeResult>> {
+        Work::attempt(budget, |work| self.range_with(request, work))
+    }
+
+    fn range_with(&self, request: &RangeRequest, work: &Work<'_>) -> Result<RangeResult> {
+        loop {
+            let answer = View::new(&self.shared, self.revision(), work).range(request);
+            match answer {
+                // The current revision was compacted before it was read, so retry at the new one.
+                Err(Error::Compacted) if request.revision <= 0 => {}
+                answer => return answer,
+            }
+        }
+    }
+
+    /// Keeps `revision` readable until the pin is dropped.
+    ///
+    /// # Errors
+    /// [`Error::Compacted`] and [`Error::FutureRevision`] for a revision out of range.
+    pub fn pin(&self, revision: i64) -> Result<Pin> {
+        if revision > self.revision() {
+            return Err(Error::FutureRevision);
+        }
+        self.shared.pins.pin(revision).ok_or(Error::Compacted)
+    }
+
+    /// Begins a transaction whose writes go through `step`.
+    pub fn begin<'a>(&'a self, step: &'a Step<'a>, leases: &'a mut dyn LeaseBinding) -> WriteTxn<'a> {
+        WriteTxn::new(&self.shared, step, leases)
+    }
+
+    /// Hashes of the last compactions, oldest first; see [`Store::hash_kv`].
+    pub fn compaction_hashes(&self) -> Vec<KeyValueHash> {
+        self.shared.hashes.all()
+    }
+}

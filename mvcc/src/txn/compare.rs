@@ -1,0 +1,159 @@
+//! Conditions of a transaction.
+
+use crate::{
+    Result,
+    index::{
+        Walk,
+        history::KeyVersion,
+        span::{Span, Target},
+        summary::Summary,
+    },
+    range::view::View,
+    record::{
+        self,
+        gather::{self, Location},
+        part,
+    },
+    work,
+};
+use oxetcd_api::etcdserverpb::{
+    Compare,
+    compare::{CompareResult, CompareTarget, TargetUnion},
+};
+use std::{cell::Cell, cmp::Ordering, ops::ControlFlow};
+
+/// Records that a comparison over a range reads first.
+const FIRST_BATCH_RECORDS: usize = 16;
+
+/// Whether all comparisons hold at the view's revision, which must not be compacted during the call.
+pub(crate) fn all(view: &View<'_>, compares: &[Compare]) -> Result<bool> {
+    for compare in compares {
+        if view.work.is_spent() || !holds(view, compare)? {
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}
+
+/// Whether the comparison holds for every live key of its range. If there is none, a value comparison fails and numbers
+/// compare as 0.
+fn holds(view: &View<'_>, compare: &Compare) -> Result<bool> {
+    let is_value = compare.target == CompareTarget::Value as i32;
+    let is_lease = compare.target == CompareTarget::Lease as i32;
+    let (any, mut all, mut wanted) = (Cell::new(false), true, Vec::new());
+    let needs_record = |key_version: &KeyVersion| is_value || is_lease && key_version.leased;
+    // If both bounds are on the same side of the operand, so are all keys.
+    let holds_for_leaf = |Summary { min, max, .. }: &Summary| {
+        any.set(true);
+        let order = known(compare, min);
+        !needs_record(max) && order == known(compare, max) && meets(compare, order)
+    };
+    // Returns whether to look at further keys before reading the `wanted` records.
+    let mut check = |key_version: KeyVersion, wanted: &mut Vec<_>, batch: usize| {
+        any.set(true);
+        if needs_record(&key_version) {
+            view.work.charge(work::record_steps(key_version.len));
+            wanted.push((Location::of(&key_version), ()));
+        } else {
+            all &= meets(compare, known(compare, &key_version));
+        }
+        all && wanted.len() < batch
+    };
+    match Target::new(&compare.key, &compare.range_end) {
+        Target::Key(key) => {
+            if let Some(found) = view.shared.index.get(key, view.current) {
+                check(found, &mut wanted, 1);
+            }
+        }
+        Target::Span(span) => {
+            // Most comparisons that fail do so at once, so the first batch is small.
+            let (mut start, mut batch) = (Some(span.start.to_vec()), FIRST_BATCH_RECORDS);
+            while let Some(from) = start.take() {
+                let walk = Walk::new(&view.shared.index, Span { start: &from, ..span }, view.current, false);
+                walk.modified_from(holds_before(compare)).skipping(&holds_for_leaf).run(
+                    view.work,
+                    |key, key_version| {
+                        if check(key_version, &mut wanted, batch) {
+                            return ControlFlow::Continue(());
+                        }
+                        start = (wanted.len() == batch).then(|| [key.prefix, key.suffix, &[0]].concat());
+                        ControlFlow::Break(())
+                    },
+                );
+                if start.is_some() && !stored_meet(view, compare, std::mem::take(&mut wanted))? {
+                    return Ok(false);
+                }
+                batch = (batch * 64).min(part::records_max(view.shared.part_bytes()));
+            }
+        }
+    }
+    if !any.get() {
+        return Ok(!is_value && meets(compare, number(compare, 0)));
+    }
+    Ok(all && stored_meet(view, compare, wanted)?)
+}
+
+/// The comparison holds for all keys that were last modified before this revision, and then for an empty range too.
+fn holds_before(compare: &Compare) -> i64 {
+    match (CompareTarget::try_from(compare.target), &compare.target_union) {
+        (Ok(CompareTarget::Mod), Some(TargetUnion::ModRevision(revision)))
+        | (Ok(CompareTarget::Create), Some(TargetUnion::CreateRevision(revision)))
+            if compare.result == CompareResult::Less as i32 =>
+        {
+            *revision
+        }
+        _ => 0,
+    }
+}
+
+/// Whether all `wanted` records meet a comparison of value or lease.
+fn stored_meet(view: &View<'_>, compare: &Compare, wanted: Vec<(Location, ())>) -> Result<bool> {
+    let mut all = true;
+    gather::visit(&view.shared.buffer, wanted, view.work, |(), stored| {
+        let fields = record::fields(stored)?;
+        let order = match &compare.target_union {
+            _ if compare.target != CompareTarget::Value as i32 => number(compare, fields.lease),
+            Some(TargetUnion::Value(value)) => fields.value.cmp(value),
+            _ => fields.value.cmp(&[]),
+        };
+        all &= meets(compare, order);
+        Ok(())
+    })?;
+    Ok(all)
+}
+
+/// Compares a field that the index holds.
+fn known(compare: &Compare, key_version: &KeyVersion) -> Ordering {
+    number(
+        compare,
+        match CompareTarget::try_from(compare.target) {
+            Ok(CompareTarget::Version) => key_version.version,
+            Ok(CompareTarget::Create) => key_version.created,
+            Ok(CompareTarget::Mod) => key_version.revision.main,
+            _ => 0,
+        },
+    )
+}
+
+/// Compares `found` with the request's number for its target; one given for another target counts as 0.
+fn number(compare: &Compare, found: i64) -> Ordering {
+    let asked = match (CompareTarget::try_from(compare.target), &compare.target_union) {
+        (Ok(CompareTarget::Version), Some(TargetUnion::Version(asked)))
+        | (Ok(CompareTarget::Create), Some(TargetUnion::CreateRevision(asked)))
+        | (Ok(CompareTarget::Mod), Some(TargetUnion::ModRevision(asked)))
+        | (Ok(CompareTarget::Lease), Some(TargetUnion::Lease(asked))) => *asked,
+        (Err(_), _) => return Ordering::Equal,
+        _ => 0,
+    };
+    found.cmp(&asked)
+}
+
+fn meets(compare: &Compare, order: Ordering) -> bool {
+    match CompareResult::try_from(compare.result) {
+        Ok(CompareResult::Equal) => order.is_eq(),
+        Ok(CompareResult::NotEqual) => order.is_ne(),
+        Ok(CompareResult::Greater) => order.is_gt(),
+        Ok(CompareResult::Less) => order.is_lt(),
+        Err(_) => true,
+    }
+}

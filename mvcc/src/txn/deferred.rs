@@ -1,0 +1,287 @@
+//! Takes the reads out of a transaction that writes, so that they do not delay the writes behind it.
+//!
+//! Before the transaction is proposed, its ranges are made `count_only`. That changes neither their permissions nor their
+//! errors. Its response then tells how many changes preceded each range, and the proposer reads the records as of that
+//! point, inside the transaction's revision. A pin keeps them until then.
+//!
+//! A deletion with many previous values loses `prev_kv` likewise. A count of its range, at the end of the branch, then requires the
+//! read permission in its place.
+
+use crate::{
+    Budget, Error, Pin, RangeReader, Result, Store,
+    index::{Walk, history::At, span::Target},
+    range, txn,
+    work::Work,
+};
+use oxetcd_api::etcdserverpb::{
+    DeleteRangeRequest, RangeRequest, RequestOp, ResponseHeader, TxnRequest, TxnResponse,
+    request_op::Request, response_op::Response,
+};
+use std::{ops::ControlFlow, sync::Arc};
+
+/// A transaction with more reads of single keys than this defers those too.
+const SINGLE_READS: usize = 4;
+/// So does one whose single keys have more bytes than this.
+const SINGLE_BYTES: usize = 64 << 10;
+/// The previous values of deleted ranges are deferred if they have more bytes than this.
+const PREVIOUS_BYTES: usize = 128 << 10;
+/// Or if measuring them takes more than this.
+const MEASURING: Budget = Budget::of_records(500);
+
+/// The reads of a transaction, to be completed after it has been applied. Holds back compactions until it is dropped.
+pub struct DeferredRanges {
+    store: Store,
+    pin: Arc<Pin>,
+    /// The transaction as the client sent it, without its comparisons and writes.
+    reads: Reads,
+}
+
+/// Of each operation in the two branches, what is deferred.
+struct Reads {
+    success: Vec<Read>,
+    failure: Vec<Read>,
+}
+
+enum Read {
+    None,
+    Range(RangeRequest),
+    /// The previous values of a deleted range.
+    Previous(RangeRequest),
+    Nested(Reads),
+}
+
+impl Store {
+    /// Makes the ranges of `request` that may be large `count_only`, and takes `prev_kv` from large deletions; `None` if there is
+    /// neither. Call it before the transaction is applied, and [`DeferredRanges::complete`] afterwards.
+    pub fn defer_ranges(&self, request: &mut TxnRequest) -> Option<DeferredRanges> {
+        let (mut singles, mut bytes, mut is_large, mut oldest) = (0, 0, false, i64::MAX);
+        for_each_read(request, &mut |range| {
+            if !is_large {
+                let revision = if range.revision > 0 { range.revision } else { self.revision() };
+                (singles, bytes) = (singles + 1, bytes + self.record_len_at(&range.key, revision));
+                is_large = !range.range_end.is_empty() || singles > SINGLE_READS || bytes > SINGLE_BYTES;
+            }
+            oldest = if range.revision > 0 { oldest.min(range.revision) } else { oldest };
+        });
+        let measured = Work::attempt(MEASURING, |work| Ok(self.returns_many_previous(request, &mut 0, work)));
+        let takes_previous = !matches!(measured, Ok(Some(false)));
+        if !is_large && !takes_previous {
+            return None;
+        }
+        let pin = loop {
+            // A range below the compacted revision fails when the transaction is applied.
+            let revision = oldest.min(self.revision()).max(self.compacted());
+            if let Some(pin) = self.shared.pins.pin(revision) {
+                break Arc::new(pin);
+            }
+        };
+        Some(DeferredRanges { store: self.clone(), pin, reads: Reads::take(request, takes_previous) })
+    }
+
+    /// `bytes` sums up the previous values of deleted ranges, in both branches.
+    fn returns_many_previous(&self, request: &TxnRequest, bytes: &mut usize, work: &Work<'_>) -> bool {
+        request.success.iter().chain(&request.failure).any(|operation| match &operation.request {
+            Some(Request::RequestDeleteRange(delete)) if returns_range(delete) => {
+                if let Target::Span(span) = Target::new(&delete.key, &delete.range_end) {
+                    // The newest versions need no pin.
+                    Walk::new(&self.shared.index, span, i64::MAX, false).run(work, |_, version| {
+                        *bytes += version.len as usize;
+                        if *bytes > PREVIOUS_BYTES {
+                            ControlFlow::Break(())
+                        } else {
+                            ControlFlow::Continue(())
+                        }
+                    });
+                }
+                *bytes > PREVIOUS_BYTES || work.is_spent()
+            }
+            Some(Request::RequestTxn(nested)) => self.returns_many_previous(nested, bytes, work),
+            _ => false,
+        })
+    }
+}
+
+fn for_each_read(request: &TxnRequest, visit: &mut impl FnMut(&RangeRequest)) {
+    for operation in txn::branch(request, true).iter().chain(txn::branch(request, false)) {
+        match &operation.request {
+            Some(Request::RequestRange(range)) if !range.count_only => visit(range),
+            Some(Request::RequestTxn(nested)) => for_each_read(nested, visit),
+            _ => {}
+        }
+    }
+}
+
+fn returns_range(delete: &DeleteRangeRequest) -> bool {
+    delete.prev_kv && !delete.range_end.is_empty()
+}
+
+impl Reads {
+    fn take(request: &mut TxnRequest, takes_previous: bool) -> Self {
+        let [success, failure] = [&mut request.success, &mut request.failure].map(|operations| {
+            let mut counts: Vec<RequestOp> = Vec::new();
+            let reads = operations.iter_mut().map(|operation| match &mut operation.request {
+                Some(Request::RequestRange(range)) if !range.count_only => {
+                    let read = Read::Range(range.clone());
+                    range.count_only = true;
+                    read
+                }
+                Some(Request::RequestDeleteRange(delete)) if takes_previous && returns_range(delete) => {
+                    delete.prev_kv = false;
+                    let (key, range_end) = (delete.key.clone(), delete.range_end.clone());
+                    let range = RangeRequest { key, range_end, ..RangeRequest::default() };
+                    counts.push(RangeRequest { count_only: true, ..range.clone() }.into());
+                    Read::Previous(range)
+                }
+                Some(Request::RequestTxn(nested)) => Read::Nested(Reads::take(nested, takes_previous)),
+                _ => Read::None,
+            });
+            let reads = reads.collect();
+            operations.extend(counts);
+            reads
+        });
+        Reads { success, failure }
+    }
+
+    /// Removes the deferred records from `response`.
+    fn clear(&self, response: &mut TxnResponse) {
+        let reads = if response.succeeded { &self.success } else { &self.failure };
+        for (read, operation) in reads.iter().zip(&mut response.responses) {
+            match (read, &mut operation.response) {
+                (Read::Nested(reads), Some(Response::ResponseTxn(nested))) => reads.clear(nested),
+                (Read::Previous(_), Some(Response::ResponseDeleteRange(delete))) => {
+                    delete.prev_kvs = Vec::new()
+                }
+                (Read::Range(_), Some(Response::ResponseRange(range))) => {
+                    (range.kvs, range.more) = (Vec::new(), false)
+                }
+                _ => {}
+            }
+        }
+    }
+}
+
+impl DeferredRanges {
+    /// Reads from `store` instead, because it replaced the first one and applied the transaction.
+    pub fn move_to(&mut self, store: &Store) {
+        (self.store, self.pin) = (store.clone(), Arc::new(store.shared.pins.pin_oldest()));
+    }
+
+    /// Adds the records to the transaction's `response`. `pause` is called between batches, with no lock held.
+    ///
+    /// # Errors
+    /// [`Error::Storage`] and [`Error::Corrupt`]. After [`move_to`](Self::move_to) also [`Error::Compacted`], and
+    /// [`Error::FutureRevision`] if the store has not applied the transaction.
+    pub fn complete(&self, response: &mut TxnResponse, pause: &dyn Fn()) -> Result<()> {
+        self.fill(response, &Work::paced(pause))
+    }
+
+    /// As [`complete`](Self::complete), but gives up with `false` once it has spent `budget`. It then keeps no records, and can be
+    /// repeated.
+    ///
+    /// # Errors
+    /// As [`complete`](Self::complete).
+    pub fn try_complete(&self, response: &mut TxnResponse, budget: Budget) -> Result<bool> {
+        let is_done = Work::attempt(budget, |work| self.fill(response, work))?.is_some();
+        if !is_done {
+            self.reads.clear(response);
+        }
+        Ok(is_done)
+    }
+
+    /// Opens the records instead of adding them. The result has an element for each operation of `response`, depth first, a nested
+    /// transaction before its own operations.
+    ///
+    /// # Errors
+    /// As [`complete`](Self::complete).
+    pub fn open(&self, response: &mut TxnResponse, pause: &dyn Fn()) -> Result<Vec<Option<RangeReader>>> {
+        let (mut readers, work) = (Vec::new(), Work::paced(pause));
+        self.visit(&self.reads, response, &mut 0, &mut |_, read| {
+            let open = |Due { request, at, revision }| {
+                self.store.open_at(self.pin.clone(), request, at, revision, &work)
+            };
+            readers.push(read.map(open).transpose()?);
+            Ok(())
+        })?;
+        Ok(readers)
+    }
+
+    fn fill(&self, response: &mut TxnResponse, work: &Work<'_>) -> Result<()> {
+        self.visit(&self.reads, response, &mut 0, &mut |response, read| {
+            let Some(read) = read.filter(|_| !work.is_spent()) else { return Ok(()) };
+            let result = range::whole(&self.store.shared, read.request, read.at, work)?;
+            match response {
+                Some(Response::ResponseRange(range)) => {
+                    (range.kvs, range.more) = (result.kvs.decode()?, result.more)
+                }
+                Some(Response::ResponseDeleteRange(delete)) => delete.prev_kvs = result.kvs.decode()?,
+                _ => {}
+            }
+            Ok(())
+        })
+    }
+
+    /// Passes each operation to `visitor`, with the read that it lacks. `changes` counts what the transaction has changed so far.
+    fn visit(
+        &self,
+        reads: &Reads,
+        response: &mut TxnResponse,
+        changes: &mut u32,
+        visitor: &mut impl FnMut(&mut Option<Response>, Option<Due<'_>>) -> Result<()>,
+    ) -> Result<()> {
+        let reads = if response.succeeded { &reads.success } else { &reads.failure };
+        // Drops the counts that were added for deletions.
+        response.responses.truncate(reads.len());
+        for (read, operation) in reads.iter().zip(&mut response.responses) {
+            let due = match (read, &operation.response) {
+                (Read::Previous(request), Some(Response::ResponseDeleteRange(delete)))
+                    if delete.deleted > 0 =>
+                {
+                    Some(self.due(request, delete.header, Some(*changes))?)
+                }
+                (Read::Range(request), Some(Response::ResponseRange(range))) if range.count > 0 => {
+                    Some(self.due(request, range.header, (*changes > 0).then_some(*changes))?)
+                }
+                _ => None,
+            };
+            visitor(&mut operation.response, due)?;
+            match (read, &mut operation.response) {
+                (_, Some(Response::ResponsePut(_))) => *changes += 1,
+                (_, Some(Response::ResponseDeleteRange(delete))) => *changes += delete.deleted as u32,
+                (Read::Nested(reads), Some(Response::ResponseTxn(nested))) => {
+                    self.visit(reads, nested, changes, visitor)?
+                }
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+
+    /// A read at the request's revision, or else at that of `header`: after its first `changes`, or after all.
+    fn due<'a>(
+        &self,
+        request: &'a RangeRequest,
+        header: Option<ResponseHeader>,
+        changes: Option<u32>,
+    ) -> Result<Due<'a>> {
+        let revision = header.map_or(0, |header| header.revision);
+        let at = match request.revision {
+            1.. => At::from(request.revision),
+            _ => At { main: revision, changes },
+        };
+        if at.main > self.store.revision() {
+            return Err(Error::FutureRevision);
+        }
+        if at.complete() < self.pin.revision() {
+            return Err(Error::Compacted);
+        }
+        Ok(Due { request, at, revision })
+    }
+}
+
+/// A deferred read, and the state of the store that it sees.
+struct Due<'a> {
+    request: &'a RangeRequest,
+    at: At,
+    /// That of its response's header.
+    revision: i64,
+}

@@ -1,0 +1,180 @@
+//! Transactions: comparisons, then one of two lists of operations, which may contain nested transactions.
+//!
+//! All comparisons, nested ones too, are evaluated on the state before the transaction. Their outcomes are recorded in
+//! traversal order, so that validation and execution follow the same path.
+
+mod apply;
+mod compare;
+pub(crate) mod deferred;
+pub(crate) mod prefetch;
+pub(crate) mod write;
+
+use self::apply::header;
+use crate::{Budget, Error, LeaseBinding, Result, Store, WriteTxn, range::view::View, work::Work};
+use oxetcd_api::{
+    EventBatch,
+    etcdserverpb::{
+        RangeRequest, RangeResponse, RequestOp, ResponseHeader, ResponseOp, TxnRequest, TxnResponse,
+        request_op::Request, response_op::Response,
+    },
+};
+use oxetcd_storage::Step;
+use std::slice::Iter;
+
+/// Whether the ranges inside a transaction are executed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Ranges {
+    /// Yes: a client is waiting for the response.
+    Execute,
+    /// No: only the changes matter. The range responses hold only a header.
+    Skip,
+}
+
+impl Store {
+    /// Applies a transaction.
+    ///
+    /// # Errors
+    /// Any of [`Error`]'s. After a deterministic one ([`Error::is_deterministic`]) nothing is changed; after
+    /// any other the member must stop.
+    pub fn apply_txn(
+        &self,
+        step: &Step<'_>,
+        request: &TxnRequest,
+        leases: &mut dyn LeaseBinding,
+        ranges: Ranges,
+    ) -> Result<(TxnResponse, Option<EventBatch>)> {
+        let mut txn = self.begin(step, leases);
+        let mut outcomes = Vec::new();
+        evaluate(&txn.view(), request, &mut outcomes)?;
+        check(&txn, request, &mut outcomes.iter())?;
+        let mut response = execute(&mut txn, request, &mut outcomes.iter(), ranges)?;
+        response.header = header(txn.revision());
+        Ok((response, txn.end()))
+    }
+
+    /// Serves a transaction that only reads ([`is_read_only`](crate::check::is_read_only)), at the current
+    /// revision.
+    ///
+    /// # Errors
+    /// As [`Store::range`]; an operation that writes is left out, as if it were empty.
+    pub fn read_txn(&self, request: &TxnRequest) -> Result<TxnResponse> {
+        self.read_txn_with_pauses(request, &|| {})
+    }
+
+    /// As [`Store::read_txn`], for a transaction that takes long: `pause` is called as by [`Store::range_with_pauses`].
+    ///
+    /// # Errors
+    /// As [`Store::read_txn`].
+    pub fn read_txn_with_pauses(&self, request: &TxnRequest, pause: &dyn Fn()) -> Result<TxnResponse> {
+        self.read_txn_with(request, &Work::paced(pause))
+    }
+
+    /// As [`Store::read_txn`], but gives up with `None` once it has spent `budget`.
+    ///
+    /// # Errors
+    /// As [`Store::read_txn`].
+    pub fn try_read_txn(&self, request: &TxnRequest, budget: Budget) -> Result<Option<TxnResponse>> {
+        Work::attempt(budget, |work| self.read_txn_with(request, work))
+    }
+
+    fn read_txn_with(&self, request: &TxnRequest, work: &Work<'_>) -> Result<TxnResponse> {
+        let (view, _pin) = View::pinned(&self.shared, work);
+        let succeeded = decide_read(&view, request)?;
+        let responses = branch(request, succeeded).iter().map(|operation| match &operation.request {
+            Some(Request::RequestRange(range)) if !work.is_spent() => range_op(&view, range),
+            _ => Ok(ResponseOp { response: None }),
+        });
+        let responses = responses.collect::<Result<_>>()?;
+        Ok(TxnResponse { header: header(view.current), succeeded, responses })
+    }
+}
+
+/// Evaluates the comparisons of a transaction that only reads, and checks the ranges of the chosen branch.
+pub(crate) fn decide_read(view: &View<'_>, request: &TxnRequest) -> Result<bool> {
+    let succeeded = compare::all(view, &request.compare)?;
+    for operation in branch(request, succeeded) {
+        if let Some(Request::RequestRange(range)) = &operation.request {
+            check_range(view, range)?;
+        }
+    }
+    Ok(succeeded)
+}
+
+pub(crate) fn branch(request: &TxnRequest, succeeded: bool) -> &[RequestOp] {
+    if succeeded { &request.success } else { &request.failure }
+}
+
+/// Evaluates the comparisons of a transaction and of those nested in the chosen branch.
+fn evaluate(view: &View<'_>, request: &TxnRequest, outcomes: &mut Vec<bool>) -> Result<()> {
+    let succeeded = compare::all(view, &request.compare)?;
+    outcomes.push(succeeded);
+    for operation in branch(request, succeeded) {
+        if let Some(Request::RequestTxn(nested)) = &operation.request {
+            evaluate(view, nested, outcomes)?;
+        }
+    }
+    Ok(())
+}
+
+/// The next outcome; there is one per transaction visited.
+fn next(outcomes: &mut Iter<'_, bool>) -> bool {
+    outcomes.next().copied().unwrap_or_default()
+}
+
+/// Checks that every operation of the chosen branches will succeed.
+fn check(txn: &WriteTxn<'_>, request: &TxnRequest, outcomes: &mut Iter<'_, bool>) -> Result<()> {
+    for operation in branch(request, next(outcomes)) {
+        match &operation.request {
+            Some(Request::RequestRange(range)) => check_range(&txn.view(), range)?,
+            Some(Request::RequestPut(put)) => apply::check_put(txn, put)?,
+            Some(Request::RequestTxn(nested)) => check(txn, nested, outcomes)?,
+            Some(Request::RequestDeleteRange(_)) | None => {}
+        }
+    }
+    Ok(())
+}
+
+/// Inside a transaction a negative revision does not mean the current one: after any compaction it counts as compacted.
+pub(crate) fn check_range(view: &View<'_>, request: &RangeRequest) -> Result<()> {
+    view.revision_of(request)?;
+    if request.revision != 0 && request.revision < view.shared.pins.compacted() {
+        return Err(Error::Compacted);
+    }
+    Ok(())
+}
+
+fn execute(
+    txn: &mut WriteTxn<'_>,
+    request: &TxnRequest,
+    outcomes: &mut Iter<'_, bool>,
+    ranges: Ranges,
+) -> Result<TxnResponse> {
+    let succeeded = next(outcomes);
+    let operations = branch(request, succeeded);
+    let mut responses = Vec::with_capacity(operations.len());
+    for operation in operations {
+        let response = match &operation.request {
+            Some(Request::RequestRange(_)) if ranges == Ranges::Skip => {
+                let header = header(txn.revision());
+                Some(Response::ResponseRange(RangeResponse { header, ..RangeResponse::default() }))
+            }
+            Some(Request::RequestRange(range)) => range_op(&txn.view(), range)?.response,
+            Some(Request::RequestPut(put)) => Some(Response::ResponsePut(apply::put(txn, put)?)),
+            Some(Request::RequestDeleteRange(delete)) => {
+                Some(Response::ResponseDeleteRange(apply::delete_range(txn, delete)?))
+            }
+            Some(Request::RequestTxn(nested)) => {
+                Some(Response::ResponseTxn(execute(txn, nested, outcomes, ranges)?))
+            }
+            None => None,
+        };
+        responses.push(ResponseOp { response });
+    }
+    // A nested transaction's header stays empty, as in etcd; the outermost one is filled in by the caller.
+    Ok(TxnResponse { header: Some(ResponseHeader::default()), succeeded, responses })
+}
+
+fn range_op(view: &View<'_>, request: &RangeRequest) -> Result<ResponseOp> {
+    let response = view.range(request)?.to_message()?;
+    Ok(ResponseOp { response: Some(Response::ResponseRange(response)) })
+}
