@@ -70,8 +70,22 @@
 //!
 //! [`Store`] is the entry point: reads ([`Store::range`], [`Store::read_txn`], [`Store::range_stream`]), requests of
 //! the log ([`Store::apply_put`] and so on), [`Store::compact`], [`Store::hash_kv`], and history for watchers
-//! ([`Store::events`]). [`check`] says which requests are invalid whatever is stored. Inside: `history` and
-//! `log` (versions of one key), `leaf`, `tree` and `index` (all keys), `record` (bytes), `range`.
+//! ([`Store::events`]). [`check`] says which requests are invalid whatever is stored.
+//!
+//! In the source, each module adds the methods of `Store` for its job, and imports only from rows above its own:
+//!
+//! | Module | Job |
+//! |---|---|
+//! | `error`, `lease`, `work` | errors, the interface to leases, and the budget of a read |
+//! | `index` | the key index in memory |
+//! | `record` | the encoding of records, and reading them from the engine |
+//! | `store` | the handle, and the state that its clones share |
+//! | `range` | range requests: filters, sorts, and responses in parts |
+//! | `check`, `txn` | validation of requests; puts, deletions and transactions |
+//! | `events`, `hash` | past events for watchers; hashes for corruption checks |
+//! | `compaction` | removal of superseded versions |
+//! | `open` | rebuilding the index from the records |
+//! | `index_cache` | saving the index, and opening a store from the saved copy |
 
 pub mod check;
 mod compaction;
@@ -98,7 +112,7 @@ pub use events::HistoryLimit;
 pub use events::previous::PreviousReader;
 pub use lease::{LeaseBinding, NoLeases};
 pub use range::RangeResult;
-pub use range::reader::{RangeReader, TxnReader};
+pub use range::reader::RangeReader;
 #[doc(hidden)]
 pub use range::sort::size::SortSize;
 pub use range::stream::{PageEnd, RangePage, RangeStream};
@@ -109,5 +123,6 @@ pub use store::recent_hashes::{HashPair, KeyValueHash};
 pub use txn::Ranges;
 pub use txn::deferred::DeferredRanges;
 pub use txn::prefetch::Prefetch;
+pub use txn::read_only::TxnReader;
 pub use txn::write::WriteTxn;
 pub use work::Budget;

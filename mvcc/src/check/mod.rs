@@ -5,7 +5,7 @@
 mod intervals;
 
 use self::intervals::{End, Intervals};
-use crate::range::options::{Filters, is_default_order};
+use crate::range::options::{Filters, is_default_order, needs_sort};
 use oxetcd_api::etcdserverpb::{
     DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest,
     range_request::{SortOrder, SortTarget},
@@ -112,7 +112,7 @@ pub fn txn(request: &TxnRequest, max_txn_ops: usize) -> Result {
 /// Whether a range needs a sort: the index has only the order of keys.
 #[doc(hidden)]
 pub fn is_sorted(request: &RangeRequest) -> bool {
-    !request.count_only && request.sort_target() != SortTarget::Key
+    needs_sort(request)
 }
 
 /// Whether the transaction's own operations are all ranges; a nested transaction counts as a write.

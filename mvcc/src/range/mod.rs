@@ -14,9 +14,10 @@ use self::{
     cursor::Cursor,
     options::{Filters, Shape},
     sort::Sort,
+    view::View,
 };
 use crate::{
-    EncodedKvs, Result,
+    Budget, EncodedKvs, Error, Result, Store,
     index::history::At,
     record::{gather::Location, part::Part},
     store::shared::Shared,
@@ -44,7 +45,7 @@ impl RangeResult {
     /// The result as a message, for transactions and tests.
     ///
     /// # Errors
-    /// [`Error::Corrupt`](crate::Error::Corrupt) when a stored record is invalid.
+    /// [`Error::Corrupt`] when a stored record is invalid.
     pub fn to_message(&self) -> Result<RangeResponse> {
         Ok(RangeResponse {
             header: Some(ResponseHeader { revision: self.revision, ..ResponseHeader::default() }),
@@ -52,6 +53,45 @@ impl RangeResult {
             more: self.more,
             count: self.count,
         })
+    }
+}
+
+impl Store {
+    /// Serves a range request from all finished writes, including those not yet committed to the engine. The result is
+    /// consistent despite concurrent writes and compactions, and no other request is blocked.
+    ///
+    /// # Errors
+    /// [`Error::Compacted`] and [`Error::FutureRevision`] for a revision out of range.
+    pub fn range(&self, request: &RangeRequest) -> Result<RangeResult> {
+        self.range_with_pauses(request, &|| {})
+    }
+
+    /// As [`Store::range`], for large results: `pause` is called between batches of keys, with no lock held, and may
+    /// block.
+    ///
+    /// # Errors
+    /// As [`Store::range`].
+    pub fn range_with_pauses(&self, request: &RangeRequest, pause: &dyn Fn()) -> Result<RangeResult> {
+        self.range_with(request, &Work::paced(pause))
+    }
+
+    /// As [`Store::range`], but gives up with `None` once it has spent `budget`.
+    ///
+    /// # Errors
+    /// As [`Store::range`].
+    pub fn try_range(&self, request: &RangeRequest, budget: Budget) -> Result<Option<RangeResult>> {
+        Work::attempt(budget, |work| self.range_with(request, work))
+    }
+
+    fn range_with(&self, request: &RangeRequest, work: &Work<'_>) -> Result<RangeResult> {
+        loop {
+            let answer = View::new(&self.shared, self.revision(), work).range(request);
+            match answer {
+                // The current revision was compacted before it was read, so retry at the new one.
+                Err(Error::Compacted) if request.revision <= 0 => {}
+                answer => return answer,
+            }
+        }
     }
 }
 

@@ -77,6 +77,11 @@ pub(crate) fn is_default_order(request: &RangeRequest) -> bool {
     }
 }
 
+/// Whether the request returns records in an order that the index lacks: by any field other than the key.
+pub(crate) fn needs_sort(request: &RangeRequest) -> bool {
+    !request.count_only && request.sort_target() != SortTarget::Key
+}
+
 /// The most records that the response may have.
 pub(crate) fn limit(request: &RangeRequest) -> usize {
     usize::try_from(request.limit).ok().filter(|limit| *limit > 0).unwrap_or(usize::MAX)

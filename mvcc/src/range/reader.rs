@@ -1,8 +1,8 @@
 //! A response that is measured first and then read part by part, so that it is never in memory as a whole.
 
 use super::{Selection, view::View};
-use crate::{EncodedKvs, Error, PageEnd, Pin, Result, Store, index::history::At, range, txn, work::Work};
-use oxetcd_api::etcdserverpb::{RangeRequest, TxnRequest, request_op::Request};
+use crate::{EncodedKvs, Error, PageEnd, Pin, Result, Store, index::history::At, range, work::Work};
+use oxetcd_api::etcdserverpb::RangeRequest;
 use std::sync::Arc;
 
 /// A smaller limit for a part is raised to this.
@@ -20,17 +20,6 @@ pub struct RangeReader {
     longest_len: usize,
 }
 
-/// The response to a transaction that only reads.
-#[non_exhaustive]
-pub struct TxnReader {
-    /// The store's revision, for the header.
-    pub revision: i64,
-    /// Whether all comparisons held.
-    pub succeeded: bool,
-    /// The ranges of the chosen branch.
-    pub ranges: Vec<RangeReader>,
-}
-
 impl Store {
     /// Selects and measures the records of a range. `pause` is called between batches, with no lock held.
     ///
@@ -42,25 +31,13 @@ impl Store {
         self.open_in(&view, &Arc::new(pin), request)
     }
 
-    /// Decides a transaction that only reads, and opens its ranges as [`Store::open_range`] does. Operations that write
-    /// are left out.
-    ///
-    /// # Errors
-    /// As [`Store::read_txn`].
-    pub fn open_read_txn(&self, request: &TxnRequest, pause: &dyn Fn()) -> Result<TxnReader> {
-        let work = Work::paced(pause);
-        let (view, pin) = View::pinned(&self.shared, &work);
-        let (succeeded, pin) = (txn::decide_read(&view, request)?, Arc::new(pin));
-        let ranges =
-            txn::branch(request, succeeded).iter().filter_map(|operation| match &operation.request {
-                Some(Request::RequestRange(range)) => Some(self.open_in(&view, &pin, range)),
-                _ => None,
-            });
-        Ok(TxnReader { revision: view.current, succeeded, ranges: ranges.collect::<Result<_>>()? })
-    }
-
     /// `pin` holds the view's revision.
-    fn open_in(&self, view: &View<'_>, pin: &Arc<Pin>, request: &RangeRequest) -> Result<RangeReader> {
+    pub(crate) fn open_in(
+        &self,
+        view: &View<'_>,
+        pin: &Arc<Pin>,
+        request: &RangeRequest,
+    ) -> Result<RangeReader> {
         let View { shared, work, current, .. } = *view;
         let pin = match view.revision_of(request)? {
             revision if revision == current => pin.clone(),

@@ -7,7 +7,7 @@
 //! A sort target without a sort order means ascending. The whole range is sorted for the first page, and its order is kept.
 //! (etcd sorts each chunk separately and resumes after the last key sent, so it skips some keys and repeats others.)
 
-use super::{Selection, cursor::Cursor, view::View};
+use super::{Selection, cursor::Cursor, options, view::View};
 use crate::{
     Budget, EncodedKvs, Error, Pin, Result, Store, range,
     record::part::{self, Part},
@@ -106,7 +106,7 @@ impl RangeStream {
 
     /// Whether the next page requires sorting the whole range.
     pub fn is_to_be_sorted(&self) -> bool {
-        crate::check::is_sorted(&self.request) && self.sorted.is_none()
+        options::needs_sort(&self.request) && self.sorted.is_none()
     }
 
     /// The next page; `None` after the last. In key order it has up to `keys_max` records (at least one) and

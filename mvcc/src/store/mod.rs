@@ -6,18 +6,14 @@ pub(crate) mod recent_hashes;
 pub(crate) mod shared;
 
 use self::shared::Shared;
-use crate::{
-    Budget, Error, KeyValueHash, Pin, RangeResult, Result, WriteTxn, lease::LeaseBinding, range::view::View,
-    work::Work,
-};
-use oxetcd_api::etcdserverpb::RangeRequest;
-use oxetcd_storage::{Buffer, Step};
+use crate::{Error, KeyValueHash, Pin, Result};
+use oxetcd_storage::Buffer;
 use std::sync::{Arc, atomic::Ordering};
 
 /// A multi-version key-value store over a write buffer. Clones are handles to the same store.
 ///
-/// Any thread may read. Writes come from one thread at a time: the holder of the buffer's [`Step`]. They are lost with
-/// the store unless the caller runs [`Buffer::commit`].
+/// Any thread may read. Writes come from one thread at a time: the holder of the buffer's [`Step`](oxetcd_storage::Step).
+/// They are lost with the store unless the caller runs [`Buffer::commit`].
 #[derive(Clone)]
 pub struct Store {
     pub(crate) shared: Arc<Shared>,
@@ -64,43 +60,6 @@ impl Store {
         self.shared.index.get(key, revision).map_or(0, |found| found.len as usize)
     }
 
-    /// Serves a range request from all finished writes, including those not yet committed to the engine. The result is
-    /// consistent despite concurrent writes and compactions, and no other request is blocked.
-    ///
-    /// # Errors
-    /// [`Error::Compacted`] and [`Error::FutureRevision`] for a revision out of range.
-    pub fn range(&self, request: &RangeRequest) -> Result<RangeResult> {
-        self.range_with_pauses(request, &|| {})
-    }
-
-    /// As [`Store::range`], for large results: `pause` is called between batches of keys, with no lock held, and may
-    /// block.
-    ///
-    /// # Errors
-    /// As [`Store::range`].
-    pub fn range_with_pauses(&self, request: &RangeRequest, pause: &dyn Fn()) -> Result<RangeResult> {
-        self.range_with(request, &Work::paced(pause))
-    }
-
-    /// As [`Store::range`], but gives up with `None` once it has spent `budget`.
-    ///
-    /// # Errors
-    /// As [`Store::range`].
-    pub fn try_range(&self, request: &RangeRequest, budget: Budget) -> Result<Option<RangeResult>> {
-        Work::attempt(budget, |work| self.range_with(request, work))
-    }
-
-    fn range_with(&self, request: &RangeRequest, work: &Work<'_>) -> Result<RangeResult> {
-        loop {
-            let answer = View::new(&self.shared, self.revision(), work).range(request);
-            match answer {
-                // The current revision was compacted before it was read, so retry at the new one.
-                Err(Error::Compacted) if request.revision <= 0 => {}
-                answer => return answer,
-            }
-        }
-    }
-
     /// Keeps `revision` readable until the pin is dropped.
     ///
     /// # Errors
@@ -110,11 +69,6 @@ impl Store {
             return Err(Error::FutureRevision);
         }
         self.shared.pins.pin(revision).ok_or(Error::Compacted)
-    }
-
-    /// Begins a transaction whose writes go through `step`.
-    pub fn begin<'a>(&'a self, step: &'a Step<'a>, leases: &'a mut dyn LeaseBinding) -> WriteTxn<'a> {
-        WriteTxn::new(&self.shared, step, leases)
     }
 
     /// Hashes of the last compactions, oldest first; see [`Store::hash_kv`].

@@ -7,10 +7,11 @@ mod apply;
 mod compare;
 pub(crate) mod deferred;
 pub(crate) mod prefetch;
+pub(crate) mod read_only;
 pub(crate) mod write;
 
 use self::apply::header;
-use crate::{Budget, Error, LeaseBinding, Result, Store, WriteTxn, range::view::View, work::Work};
+use crate::{Error, LeaseBinding, Result, Store, WriteTxn, range::view::View};
 use oxetcd_api::{
     EventBatch,
     etcdserverpb::{
@@ -51,56 +52,9 @@ impl Store {
         response.header = header(txn.revision());
         Ok((response, txn.end()))
     }
-
-    /// Serves a transaction that only reads ([`is_read_only`](crate::check::is_read_only)), at the current
-    /// revision.
-    ///
-    /// # Errors
-    /// As [`Store::range`]; an operation that writes is left out, as if it were empty.
-    pub fn read_txn(&self, request: &TxnRequest) -> Result<TxnResponse> {
-        self.read_txn_with_pauses(request, &|| {})
-    }
-
-    /// As [`Store::read_txn`], for a transaction that takes long: `pause` is called as by [`Store::range_with_pauses`].
-    ///
-    /// # Errors
-    /// As [`Store::read_txn`].
-    pub fn read_txn_with_pauses(&self, request: &TxnRequest, pause: &dyn Fn()) -> Result<TxnResponse> {
-        self.read_txn_with(request, &Work::paced(pause))
-    }
-
-    /// As [`Store::read_txn`], but gives up with `None` once it has spent `budget`.
-    ///
-    /// # Errors
-    /// As [`Store::read_txn`].
-    pub fn try_read_txn(&self, request: &TxnRequest, budget: Budget) -> Result<Option<TxnResponse>> {
-        Work::attempt(budget, |work| self.read_txn_with(request, work))
-    }
-
-    fn read_txn_with(&self, request: &TxnRequest, work: &Work<'_>) -> Result<TxnResponse> {
-        let (view, _pin) = View::pinned(&self.shared, work);
-        let succeeded = decide_read(&view, request)?;
-        let responses = branch(request, succeeded).iter().map(|operation| match &operation.request {
-            Some(Request::RequestRange(range)) if !work.is_spent() => range_op(&view, range),
-            _ => Ok(ResponseOp { response: None }),
-        });
-        let responses = responses.collect::<Result<_>>()?;
-        Ok(TxnResponse { header: header(view.current), succeeded, responses })
-    }
 }
 
-/// Evaluates the comparisons of a transaction that only reads, and checks the ranges of the chosen branch.
-pub(crate) fn decide_read(view: &View<'_>, request: &TxnRequest) -> Result<bool> {
-    let succeeded = compare::all(view, &request.compare)?;
-    for operation in branch(request, succeeded) {
-        if let Some(Request::RequestRange(range)) = &operation.request {
-            check_range(view, range)?;
-        }
-    }
-    Ok(succeeded)
-}
-
-pub(crate) fn branch(request: &TxnRequest, succeeded: bool) -> &[RequestOp] {
+fn branch(request: &TxnRequest, succeeded: bool) -> &[RequestOp] {
     if succeeded { &request.success } else { &request.failure }
 }
 
@@ -135,7 +89,7 @@ fn check(txn: &WriteTxn<'_>, request: &TxnRequest, outcomes: &mut Iter<'_, bool>
 }
 
 /// Inside a transaction a negative revision does not mean the current one: after any compaction it counts as compacted.
-pub(crate) fn check_range(view: &View<'_>, request: &RangeRequest) -> Result<()> {
+fn check_range(view: &View<'_>, request: &RangeRequest) -> Result<()> {
     view.revision_of(request)?;
     if request.revision != 0 && request.revision < view.shared.pins.compacted() {
         return Err(Error::Compacted);

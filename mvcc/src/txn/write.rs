@@ -1,7 +1,7 @@
 //! Write transactions.
 
 use crate::{
-    Error, RangeResult, Result,
+    Error, RangeResult, Result, Store,
     index::{
         VisitDeleted,
         history::KeyVersion,
@@ -33,8 +33,15 @@ pub struct WriteTxn<'a> {
     work: Work<'static>,
 }
 
+impl Store {
+    /// Begins a transaction whose writes go through `step`.
+    pub fn begin<'a>(&'a self, step: &'a Step<'a>, leases: &'a mut dyn LeaseBinding) -> WriteTxn<'a> {
+        WriteTxn::new(&self.shared, step, leases)
+    }
+}
+
 impl<'a> WriteTxn<'a> {
-    pub(crate) fn new(shared: &'a Shared, step: &'a Step<'a>, leases: &'a mut dyn LeaseBinding) -> Self {
+    fn new(shared: &'a Shared, step: &'a Step<'a>, leases: &'a mut dyn LeaseBinding) -> Self {
         WriteTxn {
             shared,
             step,
@@ -61,7 +68,7 @@ impl<'a> WriteTxn<'a> {
     /// Serves a range request; it sees what this transaction has written.
     ///
     /// # Errors
-    /// As [`Store::range`](crate::Store::range).
+    /// As [`Store::range`].
     pub fn range(&self, request: &RangeRequest) -> Result<RangeResult> {
         self.view().range(request)
     }

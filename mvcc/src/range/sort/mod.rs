@@ -150,7 +150,7 @@ impl<'a> Sort<'a> {
         at: At,
         work: &'a Work<'a>,
     ) -> Option<Self> {
-        if !crate::check::is_sorted(request) {
+        if !options::needs_sort(request) {
             return None;
         }
         let limit = options::limit(request);
