@@ -1,6 +1,6 @@
 //! Feature gates: switches for single features, by stage.
 
-use crate::flag::Effect;
+use crate::{extensions::ExtensionSettings, flag::Effect};
 use oxetcd_gotext::number::{NumberError, parse_bool};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -118,20 +118,14 @@ pub const GATES: &[Gate] = &[
     .without_effect("reads always share the write buffer, without copying it"),
 ];
 
-/// Which gates were set, and to what; and the settings of features that etcd lacks. They are here because a new field
-/// in the other parts of the configuration would break programs that construct them.
+/// Which gates were set, and to what; and the settings of features that etcd lacks. Those settings are here because a new
+/// field in the other parts of the configuration would break programs that construct them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct FeatureGates {
     gates: BTreeMap<&'static str, bool>,
     /// The gates that were set by name, not by their stage.
     named: BTreeSet<&'static str>,
-    pub(super) datastore: crate::datastore::DatastoreConfig,
-    archive: Option<Box<crate::ArchiveConfig>>,
-    autopilot: Option<crate::AutopilotConfig>,
-    memory_budget_bytes: u64,
-    console_disabled: bool,
-    stop_export_timeout: Option<Duration>,
-    root_password_file: Option<std::path::PathBuf>,
+    pub(super) extensions: ExtensionSettings,
 }
 
 impl FeatureGates {
@@ -186,7 +180,7 @@ impl FeatureGates {
         self.is_named(name) && self.enabled(name)
     }
 
-    /// Setting the interval of the compaction hash check names that check, unless it is switched off.
+    /// Counts `CompactHashCheck` as set by name if its interval was set. The gate's value does not change.
     pub(super) fn with_compact_check_time(mut self, is_set: bool) -> Self {
         if is_set {
             self.named.insert("CompactHashCheck");
@@ -210,65 +204,74 @@ impl FeatureGates {
 
     /// The memory for work in flight (`--memory-budget-bytes`); `None` for a share of the available memory.
     pub fn memory_budget_bytes(&self) -> Option<u64> {
-        Some(self.memory_budget_bytes).filter(|bytes| *bytes > 0)
+        Some(self.extensions.memory_budget_bytes).filter(|bytes| *bytes > 0)
     }
 
     /// The same gates, with another [`memory_budget_bytes`](FeatureGates::memory_budget_bytes); 0 for the default.
     #[must_use]
-    pub fn with_memory_budget_bytes(self, memory_budget_bytes: u64) -> Self {
-        FeatureGates { memory_budget_bytes, ..self }
+    pub fn with_memory_budget_bytes(mut self, memory_budget_bytes: u64) -> Self {
+        self.extensions.memory_budget_bytes = memory_budget_bytes;
+        self
     }
 
     /// Whether the browser console is served beside the JSON gateway (`--enable-console`).
     pub fn console(&self) -> bool {
-        !self.console_disabled
+        !self.extensions.console_disabled
     }
 
     /// The settings of continuous backups; `None` without `--archive-url`.
     pub fn archive(&self) -> Option<&crate::ArchiveConfig> {
-        self.archive.as_deref()
+        self.extensions.archive.as_deref()
     }
 
-    pub(super) fn with_archive(self, archive: Option<crate::ArchiveConfig>) -> Self {
-        FeatureGates { archive: archive.map(Box::new), ..self }
+    pub(super) fn with_archive(mut self, archive: Option<crate::ArchiveConfig>) -> Self {
+        self.extensions.archive = archive.map(Box::new);
+        self
     }
 
     /// The settings of autopilot; `None` without `--autopilot`.
     pub fn autopilot(&self) -> Option<&crate::AutopilotConfig> {
-        self.autopilot.as_ref().filter(|_| self.datastore.endpoint.is_none())
+        self.extensions.autopilot.as_ref().filter(|_| self.extensions.datastore.endpoint.is_none())
     }
 
-    pub(super) fn with_autopilot(self, autopilot: Option<crate::AutopilotConfig>) -> Self {
-        FeatureGates { autopilot, ..self }
+    pub(super) fn with_autopilot(mut self, autopilot: Option<crate::AutopilotConfig>) -> Self {
+        self.extensions.autopilot = autopilot;
+        self
     }
 
     /// `--root-password-file`.
     #[doc(hidden)]
     pub fn root_password_file(&self) -> Option<&std::path::Path> {
-        self.root_password_file.as_deref()
+        self.extensions.root_password_file.as_deref()
     }
 
-    pub(super) fn with_root_password_file(self, root_password_file: Option<std::path::PathBuf>) -> Self {
-        FeatureGates { root_password_file, ..self }
+    pub(super) fn with_root_password_file(mut self, root_password_file: Option<std::path::PathBuf>) -> Self {
+        self.extensions.root_password_file = root_password_file;
+        self
     }
 
     /// The same gates, with the browser console on or off.
     #[must_use]
-    pub fn with_console(self, enabled: bool) -> Self {
-        FeatureGates { console_disabled: !enabled, ..self }
+    pub fn with_console(mut self, enabled: bool) -> Self {
+        self.extensions.console_disabled = !enabled;
+        self
     }
 
     /// Timeout for exporting an etcd-compatible database at shutdown (`--stop-export-timeout`); zero disables the
     /// export.
     pub fn stop_export_timeout(&self) -> Duration {
         let flag = || crate::table::flags().find(|flag| flag.name == "stop-export-timeout");
-        self.stop_export_timeout.or_else(|| crate::parse_duration(flag()?.default)).unwrap_or_default()
+        self.extensions
+            .stop_export_timeout
+            .or_else(|| crate::parse_duration(flag()?.default))
+            .unwrap_or_default()
     }
 
     /// The same gates, with another [`stop_export_timeout`](FeatureGates::stop_export_timeout).
     #[must_use]
-    pub fn with_stop_export_timeout(self, timeout: Duration) -> Self {
-        FeatureGates { stop_export_timeout: Some(timeout), ..self }
+    pub fn with_stop_export_timeout(mut self, timeout: Duration) -> Self {
+        self.extensions.stop_export_timeout = Some(timeout);
+        self
     }
 
     /// Every gate with its state.
@@ -324,7 +327,7 @@ mod tests {
     }
 
     #[test]
-    fn mistakes_are_told_in_the_words_of_etcd() {
+    fn invalid_gates_fail_with_etcd_messages() {
         check(&["Foo=true"], Err("unrecognized feature gate: Foo"));
         check(&["AllBeta"], Err("missing bool value for AllBeta"));
         check(

@@ -25,6 +25,7 @@ mod duration;
 mod environment;
 mod error;
 mod exit;
+mod extensions;
 mod file;
 mod file_error;
 mod file_text;
@@ -134,12 +135,12 @@ pub fn environment() -> Vec<(String, String)> {
 impl Config {
     /// The external database.
     pub fn datastore(&self) -> &DatastoreConfig {
-        &self.features.datastore
+        &self.features.extensions.datastore
     }
 
     /// The external database, for changing its settings.
     pub fn datastore_mut(&mut self) -> &mut DatastoreConfig {
-        &mut self.features.datastore
+        &mut self.features.extensions.datastore
     }
 
     /// Loads the configuration from a command line (starting with the program name), an environment, and the file that
