@@ -1,7 +1,6 @@
-//! Selects the storage engine by name. Cargo features decide which engines are compiled in.
+//! The table of built-in storage engines. Cargo features decide which of them are compiled in.
 
-use crate::DatadirError;
-use oxetcd_storage::{Engine, Memory};
+use oxetcd_storage::{Engine, Memory, Result};
 use std::{path::Path, sync::Arc};
 
 /// Selects the engine of an existing data directory, or [`BOLT`] for a new one.
@@ -10,60 +9,9 @@ pub(crate) const AUTO: &str = "auto";
 pub(crate) const BOLT: &str = "bolt";
 /// The engine that keeps nothing on disk.
 pub(crate) const MEMORY: &str = "memory";
-/// The engines that have their own directory. Each is enabled by the cargo feature of the same name.
-pub(crate) const IN_FOLDERS: [&str; 3] = ["lmdb", "sled", "rocksdb"];
 
-/// Rejects an unknown engine name.
-pub(crate) fn check_known(name: &str) -> Result<(), DatadirError> {
-    let known = [[AUTO, BOLT, MEMORY], IN_FOLDERS].concat();
-    if known.contains(&name) {
-        Ok(())
-    } else {
-        Err(DatadirError::UnknownEngine { name: name.to_owned(), known })
-    }
-}
-
-/// Checks that `name` is an engine that this program was built with.
-///
-/// # Errors
-/// When the name is unknown or the engine was not compiled in.
-pub fn validate_engine(name: &str) -> Result<(), DatadirError> {
-    check_known(name)?;
-    let compiled = match name {
-        "lmdb" => cfg!(feature = "lmdb"),
-        "sled" => cfg!(feature = "sled"),
-        "rocksdb" => cfg!(feature = "rocksdb"),
-        _ => true,
-    };
-    if compiled { Ok(()) } else { Err(DatadirError::EngineNotCompiled { name: name.to_owned() }) }
-}
-
-/// About the disk space that a record of `bytes` takes in a new directory of the engine `name`.
-pub(crate) fn record_footprint(name: &str, bytes: u64) -> u64 {
-    const PAGE_BYTES: u64 = 4096;
-    // With its header.
-    let bytes = bytes + 16;
-    match name {
-        // A page holds several whole records, or a piece of one.
-        "lmdb" if bytes <= PAGE_BYTES / 2 => PAGE_BYTES / (PAGE_BYTES / bytes),
-        "lmdb" => bytes.next_multiple_of(PAGE_BYTES),
-        // The journal, and sled's log, in which splitting a node rewrites it.
-        "sled" => bytes * 7 / 2,
-        _ => bytes,
-    }
-}
-
-/// About the free disk space that a member on the engine `name` needs beside `data_bytes` of its files. sled and RocksDB
-/// cannot survive a failed write, so they refuse one early.
-pub(crate) fn reserve_bytes(name: &str, data_bytes: u64) -> u64 {
-    /// The next segment of the write-ahead log, which a start preallocates.
-    const SEGMENT_BYTES: u64 = 64 << 20;
-    match name {
-        "sled" => SEGMENT_BYTES + (16 << 20),
-        "rocksdb" => SEGMENT_BYTES + (52 << 20) + data_bytes.min(512 << 20),
-        _ => 0,
-    }
-}
+/// The size of the next segment of the write-ahead log, which a start preallocates.
+const WAL_SEGMENT_BYTES: u64 = 64 << 20;
 
 /// Options common to all engines.
 #[derive(Clone, Copy, Debug)]
@@ -72,40 +20,185 @@ pub struct EngineOptions {
     pub max_bytes: Option<u64>,
 }
 
+/// A row of [`ENGINES`].
+struct BuiltIn {
+    /// The value of `--backend`. An optional engine's cargo feature has the same name.
+    name: &'static str,
+    layout: Layout,
+    /// Opens the engine; `None` if it is not compiled in.
+    open: Option<Open>,
+    /// Estimates the disk space of a record, from its length with its header.
+    record_footprint: fn(bytes: u64) -> u64,
+    /// Estimates the free disk space that a member needs, from the size of the engine's files.
+    reserve_bytes: fn(data_bytes: u64) -> u64,
+}
+
+type Open = fn(path: &Path, options: EngineOptions, cache_limit_bytes: usize) -> Result<Arc<dyn Engine>>;
+
+/// Where an engine keeps its data.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Layout {
+    /// In etcd's file, `member/snap/db`.
+    EtcdFile,
+    /// In a directory of its own under `member/snap`.
+    Folder,
+    /// Only in memory.
+    Volatile,
+}
+
+/// All built-in engines, in the order in which messages list them. An engine that is not compiled in keeps its row, so
+/// that its name and its directory are still recognized.
+const ENGINES: &[BuiltIn] = &[
+    BuiltIn {
+        name: BOLT,
+        layout: Layout::EtcdFile,
+        open: Some(open_bolt),
+        record_footprint: |bytes| bytes,
+        reserve_bytes: |_| 0,
+    },
+    BuiltIn {
+        name: MEMORY,
+        layout: Layout::Volatile,
+        open: Some(open_memory),
+        record_footprint: |bytes| bytes,
+        reserve_bytes: |_| 0,
+    },
+    BuiltIn {
+        name: "lmdb",
+        layout: Layout::Folder,
+        #[cfg(feature = "lmdb")]
+        open: Some(open_lmdb),
+        #[cfg(not(feature = "lmdb"))]
+        open: None,
+        record_footprint: lmdb_footprint,
+        reserve_bytes: |_| 0,
+    },
+    BuiltIn {
+        name: "sled",
+        layout: Layout::Folder,
+        #[cfg(feature = "sled")]
+        open: Some(open_sled),
+        #[cfg(not(feature = "sled"))]
+        open: None,
+        // A record is in the journal and in sled's log, where each split of its node writes it again.
+        record_footprint: |bytes| bytes * 7 / 2,
+        reserve_bytes: |_| WAL_SEGMENT_BYTES + (16 << 20),
+    },
+    BuiltIn {
+        name: "rocksdb",
+        layout: Layout::Folder,
+        #[cfg(feature = "rocksdb")]
+        open: Some(open_rocksdb),
+        #[cfg(not(feature = "rocksdb"))]
+        open: None,
+        record_footprint: |bytes| bytes,
+        reserve_bytes: |data_bytes| WAL_SEGMENT_BYTES + (52 << 20) + data_bytes.min(512 << 20),
+    },
+];
+
+fn find(name: &str) -> Option<&'static BuiltIn> {
+    ENGINES.iter().find(|engine| engine.name == name)
+}
+
+fn names_where(has_layout: impl Fn(Layout) -> bool) -> Vec<&'static str> {
+    ENGINES.iter().filter(|engine| has_layout(engine.layout)).map(|engine| engine.name).collect()
+}
+
+/// The values of `--backend`: [`AUTO`], and the name of every engine.
+pub(crate) fn known_names() -> Vec<&'static str> {
+    std::iter::once(AUTO).chain(ENGINES.iter().map(|engine| engine.name)).collect()
+}
+
+/// The names of the engines that have their own directory.
+pub(crate) fn folder_engines() -> Vec<&'static str> {
+    names_where(|layout| layout == Layout::Folder)
+}
+
+/// Lists the persistent engines for a message, as "a, b or c".
+pub(crate) fn persistent_choices() -> String {
+    let mut names = names_where(|layout| layout != Layout::Volatile);
+    let last = names.pop().unwrap_or_default();
+    format!("{} or {last}", names.join(", "))
+}
+
+/// Whether `name` is a built-in engine whose cargo feature is off.
+pub(crate) fn is_compiled_out(name: &str) -> bool {
+    find(name).is_some_and(|engine| engine.open.is_none())
+}
+
+/// Estimates the disk space that a record of `bytes` takes in a new directory of the engine `name`.
+pub(crate) fn record_footprint(name: &str, bytes: u64) -> u64 {
+    const HEADER_BYTES: u64 = 16;
+    let bytes = bytes + HEADER_BYTES;
+    find(name).map_or(bytes, |engine| (engine.record_footprint)(bytes))
+}
+
+/// Estimates the free disk space that a member on the engine `name` needs beside `data_bytes` of its files. sled and
+/// RocksDB cannot survive a failed write, so they refuse writes before the disk is full.
+pub(crate) fn reserve_bytes(name: &str, data_bytes: u64) -> u64 {
+    find(name).map_or(0, |engine| (engine.reserve_bytes)(data_bytes))
+}
+
 /// Opens the engine `name` at `path`; `None` when it was not compiled in. Its cache has the default size, up to `cache_limit_bytes`.
-#[allow(unused_variables)]
 pub(crate) fn open_compiled(
     name: &str,
     path: &Path,
     options: EngineOptions,
     cache_limit_bytes: usize,
-) -> Option<oxetcd_storage::Result<Arc<dyn Engine>>> {
-    match name {
-        MEMORY => Some(Ok(Arc::new(Memory::new()))),
-        BOLT => Some(
-            oxetcd_storage_bolt::Bolt::open(path)
-                .map(|engine| Arc::new(engine.with_cache_limit(cache_limit_bytes as u64)) as _),
-        ),
-        #[cfg(feature = "lmdb")]
-        "lmdb" => {
-            // Small, because commits mostly revisit the end of the file.
-            let resident_bytes = 8 << 20;
-            let max_bytes = options.max_bytes;
-            let options = oxetcd_storage_lmdb::Options { max_bytes, resident_bytes, ..Default::default() };
-            Some(oxetcd_storage_lmdb::Lmdb::open(path, options).map(|engine| Arc::new(engine) as _))
-        }
-        #[cfg(feature = "sled")]
-        "sled" => {
-            let mut options = oxetcd_storage_sled::Options::default();
-            options.cache_bytes = options.cache_bytes.min(cache_limit_bytes as u64);
-            Some(oxetcd_storage_sled::Sled::open(path, options).map(|engine| Arc::new(engine) as _))
-        }
-        #[cfg(feature = "rocksdb")]
-        "rocksdb" => {
-            let mut options = oxetcd_storage_rocksdb::Options::default();
-            options.cache_bytes = options.cache_bytes.min(cache_limit_bytes);
-            Some(oxetcd_storage_rocksdb::RocksDb::open(path, options).map(|engine| Arc::new(engine) as _))
-        }
-        _ => None,
+) -> Option<Result<Arc<dyn Engine>>> {
+    let open = find(name)?.open?;
+    Some(open(path, options, cache_limit_bytes))
+}
+
+fn open_bolt(path: &Path, _: EngineOptions, cache_limit_bytes: usize) -> Result<Arc<dyn Engine>> {
+    Ok(Arc::new(oxetcd_storage_bolt::Bolt::open(path)?.with_cache_limit(cache_limit_bytes as u64)))
+}
+
+fn open_memory(_: &Path, _: EngineOptions, _cache_limit_bytes: usize) -> Result<Arc<dyn Engine>> {
+    Ok(Arc::new(Memory::new()))
+}
+
+#[cfg(feature = "lmdb")]
+fn open_lmdb(path: &Path, options: EngineOptions, _cache_limit_bytes: usize) -> Result<Arc<dyn Engine>> {
+    // Little of the map stays resident, because commits mostly revisit the end of the file.
+    let resident_bytes = 8 << 20;
+    let max_bytes = options.max_bytes;
+    let options = oxetcd_storage_lmdb::Options { max_bytes, resident_bytes, ..Default::default() };
+    Ok(Arc::new(oxetcd_storage_lmdb::Lmdb::open(path, options)?))
+}
+
+/// A record's share of LMDB's pages. A page holds several whole records, or a piece of one.
+fn lmdb_footprint(bytes: u64) -> u64 {
+    const PAGE_BYTES: u64 = 4096;
+    if bytes <= PAGE_BYTES / 2 {
+        PAGE_BYTES / (PAGE_BYTES / bytes)
+    } else {
+        bytes.next_multiple_of(PAGE_BYTES)
+    }
+}
+
+#[cfg(feature = "sled")]
+fn open_sled(path: &Path, _: EngineOptions, cache_limit_bytes: usize) -> Result<Arc<dyn Engine>> {
+    let mut options = oxetcd_storage_sled::Options::default();
+    options.cache_bytes = options.cache_bytes.min(cache_limit_bytes as u64);
+    Ok(Arc::new(oxetcd_storage_sled::Sled::open(path, options)?))
+}
+
+#[cfg(feature = "rocksdb")]
+fn open_rocksdb(path: &Path, _: EngineOptions, cache_limit_bytes: usize) -> Result<Arc<dyn Engine>> {
+    let mut options = oxetcd_storage_rocksdb::Options::default();
+    options.cache_bytes = options.cache_bytes.min(cache_limit_bytes);
+    Ok(Arc::new(oxetcd_storage_rocksdb::RocksDb::open(path, options)?))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn lists_of_engines_do_not_depend_on_cargo_features() {
+        assert_eq!(known_names(), ["auto", "bolt", "memory", "lmdb", "sled", "rocksdb"]);
+        assert_eq!(folder_engines(), ["lmdb", "sled", "rocksdb"]);
+        assert_eq!(persistent_choices(), "bolt, lmdb, sled or rocksdb");
     }
 }

@@ -13,7 +13,8 @@
 use crate::{
     DatadirError,
     dirs::is_mount_point,
-    engine::{AUTO, BOLT, EngineOptions, IN_FOLDERS, MEMORY, check_known, open_compiled},
+    engine::{AUTO, BOLT, EngineOptions, MEMORY, folder_engines, open_compiled},
+    engine_name::check_known,
     index_cache::IndexCache,
     scratch::Scratch,
 };
@@ -114,7 +115,9 @@ impl EngineHome {
 
     /// The engine that has a data directory in `snap_dir`, if any. Never `bolt`, which has only a file.
     pub fn found_in(snap_dir: &Path) -> Option<&'static str> {
-        IN_FOLDERS.into_iter().find(|name| generations(snap_dir, name).is_ok_and(|found| !found.is_empty()))
+        folder_engines()
+            .into_iter()
+            .find(|name| generations(snap_dir, name).is_ok_and(|found| !found.is_empty()))
     }
 
     /// Whether the engine keeps its data in memory only.
@@ -169,7 +172,7 @@ impl EngineHome {
 
     /// Removes incomplete generations. An interrupted conversion can leave one of another engine.
     pub(crate) fn remove_unfinished(&self) -> Result<(), DatadirError> {
-        let mut paths = IN_FOLDERS.into_iter().chain([&*self.name]).map(|name| self.temporary(name));
+        let mut paths = folder_engines().into_iter().chain([&*self.name]).map(|name| self.temporary(name));
         paths.try_for_each(|path| remove(&path).map_err(|source| DatadirError::Remove { path, source }))
     }
 
@@ -291,7 +294,7 @@ impl EngineHome {
 
     /// Rejects a directory with another engine's data, since this engine would start with an empty store.
     fn refuse_others(&self) -> Result<(), DatadirError> {
-        for other in IN_FOLDERS.into_iter().filter(|other| *other != self.name) {
+        for other in folder_engines().into_iter().filter(|other| *other != self.name) {
             // A missing directory holds no data.
             if let Some(path) = generations(&self.snap_dir, other).unwrap_or_default().pop() {
                 return Err(DatadirError::OtherEngine { name: other, path });

@@ -20,6 +20,7 @@ mod deprecated;
 mod dirs;
 mod engine;
 mod engine_home;
+mod engine_name;
 mod error;
 mod export;
 mod file_engine;
@@ -56,8 +57,9 @@ pub use deprecated::{
     read_v2_tree,
 };
 pub use dirs::{make_dir, sync_name};
-pub use engine::{EngineOptions, validate_engine};
+pub use engine::EngineOptions;
 pub use engine_home::{EngineHome, Opened, remove};
+pub use engine_name::validate_engine;
 pub use error::{DatadirError, MigrateError, OwnershipError, ReplaceError};
 #[doc(hidden)]
 pub use export::SnapshotFile;

@@ -7,7 +7,7 @@
 //! 2. Afterwards each file gets the owner, group and mode of the file that it replaces, or else those of the data. That
 //!    undoes the caller's umask, and covers systems where the first step is not possible.
 
-use crate::{OwnershipError, engine::IN_FOLDERS};
+use crate::{OwnershipError, engine::folder_engines};
 use oxetcd_storage::{Ownership, without_digits};
 use rustix::process::geteuid;
 use std::{
@@ -76,7 +76,7 @@ fn data_files(snap_dir: &Path) -> Vec<(PathBuf, Metadata)> {
     for entry in fs::read_dir(snap_dir).into_iter().flatten().flatten() {
         let name = entry.file_name();
         let stem = name.to_str().and_then(|name| name.split('.').next()).unwrap_or_default();
-        if name == "db" || IN_FOLDERS.contains(&stem) {
+        if name == "db" || folder_engines().contains(&stem) {
             let path = entry.path();
             walk(
                 if path.is_symlink() { path.canonicalize().unwrap_or(path) } else { path },

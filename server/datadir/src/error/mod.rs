@@ -48,7 +48,7 @@ pub enum DatadirError {
         name: String,
     },
     /// The target of a conversion is not a persistent engine.
-    #[error("{name:?} is not a persistent engine: choose bolt, lmdb, sled or rocksdb")]
+    #[error("{name:?} is not a persistent engine: choose {}", crate::engine::persistent_choices())]
     NotPersistent {
         /// The engine name.
         name: String,
