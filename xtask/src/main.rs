@@ -52,7 +52,7 @@ enum Task {
     /// Apply clippy's suggestions, and format.
     Fix,
     /// Check the project's rules: dependencies, import cycles, error types, deprecations, headers and sizes.
-    Tidy(tidy::Options),
+    Tidy,
     /// Verify random certificate chains, and compare the results with Go's crypto/x509.
     Chains(chains::Options),
     /// Check the schemas of Kubernetes' kinds against their Go sources, and decode Kubernetes' own samples.
@@ -111,7 +111,7 @@ fn main() -> ExitCode {
         Task::Ci(options) => ci::run(&options),
         Task::Verify => ci::verify(),
         Task::Fix => checks::fix(),
-        Task::Tidy(options) => tidy::run(&options),
+        Task::Tidy => tidy::run(),
         Task::Chains(options) => chains::run(&options),
         Task::Kube(options) => kube::run(&options),
         Task::Contend { postgres, seconds } => checks::contend(postgres, seconds),

@@ -75,7 +75,7 @@ const FETCH: Step = Step { is_compat: true, ..idle("fetch", fetch) };
 const BACKGROUND: [&[Step]; 2] = [
     &[
         idle("fmt", checks::fmt),
-        idle("tidy", || tidy::run(&tidy::Options::default())),
+        idle("tidy", tidy::run),
         idle("clippy", checks::clippy),
         idle("doc", checks::doc),
         idle("benches", checks::benches),

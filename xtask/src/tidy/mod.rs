@@ -4,34 +4,22 @@
 //! `cargo test -p xtask` runs all rules on this checkout.
 
 mod boundaries;
+mod code_lines;
 mod cycles;
 mod dependencies;
 mod deprecated;
 mod manifests;
 mod outline;
-mod ratchet;
 mod sources;
 mod style;
 mod tables;
 
 use crate::paths;
 use anyhow::{Context, Result, bail};
-use clap::Args;
 use std::{fs, path::Path};
 
-#[derive(Args, Default)]
-pub(crate) struct Options {
-    /// Record the current sizes of oversized files as their limits.
-    #[arg(long)]
-    update: bool,
-}
-
-pub(crate) fn run(options: &Options) -> Result<()> {
-    let root = paths::root();
-    if options.update {
-        ratchet::update(&root)?;
-    }
-    let violations = check(&root)?;
+pub(crate) fn run() -> Result<()> {
+    let violations = check(&paths::root())?;
     violations.iter().for_each(|violation| eprintln!("{violation}"));
     if violations.is_empty() {
         return Ok(());
@@ -48,7 +36,7 @@ fn check(root: &Path) -> Result<Vec<String>> {
     Ok([
         dependencies::check(&crates, &tables::allowed(&document)?, &tables::restricted(&document)?),
         manifests::check(root, &crates)?,
-        style::check(root, &sources, &tables::cores(&document)?)?,
+        style::check(&sources, &tables::cores(&document)?),
         cycles::check(&folders, &sources),
         boundaries::check(&folders, &sources),
         deprecated::check(&sources),

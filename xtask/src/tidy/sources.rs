@@ -1,9 +1,9 @@
 //! The workspace's Rust files, parsed once for all rules.
 
-use super::outline::Outline;
+use super::{code_lines, outline::Outline};
 use anyhow::{Context, Result, anyhow, ensure};
 use std::{
-    collections::{BTreeMap, VecDeque},
+    collections::{BTreeMap, BTreeSet, VecDeque},
     fs,
     path::Path,
     process::Command,
@@ -16,6 +16,8 @@ pub(super) struct Source {
     pub(super) text: String,
     pub(super) syntax: syn::File,
     pub(super) outline: Outline,
+    /// The numbers of the lines that hold more than comments and white space.
+    pub(super) code_lines: BTreeSet<usize>,
 }
 
 /// Files by their path from the workspace's root.
@@ -25,7 +27,7 @@ pub(super) type Sources = BTreeMap<String, Source>;
 type Module<'a> = (Vec<&'a str>, Option<(&'a String, &'a Source)>);
 
 /// Rust files that are tracked or not ignored, relative to the root.
-pub(super) fn files(root: &Path) -> Result<Vec<String>> {
+fn files(root: &Path) -> Result<Vec<String>> {
     let arguments = ["ls-files", "--cached", "--others", "--exclude-standard", "--deduplicate", "--", "*.rs"];
     let output = Command::new("git").args(arguments).current_dir(root).output().context("cannot run git")?;
     ensure!(output.status.success(), "git ls-files: {}", String::from_utf8_lossy(&output.stderr));
@@ -48,7 +50,8 @@ pub(super) fn parse(files: impl IntoIterator<Item = (String, String)>) -> Result
     let parse = |(file, text): (String, String)| {
         let syntax = syn::parse_file(&text)
             .map_err(|error| anyhow!("{file}:{}: {error}", error.span().start().line))?;
-        Ok((file, Source { outline: Outline::of(&syntax), syntax, text }))
+        let code_lines = code_lines::find(&text).map_err(|error| anyhow!("{file}: {error}"))?;
+        Ok((file, Source { code_lines, outline: Outline::of(&syntax), syntax, text }))
     };
     files.into_iter().map(parse).collect()
 }

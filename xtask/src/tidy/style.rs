@@ -1,16 +1,13 @@
 //! Rules for single files: a header, size limits, no unfinished work, and no I/O in cores.
 
 use super::{
-    ratchet,
     sources::{Source, Sources, is_below},
     tables::Table,
 };
-use anyhow::Result;
-use std::{collections::BTreeMap, path::Path};
 
-/// A longer file probably has several responsibilities.
-pub(super) const MAX_LINES: usize = 400;
-/// A longer function does not fit on a screen.
+/// The most lines of code in a file. A longer file probably has several responsibilities.
+const MAX_LINES: usize = 400;
+/// The most lines of code in a function. A longer function is hard to follow.
 const MAX_FUNCTION_LINES: usize = 70;
 /// Paths that a core must not use: threads, clocks, files and sockets belong to its driver.
 const FORBIDDEN_IN_CORES: [&str; 6] =
@@ -21,42 +18,31 @@ const UNFINISHED: [&str; 4] =
     [concat!("to", "do!("), concat!("unimple", "mented!("), concat!("FIX", "ME"), concat!("TO", "DO")];
 
 /// Checks every file.
-pub(super) fn check(root: &Path, sources: &Sources, cores: &Table) -> Result<Vec<String>> {
-    let limits = ratchet::read(root)?;
+pub(super) fn check(sources: &Sources, cores: &Table) -> Vec<String> {
     let mut violations = Vec::new();
     for (file, source) in sources {
-        violations.extend(check_file(file, source, &limits));
+        violations.extend(check_file(file, source));
         if is_core(file, cores) {
             violations.extend(check_core(file, source));
         }
     }
-    let missing = limits.keys().filter(|path| !sources.contains_key(*path));
-    violations.extend(missing.map(|path| format!("xtask/ratchet.txt lists {path}, which does not exist")));
-    Ok(violations)
+    violations
 }
 
-fn check_file(file: &str, source: &Source, limits: &BTreeMap<String, usize>) -> Vec<String> {
+fn check_file(file: &str, source: &Source) -> Vec<String> {
     let mut violations = Vec::new();
     if !source.text.starts_with("//!") {
         violations.push(format!("{file}:1: missing //! module header"));
     }
-    let lines = source.text.lines().count();
-    match limits.get(file) {
-        None if lines > MAX_LINES => {
-            violations.push(format!("{file}: {lines} lines, the limit is {MAX_LINES}"));
-        }
-        Some(limit) if lines > *limit => {
-            violations.push(format!("{file}: grew to {lines} lines from {limit}"))
-        }
-        Some(limit) if lines < *limit => violations
-            .push(format!("{file}: shrank to {lines} lines from {limit}; run `cargo xtask tidy --update`")),
-        _ => {}
+    let lines = source.code_lines.len();
+    if lines > MAX_LINES {
+        violations.push(format!("{file}: {lines} lines of code, the limit is {MAX_LINES}"));
     }
     for (first, last) in &source.outline.functions {
-        let lines = last - first + 1;
+        let lines = source.code_lines.range(*first..=*last).count();
         if lines > MAX_FUNCTION_LINES {
             violations.push(format!(
-                "{file}:{first}: a function of {lines} lines, the limit is {MAX_FUNCTION_LINES}"
+                "{file}:{first}: a function of {lines} lines of code, the limit is {MAX_FUNCTION_LINES}"
             ));
         }
     }
@@ -94,18 +80,16 @@ mod tests {
     }
 
     fn count(file: &str, text: &str) -> usize {
-        check_file(file, &source(text), &BTreeMap::from([("big.rs".to_owned(), 500)])).len()
+        check_file(file, &source(text)).len()
     }
 
     #[test]
-    fn finds_missing_headers_stubs_and_growth() {
-        let lines = |n: usize| "//! x\n".repeat(n);
+    fn finds_missing_headers_stubs_and_long_files() {
+        let lines = |n: usize| format!("//! x\n{}", "use a;\n".repeat(n));
         assert_eq!(count("a.rs", "//! x\nfn a() {}\n"), 0);
         assert_eq!(count("a.rs", "fn a() {}\n"), 1);
         assert_eq!(count("a.rs", &format!("//! x\n{});\n", UNFINISHED[0])), 1);
         assert_eq!((count("a.rs", &lines(400)), count("a.rs", &lines(401))), (0, 1));
-        assert_eq!((count("big.rs", &lines(500)), count("big.rs", &lines(501))), (0, 1));
-        assert_eq!(count("big.rs", &lines(450)), 1);
         assert_eq!(count("a/src/deprecated.rs", &lines(401)), 1);
     }
 
@@ -114,6 +98,14 @@ mod tests {
         let function =
             |lines: usize| format!("//! x\npub async fn a(\nx: u8,\n) {{\n{}}}\n", "x;\n".repeat(lines));
         assert_eq!((count("a.rs", &function(66)), count("a.rs", &function(67))), (0, 1));
+    }
+
+    #[test]
+    fn limits_ignore_comments_and_blank_lines() {
+        let padding = "// x\n\n/// x\n".repeat(MAX_LINES);
+        let function = |lines: usize| format!("//! x\nfn a() {{\n{padding}{}}}\n", "use a;\n".repeat(lines));
+        assert_eq!(count("a.rs", &function(68)), 0);
+        assert_eq!(count("a.rs", &function(69)), 1);
     }
 
     #[test]
