@@ -1,10 +1,13 @@
-//! A blocking HTTP/1.1 client without TLS: one request a connection.
+//! An HTTP/1.1 client that sends one request a connection.
+//!
+//! The blocking functions dial plain TCP. The async functions use the caller's socket, which may be encrypted.
 
 use std::{
-    io::{self, Read, Write},
+    io::{self, BufRead, BufReader, Read, Write},
     net::{SocketAddr, TcpStream},
     time::Duration,
 };
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
 /// Limit of each step of [`probe`].
 const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -32,6 +35,24 @@ impl Answer {
         Answer { status, headers, body: if is_chunked { join_chunks(body) } else { body.to_owned() } }
     }
 
+    /// Reads the status and headers of a response, and leaves the body unread.
+    ///
+    /// # Errors
+    /// On I/O errors.
+    pub fn read_head(response: &mut impl BufRead) -> io::Result<Answer> {
+        let mut head = String::new();
+        while !head.ends_with("\r\n\r\n") && response.read_line(&mut head)? > 0 {}
+        Ok(Answer::parse(&head))
+    }
+
+    /// The value of a header, whatever the case of its name.
+    pub fn header_ignoring_case(&self, name: &str) -> Option<&str> {
+        self.headers
+            .iter()
+            .find(|(found, _)| found.eq_ignore_ascii_case(name))
+            .map(|(_, value)| value.as_str())
+    }
+
     /// The value of a header. The name is case-sensitive.
     pub fn header(&self, name: &str) -> Option<&str> {
         self.headers.iter().find(|(found, _)| found == name).map(|(_, value)| value.as_str())
@@ -56,7 +77,7 @@ pub fn http(endpoint: &str, method: &str, path: &str, body: &str) -> Answer {
     http_with(endpoint, method, path, &[], body)
 }
 
-/// [`http`] with additional headers, which may replace `Host`.
+/// [`http`] with additional headers, which may replace `Host` and `Connection`.
 pub fn http_with(endpoint: &str, method: &str, path: &str, headers: &[(&str, &str)], body: &str) -> Answer {
     let response =
         TcpStream::connect(endpoint).and_then(|socket| exchange(socket, method, path, headers, body));
@@ -113,6 +134,52 @@ pub fn is_healthy(address: SocketAddr, path: &str) -> bool {
     probe(address, path).is_ok_and(|response| response.contains(r#""health":"true""#))
 }
 
+/// Sends a request, and returns the unread response, which may be a stream. Reads fail after `timeout` of silence.
+///
+/// # Errors
+/// On I/O errors.
+pub fn open(
+    endpoint: &str,
+    (method, path): (&str, &str),
+    headers: &[(&str, &str)],
+    body: &str,
+    timeout: Duration,
+) -> io::Result<BufReader<TcpStream>> {
+    let mut socket = TcpStream::connect(endpoint)?;
+    socket.set_read_timeout(Some(timeout))?;
+    send(&mut socket, method, path, headers, body)?;
+    Ok(BufReader::new(socket))
+}
+
+/// Sends a request on `socket`, and leaves the response unread. `headers` must include `Host`.
+///
+/// # Errors
+/// On I/O errors.
+pub async fn send_async(
+    socket: &mut (impl AsyncWrite + Unpin),
+    (method, path): (&str, &str),
+    headers: &[(&str, &str)],
+    body: &[u8],
+) -> io::Result<()> {
+    socket.write_all(&encode(method, path, headers, body)).await
+}
+
+/// [`send_async`], and reads the response until the server closes the connection.
+///
+/// # Errors
+/// On I/O errors.
+pub async fn http_async(
+    mut socket: impl AsyncRead + AsyncWrite + Unpin,
+    (method, path): (&str, &str),
+    headers: &[(&str, &str)],
+    body: &[u8],
+) -> io::Result<Answer> {
+    send_async(&mut socket, (method, path), headers, body).await?;
+    let mut response = Vec::new();
+    socket.read_to_end(&mut response).await?;
+    Ok(Answer::parse(&String::from_utf8_lossy(&response)))
+}
+
 fn exchange(
     mut socket: TcpStream,
     method: &str,
@@ -133,13 +200,26 @@ fn send(
     headers: &[(&str, &str)],
     body: &str,
 ) -> io::Result<()> {
-    let mut head = format!("{method} {path} HTTP/1.1\r\nConnection: close\r\n");
-    if !headers.iter().any(|(name, _)| *name == "Host") {
-        head += &format!("Host: {}\r\n", socket.peer_addr()?);
-    }
-    for (name, value) in headers {
+    let host = socket.peer_addr()?.to_string();
+    socket.write_all(&encode(method, path, &with_default(headers, ("Host", &host)), body.as_bytes()))
+}
+
+/// Encodes a request for a single write: a server that responds to the head alone resets the connection if the body
+/// arrives later.
+fn encode(method: &str, path: &str, headers: &[(&str, &str)], body: &[u8]) -> Vec<u8> {
+    let mut head = format!("{method} {path} HTTP/1.1\r\n");
+    for (name, value) in with_default(headers, ("Connection", "close")) {
         head += &format!("{name}: {value}\r\n");
     }
-    // One write: a server that responds to the head alone resets the connection if the body arrives later.
-    socket.write_all(format!("{head}Content-Length: {}\r\n\r\n{body}", body.len()).as_bytes())
+    head += &format!("Content-Length: {}\r\n\r\n", body.len());
+    [head.as_bytes(), body].concat()
+}
+
+/// Puts `default` before `headers`, unless they have a header of that name.
+fn with_default<'a>(headers: &[(&'a str, &'a str)], default: (&'a str, &'a str)) -> Vec<(&'a str, &'a str)> {
+    let mut headers = headers.to_vec();
+    if !headers.iter().any(|(name, _)| *name == default.0) {
+        headers.insert(0, default);
+    }
+    headers
 }

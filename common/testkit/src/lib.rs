@@ -5,16 +5,19 @@
 //! * [`Postgres`] is a PostgreSQL server, with faults and a standby.
 //! * [`skip`] is the only way for a test to pass without running.
 //! * [`free_port`], [`http`] and [`http2`] provide ports and raw protocol clients.
+//! * [`relay`] injects network faults, and [`poll`] waits for a condition.
 //! * [`usage`] measures CPU time and memory.
 //!
 //! Only tests and `xtask` may depend on this crate.
 
 pub mod http;
 pub mod http2;
+pub mod poll;
 mod port;
 mod postgres;
 mod process;
 mod program;
+pub mod relay;
 mod server;
 mod skip;
 mod spawn;

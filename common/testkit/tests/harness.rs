@@ -1,6 +1,6 @@
 //! The harness itself, with `sh` as the server and this test program as the caller.
 
-use oxetcd_testkit::{Process, Signal, WaitError, require_program};
+use oxetcd_testkit::{Process, Signal, WaitError, poll, require_program};
 use std::{env, os::unix::process::ExitStatusExt, process::Command, thread, time::Duration};
 
 fn shell(script: &str) -> Process {
@@ -60,10 +60,7 @@ fn a_process_dies_with_a_killed_test() {
     let is_alive = || std::fs::read_to_string(&stat).is_ok_and(|stat| !stat.contains(") Z "));
     assert!(is_alive());
     parent.kill();
-    let has_died = (0..6000).any(|_| {
-        thread::sleep(Duration::from_millis(10));
-        !is_alive()
-    });
+    let has_died = poll::until(Duration::from_secs(60), Duration::from_millis(10), || !is_alive());
     assert!(has_died);
 }
 
