@@ -7,13 +7,8 @@ use super::{
     server::{ETCDCTL, Server},
     terminal::Terminal,
 };
-use std::{
-    fs,
-    io::{self, Read as _},
-    net::{TcpListener, TcpStream},
-    path::Path,
-    process::Command,
-};
+use oxetcd_testkit::relay::Relay;
+use std::{fs, path::Path, process::Command};
 
 #[test]
 fn top_follows_changes_on_a_terminal() {
@@ -105,22 +100,14 @@ fn a_recovery_is_tried_before_it_is_made() {
 }
 
 /// Passes connections on to `endpoint`, and back only so many bytes: then they stay open, and nothing moves.
-fn stalling(endpoint: String, bytes: u64) -> String {
-    let listener = TcpListener::bind("127.0.0.1:0").expect("a port is free");
-    let address = listener.local_addr().expect("it is bound").to_string();
-    std::thread::spawn(move || {
-        for client in listener.incoming().flatten() {
-            let server = TcpStream::connect(&endpoint).expect("the server listens");
-            let (to_server, from_client) =
-                (server.try_clone().expect("a handle"), client.try_clone().expect("a handle"));
-            std::thread::spawn(move || io::copy(&mut &from_client, &mut &to_server));
-            std::thread::spawn(move || {
-                let _ = io::copy(&mut (&server).take(bytes), &mut &client);
-                std::thread::park();
-            });
-        }
+fn stalling(endpoint: &str, bytes: u64) -> Relay {
+    let relay = Relay::start_on_thread(move |connection| async move {
+        let (mut requests, mut responses) = connection.dial().await.expect("the server listens");
+        tokio::join!(requests.forward(), responses.forward_up_to(bytes));
+        std::future::pending::<()>().await;
     });
-    address
+    relay.set_target(endpoint);
+    relay
 }
 
 #[test]
@@ -131,8 +118,9 @@ fn a_snapshot_that_hangs_ends_with_the_timeout() {
         assert_eq!(server.ctl(&["put", &format!("key{number}"), &value]).0, Some(0));
     }
     let file = server.dir.path().join("copy.db");
+    let relay = stalling(server.endpoint(), 200_000);
     let output = Command::new(ETCDCTL)
-        .args(["--endpoints", &stalling(server.endpoint().to_owned(), 200_000)])
+        .args(["--endpoints", &relay.address().to_string()])
         .args(["--command-timeout=3s", "snapshot", "save"])
         .arg(&file)
         .output_in_time()

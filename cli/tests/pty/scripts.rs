@@ -9,12 +9,9 @@ use super::{
     deadline::OutputInTime as _,
     server::{ETCDCTL, Server},
 };
-use std::{
-    io,
-    net::{Shutdown, TcpListener, TcpStream},
-    process::Command,
-    thread,
-};
+use oxetcd_testkit::relay::{Pipe, Relay};
+use std::{net::TcpListener, process::Command, sync::Arc};
+use tokio::sync::Notify;
 
 /// Runs etcdctl in the server's directory, in an installer's environment. Returns exit code, stdout and stderr.
 fn ctl(server: &Server, line: &str) -> (Option<i32>, String, String) {
@@ -99,20 +96,25 @@ fn kubespray_finds_the_texts_that_it_searches_for() {
 }
 
 /// Relays to `endpoint`, but only once two connections have come: etcdctl opens the second when its login is slow.
-fn slow_relay(endpoint: String) -> String {
-    let listener = TcpListener::bind("127.0.0.1:0").expect("a port is free");
-    let address = listener.local_addr().expect("it is bound").to_string();
-    thread::spawn(move || {
-        let first: Vec<TcpStream> = listener.incoming().flatten().take(2).collect();
-        for client in first.into_iter().rev().chain(listener.incoming().flatten()) {
-            let server = TcpStream::connect(&endpoint).expect("the server listens");
-            let back = (server.try_clone().expect("a handle"), client.try_clone().expect("a handle"));
-            for (mut from, mut to) in [(client, server), back] {
-                thread::spawn(move || io::copy(&mut from, &mut to).and(to.shutdown(Shutdown::Write)));
+fn slow_relay(endpoint: &str) -> Relay {
+    let second_is_connected = Arc::new(Notify::new());
+    let mut connections = 0;
+    let relay = Relay::start_on_thread(move |connection| {
+        connections += 1;
+        let is_first = connections == 1;
+        let second_is_connected = second_is_connected.clone();
+        async move {
+            if is_first {
+                second_is_connected.notified().await;
             }
+            let (requests, responses) = connection.dial().await.expect("the server listens");
+            second_is_connected.notify_one();
+            let forward_and_close = |mut pipe: Pipe| async move { pipe.forward().await };
+            tokio::join!(forward_and_close(requests), forward_and_close(responses));
         }
     });
-    address
+    relay.set_target(endpoint);
+    relay
 }
 
 #[test]
@@ -123,8 +125,9 @@ fn only_a_failed_command_warns() {
         let (code, _, said) = ctl(&server, line);
         assert_eq!((code, &*said), (Some(0), ""), "{line}");
     }
+    let relay = slow_relay(server.endpoint());
     let mut slow = Command::new(ETCDCTL);
-    slow.args(["--endpoints", &slow_relay(server.endpoint().to_owned()), "--user=root:pw"]);
+    slow.args(["--endpoints", &relay.address().to_string(), "--user=root:pw"]);
     let output = slow
         .args(["--dial-timeout=100s", "--command-timeout=100s", "put", "k", "v"])
         .output_in_time()

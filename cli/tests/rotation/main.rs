@@ -8,7 +8,6 @@
 
 mod cluster;
 mod load;
-mod wire;
 
 use cluster::{Cluster, MEMBERS};
 use load::Load;

@@ -3,16 +3,14 @@
 mod frames;
 
 use frames::Frames;
+use oxetcd_testkit::relay::{Connection, Cutter, Pipe, Relay};
 use std::{
-    net::SocketAddr,
     sync::{Arc, Mutex, PoisonError},
     time::Duration,
 };
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
-    net::{TcpListener, TcpStream, tcp::OwnedReadHalf, tcp::OwnedWriteHalf},
     sync::watch,
-    task::JoinHandle,
 };
 
 const BUFFER_BYTES: usize = 16 * 1024;
@@ -42,45 +40,38 @@ pub(crate) enum Fault {
 
 /// Passes connections on, until told otherwise. Its address stays, wherever its target goes.
 pub(crate) struct Proxy {
-    address: SocketAddr,
+    relay: Relay,
     state: Arc<State>,
-    task: JoinHandle<()>,
 }
 
 struct State {
-    target: Mutex<Option<String>>,
     plan: Mutex<Option<(Direction, Position, Fault)>>,
-    /// Counts the cuts: a connection lives through none.
-    cuts: watch::Sender<u64>,
     frozen: watch::Sender<bool>,
 }
 
 impl Proxy {
     pub(crate) async fn start(target: Option<&str>) -> Proxy {
-        let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
-        let address = listener.local_addr().expect("it is bound");
-        let state = Arc::new(State {
-            target: Mutex::new(target.map(str::to_owned)),
-            plan: Mutex::new(None),
-            cuts: watch::Sender::new(0),
-            frozen: watch::Sender::new(false),
-        });
-        let task = tokio::spawn(accept(listener, state.clone()));
-        Proxy { address, state, task }
+        let state = Arc::new(State { plan: Mutex::new(None), frozen: watch::Sender::new(false) });
+        let shared = state.clone();
+        let relay = Relay::start(move |connection| serve(connection, shared.clone()));
+        if let Some(target) = target {
+            relay.set_target(target);
+        }
+        Proxy { relay, state }
     }
 
     pub(crate) fn address(&self) -> String {
-        self.address.to_string()
+        self.relay.address().to_string()
     }
 
     /// Where new connections lead.
     pub(crate) fn point_at(&self, target: &str) {
-        *self.state.target.lock().unwrap_or_else(PoisonError::into_inner) = Some(target.to_owned());
+        self.relay.set_target(target);
     }
 
     /// Closes all connections. New ones are welcome.
     pub(crate) fn cut(&self) {
-        self.state.cut();
+        self.relay.cut();
     }
 
     /// Lets so many bytes of answers pass, and closes all connections then.
@@ -104,18 +95,7 @@ impl Proxy {
     }
 }
 
-impl Drop for Proxy {
-    fn drop(&mut self) {
-        self.task.abort();
-        self.cut();
-    }
-}
-
 impl State {
-    fn cut(&self) {
-        self.cuts.send_modify(|cuts| *cuts += 1);
-    }
-
     /// The fault within the next `count` bytes, in which `messages` begin, and its offset.
     fn due(&self, direction: Direction, count: usize, messages: &[usize]) -> Option<(usize, Fault)> {
         let mut plan = self.plan.lock().unwrap_or_else(PoisonError::into_inner);
@@ -129,28 +109,17 @@ impl State {
     }
 }
 
-async fn accept(listener: TcpListener, state: Arc<State>) {
-    while let Ok((near, _)) = listener.accept().await {
-        let state = state.clone();
-        let cut = state.cuts.subscribe();
-        tokio::spawn(async move {
-            let target = state.target.lock().unwrap_or_else(PoisonError::into_inner).clone();
-            let Some(target) = target else { return };
-            let Ok(far) = TcpStream::connect(target).await else { return };
-            let (_, _) = (near.set_nodelay(true), far.set_nodelay(true));
-            let (near_read, near_write) = near.into_split();
-            let (far_read, far_write) = far.into_split();
-            let mut over = cut.clone();
-            tokio::select! {
-                () = pump(near_read, far_write, state.clone(), Direction::Requests) => {}
-                () = pump(far_read, near_write, state, Direction::Answers) => {}
-                _ = over.changed() => {}
-            }
-        });
+async fn serve(connection: Connection, state: Arc<State>) {
+    let cutter = connection.cutter.clone();
+    let Ok((requests, answers)) = connection.dial().await else { return };
+    tokio::select! {
+        () = pump(requests, Direction::Requests, &state, &cutter) => {}
+        () = pump(answers, Direction::Answers, &state, &cutter) => {}
     }
 }
 
-async fn pump(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, state: Arc<State>, direction: Direction) {
+/// Forwards one direction, and injects the planned fault when it is due.
+async fn pump(Pipe { mut from, mut to }: Pipe, direction: Direction, state: &State, cutter: &Cutter) {
     let mut frames = Frames::new(direction);
     let mut buffer = vec![0; BUFFER_BYTES];
     let mut frozen = state.frozen.subscribe();
@@ -165,7 +134,7 @@ async fn pump(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, state: Arc<State>
         }
         match due {
             None => continue,
-            Some((_, Fault::Cut)) => return state.cut(),
+            Some((_, Fault::Cut)) => return cutter.cut(),
             Some((_, Fault::Swallow(time))) => return tokio::time::sleep(time).await,
             Some((_, Fault::Hold(time))) => tokio::time::sleep(time).await,
         }

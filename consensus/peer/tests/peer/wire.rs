@@ -1,6 +1,7 @@
 //! A wire between two members that a test can spoil: it is slow, or breaks at a chosen byte, or swallows what
 //! goes in.
 
+use oxetcd_testkit::relay::{Connection, Pipe, Relay};
 use parking_lot::Mutex;
 use std::{
     collections::VecDeque,
@@ -11,11 +12,7 @@ use std::{
     },
     time::Duration,
 };
-use tokio::{
-    io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt},
-    net::{TcpListener, TcpStream},
-    task::JoinSet,
-};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 /// What becomes of one connection.
 #[derive(Clone, Copy, Debug)]
@@ -32,13 +29,12 @@ pub(crate) enum Fate {
 
 /// A listener that passes everything on to another one.
 pub(crate) struct Wire {
-    pub(crate) address: SocketAddr,
+    relay: Relay,
     shared: Arc<Shared>,
-    _tasks: JoinSet<()>,
 }
 
+#[derive(Default)]
 struct Shared {
-    to: SocketAddr,
     /// Of the next connections; good when there are no more.
     fates: Mutex<VecDeque<Fate>>,
     /// Bytes a second in the direction of the side that called; 0 for as fast as it goes.
@@ -49,29 +45,18 @@ struct Shared {
 impl Wire {
     /// One that leads to `to`.
     pub(crate) async fn to(to: SocketAddr) -> Wire {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let address = listener.local_addr().unwrap();
-        let shared = Arc::new(Shared {
-            to,
-            fates: Mutex::default(),
-            back_per_second: AtomicU64::new(0),
-            connections: AtomicUsize::new(0),
-        });
-        let mut tasks = JoinSet::new();
+        let shared = Arc::new(Shared::default());
         let accepting = shared.clone();
-        tasks.spawn(async move {
-            let mut connections = JoinSet::new();
-            while let Ok((near, _)) = listener.accept().await {
-                accepting.connections.fetch_add(1, Ordering::Relaxed);
-                let shared = accepting.clone();
-                connections.spawn(async move { shared.join(near).await });
-            }
+        let relay = Relay::start(move |connection| {
+            accepting.connections.fetch_add(1, Ordering::Relaxed);
+            accepting.clone().join(connection)
         });
-        Wire { address, shared, _tasks: tasks }
+        relay.set_target(to);
+        Wire { relay, shared }
     }
 
     pub(crate) fn urls(&self) -> Vec<String> {
-        vec![format!("http://{}", self.address)]
+        vec![format!("http://{}", self.relay.address())]
     }
 
     /// What becomes of the next connections, in turn.
@@ -91,10 +76,9 @@ impl Wire {
 }
 
 impl Shared {
-    async fn join(&self, near: TcpStream) {
+    async fn join(self: Arc<Self>, connection: Connection) {
         let fate = self.fates.lock().pop_front().unwrap_or(Fate::Good);
-        let Ok(far) = TcpStream::connect(self.to).await else { return };
-        let ((near_in, near_out), (far_in, far_out)) = (near.into_split(), far.into_split());
+        let Ok((requests, responses)) = connection.dial().await else { return };
         let (asked, answered, swallowed) = match fate {
             Fate::Good => (u64::MAX, u64::MAX, u64::MAX),
             Fate::BreaksAfterAsked(bytes) => (bytes, u64::MAX, u64::MAX),
@@ -103,20 +87,13 @@ impl Shared {
         };
         // Whichever direction ends takes the other with it.
         tokio::select! {
-            () = self.pass(near_in, far_out, asked, swallowed, false) => {}
-            () = self.pass(far_in, near_out, answered, u64::MAX, true) => {}
+            () = self.pass(requests, asked, swallowed, false) => {}
+            () = self.pass(responses, answered, u64::MAX, true) => {}
         }
     }
 
     /// Passes up to `most` bytes on, but none after the first `heard`.
-    async fn pass(
-        &self,
-        mut from: impl AsyncRead + Unpin,
-        mut to: impl AsyncWrite + Unpin,
-        mut most: u64,
-        mut heard: u64,
-        back: bool,
-    ) {
+    async fn pass(&self, Pipe { mut from, mut to }: Pipe, mut most: u64, mut heard: u64, back: bool) {
         let mut buffer = vec![0; 16 << 10];
         while most > 0 {
             let room = buffer.len().min(usize::try_from(most).unwrap_or(usize::MAX));

@@ -6,14 +6,14 @@ use crate::harness::{
     cluster::{Cluster, require_ours},
     verdict::ask_until,
 };
-use oxetcd_testkit::{Process, Signal, beside, free_address, http::http};
-use std::{net::SocketAddr, process::Command, time::Duration};
+use oxetcd_testkit::{
+    Process, Signal, beside, free_address,
+    http::http,
+    relay::{Connection, Pipe, Relay},
+};
+use std::{process::Command, time::Duration};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
-    net::{
-        TcpListener, TcpStream,
-        tcp::{OwnedReadHalf, OwnedWriteHalf},
-    },
     sync::{mpsc, watch},
     time::{Instant, sleep_until},
 };
@@ -97,44 +97,46 @@ async fn disks_that_hang() {
     }
 }
 
-/// Forwards connections to `target`, with `delay` in each direction.
-async fn delay_connections(listener: TcpListener, target: SocketAddr, delay: watch::Receiver<Duration>) {
-    let forward = |mut from: OwnedReadHalf, mut to: OwnedWriteHalf| {
-        let (delay, (sender, mut queue)) = (delay.clone(), mpsc::unbounded_channel());
-        tokio::spawn(async move {
-            let mut bytes = Vec::new();
-            while let Ok(1..) = from.read_buf(&mut bytes).await {
-                let _ = sender.send((Instant::now() + *delay.borrow(), std::mem::take(&mut bytes)));
-                bytes.reserve(4096);
-            }
-        });
-        tokio::spawn(async move {
-            while let Some((due, bytes)) = queue.recv().await {
-                sleep_until(due).await;
-                let _ = to.write_all(&bytes).await;
-            }
-        });
+/// Forwards a connection, with `delay` in each direction.
+async fn delay_connection(connection: Connection, delay: watch::Receiver<Duration>) {
+    let Ok((requests, responses)) = connection.dial().await else { return };
+    tokio::join!(delay_pipe(requests, &delay), delay_pipe(responses, &delay));
+}
+
+/// Delivers bytes `delay` after their arrival. Reading continues meanwhile, so delays do not add up.
+async fn delay_pipe(Pipe { mut from, mut to }: Pipe, delay: &watch::Receiver<Duration>) {
+    let (sender, mut queue) = mpsc::unbounded_channel();
+    let receive = async move {
+        let mut bytes = Vec::new();
+        while let Ok(1..) = from.read_buf(&mut bytes).await {
+            let _ = sender.send((Instant::now() + *delay.borrow(), std::mem::take(&mut bytes)));
+            bytes.reserve(4096);
+        }
     };
-    while let Ok((near, _)) = listener.accept().await {
-        let Ok(far) = TcpStream::connect(target).await else { continue };
-        let _ = (near.set_nodelay(true), far.set_nodelay(true));
-        let ((from_near, to_near), (from_far, to_far)) = (near.into_split(), far.into_split());
-        forward(from_near, to_far);
-        forward(from_far, to_near);
-    }
+    let deliver = async move {
+        while let Some((due, bytes)) = queue.recv().await {
+            sleep_until(due).await;
+            let _ = to.write_all(&bytes).await;
+        }
+    };
+    tokio::join!(receive, deliver);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_slow_network() {
     let (mut cluster, delay) = (Cluster::planned(2).await, watch::Sender::new(Duration::from_millis(110)));
     let mut initial = Vec::new();
+    let mut relays = Vec::new();
     for index in [0, 1] {
-        let (listener, peer) = (TcpListener::bind("127.0.0.1:0").await.unwrap(), free_address());
-        let url = format!("http://{}", listener.local_addr().unwrap());
+        let delay = delay.subscribe();
+        let relay = Relay::start(move |connection| delay_connection(connection, delay.clone()));
+        let peer = free_address();
+        relay.set_target(peer);
+        let url = format!("http://{}", relay.address());
         cluster.member(index).flags =
             vec![format!("--listen-peer-urls=http://{peer}"), format!("--initial-advertise-peer-urls={url}")];
         initial.push(format!("m{index}={url}"));
-        tokio::spawn(delay_connections(listener, peer, delay.subscribe()));
+        relays.push(relay);
     }
     for index in [0, 1] {
         cluster.member(index).initial.0 = initial.join(",");

@@ -7,13 +7,8 @@ use oxetcd_datastore::{
 };
 use oxetcd_postgres::Database;
 use oxetcd_storage_cached::{Fence, Flush, Reader};
-use oxetcd_testkit::{Pooler, Postgres};
-use std::{
-    io::{self, Read},
-    net::{TcpListener, TcpStream},
-    sync::Arc,
-    thread,
-};
+use oxetcd_testkit::{Pooler, Postgres, relay::Relay};
+use std::{net::TcpListener, sync::Arc, thread};
 
 /// Repeats a call through a few transient failures, as a member does.
 async fn retry<T>(call: impl AsyncFn() -> Result<T, StoreError>) -> T {
@@ -166,19 +161,13 @@ async fn a_stale_server_behind_a_pooler_hides_no_record() {
 }
 
 /// A proxy that forwards only the first `limit` bytes of each client.
-fn stalling_proxy(port: u16, limit: u64) -> u16 {
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let address = listener.local_addr().unwrap();
-    thread::spawn(move || {
-        for client in listener.incoming().flatten() {
-            let (client, server) =
-                (Arc::new(client), Arc::new(TcpStream::connect(("127.0.0.1", port)).unwrap()));
-            let (from, to) = (client.clone(), server.clone());
-            thread::spawn(move || io::copy(&mut (&*from).take(limit), &mut &*to));
-            thread::spawn(move || io::copy(&mut &*server, &mut &*client));
-        }
+fn stalling_proxy(port: u16, limit: u64) -> Relay {
+    let relay = Relay::start_on_thread(move |connection| async move {
+        let (mut requests, mut responses) = connection.dial().await.unwrap();
+        tokio::join!(requests.forward_up_to(limit), responses.forward());
     });
-    address.port()
+    relay.set_target(format!("127.0.0.1:{port}"));
+    relay
 }
 
 #[tokio::test]
@@ -186,7 +175,8 @@ async fn a_leader_that_is_paused_in_mid_statement_loses_its_locks() {
     let Some(postgres) = Postgres::start() else { return };
     let url = postgres.url();
     let new = open(&url).await.records();
-    let proxy = stalling_proxy(postgres.port(), 100_000);
+    let relay = stalling_proxy(postgres.port(), 100_000);
+    let proxy = relay.address().port();
     let old = open(&url.replace(&format!(":{}/", postgres.port()), &format!(":{proxy}/"))).await.records();
     let paused = thread::spawn(move || old.insert(FIRST_TERM, &[record(1, 200_000)]));
     postgres.wait_for(
