@@ -4,10 +4,11 @@ use crate::support::Answer;
 use hyper_util::rt::TokioIo;
 use oxetcd_api::etcdserverpb as pb;
 use oxetcd_grpc::etcdserverpb::kv_client::KvClient;
+use oxetcd_testkit::http::http_async;
 use oxetcd_tls::{ClientTls, Protocol, TlsOptions};
 use std::{io, path::PathBuf, sync::Arc, time::Duration};
 use tokio::{
-    io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt},
+    io::{AsyncRead, AsyncReadExt, AsyncWrite},
     net::{TcpStream, UnixStream},
 };
 use tonic::transport::{Channel, Endpoint};
@@ -50,21 +51,10 @@ pub async fn http(
     headers: &[(&str, &str)],
     body: &str,
 ) -> io::Result<Answer> {
-    let mut stream = connect(to, options, Protocol::Http1).await?;
-    let length = body.len();
-    let mut request = format!("{what} HTTP/1.1\r\nConnection: close\r\nContent-Length: {length}\r\n");
-    for (name, value) in headers {
-        request += &format!("{name}: {value}\r\n");
-    }
-    request += &format!("\r\n{body}");
-    let exchange = async {
-        stream.write_all(request.as_bytes()).await?;
-        let mut answer = Vec::new();
-        stream.read_to_end(&mut answer).await?;
-        Ok(String::from_utf8_lossy(&answer).into_owned())
-    };
-    let answer = tokio::time::timeout(LIMIT, exchange).await.expect("an answer in time");
-    answer.map(|text: String| Answer::parse(&text))
+    let stream = connect(to, options, Protocol::Http1).await?;
+    let method_and_path = what.split_once(' ').expect("a method and a path");
+    let exchange = http_async(stream, method_and_path, headers, body.as_bytes());
+    tokio::time::timeout(LIMIT, exchange).await.expect("an answer in time")
 }
 
 /// `GET path`: status and body.

@@ -8,7 +8,6 @@ use oxetcd_api::etcdserverpb::{
     LeaseGrantRequest, LeaseKeepAliveRequest, LeaseTimeToLiveRequest, RangeRequest,
 };
 use oxetcd_grpc::etcdserverpb::{kv_client::KvClient, lease_client::LeaseClient};
-use std::io::Write;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_crash_anywhere_in_a_snapshots_installation_loses_nothing() {
@@ -155,7 +154,6 @@ async fn a_follower_that_applies_slowly_keeps_to_its_budget_and_catches_up() {
 }
 
 fn hits(control: &str, point: &str) -> u64 {
-    let mut stream = std::net::TcpStream::connect(control).unwrap();
-    write!(stream, "GET /{point}/count HTTP/1.1\r\nConnection: close\r\n\r\n").unwrap();
-    std::io::read_to_string(stream).unwrap().lines().last().unwrap().parse().unwrap()
+    let (_, count) = oxetcd_testkit::http::http_get(control, &format!("/{point}/count"));
+    count.trim_end().parse().unwrap()
 }

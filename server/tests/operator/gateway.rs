@@ -1,11 +1,15 @@
 //! The JSON gateway: paths, JSON and errors as etcd's has them.
 
 use crate::support::{Server, http};
+use oxetcd_testkit::http::open;
 use std::{
     io::{BufRead, BufReader, Write},
     net::{Shutdown, TcpStream},
     time::Duration,
 };
+
+/// Longest silence of the server on a busy machine.
+const LIMIT: Duration = Duration::from_secs(60);
 
 /// One request, and what comes back without the header, which differs from run to run.
 fn post(server: &Server, path: &str, body: &str) -> (u16, String) {
@@ -118,15 +122,9 @@ fn calls_are_answered_in_json() {
     assert_eq!(http(server.endpoint(), "POST", "/v3alpha/kv/put", "{}").status, 404);
     let path = "/v3/kv/put";
     let body = r#"{"key":"bGF0ZQ==","value":"MQ=="}"#;
-    let mut hasty = TcpStream::connect(server.endpoint()).expect("the server listens");
-    write!(
-        hasty,
-        "POST {path} HTTP/1.1\r\nHost: a\r\nConnection: close\r\nGrpc-Timeout: 1n\r\nContent-Length: {}\r\n\r\n{body}",
-        body.len()
-    )
-    .expect("sent");
-    let mut answer = String::new();
-    std::io::Read::read_to_string(&mut hasty, &mut answer).expect("an answer");
+    let hasty = [("Host", "a"), ("Grpc-Timeout", "1n")];
+    let response = open(server.endpoint(), ("POST", path), &hasty, body, LIMIT).expect("sent");
+    let answer = std::io::read_to_string(response).expect("an answer");
     assert!(answer.starts_with("HTTP/1.1 504") && answer.contains("context deadline exceeded"), "{answer}");
     // A request whose deadline had already passed was not applied.
     assert_eq!(post(&server, "/v3/kv/range", r#"{"key":"bGF0ZQ=="}"#).1, "{}");
@@ -145,12 +143,8 @@ struct Lines(BufReader<TcpStream>);
 
 impl Lines {
     fn of(server: &Server, path: &str, body: &str) -> Lines {
-        let mut socket = TcpStream::connect(server.endpoint()).expect("the server listens");
-        socket.set_read_timeout(Some(Duration::from_secs(60))).expect("a timeout can be set");
-        let (host, length) = (server.endpoint(), body.len());
-        write!(socket, "POST {path} HTTP/1.1\r\nHost: {host}\r\nContent-Length: {length}\r\n\r\n{body}")
-            .expect("sent");
-        Lines(BufReader::new(socket))
+        let headers = [("Connection", "keep-alive")];
+        Lines(open(server.endpoint(), ("POST", path), &headers, body, LIMIT).expect("sent"))
     }
 
     /// The next line that is JSON.
@@ -218,22 +212,19 @@ fn what_it_offers_can_be_restricted() {
     let dir = tempfile::tempdir().expect("a directory");
     let flags = ["--enable-grpc-gateway=false", "--host-whitelist=localhost", "--cors=https://a.example:443"];
     let server = Server::start(dir.path(), &flags);
-    let ask = |path: &str, headers: &str| {
-        let mut socket = TcpStream::connect(server.endpoint()).expect("the server listens");
-        write!(socket, "GET {path} HTTP/1.1\r\nConnection: close\r\n{headers}\r\n").expect("sent");
-        let mut answer = String::new();
-        std::io::Read::read_to_string(&mut socket, &mut answer).expect("an answer");
-        answer
+    let ask = |path: &str, headers: &[(&str, &str)]| {
+        let response = open(server.endpoint(), ("GET", path), headers, "", LIMIT).expect("sent");
+        std::io::read_to_string(response).expect("an answer")
     };
-    assert!(ask("/version", "Host: evil.example\r\n").starts_with("HTTP/1.1 421"));
-    let answer = ask("/version", "Host: localhost:1\r\nOrigin: https://a.example:443\r\n");
+    assert!(ask("/version", &[("Host", "evil.example")]).starts_with("HTTP/1.1 421"));
+    let answer = ask("/version", &[("Host", "localhost:1"), ("Origin", "https://a.example:443")]);
     assert!(
         answer.starts_with("HTTP/1.1 200")
             && answer.contains("Access-Control-Allow-Origin: https://a.example:443")
     );
-    let answer = ask("/version", "Host: localhost\r\nOrigin: https://b.example:443\r\n");
+    let answer = ask("/version", &[("Host", "localhost"), ("Origin", "https://b.example:443")]);
     assert!(answer.starts_with("HTTP/1.1 200") && !answer.contains("Access-Control"), "{answer}");
-    let answer = ask("/v3/kv/range", "Host: localhost\r\n");
+    let answer = ask("/v3/kv/range", &[("Host", "localhost")]);
     assert!(answer.starts_with("HTTP/1.1 404") && answer.contains("404 page not found"), "{answer}");
 }
 

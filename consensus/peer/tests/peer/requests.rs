@@ -4,6 +4,7 @@ use crate::support::{Member, Told, append, message, snapshot, until};
 use bytes::BytesMut;
 use oxetcd_consensus::raftpb::MessageType;
 use oxetcd_peer::encode_message;
+use oxetcd_testkit::http::http_async;
 use prost::Message as _;
 use std::sync::atomic::Ordering;
 use tokio::{
@@ -17,17 +18,11 @@ const PROPER: &str = "X-Server-From: a\r\nX-Server-Version: 3.5.1\r\nX-Min-Clust
 
 /// Sends a request and reads the answer to its end. Gives status and body.
 async fn ask(member: &Member, line: &str, headers: &str, body: &[u8]) -> (u16, String) {
-    let mut socket = TcpStream::connect(member.address).await.unwrap();
-    let length = body.len();
-    let head = format!(
-        "{line} HTTP/1.1\r\nHost: x\r\nConnection: close\r\nContent-Length: {length}\r\n{headers}\r\n"
-    );
-    socket.write_all(head.as_bytes()).await.unwrap();
-    socket.write_all(body).await.unwrap();
-    let mut answer = String::new();
-    socket.read_to_string(&mut answer).await.unwrap();
-    let (head, body) = answer.split_once("\r\n\r\n").unwrap();
-    (head.split(' ').nth(1).unwrap().parse().unwrap(), body.to_owned())
+    let socket = TcpStream::connect(member.address).await.unwrap();
+    let mut pairs = vec![("Host", "x")];
+    pairs.extend(headers.lines().map(|header| header.split_once(": ").unwrap()));
+    let answer = http_async(socket, line.split_once(' ').unwrap(), &pairs, body).await.unwrap();
+    (answer.status, answer.body)
 }
 
 #[tokio::test]

@@ -7,14 +7,12 @@ use crate::{
 };
 use bytes::Bytes;
 use futures::{SinkExt, StreamExt};
+use oxetcd_testkit::http::send_async;
 use oxetcd_tls::TlsOptions;
 use prost::Message as _;
 use prost_reflect::{DescriptorPool, DynamicMessage};
 use std::sync::LazyLock;
-use tokio::{
-    io::{AsyncReadExt, AsyncWriteExt},
-    net::TcpStream,
-};
+use tokio::{io::AsyncReadExt, net::TcpStream};
 use tokio_tungstenite::tungstenite::{self, Message, client::IntoClientRequest};
 use tonic::{Status, client::Grpc, transport::Channel};
 
@@ -58,14 +56,10 @@ impl Client {
     }
 
     async fn http(&self, method: &str, path: &str, body: &str) -> String {
-        let headers: String =
-            self.headers.iter().map(|(name, value)| format!("{name}: {value}\r\n")).collect();
-        let (host, length) = (&self.address, body.len());
-        let request = format!(
-            "{method} {path} HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\nContent-Length: {length}\r\n{headers}\r\n{body}"
-        );
+        let mut headers = vec![("Host", self.address.as_str())];
+        headers.extend(self.headers.iter().map(|(name, value)| (*name, value.as_str())));
         let mut socket = self.socket().await;
-        socket.write_all(request.as_bytes()).await.expect("sent");
+        send_async(&mut socket, (method, path), &headers, body.as_bytes()).await.expect("sent");
         let mut response = Vec::new();
         // A stream does not end: its first line will do.
         let has_line = |response: &[u8]| response.windows(2).any(|pair| pair == b"}\n");

@@ -1,9 +1,10 @@
 //! Requests of v2 clients, and answers that come while one waits.
 
 use crate::support::Server;
+use oxetcd_testkit::http;
 use serde_json::Value;
 use std::{
-    io::{BufRead, BufReader, Read, Write},
+    io::{BufRead, BufReader, Read},
     net::TcpStream,
     time::Duration,
 };
@@ -14,21 +15,20 @@ const LIMIT: Duration = Duration::from_secs(60);
 /// An answer whose headers have come. Its body is read when it is asked for.
 pub(crate) struct Answer {
     pub(crate) status: u16,
-    headers: Vec<(String, String)>,
+    head: http::Answer,
     socket: BufReader<TcpStream>,
 }
 
 impl Answer {
     /// A header, whatever its case.
     pub(crate) fn header(&self, name: &str) -> Option<&str> {
-        let found = self.headers.iter().find(|(found, _)| found.eq_ignore_ascii_case(name));
-        found.map(|(_, value)| value.as_str())
+        self.head.header_ignoring_case(name)
     }
 
     /// A header that is a number.
     pub(crate) fn number(&self, name: &str) -> u64 {
         let value = self.header(name).and_then(|value| value.parse().ok());
-        value.unwrap_or_else(|| panic!("no number in {name}: {:?}", self.headers))
+        value.unwrap_or_else(|| panic!("no number in {name}: {:?}", self.head.headers))
     }
 
     /// The next line of the body; `None` at its end.
@@ -76,27 +76,10 @@ pub(crate) fn ask(server: &Server, method: &str, path: &str, form: &str) -> Answ
 
 /// The same with another kind of body, and with whatever headers follow the kind.
 pub(crate) fn ask_as(server: &Server, method: &str, path: &str, kind: &str, body: &str) -> Answer {
-    let endpoint = server.endpoint();
-    let mut socket = TcpStream::connect(endpoint).expect("the server listens");
-    socket.set_read_timeout(Some(LIMIT)).expect("a time limit");
-    let length = body.len();
-    let head = format!("{method} {path} HTTP/1.1\r\nHost: {endpoint}\r\nConnection: close\r\n");
-    write!(socket, "{head}Content-Type: {kind}\r\nContent-Length: {length}\r\n\r\n{body}").expect("sent");
-    let mut socket = BufReader::new(socket);
-    let mut read = || {
-        let mut line = String::new();
-        socket.read_line(&mut line).expect("a line of the head");
-        line.trim_end().to_owned()
-    };
-    let first = read();
-    let status = first.split(' ').nth(1).and_then(|status| status.parse().ok()).unwrap_or(0);
-    let mut headers = Vec::new();
-    loop {
-        let line = read();
-        let Some((name, value)) = line.split_once(": ") else { break };
-        headers.push((name.to_owned(), value.to_owned()));
-    }
-    Answer { status, headers, socket }
+    let headers = [("Content-Type", kind)];
+    let mut socket = http::open(server.endpoint(), (method, path), &headers, body, LIMIT).expect("sent");
+    let head = http::Answer::read_head(&mut socket).expect("the head of an answer");
+    Answer { status: head.status, head, socket }
 }
 
 /// Status and JSON of an answer to a request with a form.

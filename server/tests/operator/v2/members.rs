@@ -4,12 +4,9 @@ use crate::{
     support::Server,
     v2::ask::{ask, ask_as, json},
 };
+use oxetcd_testkit::http::{Answer, open};
 use serde_json::json;
-use std::{
-    io::{Read, Write},
-    net::TcpStream,
-    time::Duration,
-};
+use std::time::Duration;
 
 #[test]
 fn members_are_listed_added_and_changed() {
@@ -43,14 +40,16 @@ fn members_are_listed_added_and_changed() {
 /// Status of the answer to a member of another version that posts something which is no message.
 fn posted(server: &Server, version: &str) -> u16 {
     let cluster = ask(server, "GET", "/v2/keys", "").header("x-etcd-cluster-id").unwrap_or("").to_owned();
-    let mut socket = TcpStream::connect(server.peer()).expect("the server listens");
-    socket.set_read_timeout(Some(Duration::from_secs(60))).expect("a time limit");
-    let own = format!("X-Server-From: a\r\nX-Server-Version: {version}\r\nX-Min-Cluster-Version: 3.0.0\r\n");
-    let head = format!("POST /raft HTTP/1.1\r\nHost: m\r\nConnection: close\r\nContent-Length: 1\r\n{own}");
-    write!(socket, "{head}X-Etcd-Cluster-ID: {cluster}\r\n\r\nx").expect("sent");
-    let mut answer = String::new();
-    socket.read_to_string(&mut answer).expect("an answer");
-    answer.split(' ').nth(1).and_then(|status| status.parse().ok()).unwrap_or(0)
+    let headers = [
+        ("Host", "m"),
+        ("X-Server-From", "a"),
+        ("X-Server-Version", version),
+        ("X-Min-Cluster-Version", "3.0.0"),
+        ("X-Etcd-Cluster-ID", &cluster),
+    ];
+    let response =
+        open(server.peer(), ("POST", "/raft"), &headers, "x", Duration::from_secs(60)).expect("sent");
+    Answer::parse(&std::io::read_to_string(response).expect("an answer")).status
 }
 
 #[test]
