@@ -1,12 +1,13 @@
 //! Waits that fail the test after [`PATIENCE`], where those of the standard library would hang.
 
 use super::server::PATIENCE;
+use oxetcd_testkit::poll;
 use std::{
     io, mem,
     process::{Child, Command, ExitStatus, Output},
     sync::mpsc,
     thread,
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 /// Runs a blocking call on a thread, which is abandoned on timeout.
@@ -20,15 +21,17 @@ pub(crate) fn in_time<T: Send + 'static>(call: impl FnOnce() -> T + Send + 'stat
 /// Waits for the exit of `child`, and kills it on timeout.
 #[track_caller]
 pub(crate) fn exit_in_time(mut child: Child) -> ExitStatus {
-    let end = Instant::now() + PATIENCE;
-    while Instant::now() < end {
-        if let Some(status) = child.try_wait().expect("it is our child") {
-            return status;
-        }
-        thread::sleep(Duration::from_millis(10));
-    }
-    let _ = (child.kill(), child.wait());
-    panic!("no exit within {PATIENCE:?}");
+    let Some(status) = wait_for_exit(&mut child) else {
+        let _ = (child.kill(), child.wait());
+        panic!("no exit within {PATIENCE:?}");
+    };
+    status
+}
+
+/// Waits for the exit of `child`. Returns `None` on timeout.
+pub(crate) fn wait_for_exit(child: &mut Child) -> Option<ExitStatus> {
+    poll::retry(PATIENCE, Duration::from_millis(10), || child.try_wait().expect("it is our child").ok_or(()))
+        .ok()
 }
 
 pub(crate) trait OutputInTime {

@@ -1,10 +1,11 @@
 //! A member in a temporary directory, and etcdctl calls to it.
 
 use super::deadline::OutputInTime as _;
+use oxetcd_testkit::poll;
 use std::{
     path::PathBuf,
     process::{Command, Stdio},
-    time::{Duration, Instant},
+    time::Duration,
 };
 use tempfile::TempDir;
 
@@ -72,16 +73,12 @@ impl Server {
 
     /// Waits until this many keys have this prefix, and returns them.
     pub(crate) fn wait_for_keys(&self, prefix: &str, count: usize) -> Vec<String> {
-        let end = Instant::now() + PATIENCE;
-        loop {
+        let keys = poll::retry(PATIENCE, Duration::from_millis(20), || {
             let (code, keys, problem) = self.ctl(&["get", "--prefix", "--keys-only", prefix]);
             assert_eq!(code, Some(0), "{problem}");
             let keys: Vec<_> = keys.lines().filter(|key| !key.is_empty()).map(str::to_owned).collect();
-            if keys.len() == count {
-                return keys;
-            }
-            assert!(Instant::now() < end, "{count} keys were to come, these are there: {keys:?}");
-            std::thread::sleep(Duration::from_millis(20));
-        }
+            if keys.len() == count { Ok(keys) } else { Err(keys) }
+        });
+        keys.unwrap_or_else(|keys| panic!("{count} keys were to come, these are there: {keys:?}"))
     }
 }

@@ -1,6 +1,9 @@
 //! A terminal with a program in it, etcdctl mostly.
 
-use super::server::{ETCDCTL, PATIENCE, Server};
+use super::{
+    deadline::wait_for_exit,
+    server::{ETCDCTL, PATIENCE, Server},
+};
 use pty_process::{
     Size,
     blocking::{Command, Pty, open},
@@ -109,14 +112,8 @@ impl Terminal {
 
     /// Waits for the end of the program.
     pub(crate) fn wait(&mut self) -> ExitStatus {
-        let end = Instant::now() + PATIENCE;
-        loop {
-            if let Some(status) = self.child.try_wait().expect("it can be waited for") {
-                return status;
-            }
-            assert!(Instant::now() < end, "it does not end; on the screen stands:\n{}", self.screen);
-            std::thread::sleep(std::time::Duration::from_millis(10));
-        }
+        let status = wait_for_exit(&mut self.child);
+        status.unwrap_or_else(|| panic!("it does not end; on the screen stands:\n{}", self.screen))
     }
 }
 

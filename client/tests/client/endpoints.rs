@@ -6,6 +6,7 @@ use crate::{
 };
 use oxetcd_api::etcdserverpb::{Member, PutRequest, WatchCreateRequest};
 use oxetcd_client::{Client, Config};
+use oxetcd_testkit::poll;
 use std::time::Duration;
 use tokio::time::timeout;
 
@@ -64,12 +65,11 @@ async fn members_are_followed_by_themselves() {
     let mut config = Config::new([&server.endpoint]);
     config.auto_sync_interval = Some(Duration::from_millis(5));
     let client = Client::connect(config).await.expect("nothing is connected to yet");
-    let followed = async {
-        while client.endpoints() != std::slice::from_ref(&next.endpoint) {
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        }
-    };
-    timeout(PATIENCE, followed).await.expect("the members are looked at");
+    let has_followed = poll::until_async(PATIENCE, Duration::from_millis(5), async || {
+        client.endpoints() == std::slice::from_ref(&next.endpoint)
+    })
+    .await;
+    assert!(has_followed, "the members are looked at");
     client.put(PutRequest::default()).await.expect("the new member is up");
 }
 

@@ -11,14 +11,14 @@ mod retention;
 mod snapshots;
 mod watches;
 
+use oxetcd_testkit::poll;
+use std::time::Duration;
+
 type Outcome<T = ()> = Result<T, Box<dyn std::error::Error>>;
 
 /// Polls until `condition` holds.
 #[track_caller]
-fn eventually(mut condition: impl FnMut() -> bool) {
-    let began = std::time::Instant::now();
-    while !condition() {
-        assert!(began.elapsed().as_secs() < 120, "timed out");
-        std::thread::sleep(std::time::Duration::from_millis(1));
-    }
+fn eventually(condition: impl FnMut() -> bool) {
+    let in_time = poll::until(Duration::from_secs(120), Duration::from_millis(1), condition);
+    assert!(in_time, "timed out");
 }

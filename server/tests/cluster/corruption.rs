@@ -8,8 +8,8 @@ use crate::harness::{
 use oxetcd_api::etcdserverpb::{AlarmMember, AlarmType, DeleteRangeRequest, PutRequest, RangeRequest};
 use oxetcd_grpc::etcdserverpb::kv_client::KvClient;
 use oxetcd_storage::{Batch, Durability, Engine, Table};
+use oxetcd_testkit::poll;
 use std::{ops::ControlFlow, path::Path, time::Duration};
-use tokio::time::Instant;
 use tonic::{Code, Status};
 
 const LIMIT: Duration = Duration::from_secs(60);
@@ -74,15 +74,11 @@ async fn a_damaged_member_is_found_while_it_runs() {
     cluster.member(victim).terminate().await;
     damage(&cluster.member(victim).data_dir());
     cluster.restart(victim).await;
-    let end = Instant::now() + LIMIT;
-    let found = loop {
+    let found = poll::retry_async(LIMIT, POLL, async || {
         let alarms = alarms(&url).await;
-        if !alarms.is_empty() {
-            break alarms;
-        }
-        assert!(Instant::now() < end, "no alarm after {LIMIT:?}");
-        tokio::time::sleep(POLL).await;
-    };
+        if alarms.is_empty() { Err(()) } else { Ok(alarms) }
+    });
+    let found = found.await.unwrap_or_else(|()| panic!("no alarm after {LIMIT:?}"));
     assert_eq!(found, [AlarmMember { member_id: id, alarm: AlarmType::Corrupt as i32 }]);
     let refused = put(&url).await.expect_err("data that differ must not diverge further");
     assert_eq!((refused.code(), refused.message()), (Code::DataLoss, "etcdserver: corrupt cluster"));

@@ -8,8 +8,8 @@ use crate::harness::{
     recovery::etcdutl,
     verdict::ask_until,
 };
+use oxetcd_testkit::poll;
 use std::{fs, time::Duration};
-use tokio::time::{Instant, sleep};
 
 const WRITES: usize = 20;
 const POLL: Duration = Duration::from_millis(50);
@@ -80,12 +80,12 @@ async fn a_member_with_an_older_copy_of_its_data_ends() {
         fs::remove_dir_all(&data_dir).expect("removed");
         copy_dir(&old, &data_dir);
         cluster.member(victim).launch();
-        let end = Instant::now() + LIMIT;
-        while cluster.member(victim).is_running() && !cluster.member(victim).log().contains("ready to serve")
-        {
-            assert!(Instant::now() < end, "it neither serves nor ends");
-            sleep(POLL).await;
-        }
+        let member = cluster.member(victim);
+        let in_time = poll::until_async(LIMIT, POLL, async || {
+            !member.is_running() || member.log().contains("ready to serve")
+        })
+        .await;
+        assert!(in_time, "it neither serves nor ends");
         if !cluster.member(victim).is_running() {
             ends(&mut cluster, victim, WAY_OUT).await;
             return cluster.replace_as_advised(victim).await;

@@ -11,6 +11,7 @@ use oxetcd_api::etcdserverpb::{
 use oxetcd_grpc::etcdserverpb::{
     cluster_client::ClusterClient, kv_client::KvClient, lease_client::LeaseClient,
 };
+use oxetcd_testkit::poll;
 use std::time::Duration;
 use tokio::{sync::mpsc, time::Instant};
 use tokio_stream::wrappers::ReceiverStream;
@@ -94,11 +95,8 @@ async fn a_lease_is_kept_alive_through_a_follower_while_leaders_change() {
         let (left_s, granted_s) = left(&url).await;
         assert!((0..=TTL_S).contains(&left_s) && granted_s == TTL_S, "{left_s} of {granted_s} s at {url}");
     }
-    let end = Instant::now() + LIMIT;
-    while is_there(&url).await {
-        assert!(Instant::now() < end, "a lease that nobody renews does not end");
-        tokio::time::sleep(PAUSE).await;
-    }
+    let has_expired = poll::until_async(LIMIT, PAUSE, async || !is_there(&url).await).await;
+    assert!(has_expired, "a lease that nobody renews does not end");
     for url in cluster.running_urls() {
         assert_eq!(left(&url).await, (-1, 0), "at {url}");
     }
@@ -212,12 +210,10 @@ async fn a_removed_leader_renews_nothing() {
     let mut leases = LeaseClient::new(channel.clone());
     within(ANSWER_LIMIT, leases.lease_grant(LeaseGrantRequest { ttl: 600, id: ID })).await.expect("granted");
     let id = status(&url).await.expect("a member that answers").header.expect("a header").member_id;
-    let (mut members, end) = (ClusterClient::new(channel), Instant::now() + LIMIT);
+    let mut members = ClusterClient::new(channel);
     // Refused until the others have been connected for a while.
-    while let Err(refusal) = members.member_remove(MemberRemoveRequest { id }).await {
-        assert!(Instant::now() < end, "it is not removed: {refusal}");
-        tokio::time::sleep(PAUSE).await;
-    }
+    let remove = async || members.member_remove(MemberRemoveRequest { id }).await;
+    poll::retry_async(LIMIT, PAUSE, remove).await.expect("it is not removed");
     let requests = tokio_stream::iter([LeaseKeepAliveRequest { id: ID }]);
     let renewed = match tokio::time::timeout(ANSWER_LIMIT, leases.lease_keep_alive(requests)).await {
         Ok(Ok(answers)) => answers.into_inner().message().await.ok().flatten(),

@@ -7,8 +7,8 @@ use crate::harness::{
     v2::{self, Answer},
 };
 use fastrand::Rng;
+use oxetcd_testkit::poll;
 use std::env;
-use tokio::time::{Instant, sleep};
 
 /// The log goes soon after a snapshot was written, and that happens often.
 const FLAGS: [&str; 4] = ["--snapshot-count", "50", "--snapshot-catchup-entries", "5"];
@@ -59,31 +59,32 @@ fn forget_ttl(value: &mut serde_json::Value) {
 
 /// An answer of a member that may still look for a leader.
 pub(crate) async fn answered(url: &str, method: &str, path: &str) -> Answer {
-    let end = Instant::now() + LIMIT;
-    loop {
-        match v2::ask(url, method, path).await {
-            // One refusal of the tree has the status of a failure.
-            Ok(answer) if answer.status < 500 || answer.body.contains("Not a file") => return answer,
-            other => assert!(Instant::now() < end, "{method} {path} at {url}: {other:?}"),
-        }
-        sleep(std::time::Duration::from_millis(50)).await;
-    }
+    let attempt = async || match v2::ask(url, method, path).await {
+        // One refusal of the tree has the status of a failure.
+        Ok(answer) if answer.status < 500 || answer.body.contains("Not a file") => Ok(answer),
+        other => Err(other),
+    };
+    let answer = poll::retry_async(LIMIT, std::time::Duration::from_millis(50), attempt).await;
+    answer.unwrap_or_else(|other| panic!("{method} {path} at {url}: {other:?}"))
 }
 
 /// All members hold the same. Keys may expire meanwhile, so it may take several looks.
 pub(crate) async fn assert_same(cluster: &mut Cluster) {
-    let end = Instant::now() + LIMIT;
-    loop {
+    let compare = async || {
         let mut trees = Vec::new();
         for url in cluster.running_urls() {
             trees.push(held(&url).await);
         }
         let histories = histories(cluster).await;
         if trees.windows(2).all(|two| two[0] == two[1]) && histories.windows(2).all(|two| two[0] == two[1]) {
-            return;
+            return Ok(());
         }
-        assert!(Instant::now() < end, "trees differ: {trees:#?}\nor what happened: {histories:#?}");
-        sleep(std::time::Duration::from_millis(200)).await;
+        Err((trees, histories))
+    };
+    if let Err((trees, histories)) =
+        poll::retry_async(LIMIT, std::time::Duration::from_millis(200), compare).await
+    {
+        panic!("trees differ: {trees:#?}\nor what happened: {histories:#?}");
     }
 }
 

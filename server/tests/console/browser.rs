@@ -3,15 +3,10 @@
 use crate::Outcome;
 use fantoccini::{Client, ClientBuilder, Locator, elements::Element};
 use hyper_util::client::legacy::connect::HttpConnector;
-use oxetcd_testkit::{Process, require_program};
+use oxetcd_testkit::{Process, poll, require_program};
 use rustix::process::{Pid, Signal, geteuid, kill_process_group};
 use serde_json::{Value, json};
-use std::{
-    os::unix::process::CommandExt,
-    path::Path,
-    process::Command,
-    time::{Duration, Instant},
-};
+use std::{os::unix::process::CommandExt, path::Path, process::Command, time::Duration};
 use tempfile::TempDir;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
@@ -35,13 +30,7 @@ static BROWSERS: Semaphore = Semaphore::const_new(2);
 
 /// Repeats `attempt` until it succeeds or patience ends.
 pub(crate) async fn eventually<T>(attempt: impl AsyncFn() -> Outcome<T>) -> Outcome<T> {
-    let end = Instant::now() + PATIENCE;
-    loop {
-        match attempt().await {
-            Err(_) if Instant::now() < end => tokio::time::sleep(Duration::from_millis(40)).await,
-            outcome => return outcome,
-        }
-    }
+    poll::retry_async(PATIENCE, Duration::from_millis(40), attempt).await
 }
 
 /// chromedriver, which leads the process group of its browser.

@@ -5,8 +5,9 @@ use etcd_client::{Client, DowngradeOptions, Error};
 use oxetcd_api::etcdserverpb::InternalRaftRequest;
 use oxetcd_consensus::{Wal, disk::OsDisk};
 use oxetcd_storage::{Batch, Durability, Engine, Table};
+use oxetcd_testkit::poll;
 use prost::Message;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 type Outcome = Result<(), Box<dyn std::error::Error>>;
 
@@ -28,15 +29,11 @@ fn refused(code: i32, text: &str) -> Result<String, (i32, String)> {
 /// Waits until the cluster speaks `version`.
 async fn wait_for_version(server: &Server, version: &str) {
     let wanted = format!("\"etcdcluster\":\"{version}\"");
-    let began = Instant::now();
-    loop {
+    let reached = poll::retry_async(DEADLINE, Duration::from_millis(100), async || {
         let (_, body) = http_get(server.endpoint(), "/version");
-        if body.contains(&wanted) {
-            return;
-        }
-        assert!(began.elapsed() < DEADLINE, "the cluster does not come to {version}: {body}");
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
+        if body.contains(&wanted) { Ok(()) } else { Err(body) }
+    });
+    reached.await.unwrap_or_else(|body| panic!("the cluster does not come to {version}: {body}"));
 }
 
 async fn info(client: &mut Client) -> Result<(bool, String), Error> {

@@ -2,8 +2,9 @@
 
 use crate::support::{Server, files, http, http_get, http_with};
 use etcd_client::Client;
+use oxetcd_testkit::poll;
 use rustix::fs::{CWD, Mode, mkfifoat};
-use std::fs::OpenOptions;
+use std::{fs::OpenOptions, time::Duration};
 
 type Outcome = Result<(), Box<dyn std::error::Error>>;
 
@@ -81,11 +82,10 @@ fn rotated_files_are_compressed_and_times_are_local() -> Outcome {
     let rule = r#"--log-rotation-config-json={"maxSize":1,"maxBackups":1,"compress":true,"localtime":true}"#;
     let flags = [&outputs, "--enable-log-rotation", rule];
     let _server = Server::start_after("export TZ=IST-5:30", &dir.path().join("data"), &flags);
-    let end = std::time::Instant::now() + std::time::Duration::from_secs(60);
-    while !std::fs::read_to_string(&file).is_ok_and(|log| log.contains("+0530\",\"caller\"")) {
-        assert!(std::time::Instant::now() < end, "no line in local time");
-        std::thread::sleep(std::time::Duration::from_millis(20));
-    }
+    let is_logged = poll::until(Duration::from_secs(60), Duration::from_millis(20), || {
+        std::fs::read_to_string(&file).is_ok_and(|log| log.contains("+0530\",\"caller\""))
+    });
+    assert!(is_logged, "no line in local time");
     let [rotated] = &files(dir.path(), "gz")[..] else { panic!("not exactly one rotated file") };
     assert!(std::io::read_to_string(flate2::read::GzDecoder::new(std::fs::File::open(rotated)?))? == old);
     let utc = jiff::Timestamp::now().strftime("etcd-%Y-%m-%dT%H-%M-%S.z").to_string();

@@ -11,6 +11,7 @@ use oxetcd_api::etcdserverpb::{
     watch_request::RequestUnion,
 };
 use oxetcd_grpc::etcdserverpb::{kv_client::KvClient, lease_client::LeaseClient};
+use oxetcd_testkit::poll;
 use prost::Message;
 use std::time::Duration;
 use tokio::{
@@ -54,12 +55,8 @@ pub(crate) fn metric(server: &Server, series: &str) -> usize {
 }
 
 pub(crate) async fn until(what: &str, mut holds: impl FnMut() -> bool) {
-    let polls = async {
-        while !holds() {
-            tokio::time::sleep(Duration::from_millis(10)).await;
-        }
-    };
-    tokio::time::timeout(PATIENCE, polls).await.expect(what);
+    let in_time = poll::until_async(PATIENCE, Duration::from_millis(10), async || holds()).await;
+    assert!(in_time, "{what}");
 }
 
 /// Makes a call, and leaves the body of its response unread.

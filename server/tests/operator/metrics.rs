@@ -2,7 +2,8 @@
 
 use crate::support::{Server, http_get};
 use etcd_client::{Client, CompactionOptions, PutOptions, Txn, TxnOp, WatchOptions};
-use std::collections::HashMap;
+use oxetcd_testkit::poll;
+use std::{collections::HashMap, time::Duration};
 
 type Outcome = Result<(), Box<dyn std::error::Error>>;
 
@@ -195,16 +196,12 @@ async fn a_removed_member_leaves_no_series() -> Outcome {
         client.member_add([url], Some(etcd_client::MemberAddOptions::new().with_is_learner())).await?;
     let id = added.member().ok_or("no member")?.id();
     let wait_until_shown = |shown: bool| {
-        let end = std::time::Instant::now() + std::time::Duration::from_secs(60);
-        loop {
+        let outcome = poll::retry(Duration::from_secs(60), Duration::from_millis(100), || {
             let mut series = scrape(&server);
             series.retain(|name, _| name.contains(&format!("{id:x}")));
-            if series.is_empty() != shown {
-                return;
-            }
-            assert!(std::time::Instant::now() < end, "{series:?}");
-            std::thread::sleep(std::time::Duration::from_millis(100));
-        }
+            if series.is_empty() != shown { Ok(()) } else { Err(series) }
+        });
+        outcome.unwrap_or_else(|series| panic!("{series:?}"));
     };
     wait_until_shown(true);
     client.member_remove(id).await?;

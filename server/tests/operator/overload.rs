@@ -9,7 +9,7 @@ use oxetcd_api::etcdserverpb::{
     range_request::{SortOrder, SortTarget},
 };
 use oxetcd_grpc::etcdserverpb::kv_client::KvClient;
-use oxetcd_testkit::usage;
+use oxetcd_testkit::{poll, usage};
 use prost::Message;
 use std::time::Duration;
 use tonic::{Status, body::Body, transport::Channel};
@@ -84,12 +84,11 @@ async fn stuck_readers_and_large_writers_stay_within_the_budget_and_starve_nobod
     let grown_mib = (usage::peak_resident_kib(server.pid()).unwrap() >> 10).saturating_sub(before_mib);
     println!("grew by {grown_mib} MiB");
     assert!(grown_mib < 256, "400 MiB of requests and responses took {grown_mib} MiB");
-    let released = async {
-        while metric(&server, "oxetcd_memory_connections_bytes") != Some(0) {
-            tokio::time::sleep(Duration::from_millis(10)).await;
-        }
-    };
-    tokio::time::timeout(PATIENCE, released).await.expect("every charge is released");
+    let is_released = poll::until_async(PATIENCE, Duration::from_millis(10), async || {
+        metric(&server, "oxetcd_memory_connections_bytes") == Some(0)
+    })
+    .await;
+    assert!(is_released, "every charge is released");
 }
 
 #[tokio::test]

@@ -8,12 +8,8 @@ use crate::{
 use fastrand::Rng;
 use oxetcd_api::etcdserverpb::HashKvRequest;
 use oxetcd_grpc::etcdserverpb::{kv_client::KvClient, maintenance_client::MaintenanceClient};
-use oxetcd_testkit::{Process, Signal, free_port, skip};
-use std::{
-    path::Path,
-    process::Command,
-    time::{Duration, Instant},
-};
+use oxetcd_testkit::{Process, Signal, free_port, poll, skip};
+use std::{path::Path, process::Command, time::Duration};
 
 const CUTS: u64 = 6;
 /// More entries than the others keep for a lagging follower.
@@ -38,14 +34,9 @@ fn member(engine: &str, at: usize, ports: &[u16; 3], data_dir: &Path) -> Command
 /// Hash of the keys at `revision`, once the member has come that far.
 pub(crate) async fn hash(server: &Server, revision: i64) -> u32 {
     let mut client = MaintenanceClient::new(connect(server).await);
-    let began = Instant::now();
-    loop {
-        match client.hash_kv(HashKvRequest { revision }).await {
-            Ok(answer) => return answer.into_inner().hash,
-            Err(status) => assert!(began.elapsed() < PATIENCE, "it never came to {revision}: {status}"),
-        }
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
+    let attempt = async || client.hash_kv(HashKvRequest { revision }).await;
+    let answer = poll::retry_async(PATIENCE, Duration::from_millis(20), attempt).await;
+    answer.unwrap_or_else(|status| panic!("it never came to {revision}: {status}")).into_inner().hash
 }
 
 async fn a_snapshot_is_installed_whole_or_again(engine: &str) {

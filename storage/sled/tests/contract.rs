@@ -5,12 +5,13 @@ use oxetcd_storage::{
     contract::{Model, Subject},
 };
 use oxetcd_storage_sled::{Options, Sled};
+use oxetcd_testkit::poll;
 use rustix::fs::{FlockOperation, flock};
 use std::{
     fs::{self, File},
     path::Path,
     thread,
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 struct OnSled;
@@ -136,11 +137,8 @@ fn a_replaced_database_keeps_its_folder_until_sled_has_closed_it() {
     assert!(try_lock(&slow_thread) && !try_lock(&log));
 
     let closing = thread::spawn(move || drop(last_reader));
-    let end = Instant::now() + Duration::from_secs(120);
-    while !try_lock(&log) {
-        assert!(Instant::now() < end, "sled does not close");
-        thread::sleep(Duration::from_millis(5));
-    }
+    let is_closed = poll::until(Duration::from_secs(120), Duration::from_millis(5), || try_lock(&log));
+    assert!(is_closed, "sled does not close");
     assert!(old.join("blobs").is_dir(), "removed while sled could still write");
     drop(slow_thread);
     closing.join().expect("closed");

@@ -11,6 +11,7 @@ use oxetcd_api::{
     mvccpb::{Event, event::EventType},
 };
 use oxetcd_client::{Client, Error, concurrency};
+use oxetcd_testkit::poll;
 use std::{
     collections::BTreeMap,
     fmt,
@@ -212,11 +213,11 @@ impl Board {
         let written = tokio::time::timeout(super::PATIENCE, insist(|| client.put(put.clone())));
         written.await.expect("the members are all up");
         let over = |event: &Event| event.kv.as_ref().is_some_and(|kv| kv.key == END);
-        let end = Instant::now() + super::PATIENCE;
-        while !self.state().events.iter().rev().any(over) {
-            assert!(Instant::now() < end, "the history does not end");
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
+        let has_ended = poll::until_async(super::PATIENCE, Duration::from_millis(20), async || {
+            self.state().events.iter().rev().any(over)
+        })
+        .await;
+        assert!(has_ended, "the history does not end");
         let mut state = self.state();
         assert_eq!(state.violations, Vec::<String>::new());
         judge_watches(&state.events, &state.watches);

@@ -6,6 +6,7 @@ use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use oxetcd_consensus::raftpb::{Entry, Message, MessageType, Snapshot, SnapshotMetadata};
 use oxetcd_peer::{OutgoingSnapshot, PeerConfig, PeerHost, Peers};
+use oxetcd_testkit::poll;
 use parking_lot::Mutex;
 use std::{
     collections::HashSet,
@@ -190,12 +191,8 @@ impl Member {
 
 /// Waits until something is so.
 pub(crate) async fn until(so: impl Fn() -> bool) {
-    let wait = async {
-        while !so() {
-            tokio::time::sleep(Duration::from_millis(2)).await;
-        }
-    };
-    tokio::time::timeout(PATIENCE, wait).await.expect("it did not come to be");
+    let in_time = poll::until_async(PATIENCE, Duration::from_millis(2), async || so()).await;
+    assert!(in_time, "it did not come to be");
 }
 
 async fn serve(listener: TcpListener, peers: Peers) {

@@ -20,7 +20,7 @@ use oxetcd_datadir::FileEngine;
 use oxetcd_mvcc::Store;
 use oxetcd_storage::Buffer;
 use oxetcd_storage_bolt::Reader;
-use oxetcd_testkit::{Server, beside};
+use oxetcd_testkit::{Server, beside, poll};
 use serde_json::Value;
 use std::{
     fs,
@@ -28,7 +28,7 @@ use std::{
     path::{Path, PathBuf},
     process::Command,
     sync::Arc,
-    time::{Duration, Instant},
+    time::Duration,
 };
 use tempfile::TempDir;
 
@@ -164,11 +164,8 @@ fn metric(server: &Server, name: &str) -> f64 {
 }
 
 async fn until(what: &str, mut holds: impl FnMut() -> bool) {
-    let began = Instant::now();
-    while !holds() {
-        assert!(began.elapsed() < LIMIT, "not in time: {what}");
-        tokio::time::sleep(Duration::from_millis(30)).await;
-    }
+    let in_time = poll::until_async(LIMIT, Duration::from_millis(30), async || holds()).await;
+    assert!(in_time, "not in time: {what}");
 }
 
 fn stop(server: Server) {

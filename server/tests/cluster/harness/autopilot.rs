@@ -6,22 +6,14 @@ use super::{
     member::{LIMIT, Member},
     network::Index,
 };
-use oxetcd_testkit::{free_address, http::probe};
+use oxetcd_testkit::{free_address, http::probe, poll};
 use std::{collections::BTreeMap, fs, time::Duration};
-use tokio::time::{Instant, sleep};
 
 const POLL: Duration = Duration::from_millis(100);
 
 /// Polls `check` until it succeeds. The limit covers autopilot's pause after a failed leadership transfer.
-pub(crate) async fn until<T>(mut check: impl AsyncFnMut() -> Result<T, String>) -> T {
-    let end = Instant::now() + 2 * LIMIT;
-    loop {
-        match check().await {
-            Ok(value) => return value,
-            Err(state) => assert!(Instant::now() < end, "timed out: {state}"),
-        }
-        sleep(POLL).await;
-    }
+pub(crate) async fn until<T>(check: impl AsyncFnMut() -> Result<T, String>) -> T {
+    poll::retry_async(2 * LIMIT, POLL, check).await.unwrap_or_else(|state| panic!("timed out: {state}"))
 }
 
 impl Cluster {

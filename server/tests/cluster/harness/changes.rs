@@ -11,8 +11,9 @@ use oxetcd_api::etcdserverpb::{
     Member, MemberAddRequest, MemberPromoteRequest, MemberRemoveRequest, MemberUpdateRequest,
     MoveLeaderRequest,
 };
+use oxetcd_testkit::poll;
 use std::{path::Path, time::Duration};
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 use tonic::Status;
 
 const POLL: Duration = Duration::from_millis(100);
@@ -154,11 +155,11 @@ impl Cluster {
 
     /// Waits until a new cluster has its version: etcd says 3.0.0 until its leader has asked all members.
     pub(crate) async fn version_is_decided(&mut self) {
-        let end = Instant::now() + LIMIT;
-        while matches!(self.version().await.as_str(), "not_decided" | "3.0.0") {
-            assert!(Instant::now() < end, "the cluster has no version after {LIMIT:?}");
-            sleep(POLL).await;
-        }
+        let is_decided = poll::until_async(LIMIT, POLL, async || {
+            !matches!(self.version().await.as_str(), "not_decided" | "3.0.0")
+        })
+        .await;
+        assert!(is_decided, "the cluster has no version after {LIMIT:?}");
     }
 
     /// The URL of the leader; of another voter if the leader is one of `not`.
@@ -184,15 +185,11 @@ async fn settle(
     change: impl AsyncFn() -> Result<(), Status>,
     is_done: impl Fn(&[Member]) -> bool,
 ) -> Vec<Member> {
-    let end = Instant::now() + LIMIT;
-    loop {
+    let settled = poll::retry_async(LIMIT, POLL, async || {
         let changed = change().await;
         // Serializable: a cluster of two has no quorum until the second member starts.
         let members = ask_until(|| ask::members(through, false)).await;
-        if is_done(&members) {
-            return members;
-        }
-        assert!(Instant::now() < end, "the change is not done after {LIMIT:?}: {changed:?}");
-        sleep(POLL).await;
-    }
+        if is_done(&members) { Ok(members) } else { Err(changed) }
+    });
+    settled.await.unwrap_or_else(|changed| panic!("the change is not done after {LIMIT:?}: {changed:?}"))
 }

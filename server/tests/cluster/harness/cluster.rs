@@ -6,16 +6,14 @@ use super::{
     member::{LIMIT, Member},
     network::{Fault, Index, Network},
 };
+use oxetcd_testkit::poll;
 use std::{
     fs,
     path::{Path, PathBuf},
     time::Duration,
 };
 use tempfile::TempDir;
-use tokio::{
-    sync::{Semaphore, SemaphorePermit, watch},
-    time::{Instant, sleep},
-};
+use tokio::sync::{Semaphore, SemaphorePermit, watch};
 
 const POLL: Duration = Duration::from_millis(50);
 
@@ -247,14 +245,8 @@ impl Cluster {
 
     /// Waits until one of these members is the leader.
     pub(crate) async fn leader_among(&mut self, among: &[Index]) -> Index {
-        let end = Instant::now() + LIMIT;
-        loop {
-            if let Some(leader) = self.leads_now(among).await {
-                return leader;
-            }
-            assert!(Instant::now() < end, "none of {among:?} leads after {LIMIT:?}");
-            sleep(POLL).await;
-        }
+        let leader = poll::retry_async(LIMIT, POLL, async || self.leads_now(among).await.ok_or(())).await;
+        leader.unwrap_or_else(|()| panic!("none of {among:?} leads after {LIMIT:?}"))
     }
 
     /// The one of these members that reports itself leader, in the highest term if several do.

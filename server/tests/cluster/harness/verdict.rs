@@ -5,8 +5,13 @@ use super::{
     ask::{self, Event},
     cluster::Cluster,
     load::{Load, Seen},
+    member::LIMIT,
 };
-use std::collections::{BTreeMap, HashMap};
+use oxetcd_testkit::poll;
+use std::{
+    collections::{BTreeMap, HashMap},
+    time::Duration,
+};
 
 impl Cluster {
     /// Ends the load and compares what clients were told with what every running member holds.
@@ -67,14 +72,8 @@ impl Cluster {
 pub(crate) async fn ask_until<T, A: Future<Output = Result<T, tonic::Status>>>(
     question: impl Fn() -> A,
 ) -> T {
-    let end = tokio::time::Instant::now() + super::member::LIMIT;
-    loop {
-        match question().await {
-            Ok(answer) => return answer,
-            Err(status) if tokio::time::Instant::now() > end => panic!("no answer in time: {status:?}"),
-            Err(_) => tokio::time::sleep(std::time::Duration::from_millis(50)).await,
-        }
-    }
+    let answer = poll::retry_async(LIMIT, Duration::from_millis(50), async || question().await).await;
+    answer.unwrap_or_else(|status| panic!("no answer in time: {status:?}"))
 }
 
 /// Clients change one key at a time, so there is one event for each revision.

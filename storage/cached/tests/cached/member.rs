@@ -7,6 +7,7 @@ use oxetcd_machine::{Machine, meta::Applied};
 use oxetcd_mvcc::{Compaction, Progress};
 use oxetcd_storage::{Buffer, Checkpoint, Durability, Engine, Table, retrying};
 use oxetcd_storage_cached::{CachedEngine, Error, Options, memory::MemoryStore};
+use oxetcd_testkit::poll;
 use parking_lot::Mutex;
 use prost::Message;
 use std::{
@@ -14,7 +15,7 @@ use std::{
     hash::{DefaultHasher, Hash, Hasher},
     ops::{ControlFlow, Deref, DerefMut},
     sync::Arc,
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 pub(crate) const CACHE_BYTES: usize = 256 << 10;
@@ -145,12 +146,9 @@ impl DerefMut for Member {
 }
 
 #[track_caller]
-pub(crate) fn eventually(what: &str, mut holds: impl FnMut() -> bool) {
-    let began = Instant::now();
-    while !holds() {
-        assert!(began.elapsed() < Duration::from_secs(60), "timed out waiting for {what}");
-        std::thread::sleep(Duration::from_millis(1));
-    }
+pub(crate) fn eventually(what: &str, holds: impl FnMut() -> bool) {
+    let in_time = poll::until(Duration::from_secs(60), Duration::from_millis(1), holds);
+    assert!(in_time, "timed out waiting for {what}");
 }
 
 /// A hash of everything in a checkpoint.
