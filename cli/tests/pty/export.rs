@@ -4,7 +4,7 @@
 //! covers: etcdutl export --rev --skip-hash-check
 
 use super::{
-    deadline::{OutputInTime as _, exit_in_time},
+    deadline::{OutputInTime as _, exit_in_time, in_time},
     server::PATIENCE,
     store::{Store, line},
     terminal::Terminal,
@@ -66,10 +66,11 @@ fn an_export_is_of_one_revision_whatever_the_sizes() {
     let mut export = store.command("export / --max-recv-bytes=50000").spawn().expect("it starts");
     let (mut output, mut text) = (BufReader::new(export.stdout.take().expect("a pipe")), String::new());
     // It has begun, and the full pipe holds it back.
-    output.read_line(&mut text).expect("the header");
+    let header = in_time(move || output.read_line(&mut text).map(|_| (output, text)));
+    let (mut output, mut text) = header.expect("the header");
     store.put("/159", "changed");
     store.ok("del /158");
-    output.read_to_string(&mut text).expect("the rest");
+    let text = in_time(move || output.read_to_string(&mut text).map(|_| text)).expect("the rest");
     assert!(exit_in_time(export).success() && text == before);
     store.fails("export / --max-recv-bytes=5000", 1, "raise --max-recv-bytes");
 }
@@ -193,11 +194,14 @@ fn piped_input_is_not_held_in_memory() {
     // One line, as `get -w json` writes it.
     input.write_all(br#"{"kvs":["#).expect("it reads");
     let kv = format!(r#"{{"key":"YQ==","value":"{}"}},"#, "A".repeat(MEGABYTE / 16));
-    let mut peak_kib_after = |megabytes: usize| {
+    let pid = import.id();
+    let peak_kib_after = move |input: &mut std::process::ChildStdin, megabytes: usize| {
         input.write_all(kv.repeat(16 * megabytes).as_bytes()).expect("it reads");
-        oxetcd_testkit::usage::peak_resident_kib(import.id()).expect("it runs")
+        oxetcd_testkit::usage::peak_resident_kib(pid).expect("it runs")
     };
-    let (early, late) = (peak_kib_after(1), peak_kib_after(8));
+    // The pipe stays open until the kill, so that the import does not see its input end.
+    let (early, late, _input) =
+        in_time(move || (peak_kib_after(&mut input, 1), peak_kib_after(&mut input, 8), input));
     import.kill().and_then(|()| import.wait()).expect("it ends");
     assert!(late - early < 3 << 10, "from {early} to {late} KiB");
 }

@@ -1,11 +1,11 @@
 //! What other users of the machine see of a command: `ps` shows no password.
 
-use super::server::ETCDCTL;
+use super::server::{ETCDCTL, PATIENCE};
+use oxetcd_testkit::poll;
 use std::{
     fs,
     net::TcpListener,
     process::{Command, Stdio},
-    thread,
     time::Duration,
 };
 
@@ -29,15 +29,12 @@ fn a_password_among_the_arguments_is_overwritten() {
             .stderr(Stdio::null())
             .spawn()
             .expect("etcdctl can be started");
-        let seen = loop {
+        let (Ok(seen) | Err(seen)) = poll::retry(PATIENCE, POLL, || {
             let line = fs::read(format!("/proc/{}/cmdline", child.id())).expect("it runs");
             let line = String::from_utf8_lossy(&line).replace('\0', " ");
             let ended = child.try_wait().expect("a child can be asked").is_some();
-            if line.contains("xxxxxx") || ended {
-                break line;
-            }
-            thread::sleep(POLL);
-        };
+            if line.contains("xxxxxx") || ended { Ok(line) } else { Err(line) }
+        });
         let _ = (child.kill(), child.wait());
         assert!(seen.contains("xxxxxx") && !seen.contains("hemlig"), "{call:?}: {seen}");
     }

@@ -210,7 +210,8 @@ fn endless_input_is_refused() {
         let (mut input, piece) =
             (import.stdin.take().expect("a pipe"), piece.repeat((1 << 20) / piece.len()));
         input.write_all(start.as_bytes()).expect("it reads");
-        assert!((0..100).any(|_| input.write_all(piece.as_bytes()).is_err()), "{start} is read on");
+        let is_closed = in_time(move || (0..100).any(|_| input.write_all(piece.as_bytes()).is_err()));
+        assert!(is_closed, "{start} is read on");
         let output = in_time(move || import.wait_with_output()).expect("it ends");
         let problem = String::from_utf8_lossy(&output.stderr);
         assert!(output.status.code() == Some(3) && problem.contains(message), "{problem:.500}");

@@ -2,7 +2,7 @@
 
 use super::{
     deadline::OutputInTime as _,
-    server::{ETCDCTL, Server},
+    server::{ETCDCTL, PATIENCE, Server},
 };
 use bytes::Bytes;
 use oxetcd_api::etcdserverpb::{PutRequest, RangeRequest};
@@ -32,26 +32,32 @@ impl Store {
         Store { client: runtime.block_on(Client::connect(config)).expect("a client"), server, runtime }
     }
 
+    /// Runs a call of the client, which by itself would wait for a dead member forever.
+    fn in_time<T>(&self, call: impl Future<Output = T>) -> T {
+        self.runtime
+            .block_on(async { tokio::time::timeout(PATIENCE, call).await })
+            .expect("a response in time")
+    }
+
     /// Returns the revision.
     pub(crate) fn put(&self, key: impl AsRef<[u8]>, value: impl AsRef<[u8]>) -> i64 {
         let put = PutRequest::new(key.as_ref().to_vec(), value.as_ref().to_vec());
-        self.runtime.block_on(self.client.put(put)).expect("a put").header.expect("a header").revision
+        self.in_time(self.client.put(put)).expect("a put").header.expect("a header").revision
     }
 
     /// The keys below `prefix`, without it.
     pub(crate) fn keys(&self, prefix: &str) -> Keys {
         let range = self.client.range(RangeRequest::prefix(Bytes::from(prefix.to_owned())));
-        let kvs = self.runtime.block_on(range).expect("a range").kvs;
+        let kvs = self.in_time(range).expect("a range").kvs;
         kvs.iter().map(|kv| (kv.key[prefix.len()..].to_vec(), kv.value.to_vec())).collect()
     }
 
     pub(crate) fn lease_of(&self, key: &'static str) -> i64 {
-        self.runtime.block_on(self.client.range(RangeRequest::key(key))).expect("a range").kvs[0].lease
+        self.in_time(self.client.range(RangeRequest::key(key))).expect("a range").kvs[0].lease
     }
 
     pub(crate) fn revision(&self) -> i64 {
-        self.runtime
-            .block_on(self.client.range(RangeRequest::key("-")))
+        self.in_time(self.client.range(RangeRequest::key("-")))
             .expect("a range")
             .header
             .expect("a header")
