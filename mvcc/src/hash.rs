@@ -37,7 +37,7 @@ struct Crc {
 impl Crc {
     #[inline]
     fn append(&mut self, scanned: &Scanned<'_>) {
-        // A fixed length is copied without a call.
+        // A put's key has 17 bytes. With the length known, the compiler can inline the copy.
         match <&[u8; 17]>::try_from(scanned.rev_key) {
             Ok(rev_key) => self.update(rev_key),
             Err(_) => self.update(scanned.rev_key),
@@ -79,7 +79,7 @@ pub(crate) struct Hasher {
     revision: i64,
     /// Whether any key is visible at the revision. If neither a key nor a marker is, etcd counts every stored record.
     keeps_any: bool,
-    /// The same with the opposite `keeps_any`, for [`HashPair::alternatives`].
+    /// A second hasher with the opposite `keeps_any`, which computes [`HashPair::alternatives`].
     twin: Option<Box<Hasher>>,
 }
 
@@ -100,7 +100,8 @@ impl Hasher {
         self
     }
 
-    /// Adds a record. `kept`: it is visible at the requested revision. `remains`: the last compaction keeps it.
+    /// Hashes a record if it counts. `kept` returns whether the record is visible at the requested revision, and
+    /// `remains` whether the last compaction keeps it. Both are lazy, because they may look up the index.
     #[inline]
     pub(crate) fn add(
         &mut self,

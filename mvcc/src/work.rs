@@ -45,7 +45,7 @@ pub(crate) fn record_steps(len: u32) -> usize {
     RECORD_STEPS + copy_steps(len as usize)
 }
 
-/// The account of one read.
+/// The remaining budget of one read, and the function that it calls between batches.
 pub(crate) struct Work<'a> {
     /// Steps left; 0 once the budget is spent.
     left: Cell<usize>,

@@ -62,7 +62,7 @@ impl<'a> Intervals<'a> {
         found.map(|(start, end)| (*start, *end))
     }
 
-    /// Whether `key` lies in any.
+    /// Whether any interval contains `key`.
     pub(crate) fn contains(&self, key: &[u8]) -> bool {
         let candidate = self.0.range::<[u8], _>((Bound::Unbounded, Bound::Included(key))).next_back();
         candidate.is_some_and(|(_, end)| end.is_after(key))
@@ -80,7 +80,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn holds_what_any_of_its_intervals_holds(
+        fn contains_the_union_of_its_intervals(
             intervals in prop::collection::vec((key(), key(), any::<bool>()), 0..12),
             probes in prop::collection::vec(key(), 20),
         ) {

@@ -121,8 +121,8 @@ pub fn is_read_only(request: &TxnRequest) -> bool {
     request.success.iter().chain(&request.failure).all(is_range)
 }
 
-/// Whether the transaction consists only of serializable ranges, and so needs no consensus. Unlike in etcd, one without
-/// operations is not: nothing in it asks for a stale answer to its comparisons.
+/// Whether the transaction consists only of serializable ranges, and so needs no consensus. Unlike in etcd, a
+/// transaction without operations is linearizable, because the client has not asked for stale comparisons.
 pub fn is_serializable(request: &TxnRequest) -> bool {
     let serializable = |operation: &RequestOp| matches!(&operation.request, Some(Request::RequestRange(range)) if range.serializable);
     let mut operations = request.success.iter().chain(&request.failure).peekable();
@@ -142,8 +142,8 @@ fn operations(request: &TxnRequest, max: usize) -> Result {
     })
 }
 
-/// The end of a deletion. Here etcd takes the open end `\0` literally, so such a deletion conflicts with no put.
-/// Clients may rely on that.
+/// The end of a deletion's range, for the conflict check. etcd's check takes the open end `\0` literally, so such a
+/// deletion conflicts with no put. Clients may rely on that.
 fn end(delete: &DeleteRangeRequest) -> End<'_> {
     if delete.range_end.is_empty() { End::After(&delete.key) } else { End::Before(&delete.range_end) }
 }

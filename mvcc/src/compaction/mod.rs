@@ -7,7 +7,7 @@
 //!
 //! That scan reads the whole store, only for the sake of the hash. [Without the hash](Compaction::skip_hash), and always on a remote
 //! engine, the index names the superseded records instead. They are collected in groups of whole keys, and each group is deleted
-//! in revision order. That is the engine's order, and it makes a crash harmless: a tombstone goes only after all that it hides.
+//! in revision order. That is the engine's order, and it makes a crash harmless: a tombstone is deleted after its key's older puts.
 
 pub(crate) mod marks;
 
@@ -29,9 +29,10 @@ use std::{
 
 /// Records deleted per step, and keys pruned per hold of the index lock.
 const STEP_RECORDS: usize = 32;
-/// Looking at so many keys of the index counts as processing one record.
+/// The number of index keys whose visit counts as one record against a batch's limit.
 const KEYS_PER_RECORD: usize = 16;
-/// Deletions that are sorted together, in 6 MiB. Those of one key always are.
+/// The number of deletions that are sorted as one group, which takes 6 MiB. A key's deletions are never split between
+/// groups.
 const GROUP_RECORDS: usize = 1 << 18;
 
 /// The result of one compaction batch.
@@ -56,11 +57,13 @@ pub struct Compaction {
     hasher: Option<Hasher>,
     scan: Scan,
     has_begun: bool,
+    /// Whether superseded records are found through the index, instead of by a scan of the engine.
     walks_index: bool,
     /// Where the walk through the index continues; `None` at its end.
     next_key: Option<Vec<u8>>,
-    /// Records that the walk has taken out of the index: the group that is growing, and the one being deleted, newest first.
+    /// Versions that the walk has pruned from the index, and that will form the next group of deletions.
     collected: Vec<Entry>,
+    /// The group whose records are being deleted, newest first.
     sorted: Vec<Entry>,
     removed: u64,
     done: bool,
@@ -117,8 +120,8 @@ impl Compaction {
         self.revision
     }
 
-    /// Makes it read only the records that it removes, instead of all. It then adds nothing to [`Store::compaction_hashes`].
-    /// Has no effect once it has begun.
+    /// Makes the compaction find superseded records in the index, instead of reading all records. The compaction then
+    /// adds nothing to [`Store::compaction_hashes`]. Has no effect once the compaction has begun.
     pub fn skip_hash(&mut self) {
         self.walks_index |= !self.has_begun;
     }
@@ -171,17 +174,18 @@ impl Compaction {
     fn begin(&mut self) -> Result<()> {
         let mut drift = self.shared.drift.lock();
         drift.pruned_to = drift.pruned_to.max(self.revision);
-        // A scan cannot find those.
+        // An index from the cache may list records that are already deleted. A scan would never prune those versions.
         self.walks_index |= drift.names_removed_records;
         drop(drift);
         let follows_unfinished = self.shared.has_unindexed_records.swap(true, Ordering::Relaxed);
         if self.shared.buffer.engine().remote().is_some() {
-            // Other members may still need a record that its deletion would replace in the buffer. This also
-            // separates the deletions from those of the previous compaction.
+            // Commits first: in the buffer, a deletion would replace an uncommitted record that other members may still
+            // need. The commit also separates this compaction's deletions from those of the previous one.
             self.shared.buffer.commit(Durability::Buffered)?;
             self.walks_index = true;
         } else if follows_unfinished {
-            // Only a scan finds what that one has left. A leftover put would revive its key once the key's tombstone is gone.
+            // The unfinished compaction may have pruned versions from the index without deleting their records, which
+            // only a scan can find. A leftover put would revive its key once the key's tombstone is gone.
             self.walks_index = false;
         }
         self.has_begun = true;

@@ -28,7 +28,7 @@ const DURABLE_DIVISOR: u32 = 4;
 enum Step {
     Request(Op),
     Preload(Preload),
-    /// Lets the oldest compaction process so many records.
+    /// Runs one batch of the oldest compaction, with this limit of records.
     Work(usize),
     Commit,
     Crash,
@@ -130,7 +130,7 @@ fn run(open: &dyn Fn() -> Check<Arc<dyn Engine>>, steps: &[Step]) -> Check {
 struct Stored {
     model: Model,
     events: Vec<EventBatch>,
-    /// By compacted and hashed revision: whatever else happens, they stay the same.
+    /// The hashes seen so far, by compacted and hashed revision. The hash of such a pair must never change.
     hashes: BTreeMap<(i64, i64), u32>,
 }
 
@@ -157,7 +157,7 @@ struct Test {
     attached: Attached,
     compactions: VecDeque<Compaction>,
     now: Stored,
-    /// As of the last commit.
+    /// The expected state as of the last commit.
     committed: Model,
 }
 
@@ -279,7 +279,7 @@ impl Test {
             );
         };
         same("the revision", current, model.revision())?;
-        // Those remembered from compactions may differ from the others where nothing was left to keep.
+        // A hash that a compaction cached may differ from a computed one, if no key was live at its revision.
         if hash.compact_revision != model.compacted() {
             return Ok(());
         }

@@ -55,7 +55,7 @@ impl TryFrom<Error> for Refusal {
 /// Response headers hold only the revision.
 #[derive(Clone, Debug)]
 pub struct Model {
-    /// By revision.
+    /// The content of the store at each revision.
     contents: Vec<Content>,
     compacted: i64,
     leases: BTreeSet<LeaseId>,

@@ -23,7 +23,7 @@ pub enum Op {
 }
 
 impl Op {
-    /// The request for a store at `revision`. A read of revision 0 stays one.
+    /// The request for a store at `revision`. A read of revision 0, the current one, keeps that value.
     #[must_use]
     pub fn placed(&self, revision: i64) -> Op {
         let mut op = self.clone();
@@ -73,7 +73,7 @@ pub(super) fn distance() -> impl Strategy<Value = i64> {
     prop_oneof![6 => Just(0), 5 => -8..3i64]
 }
 
-/// Not a filter: long runs would exceed proptest's limit of rejections.
+/// Replaces an invalid transaction with an empty one. With a filter, long runs would exceed proptest's limit of rejections.
 fn valid(txn: TxnRequest) -> TxnRequest {
     if check::txn(&txn, 128).is_ok() { txn } else { TxnRequest::default() }
 }

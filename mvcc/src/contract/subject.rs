@@ -65,7 +65,7 @@ pub fn check_subject<S: Subject>(new: impl Fn() -> S) -> Result<(), Failure> {
 enum Step {
     Request(Op),
     Preload(Preload),
-    /// Random reads hardly ever repeat, so they alone would never hit a cache.
+    /// Repeats earlier reads. Random reads hardly ever repeat, so they alone would never hit a cache.
     ReadAgain,
 }
 
@@ -148,7 +148,7 @@ impl<S: Subject> Test<S> {
         same("the response", self.subject.txn(txn), self.model.txn(txn))
     }
 
-    /// A read that is no step of the report, so the mismatch names it.
+    /// Checks a read that is not among the reported steps, so a mismatch includes the request.
     fn read(&mut self, range: &RangeRequest) -> Result<(), Mismatch> {
         let what = format!("the response to {:?}", Brief(range));
         same(&what, self.subject.range(range), self.model.range(range))

@@ -60,7 +60,7 @@ impl Store {
     }
 
     /// As [`Store::events`], but finds the changes in the index, so that it reads only their records. `None` if the range
-    /// has too many keys or changes for that; a single key never has.
+    /// has too many keys or changes for one lookup, which never happens for a single key.
     ///
     /// # Errors
     /// As [`Store::events`].
@@ -149,6 +149,7 @@ impl Store {
     }
 }
 
+/// Collects the events of one call, up to its limits.
 struct Found<'a> {
     range: &'a KeyRange,
     limit: HistoryLimit,

@@ -12,7 +12,8 @@ use bytes::Bytes;
 use oxetcd_api::Event;
 use oxetcd_storage::Table;
 
-/// Reads previous records that were measured before. It holds back compactions until it is dropped.
+/// Measures and reads the records that events have replaced. The reader holds back compactions until it is dropped, so
+/// the measured lengths stay valid.
 #[doc(hidden)]
 pub struct PreviousReader {
     store: Store,

@@ -24,7 +24,7 @@ pub(crate) struct KeyVersion {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct At {
     pub(crate) main: i64,
-    /// If set, only so many changes of `main` are visible.
+    /// The number of leading changes of `main` that are visible; `None` for all.
     pub(crate) changes: Option<u32>,
 }
 
@@ -87,7 +87,7 @@ impl KeyVersion {
 pub(crate) enum History {
     /// A single live version.
     One(One),
-    /// Anything else.
+    /// Several versions, a lone tombstone, or a version whose numbers do not fit into [`One`].
     Many(Box<Log>),
 }
 
@@ -100,7 +100,7 @@ impl History {
         }
     }
 
-    /// The version that a reader sees.
+    /// The version that a reader at `at` sees; `None` if the key does not exist then.
     #[inline]
     pub(crate) fn at(&self, at: impl Into<At>) -> Option<KeyVersion> {
         let at = at.into();
@@ -114,7 +114,7 @@ impl History {
         }
     }
 
-    /// The version after all changes.
+    /// The current version; `None` if the key is deleted.
     pub(crate) fn newest(&self) -> Option<KeyVersion> {
         self.at(i64::MAX)
     }
@@ -127,7 +127,8 @@ impl History {
         }
     }
 
-    /// Adds a put, and returns the fields of its record. `record` gets its `create_revision` and `version`.
+    /// Adds a put, and returns the new version. `record` is called with the put's `create_revision` and `version`, on
+    /// which the record's length depends.
     pub(crate) fn put(
         &mut self,
         main: i64,
@@ -252,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn takes_no_more_room_than_promised() {
+    fn history_and_entry_take_24_bytes() {
         assert_eq!(size_of::<History>(), 24);
         assert_eq!(size_of::<Entry>(), 24);
     }
@@ -270,7 +271,7 @@ mod tests {
     }
 
     #[test]
-    fn compaction_keeps_what_its_revision_sees() {
+    fn compaction_keeps_the_version_visible_at_its_revision() {
         let kept: Vec<_> = (1..10).map(|main| sample().kept(main).map(|entry| entry.main)).collect();
         assert_eq!(kept, [None, Some(2), Some(2), Some(4), Some(4), Some(6), None, Some(8), Some(8)]);
         for main in 1..10 {
@@ -293,7 +294,7 @@ mod tests {
     }
 
     #[test]
-    fn numbers_too_large_for_the_small_form_are_kept_whole() {
+    fn versions_above_u32_max_are_not_truncated() {
         let version = i64::from(u32::MAX) + 5;
         let mut history =
             History::new(3, Entry { main: 9, version, sub: u32::MAX, record: RecordInfo::new(9, true) });

@@ -5,7 +5,7 @@
 
 use std::{borrow::Borrow, cmp::Ordering};
 
-/// Longest key kept inline; makes the whole 24 bytes, as much as a boxed slice with its tag.
+/// The longest key that is stored inline. A `Key` then takes 24 bytes, as a boxed slice with its tag does anyway.
 const INLINE_LEN_MAX: usize = 22;
 
 /// Owned bytes, ordered as bytes.
@@ -13,7 +13,7 @@ const INLINE_LEN_MAX: usize = 22;
 pub(crate) enum Key {
     /// `len` bytes, inline.
     Inline { len: u8, bytes: [u8; INLINE_LEN_MAX] },
-    /// Longer ones.
+    /// A key longer than [`INLINE_LEN_MAX`].
     Heap(Box<[u8]>),
 }
 

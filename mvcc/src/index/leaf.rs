@@ -13,14 +13,14 @@ use std::sync::OnceLock;
 
 /// Keys of a full leaf.
 pub(crate) const LEAF_KEYS: usize = 128;
-/// A leaf with more bytes of keys than this is full too: an insert moves half of them.
+/// A leaf is also full when its suffixes exceed this size. That bounds the bytes that an insert has to shift.
 const LEAF_BYTES: usize = 64 << 10;
 /// Capacity grows by this many keys: doubling would leave a third of the index empty.
 const GROWTH_KEYS: usize = 16;
 /// A search first finds a block of this many keys.
 const BLOCK_KEYS: usize = 16;
 
-/// A key in two parts.
+/// A borrowed key: the prefix that its leaf shares, and its own suffix.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct KeyRef<'a> {
     pub(crate) prefix: &'a [u8],
@@ -53,7 +53,7 @@ pub(crate) struct Leaf {
     ends: Vec<u32>,
     suffixes: Vec<u8>,
     histories: Vec<History>,
-    /// Upper bound of the revisions of its changes.
+    /// An upper bound of the revisions of all changes in this leaf.
     newest: i64,
     live: u32,
     /// Computed on demand, and dropped when a live key changes.
@@ -99,7 +99,7 @@ impl Leaf {
         self.live
     }
 
-    /// As of this revision and later, [`Leaf::live`] keys are live.
+    /// An upper bound of the revision of the leaf's last change. [`Leaf::live`] is exact for readers at or above it.
     pub(crate) fn newest(&self) -> i64 {
         self.newest
     }
@@ -135,7 +135,8 @@ impl Leaf {
             return Err(if *key < *self.prefix { 0 } else { self.len() });
         };
         let head = head(suffix);
-        // Unlike those of a binary search, these loads do not depend on each other, so their cache misses overlap.
+        // Searches linearly, first for the block and then within it. Unlike in a binary search, the loads do not depend
+        // on each other, so their cache misses overlap.
         let start = BLOCK_KEYS
             * self.heads.chunks_exact(BLOCK_KEYS).filter(|block| block[BLOCK_KEYS - 1] < head).count();
         let first =

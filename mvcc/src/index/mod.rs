@@ -3,6 +3,9 @@
 //! One tree under one lock, which is held only briefly: by a writer for one key, and by a range reader ([`Walk`]) for
 //! one batch of keys, after which it resumes by key. Changes between batches do not affect the reader: it ignores newer
 //! versions, and those that it needs are not compacted while its revision is pinned.
+//!
+//! The `tree` is made of leaves. A `leaf` holds neighbouring keys, each with its `history`. A history of several versions
+//! keeps them in a `version_log`.
 
 pub(crate) mod history;
 mod key;
@@ -29,7 +32,7 @@ use std::{
     sync::atomic::{AtomicI64, Ordering},
 };
 
-/// Leaves without live keys that a deletion passes under one hold of the lock.
+/// The most leaves without live keys that a deletion skips under one hold of the lock.
 const SKIPPED_LEAVES: usize = 64;
 
 /// All keys that are live or have versions that are not compacted away.
@@ -44,7 +47,7 @@ pub(crate) struct Index {
 pub(crate) struct Put {
     /// The fields of the new record.
     pub(crate) key_version: KeyVersion,
-    /// Record of the old version if that had a lease.
+    /// The revision of the replaced version, if that version had a lease.
     pub(crate) leased_before: Option<Revision>,
 }
 
@@ -150,7 +153,7 @@ impl Index {
             found += 1;
         }
         self.live.fetch_sub(i64::from(deleted), Ordering::Relaxed);
-        // If the first key is not in its leaf, it is in none.
+        // Always consumes the first key: if its leaf lacks it, the key does not exist.
         &keys[found.max(1)..]
     }
 
@@ -159,7 +162,7 @@ impl Index {
         self.find(key, &|history| history.kept(main))
     }
 
-    /// What `of` finds in the history of `key`.
+    /// Returns the entry that `of` selects from the history of `key`.
     pub(crate) fn find(&self, key: &[u8], of: &dyn Fn(&History) -> Option<Entry>) -> Option<Entry> {
         of(self.tree.read().get(key)?)
     }
@@ -195,7 +198,7 @@ impl Index {
         true
     }
 
-    /// Whether `of` finds anything in the history of any key that was changed up to `main`.
+    /// Whether `of` selects an entry from the history of any key.
     pub(crate) fn any(&self, main: i64, of: &dyn Fn(&History) -> Option<Entry>) -> bool {
         let mut found = false;
         let mut walk = Walk::new(self, Span { start: b"", end: None }, main, false);

@@ -1,4 +1,4 @@
-//! Aggregates over the live keys of a leaf, by which a walk can pass over it.
+//! The minimum and maximum of each field over a leaf's live keys. They let a comparison skip the whole leaf.
 
 use super::history::KeyVersion;
 
@@ -10,7 +10,7 @@ pub(crate) struct Summary {
 }
 
 impl Summary {
-    /// `None` if there is no version.
+    /// Summarizes `versions`; `None` if there are none.
     pub(crate) fn of(versions: impl Iterator<Item = KeyVersion>) -> Option<Self> {
         versions.map(|one| Summary { min: one, max: one }).reduce(Summary::merge)
     }

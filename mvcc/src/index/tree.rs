@@ -6,9 +6,9 @@
 use super::{history::History, key::Key, leaf::Leaf};
 use std::{collections::BTreeMap, ops::Bound};
 
-/// A leaf with at most this many keys is merged with a neighbour ...
+/// A leaf that shrinks to this many keys is merged with a neighbour, if one is small enough.
 const SMALL_KEYS: usize = 16;
-/// ... that has at most this many.
+/// The most keys that a neighbour may have to be merged with a small leaf.
 const JOIN_KEYS: usize = 64;
 /// Keys per leaf of a bulk-loaded tree.
 const BUILD_KEYS: usize = 112;
@@ -170,7 +170,7 @@ mod tests {
         #![proptest_config(ProptestConfig { cases: 64, failure_persistence: None, ..ProptestConfig::default() })]
 
         #[test]
-        fn is_an_ordered_map(
+        fn random_inserts_and_removals_match_a_btree_map(
             steps in prop::collection::vec((key(), 0..3u8), 0..900),
             probes in prop::collection::vec(key(), 20),
             removals in prop::collection::vec(any::<prop::sample::Index>(), 700),
@@ -209,7 +209,7 @@ mod tests {
     }
 
     #[test]
-    fn long_keys_get_short_leaves() {
+    fn leaves_with_long_keys_split_early() {
         let (mut tree, mut model) = (Tree::default(), BTreeMap::new());
         for number in (0..300).map(|at| at * 7 % 300) {
             let key = format!("{number:03}{}", "k".repeat(10_000)).into_bytes();

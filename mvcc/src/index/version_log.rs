@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn lifetimes_follow_from_versions() {
+    fn create_revisions_are_derived_from_versions() {
         let mut log = Log::new(2, put(2, 1));
         for entry in [put(3, 2), put(4, 0), put(5, 1), put(6, 2), put(7, 3)] {
             log.push(entry);

@@ -16,7 +16,7 @@ use std::ops::{ControlFlow, Range};
 
 /// Approximate number of keys that a reader visits per hold of the lock.
 pub(crate) const WALK_KEYS: usize = LEAF_KEYS;
-/// Reaching a leaf costs as much as visiting so many keys.
+/// The cost of reaching a leaf, in steps. Visiting one key is one step.
 const LEAF_STEPS: usize = 4;
 /// Steps of a count under one hold of the lock.
 const COUNT_STEPS: usize = 1024;
@@ -46,7 +46,8 @@ impl<'a> Walk<'a> {
         Walk { modified_from: revision, ..self }
     }
 
-    /// Offers `skips` the summaries of leaves that are wholly inside the range. It leaves out their keys by returning `true`.
+    /// Lets the walk skip leaves for whose summary `skips` returns `true`. Only a leaf that is wholly inside the range,
+    /// and unchanged since the walk's revision, can be skipped.
     pub(crate) fn skipping(self, skips: &'a dyn Fn(&Summary) -> bool) -> Self {
         Walk { skips: Some(skips), ..self }
     }

@@ -1,4 +1,4 @@
-//! Compares an index that came from a cache with the records, which a start has then not read.
+//! Compares an index that was loaded from a cache with the stored records, which the start did not read.
 //!
 //! Both sides add up a hash of each version. So the records can come in the file's order, and the index is free to change meanwhile.
 
@@ -62,7 +62,7 @@ impl IndexCheck {
     /// # Errors
     /// [`Error::Corrupt`] if it is invalid.
     pub fn add(&mut self, rev_key: &[u8], record: &[u8]) -> Result<()> {
-        // A full scan begins there too.
+        // Ignores keys below revision 1, as a start without the cache does.
         if rev_key >= &Revision::new(1, 0).to_bytes()[..]
             && let Parsed::Version(version) = parse(rev_key, record, record.len())?
             && self.superseded.binary_search(&version.entry.revision()).is_err()
@@ -72,7 +72,7 @@ impl IndexCheck {
         Ok(())
     }
 
-    /// Call it after the last record.
+    /// Compares the two sums. Call it after the last record has been added.
     ///
     /// # Errors
     /// [`Error::Corrupt`] if the records are not those of the index.

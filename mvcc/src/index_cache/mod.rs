@@ -19,9 +19,10 @@ pub use open::CachedIndex;
 /// What a cache describes at the end of a segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Coverage {
-    /// It has all versions up to this revision.
+    /// The cache has all versions up to this revision.
     pub revision: i64,
-    /// The last finished compaction when its first segment was written. It still has what later ones removed.
+    /// The last compaction that had finished when the first segment was written. The cache still lists the versions
+    /// that later compactions removed.
     pub compacted: i64,
     /// The revision of the bump marker.
     pub bump: Option<i64>,

@@ -45,7 +45,8 @@ impl CachedIndex {
         }
         let interrupted = (scheduled > finished).then_some(scheduled);
         let check = IndexCheck::new(&contents.index, interrupted);
-        // A watch may begin at the compacted revision, and would look for all of its records.
+        // Refuses the cache if the index may list a removed record of the compacted revision: a watch may begin at that
+        // revision, and would look for all of its records.
         if !contents.is_complete || check.may_lack_record_of(scheduled) {
             return Ok(None);
         }

@@ -24,8 +24,9 @@ impl Store {
     /// Passes the blocks of the segment that follows `previous`, or of a first one, to `emit`. Returns `None` if a compaction
     /// forbids that segment; blocks that were emitted are void then.
     ///
-    /// `lease_of` saves reading records. It may know of later writes: [`Store::commit_cache_token`] makes those durable, and their
-    /// records then replace the cached version.
+    /// `lease_of` returns a key's current lease, which saves reading its record. The lease may stem from a write after
+    /// the segment's revision. That is harmless: [`Store::commit_cache_token`] makes the write durable, and its record
+    /// then supersedes the cached version.
     ///
     /// # Errors
     /// Those of `emit` and of the engine.
@@ -53,7 +54,7 @@ impl Store {
         let mut block = Block::default();
         let mut next = Some(Vec::new());
         while let Some(from) = next {
-            // Copied, because leases and `emit` must not be called under the index's lock.
+            // Copies the versions out, because `lease_of` and `emit` must not be called under the index's lock.
             let mut changed = Vec::new();
             next = self.shared.index.histories(&from, |key, history| {
                 let versions: Vec<_> = history
@@ -89,7 +90,8 @@ impl Store {
         fetch::one(self.buffer(), entry.revision(), |record| Ok(record::fields(record)?.lease))
     }
 
-    /// Makes all that a cache covers durable, and then stores its token in the engine. Returns whether it did.
+    /// Makes the records that a cache covers durable, and then stores the cache's token in the engine. Returns `false`
+    /// if the engine keeps no token, or if the bump marker has changed since `coverage` was taken.
     ///
     /// # Errors
     /// [`Error::Storage`].

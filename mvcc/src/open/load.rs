@@ -34,7 +34,7 @@ struct Loaded {
     entry: Entry,
 }
 
-/// What the records hold.
+/// The result of loading: the index, and the other state that is derived from the records.
 pub(crate) struct Contents {
     pub(crate) index: Index,
     /// Whether every record is in the index. A tombstone of a key that was already deleted is not.
@@ -55,7 +55,7 @@ pub(crate) struct Version<'a> {
     pub(crate) lease: LeaseId,
 }
 
-/// What a record of the key table is.
+/// A parsed record of the key table.
 pub(crate) enum Parsed<'a> {
     Version(Version<'a>),
     /// A bump marker at this revision.
@@ -65,7 +65,7 @@ pub(crate) enum Parsed<'a> {
 /// Valid revisions and versions, with a margin against overflow.
 pub(crate) const SANE: std::ops::Range<i64> = 1..i64::MAX / 2;
 
-/// `record` may lack its value; `len` is its length with it.
+/// Parses and validates a record. A remote engine omits the value from `record`, so `len` gives the full length.
 pub(crate) fn parse<'a>(rev_key: &[u8], record: &'a [u8], len: usize) -> Result<Parsed<'a>> {
     let damaged = || Error::Corrupt(format!("{rev_key:02x?} holds an invalid record"));
     let (revision, tombstone) = Revision::from_bytes(rev_key).ok_or_else(damaged)?;
@@ -88,13 +88,13 @@ pub(crate) fn parse<'a>(rev_key: &[u8], record: &'a [u8], len: usize) -> Result<
     }))
 }
 
-/// Builds an index from versions. Those of one key must come oldest first.
+/// Builds an index from versions. The versions of each key must be added oldest first.
 #[derive(Default)]
 pub(crate) struct Loader {
     tree: Tree,
     arena: Vec<u8>,
     group: Vec<Loaded>,
-    /// The revision up to which it has all versions.
+    /// The revision up to which all versions have been added.
     pub(crate) newest: i64,
     pub(crate) bump: Option<i64>,
     /// The number of versions added.
@@ -105,7 +105,8 @@ pub(crate) struct Loader {
 }
 
 impl Loader {
-    /// Adds the records after `newest`; from a remote engine, the metadata of all.
+    /// Loads the stored records after revision `newest`, and returns the finished index. From a remote engine it loads
+    /// all records, without their values.
     pub(crate) fn finish(mut self, buffer: &Buffer) -> Result<Contents> {
         let first = Revision::new(self.newest + 1, 0).to_bytes();
         let mut outcome = Ok(());

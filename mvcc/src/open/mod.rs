@@ -55,7 +55,8 @@ impl Store {
     }
 }
 
-/// Reports the live keys that have a lease to `leased`. `leases` has that of every record, in order.
+/// Reports each live key that has a lease to `leased`. `leases` lists the lease of each leased record, sorted by
+/// revision.
 fn attachments(shared: &Shared, leases: &[(Revision, LeaseId)], leased: &mut dyn FnMut(&[u8], LeaseId)) {
     let mut walk = Walk::new(&shared.index, Span { start: b"", end: None }, i64::MAX, false);
     while walk.next(crate::index::WALK_KEYS, |key, key_version| {

@@ -71,7 +71,8 @@ impl Cursor {
         Span { start: &self.start, end: self.end.as_deref() }
     }
 
-    /// Offers keys to `take`, under the index's lock, and stops before the first one that it refuses.
+    /// Passes the next keys to `take`, under the index's lock. When `take` returns `false`, the cursor stays at that
+    /// key.
     pub(crate) fn advance(
         &mut self,
         index: &Index,
@@ -103,7 +104,7 @@ impl Cursor {
         }
     }
 
-    /// Adds the next records to `part`, until that is full.
+    /// Adds the next records to `part` until the part is full.
     pub(crate) fn fill(&mut self, index: &Index, part: &mut Part, work: &Work<'_>) {
         let keys_only = self.keys_only;
         self.advance(index, work, |key, key_version| {

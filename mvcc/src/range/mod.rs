@@ -103,7 +103,7 @@ pub(crate) enum Selection {
         locations: std::vec::IntoIter<Location>,
         more: bool,
     },
-    /// Selecting them has encoded them.
+    /// Records that the sort has already encoded, or none for a count.
     Encoded {
         kvs: EncodedKvs,
         more: bool,
@@ -132,7 +132,7 @@ impl Selection {
         })
     }
 
-    /// As [`Cursor::measure`]. Records that are encoded already count as one.
+    /// As [`Cursor::measure`]. Records that are already encoded are reported as one total length.
     pub(crate) fn measure(&self, shared: &Shared, work: &Work<'_>, mut add: impl FnMut(usize)) -> bool {
         match self {
             Selection::InKeyOrder(cursor) => cursor.measure(&shared.index, work, add),
@@ -167,7 +167,7 @@ impl Selection {
         match self {
             Selection::InKeyOrder(cursor) => cursor.fill(&shared.index, &mut part, work),
             Selection::Sorted { locations, .. } => {
-                // It advances only after the read, so that a failed one can be repeated.
+                // Advances `locations` only after the read has succeeded, so that a failed read can be repeated.
                 part.fill(&mut locations.as_slice().iter().copied(), work);
                 let kvs = part.read(&shared.buffer, work)?;
                 locations.by_ref().take(kvs.len()).for_each(drop);

@@ -21,12 +21,12 @@ impl Filters {
         }
     }
 
-    /// Whether there is any.
+    /// Whether any bound is set.
     pub(crate) fn any(&self) -> bool {
         self.modified != (0, 0) || self.created != (0, 0)
     }
 
-    /// No key that was last modified before this revision passes.
+    /// The lowest `mod_revision` that can pass the filters. A walk may skip leaves that are older.
     pub(crate) fn modified_from(&self) -> i64 {
         self.modified.0.max(self.created.0)
     }

@@ -5,7 +5,7 @@ use crate::{EncodedKvs, Error, PageEnd, Pin, Result, Store, index::history::At, 
 use oxetcd_api::etcdserverpb::RangeRequest;
 use std::sync::Arc;
 
-/// A smaller limit for a part is raised to this.
+/// The lower bound of a part's size limit.
 const MIN_PART_BYTES: usize = 64 << 10;
 
 /// The response to a range request. It pins its revision, and so holds back compactions until it is dropped.
@@ -31,7 +31,7 @@ impl Store {
         self.open_in(&view, &Arc::new(pin), request)
     }
 
-    /// `pin` holds the view's revision.
+    /// Opens a range within `view`, whose revision `pin` holds. A request for an older revision gets its own pin.
     pub(crate) fn open_in(
         &self,
         view: &View<'_>,
@@ -47,7 +47,7 @@ impl Store {
         self.open_at(pin, request, at, current, work)
     }
 
-    /// `pin` holds `at`; `current` is the revision for the header.
+    /// Selects and measures a range at `at`, which `pin` keeps readable. `current` is the revision for the header.
     pub(crate) fn open_at(
         &self,
         pin: Arc<Pin>,
@@ -79,7 +79,8 @@ impl RangeReader {
         self.remaining_len
     }
 
-    /// The memory that it holds for them, in bytes: the records themselves, or their order.
+    /// The memory that the reader holds for unread records, in bytes: the records themselves, or their sorted
+    /// locations.
     pub fn buffered_len(&self) -> usize {
         match &self.selection {
             Selection::InKeyOrder(_) => 0,

@@ -55,7 +55,7 @@ pub struct RangeStream {
 /// A sorted result.
 #[derive(Clone)]
 struct Sorted {
-    /// The pages that have been read.
+    /// The pages that have been read from the engine but not yet returned.
     pieces: VecDeque<EncodedKvs>,
     unread: Selection,
     end: PageEnd,
@@ -93,7 +93,8 @@ impl Store {
 }
 
 impl RangeStream {
-    /// Ends each page in key order with the record that reaches `page_bytes`, from 1 to 16 MiB.
+    /// Limits the pages of an unsorted stream: a page ends with the record that reaches `page_bytes`, which is clamped
+    /// to between 1 and 16 MiB.
     #[must_use]
     pub fn with_page_bytes(self, page_bytes: usize) -> Self {
         RangeStream { page_bytes, ..self }
@@ -133,7 +134,7 @@ impl RangeStream {
     /// As [`next_page`](Self::next_page).
     pub fn try_next_page(&mut self, keys_max: usize, budget: Budget) -> Result<Option<Option<RangePage>>> {
         if let Some(sorted) = &self.sorted {
-            // An attempt would have to copy the order, so the cost is counted beforehand.
+            // Computes the page's cost before reading it. Trying on a clone, as below, would copy all sorted locations.
             let count = |work: &Work<'_>| {
                 if let (true, Selection::Sorted { locations, .. }) =
                     (sorted.pieces.is_empty(), &sorted.unread)
@@ -226,7 +227,7 @@ impl RangeStream {
         PageEnd { revision: self.revision, count, more }
     }
 
-    /// The revision must be pinned.
+    /// Sorts the whole range. The stream's revision must be pinned.
     fn sort(&self, work: &Work<'_>) -> Result<Sorted> {
         let unread = Selection::new(&self.store.shared, &self.request, self.at.into(), work)?;
         let more = unread.measure(&self.store.shared, work, |_| {});

@@ -48,7 +48,7 @@ impl EncodedKvs {
         self.chunks
     }
 
-    /// `len` records in `chunks`.
+    /// Wraps `chunks`, which hold `len` records in total.
     pub(crate) fn from_chunks(chunks: Vec<Bytes>, len: usize) -> Self {
         EncodedKvs { chunks, len }
     }
@@ -188,7 +188,7 @@ mod tests {
     use prost::Message;
 
     #[test]
-    fn chunks_are_the_field_of_the_response() {
+    fn concatenated_chunks_decode_as_a_range_response() {
         let mut encoder = Encoder::default();
         let mut expected = Vec::new();
         for (n, size) in [0, 1, 200, 40_000, 3, 300_000, 16_000, 16_384, 70_000, 5].into_iter().enumerate() {
@@ -214,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn a_record_can_go_without_its_value() {
+    fn keys_only_encodings_omit_the_value() {
         let record = record::encode_put(Revision::new(9, 0), 2, 3, b"key", b"value", 4).stored;
         let mut encoder = Encoder::default();
         encoder.push_without_value(&record).expect("it is a record");

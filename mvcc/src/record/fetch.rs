@@ -59,7 +59,7 @@ pub(crate) fn one<T>(
     outcome.unwrap_or_else(|| Err(missing(revision)))
 }
 
-/// The index names a record that the engine does not have.
+/// The error for a record that the index lists but the engine lacks.
 pub(crate) fn missing(revision: Revision) -> Error {
     Error::Corrupt(format!("the record of revision {}.{} is missing", revision.main, revision.sub))
 }

@@ -15,7 +15,7 @@ use oxetcd_storage::Buffer;
 const FETCH_BYTES: usize = 1 << 20;
 /// More records than this are distributed over buckets before they are sorted.
 const SORT_RECORDS: usize = 4096;
-/// Few enough that the ends of all buckets stay in the CPU's cache.
+/// The base-2 logarithm of the number of buckets. The write positions of that many buckets stay in the CPU's cache.
 const BUCKET_BITS: u32 = 10;
 
 /// The revision and the length of a record.

@@ -3,6 +3,9 @@
 //! A record is an encoded `mvccpb.KeyValue`, byte for byte what etcd writes: fields in numerical order, zero values
 //! omitted. These bytes are hashed and sent to watchers unchanged, so they are encoded once, into a buffer that also
 //! holds the record's revision. Decoding borrows single fields and copies nothing.
+//!
+//! The submodules read records from the engine: `fetch` by revision, `scan` in revision order, and `gather` in any order.
+//! `part` decides how many are gathered at once, and `encoded` holds them as a response.
 
 pub(crate) mod encoded;
 pub(crate) mod fetch;
@@ -116,11 +119,11 @@ pub(crate) fn encode_tombstone(revision: Revision, key: KeyRef<'_>) -> Record {
     tombstones.finish().next().expect("one was pushed")
 }
 
-/// The records of deletions, in one buffer. Each stores its key alone.
+/// Encodes the tombstones of many deletions into one buffer. A stored tombstone has only the key field.
 #[derive(Default)]
 pub(crate) struct Tombstones {
     bytes: Vec<u8>,
-    /// Of each: where its `rev_key` ends, where its key lies, and where it ends.
+    /// For each tombstone, its offsets in `bytes`: the end of its `rev_key`, the range of its key, and its own end.
     marks: Vec<(usize, Range<usize>, usize)>,
 }
 
@@ -247,7 +250,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn writes_what_prost_writes_and_reads_it_back(
+        fn encoding_matches_prost_and_round_trips(
             key in proptest::collection::vec(any::<u8>(), 0..300),
             value in proptest::collection::vec(any::<u8>(), 0..300),
             numbers in proptest::array::uniform4(number()),
@@ -277,7 +280,7 @@ mod tests {
     }
 
     #[test]
-    fn a_tombstone_stores_its_key_alone() {
+    fn a_stored_tombstone_has_only_the_key() {
         let mut tombstones = Tombstones::default();
         tombstones.push(Revision::new(300, 1), KeyRef::from(&b"before"[..]));
         tombstones.push(Revision::new(300, 2), KeyRef::from(&b"k"[..]));

@@ -1,7 +1,8 @@
-//! The records of a response that are read together.
+//! A *part* is a batch of a response's records that is read in one pass over the engine.
 //!
-//! A small part stays in the CPU's cache and holds little memory. But scattered records share the engine's pages only if
-//! many are read together, so their parts grow: the shorter the records, the larger.
+//! A small part stays in the CPU's cache and holds little memory. But scattered records share the engine's pages only
+//! if many are read together. So a part of scattered records may grow, and the shorter the records, the larger the
+//! part.
 
 use super::{
     encoded::{Encoder, framed_len},
@@ -21,7 +22,8 @@ pub(crate) const SMALL_BYTES: usize = 1 << 20;
 pub(crate) const LARGE_BYTES: usize = 16 << 20;
 /// Bytes that selecting and sorting take for each record.
 const SORT_BYTES: usize = 64;
-/// A part reaches its limit if the engine has to seek once per so many bytes. With half as many seeks, it is half as large.
+/// The density of seeks, in bytes of records per seek, at which a part grows to its full size. With half as many seeks,
+/// the part is half as large.
 const BYTES_PER_SEEK: usize = 1 << 10;
 
 /// Collects records in response order: either stored ones, or ones made from the index.
@@ -61,7 +63,7 @@ impl Part {
         is_enough || self.bytes >= self.large_bytes || self.len >= records_max(self.large_bytes)
     }
 
-    /// The size that the seeks so far call for.
+    /// The part's target size, in proportion to the seeks per byte so far.
     fn wanted_bytes(&self) -> usize {
         self.large_bytes.saturating_mul(self.seeks) / (self.bytes / BYTES_PER_SEEK).max(1)
     }
@@ -75,7 +77,7 @@ impl Part {
         work.charge(work::record_steps(location.len));
     }
 
-    /// Adds stored records until it is full.
+    /// Adds stored records until the part is full.
     pub(crate) fn fill(&mut self, locations: &mut impl Iterator<Item = Location>, work: &Work<'_>) {
         while !self.is_full()
             && let Some(location) = locations.next()

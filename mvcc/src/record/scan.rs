@@ -32,7 +32,7 @@ pub(crate) struct Scan {
 }
 
 impl Scan {
-    /// From `first` up to all of `last_main`.
+    /// Starts a scan at `first`, which ends after the last change of revision `last_main`.
     pub(crate) fn new(first: Revision, last_main: i64) -> Self {
         Scan { next: first, last_main, window: FIRST_WINDOW }
     }

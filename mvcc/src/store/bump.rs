@@ -37,7 +37,7 @@ impl Store {
             && step.buffer().get(Table::Key, &rev_key)?.is_none()
             && self.shared.bump.set(revision).is_ok();
         if restores {
-            // A start from the index cache reads only newer records, and would miss this one.
+            // Invalidates the index cache: a start from the cache reads only newer records, and would miss the marker.
             if let Some(engine) = step.buffer().engine().resumable() {
                 let _token = self.shared.drift.lock();
                 engine.set_token(None)?;

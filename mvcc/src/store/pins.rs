@@ -102,7 +102,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn holds_back_compactions_above_it_only() {
+    fn a_pin_delays_only_compactions_above_its_revision() {
         let pins = Pins::new(-1);
         let (five, again) = (pins.pin(5), pins.pin(5));
         assert!(!pins.any_below(5) && pins.any_below(6));

@@ -12,7 +12,7 @@ use std::sync::{
     atomic::{AtomicBool, AtomicI64, AtomicU64, AtomicUsize, Ordering},
 };
 
-/// How the index may differ from the records. That decides whether it can be cached.
+/// The ways in which the index may differ from the stored records. They decide whether the index can be cached.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Drift {
     /// The revision of the newest compaction that may have begun.
@@ -29,9 +29,9 @@ pub(crate) struct Shared {
     pub(crate) index: Index,
     pub(crate) pins: Arc<Pins>,
     pub(crate) hashes: Hashes,
-    /// Whether a compaction has begun and not finished. It prunes the index ahead of its deletions.
+    /// Whether a compaction has begun and not finished. A compaction prunes the index before it deletes the records.
     pub(crate) has_unindexed_records: AtomicBool,
-    /// Also held while the engine's token changes.
+    /// How the index differs from the records. This lock also serializes changes of the engine's index cache token.
     pub(crate) drift: Mutex<Drift>,
     /// Revision of the newest bump marker.
     pub(crate) bump: OnceLock<i64>,
@@ -80,7 +80,7 @@ impl Shared {
     /// Pins the current revision.
     pub(crate) fn pin_current(&self) -> Pin {
         loop {
-            // If it is compacted before it is pinned, there is a newer one.
+            // Retries if a write and a compaction overtake the revision before it is pinned.
             if let Some(pin) = self.pins.pin(self.current()) {
                 return pin;
             }

@@ -1,4 +1,4 @@
-//! Conditions of a transaction.
+//! Evaluates the comparisons of a transaction.
 
 use crate::{
     Result,
@@ -22,7 +22,7 @@ use oxetcd_api::etcdserverpb::{
 };
 use std::{cell::Cell, cmp::Ordering, ops::ControlFlow};
 
-/// Records that a comparison over a range reads first.
+/// The size of the first batch of records that a comparison over a range reads.
 const FIRST_BATCH_RECORDS: usize = 16;
 
 /// Whether all comparisons hold at the view's revision, which must not be compacted during the call.
@@ -42,7 +42,7 @@ fn holds(view: &View<'_>, compare: &Compare) -> Result<bool> {
     let is_lease = compare.target == CompareTarget::Lease as i32;
     let (any, mut all, mut wanted) = (Cell::new(false), true, Vec::new());
     let needs_record = |key_version: &KeyVersion| is_value || is_lease && key_version.leased;
-    // If both bounds are on the same side of the operand, so are all keys.
+    // A leaf's summary can decide for all its keys: if the minimum and the maximum compare alike, so does every key.
     let holds_for_leaf = |Summary { min, max, .. }: &Summary| {
         any.set(true);
         let order = known(compare, min);
@@ -93,7 +93,8 @@ fn holds(view: &View<'_>, compare: &Compare) -> Result<bool> {
     Ok(all && stored_meet(view, compare, wanted)?)
 }
 
-/// The comparison holds for all keys that were last modified before this revision, and then for an empty range too.
+/// Returns a revision such that every key last modified before it satisfies `compare`, or 0 if none is known. The walk
+/// may skip those keys, even all of them, because such a comparison also holds for an empty range.
 fn holds_before(compare: &Compare) -> i64 {
     match (CompareTarget::try_from(compare.target), &compare.target_union) {
         (Ok(CompareTarget::Mod), Some(TargetUnion::ModRevision(revision)))

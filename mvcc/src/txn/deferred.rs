@@ -4,8 +4,8 @@
 //! errors. Its response then tells how many changes preceded each range, and the proposer reads the records as of that
 //! point, inside the transaction's revision. A pin keeps them until then.
 //!
-//! A deletion with many previous values loses `prev_kv` likewise. A count of its range, at the end of the branch, then requires the
-//! read permission in its place.
+//! A deletion with many previous values is likewise proposed without `prev_kv`. That option requires read permission,
+//! so a `count_only` read of the same range is appended to the branch to keep the permission check.
 
 use crate::{
     Budget, Error, Pin, RangeReader, Result, Store,
@@ -19,13 +19,13 @@ use oxetcd_api::etcdserverpb::{
 };
 use std::{ops::ControlFlow, sync::Arc};
 
-/// A transaction with more reads of single keys than this defers those too.
+/// Single-key reads are deferred if a transaction has more of them than this.
 const SINGLE_READS: usize = 4;
-/// So does one whose single keys have more bytes than this.
+/// Single-key reads are also deferred if their records total more bytes than this.
 const SINGLE_BYTES: usize = 64 << 10;
 /// The previous values of deleted ranges are deferred if they have more bytes than this.
 const PREVIOUS_BYTES: usize = 128 << 10;
-/// Or if measuring them takes more than this.
+/// The budget for measuring previous values. If the budget runs out, they are deferred.
 const MEASURING: Budget = Budget::of_records(500);
 
 /// The reads of a transaction, to be completed after it has been applied. Holds back compactions until it is dropped.
@@ -36,7 +36,7 @@ pub struct DeferredRanges {
     reads: Reads,
 }
 
-/// Of each operation in the two branches, what is deferred.
+/// The deferred read, if any, of each operation in a transaction's two branches.
 struct Reads {
     success: Vec<Read>,
     failure: Vec<Read>,
@@ -78,7 +78,8 @@ impl Store {
         Some(DeferredRanges { store: self.clone(), pin, reads: Reads::take(request, takes_previous) })
     }
 
-    /// `bytes` sums up the previous values of deleted ranges, in both branches.
+    /// Whether the range deletions of both branches would return over [`PREVIOUS_BYTES`] of previous values, or
+    /// measuring them spends the budget. `bytes` is the running total across nested transactions.
     fn returns_many_previous(&self, request: &TxnRequest, bytes: &mut usize, work: &Work<'_>) -> bool {
         request.success.iter().chain(&request.failure).any(|operation| match &operation.request {
             Some(Request::RequestDeleteRange(delete)) if returns_range(delete) => {
@@ -161,7 +162,7 @@ impl Reads {
 }
 
 impl DeferredRanges {
-    /// Reads from `store` instead, because it replaced the first one and applied the transaction.
+    /// Redirects the reads to `store`, which has replaced the original store and has applied the transaction.
     pub fn move_to(&mut self, store: &Store) {
         (self.store, self.pin) = (store.clone(), Arc::new(store.shared.pins.pin_oldest()));
     }
@@ -188,8 +189,8 @@ impl DeferredRanges {
         Ok(is_done)
     }
 
-    /// Opens the records instead of adding them. The result has an element for each operation of `response`, depth first, a nested
-    /// transaction before its own operations.
+    /// Returns readers for the deferred records, instead of adding the records to `response`. The result has an element
+    /// for each operation of `response`, depth first, a nested transaction before its own operations.
     ///
     /// # Errors
     /// As [`complete`](Self::complete).
@@ -220,7 +221,8 @@ impl DeferredRanges {
         })
     }
 
-    /// Passes each operation to `visitor`, with the read that it lacks. `changes` counts what the transaction has changed so far.
+    /// Passes each operation's response to `visitor`, with its deferred read if it has one. `changes` counts the keys
+    /// that the transaction has changed so far.
     fn visit(
         &self,
         reads: &Reads,
@@ -256,7 +258,8 @@ impl DeferredRanges {
         Ok(())
     }
 
-    /// A read at the request's revision, or else at that of `header`: after its first `changes`, or after all.
+    /// Determines the state that a deferred read sees. That is the request's revision, if it names one. Otherwise it is
+    /// the revision of `header`, after its first `changes` changes, or after all of them for `None`.
     fn due<'a>(
         &self,
         request: &'a RangeRequest,
@@ -282,6 +285,6 @@ impl DeferredRanges {
 struct Due<'a> {
     request: &'a RangeRequest,
     at: At,
-    /// That of its response's header.
+    /// The revision in the header of the read's response.
     revision: i64,
 }

@@ -1,6 +1,6 @@
 //! Fetches the records that a batch of requests or events will read from a remote engine, in one round trip.
 //!
-//! It is a prediction from the current index. A record that it misses is fetched when it is read.
+//! The records are predicted from the current index. A record that the prediction misses is fetched when it is read.
 
 use super::compare;
 use crate::{
@@ -22,7 +22,7 @@ use std::{collections::BTreeSet, ops::ControlFlow};
 
 /// The most records of one prefetch.
 const RECORDS_MAX: usize = 4096;
-/// The most batches of keys that it visits in one range.
+/// The most batches of keys that a prefetch visits in one range.
 const WALKS_MAX: usize = 32;
 
 /// The records that requests will read when they are applied; see [`Store::prefetch`].

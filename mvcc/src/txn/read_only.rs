@@ -53,8 +53,8 @@ impl Store {
         Ok(TxnResponse { header: header(view.current), succeeded, responses })
     }
 
-    /// Decides a transaction that only reads, and opens its ranges as [`Store::open_range`] does. Operations that write
-    /// are left out.
+    /// Evaluates the comparisons of a read-only transaction, and opens the ranges of the chosen branch as
+    /// [`Store::open_range`] does. Operations that write are left out.
     ///
     /// # Errors
     /// As [`Store::read_txn`].

@@ -132,12 +132,14 @@ impl<'a> WriteTxn<'a> {
         })
     }
 
-    /// Records what `batch` deletes from the index, for as long as it returns `true`. It gets the next revision.
+    /// Calls `batch` until it returns `false`. Each call deletes some keys from the index, numbered from the revision
+    /// and sub-revision that it is given. Writes their tombstones, detaches their leases, and returns their number.
     fn delete_batches(
         &mut self,
         mut batch: impl FnMut(i64, u32, &mut VisitDeleted<'_>) -> bool,
     ) -> Result<i64> {
-        // `leased` gets the records whose lease only they can tell.
+        // `leased` collects the deleted versions whose lease the `LeaseBinding` cannot name. Their records are read at
+        // the end.
         let (before, mut versions, mut leased) = (self.events.len(), Vec::new(), Vec::new());
         let mut has_more = true;
         while has_more {

@@ -1,8 +1,9 @@
 //! Sorts records by value without keeping the values.
 //!
-//! A pass reads a group of records, and notes for each where it departs from a pivot and how it goes on. That orders all but those
-//! with equal notes, which form the next groups. Random values and equal ones take one pass. In the worst case a pass
-//! only splits its group at the pivot, as quicksort does.
+//! A pass reads a group of records and compares each value with a pivot. It keeps only the value's [`Place`]: the
+//! length of the prefix shared with the pivot, and the next few bytes. Sorting by place orders all records except ties,
+//! which form the next groups. Random values and equal values take one pass. In the worst case a pass only splits its
+//! group at the pivot, as quicksort does.
 
 use crate::{
     Result,
@@ -101,9 +102,10 @@ pub(crate) fn sort(
     Ok(items.iter().take(limit).map(|item| item.location).collect())
 }
 
-/// One pass over a group, which is not empty.
+/// Picks a pivot from `group`, which must not be empty, and reads every record of the group to set its place.
 fn place_all(shared: &Shared, group: &mut [Item], work: &Work<'_>) -> Result<()> {
-    // With the first as the pivot, values that extend one another would take a pass each.
+    // The pivot is pseudo-random. With the first record as the pivot, values that are prefixes of one another would
+    // take a pass each.
     let mut hasher = DefaultHasher::new();
     (group[0].number, group.len()).hash(&mut hasher);
     let chosen = group[hasher.finish() as usize % group.len()].location;

@@ -1,4 +1,5 @@
-//! Orders other than by key. A sort keeps only as many candidates as its limit, and only one by value reads records.
+//! Sorts a range by a field other than the key. Only a sort by value reads records; the other sorts work on the index,
+//! and keep only as many candidates as the request's limit.
 //!
 //! Ties stay in ascending key order, whatever the direction.
 
@@ -35,10 +36,11 @@ const CANDIDATE_STEPS: usize = 8;
 /// Records encoded between two pauses.
 const ENCODE_RECORDS: usize = 128;
 
-/// The least `limit` items of those offered.
+/// Keeps the `limit` smallest items (top-k selection).
 struct Least<T> {
     limit: usize,
-    /// Holds the items until there are `limit`, which without a limit is for ever.
+    /// The items, unordered, until there are `limit` and they move to `heap`. A sort without a limit never builds the
+    /// heap.
     few: Vec<T>,
     heap: BinaryHeap<T>,
 }
@@ -48,7 +50,7 @@ impl<T: Ord> Least<T> {
         Least { limit, few: Vec::new(), heap: BinaryHeap::new() }
     }
 
-    /// The item that a new one must be less than, if there is no room.
+    /// The greatest kept item, which a smaller one would evict; `None` while there is room.
     fn threshold(&self) -> Option<&T> {
         self.heap.peek()
     }
@@ -143,7 +145,7 @@ pub(crate) struct Sort<'a> {
 }
 
 impl<'a> Sort<'a> {
-    /// `None` if `request` needs no sort. `at` must be pinned.
+    /// Prepares the sort for `request`; `None` if the request needs no sort. `at` must be pinned.
     pub(crate) fn new(
         shared: &'a Shared,
         request: &RangeRequest,
@@ -165,7 +167,8 @@ impl<'a> Sort<'a> {
     /// Sorts by a field of the index.
     pub(crate) fn locations(mut self) -> (Vec<Location>, bool) {
         let (mut locations, more) = self.by_field(|_, key_version| Location::of(key_version));
-        // They were collected in place, and may be kept for long.
+        // Frees the spare capacity: the vector reuses the candidates' larger allocation, and a reader may keep it for
+        // long.
         locations.shrink_to_fit();
         (locations, more)
     }
@@ -218,7 +221,8 @@ impl<'a> Sort<'a> {
         Ok((by_value::sort(self.shared, locations, self.descending, self.limit, self.work)?, more))
     }
 
-    /// As [`Sort::locations_by_value`], for a response of keys only. That has their leases, which the index lacks.
+    /// As [`Sort::locations_by_value`], for a response of keys only. That response includes lease ids, which the index
+    /// lacks, so the records are read again.
     pub(crate) fn keys_by_value(self) -> Result<(EncodedKvs, bool)> {
         let Sort { shared, work, .. } = self;
         let (locations, more) = self.locations_by_value()?;

@@ -1,4 +1,4 @@
-//! The memory that a sort will take, from the index alone, so that it can be reserved first.
+//! Estimates the memory of a sort from the index alone, so that the caller can reserve it before sorting.
 
 use super::{Sort, by_value};
 use crate::{
@@ -9,26 +9,27 @@ use crate::{
 };
 use oxetcd_api::etcdserverpb::{RangeRequest, range_request::SortTarget};
 
-/// A sort by value keeps records of up to this size together. Beyond that it reads them again.
+/// The most bytes of records that a sort by value keeps in memory. A larger sort keeps locations, and reads the records
+/// again.
 const KEPT_VALUES_BYTES: usize = 8 << 20;
-/// For each candidate: its rank and location or pointer, in a vector that grows by doubling.
+/// Memory per candidate: its rank and its location or pointer, in a vector that grows by doubling.
 const CANDIDATE_BYTES: usize = 48;
-/// For a kept key: its version, and its allocation.
+/// Extra memory per candidate of a keys-only sort: its `KeyVersion`, and the allocation of its key.
 const KEY_BYTES: usize = 64;
-/// The field `lease` at its longest.
+/// The longest encoding of the field `lease`.
 const LEASE_BYTES: usize = 11;
 
 /// An estimate of the memory of a sort.
 #[derive(Clone, Copy, Debug, Default)]
 #[non_exhaustive]
 pub struct SortSize {
-    /// While it runs.
+    /// The peak memory while the sort runs.
     pub peak_bytes: usize,
-    /// While its result is read in parts.
+    /// The memory that stays in use while the result is read in parts.
     pub kept_bytes: usize,
-    /// The records that are read only then.
+    /// The size of the result's records that are not kept in memory, but read part by part.
     pub unread_bytes: usize,
-    /// The longest of the records.
+    /// The encoded length of the longest record.
     pub longest_bytes: usize,
 }
 
@@ -47,14 +48,15 @@ impl Lengths {
         self.longest = self.longest.max(len);
     }
 
-    /// The most that `limit` of them add up to.
+    /// An upper bound of the total length of any `limit` of the records.
     fn bound(&self, limit: usize) -> usize {
         self.sum.min(self.longest.saturating_mul(limit))
     }
 }
 
 impl Store {
-    /// What sorting for `request` would take now. `pause` is called between batches, with no lock held.
+    /// Estimates the memory that sorting for `request` would take now. `pause` is called between batches, with no lock
+    /// held.
     #[doc(hidden)]
     pub fn sort_size(&self, request: &RangeRequest, pause: &dyn Fn()) -> SortSize {
         self.sort_size_with(request, &Work::paced(pause))
@@ -86,13 +88,14 @@ impl Sort<'_> {
         self.lengths().0.bound(self.limit) <= KEPT_VALUES_BYTES
     }
 
-    /// Those of the candidates, with and without their values.
+    /// Measures the candidates' records, with and without their values.
     fn lengths(&self) -> (Lengths, Lengths) {
         let (mut records, mut keys) = (Lengths::default(), Lengths::default());
         self.candidates.clone().advance(&self.shared.index, self.work, |key, key_version| {
             records.add(Location::of(key_version).framed_len());
             keys.add(part::meta_framed_len(key, key_version) + LEASE_BYTES);
-            // Other sorts keep only `limit` candidates, for which the first ones stand in: each lock runs such a sort.
+            // A sort by an indexed field keeps only `limit` candidates, so the first `limit` serve as a sample. That
+            // keeps the estimate cheap for clients' locks, which run such a sort for every acquisition.
             self.target == SortTarget::Value || keys.count < self.limit
         });
         (records, keys)
