@@ -8,18 +8,18 @@ pub const DEFAULT_TOKEN: &str = "etcd-cluster";
 pub struct Identity {
     /// `--name`.
     pub name: String,
-    /// Its peer URLs, sorted.
+    /// The advertised peer URLs, sorted.
     pub peer_urls: Vec<String>,
     /// `--initial-cluster-token`.
     pub token: String,
-    /// The founders' names, sorted; none if it must not found a cluster.
+    /// The founders' names, sorted; empty if this process must not found a cluster.
     pub founders: Vec<String>,
-    /// Derives a new cluster's id from those of its founders.
+    /// Derives a new cluster's id from its founders' member ids.
     pub cluster_id_of: fn(&[u64]) -> u64,
 }
 
 impl Identity {
-    /// Whether its token tells its cluster from others.
+    /// Whether the operator has chosen a token. Only such a token distinguishes this cluster from others.
     pub(crate) fn has_own_token(&self) -> bool {
         !self.token.is_empty() && self.token != DEFAULT_TOKEN
     }

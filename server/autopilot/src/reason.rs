@@ -1,6 +1,7 @@
 //! Why autopilot does not act, and what an operator can do about it.
 #![allow(missing_docs, reason = "each message explains its variant and fields")]
 
+/// Explains a leader whose [`Running::may_change`](crate::Running::may_change) is false.
 pub(crate) const UNPROTECTED: &str = "with users or client certificates, autopilot changes the membership only under --peer-client-cert-auth \
      with --peer-trusted-ca-file";
 
@@ -133,4 +134,6 @@ pub enum Hold {
     "autopilot could not replace a member: --max-learners leaves no place beside the learners that it does not promote ({0}). Raise \
      it on all members, one at a time, while all voters are healthy"
 )]
+/// The leader's warning that a future replacement would exceed `--max-learners`. Holds the number of learners that
+/// autopilot does not promote.
 pub struct NoPlace(pub usize);

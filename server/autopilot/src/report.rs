@@ -1,4 +1,7 @@
-//! What a process tells the others about itself. It travels as JSON, and a missing field has its safe value.
+//! What a process tells the others about itself. A report travels as JSON, and a missing field takes its safe default.
+//!
+//! A member without autopilot serves no report. The host makes one up from that member's list of members, with the id
+//! 0.
 
 use serde::{Deserialize, Serialize};
 
@@ -6,17 +9,17 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Report {
-    /// Its member id, or the one that it applies for; 0 stands for a member without autopilot, of which only the list is known.
+    /// The process's member id, or the id that it applies for; 0 for a member without autopilot.
     pub id: u64,
     /// `--name`.
     pub name: String,
-    /// The peer URLs that it advertises, sorted.
+    /// The peer URLs that the process advertises, sorted.
     pub peer_urls: Vec<String>,
     /// `--initial-cluster-token`.
     pub token: String,
-    /// Present while it has no usable data.
+    /// Present while the process has no usable data.
     pub waiting: Option<Waiting>,
-    /// Present while it runs raft.
+    /// Present while the process runs raft.
     pub running: Option<Running>,
 }
 
@@ -24,15 +27,16 @@ pub struct Report {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Waiting {
-    /// Whether it has no data, has set none aside, and has never seen a cluster.
+    /// Whether the process has no data, has set none aside, and has never seen a cluster.
     pub is_empty: bool,
-    /// The founders' names, sorted; none if it must not found a cluster.
+    /// The founders' names, sorted; empty if the process must not found a cluster.
     pub founders: Vec<String>,
-    /// The id of the first founder, if that was empty in this process's last round.
+    /// The id of the first founder by name, if this process saw it empty in the last round; otherwise 0. This is the
+    /// process's consent to a founding by that id.
     pub first_founder: u64,
-    /// The id of its unusable data; 0 if unknown.
+    /// The member id of the process's unusable data; 0 if unknown.
     pub former_id: u64,
-    /// The cluster that it asks to join; 0 for none.
+    /// The cluster that the process asks to join; 0 for none.
     pub applies_to: u64,
 }
 
@@ -40,19 +44,19 @@ pub struct Waiting {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Running {
-    /// Its cluster.
+    /// The id of the member's cluster.
     pub cluster_id: u64,
-    /// The members as of its applied index.
+    /// The member list as of the applied index.
     pub members: Vec<Listed>,
-    /// The ids that were removed by then.
+    /// The removed member ids as of the applied index.
     pub removed: Vec<u64>,
     /// The members that its transport is connected to.
     pub connected: Vec<u64>,
-    /// Whether it leads.
+    /// Whether the member is the leader.
     pub is_leader: bool,
     /// Whether its peer listeners are protected well enough for it to change the membership.
     pub may_change: bool,
-    /// Why it makes no change although one is due.
+    /// Why the leader makes no change although one is due; otherwise empty.
     pub hold: String,
     /// Its applied index.
     pub applied: u64,
@@ -62,7 +66,7 @@ pub struct Running {
     pub priority: i64,
     /// The latency of its WAL's syncs, once known.
     pub sync_ms: Option<u64>,
-    /// Whether it has recently given up the leadership because of its disk.
+    /// Whether the member has recently given up the leadership because of its disk.
     pub is_demoted: bool,
 }
 
@@ -70,15 +74,15 @@ pub struct Running {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Listed {
-    /// Its id.
+    /// The member's id.
     pub id: u64,
-    /// Empty from an operator's `member add` until its first start.
+    /// The member's name. Empty from an operator's `member add` until its first start.
     pub name: String,
-    /// Sorted.
+    /// The member's peer URLs, sorted.
     pub peer_urls: Vec<String>,
-    /// Whether it is a learner.
+    /// Whether the member is a learner.
     pub is_learner: bool,
-    /// Whether it has published client URLs.
+    /// Whether the member has published client URLs, which shows that a process has run under this id.
     pub has_served: bool,
 }
 
@@ -92,22 +96,52 @@ pub struct Answer {
 }
 
 impl Answer {
-    /// Whether it proves that the process is reachable where it says.
+    /// Whether the answer came from a URL that the process advertises, which proves that the process is reachable
+    /// there.
     pub fn is_direct(&self) -> bool {
         self.report.peer_urls.contains(&self.url)
     }
 }
 
+impl Waiting {
+    /// The member id of the process's unusable data, if known.
+    pub(crate) fn former_member(&self) -> Option<u64> {
+        (self.former_id != 0).then_some(self.former_id)
+    }
+}
+
 impl Report {
+    /// Whether the process runs autopilot. Otherwise only its cluster and member list are known.
+    pub(crate) fn has_autopilot(&self) -> bool {
+        self.id != 0
+    }
+
+    /// Whether the process is waiting, and has never held data or seen a cluster.
+    pub(crate) fn is_empty_applicant(&self) -> bool {
+        self.waiting.as_ref().is_some_and(|waiting| waiting.is_empty)
+    }
+
+    /// The process's member list; empty unless it runs raft.
+    pub(crate) fn members(&self) -> &[Listed] {
+        match &self.running {
+            Some(running) => &running.members,
+            None => &[],
+        }
+    }
+
+    /// The cluster in which the process runs raft.
+    pub(crate) fn cluster(&self) -> Option<u64> {
+        self.running.as_ref().map(|running| running.cluster_id)
+    }
+
     /// Whether this member, as the leader, promotes the learners that run autopilot.
     pub fn promotes(&self) -> bool {
         self.running.as_ref().is_some_and(|running| running.may_change)
     }
 
-    /// All peer URLs that it names.
+    /// The process's own peer URLs, and those in its member list.
     pub fn urls(&self) -> impl Iterator<Item = &String> {
-        let members = self.running.iter().flat_map(|running| &running.members);
-        self.peer_urls.iter().chain(members.flat_map(|member| &member.peer_urls))
+        self.peer_urls.iter().chain(self.members().iter().flat_map(|member| &member.peer_urls))
     }
 }
 
@@ -117,7 +151,8 @@ impl Running {
         self.members.iter().find(|member| member.id == id)
     }
 
-    /// Whether member `id` is listed at these URLs. A member announces its own until it is, also before it has a list.
+    /// Whether member `id` is listed at exactly these URLs. Until then a member keeps announcing its URLs to the
+    /// others, even while its own list is empty.
     pub fn lists_at(&self, id: u64, peer_urls: &[String]) -> bool {
         self.member(id).is_some_and(|member| member.peer_urls == peer_urls)
     }
@@ -131,6 +166,7 @@ impl Running {
 }
 
 impl Listed {
+    /// Whether the member is listed at any of `urls`.
     pub(crate) fn is_at(&self, urls: &[String]) -> bool {
         self.peer_urls.iter().any(|url| urls.contains(url))
     }

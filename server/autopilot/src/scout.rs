@@ -1,8 +1,12 @@
 //! Which processes an applicant asks, and whose answers it believes.
 //!
-//! Addresses are reused, so whoever answers at one may belong to another cluster. All answers of one cluster are judged together,
-//! by the best [`Proof`] that they give in this round. No verdict outlasts its round: once a dialer is gone, so is all that was
-//! learned through it.
+//! Addresses are reused, so the process that answers at one may belong to another cluster. The scout groups a round's
+//! answers into *parties*: all members of one cluster, or one waiting process. It judges each party as a whole, by the
+//! best [`Proof`] among its answers.
+//!
+//! A party is judged only if it has the recorded cluster id or includes a *contact*: a seed, a URL in the record, or a
+//! member that has dialed the applicant and lists its name. URLs learned from other answers are asked too, but prove
+//! nothing alone. No verdict outlasts its round: once a dialer is gone, so is all that was learned through it.
 
 use crate::{Answer, Identity, Record, Report, Stranger};
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,9 +23,9 @@ pub struct Contacts {
 /// One round's answers, sorted by whether they count.
 #[derive(Clone, Debug, Default)]
 pub struct Findings {
-    /// Those of the applicant's own cluster.
+    /// The answers from the applicant's own cluster.
     pub answers: Vec<Answer>,
-    /// The others at its contacts.
+    /// Why other answers from the applicant's contacts were ignored.
     pub strangers: Vec<Stranger>,
     /// The URL of a stranger that has data, and might still be of the applicant's cluster. It forbids founding.
     pub doubt: Option<String>,
@@ -30,18 +34,57 @@ pub struct Findings {
 /// Why a cluster, or a waiting process, is taken for the applicant's own; the weakest first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Proof {
-    /// It has another token.
+    /// The party has another token.
     Refuted,
-    /// It has the default token, or none.
+    /// The party has the default token, or none.
     Lacking,
     /// As `Lacking`, but a seed answers under the name that `--initial-cluster` gives its URL.
     SeedName,
-    /// As `SeedName`, and it lists the applicant's name at the applicant's URL.
+    /// As `SeedName`, and the party lists the applicant's name at the applicant's URL.
     Listed,
-    /// It has the applicant's token, which is not the default.
+    /// The party has the applicant's token, which is not the default.
     Token,
-    /// It has the id in the applicant's record. That outranks the token, which an operator may be changing.
+    /// The party has the id in the applicant's record. That outranks the token, which an operator may be changing.
     ClusterId,
+}
+
+/// The answers of one cluster's members, or of one waiting process; at least one.
+struct Party {
+    answers: Vec<Answer>,
+    proof: Proof,
+}
+
+impl Party {
+    fn is_cluster(&self) -> bool {
+        self.answers[0].report.running.is_some()
+    }
+
+    /// Whether the applicant acts on these answers. It belongs to one cluster only, so a cluster must also have the
+    /// best proof of all clusters. Waiting processes do not compete: each may be a fellow founder.
+    fn is_believed(&self, best_cluster_proof: Option<Proof>) -> bool {
+        let is_outranked = self.is_cluster() && Some(self.proof) != best_cluster_proof;
+        self.proof >= Proof::SeedName && !is_outranked
+    }
+}
+
+impl Findings {
+    /// Notes why a contact's answer is ignored, and whether that contact forbids founding.
+    fn note_ignored(&mut self, contacts: &Contacts, proof: Proof, Answer { url, report }: &Answer) {
+        match proof {
+            Proof::Refuted => self.strangers.push(Stranger::OtherToken(url.clone())),
+            Proof::Lacking => {
+                // The contact may hold this cluster's data after all. A founding would then make a second cluster.
+                if !report.is_empty_applicant() {
+                    self.doubt.get_or_insert_with(|| url.clone());
+                }
+                if let Some(Some(name)) = contacts.seeds.get(url) {
+                    self.strangers.push(Stranger::OtherName(url.clone(), name.clone()));
+                }
+            }
+            // Another cluster has a better proof, and the applicant turns to that one.
+            Proof::SeedName | Proof::Listed | Proof::Token | Proof::ClusterId => {}
+        }
+    }
 }
 
 /// Finds an applicant's cluster.
@@ -53,7 +96,7 @@ pub struct Scout {
 }
 
 impl Scout {
-    /// For the applicant with this identity.
+    /// Creates the scout of the applicant with this identity.
     pub fn new(identity: Identity) -> Scout {
         Scout { identity, leads: BTreeSet::new() }
     }
@@ -66,89 +109,105 @@ impl Scout {
 
     /// Judges the answers from [`Scout::urls`].
     pub fn sift(&mut self, contacts: &Contacts, record: &Record, answers: Vec<Answer>) -> Findings {
-        let mut parties = BTreeMap::<u64, Vec<Answer>>::new();
-        for answer in answers {
-            let Report { id, running, .. } = &answer.report;
-            parties.entry(running.as_ref().map_or(*id, |seen| seen.cluster_id)).or_default().push(answer);
-        }
-        let judge = |party: Vec<Answer>| Some((self.proof(contacts, record, &party)?, party));
-        let parties: Vec<(Proof, Vec<Answer>)> = parties.into_values().filter_map(judge).collect();
-        let is_cluster = |party: &[Answer]| party[0].report.running.is_some();
-        let best = parties.iter().filter(|(_, party)| is_cluster(party)).map(|(proof, _)| *proof).max();
+        let parties = self.parties(contacts, record, answers);
+        let best_cluster_proof =
+            parties.iter().filter(|party| party.is_cluster()).map(|party| party.proof).max();
 
         let mut findings = Findings::default();
         self.leads.clear();
-        for (proof, party) in parties {
-            if proof != Proof::Refuted {
-                self.leads.extend(party.iter().flat_map(|answer| answer.report.urls().cloned()));
+        for party in parties {
+            // An unproven party's other members may supply the proof in the next round.
+            if party.proof != Proof::Refuted {
+                self.leads.extend(party.answers.iter().flat_map(|answer| answer.report.urls().cloned()));
             }
-            if proof >= Proof::SeedName && (!is_cluster(&party) || Some(proof) == best) {
-                findings.answers.extend(party);
+            if party.is_believed(best_cluster_proof) {
+                findings.answers.extend(party.answers);
                 continue;
             }
-            for Answer { url, report } in party.iter().filter(|its| self.is_contact(contacts, record, its)) {
-                let is_empty = report.waiting.as_ref().is_some_and(|its| its.is_empty);
-                if proof == Proof::Lacking && !is_empty {
-                    findings.doubt.get_or_insert_with(|| url.clone());
+            for answer in &party.answers {
+                if self.is_contact(contacts, record, answer) {
+                    findings.note_ignored(contacts, party.proof, answer);
                 }
-                findings.strangers.extend(match (proof, contacts.seeds.get(url)) {
-                    (Proof::Refuted, _) => Some(Stranger::OtherToken(url.clone())),
-                    (Proof::Lacking, Some(Some(name))) => {
-                        Some(Stranger::OtherName(url.clone(), name.clone()))
-                    }
-                    _ => None,
-                });
             }
         }
         findings
     }
 
-    /// What the answers of one cluster, or of one waiting process, prove; `None` if no contact is among them.
+    /// Groups the answers into parties, and drops the parties that have no connection to the applicant.
+    fn parties(&self, contacts: &Contacts, record: &Record, answers: Vec<Answer>) -> Vec<Party> {
+        let mut groups = BTreeMap::<u64, Vec<Answer>>::new();
+        for answer in answers {
+            let party_id = answer.report.cluster().unwrap_or(answer.report.id);
+            groups.entry(party_id).or_default().push(answer);
+        }
+        let mut parties = Vec::new();
+        for answers in groups.into_values() {
+            if let Some(proof) = self.proof(contacts, record, &answers) {
+                parties.push(Party { answers, proof });
+            }
+        }
+        parties
+    }
+
+    /// What a party's answers prove; `None` if the party has neither the recorded cluster id nor a contact.
     fn proof(&self, contacts: &Contacts, record: &Record, party: &[Answer]) -> Option<Proof> {
         let own = &self.identity;
-        let lists = || party.iter().filter_map(|answer| answer.report.running.as_ref());
-        if record.cluster_id != 0 && lists().any(|seen| seen.cluster_id == record.cluster_id) {
+        let reports = || party.iter().map(|answer| &answer.report);
+        if let Some(recorded) = record.cluster()
+            && reports().any(|report| report.cluster() == Some(recorded))
+        {
             return Some(Proof::ClusterId);
         }
-        party.iter().find(|answer| self.is_contact(contacts, record, answer))?;
-        // Members without autopilot report no token, which is not another one.
-        let tokens = || party.iter().map(|answer| &answer.report.token).filter(|token| !token.is_empty());
-        let has_same_token = tokens().any(|token| *token == own.token);
-        let mut members = lists().flat_map(|seen| &seen.members);
-        Some(if has_same_token && own.has_own_token() {
-            Proof::Token
-        } else if !has_same_token && tokens().next().is_some() {
-            Proof::Refuted
-        } else if !party.iter().any(|answer| self.is_named_seed(contacts, answer)) {
-            Proof::Lacking
-        } else if members.any(|member| member.name == own.name && member.is_at(&own.peer_urls)) {
-            Proof::Listed
-        } else {
-            Proof::SeedName
-        })
+        if !party.iter().any(|answer| self.is_contact(contacts, record, answer)) {
+            return None;
+        }
+
+        // Members without autopilot report an empty token, which neither proves nor refutes.
+        let tokens: Vec<&String> =
+            reports().map(|report| &report.token).filter(|token| !token.is_empty()).collect();
+        let has_same_token = tokens.contains(&&own.token);
+        if has_same_token && own.has_own_token() {
+            return Some(Proof::Token);
+        }
+        if !has_same_token && !tokens.is_empty() {
+            return Some(Proof::Refuted);
+        }
+
+        if !party.iter().any(|answer| self.is_expected_seed(contacts, answer)) {
+            return Some(Proof::Lacking);
+        }
+        let lists_applicant = reports()
+            .flat_map(Report::members)
+            .any(|member| member.name == own.name && member.is_at(&own.peer_urls));
+        Some(if lists_applicant { Proof::Listed } else { Proof::SeedName })
     }
 
-    /// A dialer that does not know the applicant's name looks for a former owner of the address.
+    /// Whether the answer is from a seed, a recorded URL, or a dialer that lists the applicant's name. Any other dialer
+    /// is looking for a former owner of the applicant's address.
     fn is_contact(&self, contacts: &Contacts, record: &Record, Answer { url, report }: &Answer) -> bool {
-        let mut members = report.running.iter().flat_map(|seen| &seen.members);
+        let knows_applicant = report.members().iter().any(|member| member.name == self.identity.name);
         contacts.seeds.contains_key(url)
             || record.peer_urls.contains(url)
-            || contacts.dialers.contains(url) && members.any(|member| member.name == self.identity.name)
+            || (contacts.dialers.contains(url) && knows_applicant)
     }
 
-    fn is_named_seed(&self, contacts: &Contacts, answer: &Answer) -> bool {
+    /// Whether the answer is from a seed's URL, and from the process that the applicant's settings expect there.
+    fn is_expected_seed(&self, contacts: &Contacts, answer: &Answer) -> bool {
         let Answer { url, report } = answer;
-        // A member without autopilot gives only its list, which may spell the URL differently.
-        let list = report.running.as_ref().filter(|_| report.id == 0).map_or(&[][..], |seen| &seen.members);
-        let listed = list.iter().find(|member| member.peer_urls.contains(url));
-        match (contacts.seeds.get(url), listed) {
-            (None, _) => false,
-            (Some(Some(name)), Some(member)) => member.name == *name,
-            (Some(Some(name)), None) => report.name == *name || list.iter().any(|its| its.name == *name),
-            // An SRV record names a host, and a stranger at that host's address advertises another.
-            (Some(None), listed) => {
-                listed.is_some() || answer.is_direct() || self.identity.founders.contains(&report.name)
-            }
+        let Some(seed_name) = contacts.seeds.get(url) else { return false };
+        // A member without autopilot does not report its name, so the name is looked up in its member list.
+        let list = if report.has_autopilot() { &[][..] } else { report.members() };
+        let listed_at_url = list.iter().find(|member| member.peer_urls.contains(url));
+        let Some(name) = seed_name else {
+            // An SRV record gives only a host name. A stranger at that host's address advertises another host name.
+            return listed_at_url.is_some()
+                || answer.is_direct()
+                || self.identity.founders.contains(&report.name);
+        };
+        match listed_at_url {
+            Some(member) => member.name == *name,
+            // A list may spell the URL differently, so the name may be anywhere in the list.
+            None => report.name == *name || list.iter().any(|member| member.name == *name),
         }
     }
 }

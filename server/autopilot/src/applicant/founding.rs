@@ -1,0 +1,130 @@
+//! Founds a cluster, when no running member answers.
+//!
+//! The danger is to found twice, so founding is a handshake through the reports:
+//!
+//! 1. Each empty founder *offers* a member id, which it keeps across restarts.
+//! 2. A founder that sees only empty processes *consents*: it reports the id of the first founder by name.
+//! 3. Once all other founders consent to its id, the first founder creates the cluster from the offered ids.
+//! 4. The other founders find their ids in its member list, and start as any [joining](super::joining) member does.
+//!
+//! A first founder that loses its disk after step 3 offers another id, and needs everybody's consent again. A founder
+//! that is about to start in the earlier founding does not give it.
+
+use super::Applicant;
+use crate::{Answer, Findings, Listed, Report, Seat, Wait};
+use std::{iter, time::Duration};
+
+/// How long a founder listens before it consents. Members of a running cluster dial it within that time.
+const LISTEN: Duration = Duration::from_millis(1500);
+
+/// The founders in one round, each list in the order of their names.
+#[derive(Default)]
+struct Founders<'a> {
+    /// This process, and the founders that have answered at their advertised URLs.
+    present: Vec<&'a Report>,
+    /// The names of the rest.
+    silent: Vec<String>,
+}
+
+impl Applicant {
+    /// Records the id that this founder offers. An earlier offer stands, because a founding may already count on it.
+    /// An offer under another name does not: the disk is then a clone of another founder's.
+    pub(super) fn offer_id(&mut self) {
+        if self.record.offered_by == self.identity.name {
+            self.id = self.record.id;
+        } else {
+            self.record.id = self.id;
+            self.record.offered_by = self.identity.name.clone();
+        }
+    }
+
+    /// Runs one round of the handshake. Only the first founder ever gets a seat here.
+    pub(super) fn try_founding(&mut self, now: Duration, findings: &Findings) -> Result<Seat, Wait> {
+        let own = self.report();
+        check_no_data_exists(&own, findings)?;
+        if !self.is_founder() {
+            return Err(Wait::NotAFounder);
+        }
+        let Founders { present, silent } = self.find_founders(&own, &findings.answers)?;
+        if let Some(first) = present.first()
+            && first.name == self.identity.founders[0]
+            && now >= LISTEN
+        {
+            self.first_founder = Some(first.id);
+        }
+        // A majority is not enough: a silent founder may hold the data of an existing cluster.
+        if !silent.is_empty() {
+            return Err(Wait::SilentFounders(silent));
+        }
+        if !self.has_consent_of_all(&present) {
+            return Err(Wait::Founding);
+        }
+        Ok(self.founding_seat(&present))
+    }
+
+    /// Looks for each founder among the answers.
+    fn find_founders<'a>(&self, own: &'a Report, answers: &'a [Answer]) -> Result<Founders<'a>, Wait> {
+        let mut founders = Founders::default();
+        for name in &self.identity.founders {
+            let claimants: Vec<&Report> =
+                all_reports(own, answers).filter(|report| report.name == *name).collect();
+            // Either mistake could give two processes the role of the first founder.
+            let is_name_shared = claimants.iter().any(|report| report.id != claimants[0].id);
+            if is_name_shared || !claimants.iter().all(|report| self.has_same_founders(report)) {
+                return Err(Wait::OtherSettings(name.clone()));
+            }
+            // The advertised URLs go into the member list, so a founder must be reachable there.
+            match answers.iter().find(|answer| answer.report.name == *name && answer.is_direct()) {
+                Some(answer) => founders.present.push(&answer.report),
+                None if *name == own.name => founders.present.push(own),
+                None => founders.silent.push(name.clone()),
+            }
+        }
+        Ok(founders)
+    }
+
+    fn has_same_founders(&self, report: &Report) -> bool {
+        report.waiting.as_ref().is_none_or(|waiting| waiting.founders == self.identity.founders)
+    }
+
+    /// Whether this process is the first of the `founders`, and all others have consented to its current id.
+    fn has_consent_of_all(&self, founders: &[&Report]) -> bool {
+        let consents =
+            |report: &&Report| report.waiting.as_ref().is_none_or(|waiting| waiting.first_founder == self.id);
+        self.first_founder == Some(self.id) && founders[1..].iter().all(consents)
+    }
+
+    /// This process's seat in a new cluster whose voters are the `founders`.
+    fn founding_seat(&self, founders: &[&Report]) -> Seat {
+        let voter = |report: &&Report| Listed {
+            id: report.id,
+            name: report.name.clone(),
+            peer_urls: report.peer_urls.clone(),
+            ..Listed::default()
+        };
+        let members: Vec<Listed> = founders.iter().map(voter).collect();
+        Seat { id: self.id, cluster_id: self.cluster_id_founded_by(&members), members, is_founder: true }
+    }
+
+    /// The id that a cluster gets if exactly these members found it.
+    pub(super) fn cluster_id_founded_by(&self, members: &[Listed]) -> u64 {
+        let ids: Vec<u64> = members.iter().map(|member| member.id).collect();
+        (self.identity.cluster_id_of)(&ids)
+    }
+}
+
+/// Forbids founding if any process that may be of this cluster holds or has held data. The cluster may only be down,
+/// and a new, empty one would take its place.
+fn check_no_data_exists(own: &Report, findings: &Findings) -> Result<(), Wait> {
+    if let Some(report) = all_reports(own, &findings.answers).find(|report| !report.is_empty_applicant()) {
+        return Err(Wait::NotEmpty(report.name.clone()));
+    }
+    match &findings.doubt {
+        Some(url) => Err(Wait::Unproven(url.clone())),
+        None => Ok(()),
+    }
+}
+
+fn all_reports<'a>(own: &'a Report, answers: &'a [Answer]) -> impl Iterator<Item = &'a Report> {
+    iter::once(own).chain(answers.iter().map(|answer| &answer.report))
+}
