@@ -1,4 +1,4 @@
-//! The store, as the core sees it.
+//! The interface through which the core lists, marks and deletes objects in the store.
 
 use super::catalog::Stored;
 use crate::{
@@ -7,14 +7,18 @@ use crate::{
 };
 use futures::FutureExt;
 
+/// An object in the store, as its name describes it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Object {
+    /// An empty marker that names the newest segment of a history.
     Head(Segment),
     Segment(Segment),
+    /// A piece of a base snapshot.
     Part(Part),
 }
 
 impl Object {
+    /// Returns `None` for a name that is not of this archive format.
     pub(crate) fn parse(name: &str) -> Option<Object> {
         let segment = Segment::parse(name).map(Object::Segment);
         segment
@@ -31,6 +35,7 @@ impl Object {
     }
 }
 
+/// The objects that a listing covers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Folder {
     /// The head markers of all histories.
@@ -47,9 +52,11 @@ pub(crate) enum Flow {
     Continue,
     /// No object with a higher index is needed. This ends a sorted listing.
     Beyond,
+    /// Ends the listing, sorted or not.
     Stop,
 }
 
+/// The store. A write that returns an error may still have taken effect.
 pub(crate) trait Objects {
     /// The histories that have a folder.
     async fn histories(&self) -> Result<Vec<HistoryId>, Error>;
@@ -57,13 +64,15 @@ pub(crate) trait Objects {
     /// Visits objects in any order. Those that are written or deleted meanwhile may be left out.
     async fn list(&self, folder: Folder, visit: &mut dyn FnMut(Stored<Object>) -> Flow) -> Result<(), Error>;
 
+    /// Writes the marker for `head`. Writing it again renews its modification time.
     async fn put_head(&self, head: Segment) -> Result<(), Error>;
 
     /// Deletes objects, unless they are gone already.
     async fn delete(&self, objects: &[Object]) -> Result<(), Error>;
 }
 
-/// Runs the core on calls that block.
+/// Runs a future of the core to its end. Panics if the future yields, which it never does with the real, blocking store
+/// and host.
 pub(crate) fn complete<T>(work: impl Future<Output = T>) -> T {
     work.now_or_never().expect("blocking calls never yield")
 }

@@ -21,10 +21,10 @@ use std::{
     task::Poll,
 };
 
-/// A few of these overflow a tail.
+/// The payload of a large entry. A few such entries overflow a tail.
 static LARGE: LazyLock<Bytes> = LazyLock::new(|| vec![0; 20 << 20].into());
 
-/// What survives a restart.
+/// A member's state that survives a restart.
 pub(super) struct Member {
     pub(super) settings: Settings,
     pub(super) process: Option<Rc<Process>>,
@@ -33,25 +33,27 @@ pub(super) struct Member {
     pub(super) skew_us: Rc<Cell<i64>>,
 }
 
+/// One run of a member, from a start to a stop or crash.
 pub(super) struct Process {
     store: Client,
     number: usize,
     keys: Keys,
-    /// Whether the archive was encrypted before it started.
+    /// Whether the archive was encrypted before the process started.
     joined_encrypted: bool,
     pub(super) born_us: i64,
     skew_us: Rc<Cell<i64>>,
     pub(super) tail: Mutex<Tail>,
     pub(super) applied: Cell<u64>,
-    /// It applies nothing until then.
+    /// The process applies no entries until this time.
     pub(super) stalled_until_us: Cell<i64>,
-    /// Its uploader does nothing until then.
+    /// The uploader takes no steps until this time.
     pub(super) paused_until_us: Cell<i64>,
-    /// When it was asked to stop.
+    /// When the process was asked to stop.
     pub(super) stopping_us: Cell<Option<i64>>,
     pub(super) has_ended: Cell<bool>,
-    /// When its last finished check began, and its last finished upload.
+    /// When the last finished check began.
     pub(super) checked_us: Cell<i64>,
+    /// When the last finished upload of a segment began.
     pub(super) uploaded_us: Cell<i64>,
 }
 
@@ -79,7 +81,8 @@ impl Member {
         self.saved.take().into_iter().for_each(|saved| process.tail.lock().load(saved, process.now()));
         world.commit(0, true, false);
         process.apply();
-        let (own, mut uploader) = (process.clone(), Uploader::new(process.clone(), self.settings));
+        let own = process.clone();
+        let mut uploader = Uploader::new(process.clone(), self.settings);
         let work = async move {
             while own.stopping_us.get().is_none() {
                 uploader.step().await;
@@ -96,11 +99,12 @@ impl Member {
         self.process = Some(process);
     }
 
-    /// After a crash it applies some entries again.
+    /// Kills the process. The tail is lost, and the next start may apply some entries again.
     pub(super) fn crash(&mut self, world: &World) {
         if let Some(process) = self.process.take() {
             process.has_ended.set(true);
-            (self.applied, self.saved) = (process.applied.get().saturating_sub(world.pick(&[0, 1, 8])), None);
+            self.applied = process.applied.get().saturating_sub(world.pick(&[0, 1, 8]));
+            self.saved = None;
         }
     }
 
@@ -109,7 +113,8 @@ impl Member {
         match process.stopping_us.get() {
             Some(since_us) if process.has_ended.get() || world.now_us.get() > since_us + 20 * SECOND => {
                 process.has_ended.set(true);
-                (self.process, self.applied) = (None, process.applied.get());
+                self.process = None;
+                self.applied = process.applied.get();
                 self.saved = process.tail.lock().save(process.now());
             }
             None if world.now_us.get() >= process.stalled_until_us.get() => {
@@ -170,7 +175,8 @@ impl Process {
         match job {
             Job::Base { head: Segment { history, chain, .. }, mark, view } => {
                 self.world().require(mark == view, || "a base is not at its mark".to_owned());
-                let (upload, count) = (self.world().below(1 << 32) as u32, self.world().pick(&[1, 1, 3]));
+                let upload = self.world().below(1 << 32) as u32;
+                let count = self.world().pick(&[1, 1, 3]);
                 for number in 1..=count {
                     let part = Part { history, chain, mark, upload, number, count, sum: self.sum() };
                     self.put(Object::Part(part), Vec::new()).await?;
@@ -238,15 +244,18 @@ impl Host for Rc<Process> {
     }
 
     async fn put_segment(&self, segment: Segment, records: Vec<Record>) -> Result<(Segment, u64), Error> {
-        let (segment, began_us) = (Segment { sum: self.sum(), ..segment }, self.world().now_us.get());
+        let segment = Segment { sum: self.sum(), ..segment };
+        let began_us = self.world().now_us.get();
         self.put(Object::Segment(segment), records).await?;
         self.uploaded_us.set(began_us);
         Ok((segment, 100))
     }
 
     fn spawn(&self, job: Job<Mark>) -> Result<Self::Task, Error> {
-        let (result, own) = (Rc::new(RefCell::new(None)), self.clone());
-        let (slot, alive) = (Rc::downgrade(&result), Rc::downgrade(&result));
+        let result = Rc::new(RefCell::new(None));
+        let own = self.clone();
+        let slot = Rc::downgrade(&result);
+        let alive = Rc::downgrade(&result);
         let work = async move {
             let done = own.run(job).await;
             slot.upgrade().into_iter().zip([done]).for_each(|(slot, done)| *slot.borrow_mut() = Some(done));

@@ -18,6 +18,7 @@ use std::{
 use world::{Client, Entry, Faults, Running, STEP_US, World};
 
 thread_local! {
+    /// The rule that is switched off in this thread's runs.
     pub(super) static BROKEN: Cell<Option<Rule>> = const { Cell::new(None) };
 }
 
@@ -26,9 +27,10 @@ const DAY_US: i64 = 86_400 * SECOND;
 
 /// The faults that a run may have.
 #[derive(Clone, Copy)]
-struct Weather {
+struct FaultKinds {
     /// Crashes, snapshots and overflows, which may leave gaps.
     has_gaps: bool,
+    /// Whether the store loses objects.
     has_losses: bool,
     /// The clocks that jump. The archive needs either the members' or the store's to be right.
     jumps_members: bool,
@@ -39,7 +41,7 @@ struct Cluster {
     world: Rc<World>,
     members: Vec<Member>,
     running: Vec<Running>,
-    weather: Weather,
+    allowed: FaultKinds,
 }
 
 impl Cluster {
@@ -62,7 +64,7 @@ impl Cluster {
             spawned: Default::default(),
             violation: Default::default(),
         });
-        world.faults.borrow_mut().is_shallow = world.one_in(30);
+        world.faults.borrow_mut().lists_nothing = world.one_in(30);
         let mixed = [Keys::Recipients(1), Keys::Recipients(2), Keys::None];
         let keys: &[Keys] = world.pick(&[&mixed[2..], &mixed[2..], &mixed[..1], &mixed]);
         let member = |_| Member {
@@ -79,10 +81,13 @@ impl Cluster {
             saved: None,
             skew_us: Rc::default(),
         };
-        let (members, clocks) = ((0..world.pick(&[1, 3, 3])).map(member).collect(), world.below(4));
-        let (has_gaps, has_losses) = (!world.one_in(3), world.one_in(3));
-        let weather = Weather { has_gaps, has_losses, jumps_members: clocks < 2, jumps_store: clocks == 2 };
-        let mut cluster = Cluster { world, members, running: Vec::new(), weather };
+        let members = (0..world.pick(&[1, 3, 3])).map(member).collect();
+        let clocks = world.below(4);
+        let has_gaps = !world.one_in(3);
+        let has_losses = world.one_in(3);
+        let allowed =
+            FaultKinds { has_gaps, has_losses, jumps_members: clocks < 2, jumps_store: clocks == 2 };
+        let mut cluster = Cluster { world, members, running: Vec::new(), allowed };
         cluster.start_all();
         cluster
     }
@@ -109,7 +114,7 @@ impl Cluster {
         };
         if writes && self.members.iter().any(is_serving) && world.one_in(3) {
             let is_change = !world.one_in(8);
-            world.commit(i64::from(is_change), is_change, self.weather.has_gaps && world.one_in(12));
+            world.commit(i64::from(is_change), is_change, self.allowed.has_gaps && world.one_in(12));
         }
         self.members.iter_mut().for_each(|member| member.step(world));
         self.running.append(&mut world.spawned.borrow_mut());
@@ -127,10 +132,12 @@ impl Cluster {
         (0..seconds * SECOND / STEP_US).for_each(|_| self.step(writes));
     }
 
+    /// Injects or ends one random fault, or starts a concurrent restore or verification.
     fn disturb(&mut self) {
-        let (world, weather) = (self.world.clone(), self.weather);
-        let (number, jump_us) =
-            (world.below(self.members.len()), world.pick(&[0, 0, DAY_US, -DAY_US, 600 * SECOND]));
+        let world = self.world.clone();
+        let allowed = self.allowed;
+        let number = world.below(self.members.len());
+        let jump_us = world.pick(&[0, 0, DAY_US, -DAY_US, 600 * SECOND]);
         let process =
             self.members[number].process.clone().filter(|process| process.stopping_us.get().is_none());
         match (world.below(18), process) {
@@ -141,33 +148,32 @@ impl Cluster {
             (4, _) => (0..self.members.len()).for_each(|number| self.stop(number)),
             (5..=7, _) => self.start_all(),
             (8, _) => {
-                // The last one is an official member.
+                // The number after the last member stands for an official etcd, which uploads nothing.
                 world.leader.set(world.below(self.members.len() + 1));
                 world.commit(0, false, false);
             }
             (9, Some(process)) => {
                 process.stalled_until_us.set(world.now_us.get() + world.pick(&[2, 12]) * SECOND)
             }
-            (10, _) if weather.has_gaps => self.members[number].crash(&world),
-            (11, _) if weather.has_gaps => self.members.iter_mut().for_each(|member| member.crash(&world)),
-            (12, Some(process)) if weather.has_gaps => process.install_snapshot(),
-            (13, _) if weather.has_losses => self.lose(world.one_in(3)),
-            (14, _) if weather.jumps_members => self.members[number].skew_us.set(jump_us),
-            (14, _) if weather.jumps_store => world.faults.borrow_mut().skew_us = jump_us,
+            (10, _) if allowed.has_gaps => self.members[number].crash(&world),
+            (11, _) if allowed.has_gaps => self.members.iter_mut().for_each(|member| member.crash(&world)),
+            (12, Some(process)) if allowed.has_gaps => process.install_snapshot(),
+            (13, _) if allowed.has_losses => self.lose_objects(world.one_in(3)),
+            (14, _) if allowed.jumps_members => self.members[number].skew_us.set(jump_us),
+            (14, _) if allowed.jumps_store => world.faults.borrow_mut().skew_us = jump_us,
             (15, _) => {
                 let store = Client { world: world.clone(), is_ideal: false, is_far: world.one_in(2) };
                 spawn(&world, async move { drop(oracle::verify(&store).await) }, || false);
             }
             _ => {
-                let (store, target) = (
-                    Client { world: world.clone(), is_ideal: false, is_far: world.one_in(2) },
-                    self.target(),
-                );
+                let store = Client { world: world.clone(), is_ideal: false, is_far: world.one_in(2) };
+                let target = self.target();
                 spawn(&world, async move { drop(oracle::restore(&store, target).await) }, || false);
             }
         }
     }
 
+    /// Draws a random target for a restore.
     fn target(&self) -> Target {
         let world = &self.world;
         let time_us = START_US + world.below((world.now_us.get() - START_US) as usize + 1) as i64;
@@ -179,7 +185,8 @@ impl Cluster {
         ])
     }
 
-    fn lose(&self, is_all: bool) {
+    /// Deletes all objects, or about a quarter of them.
+    fn lose_objects(&self, is_all: bool) {
         let world = &self.world;
         world.objects.borrow_mut().retain(|_, _| !is_all && !world.one_in(4));
         world.lost_us.set(world.now_us.get());
@@ -206,7 +213,7 @@ impl Cluster {
     }
 
     /// Restarts the members one by one with other recipients.
-    fn rotate(&mut self, key: u16) {
+    fn rotate_recipients(&mut self, key: u16) {
         for number in 0..self.members.len() {
             self.stop(number);
             self.members[number].settings.keys = Keys::Recipients(key);
@@ -224,25 +231,25 @@ impl Cluster {
     /// Ends all faults, and checks that the archive then does its job.
     fn recover(&mut self) {
         let world = self.world.clone();
-        let was_shallow = world.faults.take().is_shallow;
+        let listed_nothing = world.faults.take().lists_nothing;
         self.members.iter().for_each(|member| member.skew_us.set(0));
         let keys = self.members[0].settings.keys;
         if self.members.iter().any(|member| member.settings.keys != keys) || world.one_in(4) {
-            self.rotate(3);
+            self.rotate_recipients(3);
         }
         self.settle("the faults");
-        if !self.weather.has_gaps
+        if !self.allowed.has_gaps
             && world.lost_us.get() == 0
             && world.retention_us == 0
             && self.members.len() == 1
         {
             let revisions: Vec<_> =
                 oracle::restorable(&world).iter().map(|index| world.entry(*index).revision).collect();
-            // The first base is of the last start before it at the latest.
+            // The archive must reach back at least to the member's last start.
             let started_us = self.members[0].process.as_ref().map_or(0, |process| process.born_us);
             let first = revisions.iter().copied().fold(world.revision_at(started_us), i64::min);
             let gap = (first..=world.revision_at(i64::MAX)).find(|revision| !revisions.contains(revision));
-            world.require(gap.is_none() || was_shallow, || {
+            world.require(gap.is_none() || listed_nothing, || {
                 format!("revision {gap:?} is in a gap without a cause")
             });
         }
@@ -260,18 +267,19 @@ impl Cluster {
         world.require(is_exact || may_have_expired, || "earlier faults spoil a restore to a time".to_owned());
 
         if world.retention_us > 0 {
-            self.fill();
-        } else if self.weather.has_losses {
-            self.lose(false);
+            self.check_retention_in_full_store();
+        } else if self.allowed.has_losses {
+            self.lose_objects(false);
             self.settle("a loss in an idle cluster");
         } else if self.members.len() > 1 && world.one_in(2) {
-            self.outrun();
+            self.check_crash_during_outage();
         }
     }
 
     /// A member that crashes in an outage and is the first to reach the store must cause no gap: the others hold the entries.
-    fn outrun(&mut self) {
-        let (world, first) = (self.world.clone(), self.world.last_index());
+    fn check_crash_during_outage(&mut self) {
+        let world = self.world.clone();
+        let first = self.world.last_index();
         world.faults.borrow_mut().is_down = true;
         (0..12).for_each(|_| world.commit(1, true, false));
         self.run(3, false);
@@ -290,8 +298,8 @@ impl Cluster {
         world.require(gap.is_none(), || format!("entry {gap:?} was released, but never uploaded"));
     }
 
-    /// A store that refuses all writes must still lose its expired bases.
-    fn fill(&mut self) {
+    /// A store that refuses all writes must still have its expired bases deleted.
+    fn check_retention_in_full_store(&mut self) {
         let world = self.world.clone();
         world.leader.set(0);
         world.faults.borrow_mut().is_full = true;
@@ -328,26 +336,26 @@ fn violation(seed: u64) -> Option<String> {
         cluster.disturb();
     }
     cluster.recover();
-    // The tasks hold the world.
+    // Breaks the reference cycle between the world and its tasks.
     drop(cluster.world.spawned.take());
     cluster.world.violation.take()
 }
 
-fn number(name: &str, default: u64) -> u64 {
+fn env_number(name: &str, default: u64) -> u64 {
     env::var(name).ok().and_then(|text| text.parse().ok()).unwrap_or(default)
 }
 
 #[test]
-fn seeds() {
-    let first = number("SIM_FIRST", 0);
-    let seeds = first..first + number("SIM_SEEDS", 300);
+fn invariants_hold_for_all_seeds() {
+    let first = env_number("SIM_FIRST", 0);
+    let seeds = first..first + env_number("SIM_SEEDS", 300);
     let failed: Vec<_> =
         seeds.filter_map(|seed| Some(format!("SIM_FIRST={seed} {}", violation(seed)?))).collect();
     assert!(failed.is_empty(), "{} seeds fail:\n{}", failed.len(), failed[..failed.len().min(30)].join("\n"));
 }
 
 #[test]
-fn every_rule_is_needed() {
+fn disabling_any_rule_causes_a_violation() {
     let rules = [
         Rule::KeepLiveChains,
         Rule::ArchiveSnapshots,

@@ -17,7 +17,9 @@ const PRECISION_US: i64 = 3 * SECOND;
 
 /// The indexes that can be restored, by a model that shares no code with [`Catalog`].
 pub(super) fn restorable(world: &World) -> BTreeSet<u64> {
-    let (objects, mut reached, mut log) = (world.objects.borrow(), BTreeSet::new(), Vec::new());
+    let objects = world.objects.borrow();
+    let mut reached = BTreeSet::new();
+    let mut log = Vec::new();
     let all = || objects.values().map(|content| content.stored.object);
     for object in all() {
         match object {
@@ -31,7 +33,8 @@ pub(super) fn restorable(world: &World) -> BTreeSet<u64> {
             _ => {}
         }
     }
-    let (bases, mut ends) = (reached.clone(), BTreeSet::new());
+    let bases = reached.clone();
+    let mut ends = BTreeSet::new();
     log.sort_unstable();
     for (last, after, chain) in log {
         let base = bases.range((chain, after)..=(chain, last)).next().map(|(_, index)| *index);
@@ -43,6 +46,8 @@ pub(super) fn restorable(world: &World) -> BTreeSet<u64> {
     reached.into_iter().map(|(_, index)| index).collect()
 }
 
+/// Checks that a deletion has cost only states from before the retention window. `before` holds the indexes that were
+/// restorable.
 pub(super) fn check_retention(world: &World, before: &BTreeSet<u64>) {
     let window_us = world.now_us.get() - world.retention_us + 2 * SECOND;
     for index in before.difference(&restorable(world)) {
@@ -57,7 +62,8 @@ pub(super) fn check_retention(world: &World, before: &BTreeSet<u64>) {
 pub(super) async fn restore(store: &Client, target: Target) -> Vec<i64> {
     let mut scope = Some(Scope { target, margin: 0 });
     while let Ok((catalogs, _)) = survey(store, "", scope).await {
-        let (mut restored, mut wider) = (Vec::new(), None);
+        let mut restored = Vec::new();
+        let mut wider = None;
         for catalog in &catalogs {
             match Plan::new(catalog, target) {
                 Ok(plan) => restored.extend(replay(store, catalog, &plan, target)),
@@ -72,21 +78,25 @@ pub(super) async fn restore(store: &Client, target: Target) -> Vec<i64> {
     Vec::new()
 }
 
-/// `None` if an object is gone.
+/// Replays `plan`, checks the result against the true log, and returns the revision reached; `None` if an object is
+/// gone.
 fn replay(store: &Client, catalog: &Catalog, plan: &Plan, target: Target) -> Option<i64> {
-    let (world, mut cursor) = (&store.world, Cursor::new(plan));
+    let world = &store.world;
+    let mut cursor = Cursor::new(plan);
     let objects = world.objects.borrow();
     for part in &plan.parts {
         objects.get(&store.key(&Object::Part(part.object)))?;
     }
     for (at, segment) in plan.segments.iter().chain(plan.following(catalog)).enumerate() {
-        let (is_planned, mut before) = (at < plan.segments.len(), segment.object.after);
+        let is_planned = at < plan.segments.len();
+        let mut before = segment.object.after;
         let content = objects.get(&store.key(&Object::Segment(segment.object)));
         if !is_planned && (cursor.is_settled() || content.is_none()) {
             break;
         }
         for record in &content?.records {
-            let (mark, next): (Mark, _) = (before.advance(record), cursor.at.index + 1);
+            let mark = before.advance(record);
+            let next = cursor.at.index + 1;
             if !is_planned {
                 cursor.observe(before, record);
             } else if cursor.advance(before, record, mark) {
@@ -96,7 +106,8 @@ fn replay(store: &Client, catalog: &Catalog, plan: &Plan, target: Target) -> Opt
             before = mark;
         }
     }
-    let (revision, between) = (cursor.at.revision, cursor.uncertainty());
+    let revision = cursor.at.revision;
+    let between = cursor.uncertainty();
     let is_right = match target {
         Target::Time(time_us) => {
             let (first, last) =
@@ -134,6 +145,7 @@ pub(super) fn restores_with(world: &Rc<World>, key: u16) -> bool {
     })
 }
 
+/// Checks that no loss is reported falsely, and that an age of 0 restores unless the process cannot know of a loss yet.
 pub(super) fn check_age(world: &Rc<World>, process: &Rc<Process>) {
     let is_false_alarm = process.tail().health.losses > 0 && world.lost_us.get() == 0;
     world.require(!is_false_alarm, || "a loss is reported, but nothing was lost".to_owned());
@@ -150,7 +162,8 @@ pub(super) fn check_age(world: &Rc<World>, process: &Rc<Process>) {
     }
 }
 
-/// A view keeps the engine from reusing space, so none is held of a state that the archive has passed.
+/// Checks that a member with an age of 0 holds no view from before its tail. A view keeps the engine from reusing
+/// space.
 pub(super) fn check_view(world: &World, process: &Rc<Process>, held: Option<Mark>) {
     let tail = process.tail();
     let is_passed = held.zip(tail.start()).is_some_and(|(held, start)| held.index < start.index);
@@ -161,7 +174,8 @@ pub(super) fn check_view(world: &World, process: &Rc<Process>, held: Option<Mark
 
 /// Lists as `verify` does. Without losses and deletions, no segment may seem missing.
 pub(super) async fn verify(store: &Client) -> Result<(), Error> {
-    let (world, (catalogs, _)) = (&store.world, survey(store, "", None).await?);
+    let world = &store.world;
+    let (catalogs, _) = survey(store, "", None).await?;
     for (_, damage) in
         catalogs.iter().flat_map(Catalog::missing).filter(|(_, damage)| damage.name().contains("/log/"))
     {

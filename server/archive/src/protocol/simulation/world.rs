@@ -41,8 +41,8 @@ pub(super) struct Faults {
     pub(super) is_down: bool,
     pub(super) is_full: bool,
     pub(super) is_slow: bool,
-    /// It accepts objects, and lists none.
-    pub(super) is_shallow: bool,
+    /// The store accepts objects, but its listings are empty.
+    pub(super) lists_nothing: bool,
     pub(super) skew_us: i64,
 }
 
@@ -52,7 +52,7 @@ pub(super) struct World {
     /// The entry at index `n` is `log[n]`.
     pub(super) log: RefCell<Vec<Entry>>,
     pub(super) leader: Cell<usize>,
-    /// In the order of listings.
+    /// The stored objects, by [`Client::key`].
     pub(super) objects: RefCell<BTreeMap<(u64, u64), Content>>,
     pub(super) is_sorted: bool,
     pub(super) page: usize,
@@ -79,6 +79,7 @@ impl World {
         choices[self.below(choices.len())]
     }
 
+    /// Records a violation unless `holds`. Only a run's first violation is kept.
     pub(super) fn require(&self, holds: bool, what: impl FnOnce() -> String) {
         if !holds && self.violation.borrow().is_none() {
             self.objects.borrow().values().filter(|_| std::env::var_os("SIM_TRACE").is_some()).for_each(
@@ -113,7 +114,7 @@ impl World {
         self.log.borrow()[index as usize]
     }
 
-    /// Commits an entry that makes `revisions` new revisions. One that is no change has no request id.
+    /// Commits an entry that makes `revisions` new revisions. Only a change gets a request id.
     pub(super) fn commit(&self, revisions: i64, is_change: bool, is_large: bool) {
         let id = if is_change { self.rng.borrow_mut().u64(1..) } else { 0 };
         let revision = self.entry(self.last_index()).revision + revisions;
@@ -139,14 +140,14 @@ impl World {
 #[derive(Clone)]
 pub(super) struct Client {
     pub(super) world: Rc<World>,
-    /// The oracle's sees everything at once.
+    /// Whether requests take no time and never fail, as the oracle needs.
     pub(super) is_ideal: bool,
-    /// Its requests take longer than an interval.
+    /// Whether each request takes longer than an upload interval.
     pub(super) is_far: bool,
 }
 
 impl Client {
-    /// One way of a request. So a request may take effect and still fail.
+    /// Delays or fails one direction of a request. A write travels twice, so it may take effect and still fail.
     async fn travel(&self) -> Result<(), Error> {
         let world = &self.world;
         if self.is_ideal {
@@ -176,6 +177,7 @@ impl Client {
         self.travel().await
     }
 
+    /// The object's place in listings: by kind, then by index if the store is sorted, then by a hash.
     pub(super) fn key(&self, object: &Object) -> (u64, u64) {
         let (kind, mark, words) = match *object {
             Object::Head(head) => (0, head.last, [head.chain.into(), head.after.index]),
@@ -211,7 +213,7 @@ impl Objects for Client {
     async fn list(&self, folder: Folder, visit: &mut dyn FnMut(Stored<Object>) -> Flow) -> Result<(), Error> {
         let world = &self.world;
         let is_within = |object: &Object| match (folder, object) {
-            _ if world.faults.borrow().is_shallow => false,
+            _ if world.faults.borrow().lists_nothing => false,
             (Folder::Bases(id, index), Object::Part(part)) => part.history == id && part.mark.index >= index,
             (Folder::Log(id, index), Object::Segment(segment)) => {
                 segment.history == id && segment.last.index >= index
@@ -223,7 +225,8 @@ impl Objects for Client {
             Folder::Log(..) => 1,
             Folder::Bases(..) => 2,
         };
-        let (mut from, size) = ((kind << 32, 0), if self.is_ideal { usize::MAX } else { world.page });
+        let mut from = (kind << 32, 0);
+        let size = if self.is_ideal { usize::MAX } else { world.page };
         loop {
             self.travel().await?;
             let objects = world.objects.borrow();
