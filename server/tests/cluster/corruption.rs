@@ -2,7 +2,7 @@
 
 use crate::harness::{
     ask::{self, ANSWER_LIMIT, alarms, compact, connect, within},
-    cluster::{Cluster, program, require_ours},
+    cluster::{Cluster, require_ours},
     verdict::ask_until,
 };
 use oxetcd_api::etcdserverpb::{AlarmMember, AlarmType, DeleteRangeRequest, PutRequest, RangeRequest};
@@ -46,7 +46,7 @@ async fn a_damaged_member_does_not_start() {
     if !require_ours() {
         return;
     }
-    let mut cluster = Cluster::start(3).await;
+    let mut cluster = Cluster::start_steady(3, &[]).await;
     let leader = cluster.leader().await;
     let victim = cluster.others(&[leader])[0];
     let (id, url) = (cluster.id(victim).await, cluster.member(leader).url());
@@ -66,7 +66,7 @@ async fn a_damaged_member_is_found_while_it_runs() {
     if !require_ours() {
         return;
     }
-    let mut cluster = Cluster::start_with(&program(), 3, &FLAGS).await;
+    let mut cluster = Cluster::start_steady(3, &FLAGS).await;
     let leader = cluster.leader().await;
     let victim = cluster.others(&[leader])[0];
     let (id, url) = (cluster.id(victim).await, cluster.member(leader).url());

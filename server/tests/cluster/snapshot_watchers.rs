@@ -3,7 +3,7 @@
 
 use crate::harness::{
     ask,
-    cluster::{Cluster, program},
+    cluster::Cluster,
     member::LIMIT,
     network::{Fault, Index},
     verdict::ask_until,
@@ -69,7 +69,7 @@ async fn miss(cluster: &mut Cluster, follower: Index, leader: &str, compact: boo
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn watchers_go_on_behind_a_snapshot_and_are_told_of_a_compaction() {
-    let mut cluster = Cluster::start_with(&program(), 3, &FLAGS).await;
+    let mut cluster = Cluster::start_steady(3, &FLAGS).await;
     let leader = cluster.leader().await;
     let follower = cluster.others(&[leader])[0];
     let (leader, url) = (cluster.member(leader).url(), cluster.member(follower).url());

@@ -21,6 +21,9 @@ const POLL: Duration = Duration::from_millis(50);
 const CONCURRENT_CLUSTERS: u32 = 2;
 static SLOTS: Semaphore = Semaphore::const_new(CONCURRENT_CLUSTERS as usize);
 
+/// An unoptimised member on a busy machine can stall for the default second. Later flags override this one.
+const LONG_ELECTION_TIMEOUT: &str = "--election-timeout=5000";
+
 /// Selects a server other than ours for these tests.
 const PROGRAM_VARIABLE: &str = "OXETCD_CLUSTER_PROGRAM";
 
@@ -82,6 +85,13 @@ impl Cluster {
         Cluster::start_in_slots(1, program, flags_of_members).await
     }
 
+    /// Starts a cluster with a long election timeout, for tests that keep one leader and do not retry their calls.
+    ///
+    /// The first election does not wait for the timeout, but replacing a failed leader does.
+    pub(crate) async fn start_steady(size: usize, flags: &[&str]) -> Cluster {
+        Cluster::start_with(&program(), size, &[&[LONG_ELECTION_TIMEOUT], flags].concat()).await
+    }
+
     /// [`Cluster::start`] with no other cluster beside it, for tests that an unplanned election would fail.
     pub(crate) async fn start_alone(size: usize) -> Cluster {
         Cluster::start_alone_with(size, &[]).await
@@ -89,8 +99,7 @@ impl Cluster {
 
     /// [`Cluster::start_alone`], with more flags for every member.
     pub(crate) async fn start_alone_with(size: usize, flags: &[&str]) -> Cluster {
-        // An unoptimised member on a busy machine can stall for the default second. Later flags override this one.
-        let flags = [&["--election-timeout=5000"], flags].concat();
+        let flags = [&[LONG_ELECTION_TIMEOUT], flags].concat();
         Cluster::start_in_slots(CONCURRENT_CLUSTERS, &program(), &vec![&flags[..]; size]).await
     }
 
