@@ -1,24 +1,49 @@
-//! A member that reaches the log, but not the records.
+//! Moves leadership away from a member that reaches the log, but not the records.
 //!
-//! The two have separate connections, so a rotated password or a connection limit can take only one. Such a member is
-//! *detached*. As the leader it still appends, but neither applies nor flushes, and so soon stops everybody's writes.
+//! The log and the records have separate connections, so a rotated password or a connection limit can break only one of
+//! them. A member that cannot renew its registration, which is stored with the records, is *detached*. A detached leader
+//! still appends, but neither applies nor flushes, and so soon stops the writes of all members.
 //!
-//! It cannot read the registrations either, so each member tells in its messages whether it is detached. A detached leader
-//! hands over to a member that is not. If all are, it keeps its term: the fault is the database's, and an election would
-//! only interrupt what still works. A member that it does not hear may be either, so it then resigns to find out.
+//! A detached leader cannot read the other registrations either, so every message says whether its sender is detached:
+//!
+//! | The peers | The detached leader |
+//! |---|---|
+//! | One is attached. | Hands over to that peer. |
+//! | None is known to be attached, but one is silent. | Resigns, because the silent peer may be attached. |
+//! | All are detached. | Stays. The fault is the database's, and an election would only interrupt what still works. |
 
-use super::Replica;
+use super::{Replica, Successor};
 use std::{collections::BTreeMap, time::Duration};
 
-/// A leader gives way after this many renewal timeouts. The others call themselves detached after one, so in an outage of
-/// all, none still claims to be attached by then.
+/// A detached leader gives way after this many renewal timeouts. A member counts as detached after one timeout, so if the
+/// outage affects all members, each has reported it by then.
 const GIVE_WAY_TIMEOUTS: u32 = 3;
 
 #[derive(Default)]
 pub(super) struct Attachment {
+    /// How long this member has failed to renew its registration.
     outage: Duration,
-    /// Whether each peer was detached at its last message, and when that came.
-    peers: BTreeMap<u64, (bool, Duration)>,
+    /// The last report of each peer, by member id.
+    peers: BTreeMap<u64, Report>,
+}
+
+/// A peer's attachment, as stated in one of its messages.
+struct Report {
+    is_detached: bool,
+    /// An election timeout after the message arrived. From then on the peer counts as silent.
+    expires_at: Duration,
+}
+
+impl Attachment {
+    /// The lowest id among the peers that have recently reported being attached.
+    fn attached_peer(&self, now: Duration) -> Option<u64> {
+        let (id, _) = self.peers.iter().find(|(_, report)| now < report.expires_at && !report.is_detached)?;
+        Some(*id)
+    }
+
+    fn is_silent(&self, peer: u64, now: Duration) -> bool {
+        self.peers.get(&peer).is_none_or(|report| now >= report.expires_at)
+    }
 }
 
 impl<R> Replica<R> {
@@ -33,10 +58,12 @@ impl<R> Replica<R> {
         self.attachment.outage >= self.renewal_timeout()
     }
 
+    /// Records a peer's report. Expired reports are dropped whenever a new peer appears, which bounds the map.
     pub(super) fn note_attachment(&mut self, peer: u64, is_detached: bool) {
-        let (now, timeout, peers) = (self.now, self.timeout, &mut self.attachment.peers);
-        if peers.insert(peer, (is_detached, now)).is_none() {
-            peers.retain(|_, (_, heard_at)| now < *heard_at + timeout);
+        let report = Report { is_detached, expires_at: self.now + self.election_timeout };
+        let is_new_peer = self.attachment.peers.insert(peer, report).is_none();
+        if is_new_peer {
+            self.attachment.peers.retain(|_, report| self.now < report.expires_at);
         }
     }
 
@@ -45,18 +72,26 @@ impl<R> Replica<R> {
         if self.is_detached() { 2 * self.renewal_timeout() } else { Duration::ZERO }
     }
 
-    /// If this leader is detached and should give way: its successor, or 0 for whoever claims first.
-    pub(super) fn attached_successor(&self) -> Option<u64> {
-        let Attachment { outage, peers } = &self.attachment;
-        if *outage < GIVE_WAY_TIMEOUTS * self.renewal_timeout() {
+    /// The successor that this leader should resign for because it is detached; `None` if it should stay.
+    pub(super) fn successor_if_detached(&self) -> Option<Successor> {
+        let is_long_outage = self.attachment.outage >= GIVE_WAY_TIMEOUTS * self.renewal_timeout();
+        if !is_long_outage || !self.has_led_for_half_of_outage() {
             return None;
         }
-        let heard = |id: &u64| peers.get(id).filter(|(_, heard_at)| self.now < *heard_at + self.timeout);
-        // A learner among them does not claim; another member then does, a little later.
-        let attached = peers.keys().find(|id| heard(id).is_some_and(|(is_detached, _)| !is_detached));
-        let has_silent = self.members.iter().any(|id| *id != self.config.member.id && heard(id).is_none());
-        // It may be in vain: the others may be learners, or dead. So a term lasts as long as the outage had before it.
-        let is_due = 2 * (self.now - self.roster.term_began_at) >= *outage;
-        attached.or(has_silent.then_some(&0)).copied().filter(|_| is_due)
+        if let Some(peer) = self.attachment.attached_peer(self.now) {
+            // If the peer is a learner, it does not claim. Another member then claims a little later.
+            return Some(Successor::from_id(peer));
+        }
+        let is_silent_peer =
+            |id: &u64| *id != self.config.member.id && self.attachment.is_silent(*id, self.now);
+        self.members.iter().any(is_silent_peer).then_some(Successor::Any)
+    }
+
+    /// Whether this term covers at least half of the outage so far.
+    ///
+    /// If the peers are learners or dead, a leader that resigns is elected again. Waiting for this condition doubles the
+    /// time between such futile resignations.
+    fn has_led_for_half_of_outage(&self) -> bool {
+        2 * (self.now - self.roster.term_began_at) >= self.attachment.outage
     }
 }

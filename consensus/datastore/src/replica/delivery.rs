@@ -1,8 +1,18 @@
-//! Delivers confirmed batches in order, reads missed ones from the database, and notices when it has lost commits.
+//! Delivers confirmed batches in order, reads missed batches from the database, and notices lost commits.
 //!
-//! A row that can be read is not necessarily durable: a primary shows a commit that its standby may never get. But a
-//! leader appends only after the previous batch is confirmed. So a row is delivered once a leader has named its last
-//! position, or once another row follows it. The latter lets a member keep up that hears no leader.
+//! ```text
+//!        applied           delivered            confirmed                visible
+//! ──────────┴──── backlog ─────┴───── missing ──────┴── perhaps not durable ─┴──> log index
+//! ```
+//!
+//! A row that can be read is not necessarily durable: a primary shows a commit that its standby may never get. So a row
+//! is delivered only with one of two proofs:
+//!
+//! * A leader has named the row's last position in a message.
+//! * Another row follows it, because a leader appends only after the previous batch is confirmed. This proof lets a member
+//!   that hears no leader keep up. The last row of a page is *held* until the next page continues it.
+//!
+//! A position includes the log's running hash, so a log with replaced entries is noticed even if it has the same length.
 
 use super::{Call, Output, ReadCall, Replica, Stop};
 use crate::{Batch, Evidence, Head, Position, store::extends};
@@ -15,11 +25,11 @@ const BACKLOG_ENTRIES: u64 = 4096;
 pub(super) struct Delivery {
     /// The last delivered entry.
     pub(super) index: u64,
-    /// The hash there. A member starts without it, and possibly in the middle of a batch.
+    /// The log's hash at `index`. It is unknown after a start, when `index` may even be in the middle of a batch.
     hash: Option<u64>,
     /// The highest position that is known to be durable.
     confirmed: Option<Position>,
-    /// The end of the log in the last head, if no leader was heard then.
+    /// The end of the log when this member last read the head as a follower. It is reset if the rows turn out to be absent.
     pub(super) visible: u64,
     /// The last row read, which nothing has confirmed yet.
     held: Option<Batch>,
@@ -31,27 +41,30 @@ pub(super) struct Delivery {
 
 impl Delivery {
     pub(super) fn new(applied: u64) -> Self {
-        let backlog = VecDeque::new();
         Delivery {
             index: applied,
             hash: None,
             confirmed: None,
             visible: 0,
             held: None,
-            backlog,
+            backlog: VecDeque::new(),
             backlog_bytes: 0,
             applied,
         }
     }
 
+    /// Removes the batches up to `index` from the backlog.
     pub(super) fn applied(&mut self, index: u64) {
         self.applied = index;
-        while let Some((_, bytes)) = self.backlog.front().filter(|(last, _)| *last <= index) {
+        while let Some(&(last, bytes)) = self.backlog.front()
+            && last <= index
+        {
             self.backlog_bytes -= bytes;
             self.backlog.pop_front();
         }
     }
 
+    /// Whether delivery must wait for the state machine.
     pub(super) fn is_full(&self) -> bool {
         self.backlog_bytes >= BACKLOG_BYTES || self.index.saturating_sub(self.applied) >= BACKLOG_ENTRIES
     }
@@ -59,6 +72,43 @@ impl Delivery {
     /// The confirmed position, if it is not delivered yet.
     pub(super) fn missing(&self) -> Option<Position> {
         self.confirmed.filter(|confirmed| confirmed.index > self.index)
+    }
+
+    /// Whether a newly confirmed batch could be delivered at once.
+    pub(super) fn is_keeping_up(&self) -> bool {
+        self.missing().is_none() && !self.is_full()
+    }
+
+    /// Whether a confirmation of the log up to `last` is merely late, and can be ignored.
+    fn is_outdated(&self, last: Position, is_new_term: bool) -> bool {
+        match self.confirmed {
+            // Within a term, messages may be reordered. A new term with a shorter log has lost commits instead.
+            Some(known) => !is_new_term && last.index < known.index,
+            // The state that this member has loaded at its start may be newer than the message.
+            None => last.index < self.index,
+        }
+    }
+
+    /// Records that `batch` is delivered, which implies that it is durable.
+    fn advance(&mut self, batch: &Batch) {
+        self.index = batch.last.index;
+        self.hash = Some(batch.last.hash);
+        self.held = None;
+        self.backlog.push_back((batch.last.index, batch.data.len()));
+        self.backlog_bytes += batch.data.len();
+        if self.confirmed.is_none_or(|known| known.index < batch.last.index) {
+            self.confirmed = Some(batch.last);
+        }
+    }
+
+    /// Drops a held row that reaches the `confirmed` position, so that the row is read again. A page after it would be empty.
+    fn drop_held_if_it_reaches(&mut self, confirmed: Position) {
+        self.held.take_if(|held| held.last.index >= confirmed.index);
+    }
+
+    /// The index after which the next page of the log begins.
+    fn last_read_index(&self) -> u64 {
+        self.held.as_ref().map_or(self.index, |held| held.last.index)
     }
 }
 
@@ -69,25 +119,29 @@ impl<R> Replica<R> {
         Evidence { term: self.term, index: 0, position: self.delivery.confirmed }
     }
 
-    /// Whether `head` is neither halted nor contradicts `evidence`.
+    /// Raises a doubt if `head` is halted or contradicts `evidence`. Returns whether the caller may act on `head`.
     pub(super) fn check_head(&mut self, evidence: Evidence, head: &Head) -> bool {
-        if let Some(stop) = self.judge(evidence, head) {
-            self.doubt(evidence, stop);
+        if let Some(stop) = self.reason_to_stop(evidence, head) {
+            self.raise_doubt(evidence, stop);
         }
         !self.is_stopped && !self.is_in_doubt()
     }
 
-    /// Whether `head`, read after the last input, would stop the replica. For a host that stops for another reason.
+    /// The reason for which `head` would stop the replica, if any. `head` must have been read after the last input.
+    ///
+    /// A host that is stopping for another reason can use this to find out whether a rollback or a halt is the cause.
     pub fn verify(&self, head: &Head) -> Option<Stop> {
-        self.judge(self.evidence(), head)
+        self.reason_to_stop(self.evidence(), head)
     }
 
-    fn judge(&self, evidence: Evidence, head: &Head) -> Option<Stop> {
-        let is_behind = evidence.refutes(head, None);
-        head.halted.clone().map(Stop::Halted).or_else(|| is_behind.then(|| self.rollback()))
+    fn reason_to_stop(&self, evidence: Evidence, head: &Head) -> Option<Stop> {
+        if let Some(reason) = &head.halted {
+            return Some(Stop::Halted(reason.clone()));
+        }
+        evidence.refutes(head, None).then(|| self.rollback())
     }
 
-    /// Why this member stops if its evidence is lost.
+    /// The reason to stop if the database has lost the commits of [`Replica::evidence`].
     #[doc(hidden)]
     pub fn rollback(&self) -> Stop {
         let index = self.delivery.confirmed.map_or(self.delivery.index, |confirmed| confirmed.index);
@@ -96,23 +150,25 @@ impl<R> Replica<R> {
 
     /// Takes a batch that a leader has confirmed. If it cannot be delivered now, it is read from the database later.
     pub(super) fn confirm(&mut self, batch: &Batch, is_new_term: bool) {
-        let (last, known) = (batch.last, self.delivery.confirmed);
-        // Within a term, messages may be reordered.
-        let is_old = !is_new_term && known.is_some_and(|known| last.index < known.index);
-        if is_old || known.is_none() && last.index < self.delivery.index {
+        let last = batch.last;
+        if self.delivery.is_outdated(last, is_new_term) {
             return;
         }
-        if known.is_some_and(|known| !extends(last, known)) {
-            return self.doubt(self.evidence(), self.rollback());
+        if let Some(known) = self.delivery.confirmed
+            && !extends(last, known)
+        {
+            return self.raise_doubt(self.evidence(), self.rollback());
         }
         self.delivery.confirmed = Some(last);
         if last.index == self.delivery.index {
+            // There is nothing to deliver, but a member that has just started learns its hash.
             self.delivery.hash = Some(last.hash);
         } else if batch.previous.index <= self.delivery.index && !self.delivery.is_full() {
             self.deliver(batch);
         }
     }
 
+    /// Delivers the new entries of a durable batch, after checking that the batch continues the delivered log.
     fn deliver(&mut self, batch: &Batch) {
         let Delivery { index, hash, .. } = self.delivery;
         if batch.last.index <= index || self.is_in_doubt() {
@@ -122,21 +178,17 @@ impl<R> Replica<R> {
             return self.emit(Output::Stop(Stop::Trimmed(index)));
         }
         let position = hash.map(|hash| Position { index, hash });
-        if position.is_some_and(|position| batch.previous != position) {
-            return self.doubt(Evidence { position, ..self.evidence() }, self.rollback());
+        let has_diverged = position.is_some_and(|delivered| batch.previous != delivered);
+        if has_diverged {
+            return self.raise_doubt(Evidence { position, ..self.evidence() }, self.rollback());
         }
         let Ok(mut entries) = batch.entries() else {
             return self.emit(Output::Stop(Stop::Damaged(batch.last.index)));
         };
-        entries.drain(..entries.len().min((index - batch.previous.index) as usize));
-        let delivery = &mut self.delivery;
-        (delivery.index, delivery.hash) = (batch.last.index, Some(batch.last.hash));
-        delivery.held = None;
-        delivery.backlog.push_back((batch.last.index, batch.data.len()));
-        delivery.backlog_bytes += batch.data.len();
-        if delivery.confirmed.is_none_or(|known| known.index < batch.last.index) {
-            delivery.confirmed = Some(batch.last);
-        }
+        // The state that this member has loaded at its start may contain a part of the batch.
+        let already_applied = (index - batch.previous.index) as usize;
+        entries.drain(..already_applied.min(entries.len()));
+        self.delivery.advance(batch);
         if batch.term > self.term {
             self.enter_term(batch.term);
         }
@@ -145,34 +197,48 @@ impl<R> Replica<R> {
 
     /// Reads the next page of the log if entries are missing.
     pub(super) fn catch_up(&mut self) {
-        let waits_for_head = self.leading.is_none() && self.following.needs_head;
-        if !self.read_lane.is_free(self.now)
-            || self.delivery.is_full()
-            || waits_for_head
-            || self.is_in_doubt()
-        {
+        if !self.may_read_log() {
             return;
         }
-        let (confirmed, visible) = (self.delivery.missing(), self.delivery.visible);
-        // It may be the confirmed row, after which there is nothing to read.
-        self.delivery.held.take_if(|held| confirmed.is_some_and(|known| held.last.index >= known.index));
-        let after = self.delivery.held.as_ref().map_or(self.delivery.index, |held| held.last.index);
-        if confirmed.is_some() || self.leading.is_none() && self.leader() == 0 && visible > after {
-            self.read_lane.call = Some(ReadCall::Log(after, confirmed));
-            let through = confirmed.map_or(visible, |confirmed| confirmed.index);
-            self.emit(Output::Call(Call::Read { after, through }));
+        let confirmed = self.delivery.missing();
+        if let Some(confirmed) = confirmed {
+            self.delivery.drop_held_if_it_reaches(confirmed);
         }
+        let after = self.delivery.last_read_index();
+        let hears_no_leader = self.leading.is_none() && self.heard_leader().is_none();
+        let through = match confirmed {
+            Some(confirmed) => confirmed.index,
+            // No message will confirm the visible rows, so each row has to confirm the one before it.
+            None if hears_no_leader && self.delivery.visible > after => self.delivery.visible,
+            None => return,
+        };
+        self.read_lane.call = Some(ReadCall::Log { after, confirmed });
+        self.emit(Output::Call(Call::Read { after, through }));
     }
 
-    pub(super) fn on_page(&mut self, after: u64, through: Option<Position>, batches: Vec<Batch>) {
+    /// Whether a page could be delivered now, and the read lane is neither busy nor needed for the head.
+    fn may_read_log(&self) -> bool {
+        let waits_for_head = self.leading.is_none() && self.following.needs_head;
+        let can_deliver = !self.delivery.is_full() && !self.is_in_doubt();
+        can_deliver && self.read_lane.is_free(self.now) && !waits_for_head
+    }
+
+    /// Handles a page of the log. Delivers all rows, but holds the last row unless it ends at `confirmed`.
+    pub(super) fn on_page(&mut self, after: u64, confirmed: Option<Position>, batches: Vec<Batch>) {
         let mut held = self.delivery.held.take();
-        if held.is_none() && after > self.delivery.index {
-            // The page continues a row of a replaced primary, in whose place a shorter one was delivered.
+        // The row that was held when the call began came from a replaced primary, and a shorter row has been delivered in its
+        // place. The gap before this page must not be taken for a trimmed log.
+        let continues_replaced_row = held.is_none() && after > self.delivery.index;
+        if continues_replaced_row {
             return;
         }
-        let follows_held = |first: &Batch| held.as_ref().is_none_or(|held| held.last == first.previous);
-        if !batches.first().is_some_and(follows_held) {
-            return self.on_missing_rows(through, held.is_some());
+        let has_next_row = match (&held, batches.first()) {
+            (_, None) => false,
+            (Some(held), Some(first)) => held.last == first.previous,
+            (None, Some(_)) => true,
+        };
+        if !has_next_row {
+            return self.on_missing_rows(confirmed, held.is_some());
         }
         for batch in batches {
             if let Some(previous) = held.take() {
@@ -183,20 +249,25 @@ impl<R> Replica<R> {
             }
             held = Some(batch);
         }
-        match held {
-            Some(last) if Some(last.last) == through => self.deliver(&last),
-            held => self.delivery.held = held.filter(|held| held.last.index > self.delivery.index),
+        let Some(last_row) = held else { return };
+        if Some(last_row.last) == confirmed {
+            self.deliver(&last_row);
+        } else if last_row.last.index > self.delivery.index {
+            self.delivery.held = Some(last_row);
         }
     }
 
-    /// The page was empty, or did not continue the previous one. The head shows whether commits were lost.
-    fn on_missing_rows(&mut self, through: Option<Position>, had_row: bool) {
+    /// Handles a page that is empty, or does not continue the held row.
+    ///
+    /// Rows that were only visible may vanish in a failover. If confirmed rows are absent, the head shows whether they are lost.
+    fn on_missing_rows(&mut self, confirmed: Option<Position>, had_held_row: bool) {
         self.delivery.visible = 0;
-        if through.is_none_or(|through| self.delivery.index >= through.index) {
-            return;
+        let Some(confirmed) = confirmed else { return };
+        if self.delivery.index < confirmed.index {
+            // The held row may have been the stale one. It is dropped now, so an early retry can succeed.
+            let pause = if had_held_row { self.config.heartbeat } else { self.election_timeout };
+            self.read_lane.retry_at = self.now + pause;
+            self.read_head(None);
         }
-        self.read_lane.call = Some(ReadCall::Head(self.evidence(), None));
-        self.read_lane.retry_at = self.now + if had_row { self.config.heartbeat } else { self.timeout };
-        self.emit(Output::Call(Call::Head));
     }
 }

@@ -1,28 +1,40 @@
 //! A follower: it tracks the leader, and claims the next term when the head has not changed for an election timeout.
 //!
-//! While the leader's messages arrive, they carry the head's beat, and a follower makes no call to the database.
+//! The election timer restarts when the follower *observes* a new term or beat. It does not restart on every message: a
+//! leader that reaches its peers but cannot write must be replaced. The leader's messages carry the beat, so a follower
+//! polls the head only when they stop. A claim is conditional on the observed term and beat, so it fails if the leader
+//! has written since, or if another member has claimed first.
 
-use super::{Call, Output, ReadCall, Replica, WriteCall, reads::Round};
+use super::{Call, Output, Replica, WriteCall, optional_id, reads::Round};
 use crate::{Claim, Commit, Evidence, Head, Message, entry::mix};
 use std::time::Duration;
 
 /// A follower acknowledges at least once per this many bytes.
 const ACK_BYTES: u64 = 1 << 20;
 
+/// The state of a follower. It is reset for each new term.
 #[derive(Default)]
 pub(super) struct Following {
-    /// The leader of the replica's term, and when its last message came.
-    heard: Option<(u64, Duration)>,
-    /// Whether a message to it has failed since.
+    heard: Option<Heard>,
+    /// Whether forwarded proposals have come back undelivered since the leader was last heard.
     pub(super) is_unreachable: bool,
     observed: Option<Observed>,
-    /// Whether the head must be read before anything else.
+    /// Whether the head must be read before the next claim or read of the log.
     pub(super) needs_head: bool,
     /// Whether the last leader has named this member as its successor.
     is_successor: bool,
+    /// When to read the head, unless the leader is heard before.
     next_poll: Duration,
     next_ack: Duration,
+    /// The last [`Commit::offset`] that was acknowledged.
     acked_offset: u64,
+}
+
+/// The sender and arrival time of the last [`Commit`] of the current term.
+#[derive(Clone, Copy)]
+struct Heard {
+    leader: u64,
+    at: Duration,
 }
 
 /// The last known state of the head.
@@ -35,12 +47,30 @@ struct Observed {
 }
 
 impl Following {
+    /// Handles a [`Message::Handover`]: this member reads the head, and claims without the usual wait if the head is vacant.
     pub(super) fn take_over(&mut self) {
-        (self.is_successor, self.needs_head) = (true, true);
+        self.is_successor = true;
+        self.needs_head = true;
     }
 
     pub(super) fn forget_leader(&mut self) {
         self.heard = None;
+    }
+
+    /// Whether a message shows a later state of the head than the observed one. Messages may arrive out of order.
+    fn is_later_beat(&self, term: u64, beat: u64) -> bool {
+        self.observed.is_none_or(|seen| (seen.term, seen.beat) < (term, beat))
+    }
+
+    /// Whether `head` differs from the observed state. A lower beat counts too: a failover can lose unconfirmed beats, and a
+    /// claim must name the beat that the head has now.
+    fn has_head_changed(&self, head: &Head) -> bool {
+        self.observed.is_none_or(|seen| (seen.term, seen.beat) != (head.term, head.beat))
+    }
+
+    /// Whether to acknowledge a commit: regularly to show that this member is alive, and by size to keep its window open.
+    fn is_ack_due(&self, offset: u64, now: Duration) -> bool {
+        now >= self.next_ack || offset >= self.acked_offset.saturating_add(ACK_BYTES)
     }
 
     /// The state of a leader that has stepped down, and last saw the head at `term` and `beat`.
@@ -50,34 +80,37 @@ impl Following {
 }
 
 impl<R> Replica<R> {
-    /// The leader that was heard within the election timeout, or 0.
-    pub(super) fn leader(&self) -> u64 {
-        self.following.heard.filter(|(_, at)| self.now < *at + self.timeout).map_or(0, |(id, _)| id)
+    /// The leader, if it was heard within the election timeout.
+    pub(super) fn heard_leader(&self) -> Option<u64> {
+        let heard = self.following.heard?;
+        (self.now < heard.at + self.election_timeout).then_some(heard.leader)
     }
 
+    /// Handles a leader's batch or heartbeat, and follows the sender unless its log contradicts this member's.
     pub(super) fn on_commit(&mut self, from: u64, commit: Commit) {
         let Commit { batch, beat, timeout_ms, offset } = commit;
-        let (term, is_new_term) = (batch.term, batch.term > self.term);
-        if term < self.term || !is_new_term && self.leading.is_some() {
+        let term = batch.term;
+        let is_new_term = term > self.term;
+        let is_own_term = term == self.term && self.leading.is_some();
+        if term < self.term || is_own_term {
             return;
         }
         self.confirm(&batch, is_new_term);
         if self.is_in_doubt() {
             return;
         }
+        // If `confirm` delivered the batch, this member has entered the term already.
         if term > self.term {
             self.enter_term(term);
         }
         self.roster.yields = 0;
-        self.following.heard = Some((from, self.now));
+        self.following.heard = optional_id(from).map(|leader| Heard { leader, at: self.now });
         self.following.is_unreachable = false;
         self.following.next_poll = self.now + self.poll_interval();
-        if self.following.observed.is_none_or(|seen| (seen.term, seen.beat) < (term, beat)) {
-            self.observe(term, beat, self.timeout.max(Duration::from_millis(timeout_ms)));
+        if self.following.is_later_beat(term, beat) {
+            self.observe(term, beat, self.timeout_for_leader(timeout_ms));
         }
-        if self.now >= self.following.next_ack
-            || offset >= self.following.acked_offset.saturating_add(ACK_BYTES)
-        {
+        if self.following.is_ack_due(offset, self.now) {
             self.following.next_ack = self.now + self.config.heartbeat / 2;
             self.following.acked_offset = offset;
             self.send(from, Message::Ack { term, offset, index: self.delivery.index });
@@ -89,27 +122,38 @@ impl<R> Replica<R> {
         self.step_down();
         self.term = term;
         self.following = Following::default();
-        self.reads.forget_round();
+        self.reads.forget_request();
     }
 
+    /// How long to wait for a leader's next beat. A leader derives its exclusive period from its own election timeout, so a
+    /// follower with a shorter timeout must not claim sooner.
+    fn timeout_for_leader(&self, leader_timeout_ms: u64) -> Duration {
+        self.election_timeout.max(Duration::from_millis(leader_timeout_ms))
+    }
+
+    /// The time between reads of the head. It exceeds the heartbeat interval, so that punctual heartbeats prevent all polls.
     fn poll_interval(&self) -> Duration {
-        (self.timeout / 4).max(self.config.heartbeat * 3 / 2)
+        (self.election_timeout / 4).max(self.config.heartbeat * 3 / 2)
     }
 
-    /// Records a new state of the head, and waits at least `patience` for the next one.
+    /// Records a new state of the head, and restarts the election timer with at least `patience`.
     fn observe(&mut self, term: u64, beat: u64, patience: Duration) {
-        // Spreads the claims of several members. It only saves failed calls.
+        // Up to an eighth more spreads the members' claims. Simultaneous claims are safe, but all except one are wasted.
         let jitter = patience / 8 / 256 * u32::from(mix(self.config.seed ^ term) as u8);
-        let claim_at = self.now.saturating_add(patience).saturating_add(jitter + self.handicap());
+        let claim_at = self.now.saturating_add(patience).saturating_add(jitter + self.yield_handicap());
         self.following.observed = Some(Observed { term, beat, claim_at });
     }
 
+    /// Handles a read of the head, on a leader or a follower.
     pub(super) fn on_head(&mut self, evidence: Evidence, round: Option<Round>, head: Head) {
         if !self.check_head(evidence, &head) {
             return;
         }
-        if let Some(round) = round.filter(|round| round.term == head.term) {
-            self.release(round.through, round.index);
+        // An unchanged term proves that this member still led after the round's reads had arrived.
+        if let Some(round) = round
+            && round.term == head.term
+        {
+            self.release_reads(round.reads_end, round.index);
         }
         if head.term > self.term {
             self.step_down();
@@ -119,45 +163,62 @@ impl<R> Replica<R> {
         }
         self.following.needs_head = false;
         self.delivery.visible = head.last.index;
-        let is_vacant = head.leader.id == 0;
-        let is_first = self.following.observed.is_none();
-        if is_vacant && (is_first || self.following.is_successor) {
-            self.observe(head.term, head.beat, Duration::ZERO);
-        } else if self.following.observed.is_none_or(|seen| (seen.term, seen.beat) != (head.term, head.beat))
-        {
-            let timeout = self.timeout.max(Duration::from_millis(head.leader.timeout_ms));
-            // After a resignation the successor gets a head start.
-            self.observe(head.term, head.beat, if is_vacant { self.timeout / 2 } else { timeout });
+        if let Some(patience) = self.patience_for(&head) {
+            self.observe(head.term, head.beat, patience);
         }
-        let leader = head.leader.id;
-        if !is_vacant && leader != self.config.member.id {
+        // The leader sends only to members that it knows, and this member may be new.
+        if let Some(leader) = optional_id(head.leader.id)
+            && leader != self.config.member.id
+        {
             self.emit(Output::Discovered(head.leader));
             self.introduce(leader);
         }
     }
 
+    /// How long `head` must stay unchanged before this member claims; `None` leaves the election timer running.
+    fn patience_for(&self, head: &Head) -> Option<Duration> {
+        let is_vacant = optional_id(head.leader.id).is_none();
+        let is_first_observation = self.following.observed.is_none();
+        if is_vacant && (is_first_observation || self.following.is_successor) {
+            Some(Duration::ZERO)
+        } else if !self.following.has_head_changed(head) {
+            None
+        } else if is_vacant {
+            // The leader has resigned. Its successor gets the time to claim first.
+            Some(self.election_timeout / 2)
+        } else {
+            Some(self.timeout_for_leader(head.leader.timeout_ms))
+        }
+    }
+
+    /// Starts the follower's work that is due: forwarding requests, polling the head, and claiming the next term.
     pub(super) fn follow(&mut self, is_awaited: &dyn Fn(u64) -> bool) {
-        let (now, leader) = (self.now, self.leader());
-        if leader != 0 {
+        if let Some(leader) = self.heard_leader() {
             if !self.following.is_unreachable {
                 self.forward_proposals(leader, is_awaited);
             }
             self.forward_reads(leader);
         }
-        let needs_head = self.following.needs_head;
-        if (needs_head || now >= self.following.next_poll) && self.read_lane.is_free(now) {
-            self.following.next_poll = now + self.poll_interval();
-            self.read_lane.call = Some(ReadCall::Head(self.evidence(), None));
-            self.emit(Output::Call(Call::Head));
+        let is_poll_due = self.following.needs_head || self.now >= self.following.next_poll;
+        if is_poll_due && self.read_lane.is_free(self.now) {
+            self.following.next_poll = self.now + self.poll_interval();
+            self.read_head(None);
         }
-        if let Some(Observed { term, beat, claim_at }) = self.following.observed
-            && now >= claim_at.saturating_add(self.detachment_handicap())
-            && self.can_lead
-            && !needs_head
-            && self.write_lane.is_free(now)
+        if self.write_lane.is_free(self.now)
+            && let Some(claim) = self.due_claim()
         {
             self.write_lane.call = Some(WriteCall::Claim(self.evidence()));
-            self.emit(Output::Call(Call::Claim(Claim { term, beat, leader: self.config.member.clone() })));
+            self.emit(Output::Call(Call::Claim(claim)));
         }
+    }
+
+    /// The claim of the next term, if this member may lead and its election timer has run out.
+    fn due_claim(&self) -> Option<Claim> {
+        if !self.can_lead || self.following.needs_head {
+            return None;
+        }
+        let Observed { term, beat, claim_at } = self.following.observed?;
+        let is_due = self.now >= claim_at.saturating_add(self.detachment_handicap());
+        is_due.then(|| Claim { term, beat, leader: self.config.member.clone() })
     }
 }

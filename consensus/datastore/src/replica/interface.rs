@@ -25,7 +25,7 @@ pub enum Output<R> {
     Call(Call),
     /// Send a message to this member.
     Send(u64, Message),
-    /// Messages to this leader follow; the member list may not have it yet.
+    /// Connect to this leader, which the member list may not have yet. Messages to the leader follow.
     Discovered(Leader),
     /// Apply these committed entries.
     Deliver {
@@ -40,7 +40,7 @@ pub enum Output<R> {
     Release(u64, Vec<R>),
     /// The leader or the term has changed.
     Leader {
-        /// 0 if none is known to work.
+        /// The leader's id; 0 if no leader is known to be serving.
         id: u64,
         /// The term.
         term: u64,
@@ -89,6 +89,17 @@ pub enum Response {
     Resign,
     /// The call in this lane failed or timed out.
     Failed(Lane),
+}
+
+impl Response {
+    /// The lane of the call that this response ends.
+    pub(super) fn lane(&self) -> Lane {
+        match self {
+            Response::Head(_) | Response::Read(_) => Lane::Read,
+            Response::Claim(_) | Response::Append(_) | Response::Resign => Lane::Write,
+            Response::Failed(lane) => *lane,
+        }
+    }
 }
 
 /// Why a replica cannot continue.

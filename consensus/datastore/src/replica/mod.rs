@@ -1,4 +1,28 @@
-//! One member's part in the protocol. It has no thread, clock or socket.
+//! One member's part in the protocol of the log on a database. It has no thread, clock or socket.
+//!
+//! `docs/design/datastore-log.md` explains the protocol, and the terms *head*, *beat*, *confirmed* and *session*.
+//!
+//! ```text
+//!             its claim of the next term is confirmed
+//!   follower ─────────────────────────────────────────> leader
+//!            <─────────────────────────────────────────
+//!             it resigns, sees a later term, has an append refused, or comes out of a stall
+//! ```
+//!
+//! Inputs update the state, and [`Replica::poll`] starts whatever is due as a result. Calls to the database run in two
+//! [`Lane`]s, so that a slow commit does not delay a read. A lane remembers what the member knew when its call began. The
+//! response is judged by that knowledge, because it need not show commits that were confirmed while it was in flight.
+//!
+//! Each module adds one concern to [`Replica`]:
+//!
+//! | Module | Decides |
+//! |---|---|
+//! | `leading` | what the leader writes next, and how it proves that it still leads |
+//! | `following` | who the leader is, and when to claim a term |
+//! | `delivery` | which rows are durable, and may go to the state machine |
+//! | `proposals`, `reads` | how long requests wait, and where they go |
+//! | `recovery` | whether a server is merely stale, or the database has lost commits |
+//! | `roster`, `attachment` | whose messages count, and when a leader gives way to a better connected member |
 
 mod attachment;
 mod delivery;
@@ -17,12 +41,15 @@ use crate::{Entry, Evidence, Message, Position};
 use attachment::Attachment;
 use delivery::Delivery;
 use following::Following;
-use leading::Leading;
+use leading::{Leading, Successor};
 use proposals::Proposals;
 use reads::{Reader, Reads};
 use recovery::Recovering;
 use roster::Roster;
 use std::time::Duration;
+
+/// The polling interval while delivery waits for the state machine, whose progress does not wake the host.
+const BACKLOG_POLL_INTERVAL: Duration = Duration::from_millis(2);
 
 /// The protocol state of one member. `R` is the handle of a pending read, which is dropped if the read times out.
 ///
@@ -30,12 +57,14 @@ use std::time::Duration;
 /// [`Replica::deadline`]. `now` is the time since the replica was made, by a monotonic clock.
 pub struct Replica<R> {
     config: Config,
-    timeout: Duration,
+    election_timeout: Duration,
+    /// The time of the current input or poll.
     now: Duration,
     /// The highest term whose claim the database has confirmed.
     term: u64,
     members: Vec<u64>,
     can_lead: bool,
+    /// Present while this member holds `term`.
     leading: Option<Leading>,
     following: Following,
     delivery: Delivery,
@@ -44,24 +73,34 @@ pub struct Replica<R> {
     roster: Roster,
     attachment: Attachment,
     recovering: Recovering,
-    read_lane: Slot<ReadCall>,
-    write_lane: Slot<WriteCall>,
+    read_lane: LaneState<ReadCall>,
+    write_lane: LaneState<WriteCall>,
     /// The leader and term of the last [`Output::Leader`].
-    reported: (u64, u64),
+    reported: Leadership,
+    /// Whether an [`Output::Stop`] was emitted.
     is_stopped: bool,
     outputs: Vec<Output<R>>,
 }
 
+/// A term, and its leader if one is known to be serving.
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct Leadership {
+    leader: Option<u64>,
+    term: u64,
+}
+
 /// The state of a [`Lane`].
-struct Slot<C> {
+struct LaneState<C> {
+    /// The call in flight.
     call: Option<C>,
-    /// Consecutive failures.
+    /// The number of consecutive calls that have failed.
     failures: u32,
+    /// The end of the pause before the next call.
     retry_at: Duration,
 }
 
-impl<C> Slot<C> {
-    const FREE: Self = Slot { call: None, failures: 0, retry_at: Duration::ZERO };
+impl<C> LaneState<C> {
+    const FREE: Self = LaneState { call: None, failures: 0, retry_at: Duration::ZERO };
 
     fn is_free(&self, now: Duration) -> bool {
         self.call.is_none() && now >= self.retry_at
@@ -77,27 +116,44 @@ impl<C> Slot<C> {
     }
 }
 
+/// A call in the read lane, with the context that its response needs.
 enum ReadCall {
-    /// With what was confirmed when the call began, and the reads that it is to release.
-    Head(Evidence, Option<reads::Round>),
-    /// With the index after which it reads, and the position up to which, if that is confirmed.
-    Log(u64, Option<Position>),
+    Head {
+        /// The commits that were confirmed when the call began.
+        evidence: Evidence,
+        /// The linearizable reads that wait for the call, on a leader.
+        round: Option<reads::Round>,
+    },
+    Log {
+        /// The index after which the page begins.
+        after: u64,
+        /// The position that the call reads up to; `None` if it reads rows that are only visible.
+        confirmed: Option<Position>,
+    },
+    /// A [`Recovery::Verify`].
     Verify,
 }
 
+/// A call in the write lane, with the context that its response needs.
 enum WriteCall {
+    /// Holds the commits that were confirmed when the call began.
     Claim(Evidence),
-    /// With the time at which it began.
-    Append(Duration),
-    /// With the successor, or 0.
-    Resign(u64),
+    Append {
+        began: Duration,
+    },
+    Resign(Successor),
+}
+
+/// Converts a member id or session from a public or wire field, where 0 stands for none.
+fn optional_id(id: u64) -> Option<u64> {
+    (id != 0).then_some(id)
 }
 
 impl<R> Replica<R> {
     /// A follower that knows no leader yet.
     pub fn new(config: Config) -> Self {
         Replica {
-            timeout: Duration::from_millis(config.member.timeout_ms),
+            election_timeout: Duration::from_millis(config.member.timeout_ms),
             now: Duration::ZERO,
             term: 0,
             members: Vec::new(),
@@ -110,9 +166,9 @@ impl<R> Replica<R> {
             roster: Roster::default(),
             attachment: Attachment::default(),
             recovering: Recovering::default(),
-            read_lane: Slot::FREE,
-            write_lane: Slot::FREE,
-            reported: (0, 0),
+            read_lane: LaneState::FREE,
+            write_lane: LaneState::FREE,
+            reported: Leadership { leader: None, term: 0 },
             is_stopped: false,
             outputs: Vec::new(),
             config,
@@ -124,7 +180,7 @@ impl<R> Replica<R> {
     #[doc(hidden)]
     pub fn with_session(config: Config, session: u64) -> Self {
         let mut replica = Replica::new(config);
-        replica.roster.own = session;
+        replica.roster.own_session = optional_id(session);
         replica
     }
 
@@ -146,10 +202,11 @@ impl<R> Replica<R> {
             Message::Commit(commit) => self.on_commit(from, commit),
             Message::Ack { term, offset, index } => self.on_ack(from, term, offset, index),
             Message::Propose { term, ttl_ms, entries } => {
+                // The sender takes this member for the leader of `term`, so only a later leader is a better recipient.
                 self.queue_forwarded(term.saturating_add(1), ttl_ms, entries)
             }
             Message::ReadIndex { id } => {
-                self.reads.push(Reader::Remote(from, id), now + self.config.request_timeout)
+                self.reads.push(Reader::Remote { from, id }, now + self.config.request_timeout)
             }
             Message::ReadAt { id, index } => self.on_read_at(id, index),
             Message::Handover => self.following.take_over(),
@@ -165,44 +222,59 @@ impl<R> Replica<R> {
         }
     }
 
-    /// Ends a [`Output::Call`].
+    /// Takes the result of an [`Output::Call`].
     pub fn completed(&mut self, now: Duration, response: Response) {
         self.now = now;
-        let (has_failed, retry_at) = (matches!(response, Response::Failed(_)), now + self.config.heartbeat);
-        if matches!(response, Response::Head(_) | Response::Read(_) | Response::Failed(Lane::Read)) {
-            match (self.read_lane.finish(has_failed, retry_at), response) {
-                (Some(ReadCall::Head(evidence, round)), Response::Head(head)) => {
-                    self.on_head(evidence, round, head)
-                }
-                (Some(ReadCall::Log(after, through)), Response::Read(batches)) => {
-                    self.on_page(after, through, batches)
-                }
-                _ => self.on_read_failed(),
+        let has_failed = matches!(response, Response::Failed(_));
+        let retry_at = now + self.config.heartbeat;
+        match response.lane() {
+            Lane::Read => {
+                let call = self.read_lane.finish(has_failed, retry_at);
+                self.on_read_response(call, response);
             }
-            return;
-        }
-        match (self.write_lane.finish(has_failed, retry_at), response) {
-            (Some(WriteCall::Claim(evidence)), Response::Claim(Some(head))) => {
-                self.on_claimed(evidence, head)
+            Lane::Write => {
+                let call = self.write_lane.finish(has_failed, retry_at);
+                self.on_write_response(call, response);
             }
-            (Some(WriteCall::Claim(_)), _) => self.following.needs_head = true,
-            (Some(WriteCall::Append(began)), Response::Append(Some(beat))) => self.on_appended(began, beat),
-            (Some(WriteCall::Append(_)), Response::Append(None)) => self.step_down(),
-            (Some(WriteCall::Resign(successor)), _) if successor != 0 => {
-                self.send(successor, Message::Handover)
-            }
-            (Some(WriteCall::Append(_)), _) => self.on_append_failed(),
-            _ => {}
         }
     }
 
-    /// Sets the ids of all members, and whether this one may lead. A leader that may not resigns.
+    fn on_read_response(&mut self, call: Option<ReadCall>, response: Response) {
+        match (call, response) {
+            (Some(ReadCall::Head { evidence, round }), Response::Head(head)) => {
+                self.on_head(evidence, round, head)
+            }
+            (Some(ReadCall::Log { after, confirmed }), Response::Read(batches)) => {
+                self.on_page(after, confirmed, batches)
+            }
+            _ => self.on_read_failed(),
+        }
+    }
+
+    fn on_write_response(&mut self, call: Option<WriteCall>, response: Response) {
+        let Some(call) = call else { return };
+        match (call, response) {
+            (WriteCall::Claim(evidence), Response::Claim(Some(head))) => self.on_claimed(evidence, head),
+            // The claim was refused, or its outcome is unknown. The next claim needs the current term and beat.
+            (WriteCall::Claim(_), _) => self.following.needs_head = true,
+            (WriteCall::Append { began }, Response::Append(Some(beat))) => self.on_appended(began, beat),
+            // The append was refused: the head is no longer as this leader left it.
+            (WriteCall::Append { .. }, Response::Append(None)) => self.step_down(),
+            (WriteCall::Append { .. }, _) => self.on_append_failed(),
+            // Even a failed resignation may have committed. The successor reads the head to find out.
+            (WriteCall::Resign(Successor::Member(id)), _) => self.send(id, Message::Handover),
+            (WriteCall::Resign(Successor::Any), _) => {}
+        }
+    }
+
+    /// Sets the ids of all members, and whether this member may lead. A leader resigns if `can_lead` is false.
     pub fn set_members(&mut self, members: Vec<u64>, can_lead: bool) {
-        (self.members, self.can_lead) = (members, can_lead);
+        self.members = members;
+        self.can_lead = can_lead;
         self.update_followers();
     }
 
-    /// Reports progress of the state machine. Delivery pauses while too much is not applied.
+    /// Reports that the state machine has applied `index`. Delivery pauses while the backlog of unapplied entries is full.
     pub fn applied(&mut self, index: u64) {
         self.delivery.applied(index);
     }
@@ -231,23 +303,44 @@ impl<R> Replica<R> {
 
     /// When to poll next if nothing happens.
     pub fn deadline(&self) -> Duration {
-        let next = self.leading.as_ref().map(Leading::next_heartbeat).filter(|next| *next > self.now);
-        // The state machine does not wake the host.
-        let pause = if self.delivery.is_full() { Duration::from_millis(2) } else { self.config.heartbeat };
-        next.unwrap_or(Duration::MAX).min(self.now + pause)
-    }
-
-    fn report_leader(&mut self) {
-        let id = match &self.leading {
-            Some(leading) if leading.is_serving() => self.config.member.id,
-            Some(_) => 0,
-            None => self.leader(),
-        };
-        if std::mem::replace(&mut self.reported, (id, self.term)) != self.reported {
-            self.emit(Output::Leader { id, term: self.term });
+        let interval = if self.delivery.is_full() { BACKLOG_POLL_INTERVAL } else { self.config.heartbeat };
+        let next_poll = self.now + interval;
+        match &self.leading {
+            // A leader that is not serving leaves its heartbeat overdue, which must not make the host spin.
+            Some(leading) if leading.next_heartbeat() > self.now => next_poll.min(leading.next_heartbeat()),
+            _ => next_poll,
         }
     }
 
+    /// Whether this member leads, and [is serving](Leading::is_serving).
+    fn is_serving_leader(&self) -> bool {
+        self.leading.as_ref().is_some_and(Leading::is_serving)
+    }
+
+    /// The leader that is known to be serving, which may be this member.
+    fn serving_leader(&self) -> Option<u64> {
+        match &self.leading {
+            Some(leading) => leading.is_serving().then_some(self.config.member.id),
+            None => self.heard_leader(),
+        }
+    }
+
+    /// Emits an [`Output::Leader`] if the leader or the term has changed.
+    fn report_leader(&mut self) {
+        let current = Leadership { leader: self.serving_leader(), term: self.term };
+        if current != self.reported {
+            self.reported = current;
+            self.emit(Output::Leader { id: current.leader.unwrap_or(0), term: current.term });
+        }
+    }
+
+    /// Starts a read of the head. The read lane must have no call in flight.
+    fn read_head(&mut self, round: Option<reads::Round>) {
+        self.read_lane.call = Some(ReadCall::Head { evidence: self.evidence(), round });
+        self.emit(Output::Call(Call::Head));
+    }
+
+    /// Queues `output` for the host. Outputs after an [`Output::Stop`] are dropped, so callers need not check for one.
     fn emit(&mut self, output: Output<R>) {
         if !self.is_stopped {
             self.is_stopped = matches!(output, Output::Stop(_));

@@ -2,6 +2,9 @@
 //!
 //! A proposal is in one place at a time: a queue, a message or a batch. It is never copied, so it is committed at most
 //! once.
+//!
+//! A *fenced* proposal is a leader's own decision, such as the expiry of a lease. It is valid only in the term in which it
+//! was made, so it is rejected instead of forwarded when that term ends.
 
 use super::{Output, Replica};
 use crate::{Entry, Message};
@@ -17,20 +20,44 @@ pub(super) struct Proposals {
 }
 
 struct Proposal {
-    /// `None` if it has been forwarded.
+    /// The host's id of the proposal; `None` once it has been in a message, which carries no ids.
     id: Option<u64>,
     entry: Entry,
-    /// Whether only this member may append it, in the current term.
+    /// Whether only this member may append the proposal, and only in the current term.
     is_fenced: bool,
-    /// It is forwarded only to a leader of this term or later, so that it cannot circle.
+    /// The proposal is forwarded only to a leader of this term or later, so that it cannot circle.
     min_term: u64,
     deadline: Duration,
 }
 
+/// The proposals collected for one [`Message::Propose`].
+#[derive(Default)]
+struct Outgoing {
+    entries: Vec<Entry>,
+    bytes: usize,
+    /// The latest of the proposals' deadlines.
+    deadline: Duration,
+}
+
+impl Outgoing {
+    fn push(&mut self, proposal: Proposal) {
+        self.bytes += proposal.entry.encoded_len();
+        self.deadline = self.deadline.max(proposal.deadline);
+        self.entries.push(proposal.entry);
+    }
+}
+
 impl<R> Replica<R> {
+    /// Whether this member is the serving leader of `term`.
+    fn leads_in(&self, term: u64) -> bool {
+        self.is_serving_leader() && term == self.term
+    }
+
+    /// Queues a proposal of this member. A `term` fences the proposal.
     pub(super) fn queue_own(&mut self, id: u64, entry: Entry, term: Option<u64>) {
-        let leads = self.leading.as_ref().is_some_and(super::Leading::is_serving);
-        if term.is_some_and(|term| !leads || term != self.term) {
+        if let Some(term) = term
+            && !self.leads_in(term)
+        {
             return self.emit(Output::Rejected(id));
         }
         let deadline = self.now + self.config.request_timeout;
@@ -43,12 +70,14 @@ impl<R> Replica<R> {
         });
     }
 
+    /// Queues the proposals of a message that has arrived, or has come back undelivered.
     pub(super) fn queue_forwarded(&mut self, min_term: u64, ttl_ms: u64, entries: Vec<Entry>) {
         let deadline = self.now + Duration::from_millis(ttl_ms).min(self.config.request_timeout);
         let proposal = |entry| Proposal { id: None, entry, is_fenced: false, min_term, deadline };
         self.proposals.queue.extend(entries.into_iter().map(proposal));
     }
 
+    /// Drops the proposals whose deadline has passed. The scan of the queue runs at most once per heartbeat.
     pub(super) fn expire_proposals(&mut self) {
         if self.now >= self.proposals.next_expiry {
             self.proposals.next_expiry = self.now + self.config.heartbeat;
@@ -64,7 +93,7 @@ impl<R> Replica<R> {
         ids.into_iter().for_each(|id| self.emit(Output::Rejected(id)));
     }
 
-    /// Whether a proposal has waited, and its client has left meanwhile.
+    /// Whether a proposal has been queued for more than a heartbeat, and its client no longer waits.
     fn is_abandoned(&self, proposal: &Proposal, is_awaited: &dyn Fn(u64) -> bool) -> bool {
         let has_waited = proposal.deadline + self.config.heartbeat < self.now + self.config.request_timeout;
         has_waited && proposal.id.is_some_and(|id| !is_awaited(id))
@@ -83,25 +112,27 @@ impl<R> Replica<R> {
         }
     }
 
+    /// Sends the queued proposals to `leader`, except those that must wait for a later term.
     pub(super) fn forward_proposals(&mut self, leader: u64, is_awaited: &dyn Fn(u64) -> bool) {
-        let (mut entries, mut bytes, mut deadline) = (Vec::new(), 0, Duration::ZERO);
-        for left in (0..self.proposals.queue.len()).rev() {
+        let mut outgoing = Outgoing::default();
+        for _ in 0..self.proposals.queue.len() {
             let Some(proposal) = self.proposals.queue.pop_front() else { break };
             if proposal.min_term > self.term {
                 self.proposals.queue.push_back(proposal);
             } else if !self.is_abandoned(&proposal, is_awaited) {
-                bytes += proposal.entry.encoded_len();
-                deadline = deadline.max(proposal.deadline);
-                entries.push(proposal.entry);
+                outgoing.push(proposal);
             }
-            if !entries.is_empty() && (left == 0 || bytes >= BATCH_BYTES) {
-                let ttl_ms = deadline.saturating_sub(self.now).as_millis() as u64;
-                self.send(
-                    leader,
-                    Message::Propose { term: self.term, ttl_ms, entries: std::mem::take(&mut entries) },
-                );
-                (bytes, deadline) = (0, Duration::ZERO);
+            if outgoing.bytes >= BATCH_BYTES {
+                self.send_proposals(leader, std::mem::take(&mut outgoing));
             }
         }
+        if !outgoing.entries.is_empty() {
+            self.send_proposals(leader, outgoing);
+        }
+    }
+
+    fn send_proposals(&mut self, leader: u64, outgoing: Outgoing) {
+        let ttl_ms = outgoing.deadline.saturating_sub(self.now).as_millis() as u64;
+        self.send(leader, Message::Propose { term: self.term, ttl_ms, entries: outgoing.entries });
     }
 }

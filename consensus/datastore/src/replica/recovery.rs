@@ -1,10 +1,14 @@
-//! What a member does about a server that contradicts it, or with which it makes no progress.
+//! Handles a database server that contradicts this member, or with which the member makes no progress.
 //!
-//! A replaced primary and a standby that still replays look like a database that has lost commits. They may even show a
-//! halted head, which was never durable. But they cannot commit. So a contradiction is only a doubt, during which a member
-//! neither follows nor claims, and it stops only when a transaction that has repeated the check has committed.
+//! A replaced primary, or a standby that still replays, looks like a database that has lost commits. Such a server may
+//! even show a halted head that was never durable. But it cannot commit. So a contradiction at first raises only a *doubt*:
+//!
+//! 1. The member stops following, claiming and delivering, and has its host search for a better server.
+//! 2. The host repeats the check in a transaction, which halts the head if the commits are missing.
+//! 3. If the halt commits, the loss is real and the member stops. If the server has the commits, the member continues.
+//!    If the call fails, it is repeated.
 
-use super::{Leading, Output, ReadCall, Replica, Stop};
+use super::{Output, ReadCall, Replica, Stop};
 use crate::Evidence;
 use std::time::Duration;
 
@@ -24,12 +28,30 @@ pub enum Recovery {
 
 #[derive(Default)]
 pub(super) struct Recovering {
-    /// What a server has contradicted, and why the member stops if that is confirmed.
-    doubt: Option<(Evidence, Stop)>,
+    doubt: Option<Doubt>,
+    /// When the member was last [making progress](Replica::is_making_progress).
     progress_at: Duration,
-    /// The time of the last search, if there was no progress since.
+    /// The time of the last search for a better server, if there was no progress since.
     searched_at: Option<Duration>,
     work: Vec<Recovery>,
+}
+
+/// A contradiction that is not verified yet.
+#[derive(Clone)]
+struct Doubt {
+    /// The commits that the database must have.
+    evidence: Evidence,
+    /// The reason to stop if the contradiction is real.
+    stop: Stop,
+}
+
+impl Recovering {
+    /// When to search for a better server. The intervals double, because the fault may lie with the peers instead.
+    fn next_search(&self, election_timeout: Duration) -> Duration {
+        let last = self.searched_at.unwrap_or(self.progress_at);
+        let without_progress = last - self.progress_at;
+        last + without_progress.clamp(election_timeout / 2, election_timeout * MAX_SEARCH_INTERVAL)
+    }
 }
 
 impl<R> Replica<R> {
@@ -45,10 +67,14 @@ impl<R> Replica<R> {
         self.now = now;
         self.read_lane.finish(false, now);
         match (self.recovering.doubt.take(), halted) {
-            (Some((_, stop @ Stop::RolledBack { .. })), Some(reason)) if reason == stop.to_string() => {
+            // The head is halted for the very rollback that this member has found.
+            (Some(Doubt { stop: stop @ Stop::RolledBack { .. }, .. }), Some(reason))
+                if reason == stop.to_string() =>
+            {
                 self.emit(Output::Stop(stop));
             }
             (_, Some(reason)) => self.emit(Output::Stop(Stop::Halted(reason))),
+            // The contradiction came from a stale server. The pause avoids a busy loop if that server answers again.
             (_, None) => {
                 self.read_lane.retry_at = now + self.config.heartbeat;
                 self.following.needs_head = true;
@@ -60,38 +86,46 @@ impl<R> Replica<R> {
         self.recovering.doubt.is_some()
     }
 
-    /// A server or a leader has contradicted `evidence`. A host without a session cannot verify that.
-    pub(super) fn doubt(&mut self, evidence: Evidence, stop: Stop) {
-        if self.roster.own == 0 {
+    /// Raises a doubt, because a server or a leader has contradicted `evidence`. A replica without a session stops at once,
+    /// since its host carries out no [`Recovery`].
+    pub(super) fn raise_doubt(&mut self, evidence: Evidence, stop: Stop) {
+        if self.roster.own_session.is_none() {
             self.emit(Output::Stop(stop));
         } else if !self.is_in_doubt() {
-            self.recovering.doubt = Some((evidence, stop));
+            self.recovering.doubt = Some(Doubt { evidence, stop });
             self.recovering.work.push(Recovery::Reconnect);
             self.following.forget_leader();
         }
     }
 
+    /// Queues the [`Recovery`] work that is due.
     pub(super) fn recover(&mut self) {
-        let now = self.now;
-        let has_leader = self.leading.as_ref().map_or_else(|| self.leader() != 0, Leading::is_serving);
-        let cannot_read = self.delivery.missing().is_some() && self.read_lane.failures > 0;
-        let Recovering { doubt, progress_at, searched_at, work } = &mut self.recovering;
-        if has_leader && !cannot_read && doubt.is_none() {
-            (*progress_at, *searched_at) = (now, None);
+        if self.is_making_progress() {
+            self.recovering.progress_at = self.now;
+            self.recovering.searched_at = None;
         }
-        // The intervals double: it may be the peers that this member cannot reach.
-        let last = searched_at.unwrap_or(*progress_at);
-        let interval = (last - *progress_at).clamp(self.timeout / 2, self.timeout * MAX_SEARCH_INTERVAL);
-        if self.roster.own != 0 && now >= last + interval {
-            *searched_at = Some(now);
-            work.push(Recovery::Reconnect);
-        }
-        if let Some((evidence, stop)) = doubt.clone()
-            && self.read_lane.is_free(now)
+        if self.roster.own_session.is_some() && self.now >= self.recovering.next_search(self.election_timeout)
         {
-            let reason = if matches!(stop, Stop::Halted(_)) { self.rollback() } else { stop };
-            self.read_lane.call = Some(ReadCall::Verify);
-            self.recovering.work.push(Recovery::Verify(evidence, reason.to_string()));
+            self.recovering.searched_at = Some(self.now);
+            self.recovering.work.push(Recovery::Reconnect);
         }
+        if self.read_lane.is_free(self.now) {
+            self.verify_doubt();
+        }
+    }
+
+    /// Whether a leader is serving, and neither a doubt nor failing reads keep this member from delivering.
+    fn is_making_progress(&self) -> bool {
+        let cannot_catch_up = self.delivery.missing().is_some() && self.read_lane.failures > 0;
+        self.serving_leader().is_some() && !cannot_catch_up && !self.is_in_doubt()
+    }
+
+    /// Starts the transaction that settles the doubt, if there is one.
+    fn verify_doubt(&mut self) {
+        let Some(Doubt { evidence, stop }) = self.recovering.doubt.clone() else { return };
+        // A halted head keeps its reason. This reason is stored only if the server lacks commits, so it must name a rollback.
+        let reason = if matches!(stop, Stop::Halted(_)) { self.rollback() } else { stop };
+        self.read_lane.call = Some(ReadCall::Verify);
+        self.recovering.work.push(Recovery::Verify(evidence, reason.to_string()));
     }
 }

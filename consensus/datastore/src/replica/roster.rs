@@ -1,11 +1,17 @@
-//! The members that are registered in this member's database: whose messages count, and whom the leader does not serve.
+//! The *roster*: the sessions that are registered in this member's database. It answers two questions.
 //!
-//! A member is *stranded* if it keeps writing to the database while the leader gets no acknowledgement from it. A leader
-//! gives way if more members are stranded than it serves. It then lets the others claim first, and is slower to give way
-//! the next time, because they may reach nobody either. That has no limit: each term renews the leases, so a term
-//! must come to outlast any of them.
+//! **Whose messages count?** Only those of a registered session that has also found this member's session in its own
+//! database. That keeps out members that run on a copy of the database; see [`Seal`].
+//!
+//! **Is the leader on the wrong side of a partition?** No quorum forces such a leader out, since it needs only the
+//! database. A member is *served* if it acknowledges the leader's messages, and *stranded* if it does not although it
+//! keeps writing to the database. A leader *yields*, that is resigns and lets the others claim first, if more members are
+//! stranded than served.
+//!
+//! The stranded members may not reach each other either, so a leader waits twice as long before each further yield. The
+//! wait has no cap: each new term renews all leases, so a lease can expire only once a term outlasts it.
 
-use super::{Leading, Replica};
+use super::{Replica, optional_id};
 use crate::{Message, Registration, Seal};
 use std::{collections::BTreeMap, time::Duration};
 
@@ -14,56 +20,99 @@ const RENEWAL_PERIOD: Duration = Duration::from_secs(1);
 
 #[derive(Default)]
 pub(super) struct Roster {
-    /// This member's session; 0 for a host that has none.
-    pub(super) own: u64,
+    /// This member's session; `None` for a replica from [`Replica::new`].
+    pub(super) own_session: Option<u64>,
+    /// The registrations, by session.
     registered: BTreeMap<u64, Registered>,
+    /// When the registrations were last read.
     read_at: Duration,
+    /// When this member last became the leader.
     pub(super) term_began_at: Duration,
-    /// The sessions of member ids, as learned from their messages.
+    /// The session of each member id, as learned from that member's messages.
     sessions: BTreeMap<u64, u64>,
-    /// How often in a row this member has given way.
+    /// How many times in a row this member has yielded.
     pub(super) yields: u32,
 }
 
+/// The signs of life of one session.
 #[derive(Clone, Copy)]
 struct Registered {
+    /// The last [`Registration::beat`] that was read.
     beat: u64,
-    /// It has written to the database after this time.
+    /// The member has written to the database after this time. Zero until its beat is seen to change.
     alive_at: Duration,
-    /// When it last acknowledged this leader's term, or had no reason to.
+    /// When the member last acknowledged this leader's term, or could not yet be expected to.
     served_at: Duration,
 }
 
+impl Registered {
+    /// Whether the member still wrote to the database `patience` after its last acknowledgement. A crashed member does not.
+    fn is_stranded(&self, patience: Duration) -> bool {
+        self.alive_at >= self.served_at + patience
+    }
+}
+
+/// A leader's count of the peers that write to the database. A peer that has just gone silent is neither served nor stranded.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Reach {
+    alive: usize,
+    served: usize,
+    stranded: usize,
+}
+
+impl Reach {
+    /// Whether the stranded peers outnumber the served peers and the leader together.
+    pub(super) fn is_outnumbered(self) -> bool {
+        self.stranded > self.served + 1
+    }
+
+    /// Whether the leader has live peers, and serves all of them.
+    fn is_complete(self) -> bool {
+        self.alive > 0 && self.served == self.alive
+    }
+}
+
 impl Roster {
+    /// Notes that this member has become the leader. Every member gets the full time to acknowledge the new term.
     pub(super) fn begin_term(&mut self, now: Duration) {
         self.term_began_at = now;
         self.registered.values_mut().for_each(|member| member.served_at = now);
     }
+
+    /// The record of a session whose registration was read at `now`.
+    fn updated(&self, registration: &Registration, now: Duration) -> Registered {
+        let Registration { session, beat, is_following } = *registration;
+        match self.registered.get(&session) {
+            Some(known) if is_following && known.beat == beat => *known,
+            // The member wrote at some time after the previous read.
+            Some(known) if is_following => Registered { beat, alive_at: self.read_at, ..*known },
+            // A member that is new, or still loads its state, owes no acknowledgement yet.
+            _ => Registered { beat, alive_at: Duration::ZERO, served_at: now },
+        }
+    }
+
+    /// Whether the sender has yet to find this member's session in its database. Releases without sessions are exempt.
+    fn is_unknown_to_sender(&self, seal: Seal) -> bool {
+        let sender_has_session = optional_id(seal.from).is_some();
+        sender_has_session && optional_id(seal.to) != self.own_session
+    }
 }
 
 impl<R> Replica<R> {
-    /// Takes the registrations, each time that they were read in a committed transaction.
+    /// Replaces the roster. The host calls this whenever it has read the registrations in a transaction that has committed.
     #[doc(hidden)]
     pub fn set_roster(&mut self, now: Duration, registrations: &[Registration]) {
-        let Roster { registered, read_at, sessions, .. } = &mut self.roster;
-        let update = |&Registration { session, beat, is_following }| {
-            let member = match registered.get(&session).filter(|_| is_following) {
-                Some(known) if known.beat == beat => *known,
-                Some(known) => Registered { beat, alive_at: *read_at, ..*known },
-                None => Registered { beat, alive_at: Duration::ZERO, served_at: now },
-            };
-            (session, member)
-        };
-        *registered = registrations.iter().map(update).collect();
-        sessions.retain(|_, session| registered.contains_key(session));
-        *read_at = now;
+        let roster = &mut self.roster;
+        roster.registered = registrations.iter().map(|row| (row.session, roster.updated(row, now))).collect();
+        roster.sessions.retain(|_, session| roster.registered.contains_key(session));
+        roster.read_at = now;
     }
 
-    /// What must accompany a message to member `to`.
+    /// The seal that must accompany a message to member `to`.
     #[doc(hidden)]
     pub fn seal(&self, to: u64) -> Seal {
         let to = self.roster.sessions.get(&to).copied().unwrap_or(0);
-        Seal { from: self.roster.own, to, is_detached: self.is_detached() }
+        Seal { from: self.roster.own_session.unwrap_or(0), to, is_detached: self.is_detached() }
     }
 
     /// [`Replica::step`], if the sender and this member use the same database. Returns whether the sender is registered.
@@ -72,13 +121,15 @@ impl<R> Replica<R> {
         if !seal.is_from(self.roster.registered.keys().copied()) {
             return false;
         }
-        self.roster.sessions.insert(from, seal.from);
-        if seal.from != 0 && seal.to != self.roster.own {
-            // The sender has yet to look this member up. An introduction changes nothing but who gets heartbeats.
+        match optional_id(seal.from) {
+            Some(session) => self.roster.sessions.insert(from, session),
+            None => self.roster.sessions.remove(&from),
+        };
+        if self.roster.is_unknown_to_sender(seal) {
+            // The message does not count yet. The two members only exchange introductions, from which the sender learns
+            // this member's session.
             match message {
-                Message::Ack { index, .. } => {
-                    self.step(now, from, Message::Ack { term: 0, offset: 0, index })
-                }
+                Message::Ack { index, .. } => self.step(now, from, introduction(index)),
                 _ => self.introduce(from),
             }
             return true;
@@ -93,59 +144,81 @@ impl<R> Replica<R> {
         true
     }
 
+    /// Sends an [`introduction`] to member `to`.
     pub(super) fn introduce(&mut self, to: u64) {
-        self.send(to, Message::Ack { term: 0, offset: 0, index: self.delivery.index });
+        self.send(to, introduction(self.delivery.index));
     }
 
     /// The sessions of the stranded members, if this member leads.
     #[doc(hidden)]
     pub fn stranded(&self) -> Vec<u64> {
-        let leads = self.leading.as_ref().is_some_and(Leading::is_serving);
-        let is_stranded =
-            |member: &Registered| leads && member.alive_at >= member.served_at + self.patience(0);
-        self.alive().filter(|(_, member)| is_stranded(member)).map(|(session, _)| *session).collect()
+        if !self.is_serving_leader() {
+            return Vec::new();
+        }
+        let stranded = self.live_peers().filter(|(_, peer)| peer.is_stranded(self.base_patience()));
+        stranded.map(|(session, _)| *session).collect()
     }
 
-    /// Whether this leader should resign in favour of the stranded members.
-    pub(super) fn is_outnumbered(&mut self) -> bool {
-        let (mut served, mut stranded) = (1, 0);
-        for (_, member) in self.alive() {
-            if member.alive_at >= member.served_at + self.patience(self.roster.yields) {
-                stranded += 1;
-            } else if self.now < member.served_at + self.timeout {
-                served += 1;
+    /// Counts the peers that this leader serves, and those that have been stranded for long enough to yield to them.
+    pub(super) fn reach(&self) -> Reach {
+        let mut reach = Reach::default();
+        for (_, peer) in self.live_peers() {
+            reach.alive += 1;
+            if peer.is_stranded(self.patience_before_yield()) {
+                reach.stranded += 1;
+            } else if self.now < peer.served_at + self.election_timeout {
+                reach.served += 1;
             }
         }
-        if stranded > served {
+        reach
+    }
+
+    /// Counts the yield of an outnumbered leader, or resets the count once the partition is over.
+    pub(super) fn update_yields(&mut self, reach: Reach) {
+        // During a term's first election timeout, peers count as served without having acknowledged anything.
+        let is_reach_proven = self.now >= self.roster.term_began_at + self.election_timeout;
+        if reach.is_outnumbered() {
             self.roster.yields += 1;
-        } else if served > self.alive().count().max(1) && self.now >= self.roster.term_began_at + self.timeout
-        {
-            // All have acknowledged this term, so the partition is over.
+        } else if reach.is_complete() && is_reach_proven {
             self.roster.yields = 0;
         }
-        stranded > served
     }
 
-    /// How much longer than the others this member waits before it claims a term.
-    pub(super) fn handicap(&self) -> Duration {
-        if self.roster.yields == 0 { Duration::ZERO } else { self.patience(0) }
+    /// How much longer than the others a member that has yielded waits before it claims a term.
+    pub(super) fn yield_handicap(&self) -> Duration {
+        if self.roster.yields == 0 { Duration::ZERO } else { self.base_patience() }
     }
 
-    fn patience(&self, yields: u32) -> Duration {
-        self.renewal_timeout() * 2_u32.saturating_pow(yields + 1)
+    /// How long a live peer may fail to acknowledge before it counts as stranded.
+    fn base_patience(&self) -> Duration {
+        self.renewal_timeout() * 2
+    }
+
+    /// The base patience, doubled for each earlier yield.
+    fn patience_before_yield(&self) -> Duration {
+        self.renewal_timeout() * 2_u32.saturating_pow(self.roster.yields + 1)
     }
 
     /// The time within which a working member renews its registration.
     pub(super) fn renewal_timeout(&self) -> Duration {
-        self.timeout.max(RENEWAL_PERIOD)
+        self.election_timeout.max(RENEWAL_PERIOD)
     }
 
-    /// The other members that have lately written to the database.
-    fn alive(&self) -> impl Iterator<Item = (&u64, &Registered)> {
+    /// The other members that have recently written to the database, with their sessions.
+    fn live_peers(&self) -> impl Iterator<Item = (&u64, &Registered)> {
         self.roster.registered.iter().filter(|(session, member)| {
-            **session != self.roster.own
-                && !member.alive_at.is_zero()
-                && self.now < member.alive_at + self.patience(0) + RENEWAL_PERIOD
+            let is_peer = optional_id(**session) != self.roster.own_session;
+            is_peer && self.has_written_recently(member)
         })
     }
+
+    fn has_written_recently(&self, member: &Registered) -> bool {
+        let has_written = !member.alive_at.is_zero();
+        has_written && self.now < member.alive_at + self.base_patience() + RENEWAL_PERIOD
+    }
+}
+
+/// An acknowledgement of no term, from a member that has delivered `index`. It makes a leader send heartbeats to that member.
+fn introduction(index: u64) -> Message {
+    Message::Ack { term: 0, offset: 0, index }
 }
