@@ -1,18 +1,26 @@
-//! Ticks, and the shortcuts to the first election after a start.
+//! Ticks raft's clock, and shortens the wait for the first election after a start.
+//!
+//! Without help, a cluster that starts has no leader for a whole election timeout. [`ReplicaConfig::early_election`] enables
+//! two shortcuts. A member drops both as soon as it knows a leader, so that it does not disturb a working cluster.
+//!
+//! * Every member gives its peers a few ticks to connect, and then skips most of the election timeout.
+//! * In a new cluster, the voter with the lowest id campaigns as soon as a quorum is connected. The others do not, which
+//!   avoids a split vote.
 
-use super::{ReplicaConfig, Start};
+use super::{NO_LEADER, ReplicaConfig, Start};
 use crate::node::Node;
 use std::time::Duration;
 
-/// Ticks allowed for peers to connect after a start. Until then the member neither hastens an election nor
-/// votes.
+/// Ticks allowed for peers to connect after a start. Until then a member skips no ticks, and only a founder votes.
 const SETTLE_TICKS: usize = 3;
 
 pub(super) struct Timer {
     pub(super) next_tick: Duration,
     tick: Duration,
-    settling: usize,
-    advance_ticks: usize,
+    /// The rest of [`SETTLE_TICKS`].
+    settling_ticks: usize,
+    /// The ticks of the election timeout that are skipped once the member has settled.
+    ticks_to_skip: usize,
     /// Whether this initial member campaigns as soon as a quorum is connected.
     campaigns_first: bool,
 }
@@ -22,15 +30,15 @@ impl Timer {
         if config.start != Start::Founding {
             node.listen_first(SETTLE_TICKS);
         }
-        let is_first =
+        let is_lowest_founder =
             config.start == Start::Founding && node.conf_state().voters.iter().min() == Some(&node.id());
         Timer {
             next_tick: config.tick,
             tick: config.tick,
-            settling: SETTLE_TICKS,
-            // One tick is left, besides those that have passed by then.
-            advance_ticks: config.early_election.map_or(0, |ticks| ticks.saturating_sub(SETTLE_TICKS + 1)),
-            campaigns_first: is_first && config.early_election.is_some(),
+            settling_ticks: SETTLE_TICKS,
+            // Settling and skipping together leave one tick of the timeout.
+            ticks_to_skip: config.early_election.map_or(0, |ticks| ticks.saturating_sub(SETTLE_TICKS + 1)),
+            campaigns_first: is_lowest_founder && config.early_election.is_some(),
         }
     }
 
@@ -39,24 +47,41 @@ impl Timer {
         now >= self.next_tick + self.tick
     }
 
+    /// Ticks `node` if a tick is due. Missed ticks are not made up for, so a stall of this member starts no election.
     pub(super) fn run(&mut self, node: &mut Node, now: Duration, is_connected: &dyn Fn(u64) -> bool) {
         if now < self.next_tick {
             return;
         }
         self.next_tick = now + self.tick;
         node.tick();
-        self.settling = self.settling.saturating_sub(1);
-        if (self.campaigns_first || self.advance_ticks > 0) && node.status().leader != 0 {
-            (self.campaigns_first, self.advance_ticks) = (false, 0);
-        }
-        if self.settling == 0 {
-            (0..std::mem::take(&mut self.advance_ticks)).for_each(|_| node.tick());
-        }
-        if self.campaigns_first {
-            let voters = node.conf_state().voters;
-            let connected = voters.iter().filter(|id| **id == node.id() || is_connected(**id)).count();
-            // The campaign fails until the bootstrap entries are applied.
-            self.campaigns_first = connected <= voters.len() / 2 || node.campaign().is_err();
+        self.settling_ticks = self.settling_ticks.saturating_sub(1);
+        if self.campaigns_first || self.ticks_to_skip > 0 {
+            self.hasten_first_election(node, is_connected);
         }
     }
+
+    /// Takes the shortcuts that are due; see the module's header.
+    fn hasten_first_election(&mut self, node: &mut Node, is_connected: &dyn Fn(u64) -> bool) {
+        if node.status().leader != NO_LEADER {
+            self.campaigns_first = false;
+            self.ticks_to_skip = 0;
+            return;
+        }
+        if self.settling_ticks == 0 {
+            for _ in 0..std::mem::take(&mut self.ticks_to_skip) {
+                node.tick();
+            }
+        }
+        if self.campaigns_first && is_quorum_connected(node, is_connected) {
+            // A campaign fails until the bootstrap entries are applied, and is then tried again at the next tick.
+            self.campaigns_first = node.campaign().is_err();
+        }
+    }
+}
+
+/// Whether this member and its connected peers are a majority of the voters.
+fn is_quorum_connected(node: &Node, is_connected: &dyn Fn(u64) -> bool) -> bool {
+    let voters = node.conf_state().voters;
+    let connected = voters.iter().filter(|id| **id == node.id() || is_connected(**id)).count();
+    connected > voters.len() / 2
 }

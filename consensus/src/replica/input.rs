@@ -20,7 +20,7 @@ pub struct ReplicaConfig {
     pub tick: Duration,
     /// What kind of start this is.
     pub start: Start,
-    /// The election timeout in ticks, to shorten the wait for the first election; `None` waits in full.
+    /// The election timeout in ticks, if the first election after the start should come early; `None` waits a full timeout.
     pub early_election: Option<usize>,
     /// Reads fail after this time without a quorum.
     pub read_timeout: Duration,
@@ -36,18 +36,18 @@ pub struct ReplicaConfig {
 pub enum Input<R> {
     /// A request for the log. It waits while there is no leader, and enters the log at most once.
     Propose {
-        /// Identifies it in [`Host::is_awaited`] and [`Work::FailProposal`](super::Work::FailProposal).
+        /// Identifies the proposal in [`Host::is_awaited`] and [`Work::FailProposal`](super::Work::FailProposal).
         id: u64,
         /// The entry's payload.
         data: Bytes,
-        /// For a leader's own decisions: it fails unless this member still leads in this term.
+        /// If set, the proposal fails unless this member still leads in this term. A leader sets it for its own decisions.
         term: Option<u64>,
     },
     /// A membership change for the log, named by its `id`.
     ConfChange(raftpb::ConfChange),
     /// A linearizable read.
     Read(R),
-    /// A message from a peer. Any but a proposal may arrive twice.
+    /// A message from a peer. Duplicates are harmless, except those of a proposal.
     Step(Box<raftpb::Message>),
     /// The last message to this peer may not have arrived.
     Unreachable(u64),
@@ -57,7 +57,7 @@ pub enum Input<R> {
     SnapshotSent {
         /// The receiver.
         id: u64,
-        /// Whether it has the snapshot.
+        /// Whether the receiver has the snapshot.
         arrived: bool,
     },
     /// The response to [`Work::OfferSnapshot`](super::Work::OfferSnapshot).

@@ -1,10 +1,16 @@
-//! Decides which entries stay in the log for other members, and which of them in memory.
+//! Decides which entries stay in the log for other members, and which of those stay in memory.
 //!
-//! By count, the log keeps the configured catch-up entries. With a WAL it also keeps all that a follower lacks which is *catching
-//! up*: one that answers although it lags further, or has just received a snapshot. Otherwise a member whose snapshot takes long
-//! would find the entries after it gone, and need the next. Limits in bytes, for memory and for the WAL, override both.
+//! An entry that is *evicted* leaves memory, but can still be read from the WAL. An entry that is *compacted* is gone, and a
+//! follower that lacks it needs a snapshot. A node without a WAL can only compact. See `docs/design/wal.md`.
+//!
+//! 1. The log keeps the configured number of catch-up entries; see [`compaction_index`].
+//! 2. With a WAL, the log also keeps every entry that a follower lacks while that follower is *catching up*: it responds but
+//!    lags by more than that number, or it has just received a snapshot. Otherwise a follower whose snapshot takes long would
+//!    find the following entries compacted, and need another snapshot.
+//! 3. The limits in bytes, for memory and for the WAL, override both rules; see [`LogKeeping::limit_size`].
 
-use crate::node::{Node, NodeError, Role, Status, UnreadableEntry};
+use crate::node::{Node, NodeError, PeerProgress, Role, Status, UnreadableEntry};
+use crate::wal::WalEntries;
 use std::{collections::BTreeMap, time::Duration};
 
 /// An active follower may lag by this multiple of the catch-up entries.
@@ -12,9 +18,10 @@ const MAX_LAG_FACTOR: u64 = 4;
 /// A smaller log is not worth a check of its size.
 const UNCHECKED_BYTES: usize = 1 << 20;
 
-/// Entries that are not applied yet may take this multiple of the memory limit: until their requests time out, those hold them anyway.
+/// Unapplied entries may take this multiple of the memory limit. Evicting them frees little, because pending requests share
+/// their payloads.
 const UNAPPLIED_FACTOR: usize = 4;
-/// The most WAL that is kept although no member is known to lack it. A later leader may need it.
+/// The size of the WAL that is kept even if no member is known to need it. After an election this member may have to serve it.
 const SPARE_WAL_BYTES: u64 = 128 << 20;
 /// A follower no longer counts as catching up after this long a silence.
 const SILENCE_LIMIT: Duration = Duration::from_secs(30);
@@ -26,7 +33,7 @@ struct CatchingUp {
     has_received_snapshot: bool,
 }
 
-/// See the module's header.
+/// The limits of the log, and the followers for which it keeps more entries.
 pub(super) struct LogKeeping {
     catchup_entries: u64,
     pub(super) memory_bytes: Option<usize>,
@@ -46,18 +53,21 @@ impl LogKeeping {
 
     /// Notes a message from member `id`, after raft has processed it.
     pub(super) fn heard_from(&mut self, id: u64, node: &Node, now: Duration) {
-        if node.lag_of(id).is_some_and(|lag| lag > self.catchup_entries) {
+        let is_far_behind = node.lag_of(id).is_some_and(|lag| lag > self.catchup_entries);
+        if is_far_behind {
             self.catching_up.entry(id).or_default().heard_at = now;
         } else {
             self.catching_up.remove(&id);
         }
     }
 
+    /// Starts to keep entries for a member that has received a snapshot. It may be silent while it installs the snapshot.
     pub(super) fn snapshot_arrived(&mut self, id: u64, now: Duration) {
         self.catching_up.insert(id, CatchingUp { heard_at: now, has_received_snapshot: true });
     }
 
-    /// Stops keeping entries for a member that seems to be down. A whole snapshot is not wasted for one lost message, though.
+    /// Stops keeping entries for a member that seems to be down, unless it has just received a snapshot: one lost message should
+    /// not cost a second snapshot.
     pub(super) fn unreachable(&mut self, id: u64) {
         self.catching_up.retain(|other, follower| *other != id || follower.has_received_snapshot);
     }
@@ -79,24 +89,33 @@ impl LogKeeping {
         let Some(memory_bytes) = self.memory_bytes else { return };
         let Some(wal) = node.wal() else { return limit_without_wal(node, applied, memory_bytes) };
         if wal.bytes_after(0) > memory_bytes.min(UNCHECKED_BYTES) as u64 {
-            let status = node.status();
-            let slowest = status.progress.iter().map(|peer| peer.matched).min().unwrap_or(applied);
-            let is_alone = matches!(status.progress[..], [only] if only.id == status.id);
-            let unneeded =
-                if is_alone { applied } else { wal.excess_over(SPARE_WAL_BYTES).unwrap_or(0).min(slowest) };
-            let over_limit = wal.excess_over(self.wal_bytes).unwrap_or(0);
-            node.compact(unneeded.max(over_limit).min(applied));
+            let index = self.wal_compaction_index(wal, &node.status(), applied);
+            node.compact(index);
         }
         node.evict(applied, memory_bytes);
+        // Unapplied entries are evicted only beyond a higher limit.
         node.evict(u64::MAX, memory_bytes.saturating_mul(UNAPPLIED_FACTOR));
         node.apply_windows();
+    }
+
+    /// The index up to which the WAL's size calls for compaction. Entries that a follower lacks go only beyond the WAL's limit,
+    /// and unapplied entries never.
+    fn wal_compaction_index(&self, wal: &WalEntries, status: &Status, applied: u64) -> u64 {
+        let is_only_member = matches!(status.progress[..], [only] if only.id == status.id);
+        if is_only_member {
+            return applied;
+        }
+        let slowest = status.progress.iter().map(|peer| peer.matched).min().unwrap_or(applied);
+        let unneeded = wal.excess_over(SPARE_WAL_BYTES).unwrap_or(0).min(slowest);
+        let over_limit = wal.excess_over(self.wal_bytes).unwrap_or(0);
+        unneeded.max(over_limit).min(applied)
     }
 }
 
 /// Handles an entry that could not be read back from the WAL.
 ///
-/// If the state machine has been given it, a snapshot can take its place, so it is compacted away. Otherwise the member must stop.
-pub(super) fn check_reads(node: &mut Node) -> Result<(), NodeError> {
+/// An entry that was handed to the state machine is compacted, since a snapshot can replace it. Any other stops the member.
+pub(super) fn handle_unreadable_entry(node: &mut Node) -> Result<(), NodeError> {
     let Some(UnreadableEntry { index, cause }) = node.take_unreadable() else { return Ok(()) };
     let handed_over = node.status().applied;
     if index > handed_over {
@@ -117,14 +136,13 @@ fn limit_without_wal(node: &mut Node, applied: u64, limit_bytes: usize) {
         return;
     }
     let status = node.status();
-    let others = || status.progress.iter().filter(|peer| peer.id != status.id);
-    if status.role == Role::Leader && others().next().is_none() {
+    if leads_alone(&status) {
         return node.compact(applied);
     }
-    if others().any(|peer| peer.snapshot_pending) {
+    if is_sending_snapshot(&status) {
         return;
     }
-    let slowest = others().map(|peer| peer.matched).min();
+    let slowest = followers(&status).map(|peer| peer.matched).min();
     node.shrink(slowest.unwrap_or(applied).min(applied), limit_bytes);
     node.shrink(applied, limit_bytes.saturating_mul(MAX_LAG_FACTOR as usize));
 }
@@ -135,22 +153,35 @@ fn limit_without_wal(node: &mut Node, applied: u64, limit_bytes: usize) {
 /// follower needs those after it. An active follower that lags is allowed more entries than an inactive
 /// one.
 fn compaction_index(applied: u64, status: &Status, catchup_entries: u64) -> u64 {
-    let others = || status.progress.iter().filter(|peer| peer.id != status.id);
-    if status.role == Role::Leader && others().next().is_none() {
+    if leads_alone(status) {
         return applied;
     }
-    if others().any(|peer| peer.snapshot_pending) {
+    if is_sending_snapshot(status) {
         return 0;
     }
-    let slowest = others().filter(|peer| peer.recently_active).map(|peer| peer.matched).min();
-    let most_kept = applied.saturating_sub(catchup_entries.saturating_mul(MAX_LAG_FACTOR));
-    applied.saturating_sub(catchup_entries).min(slowest.unwrap_or(applied).max(most_kept))
+    let usual_index = applied.saturating_sub(catchup_entries);
+    let lowest_index = applied.saturating_sub(catchup_entries.saturating_mul(MAX_LAG_FACTOR));
+    let slowest_active = followers(status).filter(|peer| peer.recently_active).map(|peer| peer.matched).min();
+    slowest_active.unwrap_or(applied).clamp(lowest_index, usual_index)
+}
+
+/// The progress of the other members, as a leader tracks it.
+fn followers(status: &Status) -> impl Iterator<Item = &PeerProgress> {
+    status.progress.iter().filter(|peer| peer.id != status.id)
+}
+
+/// Whether this member leads without followers, so that no member needs its applied entries.
+fn leads_alone(status: &Status) -> bool {
+    status.role == Role::Leader && followers(status).next().is_none()
+}
+
+fn is_sending_snapshot(status: &Status) -> bool {
+    followers(status).any(|peer| peer.snapshot_pending)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::node::PeerProgress;
 
     const KEPT: u64 = 10;
 
@@ -171,12 +202,12 @@ mod tests {
     }
 
     #[test]
-    fn alone_nothing_is_kept() {
+    fn sole_member_compacts_all_applied_entries() {
         assert_eq!(compaction_index(1000, &leader(&[]), KEPT), 1000);
     }
 
     #[test]
-    fn others_find_the_last_entries_on_leaders_and_followers() {
+    fn leaders_and_followers_keep_the_catch_up_entries() {
         assert_eq!(compaction_index(1000, &leader(&[peer(2, 1000)]), KEPT), 990);
         let follower = Status { id: 1, role: Role::Follower, ..Status::default() };
         assert_eq!(compaction_index(1000, &follower, KEPT), 990);
@@ -184,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn who_answers_is_waited_for_but_not_for_ever() {
+    fn active_follower_delays_compaction_up_to_the_lag_limit() {
         assert_eq!(compaction_index(1000, &leader(&[peer(2, 1000), peer(3, 970)]), KEPT), 970);
         assert_eq!(compaction_index(1000, &leader(&[peer(2, 1000), peer(3, 5)]), KEPT), 960);
         let silent = PeerProgress { recently_active: false, ..peer(3, 970) };
@@ -192,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_goes_while_a_snapshot_is_under_way() {
+    fn pending_snapshot_prevents_compaction() {
         let pending = PeerProgress { snapshot_pending: true, ..peer(3, 0) };
         assert_eq!(compaction_index(1000, &leader(&[peer(2, 1000), pending]), KEPT), 0);
     }

@@ -5,7 +5,16 @@
 //! returns `None`, and **finishes each [`Work`] before it calls the replica again**. It runs a round without input first, and
 //! whenever [`Replica::deadline`] has come. `now` is the time since the replica was made, by a monotonic clock.
 //!
-//! The server's raft thread is one host, the simulator of `oxetcd-sim` another.
+//! ```text
+//! take input ──> tick, propose the batch, ──> turn each `Ready` of raft ──> serve a sole voter's reads,
+//!                request a read index         into an ordered list of work   end the round
+//! ```
+//!
+//! The host never reports that a write is finished: asking for the next piece of work says so. The order of the work is
+//! therefore all that keeps a vote or an acknowledgement from leaving before it is durable.
+//!
+//! The server's raft thread is one host, the simulator of `oxetcd-sim` another. `docs/design/replication.md` follows a
+//! write and a read through a cluster.
 
 mod election;
 mod input;
@@ -25,16 +34,19 @@ pub use input::{Host, Input, ReplicaConfig, Start};
 pub use sabotage::Sabotage;
 pub use work::{Event, Work};
 
-use crate::node::{LostEntries, Node, NodeError, Ready};
+use crate::node::{LostEntries, Node, NodeError, Ready, SoftState};
 use crate::pb::raftpb::{ConfChange, ConfState, Message, MessageType};
+use crate::pb::walpb;
 use election::Timer;
 use log_keeping::LogKeeping;
 use order::{Step, Steps};
 use proposals::Proposals;
-use read_round::ReadRound;
+use read_round::{ReadRound, Resend};
 use std::time::Duration;
 
-/// Enough unacknowledged entries for 160 MB/s at a round trip of 100 ms.
+/// The leader's id in raft's public state while no leader is known.
+const NO_LEADER: u64 = 0;
+/// The most unacknowledged bytes for a follower that catches up: enough for 160 MB/s at a round trip of 100 ms.
 const MAX_CATCH_UP_WINDOW_BYTES: u64 = 16 << 20;
 
 /// Why a replica must not be used again.
@@ -48,12 +60,16 @@ pub enum ReplicaError {
     LostEntries(LostEntries),
 }
 
+/// Where the replica is in its round.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Phase {
-    /// Emits the entries committed before the start, which may change the voters.
+    /// The first round emits the entries committed before the start, which may change the voters.
     Replaying,
+    /// Between rounds: the next call of [`Replica::work`] begins one.
     TakingInput,
+    /// Raft is asked for work until it has none.
     Working,
+    /// The round ends when the queued steps are done.
     Finishing,
 }
 
@@ -66,7 +82,8 @@ pub struct Replica<R> {
     timer: Timer,
     proposals: Proposals,
     reads: ReadRound<R>,
-    leader: u64,
+    /// The leader, as last reported by [`Event::Leader`].
+    leader: Option<u64>,
     /// As last reported by [`Event::LocalReads`].
     local_reads: bool,
     /// Index of the newest snapshot record in the log.
@@ -86,7 +103,7 @@ impl<R> Replica<R> {
             phase: Phase::Replaying,
             steps: Steps::default(),
             proposals: Proposals::default(),
-            leader: 0,
+            leader: None,
             local_reads: false,
             keeping: LogKeeping::new(config.catchup_entries),
             node,
@@ -105,8 +122,8 @@ impl<R> Replica<R> {
         self
     }
 
-    /// Bounds the applied entries that a node from [`Node::on_wal`] keeps on disk. Such a node holds none beyond the limit of
-    /// [`Replica::with_log_limit`] in memory, whatever its followers lack.
+    /// Bounds the applied entries that a node from [`Node::on_wal`] keeps on disk. Such a node serves lagging followers from
+    /// the disk, so they do not raise the memory limit of [`Replica::with_log_limit`].
     #[doc(hidden)]
     pub fn set_wal_limit(&mut self, limit_bytes: u64) {
         self.keeping.wal_bytes = limit_bytes;
@@ -124,7 +141,7 @@ impl<R> Replica<R> {
 
     /// Whether further input should wait for the next round.
     pub fn is_full(&self) -> bool {
-        self.proposals.full()
+        self.proposals.is_full()
     }
 
     /// Takes one input of a round.
@@ -150,13 +167,7 @@ impl<R> Replica<R> {
             }
             Input::OfferSnapshot(snapshot) => self.node.offer_snapshot(*snapshot),
             Input::TransferLeader(id) => self.node.transfer_leader(id),
-            // The leader has since sent a newer snapshot, and a restart uses the last record.
-            Input::SnapshotSaved(record) if record.index() <= self.snapshot_index => {}
-            Input::SnapshotSaved(record) => {
-                self.snapshot_index = record.index();
-                self.steps.push(Work::RecordSnapshot(record));
-                self.steps.push(Work::ReleaseLog(self.snapshot_index));
-            }
+            Input::SnapshotSaved(record) => self.record_snapshot(record),
             Input::Applied(index) => self.keeping.compact(&mut self.node, index, now),
         }
         Ok(())
@@ -193,13 +204,25 @@ impl<R> Replica<R> {
         self.node.apply_conf_change(change)
     }
 
+    /// Logs the record of a local snapshot, and then releases the log before it.
+    fn record_snapshot(&mut self, record: walpb::Snapshot) {
+        // The leader may have sent a newer snapshot meanwhile. A restart uses the last record, so an older one must not follow.
+        if record.index() <= self.snapshot_index {
+            return;
+        }
+        self.snapshot_index = record.index();
+        self.steps.push(Work::RecordSnapshot(record));
+        self.steps.push(Work::ReleaseLog(self.snapshot_index));
+    }
+
+    /// Passes a peer's message to raft. A forwarded proposal is held while raft would drop it.
     fn step(&mut self, message: Message, now: Duration, host: &dyn Host<R>) -> Result<(), ReplicaError> {
         if message.r#type() == MessageType::MsgProp {
             if !self.node.takes_proposals() {
                 self.proposals.hold(message, now);
                 return Ok(());
             }
-            // In order of arrival: the end of a lease must not overtake a later grant of the same id.
+            // Queued proposals go first: the revocation of a lease must not overtake a later grant of the same id.
             self.proposals.flush(&mut self.node, now, &|id| host.is_awaited(id))?;
         }
         let kind = message.r#type();
@@ -209,6 +232,11 @@ impl<R> Replica<R> {
             Err(error) => self.steps.report(Event::Ignored(kind, error)),
         }
         self.keeping.heard_from(from, &self.node, now);
+        self.check_log_is_intact()
+    }
+
+    /// Fails if a message has shown that this member's log differs from the committed log, or has lost acknowledged entries.
+    fn check_log_is_intact(&self) -> Result<(), ReplicaError> {
         if let Some(index) = self.node.diverged_at() {
             let cause = format!("committed entry {index} differs from the leader's");
             return Err(NodeError::InvalidLog(cause).into());
@@ -216,6 +244,7 @@ impl<R> Replica<R> {
         self.node.lost_entries().map_or(Ok(()), |lost| Err(ReplicaError::LostEntries(lost)))
     }
 
+    /// Gives raft what has accumulated since the last round: a tick, the proposals and the reads.
     fn begin_round(&mut self, now: Duration, host: &dyn Host<R>) -> Result<(), NodeError> {
         self.phase = Phase::Working;
         self.keeping.limit_size(&mut self.node, host.applied());
@@ -223,7 +252,7 @@ impl<R> Replica<R> {
         if self.timer.is_late(now) {
             // After a stall, the retries of clients should not queue behind their own first attempts.
             self.proposals.drop_abandoned(now, &awaited);
-            if self.leader == self.node.id() {
+            if self.is_leader() {
                 self.steps.report(Event::LateHeartbeat);
             }
         }
@@ -235,61 +264,76 @@ impl<R> Replica<R> {
         for id in self.proposals.take_rejected() {
             self.steps.push(Work::FailProposal(id));
         }
-        self.ask_for_reads(false, now, host)
+        self.request_read_index(Resend::IfOverdue, now, host)
     }
 
+    /// Turns one `Ready` of raft into steps.
     fn plan(&mut self, mut ready: Ready, now: Duration, host: &dyn Host<R>) -> Result<(), NodeError> {
-        // First, because raft has made this `Ready` without the entries that it could not read.
-        log_keeping::check_reads(&mut self.node)?;
+        // This comes first, because raft has made this `Ready` without the entries that it could not read.
+        log_keeping::handle_unreadable_entry(&mut self.node)?;
         #[cfg(feature = "sabotage")]
         self.tamper(&mut ready);
         if let Some(state) = &ready.hard_state {
             self.steps.report(Event::Term(state.term()));
         }
-        if self.local_reads
-            && (ready.soft_state.is_some() || ready.committed.iter().any(order::changes_members))
-        {
-            self.local_reads = false;
-            self.steps.report(Event::LocalReads(false));
-        }
+        self.suspend_local_reads_on_change(&ready);
         if let Some(state) = ready.soft_state {
-            self.steps.report(Event::Leader(state));
-            if std::mem::replace(&mut self.leader, state.leader) != state.leader {
-                // The old leader will not respond.
-                self.ask_for_reads(true, now, host)?;
-            }
+            self.report_leader(state, now, host)?;
         }
         // A quorum has responded, so reads need not wait for this member's disk.
         for state in std::mem::take(&mut ready.read_states) {
-            if let Some(reads) = self.reads.answered(state.id) {
+            if let Some(reads) = self.reads.complete(state.id) {
                 self.steps.push(Work::ServeReads { index: state.index, reads });
             }
         }
         if let Some(snapshot) = &ready.snapshot {
             self.snapshot_index = order::snapshot_record(snapshot).index();
         }
-        // The disk is read faster than entries are applied, so the state machine's queue would come to hold the whole log.
+        self.pace_evicted_entries(&ready);
+        self.steps.add(ready);
+        Ok(())
+    }
+
+    /// Reports a new leader or role. A ReadIndex request in flight is repeated to a new leader, as the old one will not respond.
+    fn report_leader(
+        &mut self,
+        state: SoftState,
+        now: Duration,
+        host: &dyn Host<R>,
+    ) -> Result<(), NodeError> {
+        self.steps.report(Event::Leader(state));
+        let leader = (state.leader != NO_LEADER).then_some(state.leader);
+        if leader != self.leader {
+            self.leader = leader;
+            self.request_read_index(Resend::Now, now, host)?;
+        }
+        Ok(())
+    }
+
+    /// Makes committed entries that were read back from the WAL wait until all earlier entries are applied.
+    ///
+    /// The disk is read faster than entries are applied, so the state machine's queue would otherwise hold the whole log.
+    fn pace_evicted_entries(&mut self, ready: &Ready) {
         if let Some(first) = ready.committed.first()
             && self.node.is_evicted(first.index())
         {
             self.steps.push(Work::AwaitApplied(first.index() - 1));
         }
-        self.steps.add(ready);
-        Ok(())
     }
 
-    /// Runs when raft has no more work; may create some.
+    /// Runs when raft has no more work. Finishes the round, unless a campaign or a ReadIndex request may give raft new work.
     fn end_round(&mut self, now: Duration, host: &dyn Host<R>) -> Result<(), NodeError> {
         if self.phase == Phase::Replaying {
             self.phase = Phase::Working;
+            // The voters are known only now. A sole voter has no leader to wait for.
             if self.is_sole_voter() {
                 self.node.campaign()?;
             }
             return Ok(());
         }
-        if self.reads.unasked() {
+        if self.reads.needs_new_round() {
             // These reads arrived during the ReadIndex round that has just ended.
-            self.ask_for_reads(false, now, host)?;
+            self.request_read_index(Resend::IfOverdue, now, host)?;
             if self.node.has_ready() {
                 return Ok(());
             }
@@ -300,6 +344,11 @@ impl<R> Replica<R> {
         }
         self.serve_without_quorum(host);
         Ok(())
+    }
+
+    /// Whether this member is the leader that was last reported to the host.
+    fn is_leader(&self) -> bool {
+        self.leader == Some(self.node.id())
     }
 
     fn is_sole_voter(&self) -> bool {

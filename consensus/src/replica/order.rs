@@ -1,8 +1,15 @@
 //! The order of saving, sending and applying, for [`Replica`](super::Replica) and [`Driver`](crate::Driver).
 //!
-//! A leader sends entries before writing them, so that all disks work in parallel. Votes and
-//! acknowledgements wait for the disk. A snapshot is durable before its WAL record, and recorded before
-//! older entries are released.
+//! Each `Ready` of raft becomes these steps. A crash may come between any two of them.
+//!
+//! | Step | Why here |
+//! |---|---|
+//! | Send a leader's messages. | They promise nothing about its disk, so all members can write in parallel. |
+//! | Save a received snapshot, then log its record. | A restart must find the snapshot that a record names. |
+//! | Append the entries and the hard state. | The entries continue the snapshot. |
+//! | Send votes and acknowledgements. | They are promises, which a crash must not take back. |
+//! | Restore the snapshot, and release the older log. | A restart no longer needs that part of the log. |
+//! | Apply the committed entries. | The state machine must not get ahead of the durable log. |
 
 use super::{Event, Work};
 use crate::node::Ready;
@@ -37,7 +44,7 @@ impl<R> Steps<R> {
             self.push(Work::SaveSnapshot(Box::new(snapshot.clone())));
             self.push(Work::RecordSnapshot(snapshot_record(snapshot)));
         }
-        // A start from the snapshot needs the commit index beside it.
+        // A restart ignores a snapshot record above the logged commit index, so the hard state must be durable too.
         let sync = ready.must_sync || snapshot.is_some();
         if sync || hard_state.is_some() || !entries.is_empty() {
             self.push(Work::Append { entries, hard_state, sync });
@@ -53,6 +60,7 @@ impl<R> Steps<R> {
         self.hand_over(ready.committed);
     }
 
+    /// Queues committed entries for the state machine. Each membership change is a step of its own.
     fn hand_over(&mut self, mut entries: Vec<Entry>) {
         let Some(last) = entries.last().map(Entry::index) else { return };
         while let Some(at) = entries.iter().position(changes_members) {

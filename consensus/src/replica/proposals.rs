@@ -1,6 +1,6 @@
 //! The queue of proposals in front of the log.
 //!
-//! Normally they are proposed at once, as one batch. While there is no leader or leadership is being
+//! Normally proposals are proposed at once, as one batch. While there is no leader or leadership is being
 //! transferred, they wait until there is one or their clients give up, so an election causes delay but no
 //! errors. The same applies to proposals forwarded by other members.
 //!
@@ -19,8 +19,9 @@ const BATCH_LIMIT: usize = 4096;
 const BATCH_LIMIT_BYTES: usize = 16 << 20;
 /// Minimum interval between checks for abandoned proposals.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
-/// Limits on the number and age of other members' queued proposals.
+/// Maximum number of held messages with other members' proposals. The oldest is dropped first.
 const HELD_LIMIT: usize = 1024;
+/// How long other members' proposals are held.
 const HELD_FOR: Duration = Duration::from_secs(3);
 /// Proposals that did not reach the leader are tried again after this time, or with the next leader.
 const PAUSE: Duration = Duration::from_millis(50);
@@ -35,26 +36,44 @@ struct Request {
     term: Option<u64>,
 }
 
+impl Request {
+    /// Whether the request is bound to a term in which this member does not lead.
+    fn has_missed_term(&self, node: &Node) -> bool {
+        self.term.is_some_and(|term| !node.leads_in(term))
+    }
+}
+
+/// The time and term of a failure to reach the leader.
+struct FailedDelivery {
+    term: u64,
+    at: Duration,
+}
+
 /// Proposals that wait for the next batch.
 #[derive(Default)]
 pub(super) struct Proposals {
     waiting: VecDeque<Request>,
-    /// Requests and bytes taken since the last batch.
-    taken: (usize, usize),
+    /// The number of requests added since the last flush.
+    added_count: usize,
+    /// The size of those requests.
+    added_bytes: usize,
     changes: VecDeque<raftpb::ConfChange>,
     /// Other members' proposals, with their arrival times.
     held: VecDeque<(Duration, raftpb::Message)>,
     /// This member's undelivered proposals, with the times of their return.
     returned: VecDeque<(Duration, Bytes)>,
-    /// The term and time of the last failed delivery.
-    paused: Option<(u64, Duration)>,
+    /// Present while proposals are paused.
+    failed_delivery: Option<FailedDelivery>,
+    /// The ids of requests that have missed their term.
     rejected: Vec<u64>,
+    /// When abandoned proposals were last dropped.
     last_check: Duration,
 }
 
 impl Proposals {
     pub(super) fn add(&mut self, id: u64, data: Bytes, term: Option<u64>) {
-        self.taken = (self.taken.0 + 1, self.taken.1 + data.len());
+        self.added_count += 1;
+        self.added_bytes += data.len();
         self.waiting.push_back(Request { id, data, term });
     }
 
@@ -73,7 +92,7 @@ impl Proposals {
 
     /// Requeues proposals that did not reach the leader.
     pub(super) fn requeue(&mut self, message: raftpb::Message, node: &Node, now: Duration) {
-        self.paused = Some((node.term(), now));
+        self.failed_delivery = Some(FailedDelivery { term: node.term(), at: now });
         if message.from() != node.id() {
             return self.hold(message, now);
         }
@@ -93,15 +112,16 @@ impl Proposals {
         std::mem::take(&mut self.rejected)
     }
 
-    /// Whether the leader of this term was out of reach a moment ago.
+    /// Whether proposals wait because the leader was just unreachable. The pause ends after [`PAUSE`], or with a new term.
     fn is_paused(&mut self, node: &Node, now: Duration) -> bool {
-        self.paused.take_if(|(term, since)| *term != node.term() || now.saturating_sub(*since) >= PAUSE);
-        self.paused.is_some()
+        self.failed_delivery
+            .take_if(|failed| failed.term != node.term() || now.saturating_sub(failed.at) >= PAUSE);
+        self.failed_delivery.is_some()
     }
 
     /// Whether the current batch is full.
-    pub(super) fn full(&self) -> bool {
-        self.taken.0 >= BATCH_LIMIT || self.taken.1 >= BATCH_LIMIT_BYTES
+    pub(super) fn is_full(&self) -> bool {
+        self.added_count >= BATCH_LIMIT || self.added_bytes >= BATCH_LIMIT_BYTES
     }
 
     /// Proposes everything queued, as far as the node accepts it.
@@ -114,7 +134,8 @@ impl Proposals {
         now: Duration,
         awaited: &dyn Fn(u64) -> bool,
     ) -> Result<(), NodeError> {
-        self.taken = (0, 0);
+        self.added_count = 0;
+        self.added_bytes = 0;
         if !node.takes_proposals() || self.is_paused(node, now) {
             self.drop_abandoned(now, awaited);
             return Ok(());
@@ -124,13 +145,7 @@ impl Proposals {
             let _ = node.step(message);
         }
         while !self.returned.is_empty() {
-            let mut bytes = 0;
-            let fits = |(_, data): &&(Duration, Bytes)| {
-                let fits = bytes < BATCH_LIMIT_BYTES;
-                bytes += data.len();
-                fits
-            };
-            let batch: Vec<_> = self.returned.iter().take_while(fits).map(|(_, data)| data.clone()).collect();
+            let batch = self.next_returned_batch();
             let count = batch.len();
             match node.propose(batch) {
                 Ok(()) => drop(self.returned.drain(..count)),
@@ -142,15 +157,32 @@ impl Proposals {
         self.flush_changes(node, awaited)
     }
 
+    /// The oldest undelivered proposals that make one batch. They stay queued until raft has accepted them.
+    fn next_returned_batch(&self) -> Vec<Bytes> {
+        let mut batch = Vec::new();
+        let mut bytes = 0;
+        for (_, data) in &self.returned {
+            if bytes >= BATCH_LIMIT_BYTES {
+                break;
+            }
+            bytes += data.len();
+            batch.push(data.clone());
+        }
+        batch
+    }
+
+    /// Proposes the waiting requests in batches, and rejects those that have missed their term.
     fn flush_requests(&mut self, node: &mut Node) -> Result<(), NodeError> {
         while !self.waiting.is_empty() {
-            let (mut batch, mut bytes, mut count) = (Vec::new(), 0, 0);
+            let mut batch = Vec::new();
+            let mut bytes = 0;
+            let mut count = 0;
             for request in &self.waiting {
                 if batch.len() == BATCH_LIMIT || bytes >= BATCH_LIMIT_BYTES {
                     break;
                 }
                 count += 1;
-                if request.term.is_some_and(|term| !node.leads_in(term)) {
+                if request.has_missed_term(node) {
                     self.rejected.push(request.id);
                 } else {
                     bytes += request.data.len();
@@ -166,6 +198,7 @@ impl Proposals {
         Ok(())
     }
 
+    /// Proposes the membership changes whose clients still wait. A change stays queued while an earlier change is pending.
     fn flush_changes(&mut self, node: &mut Node, awaited: &dyn Fn(u64) -> bool) -> Result<(), NodeError> {
         while let Some(change) = self.changes.front() {
             if !awaited(change.id()) {
@@ -181,14 +214,14 @@ impl Proposals {
         Ok(())
     }
 
-    /// Drops proposals whose clients have given up.
+    /// Drops proposals whose clients have given up. Held and undelivered proposals have no id to ask about, so they expire by age.
     pub(super) fn drop_abandoned(&mut self, now: Duration, awaited: &dyn Fn(u64) -> bool) {
         if now.saturating_sub(self.last_check) < CHECK_INTERVAL {
             return;
         }
         self.last_check = now;
         self.waiting.retain(|request| awaited(request.id));
-        self.held.retain(|(came, _)| now.saturating_sub(*came) < HELD_FOR);
-        self.returned.retain(|(came, _)| now.saturating_sub(*came) < RETURNED_FOR);
+        self.held.retain(|(queued_at, _)| now.saturating_sub(*queued_at) < HELD_FOR);
+        self.returned.retain(|(queued_at, _)| now.saturating_sub(*queued_at) < RETURNED_FOR);
     }
 }

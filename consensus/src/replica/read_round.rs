@@ -11,10 +11,22 @@ use std::time::Duration;
 /// An unanswered round is retried after this time.
 const RETRY: Duration = Duration::from_millis(500);
 
-/// Reads that wait for an index.
+/// When to repeat the request of a round that is in flight.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Resend {
+    /// After [`RETRY`] without a response.
+    IfOverdue,
+    /// At once, because the leader has changed.
+    Now,
+}
+
+/// Reads that wait for a read index.
 pub(super) struct ReadRound<R> {
+    /// The reads for the next round. They cannot join the round in flight, whose index may predate their arrival.
     waiting: Vec<R>,
+    /// The round in flight.
     round: Option<Round<R>>,
+    /// The id of the last request.
     last_id: u64,
 }
 
@@ -22,9 +34,15 @@ struct Round<R> {
     /// The round's first request id; a response to it or any later id completes the round.
     first_id: u64,
     began: Duration,
-    /// When it was last sent; `None` if the node rejected the request.
-    asked: Option<Duration>,
+    /// When the request was last sent; `None` if the node has not accepted it.
+    sent_at: Option<Duration>,
     waiters: Vec<R>,
+}
+
+impl<R> Round<R> {
+    fn is_overdue(&self, now: Duration) -> bool {
+        self.sent_at.is_some_and(|sent_at| now.saturating_sub(sent_at) >= RETRY)
+    }
 }
 
 impl<R> ReadRound<R> {
@@ -51,49 +69,60 @@ impl<R> ReadRound<R> {
         all
     }
 
-    /// Starts a round if reads are waiting and none is in flight; `again` repeats the one in flight.
-    /// Returns whether that one had timed out.
+    /// Starts a round for the waiting reads, or repeats the request of the round in flight. Returns whether that round was overdue.
     ///
     /// # Errors
     /// The permanent errors of [`Node::read_index`].
-    pub(super) fn ask(
+    pub(super) fn request(
         &mut self,
         node: &mut Node,
-        again: bool,
+        resend: Resend,
         now: Duration,
         is_abandoned: &dyn Fn(&R) -> bool,
     ) -> Result<bool, NodeError> {
-        let mut late = false;
-        if let Some(round) = &mut self.round {
-            late = round.asked.is_some_and(|asked| now.saturating_sub(asked) >= RETRY);
-            if !again && !late && round.asked.is_some() {
-                return Ok(false);
-            }
+        let Some(round) = &mut self.round else {
+            self.start_round(node, now, is_abandoned)?;
+            return Ok(false);
+        };
+        let is_overdue = round.is_overdue(now);
+        if is_overdue || resend == Resend::Now || round.sent_at.is_none() {
             round.waiters.retain(|waiter| !is_abandoned(waiter));
-        } else {
-            self.waiting.retain(|waiter| !is_abandoned(waiter));
-            if self.waiting.is_empty() {
-                return Ok(false);
-            }
-            let waiters = std::mem::take(&mut self.waiting);
-            let first_id = self.last_id + 1;
-            self.round = Some(Round { first_id, began: now, asked: None, waiters });
+            self.send_request(node, now)?;
         }
+        Ok(is_overdue)
+    }
+
+    /// Starts a round for the reads whose clients still wait, if there are any.
+    fn start_round(
+        &mut self,
+        node: &mut Node,
+        now: Duration,
+        is_abandoned: &dyn Fn(&R) -> bool,
+    ) -> Result<(), NodeError> {
+        self.waiting.retain(|waiter| !is_abandoned(waiter));
+        if self.waiting.is_empty() {
+            return Ok(());
+        }
+        let waiters = std::mem::take(&mut self.waiting);
+        self.round = Some(Round { first_id: self.last_id + 1, began: now, sent_at: None, waiters });
+        self.send_request(node, now)
+    }
+
+    /// Sends the request of the round in flight, under a new id.
+    fn send_request(&mut self, node: &mut Node, now: Duration) -> Result<(), NodeError> {
+        let Some(round) = &mut self.round else { return Ok(()) };
         self.last_id += 1;
-        let asked = match node.read_index(self.last_id) {
+        round.sent_at = match node.read_index(self.last_id) {
             Ok(()) => Some(now),
-            // Retried at the next event, which may be the leader's first commit.
+            // The request is repeated at the next event, which may be the leader's first commit.
             Err(NodeError::NoLeader | NodeError::NotReady) => None,
             Err(error) => return Err(error),
         };
-        if let Some(round) = &mut self.round {
-            round.asked = asked;
-        }
-        Ok(late)
+        Ok(())
     }
 
     /// Whether reads are waiting and no round is in flight.
-    pub(super) fn unasked(&self) -> bool {
+    pub(super) fn needs_new_round(&self) -> bool {
         self.round.is_none() && !self.waiting.is_empty()
     }
 
@@ -102,8 +131,8 @@ impl<R> ReadRound<R> {
         self.round.take_if(|round| now.saturating_sub(round.began) >= timeout).map(|round| round.waiters)
     }
 
-    /// The reads that the response of this id is for.
-    pub(super) fn answered(&mut self, id: u64) -> Option<Vec<R>> {
+    /// Ends the round in flight and returns its reads, if `id` is one of its requests. Any other response is stale.
+    pub(super) fn complete(&mut self, id: u64) -> Option<Vec<R>> {
         self.round.take_if(|round| (round.first_id..=self.last_id).contains(&id)).map(|round| round.waiters)
     }
 }

@@ -1,12 +1,20 @@
-//! When a read needs a ReadIndex round, and when a sole voter can do without.
+//! Decides how a linearizable read gets its read index.
+//!
+//! | Cluster | Read index |
+//! |---|---|
+//! | Several voters | The result of a ReadIndex round; see `read_round`. |
+//! | This member is the sole voter | Its commit index, since no other member can have been elected. |
+//! | This member is the only member | None is needed: after [`Event::LocalReads`] the host does not ask the replica. |
 
-use super::{Event, Host, Replica, Work};
-use crate::node::{Node, NodeError};
+use super::{Event, Host, Replica, Resend, Work, order};
+use crate::node::{Node, NodeError, Ready};
 use std::time::Duration;
 
-/// The commit index, if its entry is of the current term: everything that earlier leaders acknowledged comes before it.
-pub(super) fn settled_commit(node: &Node) -> Option<u64> {
-    Some(node.commit()).filter(|commit| node.term_at(*commit) == Some(node.term()))
+/// The commit index, if its entry is of the current term. Until then, a new leader's commit index may be behind writes that
+/// earlier leaders have acknowledged.
+fn commit_in_current_term(node: &Node) -> Option<u64> {
+    let commit = node.commit();
+    (node.term_at(commit) == Some(node.term())).then_some(commit)
 }
 
 impl<R> Replica<R> {
@@ -18,38 +26,61 @@ impl<R> Replica<R> {
         self.reads.add(read);
     }
 
-    /// Starts a ReadIndex round for the waiting reads; `again` repeats one in progress.
-    pub(super) fn ask_for_reads(
+    /// Starts a ReadIndex round for the waiting reads, or repeats the request of the round in flight.
+    pub(super) fn request_read_index(
         &mut self,
-        again: bool,
+        resend: Resend,
         now: Duration,
         host: &dyn Host<R>,
     ) -> Result<(), NodeError> {
         if self.reads.is_empty() || self.is_sole_voter() {
             return Ok(());
         }
-        if self.reads.ask(&mut self.node, again, now, &|read| host.is_abandoned(read))? {
+        let was_overdue = self.reads.request(&mut self.node, resend, now, &|read| host.is_abandoned(read))?;
+        if was_overdue {
             self.steps.report(Event::SlowRead);
         }
         Ok(())
     }
 
+    /// Settles the reads that need no ReadIndex round: a removed member fails them, and a sole voter serves them.
+    /// Also turns local reads on once they are safe.
     pub(super) fn serve_without_quorum(&mut self, host: &dyn Host<R>) {
-        if self.reads.is_empty() && (self.local_reads || self.leader != self.node.id()) {
+        let has_reads = !self.reads.is_empty();
+        let may_begin_local_reads = self.is_leader() && !self.local_reads;
+        if !has_reads && !may_begin_local_reads {
             return;
         }
-        if !self.reads.is_empty() && host.is_removed() {
+        if has_reads && host.is_removed() {
             return self.steps.push(Work::FailReads(self.reads.drain()));
         }
-        let leads_alone = self.leader == self.node.id() && self.is_sole_voter();
-        let Some(index) = settled_commit(&self.node).filter(|_| leads_alone) else { return };
-        // A learner could apply an entry, and acknowledge it, before this member does.
-        if !self.local_reads && host.applied() >= index && self.node.conf_state().learners.is_empty() {
+        if !self.is_leader() || !self.is_sole_voter() {
+            return;
+        }
+        let Some(index) = commit_in_current_term(&self.node) else { return };
+        if may_begin_local_reads && self.applies_every_write_first(index, host) {
             self.local_reads = true;
             self.steps.report(Event::LocalReads(true));
         }
-        if !self.reads.is_empty() {
+        if has_reads {
             self.steps.push(Work::ServeReads { index, reads: self.reads.drain() });
+        }
+    }
+
+    /// Whether this sole voter has applied every acknowledged write, and will apply each later write before it is acknowledged.
+    /// A learner could apply an entry, and respond to its client, before this member does.
+    fn applies_every_write_first(&self, commit: u64, host: &dyn Host<R>) -> bool {
+        host.applied() >= commit && self.node.conf_state().learners.is_empty()
+    }
+
+    /// Turns local reads off before a change of role or membership in `ready` takes effect.
+    pub(super) fn suspend_local_reads_on_change(&mut self, ready: &Ready) {
+        if !self.local_reads {
+            return;
+        }
+        if ready.soft_state.is_some() || ready.committed.iter().any(order::changes_members) {
+            self.local_reads = false;
+            self.steps.report(Event::LocalReads(false));
         }
     }
 }

@@ -34,13 +34,15 @@ impl<R> Replica<R> {
         }
     }
 
+    /// Whether the injected bug serves reads without a ReadIndex round.
     pub(super) fn skips_quorum(&self) -> bool {
         match self.sabotage {
-            Some(Sabotage::ReadWithoutQuorum) => self.leader == self.node.id(),
+            Some(Sabotage::ReadWithoutQuorum) => self.is_leader(),
             other => other == Some(Sabotage::ReadWithoutLeader),
         }
     }
 
+    /// Applies the injected bug to `ready`, before the replica plans its work.
     pub(super) fn tamper(&self, ready: &mut Ready) {
         match self.sabotage {
             Some(Sabotage::SkipFsync) => ready.must_sync = false,

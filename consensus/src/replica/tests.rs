@@ -5,10 +5,10 @@ use crate::node::{NodeConfig, RestoredLog};
 use crate::pb::raftpb::Entry;
 use bytes::Bytes;
 
-/// Has applied everything, and only the client of proposal 0 gives up.
-struct Patient;
+/// A host that has applied every entry, and whose clients all wait, except that of proposal 0.
+struct TestHost;
 
-impl Host<()> for Patient {
+impl Host<()> for TestHost {
     fn applied(&self) -> u64 {
         u64::MAX
     }
@@ -26,7 +26,7 @@ impl Host<()> for Patient {
     }
 }
 
-/// Member 1, and the work of its first round.
+/// Starts member 1, and returns it with the work of its first round.
 fn start(voters: &[u64], learners: &[u64]) -> (Replica<()>, Vec<Work<()>>) {
     let conf_state = ConfState { voters: voters.to_vec(), learners: learners.to_vec(), ..Default::default() };
     let node = Node::new(&NodeConfig::new(1), RestoredLog { conf_state, ..Default::default() }).unwrap();
@@ -45,8 +45,8 @@ fn start(voters: &[u64], learners: &[u64]) -> (Replica<()>, Vec<Work<()>>) {
 
 fn round<const N: usize>(replica: &mut Replica<()>, now_ms: u64, inputs: [Input<()>; N]) -> Vec<Work<()>> {
     let now = Duration::from_millis(now_ms);
-    inputs.into_iter().for_each(|input| replica.input(input, now, &Patient).unwrap());
-    std::iter::from_fn(|| replica.work(now, &Patient).unwrap()).collect()
+    inputs.into_iter().for_each(|input| replica.input(input, now, &TestHost).unwrap());
+    std::iter::from_fn(|| replica.work(now, &TestHost).unwrap()).collect()
 }
 
 fn message(kind: MessageType, from: u64) -> Message {
@@ -76,7 +76,7 @@ fn failed(work: &[Work<()>]) -> Vec<u64> {
 }
 
 #[test]
-fn proposals_wait_for_a_leader_and_go_once() {
+fn proposals_wait_for_a_leader_and_are_forwarded_once() {
     let (mut replica, _) = start(&[1, 2, 3], &[]);
     let entries = vec![Entry { data: Some("a peer's".into()), ..Default::default() }];
     let peers = Input::Step(Box::new(Message { entries, ..message(MessageType::MsgProp, 3) }));
@@ -105,7 +105,7 @@ fn undelivered_proposals_go_to_the_next_leader() {
 }
 
 #[test]
-fn a_leaders_decision_fails_with_its_term() {
+fn a_proposal_bound_to_an_earlier_term_fails() {
     let (mut replica, _) = start(&[1], &[]);
     let term = replica.node().term();
     let work = round(&mut replica, 0, [propose(7, "old", Some(term - 1)), propose(8, "new", Some(term))]);
@@ -116,7 +116,7 @@ fn a_leaders_decision_fails_with_its_term() {
 }
 
 #[test]
-fn a_forwarded_proposal_does_not_fail_with_its_leader() {
+fn a_forwarded_proposal_is_not_failed_by_a_leader_change() {
     let (mut replica, _) = start(&[1, 2, 3], &[]);
     round(&mut replica, 0, [heartbeat(2, 1), propose(7, "old", None)]);
     round(&mut replica, 200, [heartbeat(3, 2), propose(8, "new", None)]);

@@ -17,7 +17,7 @@ pub enum Work<R> {
     Append {
         /// Entries to append. They may overwrite the end of the log.
         entries: Vec<Entry>,
-        /// Present if it has changed.
+        /// The term, vote and commit index, if any of them has changed.
         hard_state: Option<HardState>,
         /// Whether to wait for the disk.
         sync: bool,
