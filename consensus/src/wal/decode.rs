@@ -18,12 +18,14 @@ use std::path::{Path, PathBuf};
 use prost::Message;
 use prost::encoding::decode_varint;
 
-use super::encode::{CRC, FRAME_BYTES, METADATA, SNAPSHOT};
+use super::encode::{CRC, CRC_TAG, DATA_TAG, FRAME_BYTES, METADATA, SNAPSHOT, TYPE_TAG};
 use super::error::{WalError, io_error};
 use crate::disk::DiskFile;
 
 /// The unit of atomic disk writes.
 const SECTOR_BYTES: u64 = 512;
+/// The checksum that a reader starts with if it has not read the previous segment. As in etcd, it is also that of an empty log.
+pub(super) const UNKNOWN_CRC: u32 = 0;
 /// Size of the read buffer.
 const WINDOW_BYTES: usize = 1 << 20;
 
@@ -44,7 +46,7 @@ pub(crate) enum Next<'a> {
     Record(Record<'a>),
     /// The end of the file, or of its written part.
     End,
-    /// A record of which only a part reached the disk.
+    /// Bytes that are safe to cut off: a record of which only a part reached the disk, or junk after a seal.
     Torn,
 }
 
@@ -52,20 +54,33 @@ pub(crate) enum Next<'a> {
 pub(crate) struct SegmentReader {
     file: Box<dyn DiskFile>,
     path: PathBuf,
+    /// The file offset at which reading ends.
     len: u64,
+    /// The read buffer: the file's bytes from `window_start` on.
     window: Vec<u8>,
     window_start: u64,
+    /// The rolling checksum after the last valid record.
     crc: u32,
+    /// The file offset of the next frame.
     offset: u64,
+    /// The file offset of the last valid record, if that record is a seal.
     seal: Option<u64>,
 }
 
 impl SegmentReader {
-    /// Starts at the file's beginning, after records whose checksum is `crc` (0: not known).
+    /// Starts at the file's beginning, after records whose checksum is `crc`, which may be [`UNKNOWN_CRC`].
     pub(crate) fn new(file: Box<dyn DiskFile>, path: &Path, crc: u32) -> Result<SegmentReader, WalError> {
         let len = file.len().map_err(io_error("read", path))?;
-        let (path, window) = (path.to_owned(), Vec::new());
-        Ok(SegmentReader { file, path, len, window, window_start: 0, crc, offset: 0, seal: None })
+        Ok(SegmentReader {
+            file,
+            path: path.to_owned(),
+            len,
+            window: Vec::new(),
+            window_start: 0,
+            crc,
+            offset: 0,
+            seal: None,
+        })
     }
 
     /// Reads only `range` of the file, which begins at a record.
@@ -93,7 +108,7 @@ impl SegmentReader {
         WalError::Corrupt { path: self.path.clone(), offset, reason }
     }
 
-    /// The next record.
+    /// Reads and verifies the next record. Corruption is an error, whereas a torn record is not.
     pub(crate) fn next(&mut self) -> Result<Next<'_>, WalError> {
         let offset = self.offset;
         let field = self.bytes(offset, FRAME_BYTES)?;
@@ -107,6 +122,12 @@ impl SegmentReader {
         let Some((record_len, padded_len)) = split_length(length) else {
             return self.junk_or_corrupt("impossible record length");
         };
+        self.read_record(record_len, padded_len)
+    }
+
+    /// Reads the record that follows a valid length field.
+    fn read_record(&mut self, record_len: u64, padded_len: u64) -> Result<Next<'_>, WalError> {
+        let offset = self.offset;
         let start = offset + FRAME_BYTES as u64;
         let available = padded_len.min(self.len.saturating_sub(start));
         let range = self.bytes(start, available as usize)?;
@@ -118,28 +139,28 @@ impl SegmentReader {
             // The record is valid so far, but the file ends inside it.
             Ok(_) => return Ok(Next::Torn),
             Err(at) if at >= body.len() && cut_short => return Ok(Next::Torn),
-            Err(at) => {
-                return match first_blank_sector(start, body) {
-                    Some(blank) if blank <= at => Ok(Next::Torn),
-                    _ if cut_short => self.junk_or_corrupt("malformed record"),
-                    _ => Err(self.corrupt(offset, "malformed record")),
-                };
-            }
+            Err(at) if is_torn_at(start, body, at) => return Ok(Next::Torn),
+            // The length points beyond the file and no record follows it, so it may not be a length at all.
+            Err(_) if cut_short => return self.junk_or_corrupt("malformed record"),
+            Err(_) => return Err(self.corrupt(offset, "malformed record")),
         };
         let data = range.start + found.data.start..range.start + found.data.end;
-        if let Err(error) = self.check(&found, data.clone()) {
+        if let Err(error) = self.verify_checksum(&found, data.clone()) {
+            // A checksum does not say which byte is wrong, so any blank sector can explain the mismatch.
             let torn = first_blank_sector(start, &self.window[range]).is_some();
             return if torn { Ok(Next::Torn) } else { Err(error) };
         }
         self.offset = start + padded_len;
-        self.seal = (found.kind == CRC && offset > 0).then_some(offset);
+        // The checksum record at offset 0 belongs to the segment's header.
+        let is_seal = found.kind == CRC && offset > 0;
+        self.seal = is_seal.then_some(offset);
         Ok(Next::Record(Record { kind: found.kind, data: &self.window[data], offset, end: self.offset }))
     }
 
     /// Verifies a record's checksum and advances the rolling CRC.
-    fn check(&mut self, found: &Parsed, data: std::ops::Range<usize>) -> Result<(), WalError> {
+    fn verify_checksum(&mut self, found: &Parsed, data: std::ops::Range<usize>) -> Result<(), WalError> {
         if found.kind == CRC {
-            if self.crc != 0 && self.crc != found.crc {
+            if self.crc != UNKNOWN_CRC && self.crc != found.crc {
                 return Err(self.corrupt(self.offset, "does not continue the previous segment"));
             }
             self.crc = found.crc;
@@ -147,7 +168,8 @@ impl SegmentReader {
         }
         let crc = crc32c::crc32c_append(self.crc, &self.window[data]);
         // etcd appends to an empty segment without a header. Its first record can be checked only after the previous segment.
-        if crc != found.crc && (self.offset, self.crc) != (0, 0) {
+        let is_verifiable = self.offset > 0 || self.crc != UNKNOWN_CRC;
+        if is_verifiable && crc != found.crc {
             return Err(self.corrupt(self.offset, "checksum mismatch"));
         }
         self.crc = found.crc;
@@ -164,48 +186,57 @@ impl SegmentReader {
         }
     }
 
-    /// Handles an invalid length. It is junk if it follows a seal, and no record after it is recognizable: etcd appends to a seal.
+    /// Handles bytes that are no frame. They are junk only if a seal precedes them and no record follows them.
+    ///
+    /// The seal alone is no proof, because etcd does not remove a seal before it appends.
     fn junk_or_corrupt(&mut self, reason: &'static str) -> Result<Next<'_>, WalError> {
-        if self.seal.is_none() {
-            return Err(self.corrupt(self.offset, reason));
-        }
+        let is_junk = self.seal.is_some() && !self.has_later_record()?;
+        if is_junk { Ok(Next::Torn) } else { Err(self.corrupt(self.offset, reason)) }
+    }
+
+    /// Whether a record seems to begin at any aligned offset in the rest of the segment.
+    fn has_later_record(&mut self) -> Result<bool, WalError> {
         for at in (self.offset + FRAME_BYTES as u64..self.len).step_by(FRAME_BYTES) {
             let range = self.bytes(at, 2 * FRAME_BYTES)?;
-            // The type, the checksum, and the tag of the data.
-            if let [0x08, kind, 0x10, rest @ ..] = &self.window[range]
-                && (METADATA..=SNAPSHOT).contains(&i64::from(*kind))
-                && get_varint(rest).is_ok_and(|(_, len)| rest.get(len) == Some(&0x1a))
-            {
-                return Err(self.corrupt(self.offset, reason));
+            if looks_like_record(&self.window[range]) {
+                return Ok(true);
             }
         }
-        Ok(Next::Torn)
+        Ok(false)
     }
 
     /// Buffers up to `len` bytes at `offset`, and returns their range in the window.
     fn bytes(&mut self, offset: u64, len: usize) -> Result<std::ops::Range<usize>, WalError> {
+        let remaining = usize::try_from(self.len.saturating_sub(offset)).unwrap_or(usize::MAX);
+        let wanted = len.min(remaining);
         let window_end = self.window_start + self.window.len() as u64;
-        let wanted = len.min(usize::try_from(self.len.saturating_sub(offset)).unwrap_or(usize::MAX));
-        if offset < self.window_start || offset + wanted as u64 > window_end {
-            self.window
-                .resize(wanted.max(self.len.saturating_sub(offset).min(WINDOW_BYTES as u64) as usize), 0);
-            self.window_start = offset;
-            let mut filled = 0;
-            while filled < self.window.len() {
-                let read = self.file.read_at(&mut self.window[filled..], offset + filled as u64);
-                match read.map_err(io_error("read", &self.path))? {
-                    0 => break,
-                    count => filled += count,
-                }
-            }
-            self.window.truncate(filled);
+        let is_buffered = offset >= self.window_start && offset + wanted as u64 <= window_end;
+        if !is_buffered {
+            let read_ahead = remaining.min(WINDOW_BYTES);
+            self.fill_window(offset, wanted.max(read_ahead))?;
         }
         let start = (offset - self.window_start) as usize;
         Ok(start..(start + wanted).min(self.window.len()))
     }
+
+    /// Replaces the window by `len` bytes at `offset`, or by fewer if the file ends before.
+    fn fill_window(&mut self, offset: u64, len: usize) -> Result<(), WalError> {
+        self.window.resize(len, 0);
+        self.window_start = offset;
+        let mut filled = 0;
+        while filled < len {
+            let read = self.file.read_at(&mut self.window[filled..], offset + filled as u64);
+            match read.map_err(io_error("read", &self.path))? {
+                0 => break,
+                count => filled += count,
+            }
+        }
+        self.window.truncate(filled);
+        Ok(())
+    }
 }
 
-/// A record's message. It must be all of the record's data: a flipped type byte, which no checksum covers,
+/// Decodes a record's message, which must span all of the record's data: a flipped type byte, which no checksum covers,
 /// would otherwise make one kind of message out of another.
 pub(super) fn decode<M: Message + Default>(record: &Record<'_>, path: &Path) -> Result<M, WalError> {
     match M::decode(record.data) {
@@ -226,6 +257,14 @@ fn split_length(field: u64) -> Option<(u64, u64)> {
     (record_len > 0 && field >> 56 == top).then_some((record_len, record_len + padding))
 }
 
+/// Whether `bytes` begin like a record: with a known type, a checksum, and the tag of the data.
+fn looks_like_record(bytes: &[u8]) -> bool {
+    let [TYPE_TAG, kind, CRC_TAG, rest @ ..] = bytes else { return false };
+    let Ok((_, crc_len)) = get_varint(rest) else { return false };
+    (METADATA..=SNAPSHOT).contains(&i64::from(*kind)) && rest.get(crc_len) == Some(&DATA_TAG)
+}
+
+/// The fields of a record whose checksum is not verified yet. `data` is a range within the record.
 struct Parsed {
     kind: i64,
     crc: u32,
@@ -244,13 +283,13 @@ fn parse(bytes: &[u8], record_len: usize) -> Result<Parsed, usize> {
         at += 1 + len;
         Ok(Some(value))
     };
-    let kind = field(0x08)?.unwrap_or(0).cast_signed();
-    let crc = u32::try_from(field(0x10)?.unwrap_or(0)).map_err(|_| 1usize)?;
-    let data_len = field(0x1a)?;
+    let kind = field(TYPE_TAG)?.unwrap_or(0).cast_signed();
+    let crc = u32::try_from(field(CRC_TAG)?.unwrap_or(0)).map_err(|_| 1usize)?;
+    let data_len = field(DATA_TAG)?;
     let end = at.checked_add(usize::try_from(data_len.unwrap_or(0)).unwrap_or(usize::MAX));
     match (end == Some(record_len), data_len) {
         (true, _) => Ok(Parsed { kind, crc, data: at..record_len }),
-        // The length inside contradicts the frame's: its last byte is the suspect.
+        // The data's length contradicts the frame's length. The last byte of the data's length counts as the invalid byte.
         (false, Some(_)) => Err(at - 1),
         // The data field is missing, or another field is in its place.
         (false, None) => Err(at),
@@ -278,4 +317,9 @@ fn first_blank_sector(start: u64, body: &[u8]) -> Option<usize> {
         at = end;
     }
     None
+}
+
+/// Whether a torn write explains the invalid byte at position `invalid` of `body`: a blank sector begins at or before it.
+fn is_torn_at(start: u64, body: &[u8], invalid: usize) -> bool {
+    first_blank_sector(start, body).is_some_and(|blank| blank <= invalid)
 }

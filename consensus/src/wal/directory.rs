@@ -1,4 +1,4 @@
-//! What the names in a directory say about the log in it.
+//! Finds a log's files in a directory, without opening the log.
 
 use super::{
     Wal,
@@ -17,7 +17,8 @@ impl Wal {
     /// The log's own files in `dir`; none if it cannot be listed.
     #[doc(hidden)]
     pub fn files(disk: &dyn Disk, dir: &Path) -> Vec<PathBuf> {
-        let (names, temporaries) = (disk.list(dir).unwrap_or_default(), temporaries(disk, dir));
+        let names = disk.list(dir).unwrap_or_default();
+        let temporaries = temporaries(disk, dir);
         let is_own =
             |name: &&String| SegmentName::parse(name).is_some() || temporaries.contains(&dir.join(name));
         names.iter().filter(is_own).map(|name| dir.join(name)).collect()

@@ -21,6 +21,17 @@ pub(crate) const STATE: i64 = 3;
 pub(crate) const CRC: i64 = 4;
 pub(crate) const SNAPSHOT: i64 = 5;
 
+/// The protobuf tags of a `walpb.Record`'s fields.
+pub(super) const TYPE_TAG: u8 = 0x08;
+pub(super) const CRC_TAG: u8 = 0x10;
+pub(super) const DATA_TAG: u8 = 0x1a;
+
+/// The protobuf tags of a `raftpb.Entry`'s fields.
+const ENTRY_TYPE_TAG: u8 = 0x08;
+const ENTRY_TERM_TAG: u8 = 0x10;
+const ENTRY_INDEX_TAG: u8 = 0x18;
+const ENTRY_DATA_TAG: u8 = 0x22;
+
 /// Bytes of a frame's length field.
 pub(crate) const FRAME_BYTES: usize = 8;
 
@@ -62,7 +73,7 @@ impl Encoder {
         }
     }
 
-    /// The first record of a segment: the checksum so far.
+    /// Appends a record with the checksum so far. Such a record begins each segment, and seals the log of a stopped member.
     pub(crate) fn crc_record(&mut self) {
         self.frame(CRC, &[], &[]);
     }
@@ -83,16 +94,16 @@ impl Encoder {
         let mut head = [0; ENTRY_HEAD_BYTES];
         let mut free = &mut head[..];
         if let Some(kind @ 1..) = entry.r#type {
-            put_field(&mut free, 0x08, kind.unsigned_abs().into());
+            put_field(&mut free, ENTRY_TYPE_TAG, kind.unsigned_abs().into());
         }
         if let Some(term) = entry.term {
-            put_field(&mut free, 0x10, term);
+            put_field(&mut free, ENTRY_TERM_TAG, term);
         }
         if let Some(index) = entry.index {
-            put_field(&mut free, 0x18, index);
+            put_field(&mut free, ENTRY_INDEX_TAG, index);
         }
         if let Some(data) = &entry.data {
-            put_field(&mut free, 0x22, data.len() as u64);
+            put_field(&mut free, ENTRY_DATA_TAG, data.len() as u64);
         }
         let head_len = ENTRY_HEAD_BYTES - free.len();
         self.frame(ENTRY, &head[..head_len], entry.data.as_ref().map_or(&[], Bytes::as_ref));
@@ -104,10 +115,10 @@ impl Encoder {
         let data_len = head.len() + tail.len();
         let mut header = [0; RECORD_HEADER_BYTES];
         let mut free = &mut header[..];
-        put_field(&mut free, 0x08, kind.cast_unsigned());
-        put_field(&mut free, 0x10, self.crc.into());
+        put_field(&mut free, TYPE_TAG, kind.cast_unsigned());
+        put_field(&mut free, CRC_TAG, self.crc.into());
         if data_len > 0 {
-            put_field(&mut free, 0x1a, data_len as u64);
+            put_field(&mut free, DATA_TAG, data_len as u64);
         }
         let header_len = RECORD_HEADER_BYTES - free.len();
         let record_len = header_len + data_len;

@@ -60,17 +60,23 @@ impl WalEntries {
 
     /// Reads the entries of `range`, a few at a time, and verifies their checksums. An error is the last item.
     pub fn read(&self, mut range: RangeInclusive<u64>) -> impl Iterator<Item = Result<Entry, WalError>> + '_ {
-        let mut buffered = Some(Vec::new().into_iter());
+        let mut buffered = Vec::new().into_iter();
+        let mut has_failed = false;
         std::iter::from_fn(move || {
             let index = range.next()?;
-            if buffered.as_ref()?.len() == 0 {
-                buffered = None;
+            if has_failed {
+                return None;
+            }
+            if buffered.len() == 0 {
                 match self.rest_of_run(index) {
-                    Ok(entries) => buffered = Some(entries.into_iter()),
-                    Err(error) => return Some(Err(error)),
+                    Ok(entries) => buffered = entries.into_iter(),
+                    Err(error) => {
+                        has_failed = true;
+                        return Some(Err(error));
+                    }
                 }
             }
-            buffered.as_mut()?.next().map(Ok)
+            buffered.next().map(Ok)
         })
     }
 
@@ -108,6 +114,7 @@ pub(super) fn read_all(disk: &dyn Disk, dir: &Path, index: &LogIndex) -> Result<
     Ok(entries)
 }
 
+/// Reads the entries of `run`, skipping other records, and checks that each has the index and term that the run expects.
 fn read_run(disk: &dyn Disk, dir: &Path, run: &Run) -> Result<Vec<Entry>, WalError> {
     let path = dir.join(run.extent.segment.file_name());
     let file = disk.open(&path, Open::Read).map_err(io_error("open", &path))?;

@@ -2,6 +2,11 @@
 //!
 //! The files also hold entries that a later leader has replaced. The index describes only the valid ones, as a list of *runs*.
 //! It takes about 300 KiB for each GiB of log.
+//!
+//! ```text
+//! records, as index/term:  5/1  6/1  7/1  8/1  7/2  8/2  9/2
+//! runs:                    └──────┘  replaced  └───────────┘
+//! ```
 
 use std::collections::VecDeque;
 
@@ -16,7 +21,7 @@ pub(super) struct Extent {
     pub(super) segment: SegmentName,
     pub(super) start: u64,
     pub(super) end: u64,
-    /// The rolling checksum before the first record, without which that could not be verified.
+    /// The rolling checksum before the first record. A reader needs it to verify the records.
     pub(super) crc: u32,
 }
 
@@ -32,6 +37,11 @@ pub(super) struct Run {
 }
 
 impl Run {
+    /// Whether the next entry, of `term` and written at `extent`, may join this run.
+    fn accepts(&self, term: u64, extent: Extent) -> bool {
+        self.term == term && self.extent.segment == extent.segment && self.bytes() < RUN_BYTES
+    }
+
     fn bytes(&self) -> u64 {
         self.extent.end - self.extent.start
     }
@@ -41,7 +51,7 @@ impl Run {
 #[derive(Debug, Default)]
 pub(super) struct LogIndex {
     runs: VecDeque<Run>,
-    /// Whether replaced entries follow the last run in its file. It must not grow then, or a reader would return those.
+    /// Whether replaced entries follow the last run in its file. The run must not grow then, or it would span them.
     is_truncated: bool,
 }
 
@@ -57,9 +67,7 @@ impl LogIndex {
         let may_grow = !std::mem::take(&mut self.is_truncated);
         if let Some(run) = self.runs.back_mut()
             && may_grow
-            && run.term == term
-            && run.extent.segment == extent.segment
-            && run.bytes() < RUN_BYTES
+            && run.accepts(term, extent)
         {
             run.last = index;
             run.extent.end = extent.end;

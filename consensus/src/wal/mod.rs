@@ -1,13 +1,21 @@
 //! The write-ahead log, in etcd's format.
 //!
-//! A log is a directory of segments. Each begins with the checksum of everything before it, the metadata
-//! that says whose log it is, and the last hard state (the first: an empty snapshot record). Then come
-//! entries, hard states and snapshot records in the order in which they happened. An entry may appear again
-//! with the same index: the later one counts, and everything after the earlier one is void.
+//! A log is a directory of files called *segments*, each a sequence of records:
+//!
+//! ```text
+//! │ checksum │ metadata │ hard state │ entry 7 │ entry 8 │ hard state │ snapshot │ entry 9 │ zeros …
+//! └───────────── header ─────────────┘
+//! ```
+//!
+//! The header lets a reader begin at any segment. It has the rolling checksum of all earlier records, the metadata that
+//! identifies the member, and the last hard state. The first segment has an empty snapshot record instead of a hard state.
+//!
+//! Records are never changed. When a new leader overwrites entries, their indexes appear again: after entries 7, 8, 9 and
+//! another 8, the log consists of 7 and the second 8. `docs/design/wal.md` follows a start after a power cut.
 //!
 //! **Group commit.** [`Wal::append`] encodes a whole batch into one buffer; a synced append is one write and
 //! one `fdatasync` however many entries it has. An append that need not be durable yet (a moved commit index)
-//! stays in the buffer and rides with the next one.
+//! stays in the buffer and is written with the next synced append.
 //!
 //! **Segments.** A segment is cut when it has reached its size: the file is truncated to what was written and
 //! synced, the next one gets its header under a temporary name, is synced and then renamed. So a segment
@@ -50,7 +58,7 @@ use crate::pb::{raftpb, walpb};
 const UNSYNCED_BYTES: usize = 1 << 20;
 /// Small appends fill the segment with zeros in steps of this size: see [`Wal::zero_ahead`].
 const ZEROED_BYTES: u64 = 256 << 10;
-/// Larger appends gain little from that, and need the disk's bandwidth.
+/// Appends of this size or more write no zeros ahead: they would gain little, and need the disk's bandwidth.
 const SMALL_APPEND_BYTES: u64 = 16 << 10;
 const PAGE_BYTES: usize = 4096;
 
@@ -60,7 +68,7 @@ pub struct Wal {
     options: WalOptions,
     metadata: Vec<u8>,
     hard_state: Option<raftpb::HardState>,
-    /// Index of the last entry or snapshot: names the next segment.
+    /// The index of the last entry or snapshot. The next segment is named after the index that follows.
     last_index: u64,
     encoder: Encoder,
     /// Bytes of the last segment that are written; the encoder's pending bytes go here.
@@ -68,8 +76,9 @@ pub struct Wal {
     /// The end of the synced part of the last segment.
     synced: u64,
     written_bytes: u64,
+    /// The message of the first failed write or sync.
     poisoned: Option<String>,
-    /// Present if entries are read back.
+    /// The index that appends keep current, if the log was opened with one.
     entries: Option<WalEntries>,
 }
 
@@ -84,7 +93,7 @@ impl Wal {
         hard_state: Option<&raftpb::HardState>,
         sync: bool,
     ) -> Result<(), WalError> {
-        self.check()?;
+        self.check_not_poisoned()?;
         self.put_entries(entries)?;
         if let Some(last) = entries.last() {
             self.last_index = last.index();
@@ -93,7 +102,8 @@ impl Wal {
             self.put_hard_state(state);
         }
         let pending = self.encoder.pending().len();
-        let done = if self.offset + pending as u64 >= self.options.segment_bytes {
+        let is_segment_full = self.offset + pending as u64 >= self.options.segment_bytes;
+        let done = if is_segment_full {
             self.cut()
         } else if sync {
             self.zero_ahead(pending as u64).and_then(|()| self.write_and_sync())
@@ -115,7 +125,7 @@ impl Wal {
     /// [`WalError::NoConfState`] for a record without membership; [`WalError::Io`], after which the log is
     /// poisoned.
     pub fn save_snapshot(&mut self, record: &walpb::Snapshot) -> Result<(), WalError> {
-        self.check()?;
+        self.check_not_poisoned()?;
         if record.index() > 0 && record.conf_state.is_none() {
             return Err(WalError::NoConfState(record.index()));
         }
@@ -123,7 +133,7 @@ impl Wal {
         self.last_index = self.last_index.max(record.index());
         let state = self.hard_state.unwrap_or_default();
         if record.index() > state.commit() {
-            self.put_hard_state(&committing(record, state));
+            self.put_hard_state(&hard_state_committing(record, state));
         }
         let done = self.write_and_sync();
         self.poison_on_error(done)
@@ -134,7 +144,7 @@ impl Wal {
     /// # Errors
     /// [`WalError::Io`], after which the log is poisoned.
     pub fn sync(&mut self) -> Result<(), WalError> {
-        self.check()?;
+        self.check_not_poisoned()?;
         let done = self.write_and_sync();
         self.poison_on_error(done)
     }
@@ -192,6 +202,7 @@ impl Wal {
         self.close()
     }
 
+    /// Buffers `entries`, and adds their future places in the segment to the index.
     fn put_entries(&mut self, entries: &[raftpb::Entry]) -> Result<(), WalError> {
         // A batch is never split: the segment is cut after it.
         let segment = self.segments.last()?.name;
@@ -208,7 +219,7 @@ impl Wal {
         Ok(())
     }
 
-    /// The commit index never moves back: one from before the last snapshot would void that snapshot's record.
+    /// Buffers a hard state, without lowering the commit index: a restart ignores a snapshot record above that index.
     fn put_hard_state(&mut self, state: &raftpb::HardState) {
         let known = self.commit();
         let state = raftpb::HardState { commit: state.commit.map(|commit| commit.max(known)), ..*state };
@@ -216,7 +227,7 @@ impl Wal {
         self.hard_state = Some(state);
     }
 
-    fn check(&self) -> Result<(), WalError> {
+    fn check_not_poisoned(&self) -> Result<(), WalError> {
         match &self.poisoned {
             None => Ok(()),
             Some(cause) => Err(WalError::Poisoned(cause.clone())),
@@ -230,6 +241,7 @@ impl Wal {
         done
     }
 
+    /// Writes the buffered records to the last segment, without syncing.
     fn write(&mut self) -> Result<(), WalError> {
         let pending = self.encoder.pending();
         if !pending.is_empty() {
@@ -241,19 +253,18 @@ impl Wal {
         Ok(())
     }
 
-    /// Writes zeros behind the `pending_bytes`, if those reach into a new step of the segment.
+    /// Writes zeros from the end of the `pending_bytes` to the next multiple of [`ZEROED_BYTES`], whenever a small append
+    /// crosses such a multiple.
     ///
-    /// The first sync of a preallocated block must also record that the block is in use, which doubles its time. This pays that once
-    /// for many appends. The blocks have read as zeros before, so no crash can show a difference.
+    /// The first sync of a preallocated block must also record that the block is in use, which doubles the sync's time. Writing
+    /// zeros pays that cost once for many appends. The blocks already read as zeros, so no crash can show a difference.
     fn zero_ahead(&mut self, pending_bytes: u64) -> Result<(), WalError> {
         let end = self.offset + pending_bytes;
         let step_end = (end / ZEROED_BYTES + 1) * ZEROED_BYTES;
         let is_new_step = end / ZEROED_BYTES > self.offset / ZEROED_BYTES;
-        if self.options.fsync
-            && is_new_step
-            && pending_bytes < SMALL_APPEND_BYTES
-            && step_end <= self.options.segment_bytes
-        {
+        let is_worthwhile = self.options.fsync && pending_bytes < SMALL_APPEND_BYTES;
+        let is_preallocated = step_end <= self.options.segment_bytes;
+        if is_new_step && is_worthwhile && is_preallocated {
             // Page by page: one large write would be cached as one unit, which each append would then dirty.
             for offset in (end.next_multiple_of(PAGE_BYTES as u64)..step_end).step_by(PAGE_BYTES) {
                 self.segments.last()?.write(&[0; PAGE_BYTES], offset)?;
@@ -267,7 +278,8 @@ impl Wal {
         if self.options.fsync
             && let Err(error) = self.segments.last()?.sync()
         {
-            // None of it was acknowledged, and some kernels refuse to read it: that would stop the next start.
+            // Cut off the unsynced bytes, which were never acknowledged. Some kernels refuse to read them, and that would stop
+            // the next start.
             let _ = self.segments.last()?.truncate(self.synced);
             return Err(error);
         }
@@ -275,6 +287,7 @@ impl Wal {
         Ok(())
     }
 
+    /// Buffers the records with which a segment begins.
     fn put_header(&mut self) {
         self.encoder.crc_record();
         self.encoder.metadata(&self.metadata);
@@ -289,7 +302,8 @@ impl Wal {
         self.segments.last()?.truncate(self.offset)?;
         self.write_and_sync()?;
         self.segments.take_next()?;
-        (self.offset, self.synced) = (0, 0);
+        self.offset = 0;
+        self.synced = 0;
         self.put_header();
         self.write_and_sync()?;
         self.segments.name_last(self.last_index.saturating_add(1))
@@ -297,11 +311,12 @@ impl Wal {
 }
 
 /// The hard state that commits this snapshot, in at least the snapshot's term.
-fn committing(record: &walpb::Snapshot, state: raftpb::HardState) -> raftpb::HardState {
-    let known = state.term() >= record.term();
+fn hard_state_committing(record: &walpb::Snapshot, state: raftpb::HardState) -> raftpb::HardState {
+    // A vote holds only for the term in which it was cast.
+    let keeps_term = state.term() >= record.term();
     raftpb::HardState {
         term: Some(state.term().max(record.term())),
-        vote: Some(if known { state.vote() } else { 0 }),
+        vote: Some(if keeps_term { state.vote() } else { 0 }),
         commit: Some(record.index()),
     }
 }

@@ -1,4 +1,13 @@
-//! Creates, opens and reads a WAL: with its entries in memory, or *indexed*, which leaves them on disk.
+//! Creates, opens and reads a WAL.
+//!
+//! Opening for writing has four steps. The log is not repaired until the scan has accepted it.
+//!
+//! 1. `settle` makes sure that what is read next is on the disk, and not only in the page cache.
+//! 2. `replay::newest_snapshot` finds the snapshot record to start from, unless the caller names one.
+//! 3. `replay::scan` locks the segments from there on, verifies their records, and indexes the entries.
+//! 4. `Wal::resume` cuts off whatever follows the last valid record.
+//!
+//! The *indexed* variants leave the entries on disk, and return a [`WalEntries`]. The others load all entries into memory.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -9,10 +18,10 @@ use super::error::{WalError, io_error};
 use super::index::LogIndex;
 use super::replay::{self, Replay, Tail};
 use super::segments::Segments;
-use super::settle::{keep_broken, settle, sync_parent};
+use super::settle::{back_up_torn_segment, settle, sync_parent};
 use super::{Wal, WalOptions};
 use crate::disk::{Disk, Open};
-use crate::pb::{raftpb, walpb};
+use crate::pb::walpb;
 
 impl Wal {
     /// Creates a log, atomically: its first segment is written under a temporary name. `dir` may exist, and its other files stay.
@@ -32,7 +41,7 @@ impl Wal {
         sync_parent(disk.as_ref(), dir)?;
         let mut segments = Segments::new(disk.clone(), dir, Vec::new(), options.segment_bytes);
         segments.take_next()?;
-        // Again, now that the temporary file's lock keeps other processes out.
+        // Check again, now that the temporary file's lock keeps other processes out.
         if Wal::exists(disk.as_ref(), dir) {
             return Err(WalError::Exists(dir.to_owned()));
         }
@@ -50,7 +59,7 @@ impl Wal {
             entries: None,
         };
         wal.put_header();
-        wal.encoder.snapshot(&walpb::Snapshot { index: Some(0), term: Some(0), conf_state: None });
+        wal.encoder.snapshot(&replay::initial_snapshot());
         wal.write_and_sync()?;
         wal.segments.name_last(0)?;
         Ok(wal)
@@ -94,25 +103,12 @@ impl Wal {
         options: WalOptions,
     ) -> Result<(Wal, Replay), WalError> {
         replay.repaired = tail.torn;
-        if let Some((name, file)) = tail.segments.last_mut() {
-            let path = dir.join(name.file_name());
-            if tail.torn {
-                keep_broken(disk.as_ref(), &path, file.as_ref());
-                tracing::warn!(path = %path.display(), offset = tail.offset, "truncated a torn record at the end of the WAL");
-            }
-            // Sectors of an incomplete write may follow the last record. They must be removed durably, or a
-            // later torn write in front of them would look like corruption.
-            file.set_len(tail.offset).map_err(io_error("truncate", &path))?;
-            if options.fsync {
-                file.sync_data().map_err(io_error("sync", &path))?;
-            }
-            file.allocate(options.segment_bytes).map_err(io_error("allocate", &path))?;
-        }
+        truncate_tail(disk.as_ref(), dir, &mut tail, options)?;
         let mut wal = Wal {
             segments: Segments::new(disk, dir, tail.segments, options.segment_bytes),
             options,
             metadata: replay.metadata.to_vec(),
-            hard_state: Some(replay.hard_state).filter(|state| *state != raftpb::HardState::default()),
+            hard_state: replay.has_hard_state().then_some(replay.hard_state),
             last_index: tail.last_index,
             encoder: Encoder::new(tail.crc),
             offset: tail.offset,
@@ -121,7 +117,7 @@ impl Wal {
             poisoned: None,
             entries: None,
         };
-        // A later start may read from this segment on.
+        // Write the header again: a later start may begin at this segment, and needs the metadata and the hard state.
         if tail.lacks_header {
             tracing::warn!(dir = %dir.display(), "the newest WAL segment has lost its header, and may have lost entries");
             wal.put_header();
@@ -220,6 +216,24 @@ impl Wal {
         let (_, tail) = replay::scan(disk.as_ref(), dir, start, Open::Read)?;
         Ok(WalEntries::new(disk, dir, tail.index))
     }
+}
+
+/// Replaces everything after the last valid record by preallocated zeros.
+///
+/// Even if no record is torn, later sectors of an incomplete write may have reached the disk. They must be removed durably, or
+/// a later torn write in front of them would look like corruption.
+fn truncate_tail(disk: &dyn Disk, dir: &Path, tail: &mut Tail, options: WalOptions) -> Result<(), WalError> {
+    let Some((name, file)) = tail.segments.last_mut() else { return Ok(()) };
+    let path = dir.join(name.file_name());
+    if tail.torn {
+        back_up_torn_segment(disk, &path, file.as_ref());
+        tracing::warn!(path = %path.display(), offset = tail.offset, "truncated a torn record at the end of the WAL");
+    }
+    file.set_len(tail.offset).map_err(io_error("truncate", &path))?;
+    if options.fsync {
+        file.sync_data().map_err(io_error("sync", &path))?;
+    }
+    file.allocate(options.segment_bytes).map_err(io_error("allocate", &path))
 }
 
 /// Scans a log that no process is writing, from where a member would restart.

@@ -1,10 +1,19 @@
 //! Scans a WAL, as a member does at startup: verifies every record, and indexes the entries.
+//!
+//! A scan has a *start*: the snapshot record after which the caller needs the entries. It reads from the segment that holds
+//! the start's index, and repeats what happened to the log:
+//!
+//! * An entry replaces the entry at its index and all later ones.
+//! * The last hard state counts.
+//! * The start's own record must appear. If that snapshot came from a leader, it voids a conflicting log before the record.
+//!
+//! Only the last segment may be torn, because each segment is synced before the next one gets its name.
 
 use std::path::Path;
 
 use bytes::Bytes;
 
-use super::decode::{Next, Record, SegmentReader, decode};
+use super::decode::{Next, Record, SegmentReader, UNKNOWN_CRC, decode};
 use super::encode::{CRC, ENTRY, METADATA, SNAPSHOT, STATE};
 use super::error::{WalError, io_error};
 use super::index::{Extent, LogIndex};
@@ -30,12 +39,21 @@ pub struct Replay {
     pub repaired: bool,
 }
 
+impl Replay {
+    /// Whether a term, vote or commit index was logged.
+    pub(super) fn has_hard_state(&self) -> bool {
+        self.hard_state != raftpb::HardState::default()
+    }
+}
+
 /// The state that the writer continues from.
 #[derive(Default)]
 pub(crate) struct Tail {
     pub(crate) segments: Vec<(SegmentName, Box<dyn DiskFile>)>,
     pub(super) index: LogIndex,
+    /// The rolling checksum after the last valid record.
     pub(crate) crc: u32,
+    /// Where the next record goes in the last segment.
     pub(crate) offset: u64,
     pub(crate) last_index: u64,
     /// Whether the last segment ends in a record of which only a part reached the disk.
@@ -44,12 +62,19 @@ pub(crate) struct Tail {
     pub(crate) lacks_header: bool,
 }
 
-/// Collects records into a [`Replay`] without entries, and their index.
+/// The defects of a scanned segment that a writer can repair; see the same fields of [`Tail`].
+struct Defects {
+    torn: bool,
+    lacks_header: bool,
+}
+
+/// Collects records into a [`Replay`] without entries, and an index of the entries.
 struct Collector {
     replay: Replay,
     index: LogIndex,
     metadata: Option<Bytes>,
-    matched: bool,
+    /// Whether the start's snapshot record has been read.
+    has_found_start: bool,
     /// The term of the entry at the start's index, as last read.
     start_term: Option<u64>,
     last_index: u64,
@@ -62,10 +87,37 @@ impl Collector {
             replay,
             index: LogIndex::default(),
             metadata: None,
-            matched: false,
+            has_found_start: false,
             start_term: None,
             last_index: start.index(),
         }
+    }
+
+    /// Takes all valid records of one segment.
+    fn take_segment(
+        &mut self,
+        reader: &mut SegmentReader,
+        name: SegmentName,
+        path: &Path,
+    ) -> Result<Defects, WalError> {
+        let mut has_metadata = false;
+        let mut has_state = false;
+        let torn = loop {
+            let crc = reader.crc();
+            match reader.next()? {
+                Next::Record(record) => {
+                    has_metadata |= record.kind == METADATA;
+                    has_state |= record.kind == STATE;
+                    let extent = Extent { segment: name, start: record.offset, end: record.end, crc };
+                    self.take(&record, extent, path)?;
+                }
+                Next::End => break false,
+                Next::Torn => break true,
+            }
+        };
+        // A header has a hard state only if one was logged before.
+        let lacks_state = !has_state && self.replay.has_hard_state();
+        Ok(Defects { torn, lacks_header: !has_metadata || lacks_state })
     }
 
     fn take(&mut self, record: &Record<'_>, extent: Extent, path: &Path) -> Result<(), WalError> {
@@ -93,9 +145,9 @@ impl Collector {
         let entry: raftpb::Entry = decode(record, path)?;
         self.last_index = entry.index();
         if entry.index() <= start {
-            // It replaces the entry at its index and all later ones.
+            // The snapshot covers this entry, but the entry still voids all later ones that were read before it.
             self.index.clear();
-            self.start_term = Some(entry.term()).filter(|_| entry.index() == start);
+            self.start_term = (entry.index() == start).then_some(entry.term());
         } else {
             // A new leader's entries replace what an old one had left uncommitted.
             let last = self.index.last_index().unwrap_or(start);
@@ -117,26 +169,28 @@ impl Collector {
                     found: snapshot.term(),
                 });
             }
-            self.continue_from_start();
+            if !self.has_found_start && self.conflicts_with_start() {
+                self.index.clear();
+            }
+            self.has_found_start = true;
         }
         self.last_index = self.last_index.max(snapshot.index());
         self.replay.snapshots.push(snapshot);
         Ok(())
     }
 
-    /// Handles the start's snapshot record. If it matches the entry at its index, it is a local snapshot
-    /// and later entries stay valid. Otherwise it came from a leader and replaces a conflicting log.
-    fn continue_from_start(&mut self) {
-        let term = self.replay.start.term();
-        let other = match self.start_term {
-            Some(found) => found != term,
-            // Terms never go down.
-            None => self.index.runs().front().is_some_and(|run| run.term < term),
-        };
-        if other && !self.matched {
-            self.index.clear();
+    /// Whether the entries read so far belong to another history than the start's snapshot.
+    ///
+    /// A local snapshot has the term of the entry at its index, and later entries stay valid. A snapshot with another term came
+    /// from a leader, and replaces the log.
+    fn conflicts_with_start(&self) -> bool {
+        let snapshot_term = self.replay.start.term();
+        match (self.start_term, self.index.runs().front()) {
+            (Some(entry_term), _) => entry_term != snapshot_term,
+            // The entry at the snapshot's index was not read. But terms never decrease, so an older term cannot follow it.
+            (None, Some(following)) => following.term < snapshot_term,
+            (None, None) => false,
         }
-        self.matched = true;
     }
 }
 
@@ -161,32 +215,23 @@ pub(crate) fn scan(
         let path = dir.join(name.file_name());
         let file = disk.open(&path, how).map_err(io_error(action, &path))?;
         let mut reader = SegmentReader::new(file, &path, tail.crc)?;
-        let (mut has_metadata, mut has_state) = (false, false);
-        let torn = loop {
-            let crc = reader.crc();
-            match reader.next()? {
-                Next::Record(record) => {
-                    has_metadata |= record.kind == METADATA;
-                    has_state |= record.kind == STATE;
-                    let extent = Extent { segment: name, start: record.offset, end: record.end, crc };
-                    collector.take(&record, extent, &path)?;
-                }
-                Next::End => break false,
-                Next::Torn => break true,
-            }
-        };
-        (tail.crc, tail.offset) = (reader.crc(), reader.offset());
-        if torn && position + 1 < names.len() {
-            return Err(reader.corrupt(tail.offset, "an incomplete record before the last segment"));
+        let Defects { torn, lacks_header } = collector.take_segment(&mut reader, name, &path)?;
+        let is_last = position + 1 == names.len();
+        if torn && !is_last {
+            return Err(torn_before_last_segment(&reader));
         }
-        if tail.offset == 0 && name.first_index != collector.last_index.saturating_add(1) {
+        // An empty segment has no checksum that ties it to the previous one, so only its name can show a gap.
+        let is_empty = reader.offset() == 0;
+        if is_empty && name.first_index != collector.last_index.saturating_add(1) {
             return Err(reader.corrupt(0, "it holds no record, and its name does not continue the log"));
         }
+        tail.crc = reader.crc();
+        tail.offset = reader.offset();
         tail.torn = torn;
-        tail.lacks_header = !has_metadata || !has_state && collector.replay.hard_state != Default::default();
+        tail.lacks_header = lacks_header;
         tail.segments.push((name, reader.into_file()));
     }
-    if !collector.matched {
+    if !collector.has_found_start {
         return Err(WalError::SnapshotNotFound(start.index()));
     }
     tail.index = collector.index;
@@ -216,33 +261,49 @@ pub(crate) fn newest_snapshot(disk: &dyn Disk, dir: &Path) -> Result<walpb::Snap
     let names = list_segments(disk, dir)?;
     let mut commit = None;
     for (position, name) in names.iter().enumerate().rev() {
-        let path = dir.join(name.file_name());
-        let file = disk.open(&path, Open::Read).map_err(io_error("open", &path))?;
-        let mut reader = SegmentReader::new(file, &path, 0)?;
-        let mut found = Vec::new();
-        let mut state: Option<raftpb::HardState> = None;
-        loop {
-            match reader.next()? {
-                Next::Record(record) if record.kind == SNAPSHOT => {
-                    found.push(decode::<walpb::Snapshot>(&record, &path)?);
-                }
-                Next::Record(record) if record.kind == STATE => state = Some(decode(&record, &path)?),
-                Next::Record(_) => {}
-                Next::End => break,
-                Next::Torn if position + 1 == names.len() => break,
-                Next::Torn => {
-                    return Err(
-                        reader.corrupt(reader.offset(), "an incomplete record before the last segment")
-                    );
-                }
-            }
-        }
+        let is_last = position + 1 == names.len();
+        let segment = summarize(disk, &dir.join(name.file_name()), is_last)?;
         // The latest hard state is in the last segment that has one.
-        commit = commit.or(state.map(|state| state.commit()));
-        if let Some(newest) = found.into_iter().rev().find(|snapshot| snapshot.index() <= commit.unwrap_or(0))
-        {
+        commit = commit.or(segment.commit);
+        let is_committed = |snapshot: &walpb::Snapshot| snapshot.index() <= commit.unwrap_or(0);
+        if let Some(newest) = segment.snapshots.into_iter().rfind(is_committed) {
             return Ok(newest);
         }
     }
-    Ok(walpb::Snapshot { index: Some(0), term: Some(0), conf_state: None })
+    Ok(initial_snapshot())
+}
+
+/// The snapshot record with which every log begins.
+pub(super) fn initial_snapshot() -> walpb::Snapshot {
+    walpb::Snapshot { index: Some(0), term: Some(0), conf_state: None }
+}
+
+/// The records of one segment that decide where a member restarts.
+#[derive(Default)]
+struct SegmentSummary {
+    /// The snapshot records, oldest first.
+    snapshots: Vec<walpb::Snapshot>,
+    /// The commit index of the last hard state.
+    commit: Option<u64>,
+}
+
+fn summarize(disk: &dyn Disk, path: &Path, is_last: bool) -> Result<SegmentSummary, WalError> {
+    let file = disk.open(path, Open::Read).map_err(io_error("open", path))?;
+    let mut reader = SegmentReader::new(file, path, UNKNOWN_CRC)?;
+    let mut summary = SegmentSummary::default();
+    loop {
+        match reader.next()? {
+            Next::Record(record) => match record.kind {
+                SNAPSHOT => summary.snapshots.push(decode(&record, path)?),
+                STATE => summary.commit = Some(decode::<raftpb::HardState>(&record, path)?.commit()),
+                _ => {}
+            },
+            Next::Torn if !is_last => return Err(torn_before_last_segment(&reader)),
+            Next::Torn | Next::End => return Ok(summary),
+        }
+    }
+}
+
+fn torn_before_last_segment(reader: &SegmentReader) -> WalError {
+    reader.corrupt(reader.offset(), "an incomplete record before the last segment")
 }

@@ -1,14 +1,22 @@
 //! The files of an open WAL: its locked segments, and the preallocated next one.
+//!
+//! A segment's file goes through these stages:
+//!
+//! 1. *Prepared*: preallocated under a temporary name, which readers ignore.
+//! 2. *Held*: open and locked, because a restart needs it. The last held segment takes the appends.
+//! 3. *Released*: unlocked, because a snapshot covers its entries.
+//! 4. *Purged*: removed, oldest first, so that the remaining segments have no gap.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use super::encode::{CRC, CRC_TAG, TYPE_TAG};
 use super::error::{WalError, io_error};
 use super::name::{SegmentName, list_segments};
 use crate::disk::{Disk, DiskFile, Open};
 
-/// The two paths under which this program and etcd preallocate segments: `0.tmp` and `1.tmp`, or later numbers in place of
-/// other people's files.
+/// The two paths under which this program and etcd preallocate segments, normally `0.tmp` and `1.tmp`. A number is skipped if
+/// an unrelated file has that name, so that the file is neither overwritten nor removed.
 pub(super) fn temporaries(disk: &dyn Disk, dir: &Path) -> [PathBuf; 2] {
     let names = disk.list(dir).unwrap_or_default();
     let is_free = |name: &String| !names.contains(name) || is_unfinished_segment(disk, &dir.join(name));
@@ -18,9 +26,13 @@ pub(super) fn temporaries(disk: &dyn Disk, dir: &Path) -> [PathBuf; 2] {
 
 /// Whether a file is empty, or begins with zeros or with the frame of a checksum record.
 fn is_unfinished_segment(disk: &dyn Disk, path: &Path) -> bool {
+    const CRC_TYPE: u8 = CRC as u8;
     let mut head = [0; 512];
-    disk.open(path, Open::Read).and_then(|file| file.read_at(&mut head, 0)).is_ok()
-        && (head == [0; 512] || matches!(head, [_, 0, 0, 0, 0, 0, 0, _, 0x08, 0x04, 0x10, ..]))
+    let is_readable = disk.open(path, Open::Read).and_then(|file| file.read_at(&mut head, 0)).is_ok();
+    let is_blank = head == [0; 512];
+    // The length field of a short record has only its first byte and its padding byte set.
+    let has_header = matches!(head, [_, 0, 0, 0, 0, 0, 0, _, TYPE_TAG, CRC_TYPE, CRC_TAG, ..]);
+    is_readable && (is_blank || has_header)
 }
 
 /// A segment that is held open, and so locked.
@@ -117,7 +129,8 @@ impl Segments {
 
     /// Gives the last segment its real name, durably, and prepares another.
     pub(super) fn name_last(&mut self, first_index: u64) -> Result<(), WalError> {
-        let (disk, dir) = (Arc::clone(&self.disk), self.dir.clone());
+        let disk = Arc::clone(&self.disk);
+        let dir = self.dir.clone();
         let segment = self.last()?;
         segment.name.first_index = first_index;
         let path = dir.join(segment.name.file_name());
@@ -128,13 +141,14 @@ impl Segments {
         Ok(())
     }
 
-    /// Drops the segments before the one in which the entry at `index` is.
+    /// Unlocks the segments before the last one that begins below `index`.
     pub(super) fn release_to(&mut self, index: u64) {
         let keep_from = self.held.iter().rposition(|segment| segment.name.first_index < index).unwrap_or(0);
         self.held.drain(..keep_from);
     }
 
-    /// Removes released segments, but none from the sequence number `pinned` on.
+    /// Removes released segments until `keep_files` remain, but none from the sequence number `pinned` on. Returns the removed
+    /// files, still open.
     pub(super) fn purge(
         &mut self,
         keep_files: usize,
@@ -148,7 +162,7 @@ impl Segments {
         for name in names.into_iter().take(surplus).take_while(|name| name.sequence < oldest_kept) {
             let path = self.dir.join(name.file_name());
             match self.disk.open(&path, Open::Write) {
-                // A reader has it locked; the ones after it must stay too, or there would be a gap.
+                // Another process has locked the segment. Later segments must stay too, or there would be a gap.
                 Err(error) if error.kind() == std::io::ErrorKind::WouldBlock => break,
                 other => removed.push(other.map_err(io_error("lock", &path))?),
             }
