@@ -1,4 +1,8 @@
 //! Loads a member's state from an external database.
+//!
+//! Such a member has no files of its own. It refuses a halted cluster, opens the records as of their last flush, and scans
+//! the log after that flush for membership changes, to find its own id. The replica applies those entries later.
+//! See `docs/design/datastore-log.md` and `docs/design/datastore-records.md`.
 
 use crate::{
     DatastoreError, FatalError,
@@ -6,19 +10,19 @@ use crate::{
     overload::{MemoryBudget, datastore_cache_bytes},
 };
 use oxetcd_config::Config;
-use oxetcd_datastore::{Entry, Evidence, LogStore, Severity, Stop, StoreError};
+use oxetcd_datastore::{Batch, Entry, Evidence, LogStore, Severity, Stop, StoreError};
 use oxetcd_lease::LeaseConfig;
-use oxetcd_machine::Machine;
+use oxetcd_machine::{Machine, meta::Applied};
 use oxetcd_mvcc::Compaction;
 use oxetcd_storage::Buffer;
 use oxetcd_storage_cached::{CachedEngine, Error as EngineError, Options, RecordStore};
 use std::{sync::Arc, time::Duration};
 
-/// The pause between two attempts, and the number of attempts between two warnings.
+/// The pause between two attempts to call the database.
 const RETRY_DELAY: Duration = Duration::from_millis(250);
 const ATTEMPTS_PER_WARNING: u64 = 20;
-/// How often rows of the log may be absent before they count as deleted.
-const STALE_READS: u32 = 40;
+/// How many empty reads of the log are blamed on a stale server, before the rows count as trimmed.
+const MAX_EMPTY_READS: u32 = 40;
 
 /// A member whose state is loaded as of the last flush.
 pub(crate) struct Loaded {
@@ -49,13 +53,15 @@ pub(crate) fn peer_urls(config: &Config) -> Vec<String> {
 /// Connects, and loads the state. Waits while the database is unreachable.
 pub(crate) async fn load(config: &Config, leases: LeaseConfig) -> Result<Loaded, FatalError> {
     let Connected { cluster_id, logs: [log, store], records } = connect(config).await?;
-    // A write: the mark on a replaced primary was never durable.
+    // Empty evidence halts nothing. Unlike a read, this call reports a halt only after committing it again, so a halt that
+    // exists only on a replaced primary does not count.
     let halted = retry(|| log.halt_if_behind(Evidence::default(), String::new())).await?;
-    if let Some(reason) = admit(config, halted)? {
+    if let Some(reason) = halt_to_lift(config, halted)? {
         retry(|| log.set_halted(None)).await?;
         tracing::warn!(reason, "the cluster was halted, and goes on; now remove --force-new-cluster");
     }
-    let ((mailbox, inbox), urls) = (Mailbox::new(), peer_urls(config));
+    let (mailbox, inbox) = Mailbox::new();
+    let urls = peer_urls(config);
     let engine = open_engine(config, &records, &mailbox).await?;
     // Ends the engine's waits if the start fails or is cancelled.
     let guard = scopeguard::guard(&engine, |engine| engine.close());
@@ -73,15 +79,15 @@ pub(crate) async fn load(config: &Config, leases: LeaseConfig) -> Result<Loaded,
     Ok(Loaded { member_id, cluster_id, machine, compaction, engine, store, mailbox, inbox })
 }
 
-/// Refuses a halted cluster. Returns the reason of a halt that this member is to lift.
-fn admit(config: &Config, halted: Option<String>) -> Result<Option<String>, DatastoreError> {
+/// Returns the reason of a halt that `--force-new-cluster` lifts. Without that flag, a halted cluster is an error.
+fn halt_to_lift(config: &Config, halted: Option<String>) -> Result<Option<String>, DatastoreError> {
     match halted {
         Some(reason) if !config.member.force_new_cluster => Err(DatastoreError::Halted(reason)),
         halted => Ok(halted),
     }
 }
 
-/// Waits while a shard is unreachable, or a commit in doubt holds its locks.
+/// Opens the engine on the records. Waits while a shard is unreachable, or a commit in doubt holds its locks.
 async fn open_engine(
     config: &Config,
     records: &Arc<dyn RecordStore>,
@@ -92,7 +98,8 @@ async fn open_engine(
         options.cache_bytes = datastore_cache_bytes(config).try_into().unwrap_or(usize::MAX);
         options.backlog_bytes = options.backlog_bytes.min(MemoryBudget::of(config).write_buffer_bytes());
         options.reader_timeout = config.datastore().member_timeout;
-        let (failures, records) = (mailbox.clone(), records.clone());
+        let failures = mailbox.clone();
+        let records = records.clone();
         options.on_fatal = Box::new(move |error| failures.fail(DatastoreError::from(error).into()));
         // Each attempt retries for some seconds.
         match tokio::task::spawn_blocking(move || CachedEngine::open(records, options)).await? {
@@ -106,36 +113,57 @@ async fn open_engine(
 
 /// The members at the end of the log. This member may have been added or removed since the last flush.
 async fn newest_members(log: &dyn LogStore, machine: &Machine) -> Result<Membership, FatalError> {
-    let (mut membership, mut index) = (Membership::of(machine.members()), machine.applied()?.index);
-    let (mut evidence, term) = (Evidence::default(), machine.applied()?.term);
-    evidence.index = index;
-    let (mut end, mut misses) = (retry(|| log.head()).await?.last.index, 0);
+    let mut membership = Membership::of(machine.members());
+    let applied = machine.applied()?;
+    let mut index = applied.index;
+    let mut end = retry(|| log.head()).await?.last.index;
+    let mut empty_reads = 0;
+    // A log that ends before `index` enters the loop too, and is checked for a rollback.
     while index != end {
         let batches = retry(|| log.read(index, end)).await?;
-        if batches.is_empty() && misses < STALE_READS {
-            // One of the two servers that have answered may be stale.
-            let reason = Stop::RolledBack { index: evidence.index, term }.to_string();
-            if let Some(reason) = retry(|| log.halt_if_behind(evidence, reason.clone())).await? {
-                return Err(DatastoreError::Halted(reason).into());
-            }
+        if batches.is_empty() && empty_reads < MAX_EMPTY_READS {
+            // The records, the head and the rows may have come from different servers, one of which is stale.
+            halt_if_rolled_back(log, applied).await?;
             log.reconnect();
             tokio::time::sleep(RETRY_DELAY).await;
-            (end, misses) = (retry(|| log.head()).await?.last.index, misses + 1);
-        } else if batches.first().is_none_or(|first| first.previous.index > index) {
+            end = retry(|| log.head()).await?.last.index;
+            empty_reads += 1;
+            continue;
+        }
+        let has_next_entry = batches.first().is_some_and(|first| first.previous.index <= index);
+        if !has_next_entry {
             return Err(DatastoreError::from(Stop::Trimmed(index)).into());
         }
         for batch in batches {
-            let entries =
-                batch.entries().map_err(|_| DatastoreError::from(Stop::Damaged(batch.last.index)))?;
-            for (at, entry) in (batch.previous.index + 1..).zip(entries).filter(|(at, _)| *at > index) {
-                if let Entry::Change(data) = entry {
-                    membership.decide(at, data)?;
-                }
-            }
+            apply_changes_after(index, &batch, &mut membership)?;
             index = batch.last.index;
         }
     }
     Ok(membership)
+}
+
+/// Halts the cluster if the log ends before the entry that the records have `applied`. Fails if the cluster is halted.
+async fn halt_if_rolled_back(log: &dyn LogStore, applied: Applied) -> Result<(), FatalError> {
+    let mut evidence = Evidence::default();
+    evidence.index = applied.index;
+    let reason = Stop::RolledBack { index: applied.index, term: applied.term }.to_string();
+    match retry(|| log.halt_if_behind(evidence, reason.clone())).await? {
+        Some(reason) => Err(DatastoreError::Halted(reason).into()),
+        None => Ok(()),
+    }
+}
+
+/// Applies the membership changes of `batch` that follow the index `after`. A flush may have ended within the batch.
+fn apply_changes_after(after: u64, batch: &Batch, membership: &mut Membership) -> Result<(), FatalError> {
+    let entries = batch.entries().map_err(|_| DatastoreError::from(Stop::Damaged(batch.last.index)))?;
+    for (index, entry) in (batch.previous.index + 1..).zip(entries) {
+        if index > after
+            && let Entry::Change(data) = entry
+        {
+            membership.decide(index, data)?;
+        }
+    }
+    Ok(())
 }
 
 #[cfg(feature = "postgres")]
@@ -155,7 +183,7 @@ pub(crate) async fn check(config: &Config, is_online: bool) -> Result<Vec<&'stat
     }
     let must_exist = config.cluster.state == oxetcd_config::ClusterState::Existing;
     let mut found = oxetcd_postgres::Database::inspect(&settings, must_exist).await?;
-    if admit(config, found.halted)?.is_some() {
+    if halt_to_lift(config, found.halted)?.is_some() {
         found.warnings.push("the cluster is halted, and --force-new-cluster accepts the loss of data");
     }
     match found.missing_bytes {

@@ -5,7 +5,7 @@
 
 use super::log::Log;
 use crate::{FatalError, log::raft::conf_change};
-use oxetcd_consensus::raftpb::{ConfChange, Entry, EntryType};
+use oxetcd_consensus::raftpb::{Entry, EntryType};
 use oxetcd_datadir::members::Membership;
 use oxetcd_machine::{Member, MemberChange};
 use prost::Message;
@@ -21,49 +21,57 @@ pub(super) fn rewrite(
     max_learners: usize,
 ) -> Result<(), FatalError> {
     let logged = log.last_index();
-    let Log { member_id: me, wal, restored: log, entries, .. } = log;
-    let me = *me;
     // The commit index is written lazily, but every applied entry was committed.
-    let committed = log.hard_state.commit().max(applied);
+    let committed = log.restored.hard_state.commit().max(applied);
     let kept = committed.min(logged);
-    entries.truncate_after(kept);
-    for entry in entries.read(applied.max(log.snapshot_index) + 1..=kept) {
+    log.entries.truncate_after(kept);
+
+    // The kept entries are applied before the new ones, and may still add or remove members.
+    let first_unapplied = applied.max(log.restored.snapshot_index) + 1;
+    for entry in log.entries.read(first_unapplied..=kept) {
         let entry = entry?;
         if entry.r#type() == EntryType::EntryConfChange {
             membership.apply(&conf_change::decode(&entry)?.1, max_learners);
         }
     }
-    let members = membership.members;
-    let term = log.hard_state.term();
-    let mut last = kept;
-    let mut added = Vec::new();
-    let mut add = |change: ConfChange| {
-        last += 1;
-        added.push(Entry {
-            r#type: Some(EntryType::EntryConfChange.into()),
-            term: Some(term),
-            index: Some(last),
-            data: Some(change.encode_to_vec().into()),
-        });
-    };
-    // This member becomes a voter first: a cluster must always have one.
-    match members.get(&me) {
-        None => {
-            let peer_urls = vec!["http://localhost:2380".to_owned()];
-            add(conf_change::encode(0, MemberChange::Add(Member { id: me, peer_urls, ..Member::default() })));
-        }
-        Some(member) if member.is_learner => add(conf_change::encode(0, MemberChange::Promote(me))),
-        Some(_) => {}
-    }
-    for id in members.keys().filter(|id| **id != me) {
-        add(conf_change::encode(0, MemberChange::Remove(*id)));
-    }
-    log.hard_state.commit = Some(last);
-    wal.append(&added, Some(&log.hard_state), true)?;
+
+    let changes = changes_to_leave_only(log.member_id, &membership);
+    let hard_state = &mut log.restored.hard_state;
+    let term = hard_state.term();
+    let added: Vec<Entry> =
+        (kept + 1..).zip(changes).map(|(index, change)| change_entry(term, index, change)).collect();
+    hard_state.commit = Some(kept + added.len() as u64);
+    log.wal.append(&added, Some(hard_state), true)?;
     tracing::warn!(
         dropped = logged - kept,
-        removed = members.len().saturating_sub(1),
+        removed = membership.members.len().saturating_sub(1),
         "forced a new cluster of this member alone"
     );
     Ok(())
+}
+
+/// The changes that make member `me` the only member. It becomes a voter first, because a cluster must always have one.
+fn changes_to_leave_only(me: u64, membership: &Membership) -> Vec<MemberChange> {
+    let mut changes = Vec::new();
+    match membership.members.get(&me) {
+        None => {
+            let peer_urls = vec!["http://localhost:2380".to_owned()];
+            changes.push(MemberChange::Add(Member { id: me, peer_urls, ..Member::default() }));
+        }
+        Some(member) if member.is_learner => changes.push(MemberChange::Promote(me)),
+        Some(_) => {}
+    }
+    let others = membership.members.keys().filter(|id| **id != me);
+    changes.extend(others.map(|id| MemberChange::Remove(*id)));
+    changes
+}
+
+/// The log entry for `change`. Its request id is 0, since no client waits for it.
+fn change_entry(term: u64, index: u64, change: MemberChange) -> Entry {
+    Entry {
+        r#type: Some(EntryType::EntryConfChange.into()),
+        term: Some(term),
+        index: Some(index),
+        data: Some(conf_change::encode(0, change).encode_to_vec().into()),
+    }
 }

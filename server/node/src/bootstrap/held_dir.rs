@@ -1,7 +1,7 @@
 //! Notices that the data dir was replaced under a running member, typically by a restore before the stop.
 
 use std::{
-    fs::File,
+    fs::{File, Metadata},
     io,
     os::unix::fs::MetadataExt,
     path::{Path, PathBuf},
@@ -27,7 +27,8 @@ impl HeldDir {
     /// Fails if the path no longer leads to this directory: the files there are not this member's.
     pub(crate) fn check(&self) -> io::Result<()> {
         let held = self.dir.metadata()?;
-        if self.path.metadata().is_ok_and(|named| (named.dev(), named.ino()) == (held.dev(), held.ino())) {
+        let is_held = |named: Metadata| named.dev() == held.dev() && named.ino() == held.ino();
+        if self.path.metadata().is_ok_and(is_held) {
             return Ok(());
         }
         let text = format!("{} was removed or replaced while the member ran", self.path.display());

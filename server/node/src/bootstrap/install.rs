@@ -39,7 +39,8 @@ impl State {
         meta::applied(&self.buffer).map_err(FatalError::from)
     }
 
-    /// Closes it. `installed` inherits the owners and modes of its files, which stay until the start has succeeded.
+    /// Closes this engine in favour of `installed`, which inherits the owners and modes of its files. The old files stay until
+    /// the start has succeeded.
     fn replace_with(self, installed: Opened) -> State {
         drop(self.buffer);
         keep_ownership(self.dir.as_deref(), &installed);
@@ -62,7 +63,7 @@ pub(crate) fn snapshot_path(snap_dir: &Path, index: u64) -> PathBuf {
 }
 
 /// The database of the official etcd.
-pub(crate) fn go_path(snap_dir: &Path) -> PathBuf {
+pub(crate) fn etcd_db_path(snap_dir: &Path) -> PathBuf {
     snap_dir.join("db")
 }
 
@@ -90,38 +91,60 @@ pub(crate) fn install_snapshot(home: &EngineHome, index: u64) -> Result<Opened, 
 /// # Errors
 /// When the engine cannot be opened, the file is in use, or it is damaged and the engine has no data.
 pub(crate) fn open(home: &EngineHome, log: Option<&RestoredLog>) -> Result<State, FatalError> {
-    let path = go_path(home.snap_dir());
+    let path = etcd_db_path(home.snap_dir());
     if home.is_in_place() {
-        let is_foreign = path.exists() && !Database::is_ours(&path);
-        let state = State::from(home.open_latest()?);
-        if is_foreign {
-            state.buffer.begin().put(Table::Meta, meta::V2_STALE, "");
-        }
-        return Ok(state);
-    }
-    // A directory decides the engine of later starts, so none is created before the import has succeeded.
-    let state = if home.generations()?.is_empty() { None } else { Some(State::from(home.open_latest()?)) };
-    let applied = state.as_ref().map(State::applied).transpose()?.unwrap_or_default().index;
-    let needed = log.map_or(0, |log| needed_index(home, log));
-    // A file that the log does not continue must not replace the engine.
-    let useful = if state.is_some() { needed.max(applied + 1) } else { 1 };
-    match (import_from(home, &path, useful), state) {
-        (Ok(Some(installed)), Some(state)) => Ok(state.replace_with(installed)),
-        (Ok(Some(installed)), None) => Ok(installed.into()),
-        (Ok(None), Some(state)) => Ok(state),
-        (Ok(None), None) => Ok(home.open_latest()?.into()),
-        // The log has all that the file held beyond the engine.
-        (Err(FatalError::Data(DataError::Files(error))), Some(state))
-            if applied >= needed.max(1) && error.is_damaged_file() =>
-        {
-            tracing::warn!(%error, "ignored the damaged database for the official etcd");
-            Ok(state)
-        }
-        (Err(error), _) => Err(error),
+        open_in_place(home, &path)
+    } else if home.generations()?.is_empty() {
+        open_first_generation(home, &path)
+    } else {
+        open_existing_generation(home, &path, log)
     }
 }
 
-/// The index that the data must have reached for `log` to continue it.
+/// Opens the database at `path` as the engine, and marks it for a takeover if etcd wrote it last.
+fn open_in_place(home: &EngineHome, path: &Path) -> Result<State, FatalError> {
+    let is_foreign = path.exists() && !Database::is_ours(path);
+    let state = State::from(home.open_latest()?);
+    if is_foreign {
+        state.buffer.begin().put(Table::Meta, meta::V2_STALE, "");
+    }
+    Ok(state)
+}
+
+/// Imports the database at `path` if it has applied any entry, and otherwise creates an empty engine.
+///
+/// The import comes first, because a generation decides the engine of later starts: a failed import must not leave one.
+fn open_first_generation(home: &EngineHome, path: &Path) -> Result<State, FatalError> {
+    match import_from(home, path, 1)? {
+        Some(installed) => Ok(installed.into()),
+        None => Ok(home.open_latest()?.into()),
+    }
+}
+
+/// Opens the newest generation. The database at `path` replaces it only if that database is ahead, and `log` continues it.
+fn open_existing_generation(
+    home: &EngineHome,
+    path: &Path,
+    log: Option<&RestoredLog>,
+) -> Result<State, FatalError> {
+    let state = State::from(home.open_latest()?);
+    let applied = state.applied()?.index;
+    let needed = log.map_or(0, |log| needed_index(home, log));
+    // If the log continues the engine, it has every entry by which the file could be ahead.
+    let is_file_dispensable = applied > 0 && applied >= needed;
+    match import_from(home, path, needed.max(applied + 1)) {
+        Ok(Some(installed)) => Ok(state.replace_with(installed)),
+        Ok(None) => Ok(state),
+        Err(FatalError::Data(DataError::Files(error))) if is_file_dispensable && error.is_damaged_file() => {
+            tracing::warn!(%error, "ignored the damaged database for the official etcd");
+            Ok(state)
+        }
+        Err(error) => Err(error),
+    }
+}
+
+/// The index that the data must have applied for `log` to continue it. While the database of the log's snapshot is still
+/// there, any index will do, because [`catch_up`] installs that database.
 fn needed_index(home: &EngineHome, log: &RestoredLog) -> u64 {
     if snapshot_path(home.snap_dir(), log.snapshot_index).exists() { 0 } else { log.snapshot_index }
 }
@@ -137,7 +160,7 @@ fn import_from(home: &EngineHome, path: &Path, index: u64) -> Result<Option<Open
     if notes.applied.index < index {
         return Ok(None);
     }
-    // etcd serves a file that fails the check, for example with leaked pages.
+    // A file that fails the page check, as with leaked pages, is still imported, because etcd serves it too.
     let before_bytes = database.in_use_bytes().unwrap_or(u64::MAX);
     let installed = install(home, database, &notes, path, !Database::is_ours(path))?;
     let after_bytes = installed.engine.size()?.in_use_bytes;
@@ -147,7 +170,9 @@ fn import_from(home: &EngineHome, path: &Path, index: u64) -> Result<Option<Open
     Ok(Some(installed))
 }
 
-/// `is_foreign` marks a database that etcd or another member wrote last.
+/// Makes `database`, the file at `path`, the engine's data, and commits `notes` with it durably.
+///
+/// `is_foreign` says that etcd or another member wrote the database last. It is then marked with [`meta::V2_STALE`].
 fn install(
     home: &EngineHome,
     database: Database,
@@ -162,12 +187,15 @@ fn install(
     if is_foreign {
         batch.put(Table::Meta, meta::V2_STALE, "");
     }
-    let note = |engine: &dyn Engine| engine.commit(&batch, Durability::Synced).map_err(DatadirError::Storage);
+    let commit_notes =
+        |engine: &dyn Engine| engine.commit(&batch, Durability::Synced).map_err(DatadirError::Storage);
     let opened = if home.is_in_place() {
         drop(database);
-        home.install_file(path).and_then(|opened| note(&*opened.engine).map(|()| opened))?
+        home.install_file(path).and_then(|opened| commit_notes(&*opened.engine).map(|()| opened))?
     } else {
-        home.build(notes.applied.index, |engine| database.copy_into(engine).and_then(|()| note(engine)))?
+        home.build(notes.applied.index, |engine| {
+            database.copy_into(engine).and_then(|()| commit_notes(engine))
+        })?
     };
     tracing::info!(took = ?began.elapsed(), index = notes.applied.index, "installed database");
     Ok(opened)
@@ -183,13 +211,14 @@ pub(crate) fn catch_up(
     log: &RestoredLog,
     path: &Path,
 ) -> Result<State, FatalError> {
-    let (applied, index) = (state.applied()?.index, log.snapshot_index);
+    let applied = state.applied()?.index;
+    let index = log.snapshot_index;
     if applied >= index {
         return Ok(state);
     }
     if applied < needed_index(home, log) && !home.is_volatile() {
-        let (path, snapshot) = (path.to_owned(), snapshot_path(home.snap_dir(), index));
-        return Err(DataError::EngineBehindWal { path, applied, index, snapshot }.into());
+        let snapshot = snapshot_path(home.snap_dir(), index);
+        return Err(DataError::EngineBehindWal { path: path.to_owned(), applied, index, snapshot }.into());
     }
     if home.is_in_place() {
         // A `db` that is a mount point cannot be renamed over, only written to once it is closed.

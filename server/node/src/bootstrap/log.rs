@@ -1,4 +1,8 @@
 //! Creates a member's WAL, or reopens it.
+//!
+//! The WAL's metadata holds the ids of the member and the cluster. The *founders*, a new cluster's initial members, each write
+//! the same first entries: one membership change per founder. A member that joins later starts with an empty WAL, and gets
+//! those entries from the leader.
 
 use super::open::{BootOptions, Joining, make_dir};
 use crate::{DataError, FatalError, MembershipError};
@@ -9,11 +13,12 @@ use oxetcd_machine::Member;
 use prost::Message;
 use std::{path::Path, sync::Arc};
 
+/// A member's open WAL, and what was read from it.
 pub(super) struct Log {
     pub(super) member_id: u64,
     pub(super) cluster_id: u64,
     pub(super) wal: Wal,
-    /// All but the entries, which may not fit into memory.
+    /// The hard state and the snapshot. The entries may not fit into memory, and are read through `entries` instead.
     pub(super) restored: RestoredLog,
     pub(super) entries: WalEntries,
 }
@@ -25,7 +30,7 @@ impl Log {
 }
 
 /// The initial members, sorted by id, and this member's id.
-fn founders(options: &BootOptions) -> Result<(Vec<Member>, u64), FatalError> {
+fn configured_founders(options: &BootOptions) -> Result<(Vec<Member>, u64), FatalError> {
     let initial = options.cluster.members_for_bootstrap(&options.name)?;
     let member = |(name, urls): (String, Vec<Url>)| {
         let peer_urls: Vec<String> = urls.iter().map(ToString::to_string).collect();
@@ -49,7 +54,7 @@ pub(super) fn create(
     let (members, member_id, cluster_id) = match &options.joining {
         Some(joining) => (chosen_founders(joining), joining.member_id, joining.cluster_id),
         None => {
-            let (members, me) = founders(options)?;
+            let (members, me) = configured_founders(options)?;
             let cluster_id = cluster_id(&members);
             (members, me, cluster_id)
         }
@@ -59,10 +64,11 @@ pub(super) fn create(
     let (mut wal, entries) = Wal::create_indexed(disk.clone(), dir, &metadata.encode_to_vec(), wal)
         .map_err(|source| DataError::CreateWal { dir: dir.to_owned(), source })?;
     let restored =
-        if members.is_empty() { RestoredLog::default() } else { first_entries(&mut wal, &members)? };
+        if members.is_empty() { RestoredLog::default() } else { write_first_entries(&mut wal, &members)? };
     Ok(Log { member_id, cluster_id, wal, restored, entries })
 }
 
+/// The founders that autopilot has chosen; none for a member that joins an existing cluster.
 fn chosen_founders(joining: &Joining) -> Vec<Member> {
     if joining.is_founder { joining.members.clone() } else { Vec::new() }
 }
@@ -72,7 +78,8 @@ fn cluster_id(members: &[Member]) -> u64 {
     oxetcd_datadir::cluster_id(&ids)
 }
 
-fn first_entries(wal: &mut Wal, members: &[Member]) -> Result<RestoredLog, FatalError> {
+/// Durably appends the entries that add the founders.
+fn write_first_entries(wal: &mut Wal, members: &[Member]) -> Result<RestoredLog, FatalError> {
     let context = |member: &Member| serde_json::to_vec(member).unwrap_or_default().into();
     let peers: Vec<_> = members.iter().map(|member| (member.id, context(member))).collect();
     let first = bootstrap(&peers);
@@ -80,6 +87,7 @@ fn first_entries(wal: &mut Wal, members: &[Member]) -> Result<RestoredLog, Fatal
     Ok(RestoredLog { entries: Vec::new(), ..first })
 }
 
+/// Opens and locks an existing WAL. Writes the first entries if a founder was killed before it could do so.
 pub(super) fn reopen(
     disk: &Arc<dyn Disk>,
     dir: &Path,
@@ -97,19 +105,23 @@ pub(super) fn reopen(
     }
     let metadata = Metadata::decode(replay.metadata.clone())
         .map_err(|source| DataError::WalMetadata { dir: dir.to_owned(), source })?;
-    // The process may have been killed between making the log and writing its first entries. The log of a member
-    // that joins is empty until the leader has reached it.
-    let founder = options.cluster.state == ClusterState::New;
-    let empty = entries.last_index().is_none() && replay.start.index() == 0;
+    let is_empty = entries.last_index().is_none() && replay.start.index() == 0;
     let mut restored = RestoredLog::from(replay);
-    if empty && (founder || options.joining.is_some()) {
-        let members = match &options.joining {
-            Some(joining) => chosen_founders(joining),
-            None => founders(options)?.0,
-        };
-        if cluster_id(&members) == metadata.cluster_id() {
-            restored = first_entries(&mut wal, &members)?;
-        }
+    if is_empty && let Some(members) = founders_of(metadata.cluster_id(), options)? {
+        restored = write_first_entries(&mut wal, &members)?;
     }
     Ok(Log { member_id: metadata.node_id(), cluster_id: metadata.cluster_id(), wal, restored, entries })
+}
+
+/// The founders that the settings name, if they are those of the cluster `logged_cluster_id`.
+///
+/// The WAL of a joining member is empty too, until the leader reaches it, and must stay so. A cluster's id is a hash of its
+/// founders' ids, which tells the two cases apart.
+fn founders_of(logged_cluster_id: u64, options: &BootOptions) -> Result<Option<Vec<Member>>, FatalError> {
+    let members = match &options.joining {
+        Some(joining) => chosen_founders(joining),
+        None if options.cluster.state == ClusterState::New => configured_founders(options)?.0,
+        None => return Ok(None),
+    };
+    Ok((cluster_id(&members) == logged_cluster_id).then_some(members))
 }

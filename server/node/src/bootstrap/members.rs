@@ -1,4 +1,7 @@
 //! Establishes the membership of a starting member, or of one that has received a snapshot; see [`oxetcd_datadir::members`].
+//!
+//! A *takeover* is a start on a data directory that etcd wrote last; see `docs/design/takeover.md`. It is first tried on
+//! read-only files, so that a refused directory stays as etcd left it.
 
 use super::{BootOptions, install};
 use crate::{DataError, FatalError};
@@ -18,16 +21,25 @@ use std::{
     time::Duration,
 };
 
-/// How long a trial waits for an etcd that is just exiting.
+/// How long the trial of a takeover waits for the database's lock, which an exiting etcd may still hold.
 const LOCK_WAIT: Duration = Duration::from_secs(1);
 
 /// The settings of a start that concern the membership.
 pub(crate) struct MemberStart {
     snap_dir: PathBuf,
     wal_dir: PathBuf,
-    /// A joining member is not in the list until it has applied the entry that added it.
+    /// Whether the member list may lack this member. A joining member is listed only once it has applied the entry that added it.
     may_be_joining: bool,
+    /// `--force-new-cluster`.
     is_forced: bool,
+}
+
+/// The files of a member that etcd ran last, open only for reading.
+struct EtcdFiles {
+    buffer: Buffer,
+    log: RestoredLog,
+    entries: WalEntries,
+    member_id: u64,
 }
 
 impl MemberStart {
@@ -61,7 +73,7 @@ impl MemberStart {
     /// Establishes the membership of member `id` in `buffer`, without committing it.
     ///
     /// # Errors
-    /// When the data is another cluster's, names no voter, or is left to etcd.
+    /// When the data is another cluster's, names no voter, or cannot be taken over from etcd.
     pub(super) fn establish(
         &self,
         buffer: &Buffer,
@@ -70,8 +82,8 @@ impl MemberStart {
         id: u64,
     ) -> Result<Established, FatalError> {
         let applied = meta::applied(buffer)?.index;
-        // The stored list is checked before it is replaced, unless a restore has just left it: then it may be the old cluster's.
-        if (applied, log.snapshot_term) != (log.snapshot_index, 1) {
+        // Check the stored member list before `establish` replaces it. After a restore, that list may be the old cluster's.
+        if !is_freshly_restored(log, applied) {
             self.check_owner(buffer, id)?;
         }
         let files =
@@ -99,29 +111,35 @@ impl MemberStart {
     /// the first write. Returns the members; none if there is nothing to take over.
     ///
     /// # Errors
-    /// Only the refusal. The start itself reports any other failure, with its way out.
+    /// Only [`DataError::NotTakenOver`]. The real start meets any other failure again, and reports it with advice.
     pub(crate) fn try_takeover(&self) -> Result<Vec<Member>, FatalError> {
-        let Some((buffer, log, entries, id)) = self.read_foreign() else { return Ok(Vec::new()) };
+        let Some(EtcdFiles { buffer, log, entries, member_id }) = self.open_etcd_files() else {
+            return Ok(Vec::new());
+        };
+        // The mark makes `establish` treat the data as etcd's. The buffer is never committed.
         buffer.begin().put(Table::Meta, meta::V2_STALE, "");
-        match self.establish(&buffer, &log, &entries, id) {
+        match self.establish(&buffer, &log, &entries, member_id) {
             Ok(established) => Ok(established.membership.members.into_values().collect()),
             Err(refusal @ FatalError::Data(DataError::NotTakenOver(_))) => Err(refusal),
             Err(_) => Ok(Vec::new()),
         }
     }
 
-    /// The database, the log and the member's id, if etcd wrote them last and the log continues the database.
-    fn read_foreign(&self) -> Option<(Buffer, RestoredLog, WalEntries, u64)> {
-        let file = install::go_path(&self.snap_dir);
-        if !file.exists() || EngineHome::found_in(&self.snap_dir).is_some() || Database::is_ours(&file) {
+    /// Opens the database and the WAL, if etcd wrote them last and the WAL continues the database.
+    fn open_etcd_files(&self) -> Option<EtcdFiles> {
+        let file = install::etcd_db_path(&self.snap_dir);
+        let is_written_by_etcd =
+            file.exists() && EngineHome::found_in(&self.snap_dir).is_none() && !Database::is_ours(&file);
+        if !is_written_by_etcd {
             return None;
         }
         let buffer = Buffer::new(Offline::File(file).open_engine(LOCK_WAIT).ok()?);
         let (replay, entries) = Wal::read_indexed(Arc::new(OsDisk), &self.wal_dir).ok()?;
-        let id = Metadata::decode(replay.metadata.clone()).ok()?.node_id();
+        let member_id = Metadata::decode(replay.metadata.clone()).ok()?.node_id();
         let log = RestoredLog::from(replay);
         let logged = log.snapshot_index..=entries.last_index().unwrap_or(log.snapshot_index);
-        logged.contains(&meta::applied(&buffer).ok()?.index).then_some((buffer, log, entries, id))
+        let applied = meta::applied(&buffer).ok()?.index;
+        logged.contains(&applied).then_some(EtcdFiles { buffer, log, entries, member_id })
     }
 }
 
@@ -146,6 +164,11 @@ pub(crate) fn establish_received(
         Occasion::Snapshot,
     )?);
     Ok(())
+}
+
+/// Whether the data looks as a restore leaves it: with a snapshot in term 1, and no entry applied since.
+fn is_freshly_restored(log: &RestoredLog, applied: u64) -> bool {
+    log.snapshot_term == 1 && applied == log.snapshot_index
 }
 
 pub(super) fn log_warnings(established: &Established) {

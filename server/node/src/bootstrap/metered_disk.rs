@@ -26,7 +26,7 @@ struct MeteredFile {
 }
 
 impl MeteredDisk {
-    /// `disk`, with its files' times noted in `times`.
+    /// Wraps `disk`, and records the latencies of its files in `times`.
     pub(crate) fn new(disk: Arc<dyn Disk>, times: DiskTimes) -> Self {
         MeteredDisk { disk, times }
     }
@@ -125,9 +125,10 @@ mod tests {
     use prometheus::HistogramOpts;
 
     #[test]
-    fn what_the_disk_does_is_timed_and_done() -> io::Result<()> {
+    fn wal_writes_and_syncs_are_forwarded_and_timed() -> io::Result<()> {
         let times = || Histogram::with_opts(HistogramOpts::new("times", "times")).map_err(io::Error::other);
-        let (write, sync) = (times()?, times()?);
+        let write = times()?;
+        let sync = times()?;
         let kept = DiskTimes::Wal { write: write.clone(), sync: sync.clone() };
         let disk = MeteredDisk::new(Arc::new(MemDisk::new()), kept);
         disk.create_dir(Path::new("/d"))?;

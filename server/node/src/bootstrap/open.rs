@@ -2,9 +2,18 @@
 //!
 //! A member's state is its WAL and its engine. A new member writes its identity and the initial members into a new WAL.
 //! A restarting one loads its state from the engine and replays later entries from the WAL.
+//!
+//! [`boot`] works in this order:
+//!
+//! 1. It reopens the WAL, if there is one. The process that holds the WAL's lock owns the other files too.
+//! 2. It opens the engine, and imports etcd's database if that is ahead.
+//! 3. It creates a missing WAL, but only if the engine has applied nothing.
+//! 4. It makes sure that the WAL continues the engine: `snapshot index <= applied index <= last index`.
+//! 5. It establishes the membership, and builds the state machine and the raft node.
+//! 6. It removes the files that the start has replaced. A failure before this step removes the new generations instead.
 
 use super::{
-    DiskTimes, HeldDir, MeteredDisk, StopExport, force_new_cluster, install,
+    DiskTimes, HeldDir, MeteredDisk, StopExport, force_new_cluster, install, leftovers,
     log::{Log, create, reopen},
     members::{self, MemberStart},
     rollback::Rollback,
@@ -23,7 +32,6 @@ use oxetcd_metrics::Metrics;
 use oxetcd_mvcc::Compaction;
 use oxetcd_storage::{Buffer, EngineFactory, Error};
 use std::{
-    fs,
     path::{Path, PathBuf},
     sync::Arc,
     time::Duration,
@@ -69,7 +77,7 @@ pub struct BootOptions {
 /// What a member learns of the cluster that it joins.
 #[derive(Clone, Debug)]
 pub struct Joining {
-    /// The id that it was given.
+    /// The id that the cluster has given this member.
     pub(crate) member_id: u64,
     /// The cluster's id.
     pub(crate) cluster_id: u64,
@@ -106,7 +114,7 @@ pub struct Booted {
 }
 
 /// The newest storage version that this program reads.
-const LAYOUT: (u64, u64) = (3, 7);
+const NEWEST_STORAGE_VERSION: (u64, u64) = (3, 7);
 
 /// The disks for the WAL and for snapshot files, whose latencies are measured separately.
 fn disks(metrics: &Metrics) -> (Arc<dyn Disk>, Arc<dyn Disk>) {
@@ -128,24 +136,26 @@ pub(crate) fn boot(options: &BootOptions, cache_limit_bytes: usize) -> Result<Bo
     [&options.data_dir, &member_dir, &snap_dir].into_iter().try_for_each(|dir| make_dir(dir))?;
     let (disk, snap_disk) = disks(&options.metrics);
     let wal_options = WalOptions { fsync: options.fsync, ..WalOptions::default() };
-    let known = Wal::exists(&*disk, &wal_dir);
-    let is_founder = options.joining.as_ref().is_none_or(|joining| joining.is_founder);
+    let has_wal = Wal::exists(&*disk, &wal_dir);
     let mut index_cache = IndexCache::of(&options.data_dir);
     let home =
         engine_home(options, &snap_dir)?.with_cache_limit(cache_limit_bytes).with_index_cache(&index_cache);
-    // Open the WAL first: the process that holds its lock owns the other files too. It is dropped last.
-    let reopened = if known { Some(reopen(&disk, &wal_dir, wal_options, options)?) } else { None };
+    // Variables are dropped in reverse order. After a failure the engine must close before the rollback runs, and the WAL
+    // must stay locked until then. So `log` is declared here, ahead of its value.
+    let reopened = if has_wal { Some(reopen(&disk, &wal_dir, wal_options, options)?) } else { None };
     let mut log;
     let mut rollback = Rollback::new(&home);
-    let found = home.generations()?;
-    let is_import = found.is_empty() && !home.is_in_place() && install::go_path(&snap_dir).exists();
-    let path = found.last().cloned().unwrap_or_else(|| install::go_path(&snap_dir));
+    let generations = home.generations()?;
+    let is_import =
+        generations.is_empty() && !home.is_in_place() && install::etcd_db_path(&snap_dir).exists();
+    let path = generations.last().cloned().unwrap_or_else(|| install::etcd_db_path(&snap_dir));
     let state = install::open(&home, reopened.as_ref().map(|log| &log.restored))
-        .map_err(|error| explain(error, &path, is_import))?;
-    rollback.keep(found);
-    let unreadable = |error| explain(error, &path, false);
-    remove_interrupted(&snap_dir)?;
-    check_layout(&state.buffer, known, &wal_dir).map_err(unreadable)?;
+        .map_err(|error| with_advice(error, &path, is_import))?;
+    rollback.arm(generations);
+    let unreadable = |error| with_advice(error, &path, false);
+    leftovers::remove(&snap_dir)?;
+    check_wal_is_not_lost(&state.buffer, has_wal, &wal_dir).map_err(unreadable)?;
+    check_storage_version(&state.buffer).map_err(unreadable)?;
     log = match reopened {
         Some(log) => log,
         None => create(&disk, &wal_dir, wal_options, options)?,
@@ -153,27 +163,28 @@ pub(crate) fn boot(options: &BootOptions, cache_limit_bytes: usize) -> Result<Bo
     let snapshots = SnapStore::new(snap_disk, &snap_dir);
     let state = install::catch_up(&home, state, &log.restored, &path)?;
     let applied = state.applied()?.index;
-    check_together(log.last_index(), applied, &wal_dir)?;
+    check_wal_reaches_applied(log.last_index(), applied, &wal_dir)?;
     let (established, machine, compaction) =
         load(state.buffer, &mut index_cache, &mut log, options).map_err(unreadable)?;
     defragment_if_worth_it(machine.buffer(), options.defrag_threshold_mb)?;
-    if known && options.force_new_cluster {
-        let (membership, max_learners) = (established.membership, options.cluster.max_learners);
-        force_new_cluster::rewrite(&mut log, applied, membership, max_learners)?;
+    if has_wal && options.force_new_cluster {
+        force_new_cluster::rewrite(&mut log, applied, established.membership, options.cluster.max_learners)?;
     }
     let snapshot_index = log.restored.snapshot_index;
     let node =
         Node::on_wal(&node_config(options, log.member_id, applied), log.restored, log.entries.clone())?;
     rollback.commit(state.dir.as_deref());
     // A volatile engine needs the snapshot's database again at the next start.
-    let needed = if home.is_volatile() { snapshot_index } else { applied + 1 };
-    snapshots.release_databases(needed)?;
+    let oldest_needed = if home.is_volatile() { snapshot_index } else { applied + 1 };
+    snapshots.release_databases(oldest_needed)?;
+    // An engine that works on etcd's database in place has nothing to export.
     let timeout = if home.is_in_place() { Duration::ZERO } else { options.stop_export_timeout };
-    let (snap_dir, is_engine_volatile) = (HeldDir::open(&snap_dir)?, home.is_volatile());
+    let snap_dir = HeldDir::open(&snap_dir)?;
+    let is_engine_volatile = home.is_volatile();
     Ok(Booted {
         member_id: log.member_id,
         cluster_id: log.cluster_id,
-        start: if known || !is_founder { Start::Joining } else { Start::Founding },
+        start: start_kind(options, has_wal),
         remotes: options.joining.as_ref().map(|joining| joining.members.clone()).unwrap_or_default(),
         node,
         wal: log.wal,
@@ -189,6 +200,13 @@ pub(crate) fn boot(options: &BootOptions, cache_limit_bytes: usize) -> Result<Bo
         snapshot_index,
         is_snapshot_outdated: established.is_snapshot_outdated,
     })
+}
+
+/// Only the first start of an initial member founds a cluster. Any other member may have lost entries that it acknowledged,
+/// so it listens for a leader before it votes.
+fn start_kind(options: &BootOptions, has_wal: bool) -> Start {
+    let is_founder = options.joining.as_ref().is_none_or(|joining| joining.is_founder);
+    if is_founder && !has_wal { Start::Founding } else { Start::Joining }
 }
 
 fn node_config(options: &BootOptions, member_id: u64, applied: u64) -> NodeConfig {
@@ -216,18 +234,24 @@ fn load(
     Ok((established, machine, compaction))
 }
 
-/// Adds the way out to a failed import of the database at `path`, or to a failed read of it.
-fn explain(error: FatalError, path: &Path, is_import: bool) -> FatalError {
-    let is_read = match &error {
+/// Wraps a failure to import or read the database at `path` in an error that tells the operator how to recover.
+fn with_advice(error: FatalError, path: &Path, is_import: bool) -> FatalError {
+    if is_import {
+        DataError::NotImported { path: path.to_owned(), source: Box::new(error) }.into()
+    } else if is_unreadable_data(&error) {
+        DataError::Load { path: path.to_owned(), source: Box::new(error) }.into()
+    } else {
+        error
+    }
+}
+
+/// Whether `error` comes from reading the engine's data, rather than from a lock or a setting, for example.
+fn is_unreadable_data(error: &FatalError) -> bool {
+    match error {
         FatalError::Data(DataError::Files(DatadirError::OpenEngine { source, .. })) => {
             matches!(source, Error::Corrupt(_))
         }
         error => matches!(error, FatalError::Engine(_) | FatalError::Store(_) | FatalError::Machine(_)),
-    };
-    match path.to_owned() {
-        path if is_import => DataError::NotImported { path, source: Box::new(error) }.into(),
-        path if is_read => DataError::Load { path, source: Box::new(error) }.into(),
-        _ => error,
     }
 }
 
@@ -239,42 +263,14 @@ fn engine_home(options: &BootOptions, snap_dir: &Path) -> Result<EngineHome, Fat
     .map_err(FatalError::from)
 }
 
-/// Removes temporary files of an interrupted snapshot transfer or defragmentation. Call it only once the engine is open:
-/// until it is locked, etcdutl may be writing there.
-fn remove_interrupted(snap_dir: &Path) -> Result<(), FatalError> {
-    let failed = |source| DataError::CleanUp { dir: snap_dir.to_owned(), source };
-    for entry in fs::read_dir(snap_dir).map_err(failed)? {
-        let entry = entry.map_err(failed)?;
-        let (name, path) = (entry.file_name().to_string_lossy().into_owned(), entry.path());
-        if !entry.file_type().map_err(failed)?.is_file() {
-            continue;
-        }
-        let has_numbers = |prefix, count| {
-            let numbers = name
-                .strip_prefix(prefix)
-                .map(|rest| rest.split('-').map(str::parse::<u64>).collect::<Result<Vec<_>, _>>());
-            matches!(numbers, Some(Ok(numbers)) if numbers.len() == count)
-        };
-        let is_ours = name == "tmp-db" || name.starts_with("db.tmp.received-");
-        // The names of etcd's defragmentations, and of the snapshots that earlier releases received.
-        let is_shared = has_numbers("db.tmp.", 1) || has_numbers("tmp", 2);
-        if is_ours || (is_shared && !oxetcd_datadir::is_foreign(&path)) {
-            fs::remove_file(path).map_err(failed)?;
-        } else if has_numbers("tmp", 1) || has_numbers("tmp-db.", 1) {
-            let bytes = entry.metadata().map_or(0, |file| file.len());
-            tracing::warn!(path = %path.display(), bytes, "kept a file that may be left over from an interrupted transfer; delete it unless it is yours");
-        }
-    }
-    Ok(())
-}
-
 /// Defragments before any request is served, if that frees at least `threshold_mb`.
 fn defragment_if_worth_it(buffer: &Buffer, threshold_mb: u64) -> Result<(), FatalError> {
     if threshold_mb == 0 {
         return Ok(());
     }
     let size = buffer.engine().size()?;
-    let (total, in_use) = (size.total_bytes, size.in_use_bytes);
+    let total = size.total_bytes;
+    let in_use = size.in_use_bytes;
     let free = total.saturating_sub(in_use);
     let threshold = threshold_mb.saturating_mul(1 << 20);
     if free < threshold {
@@ -285,22 +281,27 @@ fn defragment_if_worth_it(buffer: &Buffer, threshold_mb: u64) -> Result<(), Fata
     buffer.defragment().map_err(FatalError::from)
 }
 
-/// Refuses data that this program would misread.
-fn check_layout(buffer: &Buffer, known: bool, wal_dir: &Path) -> Result<(), FatalError> {
+/// Refuses an engine that has applied entries but has no WAL. A new WAL would forget the member's votes and later entries.
+fn check_wal_is_not_lost(buffer: &Buffer, has_wal: bool, wal_dir: &Path) -> Result<(), FatalError> {
     let applied = meta::applied(buffer)?.index;
-    if !known && applied > 0 {
+    if !has_wal && applied > 0 {
         return Err(DataError::WalMissing { dir: wal_dir.to_owned() }.into());
     }
+    Ok(())
+}
+
+/// Refuses data of a newer or unknown storage version, which this program would misread.
+fn check_storage_version(buffer: &Buffer) -> Result<(), FatalError> {
     let Some(version) = meta::storage_version(buffer)? else { return Ok(()) };
     match meta::version_parts(&version) {
-        Some(parts) if parts <= LAYOUT => Ok(()),
+        Some(parts) if parts <= NEWEST_STORAGE_VERSION => Ok(()),
         _ => Err(DataError::StorageVersion { version }.into()),
     }
 }
 
-/// An engine and a log that were put together from different members would lose writes silently.
-/// A log that has lost its end cannot be told from a stale copy, whose original holds later writes.
-fn check_together(last: u64, applied: u64, wal_dir: &Path) -> Result<(), FatalError> {
+/// Refuses a WAL that ends before the applied index. It may be a stale copy or another member's, while the right WAL holds
+/// later writes. Starting from it would lose those writes silently.
+fn check_wal_reaches_applied(last: u64, applied: u64, wal_dir: &Path) -> Result<(), FatalError> {
     if last < applied {
         return Err(DataError::WalBehindEngine { dir: wal_dir.to_owned(), applied, last }.into());
     }

@@ -1,10 +1,15 @@
 //! Makes a start's change of the engine's directory all or nothing.
+//!
+//! A start may build a new generation from a database file, and fail afterwards. The next start would open that generation,
+//! since it is the newest. So a failed start removes the generations that it created, and only a successful start removes
+//! the older ones.
 
 use oxetcd_datadir::EngineHome;
 use std::path::{Path, PathBuf};
 
-/// Unless it is committed, removes the generations that were created since it was made. Drop it after the engine, and
-/// before the WAL.
+/// A guard that removes the start's new generations when it is dropped, unless it was committed.
+///
+/// Drop it after the engine, which has those files open, and before the WAL, whose lock keeps other processes out.
 pub(super) struct Rollback {
     home: EngineHome,
     /// The generations that the start found; `None` while another process may own the directory, and after the commit.
@@ -16,18 +21,19 @@ impl Rollback {
         Rollback { home: home.clone(), found: None }
     }
 
-    /// Call it once the engine is locked.
-    pub(super) fn keep(&mut self, found: Vec<PathBuf>) {
+    /// Arms the guard, which spares the generations in `found`. Call it only once the engine is locked.
+    pub(super) fn arm(&mut self, found: Vec<PathBuf>) {
         self.found = Some(found);
     }
 
-    /// Removes the generations that `current` has replaced.
+    /// Disarms the guard, and removes the generations that `current` has replaced.
     pub(super) fn commit(mut self, current: Option<&Path>) {
         self.found = None;
+        let Some(current) = current else { return };
         let generations = self.home.generations().unwrap_or_default();
-        for path in generations.iter().filter(|path| current.is_some_and(|current| current != *path)) {
+        for path in generations.iter().filter(|path| current != *path) {
             if let Err(error) = oxetcd_datadir::remove(path) {
-                // It is tried again at the next start.
+                // The next start tries the removal again.
                 tracing::warn!(path = %path.display(), %error, "cannot remove the replaced database");
             }
         }

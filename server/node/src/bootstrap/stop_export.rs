@@ -4,9 +4,9 @@
 //! every clean stop rewrites the file with this member's state; the log needs no record for it, and keeps the entries that
 //! peers may still need. The engine's files stay: at the next start, whichever has the higher index is used.
 //!
-//! It copies all data, so it takes time and disk space. A supervisor kills a server whose shutdown is slow, and others
-//! need the disk: on timeout, or without space, the copy is abandoned. No data is lost then, but once a snapshot record
-//! is newer than the file, the official etcd refuses the data dir until a later shutdown completes the copy.
+//! The export copies all data, so it takes time and disk space. It is abandoned on timeout, because a supervisor kills a
+//! server whose shutdown is slow, and it is skipped if it would fill the disk. No data is lost then. But once a snapshot
+//! record is newer than the file, the official etcd refuses the data dir until a later shutdown completes an export.
 
 use super::{HeldDir, install};
 use crate::{DataError, FatalError};
@@ -45,9 +45,11 @@ impl StopExport {
     /// Exports the state for the official etcd. A failure is logged, and leaves the engine's data intact. Everything in
     /// `buffer` must have been applied from a durable log.
     pub fn write(&self, buffer: &Buffer) {
-        let path = install::go_path(self.snap_dir.path());
-        // An engine without files has its whole log, which the official etcd can replay.
-        if self.timeout.is_zero() || self.is_engine_volatile && !path.exists() {
+        let path = install::etcd_db_path(self.snap_dir.path());
+        let is_disabled = self.timeout.is_zero();
+        // A member with a volatile engine keeps its whole log, so the official etcd needs no database to start from.
+        let can_etcd_replay_log = self.is_engine_volatile && !path.exists();
+        if is_disabled || can_etcd_replay_log {
             return;
         }
         let began = Instant::now();
@@ -66,73 +68,80 @@ impl StopExport {
     }
 
     /// Writes the database and returns its applied index; `None` if the file is already current.
-    fn export(&self, path: &Path, buffer: &Buffer, end: Instant) -> Result<Option<u64>, FatalError> {
+    fn export(&self, path: &Path, buffer: &Buffer, deadline: Instant) -> Result<Option<u64>, FatalError> {
         self.snap_dir.check()?;
-        let view = Timed { view: buffer.checkpoint()?, end };
+        let view = DeadlineView { view: buffer.checkpoint()?, deadline };
         let export = Export::new(Box::new(view))?;
         let index = meta::applied(buffer)?.index;
-        let existing = Database::open_file(path).and_then(|database| database.read_notes());
-        if existing.is_ok_and(|notes| notes.applied.index >= index) {
+        if is_current(path, index) {
             return Ok(None);
         }
         // Hold the WAL's lock: the official etcd may be waiting for this process to exit.
         let (log, ..) = Wal::open_indexed(self.disk.clone(), &self.wal_dir, self.wal_options)?;
-        let written = self.write_file(path, &export, end);
+        let written = self.write_file(path, &export, deadline);
         log.seal()?;
         written.map(|()| Some(index))
     }
 
-    fn write_file(&self, path: &Path, export: &Export, end: Instant) -> Result<(), FatalError> {
+    /// Replaces the database at `path` by `export`, if the disk has room for both.
+    fn write_file(&self, path: &Path, export: &Export, deadline: Instant) -> Result<(), FatalError> {
         let layout = export.plan()?;
         let room = rustix::fs::statvfs(self.snap_dir.path()).map_err(std::io::Error::from)?;
-        let (needed, free) = (layout.bytes() + SPARE_BYTES, room.f_bavail * room.f_frsize);
+        let needed = layout.bytes() + SPARE_BYTES;
+        let free = room.f_bavail * room.f_frsize;
         if needed > free {
             return Err(DataError::ExportNoSpace { path: path.to_owned(), needed, free }.into());
         }
         replace_file(path, |file| {
-            export.write(layout, TimedFile { file, unflushed_bytes: 0, end })?;
+            export.write(layout, DeadlineFile { file, unflushed_bytes: 0, deadline })?;
             Export::sign(file)
         })?;
         Ok(())
     }
 }
 
-fn check_deadline(end: Instant) -> Result<(), FatalError> {
-    if Instant::now() < end { Ok(()) } else { Err(DataError::ExportTimeout.into()) }
+/// Whether the database at `path` is readable, and has applied `index`.
+fn is_current(path: &Path, index: u64) -> bool {
+    let notes = Database::open_file(path).and_then(|database| database.read_notes());
+    notes.is_ok_and(|notes| notes.applied.index >= index)
+}
+
+fn check_deadline(deadline: Instant) -> Result<(), FatalError> {
+    if Instant::now() < deadline { Ok(()) } else { Err(DataError::ExportTimeout.into()) }
 }
 
 /// A view whose scans fail after the deadline.
-struct Timed {
+struct DeadlineView {
     view: Box<dyn Checkpoint>,
-    end: Instant,
+    deadline: Instant,
 }
 
-impl Checkpoint for Timed {
+impl Checkpoint for DeadlineView {
     fn scan(&self, table: Table, from: &[u8], visit: &mut Visit<'_>) -> Stored<()> {
-        let mut late = Ok(());
+        let mut in_time = Ok(());
         self.view.scan(table, from, &mut |key, value| {
-            late = check_deadline(self.end);
-            if late.is_ok() { visit(key, value) } else { ControlFlow::Break(()) }
+            in_time = check_deadline(self.deadline);
+            if in_time.is_ok() { visit(key, value) } else { ControlFlow::Break(()) }
         })?;
-        late.map_err(|error| Error::Engine { engine: "view", message: error.to_string() })
+        in_time.map_err(|error| Error::Engine { engine: "view", message: error.to_string() })
     }
 }
 
 /// A file that is synced regularly, and whose writes fail after the deadline.
-struct TimedFile<'a> {
+struct DeadlineFile<'a> {
     file: &'a File,
     unflushed_bytes: usize,
-    end: Instant,
+    deadline: Instant,
 }
 
-impl Write for TimedFile<'_> {
+impl Write for DeadlineFile<'_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let written = self.file.write(bytes)?;
         self.unflushed_bytes += written;
         if self.unflushed_bytes >= FLUSH_BYTES {
             self.unflushed_bytes = 0;
             self.file.sync_data()?;
-            check_deadline(self.end).map_err(io::Error::other)?;
+            check_deadline(self.deadline).map_err(io::Error::other)?;
         }
         Ok(written)
     }
