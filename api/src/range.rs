@@ -67,7 +67,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn reads_the_wire_forms() {
+    fn parses_key_and_range_end() {
         let range = |k: &'static str, e: &'static [u8]| KeyRange::new(k.into(), Bytes::from_static(e));
         assert!(range("a", b"").contains(b"a") && !range("a", b"").contains(b"aa"));
         assert!(range("a", b"c").contains(b"b") && !range("a", b"c").contains(b"c"));
@@ -76,7 +76,7 @@ mod tests {
     }
 
     #[test]
-    fn a_prefix_of_all_ones_has_no_end() {
+    fn all_0xff_prefix_has_no_end() {
         assert_eq!(KeyRange::prefix("ab".into()), KeyRange::Between("ab".into(), "ac".into()));
         assert_eq!(
             KeyRange::prefix(Bytes::from_static(b"a\xff")),

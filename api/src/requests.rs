@@ -157,7 +157,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn prefixes_become_ranges_of_the_wire() {
+    fn prefix_sets_key_and_range_end() {
         let range = |prefix: &'static [u8]| {
             let request = RangeRequest::prefix(prefix);
             (request.key.to_vec(), request.range_end.to_vec())

@@ -56,7 +56,7 @@ mod tests {
     use super::Revision;
 
     #[test]
-    fn encodes_as_etcd_does_and_back() {
+    fn round_trips_in_etcd_encoding() {
         let rev = Revision::new(0x0102, 3);
         assert_eq!(rev.to_bytes(), *b"\0\0\0\0\0\0\x01\x02_\0\0\0\0\0\0\0\x03");
         assert_eq!(Revision::from_bytes(&rev.to_bytes()), Some((rev, false)));

@@ -148,7 +148,7 @@ mod tests {
 
     /// The packages ship these files; `OXETCD_BLESS=1` regenerates them.
     #[test]
-    fn the_scripts_in_packages_are_those_that_the_programs_write() {
+    fn packaged_completions_are_up_to_date() {
         let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("../packaging/completions");
         for program in ["etcdctl", "etcdutl"] {
             let files = [

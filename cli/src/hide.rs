@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn passwords_are_found_and_nothing_else() {
+    fn only_passwords_are_masked() {
         for (line, expected) in [
             ("etcdctl --user root:pw get a:b", "etcdctl --user root:** get a:b"),
             ("etcdctl --user=root:p:w get a", "etcdctl --user=root:*** get a"),

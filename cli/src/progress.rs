@@ -82,7 +82,7 @@ mod tests {
 
     /// Runs on a thread, so that a deadlock fails the test instead of hanging it.
     #[test]
-    fn a_position_is_shown_while_the_bar_stands() {
+    fn show_position_does_not_deadlock() {
         let (sender, shown) = std::sync::mpsc::channel();
         std::thread::spawn(move || {
             let (bar, out) = (super::keys("keys"), crate::print::Output::memory());

@@ -179,7 +179,7 @@ mod tests {
 
     /// A watch must fail over, not end, when its member is killed.
     #[tokio::test]
-    async fn a_call_that_goes_down_with_its_connection_is_not_cancelled() {
+    async fn connection_loss_maps_to_unavailable_not_cancelled() {
         use hyper_util::rt::{TokioExecutor, TokioIo};
         let (near, _far) = tokio::io::duplex(1024);
         let shaken = hyper::client::conn::http2::handshake(TokioExecutor::new(), TokioIo::new(near)).await;

@@ -253,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn spreads_without_moving_anything_forward() {
+    fn spreading_only_delays_deadlines() {
         let mut deadlines: Vec<(u64, LeaseId)> = (0..10).map(|id| (5_000, id)).collect();
         spread(&mut deadlines, 4);
         let times: Vec<u64> = deadlines.iter().map(|(at, _)| *at).collect();

@@ -134,7 +134,7 @@ mod tests {
     proptest! {
         /// Ordered and random inserts and removals match a `BTreeMap`; clones are unaffected by later changes.
         #[test]
-        fn is_a_map(
+        fn matches_btree_map(
             ordered in 0..300_u16,
             changes in vec((0..600_u16, proptest::option::weighted(0.5, any::<u16>())), 0..900),
             from in 0..650_u16,

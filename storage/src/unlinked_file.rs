@@ -147,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn the_name_goes_at_once_and_the_space_after_the_drop() -> io::Result<()> {
+    fn unlinks_at_once_and_frees_space_later() -> io::Result<()> {
         let dir = tempfile::tempdir()?;
         let inner = dir.path().join("inner");
         fs::create_dir(&inner)?;

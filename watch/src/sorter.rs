@@ -101,7 +101,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_hull_holds_both_ranges() {
+    fn hull_covers_both_ranges() {
         let key = |key: &'static str| KeyRange::Single(key.into());
         let between = |a: &'static str, b: &'static str| KeyRange::Between(a.into(), b.into());
         assert_eq!(hull(&key("b"), &key("a")), between("a", "b\0"));

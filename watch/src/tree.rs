@@ -173,7 +173,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn finds_what_a_list_finds(
+        fn interval_tree_matches_linear_search(
             ops in prop::collection::vec((any::<bool>(), key(), prop::option::of(key())), 1..80),
             probes in prop::collection::vec(key(), 1..20),
         ) {

@@ -13,7 +13,7 @@ fn grouped(number: u64) -> String {
 }
 
 #[test]
-fn the_page_of_limits_is_true() {
+fn documented_limits_match_constants() {
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/limits.md");
     let page = std::fs::read_to_string(path).expect("the page is there");
     let fixed = page.split_once("## Fixed limits").expect("it has that part").1;

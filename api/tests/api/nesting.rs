@@ -27,7 +27,7 @@ fn nested(levels: usize) -> TxnRequest {
 }
 
 #[test]
-fn entries_are_read_up_to_the_limit() {
+fn nested_txns_decode_up_to_the_limit() {
     for levels in [1, 2, 3, 49, 50, 128, limits::TXN_LEVELS] {
         let entry = InternalRaftRequest { txn: Some(nested(levels)), ..Default::default() };
         let read = InternalRaftRequest::decode(&entry.encode_to_vec()[..]);
@@ -39,7 +39,7 @@ fn entries_are_read_up_to_the_limit() {
 }
 
 #[test]
-fn answers_are_read_as_far_as_requests() {
+fn responses_decode_to_the_nesting_limit() {
     let answer = |txn| ResponseOp { response: Some(Response::ResponseTxn(txn)) };
     let deep = (1..limits::TXN_LEVELS).fold(TxnResponse::default(), |txn, _| TxnResponse {
         succeeded: true,
@@ -51,7 +51,7 @@ fn answers_are_read_as_far_as_requests() {
 
 /// Parts of one message that come one after the other are one message: so the format has it.
 #[test]
-fn parts_are_merged() {
+fn concatenated_messages_are_merged() {
     let (first, second) = (nested(3), nested(2));
     let parts = [op(first.clone()).encode_to_vec(), op(second.clone()).encode_to_vec()].concat();
     let mut both = first;

@@ -38,7 +38,7 @@ fn range() -> impl Strategy<Value = Range> {
 
 proptest! {
     #[test]
-    fn a_range_is_covered_when_every_key_of_it_is(
+    fn range_is_covered_if_all_its_keys_are(
         granted in prop::collection::vec(range(), 0..6),
         asked in range(),
     ) {
@@ -59,7 +59,7 @@ proptest! {
 }
 
 #[test]
-fn permissions_that_meet_are_as_good_as_one() {
+fn adjacent_permissions_are_merged() {
     let index = Intervals::union([(&b"a"[..], &b"b"[..]), (b"b", b"c"), (b"x", b"")]);
     assert!(index.cover(b"a", b"c") && index.cover(b"x", b""));
     assert!(!index.cover(b"a", b"d") && !index.cover(b"x", b"y") && !index.cover(b"a", &[0]));

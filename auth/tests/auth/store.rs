@@ -152,7 +152,7 @@ fn agree(store: &AuthStore, model: &Model) {
 
 proptest! {
     #[test]
-    fn the_store_is_its_model_and_survives(changes in prop::collection::vec(change(), 0..60)) {
+    fn store_matches_model_across_reopening(changes in prop::collection::vec(change(), 0..60)) {
         let buffer = Buffer::new(Arc::new(Memory::new()));
         let store = AuthStore::open(&buffer).expect("memory can be read");
         let mut model = Model::default();
@@ -206,7 +206,7 @@ fn a_change_invalidates_only_the_users_that_it_concerns() {
 }
 
 #[test]
-fn old_revisions_and_nobody_are_refused() {
+fn old_revision_and_missing_user_are_refused() {
     let (buffer, store) = with_alice();
     let caller = Caller::new("a", store.revision());
     assert_eq!(store.may_read(&caller, b"k", &[]), Ok(()));
@@ -231,7 +231,7 @@ fn the_tables_hold_what_etcd_writes() {
 }
 
 #[test]
-fn ranges_that_mean_nothing_are_not_granted() {
+fn invalid_key_ranges_are_not_granted() {
     let (buffer, store) = with_alice();
     let step = buffer.begin();
     let grant = |key: &'static [u8], end: &'static [u8]| {

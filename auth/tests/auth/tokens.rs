@@ -15,7 +15,7 @@ fn a_simple_token_lives_as_long_as_it_is_used() {
 }
 
 #[test]
-fn tokens_end_with_their_user_and_do_not_pile_up() {
+fn tokens_are_purged_on_expiry_and_by_user() {
     let tokens = SimpleTokens::new(100);
     for login in 0..5000 {
         tokens.assign(SimpleTokens::token("t", login), "alice", login * 10);
@@ -29,7 +29,7 @@ fn tokens_end_with_their_user_and_do_not_pile_up() {
 }
 
 #[test]
-fn what_is_no_simple_token_names_no_index() {
+fn malformed_simple_token_has_no_index() {
     for token in ["", "abc", "abc.", "abc.+7", "abc.-7", "abc.7.7", "abc.99999999999999999999999"] {
         assert_eq!(SimpleTokens::index_of(token), None, "{token}");
     }
@@ -45,7 +45,7 @@ fn hmac(secret: &str) -> JwtOptions {
 }
 
 #[test]
-fn a_signed_token_says_who_and_when() {
+fn jwt_verifies_unless_expired_or_forged() {
     let jwt = Jwt::new(&hmac("secret")).expect("a key");
     let token = jwt.sign("alice", 5, 1000).expect("signed");
     assert_eq!(jwt.verify(&token, 1009), Some(Caller::new("alice", 5)));
@@ -62,7 +62,7 @@ fn a_signed_token_says_who_and_when() {
 }
 
 #[test]
-fn a_token_without_a_signature_is_worth_nothing() {
+fn unsigned_jwt_is_rejected() {
     let jwt = Jwt::new(&hmac("secret")).expect("a key");
     // {"alg":"none"} and {"username":"root","revision":9}
     let token = "eyJhbGciOiJub25lIn0.eyJ1c2VybmFtZSI6InJvb3QiLCJyZXZpc2lvbiI6OX0.";
@@ -70,7 +70,7 @@ fn a_token_without_a_signature_is_worth_nothing() {
 }
 
 #[test]
-fn headers_and_claims_are_judged_as_by_etcd() {
+fn jwt_header_and_claim_checks_match_etcd() {
     use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD as BASE64};
     let jwt = Jwt::new(&hmac("secret")).expect("a key");
     let key = ring::hmac::Key::new(ring::hmac::HMAC_SHA256, b"secret");
@@ -96,7 +96,7 @@ fn headers_and_claims_are_judged_as_by_etcd() {
 }
 
 #[test]
-fn pairs_of_keys_are_made_use_of_and_checked() {
+fn ec_and_ed25519_keys_sign_and_verify() {
     use ring::{rand::SystemRandom, signature as s};
     let random = SystemRandom::new();
     let pem = |der: &[u8]| pem::encode(&pem::Pem::new("PRIVATE KEY", der)).into_bytes();
@@ -124,7 +124,7 @@ fn options_that_cannot_work_are_refused() {
 }
 
 #[test]
-fn a_password_fits_its_hash_and_no_other() {
+fn hash_matches_only_its_password() {
     let hash = password::hash("secret", 4).expect("hashed");
     assert!(hash.starts_with("$2a$04$"), "as Go's library writes it");
     assert!(password::matches("secret", hash.as_bytes()));
@@ -134,7 +134,7 @@ fn a_password_fits_its_hash_and_no_other() {
 
 /// Memory is bounded at any login rate and token TTL; a token that is in use is not evicted.
 #[test]
-fn tokens_that_live_for_ever_are_limited_too() {
+fn token_count_is_bounded_at_any_ttl() {
     let tokens = SimpleTokens::new(u64::MAX / 2);
     let token = |login| SimpleTokens::token("t", login);
     let mut most = 0;

@@ -60,7 +60,7 @@ mod tests {
     }
 
     #[test]
-    fn offers_what_can_stand_there() {
+    fn completes_commands_flags_and_values() {
         assert_eq!(offered(&["ge"]), ["get"]);
         assert_eq!(offered(&["lease", "re"]), ["revoke"]);
         assert_eq!(offered(&["--hex", "lease", "k"]), ["keep-alive"]);

@@ -115,7 +115,7 @@ mod tests {
     use super::distance;
 
     #[test]
-    fn counts_edits() {
+    fn computes_edit_distance() {
         assert_eq!((distance(b"gett", b"get"), distance(b"e", b"del"), distance(b"", b"abc")), (1, 2, 3));
         assert_eq!(distance(b"kitten", b"sitting"), 3);
     }

@@ -123,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn booleans_take_a_value_only_behind_an_equals_sign() {
+    fn boolean_values_need_an_equals_sign() {
         let m = read(&["--prefix=false", "-q", "true", "-qw=x"]).expect("valid");
         assert!(!m.bool(&PREFIX) && m.bool(&QUIET));
         assert_eq!((m.text(&FORMAT), m.args), ("x".to_owned(), vec![b"true".to_vec()]));

@@ -64,7 +64,7 @@ Use \"etcdctl options\" for a list of global command-line options (applies to al
 }
 
 #[test]
-fn a_group_shows_its_help_whatever_follows() {
+fn unknown_subcommand_shows_group_help() {
     let (code, text) = run_args(&["endpoint", "nope"]);
     assert_eq!(code, 0);
     assert!(text.contains("\nAvailable Commands:\n  hashkv      "), "{text}");
@@ -72,7 +72,7 @@ fn a_group_shows_its_help_whatever_follows() {
 }
 
 #[test]
-fn every_help_text_can_be_made_and_every_default_read() {
+fn all_help_texts_render_and_defaults_parse() {
     fn walk(path: &mut Vec<&'static Command>) {
         let command = path[path.len() - 1];
         assert!(usage_text(path).contains(command.name));

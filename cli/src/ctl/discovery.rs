@@ -85,14 +85,14 @@ mod tests {
     }
 
     #[test]
-    fn without_a_domain_the_given_ones_count() {
+    fn endpoints_flag_is_used_without_srv_domain() {
         let mut matches = Matches::default();
         matches.set(&global::ENDPOINTS, Value::List(vec![b" a:1 ".to_vec(), b"b:2".to_vec()]));
         assert_eq!(endpoints(&matches), Ok(vec!["a:1".to_owned(), "b:2".to_owned()]));
     }
 
     #[test]
-    fn the_domain_is_proven_unless_discovery_is_insecure() {
+    fn srv_domain_is_tls_server_name_unless_insecure() {
         let name = |insecure, domain: &str| {
             let mut matches = Matches::default();
             matches.set(&global::DISCOVERY_SRV, Value::Text(domain.into()));

@@ -65,7 +65,7 @@ mod tests {
     }
 
     #[test]
-    fn variables_set_flags_and_wrong_ones_do_not() {
+    fn env_vars_set_flags_unless_invalid() {
         let given =
             [("ETCDCTL_ENDPOINTS", "a,b"), ("ETCDCTL_HEX", "maybe"), ("ETCDCTL_USER", ""), ("HEX", "true")];
         let matches = applied(&given, Matches::default()).expect("no conflict");
@@ -74,7 +74,7 @@ mod tests {
     }
 
     #[test]
-    fn a_variable_beside_its_flag_is_an_error() {
+    fn env_var_conflicts_with_its_flag() {
         let mut matches = Matches::default();
         matches.set(&global::HEX, crate::args::Value::Bool(true));
         assert_eq!(applied(&[("ETCDCTL_HEX", "")], matches).map(|_| ()), Err(Failure::silent(1)));

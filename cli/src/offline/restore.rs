@@ -273,7 +273,7 @@ mod tests {
     }
 
     #[test]
-    fn a_member_is_in_its_cluster_at_the_urls_that_it_tells() {
+    fn member_name_and_urls_must_match_initial_cluster() {
         let (a, b) = ("http://127.0.0.1:1", "http://127.0.0.1:2");
         assert_eq!(check(&format!("m={a},n={b}"), "m", a), "");
         assert_eq!(check(&format!("m={b},m={a}"), "m", &format!("{a},{b}")), "");

@@ -244,7 +244,7 @@ fn every_answer_in_every_format() {
 }
 
 #[test]
-fn values_alone() {
+fn value_only_omits_keys() {
     let out = Output::memory();
     let style = Style { format: Format::Simple, hex: false, value_only: true };
     let answer = RangeResponse { kvs: vec![kv(b"foo", b"bar", 0)], ..RangeResponse::default() };

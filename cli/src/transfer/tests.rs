@@ -84,7 +84,7 @@ fn the_json_of_etcdctl_and_consul_is_base64() {
 }
 
 #[test]
-fn a_bad_line_is_named() {
+fn errors_give_line_and_cause() {
     for (line, cause) in [
         (r#"{"key":"k","value":"v""#, "invalid JSON"),
         (r#"{"key":"k","value":"v"},"#, "without commas"),

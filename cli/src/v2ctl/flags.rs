@@ -143,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn flags_come_to_the_front_with_the_word_behind_them() {
+    fn flags_and_their_values_move_before_arguments() {
         assert_eq!(reordered("foo bar --ttl 5"), "--ttl 5 foo bar");
         assert_eq!(reordered("foo --ttl=5 bar"), "--ttl=5 foo bar");
         assert_eq!(reordered("foo --dir bar"), "--dir bar foo");
@@ -164,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn complains_in_gos_words() {
+    fn errors_match_go() {
         let message = |line| parse(ALL, &words(line)).map(|_| ()).expect_err("is wrong").to_string();
         assert_eq!(message("--nonsense"), "flag provided but not defined: -nonsense");
         assert_eq!(message("--ttl"), "flag needs an argument: -ttl");

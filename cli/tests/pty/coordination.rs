@@ -15,7 +15,7 @@ fn assert_in_line(key: &str, name: &str) {
 }
 
 #[test]
-fn the_second_waits_for_the_lock_until_the_first_is_interrupted() {
+fn lock_passes_to_waiter_when_holder_is_interrupted() {
     let server = Server::start();
     let mut first = Terminal::open(&server, &["lock", "my_mutex1"]);
     let key = first.line();
@@ -68,7 +68,7 @@ fn a_lock_is_held_while_a_command_runs() {
 }
 
 #[test]
-fn the_second_leads_when_the_first_is_interrupted() {
+fn next_candidate_leads_when_leader_is_interrupted() {
     let server = Server::start();
     let mut audience = Terminal::open(&server, &["elect", "--listen", "my_server"]);
     let mut first = Terminal::open(&server, &["elect", "my_server", "p1"]);
@@ -95,7 +95,7 @@ fn the_second_leads_when_the_first_is_interrupted() {
 }
 
 #[test]
-fn a_command_that_went_well_counts_though_the_lock_is_gone() {
+fn successful_command_exits_zero_despite_lost_lock() {
     let server = Server::start();
     let script = "\"$0\" --endpoints \"$1\" lease revoke \"${ETCD_LOCK_KEY#m/}\"";
     let line = ["lock", "m", "--", "sh", "-c", script, ETCDCTL, server.endpoint()];

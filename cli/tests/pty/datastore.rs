@@ -84,7 +84,7 @@ fn a_snapshot_moves_to_a_database_and_overwrites_nothing() {
 }
 
 #[test]
-fn the_manuals_way_from_kine_keeps_every_key_and_makes_clients_reload() {
+fn documented_kine_migration_keeps_keys_and_forces_relist() {
     let Some(postgres) = Postgres::start() else { return };
     let dir = tempfile::tempdir().unwrap();
     let [export, snapshot] =

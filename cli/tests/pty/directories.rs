@@ -57,7 +57,7 @@ fn every_spelling_names_the_same_directory() {
 }
 
 #[test]
-fn foreign_files_stay() {
+fn unrelated_files_are_kept() {
     let dir = tempfile::tempdir().expect("a folder");
     let dir = dir.path();
     let files = [

@@ -45,7 +45,7 @@ fn a_mirror_can_be_encrypted() {
 }
 
 #[test]
-fn the_health_of_a_cluster_is_asked_from_each_member() {
+fn cluster_health_queries_each_member() {
     let server = Server::start();
     // It advertises an address where nothing listens, or a different server does.
     let (_, members, _) = server.ctl(&["member", "list"]);
@@ -79,7 +79,7 @@ fn the_largest_prefixes_are_shown_once() {
 }
 
 #[test]
-fn recovery_says_what_it_needs() {
+fn recover_requires_a_data_dir() {
     let recover = |args: &[&str]| {
         let output =
             Command::new(ETCDUTL).arg("recover").args(args).output_in_time().expect("it can be started");
@@ -92,7 +92,7 @@ fn recovery_says_what_it_needs() {
 }
 
 #[test]
-fn the_data_dir_of_a_member_that_stopped_is_copied() {
+fn backup_copies_stopped_member_data_dir() {
     let mut server = Server::start();
     server.ctl(&["put", "k", "v"]);
     server.stop();
@@ -126,7 +126,7 @@ fn the_data_dir_of_a_member_that_stopped_is_copied() {
 }
 
 #[test]
-fn keys_of_version_2_are_not_read_with_files_that_are_missing() {
+fn migrate_v2_reports_missing_files() {
     let migrate = |args: &[&str]| {
         let output =
             Command::new(ETCDUTL).arg("migrate-v2").args(args).output_in_time().expect("it can be started");

@@ -52,7 +52,7 @@ fn arbitrary_keys_and_values_come_back_unchanged() {
 }
 
 #[test]
-fn an_export_is_of_one_revision_whatever_the_sizes() {
+fn paged_export_reads_a_single_revision() {
     let store = Store::start(&[]);
     // Pages grow over the small values, and then exceed the limit.
     store.file(
@@ -109,7 +109,7 @@ fn a_deleted_folder_comes_back_from_history_or_a_snapshot() {
 }
 
 #[test]
-fn a_snapshot_of_another_length_is_not_read_in_silence() {
+fn truncated_or_padded_snapshot_is_reported() {
     let store = Store::start(&[]);
     store.put("a", "1");
     assert!(store.command("snapshot save s.db").output_in_time().expect("it starts").status.success());

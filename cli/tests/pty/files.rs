@@ -159,7 +159,7 @@ fn writing_tools_keep_owners_modes_and_links() {
 }
 
 #[test]
-fn a_replaced_database_keeps_its_contents_for_who_has_it() {
+fn replaced_database_stays_intact_for_open_readers() {
     for (engine, line) in [("bolt", "defrag"), ("lmdb", "convert --backend bolt")] {
         let server = member(engine, Server::stop);
         let (dir, path) = (server.dir.path(), server.dir.path().join("data/member/snap/db"));
@@ -175,7 +175,7 @@ fn a_replaced_database_keeps_its_contents_for_who_has_it() {
 }
 
 #[test]
-fn what_cannot_be_kept_is_refused_before_any_change() {
+fn unsafe_links_and_mounts_are_refused_before_any_change() {
     let server = member("lmdb", Server::stop);
     let dir = server.dir.path();
     let refused = |line: &str, message: &str| {

@@ -74,7 +74,7 @@ fn a_missing_permission_changes_nothing() {
 }
 
 #[test]
-fn different_values_are_shown_kept_or_replaced() {
+fn conflicts_are_diffed_skipped_or_overwritten() {
     let store = Store::start(&[]);
     store.put("differs", "a\nb\nc\n");
     store.put("same", "1");
@@ -101,7 +101,7 @@ fn different_values_are_shown_kept_or_replaced() {
 }
 
 #[test]
-fn it_adapts_to_small_limits_and_continues_after_an_interruption() {
+fn import_adapts_to_small_limits_and_resumes() {
     let store = Store::start(&["--max-txn-ops=10", "--max-request-bytes=3000"]);
     store.file(many(130));
     store.ok("import f");
@@ -168,7 +168,7 @@ fn a_leased_key_stays_leased_unless_the_user_says_otherwise() {
 }
 
 #[test]
-fn a_doubtful_encoding_is_named_and_settled() {
+fn ambiguous_encoding_needs_base64_flag() {
     let store = Store::start(&[]);
     store.file(line("L2EvbmFtZQ==", "c2hvcA=="));
     store.fails("import f --prefix /a/", 3, "Warning: the keys and values look like base64");

@@ -47,7 +47,7 @@ fn a_timeout_names_address_and_cause() {
 }
 
 #[test]
-fn commands_that_wait_say_whom_they_cannot_reach() {
+fn waiting_commands_report_unreachable_endpoint() {
     let (nobody, dir) = (nobody(), tempfile::tempdir().expect("a folder"));
     for command in [&["watch", "k"][..], &["snapshot", "save", "s.db"], &["make-mirror", &nobody], &["top"]] {
         let mut terminal =
@@ -57,7 +57,7 @@ fn commands_that_wait_say_whom_they_cannot_reach() {
 }
 
 #[test]
-fn a_refusal_says_what_would_work() {
+fn bad_permission_type_lists_valid_types() {
     let said = refusal(&format!("--endpoints={} role grant-permission app rw /x", nobody()));
     assert!(said.contains("read, write and readwrite"), "{said}");
 }

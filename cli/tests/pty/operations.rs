@@ -28,7 +28,7 @@ fn top_follows_changes_on_a_terminal() {
 }
 
 #[test]
-fn without_a_terminal_top_shows_one_picture() {
+fn top_prints_once_without_a_terminal() {
     let server = Server::start();
     for key in ["x/a/1", "x/a/2", "x/b/1", "y"] {
         server.ctl(&["put", key, "one"]);
@@ -63,7 +63,7 @@ fn copy_log(from: &Path, to: &Path) {
 }
 
 #[test]
-fn a_recovery_is_tried_before_it_is_made() {
+fn recover_dry_run_reports_losses() {
     let mut server = Server::start();
     server.ctl(&["put", "before", "1"]);
     let (full, early) = (server.dir.path().join("data"), server.dir.path().join("early"));

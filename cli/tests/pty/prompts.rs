@@ -88,7 +88,7 @@ fn no_log_line_precedes_an_error() {
 }
 
 #[test]
-fn an_interrupted_prompt_gives_the_echo_back() {
+fn interrupted_prompt_restores_echo() {
     let store = guarded();
     let mut terminal =
         typed(&store, "trap : INT; stty echo; ctl get a; echo status $?; stty -a | grep -o ' echo '", 0);

@@ -25,7 +25,7 @@ fn bar(no_color: Option<&str>) -> String {
 }
 
 #[test]
-fn a_bar_is_coloured_unless_that_is_declined() {
+fn progress_bar_honours_no_color() {
     let green = bar(None);
     assert!(green.contains(GREEN), "{green:?}");
     let plain = bar(Some("1"));
@@ -38,7 +38,7 @@ fn a_bar_is_coloured_unless_that_is_declined() {
 }
 
 #[test]
-fn what_goes_elsewhere_is_plain_text() {
+fn piped_output_has_no_escape_codes() {
     let server = Server::start();
     let file = server.dir.path().join("s.db").to_string_lossy().into_owned();
     let (code, out, problem) = server.ctl(&["snapshot", "save", &file]);

@@ -124,7 +124,7 @@ fn fish_completes() {
 
 /// There is no PowerShell here: what can be seen is that its script is whole, and does what etcd's does.
 #[test]
-fn the_script_for_powershell_is_whole() {
+fn powershell_script_is_well_formed() {
     let script = script("powershell");
     for part in [
         "Register-ArgumentCompleter -Native -CommandName etcdctl -ScriptBlock {",

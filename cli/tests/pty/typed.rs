@@ -10,7 +10,7 @@ use super::{deadline::in_time, server::Server, terminal::Terminal};
 use rustix::fs::{CWD, Mode, mkfifoat};
 
 #[test]
-fn a_transaction_is_typed_in() {
+fn interactive_txn_works() {
     let server = Server::start();
     server.ctl(&["put", "user1", "bad"]);
     let mut terminal = Terminal::open(&server, &["txn", "--interactive"]);
@@ -29,7 +29,7 @@ fn a_transaction_is_typed_in() {
 }
 
 #[test]
-fn watches_are_typed_in() {
+fn interactive_watch_works() {
     let server = Server::start();
     let mut terminal = Terminal::open(&server, &["watch", "-i"]);
     terminal.type_line("watch foo --rev=2");
@@ -45,7 +45,7 @@ fn watches_are_typed_in() {
 }
 
 #[test]
-fn a_snapshot_ends_with_a_clean_line() {
+fn snapshot_save_prints_confirmation() {
     let server = Server::start();
     let mut terminal = Terminal::open(&server, &["snapshot", "save", "s.db"]);
     terminal.expect("Snapshot saved at s.db\r\n");
@@ -71,7 +71,7 @@ fn a_snapshot_goes_into_a_pipe() {
 }
 
 #[test]
-fn a_mirror_follows_from_a_revision_on() {
+fn mirror_starts_at_given_revision() {
     let server = Server::start();
     for value in ["1", "2", "3"] {
         server.ctl(&["put", "a", value]);

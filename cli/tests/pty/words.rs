@@ -16,7 +16,7 @@ fn etcdctl(endpoint: &str, args: &[&OsStr]) -> Output {
 }
 
 #[test]
-fn addresses_are_written_in_many_ways() {
+fn accepts_unusual_endpoint_forms() {
     let server = Server::start();
     let (host, port) = server.endpoint().rsplit_once(':').expect("an address with a port");
     for endpoint in
@@ -29,7 +29,7 @@ fn addresses_are_written_in_many_ways() {
 
 /// Names are UTF-8 in etcd's messages. Invalid bytes must not be converted into a different, valid name.
 #[test]
-fn a_name_that_is_no_text_is_refused() {
+fn non_utf8_name_is_refused() {
     let server = Server::start();
     let name = OsStr::from_bytes(b"a\xff");
     let [user, role, add, no_password] = ["user", "role", "add", "--no-password"].map(OsStr::new);

@@ -12,7 +12,7 @@ fn text(max: usize) -> impl Strategy<Value = Vec<u8>> {
 proptest! {
     /// A range inside is the range outside: of the keys with the prefix exactly the same, of all others none.
     #[test]
-    fn a_range_sees_what_it_would_see_alone(
+    fn range_covers_only_its_namespaced_keys(
         prefix in text(4), key in text(4), end in text(4), probe in text(7),
     ) {
         prop_assume!(!(key.is_empty() && end.is_empty()));
@@ -28,7 +28,7 @@ proptest! {
 
     /// Adding and stripping the prefix round-trips.
     #[test]
-    fn a_key_comes_back(prefix in text(4), key in text(4)) {
+    fn key_prefix_round_trips(prefix in text(4), key in text(4)) {
         let namespace = Prefix::new(prefix.into());
         let mut back = namespace.key(&key);
         namespace.strip(&mut back);
@@ -37,7 +37,7 @@ proptest! {
 }
 
 #[test]
-fn an_empty_key_is_not_the_prefix() {
+fn empty_key_is_refused() {
     let namespace = Prefix::new("p".into());
     let refused = Err(Error::of_kind(ErrorKind::EmptyKey));
     assert_eq!(namespace.put_request(PutRequest::default()), refused);
@@ -51,7 +51,7 @@ fn an_empty_key_is_not_the_prefix() {
 }
 
 #[test]
-fn keys_of_others_are_not_shown() {
+fn keys_outside_namespace_are_hidden() {
     let namespace = Prefix::new("p/".into());
     let mut keys = vec!["p/a".into(), "q/a".into(), "p".into(), "p/".into()];
     namespace.keys(&mut keys);

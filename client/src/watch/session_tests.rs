@@ -46,7 +46,7 @@ fn delivered(actions: &[Action], wanted: u64) -> Vec<i64> {
 }
 
 #[test]
-fn watches_are_asked_for_one_after_the_other() {
+fn watches_are_created_one_at_a_time() {
     let mut session = Session::default();
     assert_eq!(asked_from(&session.create(0, WatchCreateRequest::default())), Some(0));
     assert_eq!(session.create(1, WatchCreateRequest { start_revision: 7, ..Default::default() }), None);
@@ -97,7 +97,7 @@ fn fragments_are_put_together() {
 }
 
 #[test]
-fn progress_of_all_reaches_all_and_moves_their_start() {
+fn broadcast_progress_advances_all_watches() {
     let mut session = Session::default();
     for key in 0..2 {
         session.create(key, WatchCreateRequest::default());
@@ -110,7 +110,7 @@ fn progress_of_all_reaches_all_and_moves_their_start() {
 }
 
 #[test]
-fn progress_is_asked_for_behind_the_watches_before_it() {
+fn progress_request_waits_for_pending_creates() {
     let mut session = Session::default();
     session.create(0, WatchCreateRequest::default());
     assert_eq!(session.progress(), None);
@@ -126,7 +126,7 @@ fn progress_is_asked_for_behind_the_watches_before_it() {
 }
 
 #[test]
-fn a_watch_dropped_while_it_is_created_is_cancelled_then() {
+fn watch_dropped_during_creation_is_cancelled_once_created() {
     let mut session = Session::default();
     session.create(0, WatchCreateRequest::default());
     assert_eq!(session.cancel(0), None);
@@ -135,7 +135,7 @@ fn a_watch_dropped_while_it_is_created_is_cancelled_then() {
 
 /// A server reads its revision after creating the watch, so the event of that revision may be the watch's first.
 #[test]
-fn a_watch_from_now_on_is_resumed_at_the_revision_of_its_confirmation() {
+fn watch_without_start_revision_resumes_at_created_revision() {
     let mut session = Session::default();
     session.create(0, WatchCreateRequest::default());
     session.received(created(4, 10));
@@ -143,7 +143,7 @@ fn a_watch_from_now_on_is_resumed_at_the_revision_of_its_confirmation() {
 }
 
 #[test]
-fn a_paused_watch_goes_on_where_it_was() {
+fn paused_watch_resumes_at_next_revision() {
     let mut session = Session::default();
     session.create(0, WatchCreateRequest::default());
     session.received(created(4, 10));

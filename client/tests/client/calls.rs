@@ -11,7 +11,7 @@ async fn client(endpoints: &[&str]) -> Client {
 }
 
 #[tokio::test]
-async fn a_read_is_repeated_and_a_write_is_not() {
+async fn reads_are_retried_and_writes_are_not() {
     let fake = Fake::default();
     let server = fake.start();
     let client = client(&[&server.endpoint]).await;
@@ -40,7 +40,7 @@ async fn comparisons_alone_carry_a_linearizable_range_that_the_caller_does_not_s
 }
 
 #[tokio::test]
-async fn other_errors_are_final_and_etcds_own_are_known() {
+async fn compacted_error_is_recognized_and_not_retried() {
     let fake = Fake::default();
     let server = fake.start();
     let client = client(&[&server.endpoint]).await;
@@ -53,7 +53,7 @@ async fn other_errors_are_final_and_etcds_own_are_known() {
 }
 
 #[tokio::test]
-async fn members_that_are_down_are_passed_over() {
+async fn unreachable_members_are_skipped() {
     let fake = Fake::default();
     let (server, other) = (fake.start(), fake.start());
     let (down, down_too) = (closed_port().await, closed_port().await);
@@ -79,7 +79,7 @@ async fn reads_go_on_when_a_member_stops() {
 }
 
 #[tokio::test]
-async fn a_connection_counts_once_its_server_has_spoken() {
+async fn endpoints_that_fail_the_handshake_are_skipped() {
     let fake = Fake::default();
     let server = fake.start();
     // Those who hang up on the first word, and those who answer it with something else.
@@ -139,7 +139,7 @@ async fn a_token_is_fetched_carried_and_renewed() {
 }
 
 #[tokio::test]
-async fn pieces_of_a_range_are_put_together() {
+async fn range_stream_chunks_are_merged() {
     let fake = Fake::default();
     let server = fake.start();
     let client = client(&[&server.endpoint]).await;
@@ -151,7 +151,7 @@ async fn pieces_of_a_range_are_put_together() {
 }
 
 #[tokio::test]
-async fn a_watch_goes_on_where_its_stream_broke() {
+async fn watch_resumes_after_stream_break() {
     let fake = Fake::default();
     fake.script().events_per_stream = 3;
     let (server, other) = (fake.start(), fake.start());
@@ -167,7 +167,7 @@ async fn a_watch_goes_on_where_its_stream_broke() {
 }
 
 #[tokio::test]
-async fn a_watch_moves_on_when_its_member_is_gone() {
+async fn watch_fails_over_when_member_stops() {
     let fakes = [Fake::default(), Fake::default()];
     for fake in &fakes {
         let mut script = fake.script();

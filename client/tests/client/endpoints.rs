@@ -18,7 +18,7 @@ fn member(name: &str, is_learner: bool, url: &str) -> Member {
 }
 
 #[tokio::test]
-async fn calls_go_where_the_members_are() {
+async fn sync_sets_endpoints_to_started_voters() {
     let (old, new) = (Fake::default(), Fake::default());
     let (server, next) = (old.start(), new.start());
     let client = Client::connect(Config::new([&server.endpoint])).await.expect("nothing is connected to yet");
@@ -44,7 +44,7 @@ async fn calls_go_where_the_members_are() {
 }
 
 #[tokio::test]
-async fn a_call_that_waits_finds_a_member_that_comes() {
+async fn pending_call_uses_newly_set_endpoint() {
     let fake = Fake::default();
     let server = fake.start();
     let client =
@@ -57,7 +57,7 @@ async fn a_call_that_waits_finds_a_member_that_comes() {
 }
 
 #[tokio::test]
-async fn members_are_followed_by_themselves() {
+async fn auto_sync_updates_endpoints() {
     let (old, new) = (Fake::default(), Fake::default());
     let (server, next) = (old.start(), new.start());
     old.script().members.push(member("new", false, &next.endpoint));
@@ -75,7 +75,7 @@ async fn members_are_followed_by_themselves() {
 
 /// Streams end where they are: a watch stays until its member goes, and comes back on one that is still named.
 #[tokio::test]
-async fn a_watch_moves_when_its_member_goes() {
+async fn watch_fails_over_to_new_endpoint() {
     let (old, new) = (Fake::default(), Fake::default());
     for fake in [&old, &new] {
         (fake.script().events_per_stream, fake.script().hold_streams) = (2, true);

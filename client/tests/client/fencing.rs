@@ -30,7 +30,7 @@ async fn stored(client: &Client) -> String {
 }
 
 #[tokio::test]
-async fn a_fence_stops_a_paused_holder_and_nothing_else_does() {
+async fn only_fencing_stops_a_paused_lock_holder() {
     let members = Members::start(1).await;
     let endpoint = members.endpoints().remove(0);
     // What the slow one sends and hears goes through here, its renewals above all.
@@ -71,7 +71,7 @@ async fn a_fence_stops_a_paused_holder_and_nothing_else_does() {
 }
 
 #[tokio::test]
-async fn the_example_does_what_it_says() {
+async fn fencing_example_runs() {
     let members = Members::start(1).await;
     example::run(client(members.endpoints().remove(0)).await).await.expect("every fence holds");
 }

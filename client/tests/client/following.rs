@@ -38,7 +38,7 @@ async fn pages_show_one_revision_and_updates_begin_right_after_it() {
 
 #[cfg(feature = "naming")]
 #[tokio::test]
-async fn instances_are_followed_as_they_come_and_go() {
+async fn registry_tracks_added_and_removed_instances() {
     use oxetcd_client::naming::{Instance, Registry};
     let members = Members::start(1).await;
     let client = client(members.endpoints()).await;

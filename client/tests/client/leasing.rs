@@ -44,7 +44,7 @@ async fn markers(client: &Client, prefix: &'static str) -> i64 {
 }
 
 #[tokio::test]
-async fn every_kind_of_write_takes_a_key_from_its_owner() {
+async fn every_kind_of_write_invalidates_the_owner_cache() {
     let members = Members::start(1).await;
     let (owner, writer) = (leasing(&members, LONG_TTL_S).await, leasing(&members, LONG_TTL_S).await);
     let keys = ["put", "own", "deleted/1", "deleted/2", "nested", "untouched"];
@@ -102,7 +102,7 @@ async fn reads_that_race_with_a_write_or_are_dropped_leave_nothing_stale() {
 }
 
 #[tokio::test]
-async fn the_owners_write_of_one_key_takes_one_revision_and_keeps_the_key() {
+async fn owner_write_takes_one_revision_and_keeps_ownership() {
     let members = Members::start(1).await;
     let (owner, direct) = (leasing(&members, LONG_TTL_S).await, client(members.endpoints()).await);
     let at_member = async || direct.range(RangeRequest::key("k")).await.expect("a read");

@@ -28,7 +28,7 @@ async fn keys(namespace: &Namespace, request: RangeRequest) -> Vec<Bytes> {
 }
 
 #[tokio::test]
-async fn a_namespace_is_a_store_of_its_own() {
+async fn namespaces_isolate_keys() {
     let members = Members::start(1).await;
     let whole = Client::connect(Config::new(members.endpoints())).await.expect("nothing is connected to yet");
     let (ours, theirs) = (whole.namespace("a/"), whole.namespace("b/"));
@@ -93,7 +93,7 @@ async fn operations(ours: &Namespace) {
 }
 
 #[tokio::test]
-async fn locks_of_two_namespaces_never_meet() {
+async fn locks_are_isolated_by_namespace() {
     let members = Members::start(1).await;
     let whole = Client::connect(Config::new(members.endpoints())).await.expect("nothing is connected to yet");
     let session = |name: &str| Session::new(whole.namespace(name), 60);

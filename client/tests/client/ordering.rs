@@ -27,7 +27,7 @@ async fn another_member_is_asked_when_one_lags() {
 }
 
 #[tokio::test]
-async fn what_was_written_is_seen() {
+async fn reads_see_earlier_writes() {
     let fake = Fake::default();
     let server = fake.start();
     let client = ordered(&[&server.endpoint]).await;
@@ -41,7 +41,7 @@ async fn what_was_written_is_seen() {
 }
 
 #[tokio::test]
-async fn a_write_is_never_repeated_for_its_revision() {
+async fn write_with_stale_revision_is_not_retried() {
     let fake = Fake::default();
     let server = fake.start();
     let client = ordered(&[&server.endpoint]).await;
@@ -56,7 +56,7 @@ async fn a_write_is_never_repeated_for_its_revision() {
 }
 
 #[tokio::test]
-async fn it_gives_up_when_all_lag() {
+async fn read_fails_when_all_members_lag() {
     let fake = Fake::default();
     let (server, other) = (fake.start(), fake.start());
     let client = ordered(&[&server.endpoint, &other.endpoint]).await;

@@ -55,7 +55,7 @@ async fn calls_that_are_refused_together_log_in_once() {
 }
 
 #[tokio::test]
-async fn a_login_goes_to_another_member_or_ends() {
+async fn login_fails_over_with_bounded_retries() {
     let (bad, good) = (Fake::default(), Fake::default());
     let (bad_server, good_server) = (bad.start(), good.start());
     let refuse = || vec![Status::unavailable("etcdserver: no leader"); 400];
@@ -71,7 +71,7 @@ async fn a_login_goes_to_another_member_or_ends() {
 }
 
 #[tokio::test]
-async fn a_learner_is_passed_over_or_its_refusal_is_the_answer() {
+async fn learner_refusal_is_returned_only_if_no_voter_is_up() {
     let (learner, voter) = (Fake::default(), Fake::default());
     let (learner_server, voter_server) = (learner.start(), voter.start());
     learner.script().errors.extend(vec![Status::failed_precondition(FOR_VOTERS); 400]);
@@ -89,7 +89,7 @@ async fn a_learner_is_passed_over_or_its_refusal_is_the_answer() {
 }
 
 #[tokio::test]
-async fn an_unavailable_member_is_not_stormed() {
+async fn retries_on_unavailable_are_bounded() {
     let fake = Fake::default();
     let server = fake.start();
     fake.script().errors.extend(vec![Status::unavailable("etcdserver: no leader"); 400]);
@@ -156,7 +156,7 @@ async fn an_endpoint_that_was_never_reached_is_named_with_the_reason() {
 }
 
 #[tokio::test]
-async fn a_watch_that_a_proxy_refuses_for_want_of_a_member_is_asked_for_again() {
+async fn watch_creation_is_retried_when_proxy_returns_unavailable() {
     let fake = Fake::default();
     let denied = Status::permission_denied("etcdserver: permission denied");
     fake.script().errors.extend([Status::unavailable("error reading from server: EOF"), denied]);

@@ -24,7 +24,7 @@ fn revisions(update: WatchUpdate) -> Vec<i64> {
 }
 
 #[tokio::test]
-async fn a_watch_is_asked_for_again_with_a_new_token() {
+async fn watch_is_recreated_with_a_new_token() {
     let fake = Fake::default();
     {
         let mut script = fake.script();

@@ -176,7 +176,7 @@ proptest! {
 
 /// What the property asks for at random, once for certain.
 #[tokio::test]
-async fn a_watch_that_comes_back_too_late_says_so() {
+async fn watch_resumed_after_compaction_reports_it() {
     let history = History::default();
     let server = history.serve();
     let proxy = Proxy::start(Some(&server.endpoint)).await;

@@ -71,7 +71,7 @@ proptest! {
 }
 
 #[test]
-fn an_occasional_client_passes_busy_ones_whose_costs_are_known_only_afterwards() {
+fn light_client_overtakes_busy_clients_charged_after_service() {
     let mut queue = FairQueue::default();
     (0..40).for_each(|client| push(&mut queue, client, 0, client));
     let mut waits = Vec::new();
@@ -90,7 +90,7 @@ fn an_occasional_client_passes_busy_ones_whose_costs_are_known_only_afterwards()
 }
 
 #[test]
-fn a_cancelled_waiter_frees_its_place_and_its_grant() {
+fn cancelled_waiter_releases_queue_slot_and_permits() {
     let (pool, client) = (Pool::new(2), ClientId::of(0));
     let held = pool.try_acquire(client, 2).unwrap();
     let mut waiters: Vec<_> = (0..3).map(|_| pool.acquire(client, 2).boxed()).collect();
@@ -102,7 +102,7 @@ fn a_cancelled_waiter_frees_its_place_and_its_grant() {
 }
 
 #[test]
-fn a_long_read_lets_another_client_go_first_and_then_goes_on() {
+fn long_read_yields_to_another_client_and_resumes() {
     let threads = Threads::new(1, 1);
     let mut long = threads.turn(ClientId::of("long")).now_or_never().unwrap();
     let (mut own, mut short) =
@@ -146,14 +146,14 @@ fn is_closed(account: &Account) -> bool {
 }
 
 #[test]
-fn a_call_that_is_alone_gets_through_whatever_its_size() {
+fn lone_call_is_admitted_at_any_size() {
     let (memory, [account]) = accounts(MIB);
     assert!(account.try_reserve(100 * MIB).is_some());
     assert_eq!(memory.used_bytes(), 0);
 }
 
 #[test]
-fn connections_take_turns_and_small_calls_wait_only_for_their_own_kind() {
+fn connections_share_memory_fairly_and_small_calls_bypass_large() {
     let (memory, [greedy, polite]) = accounts(4 * MIB);
     let mut held: Vec<_> = (0..4).map(|_| greedy.charge(MIB)).collect();
     let mut flood: Vec<_> = (0..100).map(|_| waiting(&greedy, MIB, 0)).collect();
@@ -174,7 +174,7 @@ fn connections_take_turns_and_small_calls_wait_only_for_their_own_kind() {
 }
 
 #[test]
-fn medium_calls_pass_a_crowd_of_large_ones_within_a_bound() {
+fn medium_calls_bypass_queued_large_ones_up_to_a_limit() {
     let (memory, [crowd, light]) = accounts(32 * MIB);
     let _stuck = unread(&crowd, 32 * MIB);
     let _crowd: Vec<_> = (0..100).map(|_| waiting(&crowd, MIB, 0)).collect();
@@ -237,7 +237,7 @@ fn unread_response(connection: &Account, bytes: usize) -> Reservation {
 }
 
 #[test]
-fn an_overtaken_response_is_reset_and_its_connection_closed_only_if_that_frees_nothing() {
+fn stalled_response_is_reset_before_its_busy_connection_is_closed() {
     let (memory, [busy, waiter]) = accounts(16 * MIB);
     let stuck = unread_response(&busy, 16 * MIB);
     let _waiting = waiting(&waiter, 8 * MIB, 0);
@@ -268,7 +268,7 @@ fn calls_that_wait_for_their_turn_on_a_slow_link_are_not_stalled() {
 }
 
 #[test]
-fn a_silent_connection_keeps_its_other_calls_unless_its_client_prefers_a_close() {
+fn stalled_call_is_reset_unless_client_prefers_connection_close() {
     for prefers_close in [false, true] {
         let (memory, [silent, waiter]) = accounts(16 * MIB);
         let _idle = silent.for_call();
@@ -283,7 +283,7 @@ fn a_silent_connection_keeps_its_other_calls_unless_its_client_prefers_a_close()
 }
 
 #[test]
-fn stalled_watchers_delay_no_call_and_end_only_for_events_that_they_do_not_share() {
+fn stalled_watchers_block_no_call_and_close_only_over_unshared_events() {
     let (memory, [caller, first, second]) = accounts(16 * MIB);
     let _held = [&first, &second].map(|watcher| {
         watcher.mark_as_watch();

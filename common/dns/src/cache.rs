@@ -156,7 +156,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_last_good_answer_serves_until_the_resolver_has_a_verdict() {
+    async fn stale_answer_is_served_during_temporary_failures() {
         assert_eq!(settle("stale", Ok(1)).await, Some(1));
         let (mut query, resolver) = held("stale");
         assert_eq!(query.answer().await.ok(), Some(1));

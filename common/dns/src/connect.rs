@@ -129,14 +129,14 @@ mod tests {
     }
 
     #[test]
-    fn families_take_turns() {
+    fn ipv6_and_ipv4_are_interleaved() {
         let found = addresses(&["[::1]:1", "[::2]:1", "[::3]:1", "10.0.0.1:1"]);
         assert_eq!(interleave(found), addresses(&["[::1]:1", "10.0.0.1:1", "[::2]:1", "[::3]:1"]));
         assert_eq!(interleave(Vec::new()), []);
     }
 
     #[tokio::test]
-    async fn no_host_is_this_machine() {
+    async fn empty_host_means_localhost() {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a free port");
         let port = listener.local_addr().expect("bound").port();
         connect(&format!(":{port}")).await.expect("somebody listens");
@@ -145,7 +145,7 @@ mod tests {
 
     /// One address is dead and one refuses: the third answers.
     #[tokio::test]
-    async fn the_first_that_answers_counts() {
+    async fn first_successful_connection_wins() {
         let connect = |address: SocketAddr| async move {
             match address.port() {
                 1 => std::future::pending().await,

@@ -76,7 +76,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_hosts_file_knows_absolute_names() {
+    fn absolute_names_resolve_from_hosts_file() {
         let hosts = "10.0.0.1 a A.example.org # b.example.org\n#10.0.0.2 a\n::2\ta.example.org.\nnone a\n";
         let found = |name| in_hosts_file(hosts, name).iter().map(IpAddr::to_string).collect::<Vec<_>>();
         assert_eq!(found("a.example.org."), ["10.0.0.1", "::2"]);

@@ -237,7 +237,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_unknown_option_changes_nobody() {
+    async fn unknown_options_are_ignored() {
         for options in
             ["", "options edns0 trust-ad\n", "options no-aaaa use-vc frobnicate:7\nsortlist 1.2.3.4\n"]
         {

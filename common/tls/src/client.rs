@@ -137,7 +137,7 @@ mod tests {
     use super::host;
 
     #[test]
-    fn hosts_are_found() {
+    fn host_is_split_from_port() {
         for (server, expected) in [
             ("a:1", "a"),
             ("a", "a"),

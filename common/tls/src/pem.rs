@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn no_block_is_left_out() {
+    fn malformed_block_is_an_error() {
         let cases = [
             (format!("{ONE}-----BEGIN B-----\nAQID\n"), "block 2 (B) is truncated: missing -----END B-----"),
             (format!("-----BEGIN B-----\nAQID\n{ONE}"), "block 1 (B) is truncated: missing -----END B-----"),
@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn encrypted_blocks_are_known() {
+    fn encrypted_blocks_are_detected() {
         let old = "-----BEGIN RSA PRIVATE KEY-----\nProc-Type: 4,ENCRYPTED\nDEK-Info: AES,00\n\nAQID\n-----END RSA PRIVATE KEY-----";
         for text in [old.to_owned(), old.replace('\n', "\r\n"), ONE.replace(" A-", " ENCRYPTED PRIVATE KEY-")]
         {
@@ -140,7 +140,7 @@ mod tests {
 
     proptest::proptest! {
         #[test]
-        fn no_file_is_a_panic(text in "(-----BEGIN |-----END |-----|A|\n|:|AQID| ){0,20}") {
+        fn arbitrary_pem_never_panics(text in "(-----BEGIN |-----END |-----|A|\n|:|AQID| ){0,20}") {
             let _ = blocks(text.as_bytes());
         }
     }

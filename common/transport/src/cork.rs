@@ -182,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn frames_leave_together_and_in_order_whatever_the_socket_takes() {
+    fn frames_are_batched_in_order_despite_partial_writes() {
         let data: Vec<u8> = (0..1_000_000u32).map(|at| (at % 251) as u8).collect();
         for frame_bytes in [300, 16_393, 100_000] {
             assert!(send(&data, frame_bytes, usize::MAX, false) <= data.len().div_ceil(CORK_BYTES));

@@ -230,7 +230,7 @@ fn config() -> ProptestConfig {
 
 /// One handle gives up, another one of the same lease takes the lock, and the first gives up once more.
 #[test]
-fn what_another_call_has_claimed_since_is_left_alone() {
+fn cancelled_call_keeps_key_claimed_by_another_call() {
     for (first, second, order) in (1..8).flat_map(|first| {
         (1..8).flat_map(move |second| (0..12usize).map(move |order| (first, second, order)))
     }) {
@@ -250,14 +250,14 @@ proptest! {
     #![proptest_config(config())]
 
     #[test]
-    fn a_session_goes_on_after_dropped_calls(
+    fn session_survives_dropped_calls(
         calls in prop::collection::vec(calls(), 1..4), choices in choices()
     ) {
         try_out(false, calls, &choices, &[])?;
     }
 
     #[test]
-    fn answers_are_lost_too(
+    fn session_survives_lost_responses(
         calls in prop::collection::vec(calls(), 1..4), choices in choices(), fates in fates()
     ) {
         try_out(false, calls, &choices, &fates)?;
@@ -265,7 +265,7 @@ proptest! {
 
     /// As the lock service sees it: calls of one lease that know nothing of each other, perhaps at different members.
     #[test]
-    fn calls_of_one_lease_need_not_know_each_other(
+    fn independent_calls_can_share_a_lease(
         calls in prop::collection::vec(calls(), 1..4), choices in choices(), fates in fates()
     ) {
         try_out(true, calls, &choices, &fates)?;

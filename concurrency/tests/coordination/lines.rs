@@ -72,7 +72,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(200))]
 
     #[test]
-    fn never_two_holders(steps in steps(), elects in prop::collection::vec(any::<bool>(), 5)) {
+    fn at_most_one_holder(steps in steps(), elects in prop::collection::vec(any::<bool>(), 5)) {
         let mut scheduler = Scheduler::default();
         let memory = Memory::new(&scheduler.left);
         let holders = Shared::default();
@@ -137,7 +137,7 @@ fn run(memory: &Memory, scheduler: &mut Scheduler, task: impl Future<Output = ()
 }
 
 #[test]
-fn trying_does_not_wait_and_leaves_nothing() {
+fn failed_try_lock_leaves_no_key() {
     let mut scheduler = Scheduler::default();
     let memory = Memory::new(&scheduler.left);
     let (ours, theirs) = (memory.lease(), memory.lease());
@@ -157,7 +157,7 @@ fn trying_does_not_wait_and_leaves_nothing() {
 }
 
 #[test]
-fn a_lock_is_not_held_by_an_ended_lease() {
+fn lease_expiry_releases_lock() {
     let mut scheduler = Scheduler::default();
     let memory = Memory::new(&scheduler.left);
     let lease = memory.lease();
@@ -183,7 +183,7 @@ fn a_lock_is_not_held_by_an_ended_lease() {
 }
 
 #[test]
-fn a_lease_that_may_have_run_out_gets_no_lock() {
+fn possibly_expired_lease_cannot_lock() {
     let mut scheduler = Scheduler::default();
     let memory = Memory::new(&scheduler.left);
     let lease = memory.lease();
@@ -202,7 +202,7 @@ fn a_lease_that_may_have_run_out_gets_no_lock() {
 }
 
 #[test]
-fn leaders_are_observed_resumed_and_resign() {
+fn election_observe_resume_and_resign_work() {
     let mut scheduler = Scheduler::default();
     let memory = Memory::new(&scheduler.left);
     let (ours, theirs) = (memory.lease(), memory.lease());

@@ -115,7 +115,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(200))]
 
     #[test]
-    fn each_level_keeps_its_promise(
+    fn isolation_level_guarantees_hold(
         programs in prop::collection::vec((0usize..4, prop::collection::vec(op(), 1..6)), 2..7),
         choices in prop::collection::vec(0usize..1000, 0..300),
     ) {
@@ -209,7 +209,7 @@ fn disturbed(
 }
 
 #[test]
-fn the_levels_differ_in_what_they_let_pass() {
+fn conflict_retries_depend_on_isolation_level() {
     let runs = |first, written, by| LEVELS.map(|level| disturbed(level, first, None, written, by).0);
     // What was read has changed: only the lowest level writes over it.
     assert_eq!(runs("a", "a", &["a"]), [2, 2, 2, 1]);
@@ -220,7 +220,7 @@ fn the_levels_differ_in_what_they_let_pass() {
 }
 
 #[test]
-fn the_upper_levels_read_of_one_moment() {
+fn serializable_levels_read_one_revision() {
     let value = |text: &'static str| Some(Bytes::from_static(text.as_bytes()));
     let seen = LEVELS.map(|level| disturbed(level, "a", Some("b"), "d", &["a", "b"]).1);
     let (old, torn) = (vec![value("0"), value("0")], vec![value("0"), value("1")]);

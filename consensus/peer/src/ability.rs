@@ -50,7 +50,7 @@ mod tests {
     use http::HeaderValue;
 
     #[test]
-    fn the_last_word_counts() {
+    fn latest_headers_decide_v2_support() {
         let ability = Ability::default();
         let mut headers = HeaderMap::new();
         ability.learn(&headers);

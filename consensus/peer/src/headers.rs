@@ -94,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn versions_and_cluster_must_fit() {
+    fn version_and_cluster_id_are_checked() {
         let verdict = |server, oldest, cluster| check(&headers(server, oldest, cluster), (3, 7), 0xabc);
         assert_eq!(verdict("3.7.1", "3.0.0", "abc"), Ok(()));
         assert_eq!(verdict("3.5.1", "3.0.0", "abc"), Ok(()));

@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn all_that_waits_is_taken_at_once() {
+    fn take_drains_queued_messages() {
         let outbox = Outbox::new(Duration::from_secs(5));
         assert!(matches!(outbox.push(Message::default(), || true), Pushed::NoLink(_)));
         let link = outbox.attach();
@@ -208,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn a_link_on_which_nothing_moves_is_dead() {
+    fn stalled_link_is_closed() {
         let outbox = Outbox::new(Duration::ZERO);
         let link = outbox.attach();
         let push = || outbox.push(Message::default(), || false);
@@ -218,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn a_link_to_a_peer_that_lives_gets_more_time() {
+    fn live_peer_gets_longer_stall_timeout() {
         let outbox = Outbox::new(Duration::from_secs(2));
         let since = Instant::now().checked_sub(Duration::from_secs(3)).unwrap();
         assert!(outbox.is_stalled(since, || false));
@@ -226,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_link_takes_over_what_waits() {
+    fn new_link_inherits_queued_messages() {
         let outbox = Outbox::new(Duration::from_secs(5));
         let old = outbox.attach();
         assert!(matches!(outbox.push(Message::default(), || true), Pushed::Queued(_)));
@@ -240,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn the_queue_has_an_end() {
+    fn queue_is_bounded() {
         let outbox = Outbox::new(Duration::from_secs(5));
         let link = outbox.attach();
         for _ in 0..CAPACITY {

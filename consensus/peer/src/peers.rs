@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_last_confirmation_to_each_goes_out() {
+    fn superseded_append_acks_are_dropped() {
         use MessageType::{MsgAppResp, MsgHeartbeatResp};
         let messages = [
             message(MsgAppResp, 1, 7, false),

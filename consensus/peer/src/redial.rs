@@ -100,7 +100,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn whoever_does_not_answer_is_dialed_in_turns() {
+    fn redials_are_rate_limited_after_failure() {
         let (mut state, begin) = (State::default(), Instant::now());
         assert!((0..9).all(|_| state.turn(begin).is_ok()));
         state.failed(begin);
@@ -111,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_shows_up_is_dialed_at_once_but_not_again_and_again() {
+    fn inbound_contact_triggers_rate_limited_early_redial() {
         let (mut state, begin) = (State::default(), Instant::now());
         assert!(!state.showed_up(begin), "nobody waits");
         state.failed(begin);

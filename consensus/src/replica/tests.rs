@@ -146,7 +146,7 @@ fn only_a_member_without_learners_reads_locally() {
 }
 
 #[test]
-fn a_proposal_that_was_given_up_during_a_stall_stays_out_of_the_log() {
+fn proposal_abandoned_during_a_stall_is_not_appended() {
     let (mut replica, _) = start(&[1], &[]);
     let work = round(&mut replica, 1000, [propose(0, "given up", None), propose(8, "retried", None)]);
     assert!(

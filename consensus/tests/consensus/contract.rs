@@ -13,7 +13,7 @@ fn passes(spoil: fn(&mut RestoredLog)) -> bool {
 }
 
 #[test]
-fn logs_that_spoil_unusual_data_are_found() {
+fn suite_catches_logs_that_corrupt_edge_cases() {
     assert!(passes(|_| {}));
     assert!(!passes(|log| log.hard_state.vote = Some(log.hard_state.vote() as f64 as u64)));
     assert!(!passes(|log| log.snapshot_index &= 0xffff_ffff));

@@ -75,7 +75,7 @@ fn a_crash_at_any_disk_operation_loses_and_repeats_nothing() {
 }
 
 #[test]
-fn a_state_that_survived_is_replaced() {
+fn reopening_replaces_the_initial_state() {
     let disk = MemDisk::new();
     write(&mut open(&disk, config(1, 1)).unwrap(), 7).unwrap();
     let member = Member::open_on(Arc::new(disk), "/var/data", config(1, 1), Journal(vec![7])).unwrap();

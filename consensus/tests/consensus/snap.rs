@@ -34,7 +34,7 @@ fn path(name: &str) -> PathBuf {
 }
 
 #[test]
-fn the_newest_snapshot_that_the_log_knows_is_loaded() {
+fn loads_newest_snapshot_recorded_in_wal() {
     let (disk, store) = store();
     assert_eq!(store.load_newest(None).unwrap(), None);
     for (term, index) in [(2, 16), (2, 0x2a), (3, 50)] {
@@ -58,7 +58,7 @@ fn a_saved_snapshot_survives_a_crash() {
 }
 
 #[test]
-fn the_file_is_what_the_reference_writes() {
+fn file_format_matches_etcd() {
     let (disk, store) = store();
     let tiny = Snapshot {
         data: Some(b"{}".as_slice().into()),

@@ -59,7 +59,7 @@ impl Folder {
 }
 
 #[test]
-fn no_database_is_created_beside_another_engines_but_an_existing_one_opens() -> Outcome {
+fn files_of_another_engine_block_creation_but_not_opening() -> Outcome {
     let engines = ["bolt", "lmdb", "sled"];
     let all = tempfile::tempdir()?;
     for first in engines {
@@ -103,7 +103,7 @@ fn copies_and_stray_files_are_neither_opened_nor_removed() -> Outcome {
 }
 
 #[test]
-fn only_a_direct_predecessor_is_removed() -> Outcome {
+fn only_previous_generation_is_removed() -> Outcome {
     for folder in [Folder::new("lmdb")?, Folder::new("sled")?] {
         let [old, first] = ["old", "1"].map(|name| folder.generation(name));
         folder.open()?.defragment()?;

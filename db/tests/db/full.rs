@@ -29,7 +29,7 @@ fn fill_compact_and_write(open: impl Fn() -> Result<Db>) -> Outcome {
 }
 
 #[test]
-fn on_lmdb() -> Outcome {
+fn full_lmdb_recovers_after_compaction() -> Outcome {
     let dir = tempfile::tempdir()?;
     fill_compact_and_write(|| {
         Db::open(Lmdb::open(&dir, lmdb::Options { max_bytes: LIMIT, ..Default::default() })?)
@@ -37,7 +37,7 @@ fn on_lmdb() -> Outcome {
 }
 
 #[test]
-fn on_sled() -> Outcome {
+fn full_sled_recovers_after_compaction() -> Outcome {
     let dir = tempfile::tempdir()?;
     fill_compact_and_write(|| {
         Db::open(Sled::open(&dir, sled::Options { max_bytes: LIMIT, ..Default::default() })?)

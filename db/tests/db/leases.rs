@@ -54,7 +54,7 @@ fn aged_lease() -> Result<(Arc<Hooked>, i64), Error> {
 }
 
 #[test]
-fn a_lease_ends_across_runs_of_less_than_a_second() -> Result<(), Error> {
+fn lease_expires_across_subsecond_restarts() -> Result<(), Error> {
     let engine = Arc::new(Memory::new());
     Db::open_dyn(engine.clone())?.grant(1)?;
     // Every run counts for a millisecond at least.
@@ -63,7 +63,7 @@ fn a_lease_ends_across_runs_of_less_than_a_second() -> Result<(), Error> {
 }
 
 #[test]
-fn a_run_that_stores_no_times_gives_the_full_ttl() -> Result<(), Error> {
+fn lease_gets_full_ttl_if_remaining_time_was_not_saved() -> Result<(), Error> {
     let (engine, lease) = aged_lease()?;
     let db = Db::open_dyn(engine.clone())?;
     *engine.1.lock() = Some(Box::new(|| Err(full())));

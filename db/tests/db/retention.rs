@@ -18,7 +18,7 @@ fn the_last_revisions_are_kept() -> Outcome {
 }
 
 #[test]
-fn history_ages_across_runs() -> Outcome {
+fn age_retention_works_across_restarts() -> Outcome {
     let engine = Arc::new(Memory::new());
     let open = |retention| Db::builder().retention(retention).open_dyn(engine.clone()).unwrap();
     let revision = open(Retention::All).put("key", "")?;

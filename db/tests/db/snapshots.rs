@@ -36,7 +36,7 @@ fn a_snapshot_beside_a_writer_moves_history_and_leases_to_another_engine() -> Ou
 }
 
 #[test]
-fn users_are_kept_and_members_and_alarms_are_not() -> Outcome {
+fn restore_keeps_users_but_not_members_or_alarms() -> Outcome {
     let dir = tempfile::tempdir()?;
     let [cluster, saved] = ["cluster", "saved"].map(|name| dir.path().join(name));
     let tables =

@@ -72,7 +72,7 @@ fn clauses() {
 }
 
 #[test]
-fn failures_are_short() {
+fn contract_failure_reports_are_short() {
     for fault in ["keeps deleted keys", "mixes tables", "cuts values", "panics", "empty checkpoints"] {
         let mut test = Command::new(env::current_exe().unwrap());
         test.args(["broken::clauses", "--ignored"]).envs([(FAULT, fault), ("RUST_BACKTRACE", "0")]);

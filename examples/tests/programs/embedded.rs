@@ -57,7 +57,7 @@ async fn restart(dir: &Path, start: impl AsyncFn(Config) -> Result<Member, Error
 }
 
 #[tokio::test]
-async fn a_member_that_has_ended_holds_no_file() -> Outcome {
+async fn stopped_member_closes_its_files() -> Outcome {
     restart(tempfile::tempdir()?.path(), Member::launch).await
 }
 
@@ -85,7 +85,7 @@ async fn a_snapshot_that_is_not_read_keeps_no_file_open() -> Outcome {
 }
 
 #[tokio::test]
-async fn a_start_that_is_given_up_holds_no_file() -> Outcome {
+async fn cancelled_start_closes_its_files() -> Outcome {
     let (dir, silent) = (tempfile::tempdir()?, TcpListener::bind("127.0.0.1:0").await?);
     let mut config = config(dir.path())?;
     config.cluster.initial += &format!(",silent=http://{}", silent.local_addr()?);

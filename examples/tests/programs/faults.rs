@@ -79,7 +79,7 @@ async fn orders_are_booked_once_through_the_loss_of_leaders() -> Outcome {
 }
 
 #[tokio::test]
-async fn a_held_member_answers_late() -> Outcome {
+async fn held_member_responds_after_heal() -> Outcome {
     let cluster = TestCluster::start(3).await?;
     let held = cluster.leader().await?;
     let mut client = connect(&cluster, held).await?;

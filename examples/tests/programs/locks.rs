@@ -51,6 +51,6 @@ impl Kv for Forgetful {
 
 #[tokio::test]
 #[should_panic = "from its start revision"]
-async fn a_broken_store_is_found() {
+async fn suite_catches_broken_store() {
     contract::kv(&Forgetful(MemoryKv::new(tokio::spawn))).await;
 }

@@ -43,7 +43,7 @@ fn a_cluster_of_three_replaces_a_member() -> Outcome {
 }
 
 #[test]
-fn the_last_voter_stays() -> Outcome {
+fn last_voter_cannot_be_removed() -> Outcome {
     let mut cluster = Cluster::new(&[3])?;
     cluster.run(TICKS)?;
     change(&mut cluster, ConfChangeType::ConfChangeRemoveNode, 3)?;
@@ -62,7 +62,7 @@ fn the_journal_keeps_the_contract() {
 
 #[test]
 #[should_panic = "a restored machine goes on like the others"]
-fn a_snapshot_that_loses_state_is_found() {
+fn suite_catches_lossy_snapshot() {
     let lossy = |journal: &mut Journal| match journal.text.len() {
         ..2 => "".into(),
         _ => journal.text.clone().into(),
@@ -84,7 +84,7 @@ fn the_write_ahead_log_keeps_the_contract() -> Outcome {
 
 #[test]
 #[should_panic = "a synced append survives: the hard state"]
-fn a_log_that_forgets_its_vote_is_found() {
+fn suite_catches_lost_vote() {
     contract::log_store(MemoryLog::default(), |mut log| {
         let mut found = log.crash();
         found.hard_state.vote = None;

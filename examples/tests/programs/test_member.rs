@@ -22,7 +22,7 @@ async fn each_member_has_its_own_keys() -> Outcome {
 }
 
 #[tokio::test]
-async fn a_cluster_of_three_outlives_a_member() -> Outcome {
+async fn cluster_of_three_survives_member_stop() -> Outcome {
     // Spawned, to show that a start can move between threads.
     let mut cluster = tokio::spawn(TestCluster::start(3)).await??;
     let first = cluster.members.remove(0);

@@ -53,7 +53,7 @@ impl Subject for Buffered {
 oxetcd_lease::store_suite!(|| buffered(None));
 
 #[test]
-fn broken_stores_are_found() {
+fn suite_catches_broken_stores() {
     for (fault, most_steps) in [
         (Fault::KeepsRevoked, 2),
         (Fault::LosesCheckpoints, 10),

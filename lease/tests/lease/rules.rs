@@ -13,7 +13,7 @@ fn memory() -> Buffer {
 }
 
 #[test]
-fn an_expired_lease_comes_up_until_it_is_revoked() {
+fn expiry_is_retried_until_lease_is_revoked() {
     let buffer = memory();
     let mut book = open(&buffer, LeaseConfig { retry_ms: 3_000, ..LeaseConfig::default() });
     book.promote(0, 0);
@@ -80,7 +80,7 @@ fn a_lease_that_is_kept_alive_costs_no_checkpoint() {
 }
 
 #[test]
-fn a_promotion_spreads_what_would_pile_up() {
+fn promotion_spreads_simultaneous_expiries() {
     let buffer = memory();
     let mut book = open(&buffer, LeaseConfig { revokes_per_s: 100, ..LeaseConfig::default() });
     let step = buffer.begin();
@@ -102,7 +102,7 @@ fn a_promotion_spreads_what_would_pile_up() {
 }
 
 #[test]
-fn a_short_ttl_is_raised_when_read_back_too() {
+fn minimum_ttl_applies_on_grant_and_reload() {
     let engine = Arc::new(Memory::new());
     let buffer = Buffer::new(engine.clone());
     let mut book = open(&buffer, LeaseConfig { min_ttl_s: 1, ..LeaseConfig::default() });
@@ -113,7 +113,7 @@ fn a_short_ttl_is_raised_when_read_back_too() {
 }
 
 #[test]
-fn stored_leases_are_etcds_bytes() {
+fn lease_encoding_matches_etcd() {
     let buffer = memory();
     let mut book = open(&buffer, LeaseConfig::default());
     book.grant(&buffer.begin(), 0, 0x0102, 300).unwrap();

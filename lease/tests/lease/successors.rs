@@ -125,7 +125,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(2_000))]
 
     #[test]
-    fn a_renewal_outlives_the_primary(ops in ops()) {
+    fn renewal_survives_primary_failover(ops in ops()) {
         let mut cluster = Cluster::new();
         for op in &ops {
             cluster.run(op);
@@ -136,7 +136,7 @@ proptest! {
 
 /// etcd's lessor counts `remaining > 0` as what a renewal grants, unless it writes checkpoints itself.
 #[test]
-fn no_checkpoint_is_held_against_a_client_by_etcds_own_leader() {
+fn checkpoints_do_not_shorten_ttl_under_an_etcd_leader() {
     let buffer = Buffer::new(Arc::new(Memory::new()));
     let mut book = LeaseBook::open(&buffer, CONFIG).unwrap();
     book.promote(0, 0);

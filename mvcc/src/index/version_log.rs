@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn finds_across_segments_and_after_pruning() {
+    fn finds_revisions_across_segments_and_after_pruning() {
         let mut log = Log::new(10, put(10, 1));
         let total = 5 * SEGMENT_LEN as i64 + 7;
         for n in 1..total {

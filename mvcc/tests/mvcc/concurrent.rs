@@ -159,7 +159,7 @@ impl Drop for Done<'_> {
 }
 
 #[test]
-fn readers_see_whole_revisions_whatever_goes_on() {
+fn reads_are_consistent_under_writes_and_compaction() {
     let buffer = Arc::new(Buffer::new(Arc::new(Memory::new())));
     let (store, _) = Store::open(buffer, &mut |_, _| {}).expect("memory cannot fail");
     let done = AtomicBool::new(false);
@@ -212,7 +212,7 @@ fn a_pin_keeps_its_revision_until_it_is_dropped() {
 
 /// Writes, commits and compactions may run while a long read pauses. Its response is still of a single revision.
 #[test]
-fn a_long_answer_pauses_where_others_may_do_anything() {
+fn long_read_stays_at_one_revision_across_pauses() {
     use oxetcd_api::etcdserverpb::{RequestOp, TxnRequest, request_op::Request};
     let (store, _) = Store::open(Arc::new(Buffer::new(Arc::new(Memory::new()))), &mut |_, _| {})
         .expect("memory cannot fail");

@@ -112,7 +112,7 @@ proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn damage_is_reported_or_lived_with(damages in prop::collection::vec(damage(), 1..4)) {
+    fn corrupt_records_never_panic(damages in prop::collection::vec(damage(), 1..4)) {
         let mut ops = contents(&sample());
         for (at, damage) in &damages {
             let at = at.index(ops.len());

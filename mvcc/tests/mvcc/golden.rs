@@ -55,16 +55,16 @@ fn run_all(between: Between) {
 }
 
 #[test]
-fn answers_are_those_of_etcd() {
+fn responses_match_etcd() {
     run_all(Between::Nothing);
 }
 
 #[test]
-fn answers_do_not_depend_on_where_records_are() {
+fn responses_do_not_depend_on_commits() {
     run_all(Between::Commit);
 }
 
 #[test]
-fn answers_do_not_depend_on_restarts() {
+fn responses_do_not_depend_on_restarts() {
     run_all(Between::Reopen);
 }

@@ -114,7 +114,7 @@ fn expected(store: &Store, revision: i64) -> u32 {
 
 proptest! {
     #[test]
-    fn a_key_that_was_deleted_and_put_again_counts_as_in_etcd(
+    fn hash_of_recreated_key_matches_etcd(
         changes in prop::collection::vec((prop::bool::weighted(0.3), prop::collection::btree_set(0..5u8, 0..4)), 1..12),
         compact_at in any::<prop::sample::Index>(),
     ) {
@@ -202,7 +202,7 @@ fn a_store_that_lost_its_bump_marker_stays_comparable_and_gets_it_back() {
 }
 
 #[test]
-fn a_revision_that_deletes_the_last_key_matches_before_and_after_its_compaction() {
+fn hash_of_emptied_store_matches_across_compaction() {
     let plain = || Store::open(Arc::new(Buffer::new(Arc::new(Memory::new()))), &mut |_, _| {}).unwrap().0;
     for store in [plain(), bumped()] {
         apply(&store, &(false, [5, 6].into()));

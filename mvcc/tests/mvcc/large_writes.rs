@@ -79,7 +79,7 @@ proptest! {
     }
 
     #[test]
-    fn deferred_previous_values_are_those_at_their_place_in_the_transaction(
+    fn deferred_prev_kvs_respect_operation_order_in_txn(
         bounds in prop::array::uniform4(0..KEYS),
         holds in any::<[bool; 2]>(),
     ) {

@@ -50,12 +50,12 @@ impl Engine for Broken {
 }
 
 #[test]
-fn an_engine_that_loses_writes_is_found() {
+fn suite_catches_lost_writes() {
     assert_short(check_engine(|_| Ok(Broken(Memory::new(), |ops| ops.truncate(2)))), 4);
 }
 
 #[test]
-fn an_engine_that_cuts_keys_is_found() {
+fn suite_catches_truncated_keys() {
     // A tombstone's key is one byte longer than a put's.
     let cut = |ops: &mut Vec<Op>| {
         ops.iter_mut().filter(|op| op.table == Table::Key).for_each(|op| op.key.truncate(17))
@@ -64,7 +64,7 @@ fn an_engine_that_cuts_keys_is_found() {
 }
 
 #[test]
-fn a_volatile_engine_is_not_durable() {
+fn durable_suite_rejects_volatile_engine() {
     assert_short(check_durable_engine(|_| Ok(Memory::new())), 1);
 }
 
@@ -87,12 +87,12 @@ impl Subject for Forgetful {
 }
 
 #[test]
-fn a_store_without_history_is_found() {
+fn suite_catches_missing_history() {
     assert_short(check_subject(|| Forgetful(Model::default())), 10);
 }
 
 #[test]
-fn an_engine_that_cuts_large_values_is_found() {
+fn suite_catches_truncated_values() {
     let cut = |ops: &mut Vec<Op>| {
         ops.iter_mut().flat_map(|op| &mut op.value).for_each(|value| value.truncate(1 << 16))
     };
@@ -166,7 +166,7 @@ impl Subject for Planted {
 oxetcd_mvcc::model_suite!(|| Planted(Model::default(), BTreeMap::new(), None));
 
 #[test]
-fn stores_that_fail_on_unusual_inputs_are_found() {
+fn suite_catches_edge_case_bugs() {
     for bug in [
         Bug::TextKeys,
         Bug::TextValues,

@@ -40,7 +40,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 96, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn interrupted_walks_revive_no_key_and_end_with_the_records_of_a_scan(rounds in prop::collection::vec(
+    fn interrupted_unhashed_compaction_matches_hashed_compaction(rounds in prop::collection::vec(
         (
             prop::collection::vec((prop_oneof![0..4u8, any::<u8>()], prop::bool::weighted(0.8)), 0..150),
             prop::bool::weighted(0.8),
@@ -77,7 +77,7 @@ proptest! {
 }
 
 #[test]
-fn a_walk_does_not_read_the_records_that_it_keeps() {
+fn unhashed_compaction_does_not_read_kept_records() {
     let mut world = World::default();
     write(&mut world, &[(1, true), (2, true), (2, true), (3, true)]);
     world.store.buffer().begin().put(Table::Key, Revision::new(2, 0).to_bytes().to_vec(), vec![0xff; 9]);

@@ -261,7 +261,7 @@ fn comparisons_and_counts_pause() -> Result<()> {
 }
 
 #[test]
-fn a_deferred_range_is_read_after_the_write_whatever_follows_it() -> Result<()> {
+fn deferred_range_ignores_later_writes_and_compaction() -> Result<()> {
     let mut filled = Filled::new(1000, 10)?;
     let store = filled.store.clone();
     let put = |key: &'static str| Request::RequestPut(PutRequest::new(key, "new"));
@@ -309,7 +309,7 @@ fn a_deferred_read_that_gives_up_keeps_no_records() -> Result<()> {
 }
 
 #[test]
-fn a_record_of_another_length_is_damage() -> Result<()> {
+fn wrong_record_length_is_corruption() -> Result<()> {
     let (filled, mut batch) = (Filled::new(3, 10)?, Batch::new());
     batch.put(Table::Key, oxetcd_api::Revision::new(3, 0).to_bytes().to_vec(), vec![0; 100]);
     filled.engine.commit(&batch, Durability::Buffered)?;
@@ -371,7 +371,7 @@ fn the_caller_limits_a_part() -> Result<()> {
 
 /// The caller pauses between batches, so half-empty ones would prolong the compaction.
 #[test]
-fn a_batch_of_a_compaction_is_full_whatever_a_revision_holds() -> Result<()> {
+fn compaction_batches_are_full_at_any_revision_size() -> Result<()> {
     for records_per_revision in [1, 30, 125] {
         let mut filled = Filled::new(0, 0)?;
         let store = &filled.store;

@@ -212,14 +212,14 @@ mod tests {
     }
 
     #[test]
-    fn a_database_holds_all_and_says_so_of_itself() -> Result<(), DatadirError> {
+    fn exported_database_keeps_its_metadata() -> Result<(), DatadirError> {
         let (notes, found) = exported("3.7.0")?;
         assert_eq!(found, notes);
         Ok(())
     }
 
     #[test]
-    fn layouts_older_than_3_6_do_not_name_themselves() -> Result<(), DatadirError> {
+    fn export_before_3_6_omits_storage_version() -> Result<(), DatadirError> {
         let (notes, found) = exported("3.5.0")?;
         assert_eq!(found, Notes { storage_version: None, ..notes });
         Ok(())

@@ -205,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn the_member_that_knew_of_most_loses_least() {
+    fn most_up_to_date_member_is_recommended() {
         let members = [survivor(1, 1..=12, 2, 10), survivor(2, 1..=9, 2, 8)];
         let recovery = Recovery::assess(&members, &[0, 0]).expect("one cluster");
         assert_eq!((recovery.best, recovery.voters, recovery.is_complete), (0, 3, true));
@@ -218,21 +218,21 @@ mod tests {
     }
 
     #[test]
-    fn what_was_applied_was_committed() {
+    fn applied_entries_count_as_committed() {
         let members = [survivor(1, 1..=12, 2, 8), survivor(2, 1..=12, 2, 9)];
         let recovery = Recovery::assess(&members, &[11, 0]).expect("one cluster");
         assert_eq!((recovery.best, recovery.losses[0].kept, recovery.losses[1].lost.len()), (0, 11, 2));
     }
 
     #[test]
-    fn one_of_three_may_miss_what_the_others_had() {
+    fn assessment_from_a_minority_is_incomplete() {
         let recovery = Recovery::assess(&[survivor(3, 1..=4, 1, 4)], &[4]).expect("one cluster");
         assert!(!recovery.is_complete && recovery.losses[0].lost.is_empty());
         assert!(recovery.losses[0].in_doubt.is_empty());
     }
 
     #[test]
-    fn entries_that_only_the_data_holds_are_counted() {
+    fn lost_entries_absent_from_all_wals_are_counted() {
         let members = [survivor(1, 100..=110, 3, 110), survivor(2, 50..=60, 2, 60)];
         let recovery = Recovery::assess(&members, &[110, 60]).expect("one cluster");
         let lost = &recovery.losses[1].lost;

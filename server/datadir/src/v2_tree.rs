@@ -78,7 +78,7 @@ mod tests {
     }
 
     #[test]
-    fn a_tree_is_its_snapshot_and_what_was_committed_behind_it() {
+    fn tree_is_rebuilt_from_snapshot_and_committed_entries() {
         let dir = tempfile::tempdir().expect("a folder");
         let (wal_dir, snap_dir) = (dir.path().join("member/wal"), dir.path().join("member/snap"));
         std::fs::create_dir_all(&snap_dir).expect("a folder");

@@ -177,7 +177,7 @@ fn a_bump_raises_the_revision_even_if_no_record_has_it() {
 }
 
 #[test]
-fn damage_and_wrong_calls_are_named_and_leave_nothing() {
+fn bad_snapshot_or_options_fail_and_leave_no_data_dir() {
     let dir = tempfile::tempdir().expect("a folder");
     let path = dir.path().join("snapshot.db");
     save(&old_cluster(), &path);
@@ -212,7 +212,7 @@ fn damage_and_wrong_calls_are_named_and_leave_nothing() {
 }
 
 #[test]
-fn a_file_tells_what_is_in_it_and_stays_the_same_when_defragmented() {
+fn snapshot_status_is_unchanged_by_defrag() {
     let dir = tempfile::tempdir().expect("a folder");
     let path = dir.path().join("snapshot.db");
     save(&old_cluster(), &path);
@@ -251,7 +251,7 @@ fn a_layout_is_migrated_up_and_down() {
 
 #[test]
 #[cfg(feature = "lmdb")]
-fn a_layout_is_migrated_in_the_engine_and_in_the_database_beside_it() {
+fn schema_migration_updates_engine_and_exported_db() {
     let dir = tempfile::tempdir().expect("a folder");
     save(&old_cluster(), &dir.path().join("snapshot.db"));
     let restore = restore(dir.path(), Some("lmdb"));
@@ -322,7 +322,7 @@ fn a_database_is_rewritten_by_one_command_at_a_time() {
 }
 
 #[test]
-fn a_restore_removes_nothing_that_another_one_made() {
+fn failed_concurrent_restore_deletes_no_data() {
     for backend in backends() {
         let dir = tempfile::tempdir().expect("a folder");
         save(&old_cluster(), &dir.path().join("snapshot.db"));
@@ -363,7 +363,7 @@ fn copy_all(from: &Path, to: &Path) -> std::io::Result<()> {
 }
 
 #[test]
-fn what_a_killed_restore_leaves_says_so() {
+fn killed_restore_is_reported_as_incomplete() {
     for backend in backends() {
         let dir = tempfile::tempdir().expect("a folder");
         save(&old_cluster(), &dir.path().join("snapshot.db"));

@@ -92,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_that_came_are_the_cluster() {
+    fn earliest_registrations_form_the_cluster() {
         let members = Registered::of(&[
             kv("k1", "a=http://a:1", 9),
             kv("k2", " b=http://b:1,b=http://b:2\n", 5),
@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cluster_is_full_for_those_that_come_behind_its_size() {
+    fn cluster_is_full_for_late_registrations() {
         let members = Registered::of(&[kv("k1", "a=http://a:1", 5), kv("k2", "b=http://b:1", 9)]);
         for (key, size, full) in
             [("k1", 1, false), ("k2", 1, true), ("k2", 2, false), ("new", 2, true), ("new", 3, false)]

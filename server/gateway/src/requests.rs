@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn objects_end_where_json_says() {
+    fn body_is_split_into_json_objects() {
         assert_eq!(split("{}{\"a\":{}}").as_deref(), Ok(&["{}".to_owned(), "{\"a\":{}}".to_owned()][..]));
         let strings = r#"{"a}":"\"}\\"}"#;
         assert_eq!(split(strings).as_deref(), Ok(&[strings.to_owned()][..]));

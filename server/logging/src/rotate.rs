@@ -156,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn folders_are_made_and_files_are_their_owners() {
+    fn creates_directories_and_owner_only_files() {
         use std::os::unix::fs::PermissionsExt;
         let dir = tempfile::tempdir().expect("a temporary folder");
         let path = dir.path().join("a").join("b").join("etcd.log");
@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn only_so_many_backups_are_kept_and_nothing_else_is_removed() {
+    fn rotation_prunes_only_old_and_excess_backups() {
         let dir = tempfile::tempdir().expect("a temporary folder");
         fs::write(dir.path().join("etcd-notes.log"), "mine").expect("the folder is writable");
         let old = "etcd-2001-01-01T00-00-00.000.log";

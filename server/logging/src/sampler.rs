@@ -50,7 +50,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_flood_is_thinned_and_the_next_second_starts_anew() {
+    fn sampling_limit_resets_each_second() {
         let sampler = Sampler::new();
         let taken = |second| (0..1000).filter(|_| sampler.admits_at(7, second)).count();
         assert_eq!(taken(0), 100 + 9);
@@ -58,7 +58,7 @@ mod tests {
     }
 
     #[test]
-    fn places_are_counted_apart() {
+    fn call_sites_are_sampled_separately() {
         let sampler = Sampler::new();
         assert_eq!((0..200).filter(|_| sampler.admits_at(1, 0)).count(), 101);
         assert!(sampler.admits_at(2, 0));

@@ -100,7 +100,7 @@ mod tests {
     use std::sync::Arc;
 
     #[test]
-    fn an_alarm_stays_until_exactly_it_is_taken_back() -> Result<()> {
+    fn alarm_persists_until_matching_disarm() -> Result<()> {
         let buffer = Buffer::new(Arc::new(Memory::new()));
         let alarms = Alarms::open(&buffer)?;
         let raised = AlarmMember { member_id: 7, alarm: AlarmType::Nospace as i32 };

@@ -47,7 +47,7 @@ impl Permissions<'_> {
 #[allow(deprecated)]
 mod tests {
     #[test]
-    fn no_records_open_as_an_unused_tree() {
+    fn empty_records_open_as_unused_tree() {
         assert!(crate::V2Records::default().open().is_ok_and(|tree| !tree.is_in_use()));
     }
 }

@@ -48,7 +48,7 @@ mod tests {
     use std::sync::Arc;
 
     #[test]
-    fn it_is_kept_in_etcds_form() -> Result<()> {
+    fn downgrade_info_is_stored_in_etcd_format() -> Result<()> {
         let buffer = Buffer::new(Arc::new(Memory::new()));
         assert_eq!(Downgrade::read(&buffer)?, Downgrade::default());
         let begun = Downgrade::of(true, "3.6.0".to_owned());

@@ -196,7 +196,7 @@ mod tests {
     use std::sync::Arc;
 
     #[test]
-    fn members_survive_a_restart_in_etcds_form() -> Result<()> {
+    fn members_are_persisted_in_etcd_format() -> Result<()> {
         let buffer = Buffer::new(Arc::new(Memory::new()));
         let members = Members::open(&buffer)?;
         let member = Member { id: 0xab, peer_urls: vec!["http://a:1".into()], ..Member::default() };

@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn a_members_attributes_are_understood() {
+    fn decodes_member_attributes() {
         let request = put("/0/members/2a/attributes", r#"{"name":"n","clientURLs":["http://a:1"]}"#);
         assert_eq!(decoded(request.encode_to_vec()), Some(request.clone()));
         let urls = vec!["http://a:1".to_owned()];
@@ -144,12 +144,12 @@ mod tests {
     }
 
     #[test]
-    fn the_clusters_version_is_understood() {
+    fn decodes_cluster_version() {
         assert_eq!(change(&put("/0/version", "3.5.0")), V2Change::ClusterVersion("3.5.0".into()));
     }
 
     #[test]
-    fn the_rest_changes_nothing_here() {
+    fn other_requests_yield_no_change() {
         let delete = Request { method: Some("DELETE".into()), ..put("/0/version", "3.5.0") };
         let others = [
             delete,
@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn one_in_an_envelope_is_found() {
+    fn decodes_wrapped_v2_request() {
         let request = put("/0/version", "3.4.0");
         let inner = request.encode_to_vec();
         let mut data = vec![ID, 7, METHOD, inner.len() as u8];
@@ -173,7 +173,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn requests_of_the_usual_kind_are_not_taken_for_one(
+        fn v3_request_is_not_decoded_as_v2(
             id in any::<u64>(),
             own in any::<u64>(),
             key in prop::collection::vec(any::<u8>(), 0..40),

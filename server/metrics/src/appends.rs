@@ -165,7 +165,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn times_add_up() {
+    fn computes_latency_statistics() {
         let mut follower = Follower::default();
         for ms in [1, 2, 6] {
             follower.took(Duration::from_millis(ms));
@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn a_confirmation_without_an_append_has_no_time() {
+    fn ack_without_append_records_no_latency() {
         let stats = AppendStats::default();
         stats.confirmed(7);
         assert_eq!(stats.follower(7), Follower::default());

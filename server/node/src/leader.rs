@@ -153,7 +153,7 @@ mod tests {
     const ELECTION: Duration = Duration::from_secs(1);
 
     #[test]
-    fn a_request_is_told_why_it_was_lost() {
+    fn lost_request_reports_its_cause() {
         let before = Instant::now();
         let leadership = Leadership::new(ELECTION);
         let lost = |began, connected| leadership.why_lost(began, |_| connected);
@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_that_stays_is_not_elected_again() {
+    fn same_leader_in_new_term_updates_only_the_term() {
         let leadership = Leadership::new(ELECTION);
         leadership.changed(7, 2);
         let first = leadership.seen();
@@ -178,7 +178,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn streams_are_given_up_after_three_elections_without_a_leader() {
+    async fn streams_end_after_three_leaderless_election_timeouts() {
         let leadership = std::sync::Arc::new(Leadership::new(ELECTION));
         let watched = leadership.clone();
         tokio::spawn(async move { watched.watch().await });

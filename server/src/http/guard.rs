@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn origins_are_named_back() {
+    fn allowed_origin_is_echoed() {
         let asks = |origin: &str| {
             let mut headers = HeaderMap::new();
             headers.insert(header::ORIGIN, origin.parse().expect("a value"));

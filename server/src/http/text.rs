@@ -133,7 +133,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn texts_are_compressed_for_those_who_say_so() {
+    fn gzip_follows_accept_encoding() {
         for (accepted, expected) in [
             ("gzip", true),
             ("deflate, gzip;q=0.5", true),

@@ -113,7 +113,7 @@ async fn cve_2026_33413_calls_without_a_user() {
 
 /// Routes of plain HTTP that change something ask, too.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn plain_http_is_no_way_round_the_rights() {
+async fn http_admin_routes_require_root() {
     let world = World::new(&[]).await;
     let (part, root) = (world.log_in("part").await, world.log_in("root").await);
     let level = r#"{"Level":"info"}"#;
@@ -185,7 +185,7 @@ async fn take_away(world: &World, root: &str, how: usize) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_watch_ends_with_the_right_to_it() {
+async fn watch_ends_when_permission_is_revoked() {
     for how in 0..4 {
         let world = World::new(&[]).await;
         let (root, token) = (world.log_in("root").await, world.log_in("part").await);
@@ -207,7 +207,7 @@ async fn a_watch_ends_with_the_right_to_it() {
 
 /// A long answer is under way while the right to it is taken away.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_stream_of_a_range_ends_with_the_right_to_it() {
+async fn range_stream_ends_when_permission_is_revoked() {
     let world = World::new(&[]).await;
     let (root, token) = (world.log_in("root").await, world.log_in("part").await);
     for number in 0..40 {
@@ -236,7 +236,7 @@ async fn a_stream_of_a_range_ends_with_the_right_to_it() {
 
 /// A lease may be ended only by who may write all of its keys; and in time it ends by itself.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn leases_run_out_whoever_owns_their_keys() {
+async fn lease_expiry_needs_no_key_permission() {
     let world = World::new(&[]).await;
     let root = world.log_in("root").await;
     let grant = pb::LeaseGrantRequest { ttl: 1, id: 7 };

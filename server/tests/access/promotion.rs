@@ -52,7 +52,7 @@ async fn promote(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_follower_promotes_for_tokens_and_certificates() {
+async fn promote_via_follower_accepts_token_and_certificate() {
     let pki = Pki::new();
     pki.issue(&pki.ca, "root", &subject("root", &[], false, 20));
     let peers = [(); 4].map(|()| format!("http://127.0.0.1:{}", oxetcd_testkit::free_port()));

@@ -33,7 +33,7 @@ async fn wrong_passwords_and_forged_tokens() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn logins_end_with_their_user_and_with_its_password() {
+async fn password_change_and_user_delete_revoke_tokens() {
     let world = World::new(&[]).await;
     let root = world.log_in("root").await;
     let token = world.log_in("part").await;
@@ -179,7 +179,7 @@ async fn a_server_with_the_public_key_alone() {
 
 /// Options that cannot work are refused at the start, in a sentence.
 #[test]
-fn options_of_tokens_that_cannot_work() {
+fn invalid_token_options_fail_startup() {
     let key = |name: &str| format!("{}/tests/access/keys/{name}.pem", env!("CARGO_MANIFEST_DIR"));
     let cases = [
         ("jwt".to_owned(), "auth: invalid auth options"),
@@ -208,7 +208,7 @@ fn options_of_tokens_that_cannot_work() {
 /// A user's writes race with that user's deletion. Each succeeds or fails with etcd's error, and none succeeds that
 /// began after the deletion was acknowledged.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn nothing_is_written_in_the_name_of_a_user_that_was_deleted() {
+async fn deleted_user_cannot_write() {
     let dir = tempfile::tempdir().expect("a directory");
     let secret = dir.path().join("secret");
     std::fs::write(&secret, "a secret").expect("written");

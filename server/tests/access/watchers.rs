@@ -63,7 +63,7 @@ async fn a_watch_costs_the_same_however_many_its_stream_has() {
 }
 
 #[tokio::test]
-async fn a_watcher_that_a_compaction_ended_is_not_judged_again() {
+async fn compacted_watcher_is_not_cancelled_again_on_revoke() {
     let world = World::new(&[]).await;
     let root = world.log_in("root").await;
     world.put(Some(&root), "b").await.expect("put");

@@ -64,7 +64,7 @@ async fn every_kind_of_read_stops_a_damaged_member() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_damaged_leader_makes_way_and_is_replaced() {
+async fn damaged_leader_stops_and_is_replaced() {
     if !require_ours() {
         return;
     }

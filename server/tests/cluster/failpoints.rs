@@ -43,7 +43,7 @@ async fn a_crash_anywhere_in_a_snapshots_installation_loses_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_points_of_starts_streams_and_forwarded_calls_are_passed() {
+async fn publish_stream_and_lease_forwarding_failpoints_are_hit() {
     const POINTS: [&str; 5] = [
         "beforePublishing",
         "raftDropHeartbeat",

@@ -42,7 +42,7 @@ async fn ends(cluster: &mut Cluster, victim: Index, words: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_member_without_its_data_is_told_to_join_anew() {
+async fn wiped_member_exits_with_advice_to_rejoin() {
     if !require_ours() {
         return;
     }
@@ -61,7 +61,7 @@ async fn a_member_without_its_data_is_told_to_join_anew() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_member_with_an_older_copy_of_its_data_ends() {
+async fn member_with_stale_data_dir_exits() {
     if !require_ours() {
         return;
     }
@@ -101,7 +101,7 @@ async fn term(cluster: &mut Cluster, index: Index) -> u64 {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_copy_beside_the_original_does_not_start() {
+async fn clone_of_running_member_does_not_start() {
     if !require_ours() {
         return;
     }

@@ -9,7 +9,7 @@ use crate::harness::{
 const CALLS: u64 = 50;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn one_grows_to_five_and_shrinks_to_three() {
+async fn cluster_grows_to_five_and_shrinks_to_three() {
     let mut cluster = Cluster::start(1).await;
     let mut load = cluster.load();
     load.more(CALLS).await;

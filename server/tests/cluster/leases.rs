@@ -103,7 +103,7 @@ async fn a_lease_is_kept_alive_through_a_follower_while_leaders_change() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_that_slept_ends_no_lease() {
+async fn paused_ex_leader_expires_no_live_lease() {
     let mut cluster = Cluster::start(3).await;
     let leader = cluster.leader().await;
     let others = cluster.others(&[leader]);
@@ -125,7 +125,7 @@ async fn a_leader_that_slept_ends_no_lease() {
 const ENDED: std::ops::Range<i64> = 100..150;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_that_slept_answers_for_no_ended_lease() {
+async fn paused_ex_leader_renews_no_revoked_lease() {
     let mut cluster = Cluster::start(3).await;
     let leader = cluster.leader().await;
     let others = cluster.others(&[leader]);
@@ -170,7 +170,7 @@ async fn a_leader_that_slept_answers_for_no_ended_lease() {
 const REUSED: std::ops::Range<i64> = 1000..1400;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_id_that_is_granted_again_is_not_ended_by_its_old_expiry() {
+async fn regranted_lease_id_ignores_old_expiry() {
     let mut cluster = Cluster::start(1).await;
     let leader = cluster.leader().await;
     let url = cluster.member(leader).url();

@@ -70,7 +70,7 @@ const EVENTS: [Event; 13] = [
 ];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn nothing_is_lost_in_a_random_life() {
+async fn random_cluster_lifecycle_loses_no_data() {
     if !require_ours() {
         return;
     }

@@ -43,7 +43,7 @@ async fn replace_all_by_new(cluster: &mut Cluster, load: &mut Load, by: &Path) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the official etcd: cargo xtask mixed"]
-async fn new_members_take_over_from_official_ones_and_give_back() {
+async fn migrates_from_etcd_and_back_by_member_replacement() {
     let mut cluster = Cluster::start_with(&official(), SIZE, &[]).await;
     let mut load = cluster.load();
     load.more(CALLS).await;
@@ -65,14 +65,14 @@ async fn change_program(cluster: &mut Cluster, load: &mut Load, index: Index, to
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the official etcd: cargo xtask mixed"]
-async fn members_change_their_program_in_place_and_change_back() {
+async fn migrates_from_etcd_and_back_in_place() {
     change_and_change_back(&[]).await;
 }
 
 /// The same, while each member believes only the others' certificates.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the official etcd: cargo xtask mixed"]
-async fn members_that_speak_tls_change_their_program_and_change_back() {
+async fn migrates_from_etcd_and_back_in_place_with_peer_tls() {
     let dir = tempfile::tempdir().expect("a folder");
     let authority = Authority::new("peers").expect("an authority");
     let subject = Subject {
@@ -170,7 +170,7 @@ async fn each_writes_v2(cluster: &mut Cluster, round: &str) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the official etcd: cargo xtask mixed"]
-async fn the_v2_tree_goes_over_and_comes_back() {
+async fn v2_tree_migrates_from_etcd_and_back() {
     // Short logs, so that members get it in snapshots as well.
     let flags = ["--enable-v2", "--snapshot-count", "30"];
     let mut cluster = Cluster::start_with(&official(), SIZE, &flags).await;

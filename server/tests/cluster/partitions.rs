@@ -40,7 +40,7 @@ async fn a_leader_that_is_cut_off_is_replaced() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_that_hears_all_and_is_heard_by_none_is_replaced() {
+async fn leader_that_cannot_send_is_replaced() {
     let (mut cluster, mut load) = start(3).await;
     let leader = cluster.leader().await;
     let others = cluster.others(&[leader]);
@@ -55,7 +55,7 @@ async fn a_leader_that_hears_all_and_is_heard_by_none_is_replaced() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_that_is_heard_by_all_and_hears_none_gives_up() {
+async fn leader_that_cannot_receive_steps_down() {
     let (mut cluster, mut load) = start(3).await;
     let leader = cluster.leader().await;
     let others = cluster.others(&[leader]);
@@ -88,7 +88,7 @@ async fn a_follower_without_its_leader_does_not_stop_the_others() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn five_are_split_this_way_and_that_way() {
+async fn five_members_survive_leader_in_minority() {
     let (mut cluster, mut load) = start(5).await;
     for fault in [Fault::Refused, Fault::Silent] {
         let leader = cluster.leader().await;
@@ -104,7 +104,7 @@ async fn five_are_split_this_way_and_that_way() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_cut_off_member_answers_comparisons_only_beside_a_serializable_range() {
+async fn partitioned_member_serves_compares_only_with_serializable_range() {
     if !require_ours() {
         return;
     }

@@ -46,7 +46,7 @@ async fn members_become(url: &str, names: &[&str]) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn one_survivor_serves_and_empty_members_replace_all() {
+async fn sole_survivor_serves_and_all_members_are_replaceable() {
     let Some(database) = any_database() else { return };
     let (mut cluster, _route) = Cluster::start_on(&database.url(), 3, &["--enable-v2"]).await;
     let mut load = cluster.load();
@@ -194,7 +194,7 @@ async fn a_database_that_went_back_in_time_halts_the_cluster() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn members_wait_for_dropped_tables_and_halt_an_older_dump() {
+async fn members_wait_for_dropped_tables_and_halt_on_older_dump() {
     const WAITS: &str = "exits when the tables are back";
     let Some(database) = own_database() else { return };
     let endpoint = database.url();

@@ -81,7 +81,7 @@ async fn members_leave_a_primary_that_cannot_commit() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_copy_and_its_original_take_no_orders_from_each_other() {
+async fn members_on_copied_and_original_database_ignore_each_other() {
     let Some(database) = own_database() else { return };
     let endpoint = database.url();
     let schema = Postgres::schema_of(&endpoint);
@@ -115,7 +115,7 @@ async fn a_copy_and_its_original_take_no_orders_from_each_other() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_cut_off_leader_gives_way_and_a_member_without_its_database_is_not_ready() {
+async fn partitioned_leader_steps_down_and_database_loss_fails_readiness() {
     let Some(database) = any_database() else { return };
     let (mut cluster, _route) = Cluster::start_on(&database.url(), 3, &[]).await;
     let cut = cluster.leader().await;

@@ -20,7 +20,7 @@ fn sql(database: &Postgres, endpoint: &str, sql: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_without_the_records_gives_way() {
+async fn leader_without_record_access_steps_down() {
     let Some(database) = own_database() else { return };
     let endpoint = database.url();
     let (mut cluster, _route) = Cluster::start_on(&endpoint, 1, &[]).await;

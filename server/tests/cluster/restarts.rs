@@ -52,7 +52,7 @@ async fn all_of_three_are_killed_at_once_again_and_again() {
 /// What an engine is asked to keep is the same for all of them, so they hash alike.
 #[cfg(all(feature = "lmdb", feature = "sled"))]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn each_member_has_another_engine() {
+async fn members_on_different_engines_agree() {
     if !require_ours() {
         return;
     }

@@ -65,7 +65,7 @@ async fn a_member_ahead_of_the_majority_is_refused_with_or_without_hashes() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_check_that_found_nobody_is_repeated_before_the_member_serves() {
+async fn corruption_check_without_peers_is_repeated_before_serving() {
     if !require_ours() {
         return;
     }

@@ -33,7 +33,7 @@ async fn assert_protected(url: &str, password: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn users_are_on_before_the_first_client_and_the_password_is_set_once() {
+async fn auth_is_enabled_before_serving_and_password_is_set_once() {
     if !require_ours() {
         return;
     }
@@ -50,7 +50,7 @@ async fn users_are_on_before_the_first_client_and_the_password_is_set_once() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_unusable_file_is_named_and_an_earlier_root_gets_the_password() {
+async fn bad_file_is_reported_and_existing_root_gets_the_password() {
     if !require_ours() {
         return;
     }
@@ -74,7 +74,7 @@ async fn an_unusable_file_is_named_and_an_earlier_root_gets_the_password() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_earlier_root_without_a_password_gets_one() {
+async fn existing_passwordless_root_gets_the_password() {
     if !require_ours() {
         return;
     }

@@ -68,7 +68,7 @@ async fn miss(cluster: &mut Cluster, follower: Index, leader: &str, compact: boo
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn watchers_go_on_behind_a_snapshot_and_are_told_of_a_compaction() {
+async fn watchers_resume_after_snapshot_or_report_compaction() {
     let mut cluster = Cluster::start_steady(3, &FLAGS).await;
     let leader = cluster.leader().await;
     let follower = cluster.others(&[leader])[0];

@@ -65,7 +65,7 @@ const FAT_BYTES: usize = 500_000;
 const FAT_VALUES: usize = 40;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_member_that_dies_again_and_again_while_it_gets_a_snapshot() {
+async fn member_survives_repeated_kills_during_snapshot_transfer() {
     let mut cluster = Cluster::start_with(&program(), 3, &FLAGS).await;
     let mut load = cluster.load();
     load.more(CALLS).await;

@@ -97,7 +97,7 @@ async fn a_certificate_names_the_user_once_authentication_is_on() -> Outcome {
 }
 
 #[tokio::test]
-async fn the_certificate_of_a_proxy_is_nobody() -> Outcome {
+async fn proxy_certificate_authenticates_no_user() -> Outcome {
     let Some(page) = Browser::start().await? else { return Ok(()) };
     let secured = Secured::start().await?;
     let locations = ["root", "nameless"].map(|name| {
@@ -118,7 +118,7 @@ async fn the_certificate_of_a_proxy_is_nobody() -> Outcome {
 }
 
 #[tokio::test]
-async fn json_on_the_paths_of_grpc_admits_only_whom_grpc_admits() -> Outcome {
+async fn json_on_grpc_paths_enforces_grpc_auth() -> Outcome {
     const OWN: &str = "-H 'Sec-Fetch-Site: same-origin'";
     if !require_program("curl", &["--http2", "--version"]) {
         return Ok(());

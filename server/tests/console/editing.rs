@@ -79,7 +79,7 @@ async fn values_keep_the_bytes_that_were_not_edited() -> Outcome {
 }
 
 #[tokio::test]
-async fn keys_of_the_keyboard_neither_confirm_nor_discard() -> Outcome {
+async fn enter_and_escape_keep_dialog_open() -> Outcome {
     let Some(page) = Browser::start().await? else { return Ok(()) };
     let member = Member::start(&[]).await?;
     let save = format!("{}{}{}", Key::Control, Key::Enter, Key::Null);
@@ -114,7 +114,7 @@ async fn keys_of_the_keyboard_neither_confirm_nor_discard() -> Outcome {
 }
 
 #[tokio::test]
-async fn the_history_deletes_no_version_that_it_does_not_show() -> Outcome {
+async fn delete_from_history_view_fails_if_key_changed() -> Outcome {
     let Some(page) = Browser::start().await? else { return Ok(()) };
     let member = Member::start(&[]).await?;
     member.put("a", "seen").await?;

@@ -103,7 +103,7 @@ async fn the_console_reads_the_samples() -> Outcome {
 }
 
 #[tokio::test]
-async fn the_dialog_settles_an_encoding_and_uses_no_rounded_lease() -> Outcome {
+async fn import_dialog_asks_for_encoding_and_refuses_rounded_lease_id() -> Outcome {
     let Some(page) = Browser::start().await? else { return Ok(()) };
     let member = Member::start(&[]).await?;
     member.put_leased("other", "", 7_587_869_785_207_165_000).await?;

@@ -116,7 +116,7 @@ async fn other_formats_are_read_and_bad_files_change_nothing() -> Outcome {
 }
 
 #[tokio::test]
-async fn a_lease_on_one_side_is_a_difference() -> Outcome {
+async fn import_detects_lease_only_differences() -> Outcome {
     let Some(page) = Browser::start().await? else { return Ok(()) };
     let member = Member::start(&[]).await?;
     member.put_leased("config", "v", 7).await?;

@@ -43,7 +43,7 @@ async fn keys_are_walked_formatted_and_searched() -> Outcome {
 }
 
 #[tokio::test]
-async fn writes_never_replace_an_unseen_change() -> Outcome {
+async fn writes_do_not_overwrite_concurrent_changes() -> Outcome {
     let Some(page) = Browser::start().await? else { return Ok(()) };
     let member = Member::start(&[]).await?;
     page.open(&member.url, "keys").await?;
@@ -81,7 +81,7 @@ async fn writes_never_replace_an_unseen_change() -> Outcome {
 }
 
 #[tokio::test]
-async fn the_past_is_shown_and_restored_until_it_is_compacted() -> Outcome {
+async fn old_versions_are_shown_and_restored_until_compacted() -> Outcome {
     let Some(page) = Browser::start().await? else { return Ok(()) };
     let member = Member::start(&[]).await?;
     for (key, value) in [("k", "first\nsame"), ("k", "same\nlast"), ("later", "")] {
@@ -106,7 +106,7 @@ async fn the_past_is_shown_and_restored_until_it_is_compacted() -> Outcome {
 }
 
 #[tokio::test]
-async fn stored_bytes_stay_text() -> Outcome {
+async fn stored_markup_and_bytes_render_as_text() -> Outcome {
     const NAME: &str = "<img src=x onerror=window.ran=1>";
     const SCRIPT: &str = "<script>window.ran=1</script>";
     let Some(page) = Browser::start().await? else { return Ok(()) };
@@ -170,7 +170,7 @@ async fn live_changes_survive_a_pause_and_a_killed_member() -> Outcome {
 }
 
 #[tokio::test]
-async fn back_goes_back() -> Outcome {
+async fn browser_back_restores_previous_view() -> Outcome {
     let Some(page) = Browser::start().await? else { return Ok(()) };
     let member = Member::start(&[]).await?;
     for (key, value) in [("a", "first"), ("a", "second"), ("b", "other")] {

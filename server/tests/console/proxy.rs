@@ -38,7 +38,7 @@ impl Nginx {
 }
 
 #[tokio::test]
-async fn it_works_below_a_path_with_basic_authentication() -> Outcome {
+async fn console_works_under_proxy_subpath_with_basic_auth() -> Outcome {
     let Some(page) = Browser::start().await? else { return Ok(()) };
     let mut member = Member::start(&["--bcrypt-cost=4", "--cors=https://listed.example:443"]).await?;
     member.client.user_add("root", "r", None).await?;

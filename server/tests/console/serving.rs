@@ -9,7 +9,7 @@ use crate::{
 use oxetcd_tls::{Authority, Subject};
 
 #[tokio::test]
-async fn it_is_served_only_beside_the_gateway() -> Outcome {
+async fn console_is_served_only_with_gateway_enabled() -> Outcome {
     for (flags, status) in
         [(&[][..], 200), (&["--enable-console=false"], 404), (&["--enable-grpc-gateway=false"], 404)]
     {
@@ -24,7 +24,7 @@ async fn it_is_served_only_beside_the_gateway() -> Outcome {
 }
 
 #[tokio::test]
-async fn pages_that_cors_does_not_list_cannot_write() -> Outcome {
+async fn unlisted_cors_origins_cannot_write() -> Outcome {
     let member = Member::start(&["--cors=https://listed.example:443"]).await?;
     let put = |headers: &[(&str, &str)]| {
         http_with(member.server.endpoint(), "POST", "/v3/kv/put", headers, r#"{"key":"YQ=="}"#).status
@@ -40,7 +40,7 @@ async fn pages_that_cors_does_not_list_cannot_write() -> Outcome {
 }
 
 #[tokio::test]
-async fn it_works_over_tls_and_needs_a_certificate_where_clients_do() -> Outcome {
+async fn console_works_over_tls_and_honours_client_cert_auth() -> Outcome {
     let Some(page) = Browser::start().await? else { return Ok(()) };
     let (dir, authority) = (tempfile::tempdir()?, Authority::new("test")?);
     let subject =

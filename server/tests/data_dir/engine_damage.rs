@@ -125,7 +125,7 @@ async fn a_start_that_fails_after_an_import_stays_on_bolt() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-async fn after_a_clean_stop_the_advice_brings_a_damaged_engine_back() {
+async fn logged_advice_recovers_damaged_engine_after_clean_stop() {
     for engine in engines().into_iter().skip(1) {
         let dir = tempfile::tempdir().expect("a folder");
         let state = killed_member(dir.path(), engine).await;

@@ -34,7 +34,7 @@ async fn a_new_member_keeps_its_data_in_etcds_file_under_bbolts_lock() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-async fn data_moves_between_all_engines_and_is_found_there() {
+async fn conversion_between_all_engines_keeps_data() {
     let dir = tempfile::tempdir().expect("a folder");
     let mut server = Server::start(dir.path(), &FLAGS);
     let mut source = "bolt";
@@ -57,7 +57,7 @@ async fn data_moves_between_all_engines_and_is_found_there() {
 
 #[test]
 #[cfg(feature = "lmdb")]
-fn another_engine_than_the_datas_is_refused_with_the_way_there() {
+fn engine_mismatch_is_refused_with_convert_hint() {
     let dir = tempfile::tempdir().expect("a folder");
     Server::start(dir.path(), &["--backend", "lmdb"]).terminate();
     let refusal = Server::try_start(dir.path(), &["--backend", "bolt"]).err().expect("it does not start");

@@ -28,7 +28,7 @@ async fn the_database_is_installed_and_kept() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 #[cfg(feature = "lmdb")]
-async fn whichever_is_ahead_counts() {
+async fn start_uses_newer_of_lmdb_and_exported_db() {
     let dir = tempfile::tempdir().expect("a folder");
     go_data_dir(dir.path(), &[LMDB]).await;
     // Ours goes on, and has no time to write the database.

@@ -92,7 +92,7 @@ fn an_empty_newest_segment_is_continued() {
 }
 
 #[test]
-fn junk_after_a_crash_is_refused_with_a_way_out_for_each_engine() {
+fn corrupt_wal_tail_is_refused_with_advice_for_each_engine() {
     for (engine, advice) in
         [("bolt", "etcdutl snapshot restore"), ("memory", "memory engine has no database")]
     {

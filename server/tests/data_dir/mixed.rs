@@ -92,7 +92,7 @@ pub(crate) fn official() -> PathBuf {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 #[ignore = "needs the official etcd: cargo xtask mixed"]
-async fn one_data_dir_serves_the_official_program_and_ours_in_turn() {
+async fn etcd_and_oxetcd_alternate_on_one_data_dir() {
     for engine in ENGINES {
         take_turns(&official(), true, engine).await;
     }
@@ -100,7 +100,7 @@ async fn one_data_dir_serves_the_official_program_and_ours_in_turn() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 #[ignore = "needs the official etcd: cargo xtask mixed"]
-async fn a_mixed_life_may_begin_with_ours() {
+async fn etcd_can_take_over_a_new_oxetcd_data_dir() {
     let official = official();
     if !version(&official).starts_with("3.7.") {
         return not_applicable("this release cannot open the data of a new 3.7 cluster");
@@ -112,7 +112,7 @@ async fn a_mixed_life_may_begin_with_ours() {
 
 #[test]
 #[ignore = "needs the official etcd: cargo xtask mixed"]
-fn v2_keys_that_either_program_wrote_are_found_by_the_other() {
+fn etcd_and_oxetcd_share_v2_keys_in_one_data_dir() {
     let official = official();
     if !version(&official).starts_with("3.5.") {
         return not_applicable("this release has no v2 API");

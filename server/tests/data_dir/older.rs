@@ -30,7 +30,7 @@ fn old_member() -> String {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 #[cfg(feature = "lmdb")]
-async fn members_of_3_4_are_not_harmed() {
+async fn data_dir_with_3_4_peers_is_refused_unchanged() {
     let dir = tempfile::tempdir().expect("a folder");
     let first = dir.path().join("first");
     go_data_dir(&first, &[]).await;

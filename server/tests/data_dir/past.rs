@@ -41,7 +41,7 @@ fn metrics(server: &Server) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-async fn the_voters_of_the_cluster_before_a_restore_are_not_adopted_or_are_repaired() {
+async fn stale_pre_restore_voters_are_ignored_or_repaired() {
     for is_etcds in [true, false] {
         let dir = tempfile::tempdir().unwrap();
         let (state, _) = go_data_dir(dir.path(), &[]).await;
@@ -75,7 +75,7 @@ async fn a_refusal_leaves_every_file_as_it_was_also_with_autopilot() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-async fn a_mismatch_that_nothing_settles_is_served_and_reported_until_it_is_mended() {
+async fn unresolved_membership_mismatch_is_reported_while_serving() {
     let dir = tempfile::tempdir().unwrap();
     let (state, _) = go_data_dir(dir.path(), &[]).await;
     alter(dir.path(), &[(Table::Members, "ab", SURPLUS.as_bytes())]);
@@ -94,7 +94,7 @@ async fn a_mismatch_that_nothing_settles_is_served_and_reported_until_it_is_mend
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 #[cfg(feature = "lmdb")]
-async fn our_tools_and_engines_do_not_make_a_data_dir_look_like_etcds() {
+async fn our_tools_and_engines_do_not_trigger_takeover_checks() {
     let dir = tempfile::tempdir().unwrap();
     let (state, _) = go_data_dir(dir.path(), &[]).await;
     // Only a takeover refuses this.
@@ -132,7 +132,7 @@ fn drop_first_entries(dir: &Path) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-async fn the_file_of_the_logs_newest_snapshot_outlasts_every_stop() {
+async fn snap_file_of_newest_wal_snapshot_survives_shutdown() {
     let dir = tempfile::tempdir().unwrap();
     // The last commit of a stopping member saves a snapshot that the log no longer records.
     let flags = ["--max-snapshots=1", "--snapshot-count=1"];

@@ -36,19 +36,19 @@ async fn is_installed(backend: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-async fn bolt_takes_the_received_snapshot_for_its_file() {
+async fn bolt_installs_received_snapshot() {
     is_installed("bolt").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 #[cfg(feature = "lmdb")]
-async fn lmdb_is_brought_up_to_the_received_snapshot() {
+async fn lmdb_installs_received_snapshot() {
     is_installed("lmdb").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 #[cfg(feature = "sled")]
-async fn sled_is_brought_up_to_the_received_snapshot() {
+async fn sled_installs_received_snapshot() {
     is_installed("sled").await;
 }
 

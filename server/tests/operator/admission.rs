@@ -57,7 +57,7 @@ async fn overload<T>(client: &Client, vital: impl AsyncFnOnce() -> T) -> (bool, 
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_makes_room_is_let_in_when_all_else_is_refused() -> Outcome {
+async fn revoke_and_compact_pass_under_overload() -> Outcome {
     let dir = tempfile::tempdir()?;
     let server = Server::start(dir.path(), &[]);
     let mut client = Client::connect([server.url()], None).await?;

@@ -120,7 +120,7 @@ fn data_of_a_newer_version_is_refused() {
 }
 
 #[test]
-fn a_directory_that_cannot_be_made_is_named() {
+fn uncreatable_data_dir_is_reported() {
     let said = refused(Path::new("/proc/oxetcd"), &[]);
     assert!(said.contains("cannot access data directory: mkdir /proc/oxetcd: "), "{said}");
     let said = refused(Path::new("/dev/null/oxetcd"), &[]);
@@ -136,7 +136,7 @@ fn a_directory_in_use_is_refused() {
 }
 
 #[test]
-fn a_taken_port_is_named() {
+fn port_in_use_is_reported() {
     let dir = tempfile::tempdir().expect("a directory");
     let taken = TcpListener::bind("127.0.0.1:0").expect("a port");
     let url = format!("http://{}", taken.local_addr().expect("an address"));
@@ -153,7 +153,7 @@ fn a_port_out_of_range_is_named() {
 }
 
 #[test]
-fn first_members_matter_only_while_there_is_no_data() {
+fn initial_cluster_matters_only_on_first_start() {
     let dir = tempfile::tempdir().expect("a directory");
     let other = ["--initial-cluster", "other=http://127.0.0.1:1"];
     let said = refused(dir.path(), &other);

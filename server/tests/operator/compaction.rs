@@ -4,7 +4,7 @@ use crate::support::{Server, http_get};
 use etcd_client::{Client, GetOptions};
 
 #[tokio::test]
-async fn history_older_than_the_period_goes_by_itself() -> Result<(), Box<dyn std::error::Error>> {
+async fn periodic_auto_compaction_removes_old_revisions() -> Result<(), Box<dyn std::error::Error>> {
     let dir = tempfile::tempdir()?;
     let server = Server::start(dir.path(), &["--auto-compaction-retention", "100ms"]);
     let mut client = Client::connect([server.url()], None).await?;

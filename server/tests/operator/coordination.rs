@@ -56,7 +56,7 @@ fn unknown(text: &str) -> (Code, String) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_lock_has_one_holder_after_the_other() -> Outcome {
+async fn lock_passes_to_next_waiter() -> Outcome {
     let dir = tempfile::tempdir()?;
     let server = Server::start(dir.path(), &[]);
     let channel = connect(&server).await?;
@@ -89,7 +89,7 @@ async fn a_lock_has_one_holder_after_the_other() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_lock_without_a_lease_gets_one_of_a_minute() -> Outcome {
+async fn lock_without_lease_gets_60_second_lease() -> Outcome {
     let dir = tempfile::tempdir()?;
     let server = Server::start(dir.path(), &[]);
     let channel = connect(&server).await?;
@@ -109,7 +109,7 @@ async fn a_lock_without_a_lease_gets_one_of_a_minute() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_waiter_does_not_hold_up_the_end() -> Outcome {
+async fn lock_waiter_does_not_block_shutdown() -> Outcome {
     let dir = tempfile::tempdir()?;
     let server = Server::start(dir.path(), &[]);
     let channel = connect(&server).await?;
@@ -125,7 +125,7 @@ async fn a_waiter_does_not_hold_up_the_end() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_election_has_one_leader_after_the_other() -> Outcome {
+async fn leadership_passes_to_next_candidate() -> Outcome {
     let dir = tempfile::tempdir()?;
     let server = Server::start(dir.path(), &[]);
     let channel = connect(&server).await?;
@@ -170,7 +170,7 @@ async fn an_election_has_one_leader_after_the_other() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_proclaims_or_resigns_says_as_whom() -> Outcome {
+async fn proclaim_and_resign_require_leader_key() -> Outcome {
     let dir = tempfile::tempdir()?;
     let server = Server::start(dir.path(), &[]);
     let mut elections = ElectionClient::new(connect(&server).await?);

@@ -82,7 +82,7 @@ fn family(series: &str) -> &str {
 }
 
 #[tokio::test]
-async fn queries_find_their_series_and_the_page_names_them_all() -> Outcome {
+async fn queried_series_exist_and_are_documented() -> Outcome {
     let text = scraped().await?;
     let has = |series: &str, labels: &[&str]| {
         text.lines().any(|line| {

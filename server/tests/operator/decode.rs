@@ -29,7 +29,7 @@ fn values_are_decoded_up_to_the_request_limit() {
 }
 
 #[test]
-fn the_route_goes_with_the_console() {
+fn decode_route_is_disabled_with_console() {
     let dir = tempfile::tempdir().expect("a directory");
     let server = Server::start(dir.path(), &["--enable-console=false"]);
     assert_eq!(http(server.endpoint(), "POST", "/console/decode", "").status, 404);

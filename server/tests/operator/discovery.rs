@@ -64,7 +64,7 @@ async fn members_find_each_other_and_one_too_many_is_refused() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_service_that_knows_no_size_is_told_of() -> Outcome {
+async fn missing_or_bad_size_key_is_reported() -> Outcome {
     let dir = tempfile::tempdir()?;
     let service = Server::start(&dir.path().join("service"), &[]);
     let mut at_service = Client::connect([service.url()], None).await?;

@@ -43,7 +43,7 @@ async fn info(client: &mut Client) -> Result<(bool, String), Error> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_downgrade_is_begun_survives_and_is_called_off() -> Outcome {
+async fn downgrade_survives_restart_and_can_be_cancelled() -> Outcome {
     use DowngradeOptions::Cancel;
     let validate = |version: &str| DowngradeOptions::Validate(version.to_owned());
     let enable = |version: &str| DowngradeOptions::Enable(version.to_owned());

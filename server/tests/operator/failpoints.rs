@@ -67,7 +67,7 @@ async fn a_crash_at_any_point_keeps_what_was_acknowledged() -> Result<(), Error>
 }
 
 #[tokio::test]
-async fn a_sleep_is_counted_and_cleared_and_nonsense_is_refused() -> Result<(), Error> {
+async fn sleep_failpoint_works_and_bad_requests_are_refused() -> Result<(), Error> {
     let dir = tempfile::tempdir()?;
     let (server, control) = start(dir.path());
     assert_eq!(http(&control, "PUT", "/defragBeforeCopy", r#"sleep("1ms")"#).status, 204);
@@ -99,7 +99,7 @@ async fn a_failed_defragmentation_leaves_no_copy_and_the_member_serves_on() -> R
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_defragmentation_whose_client_has_left_ends_with_its_metrics() -> Result<(), Error> {
+async fn defrag_finishes_and_updates_metrics_after_client_cancels() -> Result<(), Error> {
     let dir = tempfile::tempdir()?;
     let (server, control) = start(dir.path());
     let mut client = Client::connect([server.url()], None).await?;

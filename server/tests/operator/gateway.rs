@@ -208,7 +208,7 @@ fn streams_ask_not_to_be_buffered_and_end_with_the_error_fields_of_3_5() {
 }
 
 #[test]
-fn what_it_offers_can_be_restricted() {
+fn gateway_whitelist_and_cors_flags_restrict_access() {
     let dir = tempfile::tempdir().expect("a directory");
     let flags = ["--enable-grpc-gateway=false", "--host-whitelist=localhost", "--cors=https://a.example:443"];
     let server = Server::start(dir.path(), &flags);

@@ -42,7 +42,7 @@ async fn watch(channel: &Channel, service: &str) -> tonic::Streaming<CheckRespon
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_server_as_a_whole_serves() -> Result<(), Box<dyn std::error::Error>> {
+async fn only_overall_health_is_reported() -> Result<(), Box<dyn std::error::Error>> {
     let dir = tempfile::tempdir()?;
     let server = Server::start(dir.path(), &[]);
     let channel = Channel::from_shared(server.url())?.connect().await?;

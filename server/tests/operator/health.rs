@@ -3,7 +3,7 @@
 use crate::support::{Server, http};
 
 #[test]
-fn probes_get_what_etcd_answers() {
+fn probe_responses_match_etcd() {
     let dir = tempfile::tempdir().expect("a directory");
     let server = Server::start(dir.path(), &[]);
     let check = |method: &str, path: &str, status: u16, body: &str| {

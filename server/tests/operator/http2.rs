@@ -83,7 +83,7 @@ fn calls_with_any_authority_are_answered() {
 }
 
 #[test]
-fn a_replaced_authority_is_on_no_whitelist() {
+fn invalid_authority_fails_host_whitelist() {
     let dir = tempfile::tempdir().expect("a directory");
     let server = Server::start(dir.path(), &["--host-whitelist=localhost,,invalid,authority"]);
     let mut connection = Connection::open(server.endpoint());
@@ -130,7 +130,7 @@ fn a_response_that_precedes_the_requests_body_does_not_reset_the_stream() {
 
 /// curl 7.88 waits forever if a response without a body arrives before it has sent its request.
 #[test]
-fn a_response_without_a_body_follows_a_request_of_known_length() {
+fn empty_response_waits_for_request_body_of_known_length() {
     let dir = tempfile::tempdir().expect("a directory");
     let server = Server::start(dir.path(), &[]);
     let mut connection = Connection::open(server.endpoint());

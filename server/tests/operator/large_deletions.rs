@@ -67,7 +67,7 @@ fn outline(txn: &TxnResponse) -> String {
 }
 
 #[tokio::test]
-async fn records_keep_their_places_in_nested_transactions() {
+async fn large_nested_txn_responses_keep_their_order() {
     let dir = tempfile::tempdir().unwrap();
     let server = Server::start(dir.path(), &[]);
     let mut kv = KvClient::connect(server.url()).await.unwrap().max_decoding_message_size(usize::MAX);

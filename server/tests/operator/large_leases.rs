@@ -11,7 +11,7 @@ fn key(number: usize) -> String {
 }
 
 #[tokio::test]
-async fn they_are_listed_whole_and_revoked_with_previous_values() -> Result<(), etcd_client::Error> {
+async fn large_leases_are_listed_and_revoked_with_prev_kv() -> Result<(), etcd_client::Error> {
     let dir = tempfile::tempdir()?;
     let server = Server::start(dir.path(), &["--unsafe-no-fsync"]);
     let mut client = Client::connect([server.url()], None).await?;

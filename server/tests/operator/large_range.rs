@@ -50,7 +50,7 @@ async fn check(body: Body, keys: usize) {
 }
 
 #[tokio::test]
-async fn it_takes_little_memory_and_a_stalled_client_holds_no_compaction_back() {
+async fn large_range_uses_little_memory_and_does_not_block_compaction() {
     let dir = tempfile::tempdir().unwrap();
     let server = Server::start(dir.path(), &["--snapshot-count=10"]);
     let mut kv = KvClient::new(connect(&server).await);

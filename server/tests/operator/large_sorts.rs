@@ -14,7 +14,7 @@ fn sorted(target: SortTarget) -> RangeRequest {
 }
 
 #[tokio::test]
-async fn unread_sorts_beyond_the_budget_hold_little_and_are_finished() {
+async fn unread_sorted_ranges_hold_little_memory_and_complete() {
     let (_dir, server) = start(0).await;
     let mut kv = KvClient::new(connect(&server).await);
     for number in 0..200u8 {
@@ -39,7 +39,7 @@ async fn unread_sorts_beyond_the_budget_hold_little_and_are_finished() {
 }
 
 #[tokio::test]
-async fn sorted_keys_beyond_the_container_are_refused_before_anything_is_written() {
+async fn sort_over_memory_limit_is_refused_before_any_write() {
     let (_dir, server) = start(49).await;
     let mut kv = KvClient::new(connect(&server).await).max_decoding_message_size(usize::MAX);
     let all = RangeRequest { keys_only: true, ..sorted(SortTarget::Mod) };
@@ -63,7 +63,7 @@ async fn sorted_keys_beyond_the_container_are_refused_before_anything_is_written
 }
 
 #[tokio::test]
-async fn the_keys_of_a_lease_wait_for_the_memory_to_build_them() {
+async fn lease_key_listing_waits_for_memory_budget() {
     // Three responses of 2.4 MiB fit the 8 MiB, but building one takes twice its size.
     let (_dir, server) = start(2).await;
     let put = PutRequest { lease: 1, ..PutRequest::new("k".repeat(400 << 10), "") };

@@ -130,7 +130,7 @@ async fn save_snapshot(channel: Channel, path: &Path) -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_let_in_can_be_read_stored_and_restored() -> Outcome {
+async fn data_at_the_limits_survives_restart_and_restore() -> Outcome {
     let dir = tempfile::tempdir()?;
     let data = dir.path().join("data");
     let server = Server::start(&data, &FLAGS);

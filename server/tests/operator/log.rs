@@ -9,7 +9,7 @@ use std::{fs::OpenOptions, time::Duration};
 type Outcome = Result<(), Box<dyn std::error::Error>>;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn its_level_is_changed_over_http() -> Outcome {
+async fn log_level_is_changed_over_http() -> Outcome {
     let dir = tempfile::tempdir()?;
     let server = Server::start(dir.path(), &["--bcrypt-cost", "4"]);
     let mut client = Client::connect([server.url()], None).await?;
@@ -41,7 +41,7 @@ async fn its_level_is_changed_over_http() -> Outcome {
 
 /// A pipe holds 64 KiB. After that a writer blocks until the pipe is read, which never happens here.
 #[tokio::test(flavor = "multi_thread")]
-async fn an_output_that_nobody_reads_holds_nobody_up() -> Outcome {
+async fn blocked_log_output_does_not_block_server() -> Outcome {
     let dir = tempfile::tempdir()?;
     let pipe = dir.path().join("pipe");
     mkfifoat(CWD, &pipe, Mode::RWXU)?;

@@ -22,7 +22,7 @@ fn refusal<T: std::fmt::Debug>(answer: Result<T, Error>) -> (i32, String) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_cannot_be_is_refused_in_etcds_words() -> Outcome {
+async fn invalid_member_changes_get_etcd_errors() -> Outcome {
     let dir = tempfile::tempdir()?;
     let server = alone(&dir);
     let mut client = Client::connect([server.url()], None).await?;
@@ -57,7 +57,7 @@ async fn what_cannot_be_is_refused_in_etcds_words() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn learners_come_one_at_a_time_and_are_never_missed() -> Outcome {
+async fn learners_are_limited_to_one_and_need_not_be_up() -> Outcome {
     let dir = tempfile::tempdir()?;
     let server = alone(&dir);
     let mut client = Client::connect([server.url()], None).await?;
@@ -87,7 +87,7 @@ async fn learners_come_one_at_a_time_and_are_never_missed() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_was_not_added_does_not_join() -> Outcome {
+async fn join_without_member_add_is_refused() -> Outcome {
     let (dir, joining) = (tempfile::tempdir()?, tempfile::tempdir()?);
     let server = Server::start(dir.path(), &[]);
     let join = |cluster: &str| {
@@ -111,7 +111,7 @@ async fn who_was_not_added_does_not_join() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_clusters_version_is_settled_before_it_serves() -> Outcome {
+async fn cluster_version_is_decided_before_serving() -> Outcome {
     let dir = tempfile::tempdir()?;
     let server = alone(&dir);
     let version = r#"{"etcdserver":"3.7.1","etcdcluster":"3.7.0","storage":"3.7.0"}"#.to_owned();
@@ -124,7 +124,7 @@ async fn the_clusters_version_is_settled_before_it_serves() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn one_member_is_made_a_cluster_of_its_own() -> Outcome {
+async fn force_new_cluster_recovers_from_lost_quorum() -> Outcome {
     let dir = tempfile::tempdir()?;
     let server = alone(&dir);
     let mut client = Client::connect([server.url()], None).await?;

@@ -104,7 +104,7 @@ async fn requests_are_counted_and_timed() -> Outcome {
 }
 
 #[tokio::test]
-async fn snapshots_refusals_and_what_there_is_are_counted() -> Outcome {
+async fn snapshots_refusals_and_leases_are_counted() -> Outcome {
     let dir = tempfile::tempdir()?;
     let server = Server::start(dir.path(), &[]);
     let mut client = Client::connect([server.url()], None).await?;
@@ -242,7 +242,7 @@ async fn commits_are_counted_whatever_causes_them() -> Outcome {
 }
 
 #[tokio::test]
-async fn keys_that_go_with_their_lease_are_counted_as_deleted() -> Outcome {
+async fn lease_revoke_counts_its_keys_as_deleted() -> Outcome {
     let dir = tempfile::tempdir()?;
     let server = Server::start(dir.path(), &[]);
     let mut client = Client::connect([server.url()], None).await?;

@@ -12,7 +12,7 @@ fn files() -> Vec<PathBuf> {
 }
 
 #[test]
-fn each_kind_of_mistake_is_told_once_and_clearly() {
+fn each_config_mistake_gives_one_error() {
     let files = files();
     assert!(files.len() > 20, "{files:?}");
     for path in files {
@@ -30,7 +30,7 @@ fn each_kind_of_mistake_is_told_once_and_clearly() {
 }
 
 #[test]
-fn a_good_configuration_is_good_as_file_and_as_flags() {
+fn valid_config_passes_as_file_and_as_flags() {
     let dir = tempfile::tempdir().expect("a temporary folder");
     let data = dir.path().join("data").display().to_string();
     let file = dir.path().join("etcd.conf.yml");
@@ -87,7 +87,7 @@ fn warnings_do_not_fail_a_check() {
 }
 
 #[test]
-fn a_check_says_truly_whether_a_member_starts() {
+fn check_reports_legacy_and_unknown_keys() {
     let dir = tempfile::tempdir().expect("a temporary folder");
     let check = |text: &str| {
         let file = dir.path().join("etcd.conf.yml");

@@ -107,7 +107,7 @@ async fn small_puts_that_keep_a_large_value_take_bounded_memory() {
 }
 
 #[tokio::test]
-async fn a_user_who_is_held_back_is_named_in_the_log_only() -> Result<(), etcd_client::Error> {
+async fn throttled_user_appears_in_log_but_not_metrics() -> Result<(), etcd_client::Error> {
     use etcd_client::{Client, ConnectOptions};
     let dir = tempfile::tempdir()?;
     let server = Server::start(dir.path(), &["--bcrypt-cost=4", "--memory-budget-bytes=16777216"]);
@@ -135,7 +135,7 @@ async fn a_user_who_is_held_back_is_named_in_the_log_only() -> Result<(), etcd_c
 }
 
 #[tokio::test]
-async fn another_clients_presence_holds_no_write_back() {
+async fn idle_client_does_not_throttle_a_writer() {
     let dir = tempfile::tempdir().unwrap();
     let server = Server::start(dir.path(), &["--memory-budget-bytes=1073741824", "--unsafe-no-fsync"]);
     let (writer, mut prober) = (KvClient::new(connect(&server).await), KvClient::new(connect(&server).await));
@@ -146,7 +146,7 @@ async fn another_clients_presence_holds_no_write_back() {
 }
 
 #[tokio::test]
-async fn short_large_reads_do_not_wait_for_the_end_of_long_ones() {
+async fn short_scans_do_not_wait_for_long_scans() {
     let dir = tempfile::tempdir().unwrap();
     let server = Server::start(dir.path(), &["--unsafe-no-fsync"]);
     let mut polite = KvClient::new(connect(&server).await);

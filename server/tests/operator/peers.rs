@@ -4,7 +4,7 @@ use crate::support::{Server, http, http_get};
 use std::time::{Duration, Instant};
 
 #[test]
-fn peers_learn_who_is_there() {
+fn peer_port_serves_member_list() {
     let dir = tempfile::tempdir().expect("a directory");
     let server = Server::start(dir.path(), &[]);
     let members = http(server.peer(), "GET", "/members", "");

@@ -134,7 +134,7 @@ async fn a_proxy_answers_every_service() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn watchers_of_a_proxy_share_and_lose_nothing() -> Outcome {
+async fn proxy_coalesces_watchers_without_losing_events() -> Outcome {
     let dir = tempfile::tempdir()?;
     let server = Server::start(dir.path(), &[]);
     let proxy = proxy(&server, &[]);
@@ -190,7 +190,7 @@ async fn watchers_of_a_proxy_share_and_lose_nothing() -> Outcome {
 
 /// How clients resume a watch, whose proxy was started anew say; and what kube-apiserver asks of a watch.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_proxy_confirms_a_watch_of_the_past_and_tells_its_progress() -> Outcome {
+async fn proxy_confirms_historical_watch_and_reports_progress() -> Outcome {
     let dir = tempfile::tempdir()?;
     let server = Server::start(dir.path(), &[]);
     let proxy = proxy(&server, &[]);
@@ -223,7 +223,7 @@ async fn a_proxy_confirms_a_watch_of_the_past_and_tells_its_progress() -> Outcom
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_proxy_shows_a_part_of_the_keys_as_all() -> Outcome {
+async fn proxy_namespace_prefixes_all_keys() -> Outcome {
     let dir = tempfile::tempdir()?;
     let server = Server::start(dir.path(), &[]);
     let proxy = proxy(&server, &["--namespace=n/", "--advertise-client-url="]);
@@ -271,7 +271,7 @@ async fn proxies_register_and_are_listed() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_proxy_shows_each_client_what_it_may_see() -> Outcome {
+async fn proxy_enforces_permissions_per_client() -> Outcome {
     let dir = tempfile::tempdir()?;
     let server = Server::start(dir.path(), &["--bcrypt-cost=4"]);
     let mut admin = Client::connect([server.url()], None).await?;
@@ -302,7 +302,7 @@ async fn a_proxy_shows_each_client_what_it_may_see() -> Outcome {
 }
 
 #[tokio::test]
-async fn what_a_proxy_holds_from_before_auth_is_neither_shown_nor_in_the_way() -> Outcome {
+async fn proxy_cache_from_before_auth_enable_neither_leaks_nor_blocks() -> Outcome {
     let dir = tempfile::tempdir()?;
     let server = Server::start(dir.path(), &["--bcrypt-cost=4"]);
     let proxy = proxy(&server, &["--experimental-leasing-prefix=owners/", "--namespace=n/"]);

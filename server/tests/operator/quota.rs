@@ -30,7 +30,7 @@ async fn alarm_is_raised(client: &mut Client) -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_full_member_opens_again_when_room_was_made() -> Outcome {
+async fn writes_resume_after_freeing_space_and_disarm() -> Outcome {
     let dir = tempfile::tempdir()?;
     let extra = ["--quota-backend-bytes", QUOTA_BYTES, "--backend-batch-interval", "1ms"];
     let server = Server::start(dir.path(), &extra);
@@ -75,7 +75,7 @@ async fn a_full_member_opens_again_when_room_was_made() -> Outcome {
 
 /// The three commands of docs/operations.md, and a write right behind them.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_full_member_stays_open_after_the_alarm_was_taken_back() -> Outcome {
+async fn write_right_after_nospace_disarm_succeeds() -> Outcome {
     let dir = tempfile::tempdir()?;
     let server = Server::start(dir.path(), &["--quota-backend-bytes", QUOTA_BYTES]);
     let mut client = Client::connect([server.url()], None).await?;
@@ -123,7 +123,7 @@ async fn with_auto_disarm_deleting_and_compacting_is_enough() -> Outcome {
 
 /// The recipe of docs/operations.md, when the deleted records share their pages with kept ones.
 #[tokio::test(flavor = "multi_thread")]
-async fn the_recipe_frees_space_between_kept_keys_with_every_engine() -> Outcome {
+async fn nospace_recovery_frees_fragmented_pages_on_every_engine() -> Outcome {
     let built = [("bolt", true), ("lmdb", cfg!(feature = "lmdb")), ("sled", cfg!(feature = "sled"))];
     for (backend, _) in built.into_iter().filter(|(_, is_built)| *is_built) {
         let dir = tempfile::tempdir()?;

@@ -23,7 +23,7 @@ use tonic::body::Body;
 use tower::ServiceExt;
 
 #[tokio::test]
-async fn paused_responses_beyond_the_budget_hold_no_compaction_back_and_are_finished() {
+async fn paused_large_responses_complete_and_do_not_block_compaction() {
     let delete = DeleteRangeRequest { prev_kv: true, ..DeleteRangeRequest::prefix("k") };
     let (_dir, server) = start(16).await;
     let list = unread(&server, "KV/Range", &RangeRequest::prefix("k").encode_to_vec()).await.unwrap();
@@ -71,7 +71,7 @@ async fn small_calls_pass_on_a_connection_whose_uploads_fill_the_memory() {
 }
 
 #[tokio::test]
-async fn unread_json_responses_keep_their_charge() {
+async fn unread_json_responses_count_against_budget() {
     let (_dir, server) = start(1).await;
     let request =
         format!("POST /v3/kv/range HTTP/1.0\r\ncontent-length: {}\r\n\r\n{JSON_RANGE}", JSON_RANGE.len());
@@ -109,7 +109,7 @@ async fn a_page_of_a_range_stream_ends_at_the_request_limit() {
 }
 
 #[tokio::test]
-async fn unread_range_streams_of_one_connection_block_nobody_for_good() {
+async fn unread_range_streams_do_not_starve_other_connections() {
     let (_dir, server) = start(0).await;
     let mut kv = KvClient::new(connect(&server).await);
     for number in 0..200 {
@@ -140,7 +140,7 @@ async fn cancelled_writes_hold_their_memory_while_their_entries_do() {
 }
 
 #[tokio::test]
-async fn unread_snapshots_end_without_their_connections_other_calls() {
+async fn stalled_snapshots_are_reset_without_closing_connection() {
     let check = async |is_busy: bool| {
         let (_dir, server) = start(3).await;
         let channel = connect(&server).await;

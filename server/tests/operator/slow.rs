@@ -4,7 +4,7 @@ use crate::support::Server;
 use etcd_client::{Client, Txn, TxnOp};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_takes_too_long_is_logged() -> Result<(), Box<dyn std::error::Error>> {
+async fn slow_requests_are_logged() -> Result<(), Box<dyn std::error::Error>> {
     let dir = tempfile::tempdir()?;
     // Everything takes longer than nothing.
     let durations = ["--warning-apply-duration", "1ns", "--warning-unary-request-duration", "1ns"];

@@ -29,7 +29,7 @@ fn file_descriptor_limit(server: &Server) -> Option<u64> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn idle_connections_leave_files_to_the_member() -> Outcome {
+async fn idle_connections_cannot_exhaust_file_descriptors() -> Outcome {
     let dir = tempfile::tempdir()?;
     let server = Server::start_after("ulimit -Sn 200; ulimit -Hn 400", dir.path(), &[]);
     assert_eq!(file_descriptor_limit(&server), Some(400), "all that it may have");
@@ -52,7 +52,7 @@ async fn idle_connections_leave_files_to_the_member() -> Outcome {
 }
 
 #[test]
-fn too_few_open_files_are_named() {
+fn low_open_file_limit_fails_startup() {
     let dir = tempfile::tempdir().expect("a directory");
     let refused = std::panic::catch_unwind(|| Server::start_after("ulimit -n 140", dir.path(), &[]));
     let told = refused.err().and_then(|told| told.downcast::<String>().ok()).expect("it does not start");
@@ -60,7 +60,7 @@ fn too_few_open_files_are_named() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn http_apart_has_all_that_http_has_and_grpc_is_alone() -> Outcome {
+async fn http_and_grpc_are_served_on_separate_ports() -> Outcome {
     let dir = tempfile::tempdir()?;
     let flags = ["--listen-client-http-urls", "http://127.0.0.1:0", "--host-whitelist", "good.example"];
     let flags = [&flags[..], &["--cors", "https://page.example:443"]].concat();
@@ -83,7 +83,7 @@ async fn http_apart_has_all_that_http_has_and_grpc_is_alone() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn no_limit_of_streams_and_no_pings_are_spelt_as_zero() -> Outcome {
+async fn zero_disables_stream_limit_and_pings() -> Outcome {
     let dir = tempfile::tempdir()?;
     let zeros = ["--max-concurrent-streams=0", "--grpc-keepalive-interval=0s", "--grpc-keepalive-timeout=0s"];
     let server = Server::start(dir.path(), &zeros);
@@ -191,7 +191,7 @@ async fn compressed_requests_are_read() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_call_ends_when_its_client_has_said() -> Outcome {
+async fn grpc_timeout_header_ends_the_call() -> Outcome {
     let dir = tempfile::tempdir()?;
     let server = Server::start(dir.path(), &[]);
     let mut client = Client::connect([server.url()], None).await?;
@@ -215,7 +215,7 @@ async fn a_call_ends_when_its_client_has_said() -> Outcome {
 }
 
 #[test]
-fn signals_that_go_ignores_do_not_end_the_server() {
+fn usr1_usr2_and_alarm_signals_are_ignored() {
     let dir = tempfile::tempdir().expect("a directory");
     let server = Server::start(dir.path(), &[]);
     for signal in [Signal::USR1, Signal::USR2, Signal::ALARM] {
@@ -242,7 +242,7 @@ fn a_client_that_closes_its_sending_side_is_answered_and_then_dropped() -> Outco
 }
 
 #[tokio::test]
-async fn long_headers_are_taken() -> Outcome {
+async fn long_headers_are_accepted() -> Outcome {
     let dir = tempfile::tempdir()?;
     let server = Server::start(dir.path(), &[]);
     let long = "x".repeat(100_000);
@@ -257,7 +257,7 @@ async fn long_headers_are_taken() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn idle_peer_and_metrics_connections_keep_nobody_out() -> Outcome {
+async fn idle_peer_and_metrics_connections_do_not_block_new_ones() -> Outcome {
     let dir = tempfile::tempdir()?;
     let server =
         Server::start_after("ulimit -n 200", dir.path(), &["--listen-metrics-urls=http://127.0.0.1:0"]);

@@ -25,7 +25,7 @@ fn a_member_that_still_waits_for_others_can_be_stopped() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn leases_are_written_down_unless_the_gate_is_switched_off_by_name() {
+async fn shutdown_checkpoints_leases_unless_gate_is_explicitly_off() {
     for (gates, is_written) in [("AllAlpha=false", true), ("LeaseCheckpoint=false", false)] {
         let dir = tempfile::tempdir().unwrap();
         let server = Server::start(dir.path(), &["--feature-gates", gates]);

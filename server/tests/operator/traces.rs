@@ -136,7 +136,7 @@ async fn calls_have_etcds_child_spans() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn calls_are_told_to_the_collector() -> Outcome {
+async fn spans_are_exported_to_the_collector() -> Outcome {
     let dir = tempfile::tempdir()?;
     let (server, mut spans) = traced_member(&dir)?;
     let mut client = KvClient::connect(server.url()).await?;
@@ -160,7 +160,7 @@ async fn calls_are_told_to_the_collector() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_collector_that_is_not_there_holds_nobody_up() -> Outcome {
+async fn unreachable_collector_does_not_block_requests() -> Outcome {
     let dir = tempfile::tempdir()?;
     let flags = [
         "--enable-distributed-tracing",

@@ -79,7 +79,7 @@ fn restore(snapshot: &Path, data_dir: &Path) -> Result<(), String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_snapshot_taken_beside_writers_is_one_revision() -> Outcome {
+async fn snapshot_under_writes_is_consistent() -> Outcome {
     let dir = tempfile::tempdir()?;
     let server = Server::start(&dir.path().join("first"), &[]);
     let mut client = Client::connect([server.url()], None).await?;

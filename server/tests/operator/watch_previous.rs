@@ -65,7 +65,7 @@ async fn read_all(
 }
 
 #[tokio::test]
-async fn responses_are_bounded_and_a_paused_watcher_keeps_few_values_of_the_others() {
+async fn prev_kv_responses_and_paused_watcher_memory_are_bounded() {
     let (_dir, server, mut kv) = filled().await;
     let paused = watch(&server, false).await;
     let live = watch(&server, false).await;
@@ -126,7 +126,7 @@ async fn fragments_keep_their_values_through_a_compaction_and_do_not_hold_it_bac
 }
 
 #[tokio::test]
-async fn a_watcher_does_not_wait_for_a_crowd_that_is_stuck_in_long_values() {
+async fn watchers_stalled_on_large_values_do_not_block_another() {
     let (_dir, server, mut kv) = filled().await;
     let long: Vec<u8> = (0..MIB).map(|at| (at % 251) as u8).collect();
     kv.put(PutRequest::new("k", long.clone())).await.unwrap();

@@ -23,7 +23,7 @@ async fn watch_as_go(url: &str) -> Outcome<Streaming<WatchResponse>> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_go_client_is_made_to_create_its_watch_again() -> Outcome<()> {
+async fn revoked_permission_makes_go_client_recreate_watch() -> Outcome<()> {
     let dir = tempfile::tempdir()?;
     let server = Server::start(dir.path(), &["--bcrypt-cost=4"]);
     let proxy = proxy(&server, &[]);

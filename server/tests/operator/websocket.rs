@@ -43,7 +43,7 @@ async fn next(socket: &mut Socket) -> Result<serde_json::Value, Box<dyn std::err
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_page_can_watch() -> Outcome {
+async fn watch_works_over_websocket() -> Outcome {
     let dir = tempfile::tempdir()?;
     let server = Server::start(dir.path(), &[]);
     let mut socket = open(&server, "/v3/watch", &[]).await?;
@@ -75,7 +75,7 @@ async fn a_page_can_watch() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn single_calls_end_the_socket_and_strangers_do_not_get_one() -> Outcome {
+async fn unary_call_closes_socket_and_bad_upgrades_are_refused() -> Outcome {
     let dir = tempfile::tempdir()?;
     let server = Server::start(dir.path(), &["--cors", "https://a.example:443"]);
     let mut socket = open(&server, "/v3/kv/put", &[("origin", "https://a.example:443")]).await?;

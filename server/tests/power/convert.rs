@@ -23,7 +23,7 @@ fn names(data_dir: &Path) -> BTreeSet<OsString> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_change_of_engine_leaves_whole_data_at_every_stage() {
+async fn engine_conversion_survives_power_cut_at_every_stage() {
     let disk = match Disk::new(BYTES) {
         Ok(disk) => disk,
         Err(why) => return skip(&why),

@@ -106,7 +106,7 @@ async fn a_full_disk_loses_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_disk_that_hangs_only_takes_time() {
+async fn disk_that_hangs_only_delays_writes() {
     let disk = match Disk::new(BYTES) {
         Ok(disk) => disk,
         Err(why) => return skip(&why),

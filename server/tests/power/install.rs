@@ -74,12 +74,12 @@ async fn a_snapshot_is_installed_whole_or_again(engine: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn bolt_installs_a_snapshot_whole_or_again() {
+async fn bolt_snapshot_install_is_atomic() {
     a_snapshot_is_installed_whole_or_again("bolt").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[cfg(feature = "lmdb")]
-async fn lmdb_installs_a_snapshot_whole_or_again() {
+async fn lmdb_snapshot_install_is_atomic() {
     a_snapshot_is_installed_whole_or_again("lmdb").await;
 }

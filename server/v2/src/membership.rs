@@ -86,7 +86,7 @@ mod tests {
     use std::collections::BTreeMap;
 
     #[test]
-    fn only_the_first_write_makes_records_and_then_of_all() -> Result<(), V2Error> {
+    fn first_write_persists_the_whole_tree() -> Result<(), V2Error> {
         let mut tree = Tree::untouched(2);
         tree.count_elsewhere(Elsewhere::Set);
         assert!(tree.get("/1/a", false, 0).is_err() && !tree.is_in_use());

@@ -64,7 +64,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_hidden_depends_on_where_one_stands() {
+    fn hidden_paths_are_relative_to_the_base() {
         assert!(hidden_below("/", "/a/_b"));
         assert!(hidden_below("/a", "/a/_b/c"));
         assert!(!hidden_below("/a/_b", "/a/_b/c"));

@@ -48,7 +48,7 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn known_moments() {
+    fn formats_and_parses_known_times() {
         assert_eq!(format(0), "1970-01-01T00:00:00Z");
         assert_eq!(format(1_709_210_096_120_000_000), "2024-02-29T12:34:56.12Z");
         assert_eq!(parse("2024-02-29T14:34:56.12+02:00"), Some(1_709_210_096_120_000_000));
@@ -60,7 +60,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_was_written_is_read(nanos in any::<i64>()) {
+        fn timestamps_round_trip(nanos in any::<i64>()) {
             prop_assert_eq!(parse(&format(nanos)), Some(nanos));
         }
 

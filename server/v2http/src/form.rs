@@ -48,7 +48,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_body_comes_first_and_the_first_value_counts() {
+    fn body_overrides_query_and_first_value_wins() {
         let form = Form::parse(&["value=a+b%21&dir", "value=c&ttl=5&ttl=6&quorum=t&wait=x&n=%2B1"]);
         let form = form.unwrap_or_default();
         assert_eq!(form.get("value"), Some("a b!"));

@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn what_makes_no_sense_is_refused_with_its_code() {
+    fn invalid_parameters_get_etcd_error_codes() {
         let cases = [
             (Method::PUT, "prevIndex=x", 203, "invalid value for \"prevIndex\""),
             (Method::GET, "waitIndex=-1", 203, "invalid value for \"waitIndex\""),
@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn a_request_is_what_etcd_makes_of_it() -> Result<(), V2Error> {
+    fn request_is_parsed_as_in_etcd() -> Result<(), V2Error> {
         let form = Form::parse(&["value=v&ttl=2&prevExist=false"]).unwrap_or_default();
         let KeyRequest { request, no_value } = KeyRequest::parse(&Method::PUT, "/a//b/", &form, 7)?;
         assert_eq!((request.path(), request.val(), request.expiration()), ("/1/a/b", "v", 2 * SECOND + 7));

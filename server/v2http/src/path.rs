@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn parts_are_found() {
+    fn paths_are_routed() {
         for (path, area, rest) in [
             ("/v2/keys", Area::Keys, ""),
             ("/v2/keys/a%20b/", Area::Keys, "/a b/"),
@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn unclean_paths_are_moved() {
+    fn unclean_paths_are_redirected() {
         let moved = |path, query| Route::of(path, query).err().map(|to| to.0);
         assert_eq!(moved("/v2/keys//a/", Some("x=1")).as_deref(), Some("/v2/keys/a/?x=1"));
         assert_eq!(moved("/v2/keys/a/../b%20c", None).as_deref(), Some("/v2/keys/b%20c"));

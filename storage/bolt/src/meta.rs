@@ -234,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn a_copy_of_a_meta_in_a_value_is_none() {
+    fn meta_page_copy_inside_a_value_is_ignored() {
         let mut file = file([META_OF_4_PAGES, META_OF_4_PAGES]);
         file.copy_within(..1024, 2048);
         file[20] ^= 1;

@@ -56,7 +56,7 @@ mod tests {
     use std::collections::BTreeSet;
 
     #[test]
-    fn it_is_a_set() {
+    fn page_set_matches_btree_set() {
         let mut model = BTreeSet::new();
         let mut set = PageSet::default();
         for page in [0, 1, 63, 64, 4095, 4096, 1, 1 << 40, u64::MAX, 64, u64::MAX - 1, 1 << 40] {

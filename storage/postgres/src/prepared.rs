@@ -53,7 +53,7 @@ mod tests {
     use oxetcd_testkit::Postgres;
 
     #[tokio::test]
-    async fn a_statement_is_prepared_once_and_another_under_its_name_has_no_effect() -> Result<()> {
+    async fn statement_is_prepared_once_and_name_collisions_are_harmless() -> Result<()> {
         let Some(postgres) = Postgres::start() else { return Ok(()) };
         let settings = Settings::parse_with_env(&postgres.url(), None, |_| None).expect("a valid URL");
         let mut connection = Connection::open(&settings, &settings.hosts[0], None).await?;

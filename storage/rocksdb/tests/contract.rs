@@ -80,7 +80,7 @@ fn only_an_unused_temporary_database_is_removed() -> Result<()> {
 }
 
 #[test]
-fn no_database_is_created_beside_another_engines() -> Result<()> {
+fn files_of_another_engine_block_creation() -> Result<()> {
     let [new, existing] = [tempfile::tempdir()?, tempfile::tempdir()?];
     drop(OnRocksDb.open(existing.path())?);
     for dir in [&new, &existing] {

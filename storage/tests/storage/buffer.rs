@@ -107,7 +107,7 @@ fn key(n: u8) -> Bytes {
 proptest! {
     /// Whatever is committed when, and whether it works: reads see all steps, the engine sees whole ones.
     #[test]
-    fn reads_do_not_tell_what_is_pending(events in vec(event(), 0..40)) {
+    fn reads_see_pending_and_committed_writes_alike(events in vec(event(), 0..40)) {
         let engine = Arc::new(Scripted::default());
         let buffer = Buffer::new(engine.clone());
         let mut model = Model::new();
@@ -173,7 +173,7 @@ proptest! {
 }
 
 #[test]
-fn a_scan_is_of_one_moment_though_a_step_is_committed_while_it_opens() {
+fn scan_is_consistent_when_a_commit_races_with_its_start() {
     let engine = Arc::new(Scripted::default());
     let buffer = Arc::new(Buffer::new(engine.clone()));
     put(&buffer, &[("a", "1"), ("m", "1"), ("z", "1")]);
@@ -219,7 +219,7 @@ fn a_scan_keeps_the_pending_records_that_are_committed_under_it() {
 }
 
 #[test]
-fn steps_reach_the_engine_whole() {
+fn steps_commit_atomically() {
     const STEPS: u64 = 3000;
     let engine = Arc::new(Memory::new());
     let buffer = Buffer::new(engine.clone());

@@ -61,7 +61,7 @@ impl Engine for Journaled {
 }
 
 #[test]
-fn records_spoilt_by_reopening_are_found() {
+fn suite_catches_corruption_on_reopen() {
     let passes = |bug: fn(&mut Op)| {
         catch_unwind(|| contract::keys_and_values_have_their_limits(&Replaying(Journal::default(), bug)))
             .is_ok()

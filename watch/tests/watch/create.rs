@@ -36,7 +36,7 @@ impl History for Busy {
 }
 
 #[test]
-fn its_events_begin_right_after_the_revision_of_its_confirmation() {
+fn events_start_right_after_the_created_revision() {
     let hub = Hub::new(Arc::new(Busy::default()), || {});
     let queue = Arc::new(ReplyQueue::new(QueueLimit::default()));
     let stream = hub.open(queue.clone());

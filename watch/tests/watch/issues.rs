@@ -66,7 +66,7 @@ fn issue_15271_a_snapshot_does_not_send_watchers_back_in_time() {
 
 /// The next revision of a watcher that stayed in step was not kept up, so that a reset gave events twice.
 #[test]
-fn issue_15248_a_reset_after_every_event_doubles_nothing() {
+fn issue_15248_reset_does_not_duplicate_events() {
     let world = World::new();
     let client = world.client();
     client.watch(("a", ""), 1);
@@ -136,7 +136,7 @@ fn issue_18089_a_watch_from_the_compacted_revision_gets_its_deletion() {
 
 /// The same when the watch opens while the compaction of that very revision is under way.
 #[test]
-fn issue_19179_a_compaction_at_the_start_of_a_waiting_watcher_ends_nothing() {
+fn issue_19179_compaction_at_start_revision_keeps_watcher() {
     let world = World::new();
     world.put("a", "1");
     let deleted = world.delete("a");
@@ -149,7 +149,7 @@ fn issue_19179_a_compaction_at_the_start_of_a_waiting_watcher_ends_nothing() {
 
 /// A watcher of the future was told of progress before its start, and after a reset got events from before.
 #[test]
-fn issue_20221_a_watcher_of_the_future_hears_nothing_of_the_past() {
+fn issue_20221_future_watcher_gets_nothing_before_its_start() {
     let world = World::new();
     let client = world.client();
     client.create(&WatchCreateRequest { progress_notify: true, ..request(("a", ""), 5) });
@@ -170,7 +170,7 @@ fn issue_20221_a_watcher_of_the_future_hears_nothing_of_the_past() {
 
 /// A watcher at the end of time (the gRPC proxy's way to notice a lost leader) made a reset panic.
 #[test]
-fn issue_9281_a_watcher_at_the_end_of_time_survives_a_reset() {
+fn issue_9281_watcher_at_max_revision_survives_reset() {
     let world = World::new();
     let client = world.client();
     client.watch(("a", ""), i64::MAX);
@@ -228,7 +228,7 @@ fn issue_20067_and_21174_compacted_watchers_are_counted_and_told_once() {
 
 /// Canceling a watcher with a start in the past could hit it between two groups, and panicked.
 #[test]
-fn issue_6819_a_watcher_can_be_canceled_in_any_place() {
+fn issue_6819_watcher_can_be_canceled_in_any_state() {
     let world = World::new();
     world.put("a", "1");
     let client = world.slow_client(1);

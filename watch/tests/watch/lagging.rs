@@ -18,7 +18,7 @@ fn put_many(world: &World, key: &str, count: usize) {
 }
 
 #[test]
-fn the_past_is_served_in_chunks_and_ends_in_step() {
+fn watcher_catches_up_in_chunks_until_synced() {
     let world = World::new();
     put_many(&world, "a", 2500);
     let client = world.client();
@@ -50,7 +50,7 @@ fn a_chunk_is_bounded_in_bytes_and_splits_no_transaction() {
 }
 
 #[test]
-fn a_full_sink_costs_its_watcher_time_but_no_event() {
+fn full_sink_delays_events_but_loses_none() {
     let world = World::new();
     let (slow, quick) = (world.slow_client(2), world.client());
     slow.watch(("a", ""), 0);
@@ -119,7 +119,7 @@ fn many_watchers_of_one_full_stream_all_get_their_turn() {
 }
 
 #[test]
-fn a_read_that_brings_nothing_passes_its_room_on() {
+fn empty_catch_up_leaves_capacity_to_next_watcher() {
     let world = World::new();
     let client = world.slow_client(1);
     client.watch(("quiet", ""), 0);
@@ -136,7 +136,7 @@ fn a_read_that_brings_nothing_passes_its_room_on() {
 }
 
 #[test]
-fn a_quiet_watcher_has_missed_nothing_when_its_past_is_compacted() {
+fn idle_watcher_survives_compaction() {
     let world = World::new();
     let client = world.slow_client(2);
     client.watch(("quiet", ""), 0);
@@ -166,7 +166,7 @@ fn a_quiet_watcher_has_missed_nothing_when_its_past_is_compacted() {
 /// The reader took its replies just after the push failed and just before the watcher was set aside, so that
 /// it had no reason to say that it has drained.
 #[test]
-fn room_made_while_a_watcher_is_set_aside_is_not_missed() {
+fn drain_racing_with_failed_send_still_wakes_watcher() {
     #[derive(Default)]
     struct Racing {
         full: AtomicBool,
@@ -196,7 +196,7 @@ fn room_made_while_a_watcher_is_set_aside_is_not_missed() {
 }
 
 #[test]
-fn what_was_read_for_a_canceled_watcher_goes_to_nobody() {
+fn events_read_for_canceled_watcher_are_discarded() {
     let world = World::new();
     world.put("a", "1");
     world.put("b", "2");
@@ -228,7 +228,7 @@ fn writes_during_a_read_are_neither_lost_nor_doubled() {
 }
 
 #[test]
-fn a_watcher_from_long_ago_does_not_hold_back_one_that_is_near() {
+fn far_behind_watcher_does_not_delay_nearly_synced_one() {
     let world = World::new();
     put_many(&world, "a", 20_000);
     let (old, near) = (world.client(), world.client());
@@ -276,7 +276,7 @@ fn watchers_of_different_keys_share_one_scan() {
 }
 
 #[test]
-fn a_history_that_stops_early_is_read_to_the_end() {
+fn catch_up_continues_after_short_history_reads() {
     let world = World::new();
     world.store.step.store(3, Ordering::Relaxed);
     put_many(&world, "a", 20);
@@ -303,7 +303,7 @@ fn a_history_that_fails_loses_nothing() {
 }
 
 #[test]
-fn a_compacted_start_ends_the_watcher_after_created() {
+fn watch_at_compacted_revision_is_created_then_canceled() {
     let world = World::new();
     put_many(&world, "a", 5);
     world.store.compact(4);
@@ -331,7 +331,7 @@ fn a_history_compacted_during_the_read_ends_the_watcher() {
 }
 
 #[test]
-fn publishing_twice_doubles_nothing_and_a_gap_loses_nothing() {
+fn duplicate_or_skipped_publish_delivers_each_event_once() {
     let world = World::new();
     let client = world.client();
     client.watch(("a", ""), 0);
@@ -347,7 +347,7 @@ fn publishing_twice_doubles_nothing_and_a_gap_loses_nothing() {
 }
 
 #[test]
-fn a_closed_queue_takes_nothing_and_ends_its_reader() {
+fn closed_queue_rejects_replies_and_ends_its_reader() {
     struct Nobody;
     impl Wake for Nobody {
         fn wake(self: Arc<Self>) {}

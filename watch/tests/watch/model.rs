@@ -89,7 +89,7 @@ impl Subject for Broken {
 }
 
 #[test]
-fn broken_histories_are_found() {
+fn suite_catches_broken_histories() {
     for fault in [
         Fault::HidesDeletions,
         Fault::SkipsARevision,

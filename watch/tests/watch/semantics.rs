@@ -12,7 +12,7 @@ fn refusal(client: &Client, request: &WatchCreateRequest) -> Vec<String> {
 }
 
 #[test]
-fn events_follow_created() {
+fn created_response_precedes_events() {
     let world = World::new();
     let client = world.client();
     client.stream.create_watcher(&request(("a", ""), 0));
@@ -23,7 +23,7 @@ fn events_follow_created() {
 }
 
 #[test]
-fn ranges_are_read_as_on_the_wire() {
+fn key_and_range_end_select_events() {
     let world = World::new();
     let client = world.client();
     for range in [("b", ""), ("b", "d"), ("c", "\0"), ("", "\0"), ("", "")] {
@@ -60,7 +60,7 @@ fn the_events_of_a_transaction_come_together() {
 }
 
 #[test]
-fn ids_are_the_clients_or_count_up() {
+fn watch_ids_are_client_chosen_or_sequential() {
     let world = World::new();
     let client = world.client();
     let with_id = |watch_id| WatchCreateRequest { watch_id, ..request(("a", ""), 0) };
@@ -134,7 +134,7 @@ fn dropping_a_stream_removes_its_watchers() {
 }
 
 #[test]
-fn filters_leave_out_kinds() {
+fn filters_drop_puts_or_deletes() {
     let world = World::new();
     let client = world.client();
     let filtered = |filters: &[FilterType], start| WatchCreateRequest {
@@ -158,7 +158,7 @@ fn filters_leave_out_kinds() {
 }
 
 #[test]
-fn previous_values_come_for_changes_only_and_from_history_that_is_there() {
+fn prev_kv_is_omitted_for_creates_and_compacted_history() {
     let world = World::new();
     let client = world.client();
     client.create(&WatchCreateRequest { prev_kv: true, ..request(("a", "z"), 0) });
@@ -192,7 +192,7 @@ fn previous_values_are_read_once_for_all_watchers() {
 }
 
 #[test]
-fn big_replies_are_cut_between_events_for_those_who_ask() {
+fn large_responses_are_fragmented_on_request() {
     let world = World::new();
     let mut client = world.client();
     client.fragment_bytes = 250;
@@ -242,7 +242,7 @@ fn fragments_are_as_big_as_the_limit_allows() {
 }
 
 #[test]
-fn progress_is_told_on_request_when_all_is_seen() {
+fn progress_request_is_answered_only_when_synced() {
     let world = World::new();
     let client = world.client();
     client.stream.request_progress();
@@ -261,7 +261,7 @@ fn progress_is_told_on_request_when_all_is_seen() {
 }
 
 #[test]
-fn progress_comes_with_the_tick_unless_an_event_came() {
+fn periodic_progress_is_skipped_after_an_event() {
     let world = World::new();
     let client = world.client();
     client.create(&WatchCreateRequest { progress_notify: true, ..request(("a", ""), 0) });
@@ -284,7 +284,7 @@ fn the_progress_period_has_a_floor_and_a_jitter() {
 }
 
 #[test]
-fn a_watch_from_now_starts_after_what_is_applied_though_not_yet_published() {
+fn new_watch_skips_applied_but_unpublished_events() {
     let world = World::new();
     let client = world.client();
     let early = world.store.put("a", "1");
@@ -295,7 +295,7 @@ fn a_watch_from_now_starts_after_what_is_applied_though_not_yet_published() {
 }
 
 #[test]
-fn a_hub_begins_where_its_store_stands() {
+fn hub_starts_at_store_revision() {
     let store = Arc::new(Store::default());
     store.put("a", "1");
     let world = World::over(store);

@@ -209,14 +209,14 @@ mod tests {
     }
 
     #[test]
-    fn a_claim_must_mean_something() {
+    fn claim_of_unknown_command_or_flag_fails() {
         let table = Table::parse(TEXT);
         assert!(claimed(&table, "etcdctl get --prefix").is_ok());
         assert!(claimed(&table, "etcdctl get --suffix").is_err() && claimed(&table, "etcdctl got").is_err());
     }
 
     #[test]
-    fn nothing_is_left_out() {
+    fn all_commands_and_flags_are_covered() {
         let coverage = look(&super::super::scripts("").unwrap()).unwrap();
         assert!(!coverage.has_gaps(), "{coverage}");
     }

@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn other_numbers_stay() {
+    fn non_id_numbers_are_kept() {
         let mut ids = Ids::new();
         for text in ["12345678901", "\"count\":99", "deadbeef", "\"ID\":5", "a 1700000000 b"] {
             assert_eq!(ids.in_text(text, false), text);

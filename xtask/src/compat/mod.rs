@@ -232,7 +232,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_scripts_can_be_read_and_are_many() {
+    fn scripts_parse_and_have_enough_commands() {
         let scripts = scripts("").unwrap();
         assert!(scripts.iter().map(Script::commands).sum::<usize>() >= 800);
     }

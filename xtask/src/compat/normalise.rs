@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn hides_what_may_differ() {
+    fn masks_ids_times_and_sizes() {
         check("lease 694d8b5e02a1c30f granted with TTL(10s)", "lease <id1> granted with TTL(10s)");
         check("a 8e9e05c52164694d b 8e9e05c52164694d c 694d8b5e02a1c30f", "a <id1> b <id1> c <id2>");
         check(r#"{"member_id":10276657743932975437}"#, r#"{"member_id":<id1>}"#);
@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn leaves_what_must_be_equal() {
+    fn keeps_deterministic_output() {
         for text in ["foo  bar", "\"Revision\" : 12", "{\"raft_term\":2}", "-1", "10s", "127.0.0.1:1"] {
             check(text, text);
         }

@@ -307,7 +307,7 @@ mod tests {
     }
 
     #[test]
-    fn reasons_apply_to_their_side() {
+    fn waivers_apply_by_side_and_version() {
         let script = Script::parse("t", "case a\n$ get x\n! server by 3.6: new\n").unwrap();
         let column = |pair, official| {
             let official = Version::parse(official).unwrap();
@@ -320,7 +320,7 @@ mod tests {
     }
 
     #[test]
-    fn refuses_what_it_does_not_know() {
+    fn rejects_malformed_scripts() {
         for text in [
             "case a\n? x",
             "$ get x",

@@ -91,7 +91,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_target_decides_names_and_the_emulator() {
+    fn target_sets_platform_names_and_emulator() {
         let expected = [("linux-x86_64-musl", "amd64"), ("linux-aarch64-musl", "arm64")];
         for (&target, (platform, arch)) in Target::value_variants().iter().zip(expected) {
             let programs = Programs { dir: "dir".into(), target: Some(target), notices: String::new() };

@@ -95,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_crowd_excuses_refusals_and_closing_after_a_long_pause() {
+    fn refusals_and_stall_closes_pass_only_under_overload() {
         assert!(passes(false, &[], &[]));
         assert!(passes(true, &[], &[TooManyRequests, ClosedAfterLongPause]));
         assert!(!passes(false, &[], &[TooManyRequests]) && !passes(false, &[], &[ClosedAfterLongPause]));
@@ -105,14 +105,14 @@ mod tests {
     }
 
     #[test]
-    fn what_fails_on_etcd_may_fail_but_not_be_wrong() {
+    fn failure_on_etcd_excuses_failure_but_not_wrong_results() {
         assert!(passes(false, &[Closed], &[TooManyRequests]) && passes(false, &[LeaseLost], &[LeaseLost]));
         assert!(!passes(false, &[Closed], &[LeaseLost]) && !passes(false, &[LeaseLost], &[Closed]));
         assert!(!passes(true, &[Wrong(String::new())], &[Wrong(String::new())]));
     }
 
     #[test]
-    fn a_status_from_the_server_is_no_closed_connection() {
+    fn server_status_is_not_classified_as_closed_connection() {
         let reset = Status::from_error(Box::new(io::Error::from(io::ErrorKind::ConnectionReset)));
         assert_eq!(Failure::of(&reset, LONG_PAUSE), ClosedAfterLongPause);
         assert_eq!(Failure::of(&reset, LONG_PAUSE / 2), Closed);

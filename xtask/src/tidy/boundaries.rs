@@ -86,7 +86,7 @@ mod tests {
     }
 
     #[test]
-    fn the_nodes_state_is_found_by_every_path() {
+    fn node_state_use_is_detected_through_any_import() {
         for text in [
             "use oxetcd_node::{state::Shared, status};",
             "use oxetcd_node::Shared as State;",
@@ -109,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn other_types_may_be_called_shared() {
+    fn unrelated_types_named_shared_are_allowed() {
         for text in
             ["use futures::future::Shared; type A = Shared<B>;", "struct Shared; use self::Shared as A;"]
         {

@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn tests_and_local_names_are_no_edges() {
+    fn tests_and_local_names_add_no_edges() {
         for text in [
             "use crate::{b::B, c, fmt};",
             "use other::a;",
@@ -178,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn what_would_hide_an_edge_is_refused() {
+    fn globs_and_unresolved_modules_are_refused() {
         for file in
             [("c.rs", "use crate::*;"), ("c.rs", "mod elsewhere;"), ("lib.rs", "mod a; pub use a::*;")]
         {
@@ -197,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn a_crate_may_hold_a_quarter_with_its_tests_and_without_nested_crates() {
+    fn crate_size_limit_counts_tests_but_not_nested_crates() {
         let folders = ["a", "a/nested", "ab", "c"];
         let files = folders.map(|folder| (format!("{folder}/src/lib.rs"), "\n".repeat(10)));
         let mut sources = sources::parse(files).unwrap();

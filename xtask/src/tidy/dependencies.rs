@@ -76,7 +76,7 @@ mod tests {
     }
 
     #[test]
-    fn finds_what_is_not_allowed() {
+    fn finds_forbidden_dependencies() {
         let allowed =
             table(&[("api", &[]), ("s", &["api"]), ("s/a", &["s"]), ("top", &["s/*"]), ("gone", &[])]);
         let restricted = table(&[("heavy", &["s/*"])]);

@@ -164,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn public_items_need_both_marks() {
+    fn public_items_need_deprecated_and_doc_hidden() {
         let both = "#[deprecated(note = \"n\")] #[doc(hidden)]";
         for item in [
             "@ pub fn f() {}",

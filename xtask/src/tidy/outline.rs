@@ -231,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn comments_literals_and_tests_hide_only_themselves() {
+    fn paths_in_comments_literals_and_tests_are_ignored() {
         for hidden in [
             "/// [`a::b`]\n",
             r#"const A: &str = "a::b";"#,

@@ -43,7 +43,7 @@ fn comparisons_of_every_kind() {
 }
 
 #[test]
-fn wrong_comparisons_say_what_was_understood() {
+fn malformed_comparison_errors_show_parsed_parts() {
     let error = |line: &str| comparison(line).expect_err("wrong");
     assert_eq!(error("mod"), "3: malformed comparison: mod");
     assert_eq!(error("mod(k) > 0"), r#"3: malformed comparison: mod(k) > 0; got mod("")  """#);
@@ -74,7 +74,7 @@ fn a_whole_transaction() {
 }
 
 #[test]
-fn wrong_operations_and_a_missing_end() {
+fn invalid_ops_and_early_eof_are_errors() {
     for (text, error) in [
         ("", "3: EOF\nHint: the blank line that ends the comparisons is missing"),
         ("\n\nput a b\n", "3: EOF\nHint: the blank line that ends the failure requests is missing"),

@@ -18,7 +18,7 @@ fn from_args(args: &[&str], environment: &KeysFromEnvironment) -> Result<(String
 }
 
 #[test]
-fn keys_stand_before_the_dashes_and_the_command_behind() {
+fn double_dash_separates_keys_from_command() {
     let none = KeysFromEnvironment::default();
     let check = |args: &[&str], environment: &KeysFromEnvironment, keys: &str, exec: &str| {
         assert_eq!(from_args(args, environment), Ok((keys.to_owned(), exec.to_owned())), "{args:?}");

@@ -215,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn one_instant_in_many_spellings() {
+    fn parses_many_time_formats() {
         let spellings = "2030-01-31T09:14:00Z|2030-01-31t09:14z| '2030-01-31 09:14:00 UTC' |2030-01-31T10:14:00+01:00|\
             2030-01-31 04:14 -0500|2030-01-31 10:14|2030-01-31T10:14:00|2030-01-31\u{a0}10:14:00,000|2030/1/31 10:14|\
             31.01.2030 10:14|1/31/2030 10:14 AM|31/01/2030, 10:14:00|Thu Jan 31 09:14:00 UTC 2030|Jan 31, 2030 at 9:14am utc|\
@@ -230,7 +230,7 @@ mod tests {
     }
 
     #[test]
-    fn no_word_is_ignored() {
+    fn contradictory_or_unknown_words_are_errors() {
         assert_eq!(parsed("Thursday, 2030-01-31 10:14").as_deref(), Ok("2030-01-31T09:14:00Z"));
         assert_eq!(parsed("Friday 9:00"), Err(TimeError::WeekdayAlone));
         for (text, word) in [
@@ -254,7 +254,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_guessed() {
+    fn ambiguous_times_are_errors() {
         assert_eq!(parsed("01/02/2030 10:00"), Err(TimeError::DayAndMonth));
         assert_eq!(parsed("2030-01-31 10:00 CST"), Err(TimeError::Zone("CST".to_owned())));
         assert_eq!(parsed("2029-10-28 02:30"), Err(TimeError::ClockChange));

@@ -75,7 +75,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_keep_their_names_or_change_their_beginning() {
+    fn key_prefix_is_kept_or_replaced() {
         assert_eq!(names("/", None), ["/a/b", "/a/c/d"]);
         assert_eq!(names("/", Some("old")), ["old/a/b", "old/a/c/d"]);
         assert_eq!(names("a/", Some("/new")), ["/new/b", "/new/c/d"]);
@@ -83,7 +83,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_that_go_together_stay_together() {
+    fn keys_are_grouped_by_ttl() {
         let directory = Found { value: None, ..found("/e", None) };
         let all = vec![
             found("/a", None),

@@ -77,7 +77,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_answer_becomes_a_list() {
+    fn v2_response_is_flattened() {
         let json = r#"{"dir":true,"nodes":[{"key":"/d","dir":true,"ttl":9,"nodes":[{"key":"/d/a","value":"1"},
             {"key":"/d/b","value":"","ttl":3}]},{"key":"/e","dir":true},{"key":"/f","value":"x"}]}"#;
         let (mut found, node) = (Vec::new(), serde_json::from_str(json).expect("is JSON"));

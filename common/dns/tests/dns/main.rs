@@ -10,7 +10,7 @@ fn sorted(mut list: Vec<String>) -> Vec<String> {
 }
 
 #[tokio::test]
-async fn clients_find_members_of_both_kinds() {
+async fn srv_lookup_finds_http_and_https_members() {
     let server = NameServer::start([
         ("_etcd-client-ssl._tcp.example.org", "a.example.org.", 2379),
         ("_etcd-client._tcp.example.org", "b.example.org.", 2479),
@@ -58,7 +58,7 @@ async fn an_alias_and_its_records_may_come_in_one_answer() {
 }
 
 #[tokio::test]
-async fn an_absolute_name_is_reached_from_a_given_address() {
+async fn connects_to_absolute_name_from_given_source_ip() {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a free port");
     let address = format!("localhost.:{}", listener.local_addr().expect("bound").port());
     let local = "127.0.0.1".parse().expect("an address");
@@ -67,7 +67,7 @@ async fn an_absolute_name_is_reached_from_a_given_address() {
 }
 
 #[tokio::test]
-async fn addresses_have_names() {
+async fn reverse_lookup_returns_names() {
     let server = NameServer::start([("7.2.0.192.in-addr.arpa", "a.example.org.", 0)]);
     let resolver = Resolver::asking(server.address());
     assert_eq!(resolver.names("192.0.2.7".parse().expect("an address")).await, ["a.example.org"]);
@@ -75,7 +75,7 @@ async fn addresses_have_names() {
 }
 
 #[tokio::test]
-async fn both_look_ups_are_named_when_there_is_nothing() {
+async fn error_lists_both_failed_srv_lookups() {
     let server = NameServer::start([]);
     let resolver = Resolver::asking(server.address());
     let error = clients(&resolver, "example.org", "").await.expect_err("nothing is known");
@@ -107,7 +107,7 @@ async fn a_member_finds_itself_by_its_address() {
 }
 
 #[tokio::test]
-async fn a_scheme_of_ours_must_fit() {
+async fn srv_scheme_must_match_own_peer_url() {
     let server = NameServer::start([("_etcd-server._tcp.example.org", "localhost.", 2480)]);
     let resolver = Resolver::asking(server.address());
     let own = ["https://localhost:2480".to_owned()];

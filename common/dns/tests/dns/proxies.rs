@@ -56,7 +56,7 @@ const CHOICES: &[(&str, &str, bool)] = &[
 ];
 
 #[test]
-fn exceptions_are_those_of_go() {
+fn no_proxy_rules_match_go() {
     for (no_proxy, address, expected) in CHOICES {
         let proxies = proxies(&[("http_proxy", "proxy.test:3128"), ("no_proxy", no_proxy)]);
         assert_eq!(proxies.forwards(address), *expected, "{no_proxy:?} {address}");
@@ -107,7 +107,7 @@ async fn tunnel(url: &str, traffic: Traffic, response: &[u8]) -> (Vec<u8>, Resul
 }
 
 #[tokio::test]
-async fn a_tunnel_loses_nothing_that_comes_with_the_response() {
+async fn tunnel_keeps_bytes_sent_with_handshake_response() {
     let (sent, received) =
         tunnel("http://u@", Traffic::Grpc, b"HTTP/1.0 200 Connected\r\nVia: x\r\n\r\nfirst").await;
     assert_eq!(

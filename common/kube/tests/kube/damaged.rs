@@ -37,7 +37,7 @@ fn small_input_cannot_become_large_output() {
 }
 
 #[test]
-fn a_schema_is_not_copied_to_countless_versions() {
+fn crd_with_many_versions_is_not_expanded() {
     let spec =
         serde_json::json!({"validation": "a".repeat(1000), "versions": vec![serde_json::json!({}); 1000]});
     let crd = serde_json::json!({"apiVersion": "apiextensions.k8s.io/v1beta1", "kind": "CustomResourceDefinition", "spec": spec});

@@ -51,7 +51,7 @@ fn differences(path: &str, decoded: &Value, shown: &Value, found: &mut Vec<Strin
 }
 
 #[test]
-fn what_an_api_server_stored_decodes_to_what_kubectl_shows() {
+fn stored_objects_decode_to_kubectl_output() {
     assert!(recorded().count() > 60);
     let mut found = Vec::new();
     for (line, stored) in recorded() {

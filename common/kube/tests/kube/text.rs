@@ -10,7 +10,7 @@ fn yaml_of(value: Value) -> String {
 }
 
 #[test]
-fn what_yaml_1_1_would_resolve_is_quoted() {
+fn strings_ambiguous_in_yaml_1_1_are_quoted() {
     for text in [
         "yes",
         "N",

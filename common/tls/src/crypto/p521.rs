@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn go_makes_such_keys_and_they_are_understood_on_both_sides() {
+    async fn go_p521_keys_work_for_server_and_client() {
         let trusting = TlsOptions { insecure_skip_verify: true, ..TlsOptions::default() };
         let knowing = TlsOptions { trusted_ca_file: Some(file("p521.crt")), ..TlsOptions::default() };
         for max_version in [None, Some(TlsVersion::V12)] {
@@ -156,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn a_signature_of_something_else_is_none() {
+    fn invalid_signatures_are_rejected() {
         let pem = std::fs::read_to_string(file("p521.key")).expect("the file is there");
         let key = SigningKey::from(&SecretKey::from_sec1_pem(&pem).expect("a key"));
         let public = key.verifying_key().to_sec1_point(false);

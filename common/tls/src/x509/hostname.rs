@@ -65,7 +65,7 @@ mod tests {
     use super::matches;
 
     #[test]
-    fn a_star_is_one_label() {
+    fn wildcard_matches_one_label() {
         for (pattern, name, expected) in [
             ("a.example", "A.example.", true),
             ("*.example", "a.example", true),

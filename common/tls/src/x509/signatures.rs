@@ -75,7 +75,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_same_valid_signature_is_not_checked_again() {
+    fn only_identical_valid_signatures_hit_the_cache() {
         let (cache, algorithm) = (SignatureCache::new(), Counting::default());
         for _ in 0..2 {
             assert!(cache.is_valid(&algorithm, b"k", b"m", b"s"));
@@ -87,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn each_message_is_checked_and_few_are_kept() {
+    fn distinct_messages_miss_and_cache_is_bounded() {
         let (cache, algorithm) = (SignatureCache::new(), Counting::default());
         for number in 0..3 * CAPACITY {
             assert!(cache.is_valid(&algorithm, b"k", &number.to_be_bytes(), b"s"));

@@ -58,7 +58,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn times_cover_the_whole_calendar_and_nothing_else() {
+    fn parses_valid_times_and_rejects_invalid_ones() {
         for (tag, text, expected) in [
             (UTC_TIME, "700101000001Z", Some(1)),
             (UTC_TIME, "7001010100+0100", Some(0)),

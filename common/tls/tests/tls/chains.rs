@@ -124,7 +124,7 @@ async fn default_openssl_certificates_are_accepted() {
 }
 
 #[tokio::test]
-async fn a_server_of_version_1_starts() {
+async fn server_accepts_x509_v1_certificate() {
     let folder = Folder::new();
     let cert_file = Some(folder.write("v1.crt", &testdata("v1.crt")));
     let key_file = Some(folder.write("v1.key", &testdata("v1.key")));
@@ -183,7 +183,7 @@ async fn a_certificate_is_valid_only_for_its_usages() {
 }
 
 #[tokio::test]
-async fn every_block_of_a_file_counts() {
+async fn all_ca_and_crl_blocks_are_loaded() {
     let folder = Folder::new();
     let (old, new) = (Authority::new("old").expect("one"), Authority::new("new").expect("another"));
     let subject = |serial| Subject { common_name: "alice".to_owned(), serial, ..Subject::default() };
@@ -274,7 +274,7 @@ fn invalid_files_get_specific_errors() {
 }
 
 #[test]
-fn a_block_without_its_first_line_is_named() {
+fn missing_pem_begin_line_is_reported() {
     let folder = Folder::new();
     let pem = root(of_authority("root")).pem();
     let error = ServerTls::new(folder.server(&format!("{pem}{}{pem}", &pem[1..]))).expect_err("damaged");
@@ -282,7 +282,7 @@ fn a_block_without_its_first_line_is_named() {
 }
 
 #[test]
-fn a_client_certificate_that_does_not_exist_is_named() {
+fn missing_client_certificate_is_reported() {
     let folder = Folder::new();
     let mut options = folder.server(&root(of_authority("root")).pem());
     (options.client_cert_file, options.client_key_file) = (folder.path("none.crt"), folder.path("none.key"));

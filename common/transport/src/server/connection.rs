@@ -131,7 +131,7 @@ mod tests {
     use tokio::{io::AsyncWriteExt, net::TcpSocket};
 
     #[tokio::test]
-    async fn the_kernel_takes_little_for_a_client_that_does_not_read() -> io::Result<()> {
+    async fn unsent_bytes_are_capped_for_a_stalled_client() -> io::Result<()> {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await?;
         let client = TcpSocket::new_v4()?;
         client.set_recv_buffer_size(16 << 10)?;

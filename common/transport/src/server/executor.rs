@@ -131,7 +131,7 @@ mod tests {
     use tokio::sync::oneshot;
 
     #[tokio::test]
-    async fn only_inline_requests_share_the_connections_task_and_they_end_with_it() {
+    async fn only_inline_requests_run_and_end_with_the_connection_task() {
         let executor = Executor::new(Batch::default());
         let (held, dropped) = oneshot::channel::<()>();
         let connection = async {

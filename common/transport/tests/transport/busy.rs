@@ -111,7 +111,7 @@ async fn a_flood_of_small_calls_lets_other_tasks_run_between_short_batches() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_client_that_does_not_read_is_not_read_from() {
+async fn stalled_client_gets_backpressure() {
     let Peer { mut output, mut input } = Peer::http2(describing(), 1 << 16).await;
     // Without a method, each is reset by h2.
     let flood: Vec<u8> = (1..200_000).step_by(2).flat_map(|stream| request(stream, b"\x86\x84")).collect();

@@ -210,12 +210,12 @@ fn a_stop_without_a_committed_mark_is_caught() {
 }
 
 #[test]
-fn orders_from_a_copy_are_caught() {
+fn ignoring_message_seals_is_caught() {
     assert_caught(Sabotage::SealsAreIgnored, "is both");
 }
 
 #[test]
-fn staying_with_a_useless_server_is_caught() {
+fn failure_to_reconnect_is_caught() {
     assert_caught(Sabotage::NoReconnect, "no progress");
 }
 
@@ -225,6 +225,6 @@ fn a_cut_off_leader_that_keeps_its_term_is_caught() {
 }
 
 #[test]
-fn a_leader_without_the_records_that_keeps_its_term_is_caught() {
+fn keeping_leadership_without_record_access_is_caught() {
     assert_caught(Sabotage::NobodyIsDetached, "no member that reaches the records leads");
 }

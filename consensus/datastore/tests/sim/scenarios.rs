@@ -23,7 +23,7 @@ fn writes(cluster: &Cluster) -> usize {
 }
 
 #[test]
-fn reads_cost_no_commit_and_followers_no_call() -> Verdict {
+fn reads_commit_nothing_and_only_leader_queries_database() -> Verdict {
     let (mut cluster, leader) = settled()?;
     cluster.calls.clear();
     for read in 0..100 {
@@ -77,7 +77,7 @@ fn an_outage_ends_the_term_and_its_fenced_proposals() -> Verdict {
 }
 
 #[test]
-fn a_database_that_went_back_in_time_stops_every_member_that_knows_more() -> Verdict {
+fn database_rollback_stops_members_that_are_ahead_of_it() -> Verdict {
     let (mut cluster, leader) = settled()?;
     let backup = cluster.database.primary.clone();
     cluster.propose(leader, None);
@@ -93,7 +93,7 @@ fn a_database_that_went_back_in_time_stops_every_member_that_knows_more() -> Ver
 }
 
 #[test]
-fn a_log_that_has_grown_past_its_loss_is_halted() -> Verdict {
+fn rollback_is_detected_after_log_regrows() -> Verdict {
     let (mut cluster, leader) = settled()?;
     let backup = cluster.database.primary.clone();
     cluster.propose(leader, None);
@@ -111,7 +111,7 @@ fn a_log_that_has_grown_past_its_loss_is_halted() -> Verdict {
 }
 
 #[test]
-fn a_mark_on_a_replaced_primary_stops_nobody() -> Verdict {
+fn halt_mark_on_replaced_primary_is_ignored() -> Verdict {
     let (mut cluster, leader) = settled()?;
     cluster.database.promote_standby();
     cluster.database.replaced.head.halted = Some("never committed".into());
@@ -143,13 +143,13 @@ fn claim_early(sabotage: Option<Sabotage>) -> Verdict {
 }
 
 #[test]
-fn a_claim_without_its_fence_is_caught() {
+fn unfenced_leadership_claim_is_caught() {
     assert_eq!(claim_early(None), Ok(()));
     assert!(claim_early(Some(Sabotage::ClaimIgnoresBeat)).is_err_and(|found| found.contains("stale read")));
 }
 
 #[test]
-fn a_stranded_minority_keeps_up_and_deposes_nobody() -> Verdict {
+fn partitioned_follower_keeps_up_without_deposing_leader() -> Verdict {
     let (mut cluster, leader) = settled()?;
     let (term, other) = (cluster.members[leader].leader, 1 - leader);
     cluster.members[other].cut_from_peers(true);
@@ -164,7 +164,7 @@ fn a_stranded_minority_keeps_up_and_deposes_nobody() -> Verdict {
 }
 
 #[test]
-fn members_that_all_reach_nobody_change_their_leader_ever_less() -> Verdict {
+fn leader_changes_back_off_when_all_members_are_partitioned() -> Verdict {
     let mut cluster = Cluster::new(1, 3);
     cluster.members.iter_mut().for_each(|member| member.cut_from_peers(true));
     cluster.run_for(1000 * TIMEOUT_MS)?;
@@ -183,7 +183,7 @@ fn members_that_all_reach_nobody_change_their_leader_ever_less() -> Verdict {
 }
 
 #[test]
-fn a_leader_without_the_records_hands_over_only_to_a_member_that_has_them() -> Verdict {
+fn leader_without_record_access_yields_only_to_member_with_access() -> Verdict {
     let mut cluster = Cluster::new(1, 3);
     cluster.run_for(3 * TIMEOUT_MS)?;
     let (leader, term) = (cluster.leader().ok_or("no leader")?, cluster.database.primary.head.term);
@@ -203,7 +203,7 @@ fn a_leader_without_the_records_hands_over_only_to_a_member_that_has_them() -> V
 }
 
 #[test]
-fn members_without_the_records_resign_ever_less_for_one_that_is_dead() -> Verdict {
+fn resignations_back_off_when_the_only_successor_is_dead() -> Verdict {
     let mut cluster = Cluster::new(1, 3);
     cluster.run_for(3 * TIMEOUT_MS)?;
     cluster.members[0].paused_until_ms = u64::MAX / 2;
@@ -216,7 +216,7 @@ fn members_without_the_records_resign_ever_less_for_one_that_is_dead() -> Verdic
 }
 
 #[test]
-fn unsealed_messages_count_only_while_an_earlier_release_is_registered() {
+fn unsealed_messages_are_accepted_only_with_an_older_release_registered() {
     let (ours, earlier) = (Registration::new_session(7), 0x1234_5678_9abc_def0);
     assert!(Seal::default().is_from([ours, earlier].into_iter()));
     assert!(!Seal::default().is_from([ours].into_iter()));

@@ -68,7 +68,7 @@ async fn a_member_that_comes_back_is_dialed_again() {
 }
 
 #[tokio::test]
-async fn a_member_that_is_not_known_is_answered() {
+async fn unknown_peer_gets_a_response() {
     let (mut a, mut b) = (Member::start(0xa).await, Member::start(0xb).await);
     // Only `a` knows of the other: what it sends goes by post.
     a.knows(&b);
@@ -121,7 +121,7 @@ async fn a_removed_member_is_told_so() {
 }
 
 #[tokio::test]
-async fn a_member_that_moves_is_found() {
+async fn updated_peer_url_is_used() {
     let (mut a, b) = (Member::start(0xa).await, Member::start(0xb).await);
     let nowhere = ["http://127.0.0.1:1".to_owned()];
     a.peers.add(b.id, &nowhere);
@@ -136,7 +136,7 @@ async fn a_member_that_moves_is_found() {
 }
 
 #[tokio::test]
-async fn unix_sockets_do_and_tls_says_that_it_does_not_yet() {
+async fn plain_connector_supports_unix_sockets_but_not_tls() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("peer.sock");
     let listener = tokio::net::UnixListener::bind(&path).unwrap();
@@ -154,7 +154,7 @@ async fn unix_sockets_do_and_tls_says_that_it_does_not_yet() {
 }
 
 #[tokio::test]
-async fn proposals_that_did_not_leave_come_back() {
+async fn undelivered_proposals_are_returned() {
     let (mut a, b) = (Member::start(0xa).await, Member::start(0xb).await);
     a.knows(&b);
     let id = b.id;

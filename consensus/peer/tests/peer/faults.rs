@@ -159,7 +159,7 @@ async fn dead_end() -> (SocketAddr, Arc<Mutex<Vec<Instant>>>, JoinSet<()>) {
 }
 
 #[tokio::test]
-async fn a_member_that_is_down_is_dialed_ten_times_a_second_by_all_ways_together() {
+async fn dials_to_a_down_peer_total_at_most_ten_per_second() {
     const DIALS: usize = 20;
     /// All ways may try once before it is known that the member is down.
     const AT_FIRST: usize = 8;
@@ -179,7 +179,7 @@ async fn a_member_that_is_down_is_dialed_ten_times_a_second_by_all_ways_together
 }
 
 #[tokio::test]
-async fn a_backlog_on_a_slow_link_is_no_dead_link() {
+async fn slow_link_with_backlog_stays_open() {
     const APPENDS: u64 = 60;
     let patience = Duration::from_secs(1);
     let a = Member::start_with(0xa, |config| config.write_timeout = patience).await;
@@ -274,7 +274,7 @@ async fn propose_over(there: Vec<Fate>, back: Vec<Fate>) -> HashMap<u64, usize> 
 }
 
 #[tokio::test]
-async fn a_snapshot_that_is_lost_on_the_way_is_given_up_soon() {
+async fn lost_snapshot_transfer_times_out() {
     let a = Member::start_with(0xa, |config| config.write_timeout = Duration::from_millis(100)).await;
     let (mut a, mut b) = (a, Member::start(0xb).await);
     let wire = Wire::to(b.address).await;
@@ -301,7 +301,7 @@ async fn a_snapshot_that_is_lost_on_the_way_is_given_up_soon() {
 }
 
 #[tokio::test]
-async fn proposals_that_wait_for_a_member_come_back_when_it_is_removed() {
+async fn queued_proposals_are_returned_when_peer_is_removed() {
     let mut a = Member::start(0xa).await;
     // It takes calls and says nothing.
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();

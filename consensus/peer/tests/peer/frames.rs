@@ -87,7 +87,7 @@ proptest! {
     }
 
     #[test]
-    fn any_bytes_are_survived(bytes in prop::collection::vec(any::<u8>(), 0..200), kind in 0_u8..4) {
+    fn arbitrary_bytes_never_panic(bytes in prop::collection::vec(any::<u8>(), 0..200), kind in 0_u8..4) {
         let mut appends = MsgAppDecoder::new(LOCAL, REMOTE);
         // Short counts and lengths, so that some of it is taken for frames.
         let mut likely = vec![kind, 0, 0, 0, 0, 0, 0, 0];
@@ -102,7 +102,7 @@ proptest! {
 
 /// What the reference's encoder writes, byte by byte as its frames are described.
 #[test]
-fn a_following_append_needs_no_envelope() {
+fn consecutive_append_uses_compact_frame() {
     let (mut encoder, mut bytes) = (MsgAppEncoder::default(), BytesMut::new());
     encoder.encode(&append(REMOTE, LOCAL, 4, &["x"]), &mut bytes);
     assert_eq!(bytes[0], 2);
@@ -129,7 +129,7 @@ fn fields_written_as_zero_read_as_absent_ones() {
 }
 
 #[test]
-fn claims_beyond_the_limits_are_refused_at_once() {
+fn oversized_lengths_are_refused_at_once() {
     let too_long = |bytes: &[u8]| {
         let mut decoder = MsgAppDecoder::new(LOCAL, REMOTE);
         let mut begun = BytesMut::new();

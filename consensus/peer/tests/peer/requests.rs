@@ -26,7 +26,7 @@ async fn ask(member: &Member, line: &str, headers: &str, body: &[u8]) -> (u16, S
 }
 
 #[tokio::test]
-async fn strangers_are_refused_as_the_reference_does() {
+async fn invalid_peer_requests_get_etcd_errors() {
     let b = Member::start(0xb).await;
     let post = message(MessageType::MsgHeartbeat, 0xa, 0xb, 3).encode_to_vec();
     let refusal = |status, why: &str| (status, format!("{why}\n"));
@@ -51,7 +51,7 @@ async fn strangers_are_refused_as_the_reference_does() {
 }
 
 #[tokio::test]
-async fn messages_are_taken_from_members_for_this_one() {
+async fn wrong_recipient_and_removed_sender_are_refused() {
     let mut b = Member::start(0xb).await;
     let good = message(MessageType::MsgHeartbeat, 0xa, 0xb, 3);
     assert_eq!(ask(&b, "POST /raft", PROPER, &good.encode_to_vec()).await, (204, String::new()));
@@ -67,7 +67,7 @@ async fn messages_are_taken_from_members_for_this_one() {
 }
 
 #[tokio::test]
-async fn a_snapshot_that_breaks_off_leaves_nothing() {
+async fn interrupted_snapshot_leaves_no_file() {
     let b = Member::start(0xb).await;
     let mut body = BytesMut::new();
     encode_message(&snapshot(0xa, 0xb, 7), &mut body);
@@ -85,7 +85,7 @@ async fn a_snapshot_that_breaks_off_leaves_nothing() {
 }
 
 #[tokio::test]
-async fn what_is_no_snapshot_is_not_taken_for_one() {
+async fn malformed_snapshot_post_is_refused() {
     let b = Member::start(0xb).await;
     let mut other = BytesMut::new();
     encode_message(&append(0xa, 0xb, 7, &[]), &mut other);
@@ -116,7 +116,7 @@ fn is_in(bytes: &[u8], all: &[u8]) -> bool {
 }
 
 #[tokio::test]
-async fn whoever_cannot_read_v2_entries_is_shut_out_while_there_is_anything_of_v2() {
+async fn peer_without_v2_support_is_refused_while_v2_data_exists() {
     let b = Member::start(0xb).await;
     b.peers.add(0xa, &["http://127.0.0.1:1".to_owned()]);
     let post = message(MessageType::MsgHeartbeat, 0xa, 0xb, 3).encode_to_vec();
@@ -136,7 +136,7 @@ async fn whoever_cannot_read_v2_entries_is_shut_out_while_there_is_anything_of_v
 }
 
 #[tokio::test]
-async fn v2_entries_go_to_nobody_who_cannot_read_them() {
+async fn v2_entries_are_not_sent_to_peers_without_v2_support() {
     let mut b = Member::start(0xb).await;
     b.peers.add(0xa, &["http://127.0.0.1:1".to_owned()]);
     let mut stream = dial(&b, &PROPER.replace("3.5.1", "3.6.0")).await;

@@ -83,7 +83,7 @@ fn removal_of_self() -> ConfChange {
 }
 
 #[test]
-fn a_leader_that_removes_itself_leads_on_until_another_can() {
+fn self_removed_leader_leads_until_handover() {
     let mut node = leader_of_two();
     // The proposal in front of the removal is on its way to the other when that is committed.
     node.propose(vec![bytes("before it")]).unwrap();
@@ -119,7 +119,7 @@ fn a_leader_that_removes_itself_leads_on_until_another_can() {
 }
 
 #[test]
-fn a_removed_leader_passes_on_what_came_behind_its_removal() {
+fn removed_leader_replicates_entries_after_its_removal() {
     let mut node = leader_of_two();
     // Entries of one message stay together, so there may be some behind a removal all the same.
     let both = vec![entry_that_removes(), entry(0, 0)];
@@ -144,7 +144,7 @@ fn a_removed_leader_passes_on_what_came_behind_its_removal() {
 
 /// The removal was proposed under another leader, so this one does not know what it is about.
 #[test]
-fn entries_behind_the_removal_may_come_to_the_disk_after_it() {
+fn later_entries_may_persist_after_removal_is_applied() {
     let removal = Entry { term: Some(1), index: Some(2), ..entry_that_removes() };
     let mut node = elected(RestoredLog { entries: vec![entry(1, 1), removal], ..log(voters(&[1, 2])) }, 3);
     node.propose(vec![bytes("behind it")]).unwrap();
@@ -162,7 +162,7 @@ fn entries_behind_the_removal_may_come_to_the_disk_after_it() {
 
 /// Found by the simulation: the disk takes long over a snapshot, and meanwhile the leader falls silent.
 #[test]
-fn nobody_stands_for_election_before_a_snapshot_is_applied() {
+fn no_campaign_before_snapshot_is_applied() {
     let mut node = follower(5);
     let metadata = SnapshotMetadata { conf_state: Some(voters(&[1, 2, 3])), index: Some(40), term: Some(2) };
     let snapshot = Some(Snapshot { data: None, metadata: Some(metadata) });
@@ -180,7 +180,7 @@ fn nobody_stands_for_election_before_a_snapshot_is_applied() {
 }
 
 #[test]
-fn a_sole_voter_says_nothing_before_its_vote_is_on_disk() {
+fn sole_voter_sends_nothing_before_vote_is_persisted() {
     let mut node = started(log(ConfState { learners: vec![2], ..voters(&[1]) }));
     node.campaign().unwrap();
     let ready = node.ready().unwrap();

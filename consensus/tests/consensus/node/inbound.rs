@@ -23,7 +23,7 @@ fn snapshot(index: u64, conf_state: Option<ConfState>) -> Option<Snapshot> {
 }
 
 #[test]
-fn envelopes() {
+fn invalid_message_headers_are_rejected() {
     check(|message| message.r#type = Some(99), MessageType::MsgApp);
     check(|message| message.from = None, MessageType::MsgApp);
     check(|message| message.from = Some(1), MessageType::MsgApp);
@@ -37,12 +37,12 @@ fn envelopes() {
 }
 
 #[test]
-fn commit_indexes_beyond_the_log() {
+fn commit_index_beyond_log_is_rejected() {
     check(|message| message.commit = Some(6), MessageType::MsgHeartbeat);
 }
 
 #[test]
-fn entries() {
+fn invalid_entries_are_rejected() {
     check(|message| message.entries = vec![entry(1, 7)], MessageType::MsgApp);
     check(|message| message.index = Some(9), MessageType::MsgApp);
     check(|message| message.entries = vec![entry(1, 1), entry(1, 3)], MessageType::MsgApp);
@@ -67,7 +67,7 @@ fn entries() {
 }
 
 #[test]
-fn snapshots() {
+fn invalid_snapshots_are_rejected() {
     check(|_| {}, MessageType::MsgSnap);
     check(|message| message.snapshot = snapshot(9, None), MessageType::MsgSnap);
     check(|message| message.snapshot = snapshot(9, Some(voters(&[]))), MessageType::MsgSnap);
@@ -80,7 +80,7 @@ fn snapshots() {
 }
 
 #[test]
-fn answers_from_strangers() {
+fn response_from_unknown_peer_is_rejected() {
     let mut node = follower(5);
     let error = node.step(message(MessageType::MsgAppResp, 9, 1)).unwrap_err();
     assert_eq!(error, NodeError::UnknownSender(9));
@@ -144,7 +144,7 @@ proptest! {
 
     /// No sequence of messages stops a member, whatever its role.
     #[test]
-    fn nonsense_is_survived(
+    fn arbitrary_messages_never_panic(
         messages in prop::collection::vec(any_message(), 0..60),
         lead in any::<bool>(),
         eager in any::<bool>(),
@@ -177,7 +177,7 @@ proptest! {
 /// Found by the simulation: a leader of yesterday passes back what it was passed, if it takes the sender for the
 /// leader; and what was confirmed in a term that is over says nothing about today's log.
 #[test]
-fn late_messages_are_no_nonsense() {
+fn stale_messages_are_not_treated_as_invalid() {
     let mut node = follower(5);
     let proposal = Message { term: None, entries: vec![entry(0, 0)], ..message(MessageType::MsgProp, 1, 0) };
     assert_eq!(node.step(proposal), Err(NodeError::ProposalDropped), "there is no leader");

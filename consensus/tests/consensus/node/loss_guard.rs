@@ -21,7 +21,7 @@ fn says(node: &mut Node) -> Vec<(MessageType, bool)> {
 }
 
 #[test]
-fn a_heartbeat_beyond_the_log_silences_the_member_for_good() {
+fn heartbeat_commit_beyond_log_halts_the_member() {
     let joined = Node::new(&NodeConfig::new(1), RestoredLog::default()).unwrap();
     for (mut node, last) in [(follower(5), 5), (joined, 0)] {
         // The vote that it has just given stays its own, too.
@@ -36,7 +36,7 @@ fn a_heartbeat_beyond_the_log_silences_the_member_for_good() {
 }
 
 #[test]
-fn heartbeats_that_say_nothing_about_the_log() {
+fn valid_or_stale_heartbeats_signal_no_data_loss() {
     let mut node = follower(5);
     // At the end of the log; of a term that is over, whose entries may have been replaced since.
     node.step(heartbeat(3, 5)).unwrap();
@@ -55,7 +55,7 @@ fn heartbeats_that_say_nothing_about_the_log() {
 }
 
 #[test]
-fn a_member_that_comes_back_hears_a_leader_before_it_votes() {
+fn restarted_member_listens_for_a_leader_before_voting() {
     let granted = |kind| vec![(kind, false)];
     for (kind, answer) in [
         (MessageType::MsgPreVote, MessageType::MsgPreVoteResp),

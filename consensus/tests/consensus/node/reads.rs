@@ -43,7 +43,7 @@ fn issue_20418_an_id_is_used_once() {
 }
 
 #[test]
-fn a_follower_asks_its_leader_as_the_reference_does() {
+fn follower_forwards_read_index_as_etcd_does() {
     let mut node = follower(3);
     assert_eq!(node.read_index(1), Err(NodeError::NoLeader));
     let mut heartbeat = message(MessageType::MsgHeartbeat, 2, 1);

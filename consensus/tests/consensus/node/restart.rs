@@ -102,7 +102,7 @@ fn every_combination_of_indexes_resumes_or_fails() {
 }
 
 #[test]
-fn a_stated_index_needs_its_membership_and_its_proposals() {
+fn machine_behind_configured_applied_index_is_refused() {
     let mut log = log(2);
     log.conf_state.learners = vec![2];
     run(&mut start(log.clone(), 5), &mut at(5)).unwrap();
@@ -120,7 +120,7 @@ fn a_rejected_change_stays_rejected() {
 }
 
 #[test]
-fn the_stated_membership_counts_if_the_machine_does_not_know_its_verdicts() {
+fn stored_membership_is_used_if_conf_change_results_are_unknown() {
     let mut driver = start(log(2), 5);
     run(&mut driver, &mut Recorder { forgets_verdicts: true, ..at(5) }).unwrap();
     assert_eq!(driver.node.conf_state(), voters(&[1]));

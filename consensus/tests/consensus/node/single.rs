@@ -104,7 +104,7 @@ fn nothing_is_committed_before_it_is_persisted() {
 }
 
 #[test]
-fn a_restarted_member_applies_again_what_its_state_machine_has_lost() {
+fn restart_reapplies_entries_lost_by_state_machine() {
     let mut member = Member::start();
     for round in 0..5u64 {
         for number in 0..20 {
@@ -129,7 +129,7 @@ fn a_restarted_member_applies_again_what_its_state_machine_has_lost() {
 }
 
 #[test]
-fn a_state_machine_ahead_of_the_written_commit_index_is_believed() {
+fn applied_index_ahead_of_persisted_commit_is_accepted() {
     let log = RestoredLog {
         hard_state: state(1, 3),
         entries: (1..=9).map(|index| entry(1, index)).collect(),
@@ -157,7 +157,7 @@ fn a_log_with_a_hole_is_refused() {
 }
 
 #[test]
-fn compacted_entries_are_gone_but_their_end_is_known() {
+fn compaction_keeps_term_of_last_compacted_entry() {
     let mut member = Member::start();
     for number in 0..50 {
         member.put(&number.to_string());
@@ -171,7 +171,7 @@ fn compacted_entries_are_gone_but_their_end_is_known() {
 }
 
 #[test]
-fn changes_of_members_use_etcds_numbers() {
+fn conf_change_types_use_etcd_numbering() {
     let mut member = Member::start();
     let change = |kind: ConfChangeType, id| ConfChange {
         id: Some(77),
@@ -205,7 +205,7 @@ fn changes_of_members_use_etcds_numbers() {
 }
 
 #[test]
-fn a_member_that_cannot_be_elected_says_so() {
+fn ineligible_member_cannot_campaign() {
     let first = bootstrap(&[(ID, bytes("me"))]);
     let mut node = Node::new(&NodeConfig::new(ID), first).unwrap();
     assert_eq!(node.campaign(), Err(NodeError::CannotCampaign), "its membership is not applied");
@@ -216,7 +216,7 @@ fn a_member_that_cannot_be_elected_says_so() {
 }
 
 #[test]
-fn a_single_voter_elects_itself_by_time_too() {
+fn single_voter_elects_itself_on_timeout() {
     let mut first = bootstrap(&[(1, bytes("me"))]);
     first.conf_state = voters(&[1]);
     let mut node = Node::new(&NodeConfig { applied: 1, ..NodeConfig::new(1) }, first).unwrap();

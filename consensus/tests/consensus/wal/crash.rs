@@ -152,7 +152,7 @@ fn two_power_cuts_in_a_row_leave_a_log_that_can_be_read() {
 /// After a failed sync the log is read from memory, as if all were well. What the next life builds on that must not hang in
 /// the air once the power is cut.
 #[test]
-fn a_log_that_goes_on_behind_a_failed_sync_has_no_hole() {
+fn wal_reopened_after_failed_sync_has_no_gap() {
     for seed in 0..200 {
         let disk = MemDisk::new();
         let mut wal = create(&disk, SEGMENT_BYTES);

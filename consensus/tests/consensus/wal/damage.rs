@@ -56,7 +56,7 @@ fn a_sector_that_never_reached_the_disk_ends_the_log() {
 }
 
 #[test]
-fn sectors_behind_the_end_are_wiped_before_new_records_reach_them() {
+fn stale_sectors_past_the_tail_are_zeroed_before_reuse() {
     let (disk, mut entries) = log(2);
     let path = &segments(&disk)[0];
     // The later sector of a write whose first one, with the length, never came.
@@ -73,7 +73,7 @@ fn sectors_behind_the_end_are_wiped_before_new_records_reach_them() {
 }
 
 #[test]
-fn a_rotten_length_is_not_taken_for_a_torn_write() {
+fn corrupt_length_is_not_treated_as_torn_write() {
     let (disk, _) = log(30);
     let path = segments(&disk).pop().unwrap();
     let start = frames(&disk.contents(&path).unwrap())[4];
@@ -101,7 +101,7 @@ fn a_torn_record_before_the_last_segment_is_corruption() {
 }
 
 #[test]
-fn a_record_of_a_later_version_is_named() {
+fn unknown_record_type_is_reported() {
     let (disk, _) = log(3);
     let path = &segments(&disk)[0];
     let start = frames(&disk.contents(path).unwrap())[3];

@@ -38,7 +38,7 @@ fn frame(kind: u8, crc: u32, data: Option<&[u8]>) -> Vec<u8> {
 }
 
 #[test]
-fn the_first_segment_begins_as_the_reference_writes_it() {
+fn first_segment_header_matches_etcd() {
     let disk = MemDisk::new();
     let metadata = [0x08, 0x2a, 0x10, 0x2b];
     disk.create_dir("/data".as_ref()).unwrap();
@@ -58,7 +58,7 @@ fn the_first_segment_begins_as_the_reference_writes_it() {
 }
 
 #[test]
-fn records_are_encoded_as_the_reference_encodes_them() {
+fn record_encoding_matches_etcd() {
     let disk = MemDisk::new();
     let mut wal = create(&disk, 8192);
     let start = disk.contents(&segments(&disk)[0]).unwrap();

@@ -73,7 +73,7 @@ fn opened(path: &Path) -> File {
 /// Locks belong to open files, so that this process can play the other one.
 #[test]
 #[cfg(target_os = "linux")]
-fn both_kinds_of_locks_are_taken_and_found() {
+fn flock_and_fcntl_locks_are_held_and_respected() {
     let temporary = tempfile::tempdir().unwrap();
     let dir = temporary.path().join("wal");
     let disk: Arc<dyn Disk> = Arc::new(OsDisk);

@@ -119,7 +119,7 @@ fn a_missing_segment_is_named() {
 }
 
 #[test]
-fn no_log_is_not_an_empty_log() {
+fn missing_wal_returns_not_found() {
     let disk = MemDisk::new();
     let error = open(&disk, 4096).err().unwrap();
     assert!(matches!(error, WalError::NotFound(_)), "{error}");
@@ -162,7 +162,7 @@ fn a_failed_sync_stops_the_log_for_good() {
 }
 
 #[test]
-fn a_snapshot_record_needs_its_members() {
+fn snapshot_record_needs_conf_state() {
     let disk = MemDisk::new();
     let mut wal = create(&disk, 4096);
     let mut record = snapshot(1, 5);
@@ -189,7 +189,7 @@ fn entries(term: u64, indexes: std::ops::RangeInclusive<u64>) -> Vec<Entry> {
 
 /// Found by the simulation: the end that a new leader's shorter log had replaced came back.
 #[test]
-fn entries_that_were_replaced_from_below_the_snapshot_stay_away() {
+fn truncated_entries_do_not_reappear_after_snapshot() {
     let (start, found, _) = reopened(|wal| {
         wal.append(&entries(1, 1..=6), Some(&state(1, 3)), true).unwrap();
         wal.append(&entries(2, 4..=5), Some(&state(2, 5)), true).unwrap();
@@ -200,7 +200,7 @@ fn entries_that_were_replaced_from_below_the_snapshot_stay_away() {
 
 /// Found by the simulation: a leader's snapshot takes the place of a log that it does not continue.
 #[test]
-fn entries_of_another_history_than_the_snapshots_are_void() {
+fn entries_that_conflict_with_snapshot_are_discarded() {
     let (start, found, hard_state) = reopened(|wal| {
         wal.append(&entries(1, 1..=6), Some(&state(1, 3)), true).unwrap();
         wal.save_snapshot(&snapshot(2, 5)).unwrap();
@@ -219,7 +219,7 @@ fn entries_of_another_history_than_the_snapshots_are_void() {
 }
 
 #[test]
-fn a_members_own_snapshot_keeps_what_follows_it() {
+fn local_snapshot_keeps_later_entries() {
     let (start, found, hard_state) = reopened(|wal| {
         wal.append(&entries(1, 1..=6), Some(&state(1, 5)), true).unwrap();
         wal.save_snapshot(&snapshot(1, 4)).unwrap();

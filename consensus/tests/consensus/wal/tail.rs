@@ -92,7 +92,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 16 * cases().cases, ..cases() })]
 
     #[test]
-    fn a_damaged_end_is_refused_or_works_from_then_on(last in 1u64..40, damage in damage()) {
+    fn damaged_tail_is_refused_or_fully_repaired(last in 1u64..40, damage in damage()) {
         let disk = written(last);
         inflict(&disk, &damage, last);
         let contents = || segments(&disk).iter().map(|path| disk.contents(path)).collect::<Vec<_>>();
@@ -127,7 +127,7 @@ fn entries_in_a_segment_without_a_header_are_read() {
 }
 
 #[test]
-fn an_empty_segment_whose_name_proves_a_loss_is_refused() {
+fn empty_segment_after_an_index_gap_is_refused() {
     let disk = written(3);
     add_segment(&disk, 5, &[]);
     assert!(matches!(restart(&disk), Err(WalError::Corrupt { offset: 0, .. })));

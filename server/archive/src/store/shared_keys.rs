@@ -68,7 +68,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_whole_new_pair_replaces_the_keys() {
+    fn credentials_reload_only_for_complete_new_pair() {
         let dir = tempfile::tempdir().unwrap();
         let (file, old) =
             (dir.path().join("credentials"), "[p]\naws_access_key_id=a\naws_secret_access_key=b");

@@ -26,7 +26,7 @@ fn a_listing_may_take_longer_than_the_timeout_unless_it_stalls() {
 }
 
 #[test]
-fn a_listing_is_not_read_beyond_the_object_that_ends_it() {
+fn listing_stops_reading_early() {
     let (objects, store) = (Arc::new(InMemory::new()), Store::open(".").unwrap());
     *store.clients.lock() = Some(Clients::of(objects.clone(), true));
     let store = Store { folder: None, ..store };

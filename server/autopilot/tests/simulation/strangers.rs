@@ -53,7 +53,7 @@ fn choice(token: &str, recorded: u64, answers: &[&Answer]) -> Result<u64, Wait> 
 }
 
 #[test]
-fn of_two_clusters_at_named_seeds_the_one_that_lists_the_applicant_counts() {
+fn joiner_prefers_the_seed_cluster_that_lists_it() {
     let own = leader(7, DEFAULT_TOKEN, &[("m1", "a"), ("m3", "c")]);
     let unlisting = leader(7, DEFAULT_TOKEN, &[("m1", "a")]);
     let stranger = leader(5, DEFAULT_TOKEN, &[("m2", "b")]);
@@ -62,21 +62,21 @@ fn of_two_clusters_at_named_seeds_the_one_that_lists_the_applicant_counts() {
 }
 
 #[test]
-fn no_application_goes_to_a_cluster_with_a_live_namesake() {
+fn joiner_waits_if_a_live_member_has_its_name() {
     let stranger = leader(5, DEFAULT_TOKEN, &[("m2", "b"), ("m3", "z")]);
     let taken = Wait::NameTaken { cluster_id: 5, urls: "http://z".to_owned() };
     assert_eq!(choice(DEFAULT_TOKEN, 0, &[&stranger]), Err(taken));
 }
 
 #[test]
-fn only_a_token_leads_away_from_the_recorded_cluster() {
+fn joining_another_cluster_needs_a_custom_token() {
     let other = |token| choice(token, 7, &[&leader(5, token, &[("m2", "b")])]);
     assert_eq!(other(DEFAULT_TOKEN), Err(Wait::OtherCluster { recorded: 7, found: 5 }));
     assert_eq!(other("ours"), Ok(5));
 }
 
 #[test]
-fn a_member_without_autopilot_counts_unless_its_cluster_has_another_token() {
+fn seed_without_autopilot_is_accepted_unless_token_differs() {
     let list = leader(7, "", &[("m1", "a"), ("m4", "d")]).report.running;
     let running = list.map(|list| Running { is_leader: false, may_change: false, ..list });
     let plain = Answer { url: "http://a".to_owned(), report: Report { running, ..Report::default() } };

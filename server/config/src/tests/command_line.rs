@@ -168,7 +168,7 @@ fn subcommand_errors_have_etcd_s_messages() {
 
 proptest::proptest! {
     #[test]
-    fn no_command_line_is_a_panic(
+    fn arbitrary_arguments_never_panic(
         args in proptest::collection::vec("(--?)?(name|max-txn-ops|cors|pre-vote|listen-peer-urls|x)?=?[ -~é]{0,12}", 0..4)
     ) {
         let args: Vec<String> = std::iter::once("etcd".to_owned()).chain(args).collect();

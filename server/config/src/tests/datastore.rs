@@ -28,7 +28,7 @@ fn flags_variables_and_keys_are_read() {
 }
 
 #[test]
-fn contradicting_flags_are_errors_and_needless_ones_warnings() {
+fn conflicting_flags_fail_and_ignored_flags_warn() {
     let with = |flag: &str| load(&["--datastore-endpoint", URL, flag], &[]);
     for flag in ["--backend=lmdb", "--wal-dir=/wal", "--discovery-srv=example.com"] {
         let name = flag.split_once('=').unwrap().0;

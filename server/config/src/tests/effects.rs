@@ -9,7 +9,7 @@ fn told_of(config: &Config) -> Vec<String> {
 }
 
 #[test]
-fn defaults_are_no_reason_to_warn() {
+fn default_values_do_not_warn() {
     let config = load(&["--memory-mlock=false", "--max-learners=1", "--auth-token=simple"], &[]);
     assert_eq!(told_of(&config.expect("defaults are fine")), Vec::<String>::new());
 }

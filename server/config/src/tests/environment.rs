@@ -64,7 +64,7 @@ fn wrong_values_name_the_variable() {
 }
 
 #[test]
-fn a_variable_given_counts_as_given() {
+fn env_var_counts_as_explicitly_set() {
     let exit = load(&[], &["ETCD_LISTEN_CLIENT_URLS=http://127.0.0.1:1"]).expect_err("nothing to advertise");
     assert!(reason(&exit).starts_with("--advertise-client-urls is required"));
 }

@@ -60,7 +60,7 @@ fn keys_without_a_value_keep_their_defaults() {
 }
 
 #[test]
-fn the_first_document_counts_and_the_last_of_two_keys() {
+fn first_document_and_last_duplicate_key_win() {
     assert_eq!(good("name: a\n---\nname: b\n").member.name, "a");
     let config = good("name: a\nname: b\n");
     assert_eq!(config.member.name, "b");
@@ -248,12 +248,12 @@ fn a_missing_file_is_named() {
 
 proptest::proptest! {
     #[test]
-    fn no_file_is_a_panic(bytes in proptest::collection::vec(proptest::num::u8::ANY, 0..64)) {
+    fn arbitrary_bytes_never_panic(bytes in proptest::collection::vec(proptest::num::u8::ANY, 0..64)) {
         let _ = crate::file::parse(&bytes, "conf.yml", &mut Vec::new());
     }
 
     #[test]
-    fn no_text_like_a_file_is_a_panic(
+    fn yaml_like_text_never_panics(
         lines in proptest::collection::vec("( {0,2}|- )?(name|pre-vote|socket-options|log-outputs|&a|\\*a|\\?)?:? ?[\\[\\]{}&*!|>'\"#%@`a1.~-]{0,6}", 0..6)
     ) {
         let _ = crate::file::parse(lines.join("\n").as_bytes(), "conf.yml", &mut Vec::new());

@@ -25,7 +25,7 @@ fn help_lists_each_flag_once_with_its_default() {
 }
 
 #[test]
-fn the_first_of_help_and_an_error_wins() {
+fn flag_order_decides_between_help_and_error() {
     assert_eq!(load(&["--help", "--nope"], &[]).expect_err("help").code, 0);
     assert_eq!(load(&["--nope", "--help"], &[]).expect_err("a mistake").code, 2);
 }

@@ -93,7 +93,7 @@ fn an_old_and_a_new_name_conflict_as_in_3_6() {
 }
 
 #[test]
-fn an_old_variable_or_key_may_repeat_its_successor_as_in_3_7() {
+fn legacy_and_new_setting_may_both_be_given_as_in_3_7() {
     let skip = "ETCD_EXPERIMENTAL_PEER_SKIP_CLIENT_SAN_VERIFICATION=true";
     let config = load(&["--peer-skip-client-san-verification"], &[skip]).expect("both skip the check");
     assert!(!config.security.peer.options.check_caller_address);
@@ -119,7 +119,7 @@ fn an_empty_allowed_name_gets_a_warning() {
 }
 
 #[test]
-fn a_field_and_its_key_conflict_or_yield_as_in_etcd() {
+fn go_field_names_and_yaml_keys_have_etcd_precedence() {
     let both = "PeerTLSInfo: {AllowedCN: a}\npeer-transport-security: {allowed-cn: [b]}";
     assert!(reason(&load_file(both).expect_err(both)).contains(":1: cannot set PeerTLSInfo.AllowedCN and"));
     let both = "ListenPeerUrls: [{Scheme: http, Host: '0.0.0.0:1'}]\nlisten-peer-urls: http://127.0.0.1:2";

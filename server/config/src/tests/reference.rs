@@ -20,12 +20,12 @@ fn check(path: &str, expected: &str) {
 }
 
 #[test]
-fn the_reference_is_what_the_table_says() {
+fn reference_page_matches_flag_table() {
     check("docs/configuration.md", &reference());
 }
 
 #[test]
-fn the_sample_is_what_the_table_says() {
+fn sample_config_matches_flag_table() {
     check("packaging/etcd.conf.yml", &sample());
 }
 
@@ -56,7 +56,7 @@ fn may_be_unset(name: &str) -> bool {
 }
 
 #[test]
-fn the_sample_as_it_is_gives_the_default_member() {
+fn unedited_sample_equals_default_config() {
     let (sample, nothing): (Config, Config) =
         (load_file(&sample()).expect("the sample is good"), load(&[], &[]).expect("nothing is good"));
     assert_eq!(

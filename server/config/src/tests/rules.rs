@@ -33,7 +33,7 @@ fn no_flags_give_the_default_member() {
 }
 
 #[test]
-fn the_name_gives_data_dir_and_cluster() {
+fn name_sets_default_data_dir_and_initial_cluster() {
     let config = good(&["--name=abc", "--initial-advertise-peer-urls=http://10.0.0.1:1,http://10.0.0.2:1"]);
     assert_eq!(config.member.data_dir, PathBuf::from("abc.etcd"));
     assert_eq!(config.cluster.initial, "abc=http://10.0.0.1:1,abc=http://10.0.0.2:1");
@@ -44,7 +44,7 @@ fn the_name_gives_data_dir_and_cluster() {
 }
 
 #[test]
-fn zero_and_less_mean_what_they_do_in_etcd() {
+fn zero_and_negative_values_behave_as_in_etcd() {
     let config = good(&[
         "--quota-backend-bytes=-1",
         "--backend-batch-limit=-5",
@@ -155,7 +155,7 @@ fn conflicting_features_get_etcd_s_errors() {
 }
 
 #[test]
-fn in_a_file_addresses_to_advertise_keep_their_default() {
+fn config_file_keeps_default_advertise_urls() {
     let config = load_file("listen-client-urls: http://127.0.0.1:1\n").expect("this is enough in a file");
     assert_eq!(config.cluster.advertise_client[0].as_str(), "http://localhost:2379");
 }
@@ -173,7 +173,7 @@ fn in_a_file_the_default_cluster_yields_to_discovery() {
 }
 
 #[test]
-fn no_discovery_leads_to_a_cluster_that_nobody_asked_for() {
+fn discovery_flags_are_parsed_and_password_is_redacted() {
     let config =
         good(&["--discovery-endpoints=http://x:1", "--discovery-token=t", "--discovery-password=secret"]);
     let service = config.cluster.discovery.service.expect("a service is named");

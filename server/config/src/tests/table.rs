@@ -107,7 +107,7 @@ fn flags_have_the_default_variable_and_key_of_etcd() {
 }
 
 #[test]
-fn there_are_no_flags_beyond_those_of_etcd_but_a_few() {
+fn flags_beyond_etcd_match_the_expected_list() {
     let known: BTreeSet<&str> = rows("--").iter().map(|row| row.name).collect();
     let extra: Vec<&str> = flags().map(|flag| flag.name).filter(|name| !known.contains(name)).collect();
     assert_eq!(
@@ -183,7 +183,7 @@ fn every_flag_of_the_subcommands_is_read_with_its_kind() {
 }
 
 #[test]
-fn flags_of_older_releases_are_unlisted_and_have_a_word_of_advice() {
+fn removed_flags_are_unlisted_and_suggest_valid_replacements() {
     let rows = rows("removed:--");
     assert_eq!(rows.len(), REMOVED.len());
     for row in rows {

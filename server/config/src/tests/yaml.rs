@@ -31,7 +31,7 @@ fn merges_aliases_and_repeated_keys_have_the_precedence_of_etcd() {
 }
 
 #[test]
-fn a_section_is_replaced_whole_unless_it_is_spelt_otherwise() {
+fn repeated_section_is_replaced_unless_spelled_differently() {
     let first = "client-transport-security: {client-cert-auth: true}";
     for (second, expected) in [
         ("client-transport-security: {auto-tls: true}", false),
@@ -145,7 +145,7 @@ fn hostile_files_are_refused_with_their_cause() {
 
 proptest::proptest! {
     #[test]
-    fn no_sequence_of_indicators_is_a_panic(
+    fn arbitrary_yaml_indicators_never_panic(
         text in r#"([\[\]{},:?|>'"\\#%!<&* \n\r\t-]|a|1|<<: |!!|&a |\*a|\n  |---|\.\.\.|%TAG |\\u|\u{85}|\u{feff}){0,24}"#
     ) {
         let _ = Config::validate_file(text.as_bytes());

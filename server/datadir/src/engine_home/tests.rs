@@ -51,7 +51,7 @@ fn data_of_another_engine_is_refused() -> io::Result<()> {
 
 #[test]
 #[cfg(all(feature = "lmdb", feature = "sled"))]
-fn made_data_takes_the_place_of_the_old_at_the_next_start() -> Result<(), DatadirError> {
+fn rebuilt_engine_replaces_old_one_at_next_start() -> Result<(), DatadirError> {
     for name in ["lmdb", "sled"] {
         let dir = tempfile::tempdir()?;
         let home = home(name, dir.path())?;
@@ -76,7 +76,7 @@ fn made_data_takes_the_place_of_the_old_at_the_next_start() -> Result<(), Datadi
 }
 
 #[test]
-fn memory_is_exchanged_in_memory() -> Result<(), DatadirError> {
+fn memory_engine_is_rebuilt_without_files() -> Result<(), DatadirError> {
     let dir = tempfile::tempdir()?;
     let home = home("memory", dir.path())?;
     let made = home.build(7, |engine| put(engine, b"seven"))?;

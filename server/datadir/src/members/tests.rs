@@ -169,7 +169,7 @@ fn assert_members(found: &Membership, members: &[Member], removed: &[u64]) {
 }
 
 #[test]
-fn no_release_takes_its_voters_from_conf_state() {
+fn conf_state_key_is_ignored_for_all_etcd_releases() {
     for version in ["3.5.0", "3.6.0", "3.7.0"] {
         let mut dir = Dir::of(&[1, 2, 3]);
         dir.tables(voters(&[1, 2, 3]), &[], &roles(&[1], &[])).written_by_etcd(version);
@@ -199,7 +199,7 @@ fn a_storage_version_from_a_newer_backup_does_not_hide_3_5() {
 }
 
 #[test]
-fn refused_changes_are_refused_again() {
+fn replay_rejects_previously_rejected_conf_changes() {
     for version in ["3.5.0", "3.6.0"] {
         let mut dir = Dir::of(&[1, 2]);
         dir.log([Add(Member { id: 7, ..voter(2) }), Promote(8), Remove(2), Add(voter(2))]);
@@ -212,7 +212,7 @@ fn refused_changes_are_refused_again() {
 }
 
 #[test]
-fn under_3_6_promotions_are_made_up_for_and_surplus_members_refused() {
+fn under_3_6_lost_promotions_are_repaired_and_extra_members_refused() {
     let mut dir = Dir::of(&[1, 2]);
     dir.tables(vec![voter(1), learner(2)], &[1], &Roles::default()).written_by_etcd("3.6.0");
     assert_members(&dir.start(), &voters(&[1, 2]), &[]);
@@ -302,7 +302,7 @@ fn an_unreadable_snapshot_file_is_replaced_by_an_older_one_or_refused() {
 }
 
 #[test]
-fn v2_data_that_3_6_overlooks_is_dropped_only_after_that_release_ran() {
+fn v2_data_ignored_by_3_6_is_dropped_only_if_3_6_ran() {
     let mut tree = Tree::default();
     tree.set("/1/_hidden", Some("value"), Expiry::default(), 0).unwrap();
     tree.set("/2/users", None, Expiry::default(), 0).unwrap();
@@ -328,7 +328,7 @@ fn v2_data_that_3_6_overlooks_is_dropped_only_after_that_release_ran() {
 }
 
 #[test]
-fn a_name_that_is_not_utf_8_is_the_cause_of_a_refusal() {
+fn non_utf8_role_name_is_refused() {
     let mut dir = Dir::of(&[1]);
     dir.tables(voters(&[1]), &[], &Roles::default()).written_by_etcd("3.5.0");
     dir.database.begin().put(Table::AuthRoles, &b"caf\xe9"[..], "");
@@ -347,7 +347,7 @@ fn after_repair(stored: &[u64], changes: &[MemberChange]) -> Vec<u64> {
 }
 
 #[test]
-fn a_stored_configuration_is_repaired_only_if_no_minority_can_have_committed() {
+fn conf_state_is_repaired_only_if_no_minority_could_have_committed() {
     for safe in [&[7, 8, 9][..], &[1, 2, 3, 9], &[1, 2, 9], &[1, 8, 9]] {
         assert_eq!(after_repair(safe, &[]), [1, 2, 3], "{safe:?}");
     }
@@ -357,7 +357,7 @@ fn a_stored_configuration_is_repaired_only_if_no_minority_can_have_committed() {
 }
 
 #[test]
-fn a_stored_list_is_repaired_only_if_the_log_confirms_the_configuration() {
+fn member_list_is_repaired_only_if_wal_confirms_conf_state() {
     let stale = || vec![voter(1), learner(2), voter(9)];
     let mut dir = Dir::of(&[1, 2]);
     dir.tables(stale(), &[], &roles(&[1, 2], &[]));
@@ -373,7 +373,7 @@ fn a_stored_list_is_repaired_only_if_the_log_confirms_the_configuration() {
 }
 
 #[test]
-fn a_repair_asks_for_a_new_snapshot_at_every_start_until_there_is_one() {
+fn repair_requests_snapshot_on_each_start_until_saved() {
     let mut dir = Dir::of(&[1]);
     dir.snapshot(voters(&[1]), &roles(&[9], &[]), &Tree::default());
     dir.tables(voters(&[1]), &[], &roles(&[9], &[]));

@@ -189,7 +189,7 @@ proptest! {
     #![proptest_config(config())]
 
     #[test]
-    fn any_history_gives_the_store_of_a_full_scan(runs in vec((vec(op(), 0..30), event()), 1..7)) {
+    fn cached_index_matches_full_scan(runs in vec((vec(op(), 0..30), event()), 1..7)) {
         let dir = tempfile::tempdir().unwrap();
         let mut past = Past::default();
         for (ops, event) in &runs {

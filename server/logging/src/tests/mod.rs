@@ -101,7 +101,7 @@ fn levels_have_the_names_of_zap() {
 }
 
 #[test]
-fn columns_are_those_of_zaps_console() {
+fn console_format_matches_zap() {
     let text = logged(Level::Info, Format::Console, |_| {
         tracing::info!(name = "a", "urls" = json(&["x", "y"]).value(), "two\nlines");
         tracing::info!("bare");

@@ -58,7 +58,7 @@ fn checkpoints_pass_from_leader_to_leader_across_restarts() {
 }
 
 #[test]
-fn a_leader_that_logs_no_checkpoints_voids_them_for_good() {
+fn checkpoints_are_voided_by_a_leader_that_logs_none() {
     for is_restarted in [false, true] {
         let machine = checkpointed();
         elect(&machine, 3);
@@ -68,7 +68,7 @@ fn a_leader_that_logs_no_checkpoints_voids_them_for_good() {
 }
 
 #[test]
-fn a_later_checkpoint_of_another_lease_does_not_revive_them() {
+fn voided_checkpoints_stay_void_after_a_new_checkpoint() {
     let machine = checkpointed();
     elect(&machine, 3);
     log(&machine, 4, vec![LeaseCheckpoint { id: 2, remaining_ttl: -20 }]);

@@ -112,7 +112,7 @@ fn member() -> (Arc<Failing>, Machine) {
 }
 
 #[test]
-fn an_entry_that_cannot_be_read_is_met_again() {
+fn undecodable_entry_does_not_advance_applied_index() {
     let (engine, machine) = member();
     let mut turn = machine.begin(0);
     put_whole(&mut turn, 2, "whole");

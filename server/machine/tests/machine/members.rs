@@ -81,7 +81,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(200))]
 
     #[test]
-    fn changes_follow_the_rules(changes in proptest::collection::vec(change(), 0..40)) {
+    fn member_changes_match_model(changes in proptest::collection::vec(change(), 0..40)) {
         let buffer = Arc::new(Buffer::new(Arc::new(Memory::new())));
         let machine = Machine::open(buffer.clone(), Default::default()).expect("memory can be read").0;
         let (mut roster, mut model) = (Roster::default(), Model::default());

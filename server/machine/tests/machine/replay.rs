@@ -82,7 +82,7 @@ fn state(machine: &Machine) -> (i64, i64, u32, Vec<i64>, usize, Applied) {
 
 proptest! {
     #[test]
-    fn a_crash_anywhere_changes_nothing(
+    fn replay_after_any_crash_gives_same_state(
         requests in prop::collection::vec(request(), 1..60),
         commit_at in any::<prop::sample::Index>(),
         crash_at in any::<prop::sample::Index>(),
@@ -173,7 +173,7 @@ fn revoking_a_lease_deletes_its_keys_in_one_revision() {
 }
 
 #[test]
-fn an_entry_that_is_no_request_stops_the_member() {
+fn undecodable_entry_stops_the_member() {
     let machine = open(&(Arc::new(Memory::new()) as Arc<dyn Engine>));
     let mut turn = machine.begin(1);
     let garbage = Bytes::from_static(&[0xff; 9]);

@@ -130,7 +130,7 @@ fn a_user_deleted_or_changed_between_check_and_apply() {
 }
 
 #[test]
-fn what_came_before_the_change_is_done() {
+fn write_applied_before_auth_change_succeeds() {
     for write in writes() {
         let mut world = World::new();
         let (early, change) = (world.by("alice", write), world.by("root", changes().swap_remove(0)));

@@ -113,7 +113,7 @@ fn every_metric_of_etcd_is_here_or_listed_as_absent() {
 }
 
 #[test]
-fn nothing_is_here_under_a_name_that_etcd_might_take() {
+fn non_etcd_metrics_have_oxetcd_prefix() {
     let known: BTreeSet<&str> = ETCD.lines().filter_map(|row| row.split('\t').next()).collect();
     for name in families(&used().render()).keys() {
         assert!(known.contains(name.as_str()) || name.starts_with("oxetcd_"), "{name} is none of etcd's");
@@ -121,7 +121,7 @@ fn nothing_is_here_under_a_name_that_etcd_might_take() {
 }
 
 #[test]
-fn reasons_of_absence_name_metrics_of_etcd() {
+fn metrics_listed_as_absent_exist_in_etcd() {
     for (start, reason) in ABSENT {
         let known = *start == "go_" || ETCD.lines().any(|row| row.starts_with(start));
         assert!(known, "etcd has nothing like {start}");

@@ -29,7 +29,7 @@ fn tables() -> String {
 
 /// `OXETCD_BLESS=1` regenerates the page.
 #[test]
-fn the_page_of_metrics_lists_what_there_is() {
+fn metrics_page_is_up_to_date() {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/metrics.md");
     let page = std::fs::read_to_string(&path).expect("the page can be read");
     let (before, rest) = page.split_once(BEGIN).expect("the tables begin somewhere");

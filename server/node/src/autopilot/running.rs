@@ -250,7 +250,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn protected_clients_need_verified_peers() -> Result<(), oxetcd_config::ConfigError> {
+    fn with_client_auth_membership_changes_need_peer_auth() -> Result<(), oxetcd_config::ConfigError> {
         const TLS: &str = "--listen-peer-urls=https://127.0.0.1:1 --peer-client-cert-auth";
         for (flags, has_users, expected) in [
             ("--name=a".to_owned(), false, true),

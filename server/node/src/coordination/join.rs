@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_peer_that_has_not_heard_of_the_one_that_joins_is_asked_again() {
+    async fn join_retries_peer_with_stale_member_list() {
         let (a, b) = ("http://127.0.0.1:1", "http://127.0.0.1:2");
         let (before, after) = (vec![member(8, a)], vec![member(8, a), member(7, b)]);
         let wanted = [("a", a), ("b", b)].map(|(name, url)| (name.to_owned(), vec![url.to_owned()]));

@@ -197,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn an_id_under_which_somebody_has_served_is_not_taken() {
+    fn join_refuses_id_of_already_started_member() {
         let (a, b) = ("http://127.0.0.1:1", "http://127.0.0.1:2");
         let wanted = [("a", a), ("b", b)].map(|(name, url)| (name.to_owned(), vec![url.to_owned()]));
         let judged = |all: &[&[(u64, &str, bool)]]| match judge("b", &wanted, &lists(all)) {
@@ -220,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn names_and_addresses_of_one_host_are_the_same() {
+    fn peer_urls_match_only_on_same_host() {
         let url = |host: &str| vec![format!("http://{host}:2380")];
         let same_urls = |these: &[String], those: &[String]| {
             find("m", &[("m".to_owned(), these.to_vec())], &[member(1, &those[0])]).is_ok()

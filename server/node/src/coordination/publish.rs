@@ -99,13 +99,13 @@ mod tests {
     use prost::Message;
 
     #[test]
-    fn only_a_cluster_that_is_known_to_be_old_gets_the_old_form() {
+    fn only_known_pre_3_5_cluster_publishes_through_v2() {
         assert!(needs_v2(Some((3, 4)), false) && !needs_v2(Some((3, 4)), true));
         assert!([None, Some((3, 0)), Some((3, 5))].into_iter().all(|version| !needs_v2(version, false)));
     }
 
     #[test]
-    fn the_old_form_says_the_same() {
+    fn v2_publish_request_round_trips() {
         let urls = vec!["http://a:1".to_owned()];
         let request = Request { id: Some(7), ..v2_request(0xab, "m", &urls) };
         let told = v2_change(&request.encode_to_vec().into());

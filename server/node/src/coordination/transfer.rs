@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn the_one_that_needs_least_is_to_lead() {
+    fn successor_is_most_caught_up_active_voter() {
         let now = Instant::now();
         // Member n has been connected for n seconds, member 9 is not.
         let since = |id| (id != 9).then(|| now - Duration::from_secs(id));

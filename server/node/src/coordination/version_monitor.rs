@@ -171,7 +171,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_version_that_was_agreed_stays_until_the_operator_raises_it() {
+    fn cluster_version_rises_only_on_operator_request() {
         assert_eq!(decide(None, Some((3, 5)), false), Some((3, 5)));
         assert_eq!(decide(None, None, false), Some((3, 0)));
         assert_eq!(decide(Some((3, 0)), None, false), None);

@@ -145,7 +145,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn members_that_could_not_read_our_entries_are_not_joined() {
+    fn join_requires_compatible_peer_versions() {
         let cases = [
             (r#"{"etcdserver":"3.5.1","etcdcluster":"3.5.0"}"#, Some(true)),
             (r#"{"etcdserver":"3.7.1","etcdcluster":"3.0.0","storage":"unknown"}"#, Some(true)),

@@ -272,7 +272,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_question_is_asked_and_its_answer_read() {
+    async fn sends_request_and_reads_response() {
         let (url, served) = member(Some("HTTP/1.1 404 Not Found\r\nContent-Length: 5\r\n\r\nnone\n")).await;
         let request = PeerRequest::get("/members/hashkv?x=1").with_body("application/json", "the end");
         let reply = PeerClient::new(Dialer::default())
@@ -290,7 +290,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_answer_that_is_too_long_is_not_read() {
+    async fn oversized_response_is_refused() {
         let (url, _served) = member(Some("HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\n123456789")).await;
         let request = PeerRequest::post("/leases", "application/protobuf", "end").at_most(8);
         let refused = PeerClient::new(Dialer::default()).ask(&url, &request).await.map(|reply| reply.text());
@@ -298,7 +298,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn silence_is_not_waited_out() {
+    async fn silent_peer_times_out() {
         let (url, _served) = member(None).await;
         let limit = Duration::from_millis(20);
         let request = PeerRequest::post("/leases", "application/protobuf", "end").within(limit);

@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_waits_for_what_has_ended() {
+    fn closing_releases_all_waiters() {
         let waits = AppliedWaits::default();
         let receiver = waits.until(1);
         drop(waits.close_on_drop());

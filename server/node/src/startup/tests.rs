@@ -107,7 +107,7 @@ impl Log for MemoryLog {
 type Outcome = Result<(), Box<dyn std::error::Error>>;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_member_serves_over_another_log() -> Outcome {
+async fn member_serves_over_a_custom_log() -> Outcome {
     with_member(async |node, log| {
         use_keys_watch_and_lease(node).await?;
         assert!(log.barriers.load(Ordering::Relaxed) >= 2, "linearizable reads pass through the log");
@@ -117,7 +117,7 @@ async fn a_member_serves_over_another_log() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn writes_that_are_lost_on_the_way_hold_nobody_up() -> Outcome {
+async fn dropped_proposals_do_not_block_other_writes() -> Outcome {
     with_member(async |node, log| {
         let context = Context::trusted();
         log.drops_large.store(true, Ordering::Relaxed);

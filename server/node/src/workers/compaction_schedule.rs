@@ -121,19 +121,19 @@ mod tests {
     }
 
     #[test]
-    fn off_is_never() {
+    fn disabled_mode_has_no_schedule() {
         assert!(CompactionSchedule::new(AutoCompaction::Off, Duration::ZERO, 1).is_none());
     }
 
     #[test]
-    fn short_periods_are_cut_once_a_period_at_its_start() {
+    fn short_retention_compacts_once_per_period() {
         // Ten samples per period; it compacts to the newest one that is more than a period old.
         let done = run(AutoCompaction::Periodic(minutes(5)), 30, 10, |_| true);
         assert_eq!(done, [(10, 1), (20, 91), (30, 191)]);
     }
 
     #[test]
-    fn long_periods_are_cut_hourly_after_the_first() {
+    fn long_retention_compacts_hourly_after_first_period() {
         // A sample every six minutes, so 50 in five hours.
         let done = run(AutoCompaction::Periodic(minutes(300)), 71, 10, |_| true);
         assert_eq!(done, [(50, 1), (60, 91), (70, 191)]);
@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn by_revision_keeps_the_newest() {
+    fn revision_mode_keeps_newest_revisions() {
         let done = run(AutoCompaction::Revision(100), 4, 60, |_| true);
         assert_eq!(done, [(2, 21), (3, 81), (4, 141)]);
         let schedule = CompactionSchedule::new(AutoCompaction::Revision(1), Duration::ZERO, 1);
@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_leader_goes_on_with_what_it_saw() {
+    fn new_leader_uses_samples_taken_as_follower() {
         let done = run(AutoCompaction::Periodic(minutes(5)), 16, 10, |look| look >= 15);
         assert_eq!(done, [(15, 41)]);
         let done = run(AutoCompaction::Revision(100), 4, 60, |look| look >= 4);
@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn what_failed_is_due_again_one_look_later() {
+    fn failed_compaction_is_retried_next_interval() {
         let policy = AutoCompaction::Periodic(minutes(5));
         let mut schedule = CompactionSchedule::new(policy, Duration::ZERO, 1).expect("a schedule");
         let due = |schedule: &mut CompactionSchedule, look: u32| {
@@ -175,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn a_period_below_the_clock_does_no_harm() {
+    fn nanosecond_period_still_compacts() {
         let done = run(AutoCompaction::Periodic(Duration::from_nanos(1)), 3, 1, |_| true);
         assert_eq!(done.len(), 3);
     }

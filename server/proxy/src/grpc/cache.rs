@@ -241,7 +241,7 @@ mod tests {
     }
 
     #[test]
-    fn a_write_is_never_hidden() {
+    fn no_stale_response_after_a_write() {
         let (cache, now) = (Cache::default(), Instant::now());
         let range = read("a", "c");
         let cache_key = CacheKey::new(None, &range);

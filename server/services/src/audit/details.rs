@@ -236,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn names_are_shown_and_values_are_not() {
+    fn keys_are_logged_but_values_are_not() {
         let put = PutRequest { key: "k\n".into(), value: "secret".into(), lease: 0x1f, ..Default::default() };
         let line = shown("/etcdserverpb.KV/Put", &put.encode_to_vec());
         let expected = serde_json::json!({
@@ -295,7 +295,7 @@ mod tests {
     proptest! {
         /// Whatever bytes a request has, its line is one line of JSON.
         #[test]
-        fn any_request_gives_a_line(
+        fn any_request_logs_one_json_line(
             method in prop::sample::select(vec!["KV/Range", "KV/Put", "KV/Txn", "Auth/UserAdd", "Watch/Watch", "No/Such"]),
             request in prop::collection::vec(any::<u8>(), 0..200),
         ) {

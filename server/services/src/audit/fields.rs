@@ -53,7 +53,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn fields_are_those_that_a_decoder_finds(
+        fn field_scanner_matches_prost(
             key in prop::collection::vec(any::<u8>(), 0..300),
             value in prop::collection::vec(any::<u8>(), 0..300),
             lease in any::<i64>(),
@@ -67,7 +67,7 @@ mod tests {
         }
 
         #[test]
-        fn any_bytes_come_to_an_end(message in prop::collection::vec(any::<u8>(), 0..200)) {
+        fn scan_ends_on_arbitrary_bytes(message in prop::collection::vec(any::<u8>(), 0..200)) {
             prop_assert!(of(&message).map(|field| field.whole.len()).sum::<usize>() <= message.len());
         }
     }

@@ -159,7 +159,7 @@ mod tests {
     proptest! {
         /// The fast paths produce the same text as `fmt`.
         #[test]
-        fn shortcuts_write_what_the_long_way_writes(
+        fn fast_formatting_matches_fmt(
             times in prop::collection::vec(0u64..4_000_000_000_000_000, 1..5),
             address in any::<[u8; 4]>(),
             port in any::<u16>(),

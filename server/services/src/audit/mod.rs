@@ -121,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn all_that_was_noted_is_written_before_the_end() {
+    fn drop_flushes_all_records() {
         let dir = tempfile::tempdir().expect("a directory");
         let path = dir.path().join("audit.log");
         let dropped = IntCounter::new("dropped", "lines").expect("a counter");
@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_that_cannot_be_written_costs_lines_and_nothing_else() {
+    fn write_failure_only_drops_and_counts_lines() {
         let dropped = IntCounter::new("dropped", "lines").expect("a counter");
         let audit = Audit::append_to(Path::new("/dev/full"), dropped.clone()).expect("it can be opened");
         (0..100).for_each(|_| audit.record(record(), &[]));

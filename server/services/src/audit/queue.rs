@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn what_does_not_fit_is_refused_at_once() {
+    fn full_queue_rejects_without_blocking() {
         let (queue, mut taken) = (Queue::default(), Records::default());
         let large = vec![0; 1 << 20];
         assert!((0..64).all(|_| queue.push(record(), &large)));
@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn requests_come_out_as_they_went_in_but_for_the_values_of_puts() {
+    fn queue_keeps_requests_but_strips_put_values() {
         let (queue, mut taken) = (Queue::default(), Records::default());
         // Fields 1 and 2 of two bytes each.
         let request = [0x0a, 2, b'k', b'1', 0x12, 2, b'v', b'1'];

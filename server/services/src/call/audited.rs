@@ -53,7 +53,7 @@ mod tests {
     use super::first_message;
 
     #[test]
-    fn the_first_message_is_found_if_it_is_whole() {
+    fn first_message_needs_a_complete_frame() {
         assert_eq!(first_message(&[0, 0, 0, 0, 2, 7, 8, 0, 0]), Some(&[7, 8][..]));
         for cut in [&[][..], &[0, 0], &[0, 0, 0, 0, 2, 7], &[1, 0, 0, 0, 1, 7]] {
             assert_eq!(first_message(cut), None);

@@ -143,7 +143,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn messages_are_counted_however_they_are_cut(
+        fn messages_are_counted_across_any_chunking(
             lengths in prop::collection::vec(0usize..40, 0..20),
             cuts in prop::collection::vec(1usize..30, 1..40),
         ) {

@@ -72,7 +72,7 @@ mod tests {
     use tonic::Code;
 
     #[tokio::test]
-    async fn what_is_ready_goes_out_before_the_end() {
+    async fn ready_frames_precede_final_status() {
         let (frames, mut sent) = mpsc::unbounded_channel::<Bytes>();
         let (tell, told) = oneshot::channel();
         let answers = futures::stream::poll_fn(move |context| {

@@ -125,7 +125,7 @@ async fn turning_it_off(world: &World, everybody: &[Shown]) -> Vec<String> {
 
 /// No method is missing above.
 #[test]
-fn every_method_of_every_service_is_asked() {
+fn matrix_covers_every_grpc_method() {
     let leases = Leases::default();
     let cases = [calls::cases("both", &leases), keys::cases("both", &leases)].concat();
     let mut asked: BTreeSet<String> = cases.into_iter().map(|case| case.path).collect();

@@ -256,12 +256,12 @@ async fn check(mut world: World, applies: impl Fn(&Row) -> bool) {
 }
 
 #[tokio::test]
-async fn every_route_admits_whom_the_table_says() {
+async fn route_access_matches_table() {
     check(World::start(false, &[]).await, |_| true).await;
 }
 
 #[tokio::test]
-async fn the_same_with_a_separate_http_port() {
+async fn route_access_matches_table_with_separate_http_port() {
     let world = World::start(true, &[]).await;
     let http_at_grpc = Client::plain(&world.grpc.plain);
     if judge().is_none() {
@@ -279,7 +279,7 @@ async fn the_same_with_a_separate_http_port() {
 }
 
 #[tokio::test]
-async fn a_certificate_serves_only_the_own_and_the_listed_origins() {
+async fn certificate_auth_needs_same_or_listed_origin() {
     let world = World::start(false, &["--cors=https://listed.example:443"]).await;
     let own = format!("https://{}", world.http.tls);
     let origins = [

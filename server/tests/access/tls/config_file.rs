@@ -33,7 +33,7 @@ client-transport-security:
 }
 
 #[tokio::test]
-async fn the_variable_of_3_5_admits_members_from_other_addresses() {
+async fn legacy_env_var_skips_peer_san_verification() {
     let pki = Pki::new();
     let variable = "export ETCD_EXPERIMENTAL_PEER_SKIP_CLIENT_SAN_VERIFICATION=true";
     let server = Server::start_after(variable, &data_dir(&pki), &strs(&pki.peer_flags()));

@@ -52,7 +52,7 @@ async fn one_port_is_plain_and_encrypted() {
 }
 
 #[tokio::test]
-async fn certificates_are_made_where_none_are_given() {
+async fn auto_tls_generates_certificates() {
     let dir = tempfile::tempdir().expect("a directory");
     let url = "https://127.0.0.1:0";
     let flags = [
@@ -138,7 +138,7 @@ async fn versions_and_cipher_suites() {
 }
 
 #[test]
-fn settings_that_cannot_be() {
+fn invalid_tls_flags_fail_startup() {
     let pki = Pki::new();
     let data = data_dir(&pki).display().to_string();
     let (cert, key, other_key) = (pki.text("server.crt"), pki.text("server.key"), pki.text("client.key"));

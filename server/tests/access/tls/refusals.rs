@@ -44,7 +44,7 @@ async fn refused(pki: &Pki, server: &Server, to: &str, endpoint: &str, cases: &[
 }
 
 #[tokio::test]
-async fn clients_that_must_not_come_in() {
+async fn bad_client_certificates_are_refused() {
     let pki = Pki::new();
     let mut flags = pki.client_flags();
     flags.extend(["--client-crl-file".to_owned(), pki.text("crl.pem")]);
@@ -88,7 +88,7 @@ async fn refusal_of_plain(to: &str) -> bool {
 }
 
 #[tokio::test]
-async fn clients_of_other_hosts() {
+async fn client_allowed_hostname_is_enforced() {
     let pki = Pki::new();
     let mut flags = pki.client_flags();
     flags.extend(["--client-cert-allowed-hostname", "good.example"].map(str::to_owned));
@@ -109,7 +109,7 @@ async fn an_empty_flag_does_not_allow_every_name() {
 }
 
 #[tokio::test]
-async fn members_that_must_not_come_in() {
+async fn bad_peer_certificates_are_refused() {
     let pki = Pki::new();
     let mut flags = pki.peer_flags();
     flags.extend(["--peer-crl-file".to_owned(), pki.text("crl.pem")]);
@@ -128,7 +128,7 @@ async fn members_that_must_not_come_in() {
 }
 
 #[tokio::test]
-async fn members_of_other_hosts() {
+async fn peer_allowed_hostname_is_enforced() {
     let pki = Pki::new();
     let mut flags = pki.peer_flags();
     flags.extend(["--peer-cert-allowed-hostname", "good.example"].map(str::to_owned));
@@ -140,7 +140,7 @@ async fn members_of_other_hosts() {
 
 /// A member whose certificate others refuse hears of it behind the handshake only, and says so in its own log.
 #[test]
-fn a_member_hears_why_it_is_not_let_in() {
+fn refused_peer_logs_the_tls_error() {
     let pki = Pki::new();
     let mut flags = pki.peer_flags();
     flags.extend(["--peer-cert-allowed-cn", "alice"].map(str::to_owned));

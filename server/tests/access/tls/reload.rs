@@ -19,7 +19,7 @@ const FAILED: &str = "oxetcd_tls_reload_failures_total";
 const KEPT: &str = "failed to reload TLS files; keeping the previous ones";
 
 #[tokio::test]
-async fn half_written_files_leave_the_former_in_force() {
+async fn half_written_files_keep_previous_tls_config() {
     let pki = Pki::new();
     let server = Server::start(&data_dir(&pki), &strs(&pki.client_flags()));
     let (to, caller) = (server.endpoint().to_owned(), pki.caller("client"));

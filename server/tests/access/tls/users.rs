@@ -32,7 +32,7 @@ async fn users(auth: &mut AuthClient<tonic::transport::Channel>) {
 
 /// A stream may be older than the users: who its caller is was said when it began.
 #[tokio::test]
-async fn a_stream_from_before_the_users_has_one() {
+async fn stream_opened_before_auth_enable_uses_certificate_user() {
     use pb::watch_request::RequestUnion::CreateRequest;
     let pki = Pki::new();
     pki.issue(&pki.ca, "root", &subject("root", &[], false, 20));
@@ -59,7 +59,7 @@ async fn a_stream_from_before_the_users_has_one() {
 }
 
 #[tokio::test]
-async fn a_common_name_is_a_user() {
+async fn common_name_authenticates_user() {
     let pki = Pki::new();
     pki.issue(&pki.ca, "root", &subject("root", &[], false, 20));
     pki.issue(&pki.ca, "mallory", &subject("mallory", &[], false, 21));
@@ -127,7 +127,7 @@ async fn a_common_name_is_a_user() {
 
 /// Without `--client-cert-auth` etcd does not look at names, even of certificates that it has checked.
 #[tokio::test]
-async fn a_common_name_is_nobody_where_certificates_are_not_asked_for() {
+async fn common_name_is_ignored_without_client_cert_auth() {
     let pki = Pki::new();
     pki.issue(&pki.ca, "root", &subject("root", &[], false, 20));
     let mut flags = pki.client_flags();
@@ -141,7 +141,7 @@ async fn a_common_name_is_nobody_where_certificates_are_not_asked_for() {
 
 /// The list of hosts keeps browsers out that were led here by a name; over TLS the certificate does.
 #[tokio::test]
-async fn over_tls_any_host_name_will_do() {
+async fn host_whitelist_is_skipped_over_tls() {
     let pki = Pki::new();
     let mut flags = pki.open_flags();
     flags.extend(["--host-whitelist", "good.example"].map(str::to_owned));

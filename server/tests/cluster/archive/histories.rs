@@ -6,7 +6,7 @@ use oxetcd_testkit::server_program;
 use std::{fs, process::Command};
 
 #[tokio::test]
-async fn other_lives_of_a_cluster_get_histories_of_their_own() {
+async fn diverged_clusters_get_separate_histories() {
     let archive = Archive::new();
     let live = async |name: &str, flags: &[&str], values: &[&str]| {
         let server = archive.start(name, flags);
@@ -44,7 +44,7 @@ async fn other_lives_of_a_cluster_get_histories_of_their_own() {
 }
 
 #[tokio::test]
-async fn a_time_between_two_histories_needs_a_choice() {
+async fn time_between_histories_needs_history_flag() {
     let archive = Archive::new();
     let live = async |name: &str| {
         let server = archive.start(name, &[]);
@@ -81,7 +81,7 @@ async fn stranger_with_the_same_keys(flags: &[&str]) {
 
 #[tokio::test]
 #[expect(deprecated, reason = "X25519 is the kind of key that age-keygen makes by default")]
-async fn a_stranger_with_the_same_keys_and_a_longer_log_gets_its_own_history() {
+async fn other_cluster_with_same_keys_and_longer_log_gets_own_history() {
     stranger_with_the_same_keys(&[]).await;
     let recipient = age::x25519::Identity::generate().to_public();
     stranger_with_the_same_keys(&[&format!("--archive-recipients={recipient}")]).await;
@@ -190,7 +190,7 @@ async fn the_saved_tail_stays_until_it_is_archived_or_archiving_ends() {
 }
 
 #[tokio::test]
-async fn the_printed_bump_passes_every_revision_also_the_second_time() {
+async fn suggested_bump_exceeds_all_revisions_on_repeated_restore() {
     let mut seen = 0;
     let (first, second) = (Archive::new(), Archive::new());
     let server = first.start("data", &[]);

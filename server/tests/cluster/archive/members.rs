@@ -99,7 +99,7 @@ async fn members_on_postgres_archive_too() {
 
 /// The only member with an archive is cut off, and catches up by a snapshot or by the log.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_follower_that_was_cut_off_archives_what_it_missed_and_doubts_its_times() {
+async fn partitioned_follower_backfills_archive_with_uncertain_times() {
     // Whatever --snapshot-count is, the leader trims its log to the catch-up entries every few hundred entries.
     for (kept, by_snapshot) in [(2, true), (1_000_000, false)] {
         let kept = format!("--snapshot-catchup-entries={kept}");

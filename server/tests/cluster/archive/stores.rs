@@ -141,7 +141,7 @@ async fn members_and_restores_list_only_the_log_that_they_need() {
 }
 
 #[tokio::test]
-async fn a_store_that_does_not_list_what_it_takes_is_never_healthy() {
+async fn store_that_omits_uploads_from_listings_is_unhealthy() {
     let (archive, bucket) = mocked("http");
     let (code, output) = check_config(&archive, &[]);
     assert!(code == Some(1) && output.contains("does not list it"), "{output}");

@@ -3,7 +3,7 @@
 use crate::harness::cluster::{Cluster, require_ours};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_mistake_is_named_before_anything_is_written() {
+async fn invalid_flags_fail_before_any_write() {
     if !require_ours() {
         return;
     }

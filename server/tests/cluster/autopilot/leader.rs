@@ -8,7 +8,7 @@ use oxetcd_testkit::{free_address, http::http};
 use std::time::Duration;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_slow_disk_gives_way_and_priority_does_not_bring_it_back() {
+async fn leader_with_slow_disk_steps_down_despite_priority() {
     const SLOW: Index = 2;
     if !require_ours() {
         return;

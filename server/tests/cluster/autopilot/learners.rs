@@ -49,7 +49,7 @@ async fn a_learner_serves_only_probes_until_it_is_promoted() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn doctor_examines_such_a_learner_over_tls() {
+async fn doctor_examines_waiting_learner_over_tls() {
     if !require_ours() {
         return;
     }
@@ -74,7 +74,7 @@ async fn a_learner_that_no_autopilot_promotes_serves_clients() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_leader_warns_when_a_standing_learner_has_the_last_place() {
+async fn leader_warns_when_permanent_learner_fills_max_learners() {
     if !require_ours() {
         return;
     }

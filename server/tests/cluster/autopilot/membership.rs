@@ -65,7 +65,7 @@ async fn a_silent_voter_is_removed_after_its_successor_was_promoted() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_moved_member_is_unready_until_it_is_listed_there() {
+async fn moved_member_is_unready_until_peer_urls_are_updated() {
     if !require_ours() {
         return;
     }
@@ -88,7 +88,7 @@ async fn a_moved_member_is_unready_until_it_is_listed_there() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_lone_member_is_ready_wherever_it_is_listed() {
+async fn sole_member_is_ready_despite_stale_peer_urls() {
     if !require_ours() {
         return;
     }
@@ -123,7 +123,7 @@ async fn type_in(url: &str, line: &str) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn with_users_and_open_peers_only_the_logged_commands_change_the_membership() {
+async fn auth_without_peer_auth_leaves_membership_changes_to_operator() {
     if !require_ours() {
         return;
     }

@@ -110,7 +110,7 @@ async fn a_rolled_back_member_is_replaced() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn damage_that_a_read_finds_is_replaced_with_a_separate_wal_dir() {
+async fn damaged_member_with_separate_wal_dir_is_replaced() {
     if !require_ours() {
         return;
     }
@@ -157,7 +157,7 @@ async fn a_member_ahead_of_the_majority_stops_with_its_data_in_place() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_member_with_three_copies_stops_until_they_are_deleted() {
+async fn three_set_aside_copies_block_start_until_deleted() {
     if !require_ours() {
         return;
     }
@@ -178,7 +178,7 @@ async fn a_member_with_three_copies_stops_until_they_are_deleted() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn repaired_data_restores_the_quorum_and_replaced_data_is_replaced_again() {
+async fn repaired_member_restores_quorum_and_stale_volume_is_replaced() {
     if !require_ours() {
         return;
     }

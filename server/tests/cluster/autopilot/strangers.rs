@@ -4,7 +4,7 @@ use super::data::member_dir;
 use crate::harness::cluster::{Cluster, require_ours};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn founders_stay_out_of_a_cluster_that_dials_them_or_answers_at_a_seed() {
+async fn founders_do_not_join_a_foreign_cluster_on_reused_addresses() {
     if !require_ours() {
         return;
     }

@@ -44,7 +44,7 @@ enum Mishap {
 const MISHAPS: [Mishap; 3] = [Mishap::Wiped, Mishap::Damaged, Mishap::Moved];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn members_come_go_and_are_repaired_without_a_loss() {
+async fn unattended_churn_and_repairs_lose_no_data() {
     if !require_ours() {
         return;
     }

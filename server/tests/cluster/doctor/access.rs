@@ -111,7 +111,7 @@ async fn unreachable_urls_and_metrics_are_unknown() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn mistakes_and_silence_exit_as_unknown() {
+async fn bad_flags_and_dead_endpoint_exit_as_unknown() {
     let doctor = Doctor::at(&format!("http://name:secret@{}", free_address()));
     let silence = doctor.run().await;
     let text = String::from_utf8_lossy(&silence.stdout);

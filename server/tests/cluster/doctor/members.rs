@@ -109,7 +109,7 @@ async fn a_missing_voter_is_replaced_by_the_learner() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_learner_is_not_started_then_forgotten_then_an_even_voter() {
+async fn reports_unstarted_learner_forgotten_learner_and_even_voters() {
     let mut cluster = Cluster::start(1).await;
     let doctor = Doctor::at(&cluster.member(0).url());
     let learner = cluster.register(&program(), true).await;

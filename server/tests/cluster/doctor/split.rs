@@ -28,7 +28,7 @@ async fn a_forced_member_beside_the_majority() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn sides_that_do_not_know_each_others_tokens() {
+async fn reports_split_brain_with_auth_enabled() {
     let mut cluster = Cluster::start_with(&program(), 3, &["--bcrypt-cost=4"]).await;
     let url = cluster.member(0).url();
     for (command, done) in [

@@ -118,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn a_write_that_is_not_there_as_it_was_acknowledged_is_missing() {
+    fn detects_lost_or_altered_acknowledged_writes() {
         let history = [event(2, "a", Some("1")), event(3, "a", None)];
         assert!(judge((2, "a", Some(1)), &history) && judge((3, "a", None), &history));
         for lost in
@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn gaps_and_repetitions_are_seen() {
+    fn detects_gaps_and_duplicates() {
         let good = [event(2, "a", Some("1")), event(3, "a", None)];
         complete(&good, 3);
         let gap = [event(2, "a", Some("1")), event(4, "a", None)];

@@ -26,7 +26,7 @@ fn get(value: Value, begin: u64, end: u64) -> Call {
 }
 
 #[test]
-fn what_a_register_could_have_answered() {
+fn accepts_linearizable_histories() {
     let swap = Op::Swap { expected: Some(1), new: 2 };
     let histories = [
         ("nothing at all", vec![]),
@@ -53,7 +53,7 @@ fn what_a_register_could_have_answered() {
 }
 
 #[test]
-fn what_no_register_could_have_answered() {
+fn rejects_non_linearizable_histories() {
     let swap = |new| Op::Swap { expected: Some(1), new };
     let histories = [
         ("a stale read", vec![put(1, 1, 2), put(2, 3, 4), get(1, 5, 6)]),
@@ -184,7 +184,7 @@ proptest! {
     }
 
     #[test]
-    fn one_wrong_read_among_calls_one_after_the_other_fails(
+    fn rejects_wrong_read_in_sequential_history(
         steps in steps(40),
         which in any::<prop::sample::Index>(),
         other in any::<prop::sample::Index>(),
@@ -204,7 +204,7 @@ proptest! {
     }
 
     #[test]
-    fn a_value_that_nobody_wrote_fails_whatever_overlaps(steps in steps(600), which in any::<prop::sample::Index>()) {
+    fn rejects_read_of_unwritten_value(steps in steps(600), which in any::<prop::sample::Index>()) {
         let mut history = honest(&steps);
         let reads: Vec<usize> = (0..history.len()).filter(|at| history[*at].op == Op::Get).collect();
         prop_assume!(!reads.is_empty());
@@ -214,7 +214,7 @@ proptest! {
     }
 
     #[test]
-    fn the_verdict_is_that_of_trying_everything(calls in arbitrary_calls()) {
+    fn checker_matches_brute_force(calls in arbitrary_calls()) {
         let (answered, open): (Vec<Call>, Vec<Call>) = calls.iter().partition(|call| call.end.is_some());
         prop_assert_eq!(check(&calls).is_ok(), any_order_fits(&answered, &open, None), "{:?}", calls);
     }

@@ -22,7 +22,7 @@ fn status(server: &Server, who: &str, method: &str, path: &str, body: &Value) ->
 }
 
 #[test]
-fn users_and_roles_are_kept_and_rights_judged() {
+fn users_and_roles_are_stored_and_enforced() {
     let dir = tempfile::tempdir().expect("a directory");
     let server = Server::start(dir.path(), &["--bcrypt-cost", "4"]);
     let none = Value::Null;
@@ -72,7 +72,7 @@ fn users_and_roles_are_kept_and_rights_judged() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn it_is_no_way_round_the_users_of_the_other_api() -> Result<(), etcd_client::Error> {
+async fn v2_api_does_not_bypass_v3_auth() -> Result<(), etcd_client::Error> {
     let dir = tempfile::tempdir().expect("a directory");
     let server = Server::start(dir.path(), &["--bcrypt-cost", "4"]);
     let none = Value::Null;

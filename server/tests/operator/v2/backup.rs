@@ -66,14 +66,14 @@ fn goes_on_elsewhere(flags: &[&str]) {
 }
 
 #[test]
-fn a_copy_of_a_data_dir_is_a_cluster_of_its_own() {
+fn backup_starts_as_a_new_cluster() {
     // With snapshots, so that part of the log is gone; and with all of it.
     goes_on_elsewhere(&["--snapshot-count", "20", "--snapshot-catchup-entries", "5"]);
     goes_on_elsewhere(&["--backend", "sled"]);
 }
 
 #[tokio::test]
-async fn a_snapshot_brings_the_tree_along() {
+async fn snapshot_restore_keeps_v2_tree() {
     let dir = tempfile::tempdir().expect("a directory");
     let server = Server::start(&dir.path().join("from"), &[]);
     assert_eq!(json(&server, "PUT", "/v2/keys/d/e", "value=v").0, 201);
@@ -108,7 +108,7 @@ async fn a_snapshot_brings_the_tree_along() {
 }
 
 #[test]
-fn what_is_no_member_is_not_copied() {
+fn backup_of_missing_data_dir_fails() {
     let dir = tempfile::tempdir().expect("a directory");
     let (from, to) = (dir.path().join("from"), dir.path().join("to"));
     let why = backup(&from, &to, true).expect_err("nothing is there");

@@ -12,7 +12,7 @@ fn server(dir: &Path) -> Server {
 }
 
 #[test]
-fn who_waits_gets_the_next_change() {
+fn wait_returns_the_next_change() {
     let dir = tempfile::tempdir().expect("a directory");
     let server = server(dir.path());
     assert_eq!(json(&server, "PUT", "/v2/keys/foo", "value=old").0, 201);
@@ -31,7 +31,7 @@ fn who_waits_gets_the_next_change() {
 }
 
 #[test]
-fn a_stream_goes_on_and_a_wait_in_the_past_is_answered_at_once() {
+fn stream_stays_open_and_past_wait_index_returns_at_once() {
     let dir = tempfile::tempdir().expect("a directory");
     let server = server(dir.path());
     let (_, first) = json(&server, "PUT", "/v2/keys/d/a", "value=1");
@@ -76,7 +76,7 @@ fn conditions_of_writes_and_deletions() {
 }
 
 #[test]
-fn what_has_a_ttl_goes_and_who_waits_hears_of_it() {
+fn ttl_expiry_deletes_key_and_notifies_watcher() {
     let dir = tempfile::tempdir().expect("a directory");
     let server = server(dir.path());
     let (_, put) = json(&server, "PUT", "/v2/keys/short", "value=v&ttl=1");

@@ -26,7 +26,7 @@ const RECORD: &[u8] = b"v2/";
 const IN_LOG: &[u8] = b"/1/";
 
 #[test]
-fn it_weighs_nothing_until_it_is_used() {
+fn v2_stores_nothing_until_first_write() {
     let dir = tempfile::tempdir().expect("a directory");
     let server = Server::start(dir.path(), &[]);
     let raft_index = |server: &Server| ask(server, "GET", "/v2/keys", "").number("x-raft-index");
@@ -44,7 +44,7 @@ fn it_weighs_nothing_until_it_is_used() {
 }
 
 #[test]
-fn it_survives_a_stop_and_a_kill() {
+fn v2_tree_survives_stop_and_kill() {
     let dir = tempfile::tempdir().expect("a directory");
     // Not the index: a start counts, too, for a member tells its name then.
     let everything = |server: &Server| ask(server, "GET", "/v2/keys?recursive=true&sorted=true", "").text();
@@ -71,7 +71,7 @@ fn it_survives_a_stop_and_a_kill() {
 }
 
 #[test]
-fn a_wait_that_a_stop_ends_is_no_complete_answer() {
+fn shutdown_aborts_wait_without_final_chunk() {
     let dir = tempfile::tempdir().expect("a directory");
     let server = Server::start(dir.path(), &[]);
     let waiting = ask(&server, "GET", "/v2/keys/never?wait=true", "");

@@ -53,7 +53,7 @@ fn posted(server: &Server, version: &str) -> u16 {
 }
 
 #[test]
-fn members_of_etcd_3_6_are_refused_while_there_is_anything_in_the_tree() {
+fn etcd_3_6_peers_are_refused_while_v2_keys_exist() {
     let dir = tempfile::tempdir().expect("a directory");
     let server = Server::start(dir.path(), &[]);
     // That it is no message is seen only when it is let in.
@@ -69,7 +69,7 @@ fn members_of_etcd_3_6_are_refused_while_there_is_anything_in_the_tree() {
 }
 
 #[test]
-fn counters_are_told() {
+fn v2_stats_are_served() {
     let dir = tempfile::tempdir().expect("a directory");
     let server = Server::start(dir.path(), &[]);
     json(&server, "PUT", "/v2/keys/k", "value=");
@@ -85,7 +85,7 @@ fn counters_are_told() {
 }
 
 #[test]
-fn it_can_be_turned_off() {
+fn v2_api_can_be_disabled() {
     let dir = tempfile::tempdir().expect("a directory");
     let server = Server::start(dir.path(), &["--enable-v2=false"]);
     for path in ["/v2/keys", "/v2/members", "/v2/stats/self", "/v2/auth/enable"] {

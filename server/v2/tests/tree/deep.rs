@@ -34,7 +34,7 @@ fn a_large_listing_is_recognized_before_it_is_built() -> Result<(), V2Error> {
 }
 
 #[test]
-fn the_deepest_path_is_kept_shown_and_removed() -> Result<(), V2Error> {
+fn maximum_depth_path_is_stored_listed_and_deleted() -> Result<(), V2Error> {
     let levels = limits::V2_LEVELS - 1;
     let mut tree = Tree::default();
     tree.set(&path(levels), Some("v"), NEVER, NOW)?;
@@ -51,7 +51,7 @@ fn the_deepest_path_is_kept_shown_and_removed() -> Result<(), V2Error> {
 }
 
 #[test]
-fn what_is_deeper_is_kept_and_shown_in_parts() -> Result<(), V2Error> {
+fn overdeep_tree_is_kept_but_listed_only_in_parts() -> Result<(), V2Error> {
     let levels = limits::V2_LEVELS + 100;
     let mut tree = Tree::default();
     tree.set(&path(levels), Some("v"), NEVER, NOW)?;
@@ -109,7 +109,7 @@ fn node() -> impl Strategy<Value = NodeView> {
 
 proptest! {
     #[test]
-    fn events_are_written_as_the_library_writes_them(node in node(), prev in prop::option::of(node())) {
+    fn event_json_matches_serde(node in node(), prev in prop::option::of(node())) {
         let event = Event { node: Some(node), prev_node: prev, ..Event::default() };
         prop_assert_eq!(event.to_json(), oxetcd_v2::to_json(&event));
         prop_assert_eq!(&event.clone(), &event);

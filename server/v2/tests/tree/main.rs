@@ -86,7 +86,7 @@ fn watchers_receive_matching_events() -> Result<(), V2Error> {
 }
 
 #[test]
-fn history_answers_until_it_is_outdated() -> Result<(), V2Error> {
+fn watch_replays_history_until_it_is_cleared() -> Result<(), V2Error> {
     let mut tree = Tree::default();
     for at in 0..HISTORY_CAPACITY + 10 {
         tree.set(&format!("/1/{}", at % 7), Some("v"), NEVER, NOW)?;
@@ -110,7 +110,7 @@ proptest! {
     #![proptest_config(cases())]
 
     #[test]
-    fn the_tree_does_what_its_model_does(history in random::history()) {
+    fn tree_matches_model(history in random::history()) {
         let mut both = Both::new();
         for step in &history {
             both.go(step)?;

@@ -202,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn json_is_etcds() {
+    fn json_matches_etcd() {
         let user = User { user: "u".into(), password: "hash".into(), ..User::default() };
         assert_eq!(oxetcd_v2::to_json(&user), r#"{"user":"u","password":"hash","roles":null}"#);
         let role = Role { role: "r".into(), ..Role::default() };
@@ -225,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn patterns_are_keys_or_beginnings() {
+    fn patterns_match_keys_or_prefixes() {
         let patterns = Patterns { read: list(&["/a", "/b/*"]), write: None };
         let role = Role { role: "r".into(), permissions: Permissions { kv: patterns }, ..Role::default() };
         assert!(

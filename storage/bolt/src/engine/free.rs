@@ -69,7 +69,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn neighbours_become_one_run_and_the_smallest_that_fits_is_taken() {
+    fn adjacent_free_pages_merge_and_allocation_is_best_fit() {
         let mut free = FreePages::default();
         for (first, length) in [(10, 2), (14, 1), (20, 5), (12, 2)] {
             free.add(first, length);

@@ -103,7 +103,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 256, ..ProptestConfig::default() })]
 
     #[test]
-    fn spoiled_files_are_read_to_an_end(model in buckets(), spoils in prop::collection::vec(spoil(), 1..6)) {
+    fn corrupt_files_never_panic_or_hang(model in buckets(), spoils in prop::collection::vec(spoil(), 1..6)) {
         let mut file = written(&model);
         spoils.iter().for_each(|spoil| apply(&mut file, spoil));
         if let Err(error) = read_all(file) {
@@ -112,7 +112,7 @@ proptest! {
     }
 
     #[test]
-    fn noise_behind_good_metas_is_read_to_an_end(
+    fn random_pages_after_valid_metas_never_panic(
         noise in prop::collection::vec(any::<u8>(), 1..3 * PAGE), head in prop::collection::vec(0..5u8, 16..200)
     ) {
         // Small numbers, to get beyond the first checks.
@@ -122,7 +122,7 @@ proptest! {
     }
 
     #[test]
-    fn a_truncated_file_is_told(model in buckets(), at in any::<prop::sample::Index>()) {
+    fn truncated_file_is_detected(model in buckets(), at in any::<prop::sample::Index>()) {
         let mut file = written(&model);
         file.truncate(at.index(file.len()));
         let error = Reader::new(&file).unwrap_err();
@@ -131,7 +131,7 @@ proptest! {
 }
 
 #[test]
-fn cycles_end() {
+fn page_cycles_are_detected() {
     // A branch whose only child is itself.
     let found = problem(file_of_tree([branch(3, &[(b"a", 3)])]));
     assert_eq!(found, "bbolt file is damaged: page 3: pages nested too deep");
@@ -145,7 +145,7 @@ fn cycles_end() {
 }
 
 #[test]
-fn a_page_met_twice_is_told() {
+fn page_referenced_twice_is_detected() {
     // Levels of branches, each with the next one as both children: 2^40 ways down.
     let pages = (3..43).map(|id| branch(id, &[(b"a", id + 1), (b"b", id + 1)]));
     let found = problem(file_of_tree(pages.chain([leaf(43, 0, &[(false, b"a", b"")])])));
@@ -167,7 +167,7 @@ fn a_page_met_twice_is_told() {
 }
 
 #[test]
-fn pages_out_of_place_are_told() {
+fn invalid_pages_are_detected() {
     let tree = |page: Vec<u8>| problem(file_of_tree([page]));
     assert!(tree(leaf(4, 0, &[])).ends_with("page 3: another page's id in its header"));
     assert!(tree(leaf(3, 1, &[])).ends_with("page 3: overflow beyond the pages in use"));
@@ -183,7 +183,7 @@ fn pages_out_of_place_are_told() {
 }
 
 #[test]
-fn elements_that_lie_are_told() {
+fn corrupt_elements_are_detected() {
     let spoiled = |at: usize, number: u32| {
         let mut page = leaf(3, 0, &[(false, b"a", b"1"), (false, b"b", b"2")]);
         page[at..at + 4].copy_from_slice(&number.to_le_bytes());
@@ -200,7 +200,7 @@ fn elements_that_lie_are_told() {
 }
 
 #[test]
-fn buckets_that_lie_are_told() {
+fn corrupt_buckets_are_detected() {
     let root = |entry: Entry<'_>| problem(file_with([leaf(2, 0, &[entry])]));
     assert!(root((false, b"b", b"v")).ends_with("page 2: a record among the buckets"));
     assert!(root((true, b"b", &[0; 15])).ends_with("page 2: a truncated bucket header"));
@@ -216,7 +216,7 @@ fn buckets_that_lie_are_told() {
 }
 
 #[test]
-fn free_lists_that_lie_are_told() {
+fn corrupt_free_lists_are_detected() {
     // Root at 2, list at 3, one page more.
     let list = |list: Vec<u8>| {
         let pages = [meta(0, 2, 3, 5, 8), meta(1, 2, 3, 5, 7), leaf(2, 0, &[]), list, leaf(4, 0, &[])];
@@ -236,7 +236,7 @@ fn free_lists_that_lie_are_told() {
 }
 
 #[test]
-fn a_lie_about_the_overflow_costs_no_memory() {
+fn corrupt_overflow_count_allocates_little() {
     // A sparse file of 64 GiB, whose only leaf claims a run of 4 GiB or a value of 512 MiB.
     struct Sparse(Vec<u8>, Cell<usize>);
     impl oxetcd_storage_bolt::ReadAt for Sparse {

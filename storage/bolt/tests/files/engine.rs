@@ -131,7 +131,7 @@ proptest! {
 }
 
 #[test]
-fn what_bbolt_left_in_a_file_is_respected() {
+fn bbolt_free_list_and_buckets_are_preserved() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("db");
     let before = grown_file();

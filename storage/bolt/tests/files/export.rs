@@ -46,7 +46,7 @@ impl Write for Pieces {
 }
 
 #[test]
-fn the_size_is_known_before_and_output_comes_in_large_pieces() {
+fn planned_size_is_exact_and_writes_are_large() {
     let layout = plan(&["key"], scan(20_000, 300)).unwrap();
     let pieces = write(&["key"], layout, Pieces::default(), scan(20_000, 300)).unwrap().sizes;
     assert_eq!(pieces.iter().sum::<usize>() as u64, layout.bytes());
@@ -57,7 +57,7 @@ fn the_size_is_known_before_and_output_comes_in_large_pieces() {
 }
 
 #[test]
-fn records_that_changed_between_the_passes_are_told() {
+fn record_changes_between_passes_are_detected() {
     let layout = plan(&["key"], scan(5000, 300)).unwrap();
     for (count, value_bytes) in [(4000, 300), (6000, 300), (5000, 200), (5000, 400), (0, 0)] {
         let found = write(&["key"], layout, Vec::new(), scan(count, value_bytes));
@@ -96,7 +96,7 @@ fn a_failing_output_ends_the_export() {
 }
 
 #[test]
-fn records_that_no_file_can_hold_are_refused() {
+fn invalid_records_are_refused() {
     let mut plan = Plan::new();
     assert!(matches!(plan.put(b"k", b""), Err(Error::BucketMissing)));
     assert!(matches!(plan.bucket(b""), Err(Error::EmptyKey)));
@@ -118,7 +118,7 @@ fn records_that_no_file_can_hold_are_refused() {
 }
 
 #[test]
-fn a_file_that_a_writer_holds_is_in_use() {
+fn file_locked_by_writer_reports_in_use() {
     use nix::fcntl::{Flock, FlockArg};
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("db");

@@ -84,7 +84,7 @@ fn a_torn_commit_leaves_the_older_state() {
 }
 
 #[test]
-fn a_small_file_is_written_to_the_byte() {
+fn small_file_matches_golden_bytes() {
     // The second bucket is one byte too long to be inline, the third just fits.
     let (long, short) = (vec![7; 992], vec![7; 991]);
     let names: [&[u8]; 4] = [b"zero", b"long", b"short", b"a"];
@@ -117,7 +117,7 @@ fn a_small_file_is_written_to_the_byte() {
 }
 
 #[test]
-fn a_branch_is_written_to_the_byte() {
+fn branch_page_matches_golden_bytes() {
     // Seven records of 4,000 bytes; each fills a leaf of its own.
     let value = vec![1; 4000 - 33];
     let keys: Vec<[u8; 17]> = (0..7).map(|n| [n; 17]).collect();

@@ -43,7 +43,7 @@ fn cut(before: &[u8], after: &[u8], random: &mut impl FnMut(u64) -> u64) -> Vec<
 }
 
 #[test]
-fn a_cut_leaves_a_whole_commit() {
+fn commits_are_atomic_across_power_cuts() {
     let dir = tempfile::tempdir().expect("a folder");
     let path = dir.path().join("db");
     let engine = Bolt::open(&path).expect("an empty folder");

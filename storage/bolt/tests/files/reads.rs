@@ -79,7 +79,7 @@ fn scan(bad: u64) -> (u32, usize) {
 }
 
 #[test]
-fn a_scan_reads_many_pages_at_a_time_and_all_before_a_bad_one() {
+fn scan_batches_reads_and_returns_records_before_a_bad_page() {
     let (visited, reads) = scan(u64::MAX);
     assert!(visited == 20_000 && reads < 200, "{reads} reads for 2,000 pages");
     // Two meta pages, and ten records a leaf.
@@ -111,7 +111,7 @@ impl ReadAt for Cold {
 }
 
 #[test]
-fn a_scan_of_scattered_leaves_announces_them_and_a_lookup_does_not() {
+fn scan_prefetches_scattered_leaves_and_lookup_does_not() {
     const RECORDS: u32 = 10_000;
     let dir = tempfile::tempdir().unwrap();
     let engine = Bolt::open(dir.path().join("db")).unwrap();

@@ -42,7 +42,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 96, ..ProptestConfig::default() })]
 
     #[test]
-    fn what_is_written_is_read(model in buckets()) {
+    fn buckets_round_trip(model in buckets()) {
         let file = check(&model);
 
         // In one pass, and in another order of buckets: the same content, planned or not.
@@ -58,7 +58,7 @@ proptest! {
     }
 
     #[test]
-    fn lookups_and_scans_begin_where_they_are_told(
+    fn lookups_and_scans_start_at_the_given_key(
         model in buckets(), seeds in prop::collection::vec((any::<prop::sample::Index>(), 0..4u8), 1..12)
     ) {
         let reader = Reader::new(written(&model)).unwrap();
@@ -119,7 +119,7 @@ fn pages_are_well_filled() {
 }
 
 #[test]
-fn the_last_branches_share_their_children() {
+fn last_two_branch_pages_are_balanced() {
     // 17-byte keys: 123 children a branch. One leaf more than a branch holds must not make a branch of one.
     let key = |n: u64| [&n.to_be_bytes()[..], b"_", &[0; 8]].concat();
     let mut seen = BTreeSet::new();
@@ -137,7 +137,7 @@ fn the_last_branches_share_their_children() {
 }
 
 #[test]
-fn the_largest_values_come_back() {
+fn largest_values_round_trip() {
     let model = one_bucket((0..4).map(|n| (vec![n + 1], bytes(u64::from(n), 1_500_000 * usize::from(n)))));
     check(&model);
 }

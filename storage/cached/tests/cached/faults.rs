@@ -91,7 +91,7 @@ fn a_failing_flush_holds_commits_back() {
 }
 
 #[test]
-fn closing_ends_retries_and_waits() {
+fn close_cancels_retries_and_waiters() {
     let database = MemoryStore::default();
     drop(Member::leader(&database, &puts(0..KEYS)));
     let mut member = Member::start_with(database.connect(), 1, |options| options.backlog_bytes = 1);
@@ -130,7 +130,7 @@ fn a_second_process_replaces_the_first() {
 }
 
 #[test]
-fn a_database_that_went_back_is_noticed() {
+fn database_rollback_is_detected() {
     let database = MemoryStore::default();
     let mut member = Member::leader(&database, &puts(0..10));
     let backup = database.with_tables(|tables| tables.clone());
@@ -166,7 +166,7 @@ fn an_expired_member_stops_instead_of_skipping_history() {
 }
 
 #[test]
-fn an_outage_expires_nobody() {
+fn outage_expires_no_member() {
     let database = MemoryStore::default();
     // The other member reports after every fourth heartbeat of the leader, whatever the scheduler does.
     let store = database.connect();
@@ -199,7 +199,7 @@ fn an_outage_expires_nobody() {
 }
 
 #[test]
-fn a_list_that_a_deletion_overtook_shows_no_compacted_record() {
+fn listing_that_races_with_deletion_shows_no_compacted_record() {
     let database = MemoryStore::default();
     let leader = with_pending_deletions(&database);
     let expected = digest(&*leader.checkpoint());
@@ -263,7 +263,7 @@ fn a_failing_deletion_does_not_stop_flushes() {
 }
 
 #[test]
-fn no_deletion_overtakes_a_starting_member() {
+fn record_deletion_waits_for_starting_member() {
     let database = MemoryStore::default();
     let leader = with_pending_deletions(&database);
     let (store, lists) = (database.connect(), AtomicUsize::new(0));
@@ -306,7 +306,7 @@ fn a_deletion_that_one_shard_has_not_committed_resurrects_nothing() {
 }
 
 #[test]
-fn a_missing_record_is_damage() {
+fn missing_record_is_corruption() {
     let database = MemoryStore::default();
     let member = Member::leader(&database, &puts(0..KEYS));
     database.with_tables(|tables| tables.records.pop_first());

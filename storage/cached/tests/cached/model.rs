@@ -242,7 +242,7 @@ fn run(seed: u64) {
 
 /// `OXETCD_SEEDS` sets the number of runs.
 #[test]
-fn members_show_what_a_local_engine_shows() {
+fn members_match_a_local_engine() {
     let seeds = std::env::var("OXETCD_SEEDS").map_or(12, |seeds| seeds.parse().expect("a number"));
     for seed in 0..seeds {
         eprintln!("seed {seed}");

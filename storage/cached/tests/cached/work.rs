@@ -152,7 +152,7 @@ fn the_tables_stay_flat_under_updates_with_compaction() {
 }
 
 #[test]
-fn records_that_only_a_snapshot_keeps_are_not_in_use() {
+fn in_use_size_excludes_records_pinned_by_snapshot() {
     let database = MemoryStore::default();
     let mut leader = Member::leader(&database, &puts(0..100));
     let (in_use_bytes, _snapshot) = (leader.engine.size().expect("a size").in_use_bytes, leader.checkpoint());

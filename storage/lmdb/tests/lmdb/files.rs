@@ -37,7 +37,7 @@ fn files(dir: &Path) -> Vec<String> {
 }
 
 #[test]
-fn the_map_grows_while_a_checkpoint_and_a_scan_look_at_it() {
+fn map_grows_during_checkpoint_scan() {
     let dir = tempfile::tempdir().unwrap();
     let engine = Lmdb::open(dir.path(), Options { reserve_bytes: MIB, ..Options::default() }).unwrap();
     engine.commit(&fill(0..100, 1000), Durability::Synced).unwrap();
@@ -126,7 +126,7 @@ fn defragmenting_swaps_the_file_under_a_checkpoint() {
 }
 
 #[test]
-fn what_a_crash_left_behind_is_removed() {
+fn open_removes_crash_leftovers() {
     let dir = tempfile::tempdir().unwrap();
     let engine = Lmdb::open(dir.path(), Options::default()).unwrap();
     engine.commit(&fill(0..10, 10), Durability::Synced).unwrap();
@@ -279,7 +279,7 @@ fn while_writes_fail<T>(dir: &Path, work: impl FnOnce() -> T) -> T {
 
 #[test]
 #[cfg(target_os = "linux")]
-fn behind_a_commit_that_the_device_has_failed_there_is_no_other() {
+fn io_error_blocks_commits_until_reopen() {
     let dir = tempfile::tempdir().unwrap();
     let engine = Lmdb::open(dir.path(), Options::default()).unwrap();
     engine.commit(&fill(0..100, 100), Durability::Synced).unwrap();

@@ -30,7 +30,7 @@ fn count(engine: &dyn Engine) -> u64 {
 const PIECE: usize = 4080;
 
 #[test]
-fn long_values_of_every_size_are_whole() {
+fn long_values_of_every_size_round_trip() {
     let dir = tempfile::tempdir().unwrap();
     let mut engine = Lmdb::open(dir.path(), Options::default()).unwrap();
     let mut model = BTreeMap::new();
@@ -81,7 +81,7 @@ fn long_values_of_every_size_are_whole() {
 }
 
 #[test]
-fn long_values_go_into_scattered_room() {
+fn long_values_reuse_fragmented_space() {
     let dir = tempfile::tempdir().unwrap();
     let engine = Lmdb::open(dir.path(), Options::default()).unwrap();
     engine.commit(&fill(0..8000, 3000), Durability::Synced).unwrap();
@@ -98,7 +98,7 @@ fn long_values_go_into_scattered_room() {
 }
 
 #[test]
-fn files_from_before_there_were_pieces_are_read_and_written() {
+fn old_files_with_unchunked_values_stay_usable() {
     let dir = tempfile::tempdir().unwrap();
     let open = || Lmdb::open(dir.path(), Options::default()).unwrap();
     open().commit(&fill(0..10, 10), Durability::Synced).unwrap();

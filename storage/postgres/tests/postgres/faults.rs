@@ -127,7 +127,7 @@ async fn a_primary_that_still_commits_stays_in_use_until_its_log_is_behind() {
 }
 
 #[tokio::test]
-async fn a_frozen_address_hides_no_other_and_a_start_finds_the_newest_primary() {
+async fn start_skips_frozen_address_and_finds_newest_primary() {
     let Some(old) = Postgres::start() else { return };
     let (new, frozen) = (old.synchronous_standby(), TcpListener::bind("127.0.0.1:0").unwrap());
     new.promote();
@@ -139,7 +139,7 @@ async fn a_frozen_address_hides_no_other_and_a_start_finds_the_newest_primary() 
 }
 
 #[tokio::test]
-async fn a_stale_server_behind_a_pooler_hides_no_record() {
+async fn stale_server_behind_pooler_returns_errors() {
     let Some(old) = Postgres::start() else { return };
     let (new, Some(pooler)) = (old.synchronous_standby(), Pooler::start(&old)) else { return };
     let database = open(&Postgres::url_at(&[pooler.port()])).await;

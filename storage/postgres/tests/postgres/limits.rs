@@ -38,7 +38,7 @@ async fn an_abandoned_query_is_cancelled_but_not_through_a_pooler() {
 }
 
 #[tokio::test]
-async fn a_search_costs_no_connection_while_the_server_admits_no_more() {
+async fn reconnect_keeps_connection_when_server_is_at_its_limit() {
     let Some(postgres) = Postgres::start() else { return };
     let log = open(&postgres.url()).await.log();
     lead(&*log).await;

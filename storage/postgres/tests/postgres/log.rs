@@ -66,7 +66,7 @@ async fn the_contract_holds_and_one_claim_wins() {
 }
 
 #[tokio::test]
-async fn the_mark_is_written_exactly_if_the_evidence_refutes_the_log() {
+async fn halt_mark_is_written_only_if_log_lost_known_entries() {
     let Some(postgres) = Postgres::any() else { return };
     let log = open(&postgres.url()).await.log();
     lead(&*log).await;

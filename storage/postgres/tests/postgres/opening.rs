@@ -49,7 +49,7 @@ async fn a_hosted_primary_may_withhold_its_timeline_and_its_standbys() {
 }
 
 #[tokio::test]
-async fn each_obstacle_is_named() {
+async fn open_errors_name_their_cause() {
     let Some(postgres) = Postgres::start() else { return };
     assert_refused(&Postgres::url_at(&[free_port()]), Transient, "Connection refused").await;
     assert_refused(

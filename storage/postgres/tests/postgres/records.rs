@@ -51,7 +51,7 @@ async fn large_flushes_are_stored_whole_uncompressed_and_sharded_on_citus() {
 }
 
 #[tokio::test]
-async fn the_effects_of_entries_that_the_log_has_lost_are_not_stored() {
+async fn writes_of_entries_missing_from_log_are_refused() {
     let Some(postgres) = Postgres::any() else { return };
     let database = open(&postgres.url()).await;
     let (store, log, fence) = (database.records(), database.log(), Fence { index: 1, ..FIRST_TERM });

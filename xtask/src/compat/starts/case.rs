@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_that_is_none_is_refused() {
+    fn malformed_line_is_refused() {
         for line in ["'a", "env:A", "see:GET", "file:a file:b"] {
             assert!(Case::parse(line, 1).is_err(), "{line}");
         }

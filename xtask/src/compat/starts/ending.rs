@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_is_said_may_differ_when_only_words_are_excused() {
+    fn wording_waiver_excuses_only_message_text() {
         let refused = |code, log: &str| Ending::refused(Some(code), log);
         let (one, two, three) = (refused(2, "a"), refused(2, "b"), refused(1, "a"));
         assert!(one.same_but_for_words(&two) && !one.same_but_for_words(&three));

@@ -106,7 +106,7 @@ mod tests {
     use std::collections::HashSet;
 
     #[test]
-    fn the_cases_can_be_read_are_many_and_differ() {
+    fn cases_parse_and_are_numerous_and_unique() {
         let cases = cases().unwrap();
         let texts: HashSet<&str> = cases.iter().map(|case| case.text.as_str()).collect();
         assert!(cases.len() >= 150, "{}", cases.len());

@@ -121,7 +121,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn answers_are_made_alike() {
+    fn responses_are_normalised() {
         let answer = "HTTP/1.1 200 OK\r\nDate: now\r\nAccess-Control-Allow-Origin: *\r\n\r\n{\"id\": 1234567890123, \"n\":\"5\"}\n";
         assert_eq!(alike(answer), r#"200 origin="*" {"id":ID,"n":"5"}"#);
         assert_eq!(alike("HTTP/1.1 421 Misdirected\r\n\r\nwhy"), r#"421 origin="" "#);

@@ -110,7 +110,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn starts_of_one_process_have_addresses_of_their_own() {
+    fn each_start_gets_unique_addresses() {
         let all: BTreeSet<String> = (0..1000).map(|number| Hosts::of(number).fill("{client}")).collect();
         assert_eq!(all.len(), 1000);
         assert!(all.iter().all(|url| url.starts_with("http://127.")));

@@ -72,7 +72,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_scripts_can_be_read_and_are_many() {
+    fn scripts_parse_and_have_enough_requests() {
         let scripts = scripts("").unwrap();
         assert!(scripts.iter().map(Script::requests).sum::<usize>() >= 1500);
         assert!(scripts.iter().any(|script| script.name == "keys"));

@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn what_may_differ_does_not_count_and_the_rest_does() {
+    fn only_volatile_fields_are_normalised() {
         let a = r#"{"node":{"key":"/a","ttl":9,"nodes":[{"key":"/a/b"},{"key":"/a/c"}]},"id":"00123456789abcde"}"#;
         let b = r#"{"node":{"key":"/a","ttl":8,"nodes":[{"key":"/a/c"},{"key":"/a/b"}]},"id":"fedcba9876543210"}"#;
         assert_eq!(record(a, "1"), record(b, "1"));

@@ -53,7 +53,7 @@ mod tests {
     use std::time::Duration;
 
     #[test]
-    fn sums_up() {
+    fn computes_rate_maximum_and_deviation() {
         let mut stats = Stats::default();
         for ms in [100, 300, 200, 400] {
             stats.succeeded(Duration::from_millis(ms));
@@ -67,7 +67,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_summed_up_to_nothing() {
+    fn empty_stats_are_zero() {
         let stats = Stats::default();
         let sums = [stats.rate(Duration::ZERO), stats.slowest_s(), stats.deviation_s()];
         assert!(sums.iter().all(|sum| *sum == 0.0), "{sums:?}");

@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn parts_end_behind_a_slash() {
+    fn prefixes_are_cut_at_slash_depth() {
         let prefix = |above: &str, depth, key: &'static str| {
             let sums = Sums::new(above.as_bytes(), depth);
             String::from_utf8_lossy(sums.prefix(key.as_bytes())).into_owned()
@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn too_many_prefixes_count_as_one() {
+    fn excess_prefixes_share_one_row() {
         let mut sums = Sums::new(b"", 1);
         (0..PREFIXES_MAX + 3).for_each(|number| sums.found(&kv(&format!("k{number:05}"), 4)));
         assert_eq!((sums.iter().count(), sums.rest().keys), (PREFIXES_MAX, 3));
@@ -151,7 +151,7 @@ mod tests {
     proptest! {
         /// After any changes, the totals match the existing keys.
         #[test]
-        fn sums_follow_the_changes(
+        fn totals_track_puts_and_deletes(
             steps in prop::collection::vec((0usize..12, prop::option::of(0usize..50)), 0..100),
             early in 0usize..100,
         ) {

@@ -85,7 +85,7 @@ mod tests {
     use oxetcd_api::mvccpb::{Event, KeyValue};
 
     #[test]
-    fn the_largest_come_first_and_the_rest_is_summed_up() {
+    fn shows_top_prefixes_and_sums_the_rest() {
         let mut sums = Sums::new(b"", 1);
         let kv = |key: &str, length: usize| KeyValue {
             key: key.to_owned().into(),

@@ -197,7 +197,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn answers_of_either_kind_of_member_are_read() {
+    fn parses_peer_hash_responses_and_errors() {
         let sample = |hash, compact_revision| Ok(Sample { member: 7, hash, compact_revision, revision: 5 });
         let ok = StatusCode::OK;
         let bad = StatusCode::BAD_REQUEST;

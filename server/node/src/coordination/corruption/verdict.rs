@@ -110,7 +110,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_majority_of_all_members_is_right() {
+    fn majority_hash_identifies_corrupt_members() {
         let (a, b, c) = (0xa, 0xb, 0xc);
         /// Members and hashes; the number of members; the corrupt members.
         type Case<'a> = (&'a [(u64, u32)], usize, &'a [u64]);
@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn the_minority_does_not_start() {
+    fn minority_hash_fails_initial_check() {
         assert_eq!(at_start(1, 0, 3), AtStart::Unconfirmed);
         assert_eq!(at_start(2, 0, 3), AtStart::Confirmed);
         // One corrupt member stops only itself.
@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn all_data_are_compared_where_they_can_be() {
+    fn full_hashes_are_compared_at_matching_revisions() {
         let good = (own(7, 3, 9), own(7, 3, 9), 9);
         let cases = [
             // Followers may have advanced as far as the leader, and may lag in compaction.

@@ -74,7 +74,7 @@ mod tests {
     }
 
     #[test]
-    fn changes_are_written_as_etcd_does() -> Result<(), FatalError> {
+    fn conf_change_encoding_matches_etcd() -> Result<(), FatalError> {
         let member = Member { id: 7, peer_urls: vec!["http://a:1".into()], ..Member::default() };
         let learner = Member { is_learner: true, ..member.clone() };
         let update = MemberChange::Update { id: 7, peer_urls: member.peer_urls.clone() };
@@ -107,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn changes_of_a_go_member_and_broken_ones_are_told_apart() {
+    fn decodes_go_conf_changes_and_rejects_malformed_ones() {
         let of = |node_id, context: &'static str| ConfChange {
             node_id: Some(node_id),
             context: Some(context.into()),

@@ -78,7 +78,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_limit_follows_the_database_and_yields_to_a_small_disk() {
+    fn limit_scales_with_database_and_is_capped_by_disk() {
         assert_eq!(limit_bytes(1 << 20, 100 << 30), 1 << 30);
         assert_eq!(limit_bytes(8 << 30, 100 << 30), 8 << 30);
         assert_eq!(limit_bytes(8 << 30, 600 << 20), 300 << 20);

@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn beyond_the_limit_only_the_stuck_cursor_is_lost() {
+    fn overflow_drops_only_the_stuck_cursor() {
         let (total, value) = (Arc::new(AtomicUsize::new(0)), Bytes::from(vec![0; 1 << 20]));
         let mut backlog = Backlog::new(total.clone());
         let (mut stuck, mut quick) = (backlog.open(), backlog.open());

@@ -63,7 +63,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_slowest_watcher_decides() {
+    fn progress_is_minimum_over_watchers() {
         let progress = Progress::default();
         (1..4).for_each(|watcher| progress.add(watcher));
         assert_eq!(progress.report(1, 5), None, "no request is pending");

@@ -79,7 +79,7 @@ fn names(report: &Report) -> String {
 }
 
 #[test]
-fn old_elections_count_only_while_they_go_on() {
+fn only_recent_frequent_elections_warn() {
     for (uptime_s, counts, expected) in [
         (DAY_S, [5000, 5000], ""),
         (DAY_S, [5000, 5001], "WARNING frequent-elections"),
@@ -96,7 +96,7 @@ fn old_elections_count_only_while_they_go_on() {
 }
 
 #[test]
-fn old_and_single_slow_syncs_are_no_warning() {
+fn old_or_isolated_slow_syncs_do_not_warn() {
     let page = |(fast, slow): (u32, u32)| {
         let buckets = [("0.064", fast), ("0.512", fast), ("1.024", fast + slow), ("+Inf", fast + slow)];
         buckets
@@ -124,7 +124,7 @@ fn old_and_single_slow_syncs_are_no_warning() {
 }
 
 #[test]
-fn syncs_of_a_tenth_of_a_second_are_slow_if_they_are_usual() {
+fn syncs_of_100_ms_warn_only_if_frequent() {
     let page = |(fast, slow): (u32, u32)| {
         [("0.064", fast), ("0.128", fast + slow), ("+Inf", fast + slow)]
             .map(|(le, count)| {
@@ -162,7 +162,7 @@ fn a_member_is_stuck_only_if_both_samples_show_it() {
 }
 
 #[test]
-fn a_learner_that_catches_up_is_not_forgotten() {
+fn learner_catching_up_gets_no_warning() {
     for (applied, expected) in
         [([10, 20], ""), ([10, 10], "WARNING member-behind"), ([100, 100], "WARNING forgotten-learner")]
     {
@@ -175,7 +175,7 @@ fn a_learner_that_catches_up_is_not_forgotten() {
 }
 
 #[test]
-fn many_revisions_need_a_first_compaction() {
+fn many_uncompacted_revisions_warn() {
     let many = "etcd_debugging_mvcc_current_revision 2e+06";
     assert_eq!(names(&leader_report(DAY_S, [many; 2])), "WARNING never-compacted");
     for reason in ["etcd_debugging_mvcc_compact_revision 5", "etcd_debugging_mvcc_keys_total 2e+06"] {
@@ -184,7 +184,7 @@ fn many_revisions_need_a_first_compaction() {
 }
 
 #[test]
-fn free_pages_cost_no_history_and_count_only_for_etcd() {
+fn free_pages_suggest_defrag_only_on_etcd() {
     let sparse = "etcd_mvcc_db_total_size_in_bytes 950";
     let text = leader_report(DAY_S, [sparse; 2]).to_string();
     assert!(text.contains("etcdctl defrag") && !text.contains("etcdctl compaction"), "{text}");
@@ -215,7 +215,7 @@ fn views_report(change: impl Fn(usize, &mut View)) -> Report {
 }
 
 #[test]
-fn lasting_disagreements_come_first_and_withhold_other_remedies() {
+fn split_brain_is_reported_first_and_suppresses_other_remedies() {
     type Change = fn(&mut View);
     let changes: [(&str, Change); 5] = [
         ("leaders", |view| view.leader = 2),
@@ -238,7 +238,7 @@ fn lasting_disagreements_come_first_and_withhold_other_remedies() {
 }
 
 #[test]
-fn a_change_at_any_moment_is_no_disagreement() {
+fn change_between_samples_is_not_split_brain() {
     for (from, until) in (0..8).flat_map(|from| (from..=8).map(move |until| (from, until))) {
         let report = views_report(|at, view| {
             // Writes, an election, and a member that is added and removed again.
@@ -255,7 +255,7 @@ fn a_change_at_any_moment_is_no_disagreement() {
 }
 
 #[test]
-fn nothing_is_compacted_or_disarmed_beside_a_corrupt_member() {
+fn corrupt_alarm_suppresses_compact_and_disarm_advice() {
     let page = format!("etcd_debugging_mvcc_current_revision 2e+06\n{HEALTHY}");
     let alarmed = |id| {
         let mut sample = sample(id, 100, 1.0, &page);
