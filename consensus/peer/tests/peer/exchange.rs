@@ -83,7 +83,8 @@ async fn unknown_peer_gets_a_response() {
 #[tokio::test]
 async fn a_snapshot_arrives_with_its_database() {
     let (mut a, mut b) = pair().await;
-    let pieces: Vec<_> = (0..40_u8).map(|byte| Ok(Bytes::from(vec![byte; 70_000]))).collect();
+    // Long enough for two background syncs, and a rest.
+    let pieces: Vec<_> = (0..40_u8).map(|byte| Ok(Bytes::from(vec![byte; 500_000]))).collect();
     let whole: Vec<u8> = pieces.iter().flatten().flat_map(|piece| piece.to_vec()).collect();
     *a.host.database.lock() = pieces;
     let snapshot = snapshot(a.id, b.id, 9);
