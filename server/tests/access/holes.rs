@@ -239,7 +239,7 @@ async fn range_stream_ends_when_permission_is_revoked() {
 async fn lease_expiry_needs_no_key_permission() {
     let world = World::new(&[]).await;
     let root = world.log_in("root").await;
-    let grant = pb::LeaseGrantRequest { ttl: 1, id: 7 };
+    let grant = pb::LeaseGrantRequest { ttl: 10, id: 7 };
     world.lease().lease_grant(by(Some(&root), grant)).await.expect("granted");
     let put = pb::PutRequest { key: "x".into(), lease: 7, ..Default::default() };
     world.kv().put(by(Some(&root), put)).await.expect("put");
