@@ -6,7 +6,7 @@
 //! | State | Recognized by | The next start |
 //! |---|---|---|
 //! | A founder has offered an id | `offered_by`, and no `cluster_id` | offers the same id |
-//! | The process has applied | `has_applied` | continues to apply |
+//! | The process has applied | `has_applied`, and no usable data | continues to apply |
 //! | The process has its place | `seat` | creates the log |
 //! | The member has opened its data | `cluster_id`, and no `seat` | opens the data |
 //! | The data is unusable | `fault` | becomes an applicant |

@@ -1,7 +1,8 @@
 //! Chooses the history, the base and the segments for a restore, from the listing alone.
 //!
-//! A plan is one base and the route from it to the segment that holds the target. A target in a gap is an error that
-//! names the nearest restorable revisions: a restore never silently stops somewhere else.
+//! A plan is one base and the route from it to the segment that holds the target. A target in a gap,
+//! except a time after an intact end, is an error that names the nearest restorable revisions:
+//! a restore never silently stops somewhere else.
 //!
 //! Revisions grow with the log, so a revision is simple to find. Timestamps need not, because clocks jump and uploaders
 //! change. For a time, a [`Timeline`] compares each object's timestamp with the time at which the store received the

@@ -125,7 +125,7 @@ impl<'a> Planner<'a> {
         Ok(Some(Action::Promote(learner.id)))
     }
 
-    /// Removes a silent voter whose successor votes already. The cluster never shrinks below its wanted size, so voters
+    /// Removes a silent voter whose successor votes already. This rule never shrinks the cluster below its wanted size, so voters
     /// that are only cut off remain members.
     fn retire(&self) -> Option<Action> {
         let remove_after = self.limits.remove_after?;

@@ -209,7 +209,7 @@ impl<H: Host> Uploader<H> {
         Backlog { age_us: tail.pending_since().map(|since| now - since), bytes: tail.bytes() }
     }
 
-    /// Whether the tail is worth a segment. Entries that change nothing are uploaded only to free memory or to reach a
+    /// Whether the tail is worth a segment. Entries that change nothing cause an upload only to free memory or to reach a
     /// base, so an idle cluster writes next to nothing.
     fn has_backlog(&self) -> bool {
         let Backlog { age_us, bytes } = self.backlog();
