@@ -8,6 +8,7 @@
 //!    lags by more than that number, or it has just received a snapshot. Otherwise a follower whose snapshot takes long would
 //!    find the following entries compacted, and need another snapshot.
 //! 3. The limits in bytes, for memory and for the WAL, override both rules; see [`LogKeeping::limit_size`].
+//!    Without a WAL, they wait for a snapshot in flight.
 
 use crate::node::{Node, NodeError, PeerProgress, Role, Status, UnreadableEntry};
 use crate::wal::WalEntries;

@@ -140,7 +140,7 @@ impl SegmentReader {
             Ok(_) => return Ok(Next::Torn),
             Err(at) if at >= body.len() && cut_short => return Ok(Next::Torn),
             Err(at) if is_torn_at(start, body, at) => return Ok(Next::Torn),
-            // The length points beyond the file and no record follows it, so it may not be a length at all.
+            // The length points beyond the file and the body is malformed, so it may not be a length at all.
             Err(_) if cut_short => return self.junk_or_corrupt("malformed record"),
             Err(_) => return Err(self.corrupt(offset, "malformed record")),
         };

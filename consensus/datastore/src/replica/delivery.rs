@@ -8,7 +8,7 @@
 //! A row that can be read is not necessarily durable: a primary shows a commit that its standby may never get. So a row
 //! is delivered only with one of two proofs:
 //!
-//! * A leader has named the row's last position in a message.
+//! * A leader's message, or this member's confirmed claim or append, has named the row's last position.
 //! * Another row follows it, because a leader appends only after the previous batch is confirmed. This proof lets a member
 //!   that hears no leader keep up. The last row of a page is *held* until the next page continues it.
 //!

@@ -6,7 +6,7 @@
 //! **Is the leader on the wrong side of a partition?** No quorum forces such a leader out, since it needs only the
 //! database. A member is *served* if it acknowledges the leader's messages, and *stranded* if it does not although it
 //! keeps writing to the database. A leader *yields*, that is resigns and lets the others claim first, if more members are
-//! stranded than served.
+//! stranded than served, counting itself as served.
 //!
 //! The stranded members may not reach each other either, so a leader waits twice as long before each further yield. The
 //! wait has no cap: each new term renews all leases, so a lease can expire only once a term outlasts it.
@@ -91,7 +91,7 @@ impl Roster {
         }
     }
 
-    /// Whether the sender has yet to find this member's session in its database. Releases without sessions are exempt.
+    /// Whether the sender has yet to find this member's session in its database. Releases that send no seal are exempt.
     fn is_unknown_to_sender(&self, seal: Seal) -> bool {
         let sender_has_session = optional_id(seal.from).is_some();
         sender_has_session && optional_id(seal.to) != self.own_session

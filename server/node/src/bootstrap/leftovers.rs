@@ -37,7 +37,7 @@ fn is_leftover(name: &str, path: &Path) -> bool {
     (is_etcd_defragmentation || is_snapshot_of_earlier_release) && !oxetcd_datadir::is_foreign(path)
 }
 
-/// Whether `name` fits an interrupted transfer, but an operator's copy of the database just as well.
+/// Whether `name` fits an interrupted transfer or defragmentation, but an operator's copy of the database just as well.
 fn may_be_leftover(name: &str) -> bool {
     is_numbered(name, "tmp", 1) || is_numbered(name, "tmp-db.", 1)
 }

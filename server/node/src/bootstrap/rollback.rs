@@ -2,7 +2,7 @@
 //!
 //! A start may build a new generation from a database file, and fail afterwards. The next start would open that generation,
 //! since it is the newest. So a failed start removes the generations that it created, and only a successful start removes
-//! the older ones.
+//! the generation that they replace.
 
 use oxetcd_datadir::EngineHome;
 use std::path::{Path, PathBuf};

@@ -47,7 +47,7 @@ impl StopExport {
     pub fn write(&self, buffer: &Buffer) {
         let path = install::etcd_db_path(self.snap_dir.path());
         let is_disabled = self.timeout.is_zero();
-        // A member with a volatile engine keeps its whole log, so the official etcd needs no database to start from.
+        // A volatile engine takes no snapshots, so the log and any received snapshot hold all of the data.
         let can_etcd_replay_log = self.is_engine_volatile && !path.exists();
         if is_disabled || can_etcd_replay_log {
             return;
