@@ -31,7 +31,7 @@ impl Printer {
     }
 }
 
-/// What a holder writes.
+/// A put of `value` to the balance key.
 pub fn balance(value: &'static str) -> PutRequest {
     PutRequest { key: BALANCE.into(), value: value.into(), ..Default::default() }
 }

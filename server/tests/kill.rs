@@ -70,7 +70,7 @@ async fn kill_under_load(dir: &Path, backend: &str) -> Vec<Acknowledged> {
             let channel = connect(server.url()).await;
             writers.spawn(write(channel, writer, numbers.clone()));
         }
-        // How long it lives is what the test varies; nothing waits for it.
+        // The sleep varies the time of the kill; it is not for synchronisation.
         tokio::time::sleep(Duration::from_millis(rng.u64(5..125))).await;
         server.kill();
         while let Some(done) = writers.join_next().await {

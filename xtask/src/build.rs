@@ -24,7 +24,7 @@ pub(crate) fn release_with_rocksdb() -> Result<PathBuf> {
     Ok(paths::target().join("release/etcd"))
 }
 
-/// Builds them with the profile of the packages.
+/// Builds the server and the tools with the `dist` profile.
 pub(crate) fn dist() -> Result<PathBuf> {
     with_profile("dist")
 }

@@ -1,4 +1,4 @@
-//! Transactions in one another, as deep as they may be: written, read and dropped on a thread's usual stack.
+//! Transactions nested to the depth limit are encoded, decoded and dropped on a default-sized stack.
 
 use oxetcd_api::{
     etcdserverpb::{
@@ -13,7 +13,7 @@ fn op(txn: TxnRequest) -> RequestOp {
     RequestOp { request: Some(Request::RequestTxn(txn)) }
 }
 
-/// A transaction of so many levels, itself counted, with a put beside each one that is nested.
+/// A transaction that is `levels` deep, including itself, with one put at each level.
 fn nested(levels: usize) -> TxnRequest {
     let put = |level: usize| {
         let put = PutRequest { key: format!("k{level}").into(), ..Default::default() };
@@ -49,7 +49,7 @@ fn responses_decode_to_the_nesting_limit() {
     assert_eq!(TxnResponse::decode(&deep.encode_to_vec()[..]), Ok(deep));
 }
 
-/// Parts of one message that come one after the other are one message: so the format has it.
+/// Protobuf decodes concatenated messages as one merged message.
 #[test]
 fn concatenated_messages_are_merged() {
     let (first, second) = (nested(3), nested(2));

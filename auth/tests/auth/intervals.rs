@@ -1,7 +1,7 @@
 //! The interval index against a model that looks at every key.
 //!
-//! Starts and ends are short strings of three letters. A gap in a union begins at the start of the range asked
-//! for or where some interval ends, and all those are among the keys looked at: so the model misses none.
+//! Bounds are short strings over three letters. A gap in the grants can begin only at the requested start or
+//! at a grant's end. The model checks all such keys, so it finds every gap.
 
 use oxetcd_auth::Intervals;
 use proptest::prelude::*;
@@ -47,10 +47,10 @@ proptest! {
         let keys = keys();
         let mut wanted: Vec<&[u8]> = keys.iter().map(|key| &key[..]).filter(|key| holds(&asked, key)).collect();
         if wanted.is_empty() {
-            // Of an empty range the start counts.
+            // An empty range is checked by its start key.
             wanted.push(&asked.0);
         }
-        // Beyond every end there is only what is open.
+        // Only an open-ended grant covers an open-ended range.
         let open = |range: &Range| range.1 == [0];
         let reaches = asked.1 != [0] || granted.iter().any(open);
         let allowed = reaches && wanted.iter().all(|key| inside(key));

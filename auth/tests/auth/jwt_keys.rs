@@ -36,7 +36,8 @@ impl Keys {
         Jwt::new(&JwtOptions { method: method.parse()?, private_key, public_key, ttl_s: 10 })
     }
 
-    /// Adds the forms that every kind of key has to those given, and tries each private one with each public one.
+    /// Tries each private key file with each public one: the given files, plus the formats common to all key
+    /// types.
     fn check(&self, method: &str, private: &[&str], public: &[&str]) {
         self.openssl("pkey -in key -out pkcs8");
         self.openssl("pkey -in key -pubout -out pkix");

@@ -51,7 +51,7 @@ struct Model {
 }
 
 impl Model {
-    /// Makes a change. `Some` when it counts as one: then the revision rises.
+    /// Applies `change`, and returns whether the auth revision rises.
     fn make(&mut self, change: &Change) -> bool {
         match *change {
             Change::UserAdd(name) => {

@@ -59,7 +59,7 @@ fn a_swap_without_space_leaves_the_member_on_its_engine() {
         }
         let before = succeeds(dir, "ls data/member/snap");
         let stays = format!("The data stays in the {source} engine");
-        // The check of the space, and then a write that fails in spite of it.
+        // The first attempt fails the free space check. The second passes it, and fails on a write.
         let convert = format!("$UTL convert --backend {target} --data-dir data");
         let mut attempts = vec![(2000, convert.clone(), format!("are free. {stays}"))];
         if target != "bolt" && source != "sled" {

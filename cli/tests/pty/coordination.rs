@@ -8,7 +8,7 @@ use super::{
     terminal::Terminal,
 };
 
-/// A key of a line: `<name>/<lease in hexadecimal>`.
+/// Asserts that `key` is a wait queue key: `<name>/<lease in hexadecimal>`.
 fn assert_in_line(key: &str, name: &str) {
     let lease = key.strip_prefix(name).and_then(|rest| rest.strip_prefix('/')).unwrap_or_default();
     assert!(!lease.is_empty() && lease.chars().all(|c| c.is_ascii_hexdigit()), "{key:?}");

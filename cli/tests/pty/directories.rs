@@ -81,7 +81,7 @@ fn unrelated_files_are_kept() {
         succeeds(dir, &format!("mkdir -p $(dirname {file}); echo mine >{file}"));
     }
     serve(dir, "data", &["--wal-dir=wal"], "$CTL snapshot save s.db");
-    // What killed programs have left goes.
+    // Temporary files left by killed programs are deleted.
     let leftovers = "t.db.part wal/1.tmp wal/3.tmp data/member/snap/tmp-db";
     succeeds(
         dir,

@@ -51,7 +51,7 @@ fn members_are_found_by_a_domain() {
     let set = v2.args(["set", "k", "two"]).output_in_time().expect("etcdctl can be started");
     assert_eq!(set.stdout, b"two\n", "{set:?}");
 
-    // Addresses without TLS are not good enough, and nothing is left: the given ones count again.
+    // All discovered endpoints lack TLS and are ignored, so `--endpoints` applies.
     let endpoint = format!("--endpoints=http://{}", server.endpoint());
     let secure = ["--discovery-srv=example.org", "--insecure-discovery=false", "--insecure-skip-tls-verify"];
     let put = ctl(&names, &[&[patience, &endpoint], &secure[..], &["put", "k", "w"]].concat());

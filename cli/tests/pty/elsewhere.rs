@@ -47,7 +47,7 @@ fn a_mirror_can_be_encrypted() {
 #[test]
 fn cluster_health_queries_each_member() {
     let server = Server::start();
-    // It advertises an address where nothing listens, or a different server does.
+    // The member's advertised address has no listener, or belongs to another server.
     let (_, members, _) = server.ctl(&["member", "list"]);
     let id = members.split(',').next().expect("there is one").to_owned();
     let (_, said, problem) = server.ctl(&["cluster-health"]);
@@ -109,7 +109,7 @@ fn backup_copies_stopped_member_data_dir() {
     assert_eq!(code, Some(0), "{said}");
     assert!(said.ends_with("copy; start it with `etcd --force-new-cluster`\n"), "{said}");
     assert!(place("copy/member/snap/db").is_file() && place("copy/member/wal").is_dir());
-    // Logs that are elsewhere.
+    // A WAL outside the data dir.
     std::fs::rename(place("data/member/wal"), place("log")).expect("it is there");
     let elsewhere = [
         from.clone(),

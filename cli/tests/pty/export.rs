@@ -65,7 +65,7 @@ fn paged_export_reads_a_single_revision() {
     assert_eq!(before.lines().count(), 162);
     let mut export = store.command("export / --max-recv-bytes=50000").spawn().expect("it starts");
     let (mut output, mut text) = (BufReader::new(export.stdout.take().expect("a pipe")), String::new());
-    // It has begun, and the full pipe holds it back.
+    // The export has started, and blocks on the full pipe.
     let header = in_time(move || output.read_line(&mut text).map(|_| (output, text)));
     let (mut output, mut text) = header.expect("the header");
     store.put("/159", "changed");

@@ -262,7 +262,7 @@ fn a_saved_snapshot_keeps_link_owner_and_mode() {
     succeeds(&dir, "$UTL snapshot status real/s.db && $UTL hashkv real/s.db");
     assert_eq!(fingerprint(&dir), before);
 
-    // In a directory like /tmp, a stranger's file does not get the secrets.
+    // In a sticky directory like /tmp, the snapshot does not inherit the owner of another user's file.
     if can_chown() {
         succeeds(&dir, &format!("chown 0 real && chmod 1777 real && {save}"));
         let saved = dir.join("real/s.db").metadata().expect("saved");

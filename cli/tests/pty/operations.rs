@@ -21,7 +21,7 @@ fn top_follows_changes_on_a_terminal() {
     server.ctl(&["put", "c/1", "two"]);
     terminal.expect("  c/\r\n");
     server.ctl(&["del", "--prefix", "a/"]);
-    // The next pictures have three keys less two, and one more.
+    // After the deletion, a refresh shows two keys.
     terminal.expect("   2 ");
     terminal.interrupt();
     assert_eq!(terminal.wait().code(), Some(0));
@@ -84,7 +84,7 @@ fn recover_dry_run_reports_losses() {
         of_full.contains("<- loses least") && of_full.contains("nothing in these logs is lost"),
         "{shown}"
     );
-    // The same again: nothing was changed.
+    // A second dry run succeeds too, because the first changed nothing.
     assert_eq!(recover(&["--dry-run", &dirs[0], &dirs[1]]).0, Some(0));
     let (code, _, problem) = recover(&[&dirs[1]]);
     assert!(code == Some(1) && problem.contains("--force-new-cluster"), "{problem}");
@@ -99,7 +99,7 @@ fn recover_dry_run_reports_losses() {
     );
 }
 
-/// Passes connections on to `endpoint`, and back only so many bytes: then they stay open, and nothing moves.
+/// A relay to `endpoint` that forwards `bytes` bytes of responses, then stalls with the connection open.
 fn stalling(endpoint: &str, bytes: u64) -> Relay {
     let relay = Relay::start_on_thread(move |connection| async move {
         let (mut requests, mut responses) = connection.dial().await.expect("the server listens");

@@ -1,4 +1,5 @@
-//! Password prompts and log lines stay out of the data of the commands that etcd lacks.
+//! Password prompts and log lines must not mix with the data that commands such as `export` and `import`
+//! write or read.
 
 use super::{
     deadline::{OutputInTime as _, in_time},

@@ -1,4 +1,4 @@
-//! Colours and bars: on a terminal only, and colours only for those who did not decline them.
+//! Colours and progress bars appear only on a terminal, and `NO_COLOR` disables colours.
 
 use super::{
     server::{PATIENCE, Server},
@@ -6,12 +6,12 @@ use super::{
 };
 use std::time::Instant;
 
-/// The beginning of all that moves or colours.
+/// Starts every cursor and colour escape sequence.
 const ESCAPE: char = '\x1b';
 const GREEN: &str = "\x1b[32m";
 const PERF: [&str; 3] = ["check", "perf", "--load=s"];
 
-/// What stands on the screen when the bar of `check perf` has been drawn once.
+/// The terminal output after `check perf` has drawn its progress bar once.
 fn bar(no_color: Option<&str>) -> String {
     let server = Server::start();
     let mut environment = vec![("TERM", "xterm-256color"), ("CLICOLOR", "1")];
@@ -55,7 +55,7 @@ fn piped_output_has_no_escape_codes() {
 fn a_check_that_is_interrupted_leaves_no_key_behind() {
     let server = Server::start();
     let mut terminal = Terminal::open(&server, &["check", "datascale", "--load=s", "--prefix=/scale/"]);
-    // As early as can be: with the first key there is something to delete.
+    // Interrupt as soon as the first key exists, so that there is a key to clean up.
     let counted = || server.ctl(&["get", "--prefix", "/scale/", "--count-only", "--write-out=fields"]).1;
     let end = Instant::now() + PATIENCE;
     while counted().contains("\"Count\" : 0\n") {

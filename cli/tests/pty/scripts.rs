@@ -35,7 +35,7 @@ fn snapshots_are_inspected_and_restored_as_with_3_5() {
     for line in ["put k old", "put k v", "snapshot save s.db"] {
         assert_eq!(ctl(&server, line).0, Some(0));
     }
-    // A flag beside its variable is no conflict here.
+    // These commands accept a flag together with its environment variable.
     let (code, json, notice) =
         ctl(&server, "--endpoints=unused:1 --cacert=missing snapshot status s.db -w json");
     assert_eq!((code, &*notice), (Some(0), "Deprecated: Use `etcdutl snapshot status` instead.\n\n"));
@@ -77,7 +77,7 @@ fn kubespray_finds_the_texts_that_it_searches_for() {
     let (code, out, _) = ctl(&server, "endpoint health");
     assert!(code == Some(0) && out.contains(" is healthy"), "{out}");
 
-    // It takes the ID from the first column, and selects by peer URL.
+    // The installer takes the ID from the first column, and selects by peer URL.
     let list = ctl(&server, "member list").1;
     let columns: Vec<&str> = list.split(", ").collect();
     let json: serde_json::Value = serde_json::from_str(&ctl(&server, "member list -w json").1).expect("JSON");

@@ -30,15 +30,15 @@ fn open(shell: &str, args: &[&str], folder: &TempDir) -> Terminal {
     Terminal::run(shell, args, folder.path(), &environment)
 }
 
-/// Waits until the shell has done what was typed before.
+/// Waits until the shell has run all earlier input.
 fn settle(terminal: &mut Terminal) {
-    // What is typed differs from what is printed.
+    // The quotes keep the echoed input from matching the expected output.
     terminal.press("echo do''ne\n");
     terminal.expect("done\r\n");
     terminal.expect("$ ");
 }
 
-/// Types part of a word and TAB, sees the rest of the word come, and throws the line away.
+/// Types `typed` and TAB, expects the completion `rest`, and clears the line.
 fn completes(terminal: &mut Terminal, typed: &str, rest: &str) {
     terminal.press(typed);
     terminal.expect(typed);
@@ -61,7 +61,7 @@ fn bash_completes() {
     completes(&mut terminal, "etcdctl get key --keys-o", "nly ");
     completes(&mut terminal, "etcdctl get key --order=D", "ESCEND ");
     completes(&mut terminal, "etcdctl --write-out js", "on ");
-    // What was completed can be run.
+    // A completed command runs.
     terminal.press("etcdctl vers\t\n");
     terminal.expect("etcdctl version: 3");
 }
@@ -72,7 +72,7 @@ fn zsh_completes() {
         return;
     }
     let folder = TempDir::with_prefix("zsh-").expect("a folder can be made");
-    // Both ways of the help text: sourced, and found by zsh itself when it is needed for the first time.
+    // Both documented installations: sourced, and autoloaded from `fpath`.
     for found in [false, true] {
         let mut terminal = open("zsh", &["-f", "-i"], &folder);
         if found {
@@ -122,7 +122,7 @@ fn fish_completes() {
     assert_eq!(offered("etcdctl snapshot save some-"), "some-file");
 }
 
-/// There is no PowerShell here: what can be seen is that its script is whole, and does what etcd's does.
+/// Checks the script's structure and required parts, without running PowerShell.
 #[test]
 fn powershell_script_is_well_formed() {
     let script = script("powershell");
@@ -145,7 +145,7 @@ fn powershell_script_is_well_formed() {
         }
     }
     assert!(open.is_empty(), "{open:?} is missing at the end");
-    // It adds a pair of quotes for a word that is not begun.
+    // The script passes `""` for an empty word.
     let output = Command::new(ETCDCTL).args(["__complete", "alarm", "\"\""]).output_in_time();
     let offered = output.expect("etcdctl can be started").stdout;
     assert!(String::from_utf8_lossy(&offered).starts_with("disarm\t"));

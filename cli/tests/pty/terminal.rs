@@ -16,13 +16,13 @@ use std::{
     time::Instant,
 };
 
-/// A program on a pseudo-terminal. What stands on the screen is kept, and looked for piece by piece.
+/// A program on a pseudo-terminal. Its output is recorded, and matched in order.
 pub(crate) struct Terminal {
     child: Child,
     pty: Arc<Pty>,
     arriving: mpsc::Receiver<Vec<u8>>,
     screen: String,
-    /// Up to here the screen has been looked at.
+    /// Offset of the first output that is not matched yet.
     seen: usize,
 }
 
@@ -64,7 +64,7 @@ impl Terminal {
         Terminal { child, pty, arriving, screen: String::new(), seen: 0 }
     }
 
-    /// Waits until `text` stands on the screen, behind what was looked at before; what stands before it.
+    /// Waits for `text` after the previous match, and returns the output between the two.
     pub(crate) fn expect(&mut self, text: &str) -> String {
         let end = Instant::now() + PATIENCE;
         loop {
@@ -102,7 +102,7 @@ impl Terminal {
         self.press("\x03");
     }
 
-    /// What has come to stand on the screen unseen, without waiting.
+    /// Returns the output since the last match, without waiting.
     pub(crate) fn unseen(&mut self) -> &str {
         while let Ok(bytes) = self.arriving.try_recv() {
             self.screen.push_str(&String::from_utf8_lossy(&bytes));

@@ -1,4 +1,4 @@
-//! Commands that are typed line by line, and what stands on the screen besides answers.
+//! Interactive commands, and terminal output other than responses.
 //!
 //! covers: etcdctl txn --interactive -i
 //! covers: etcdctl watch --interactive -i

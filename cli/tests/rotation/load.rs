@@ -15,7 +15,7 @@ use tokio::{
     task::JoinSet,
 };
 
-/// Clients whose connections stand, and clients that come anew for each write and read.
+/// Numbers of clients that keep their connection, and that reconnect for each write and read.
 const LASTING: usize = 2;
 const FRESH: usize = 2;
 /// How long a client thinks: members need the two cores, too.
@@ -26,7 +26,7 @@ struct Tally {
     answers: AtomicUsize,
     failures: Mutex<Vec<String>>,
     stop: AtomicBool,
-    /// Held for reading by those who work.
+    /// Clients hold the read lock during requests; the write lock pauses them.
     pause: RwLock<()>,
 }
 
@@ -91,12 +91,12 @@ impl Load {
         load
     }
 
-    /// Answers so far, of both kinds.
+    /// The number of responses so far.
     pub(crate) fn answers(&self) -> usize {
         self.tally.answers.load(Ordering::Relaxed)
     }
 
-    /// Waits until so many more have come.
+    /// Waits for `answers` more responses.
     pub(crate) async fn more(&self, answers: usize) {
         let wanted = self.answers() + answers;
         let end = Instant::now() + PATIENCE;
@@ -106,12 +106,12 @@ impl Load {
         }
     }
 
-    /// Has them pause until the guard goes; no request is under way then.
+    /// Waits for the requests in flight, and pauses the clients until the guard is dropped.
     pub(crate) async fn rest(&self) -> RwLockWriteGuard<'_, ()> {
         self.tally.pause.write().await
     }
 
-    /// All answers, and what failed.
+    /// Stops the clients. Returns the number of responses, and the failures.
     pub(crate) async fn finish(mut self) -> (usize, Vec<String>) {
         self.tally.stop.store(true, Ordering::Relaxed);
         while let Some(ended) = self.workers.join_next().await {

@@ -21,7 +21,7 @@ const PATIENCE: Duration = Duration::from_secs(120);
 /// Answers that clients must get in each step before the next.
 const ANSWERS_PER_STEP: usize = 60;
 
-/// Replaces a file at once.
+/// Replaces a file atomically.
 fn write(dir: &Path, name: &str, text: &str) {
     std::fs::create_dir_all(dir).expect("a folder can be made");
     let new = dir.join(format!("{name}.new"));
@@ -29,8 +29,8 @@ fn write(dir: &Path, name: &str, text: &str) {
     std::fs::rename(new, dir.join(name)).expect("a file can be renamed");
 }
 
-/// Certificates for all members and for clients. Between a key and its certificate there is a moment in which they do not
-/// fit, as with every tool.
+/// Issues certificates for all members and for clients. Each key briefly mismatches its certificate, as with
+/// real tools.
 fn issue(dir: &Path, authority: &Authority, serial: u64) {
     let owners = (0..MEMBERS).map(cluster::name).chain(["client".to_owned()]);
     for (owner, serial) in owners.zip(serial..) {
@@ -67,7 +67,7 @@ async fn client(endpoints: &[String], tls: Arc<dyn TlsConnector>) -> Client {
     Client::connect(config).await.expect("nothing is connected to yet").with_timeout(PATIENCE)
 }
 
-/// Members talk again with what they have now: each of them takes a write.
+/// Cuts the peer connections to force new handshakes, then waits until each member accepts a write.
 async fn meet_again(cluster: &Cluster, tls: &Arc<dyn TlsConnector>) {
     cluster.cut_peers();
     for endpoint in &cluster.endpoints {
@@ -87,7 +87,7 @@ async fn certificates_and_their_authority_are_replaced_under_load() {
     let load = Load::start(&cluster.endpoints, &mine).await;
     load.more(ANSWERS_PER_STEP).await;
 
-    // The same authority first: certificates come to their end more often than authorities.
+    // First renew under the same CA, which is the most common rotation.
     let steps: [(&str, &dyn Fn()); 4] = [
         ("certificates", &|| issue(dir.path(), &old, 200)),
         ("both authorities", &|| trust(dir.path(), &[&old, &new])),
@@ -106,7 +106,7 @@ async fn certificates_and_their_authority_are_replaced_under_load() {
     let (answers, failures) = load.finish().await;
     assert!(failures.is_empty(), "{} of {answers} requests failed: {failures:?}", failures.len());
 
-    // The old one is really out, on both sides.
+    // Neither servers nor clients accept the old CA any more.
     let stranger = dir.path().join("stranger");
     let subject = Subject { common_name: "client".to_owned(), serial: 400, ..Subject::default() };
     let issued = old.issue(&subject).expect("a certificate");

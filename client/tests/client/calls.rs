@@ -82,7 +82,7 @@ async fn reads_go_on_when_a_member_stops() {
 async fn endpoints_that_fail_the_handshake_are_skipped() {
     let fake = Fake::default();
     let server = fake.start();
-    // Those who hang up on the first word, and those who answer it with something else.
+    // One impostor closes the connection without a response; the other responds in HTTP/1.1.
     for answer in ["", "HTTP/1.1 400 Bad Request\r\n\r\n"] {
         let impostor = impostor(answer).await;
         let client_of_two = client(&[&impostor, &server.endpoint]).await;

@@ -40,9 +40,10 @@ const DEFAULT_CLIENTS: usize = 50;
 const WATCHERS: usize = 6;
 const MEMBERS: usize = 3;
 const DEFAULT_S: u64 = 8;
-/// So often each line must have had a holder, and so many watches events; if need be, they go on without faults until it is so.
+/// Minimum number of holders per queue, and of watches with events. The run continues without faults until it
+/// is reached.
 const LEAST_TURNS: usize = 10;
-/// Of leases, in seconds: how long the key of a client that died stays, if the leader lives.
+/// Lease TTL: how long a dead client's key remains if the leader does not change.
 const TTL_S: i64 = 2;
 
 fn setting<T: std::str::FromStr>(name: &str) -> Option<T> {
@@ -54,12 +55,12 @@ fn hold_time() -> Duration {
     Duration::from_millis(setting("OXETCD_CONTEND_HOLD_MS").unwrap_or(0))
 }
 
-/// Of a hundred faults of all kinds the first so many are done to clients.
+/// Faults are numbered below `ALL`. Those below `OF_CLIENTS` hit clients.
 const ALL: u32 = 100;
 const OF_CLIENTS: u32 = 55;
-/// With a database that fails, there are a few more.
+/// Replaces `ALL` when database faults are included.
 const WITH_DATABASE: u32 = 107;
-/// Of those, even a short run has a pause, cut connections and a promotion.
+/// Database faults that even a short run injects: a pause, cut connections and a promotion.
 const CERTAIN: [u32; 3] = [ALL, WITH_DATABASE - 2, WITH_DATABASE - 1];
 
 /// Everything that can fail.
@@ -182,12 +183,12 @@ async fn run(flags: &[&str], database: Option<FaultyPostgres>) {
     while board.turns(Line::Lock).min(board.turns(Line::Election)).min(board.watches()) < LEAST_TURNS {
         assert!(began.elapsed() < wanted + PATIENCE, "it does not go on: {board}");
         if began.elapsed() > wanted + PATIENCE / 4 {
-            // A machine that is too slow for so many clients lets their short leases end before their turns come.
+            // Reduce the contenders: on a slow machine their short leases expire before their turn.
             world.contenders.truncate(routes.len());
         }
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
-    // All die at once. What they leave behind goes with their leases.
+    // Kill all contenders. Their keys expire with their leases.
     world.contenders.clear();
     board.end_watches();
     let died = Instant::now();

@@ -10,7 +10,7 @@ use oxetcd_testkit::poll;
 use std::time::Duration;
 use tokio::time::timeout;
 
-/// For what must happen.
+/// Timeout for expected events.
 const PATIENCE: Duration = Duration::from_secs(120);
 
 fn member(name: &str, is_learner: bool, url: &str) -> Member {
@@ -73,7 +73,7 @@ async fn auto_sync_updates_endpoints() {
     client.put(PutRequest::default()).await.expect("the new member is up");
 }
 
-/// Streams end where they are: a watch stays until its member goes, and comes back on one that is still named.
+/// A watch stays on a removed endpoint until its connection breaks, then resumes on a current endpoint.
 #[tokio::test]
 async fn watch_fails_over_to_new_endpoint() {
     let (old, new) = (Fake::default(), Fake::default());

@@ -33,7 +33,7 @@ async fn stored(client: &Client) -> String {
 async fn only_fencing_stops_a_paused_lock_holder() {
     let members = Members::start(1).await;
     let endpoint = members.endpoints().remove(0);
-    // What the slow one sends and hears goes through here, its renewals above all.
+    // The slow client's traffic, including its renewals, goes through this proxy.
     let wire = Proxy::start(Some(&endpoint)).await;
     let slow = client(wire.address()).await;
     let quick = client(endpoint).await;
@@ -55,7 +55,7 @@ async fn only_fencing_stops_a_paused_lock_holder() {
     assert!(put_as(&quick, quick_owner, balance("quick")).await.expect("the member is up"));
     assert!(printer.print(quick_fence, "quick's page"));
 
-    // The slow one goes on, and has its old lock in its hands still.
+    // The slow client resumes with its stale lock handle.
     wire.freeze(false);
     assert_eq!(slow_lock.revision(), Some(slow_fence));
     assert!(!slow_lock.is_held(), "its own clock could have told it");

@@ -86,7 +86,7 @@ async fn reads_that_race_with_a_write_or_are_dropped_leave_nothing_stale() {
         let key = format!("k{round}");
         let mut random = StdRng::seed_from_u64(round);
         let mut moment = || Duration::from_micros(random.random_range(0..5000));
-        // Sent now, and its answer looked at only after the write.
+        // Send this read now, but await its response only after the write.
         let mut overtaken = std::pin::pin!(get(&reader, &key));
         let pending = timeout(moment(), &mut overtaken).await.is_err();
         let (_, written) = tokio::join!(

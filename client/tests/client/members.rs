@@ -18,7 +18,7 @@ pub(crate) async fn client(endpoints: Vec<String>) -> Client {
     Client::connect(config).await.expect("there are no credentials to refuse")
 }
 
-/// Waits for what must happen.
+/// Awaits `work` with a timeout.
 #[track_caller]
 pub(crate) fn soon<T>(work: impl Future<Output = T>) -> impl Future<Output = T> {
     let (caller, work) = (std::panic::Location::caller(), Box::pin(work));

@@ -50,7 +50,7 @@ async fn namespaces_isolate_keys() {
     let request = LeaseTimeToLiveRequest { id: lease, keys: true };
     assert_eq!(ours.lease_time_to_live(request).await.expect("the lease lives").keys, ["leased"]);
 
-    // All of ours, and nothing of theirs.
+    // Deleting all keys of our namespace leaves the other namespace intact.
     let all = DeleteRangeRequest { range_end: vec![0].into(), prev_kv: true, ..Default::default() };
     let deleted = ours.delete_range(all).await.expect("the member is up");
     let deleted: Vec<_> = deleted.prev_kvs.into_iter().map(|kv| kv.key).collect();

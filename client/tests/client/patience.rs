@@ -1,4 +1,4 @@
-//! How long a call goes on, and how often it knocks, when members refuse it or say nothing.
+//! Timeouts and retry counts when members refuse a call or do not respond.
 
 use crate::fake::{Fake, INVALID_TOKEN, closed_port};
 use oxetcd_api::etcdserverpb::{PutRequest, RangeRequest};
@@ -6,7 +6,7 @@ use oxetcd_client::{Client, Code, Config, Credentials, Error};
 use std::{future::Future, time::Duration};
 use tonic::Status;
 
-/// For what must end.
+/// Timeout for calls that must finish.
 const PATIENCE: Duration = Duration::from_secs(120);
 const FOR_VOTERS: &str = "etcdserver: rpc not supported for learner";
 
@@ -122,7 +122,7 @@ async fn a_lease_is_renewed_elsewhere_when_a_member_is_silent() {
     silent.script().silent = true;
     good.script().ttls.extend([60; CLIENTS]);
     let (silent_server, good_server) = (silent.start(), good.start());
-    // Each begins with one of the two.
+    // Each client starts at one of the two endpoints.
     let renewed = (0..CLIENTS).map(|_| async {
         let client = client(&[&silent_server.endpoint, &good_server.endpoint], None).await.expect("no login");
         tokio::time::timeout(PATIENCE, client.keep_alive(7).next()).await.expect("it ends")

@@ -32,9 +32,9 @@ pub(crate) enum Position {
 pub(crate) enum Fault {
     /// All connections are closed.
     Cut,
-    /// The rest of this direction of the connection comes so much later.
+    /// Delays the remaining bytes in this direction by the duration.
     Hold(Duration),
-    /// The rest of this direction never comes, and the connection is closed so much later.
+    /// Discards the remaining bytes in this direction, and closes the connection after the duration.
     Swallow(Duration),
 }
 

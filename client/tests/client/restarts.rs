@@ -9,8 +9,8 @@ use std::sync::{
 };
 use tokio::time::timeout;
 
-/// What no member has processed is sent to another one, and what may have arrived is never sent twice: so no write fails, and
-/// each is counted once.
+/// Unprocessed requests are retried on another member, and requests that may have arrived are not. So every
+/// write succeeds exactly once.
 #[tokio::test]
 async fn a_rolling_restart_fails_no_write() {
     let mut members = Members::start(3).await;

@@ -1,5 +1,5 @@
-//! Tokens that run out while a stream stands: it carries the one that it was opened with, so another stream is opened with
-//! another token, and goes on where the first one was.
+//! Tokens that expire during a stream. A stream keeps its initial token, so the client resumes on a new
+//! stream with a new token.
 
 use crate::fake::{Fake, INVALID_TOKEN};
 use oxetcd_api::etcdserverpb::WatchCreateRequest;
@@ -37,7 +37,7 @@ async fn watch_is_recreated_with_a_new_token() {
     while got.len() < 2 {
         got.extend(revisions(first.next().await.expect("an answer")));
     }
-    // From here on the token of the stream that stands is worth nothing.
+    // Invalidate the token of the open stream.
     fake.script().oldest_token = 2;
     let mut second = watcher.watch(WatchCreateRequest { start_revision: 50, ..Default::default() });
     let mut other = Vec::new();
@@ -86,7 +86,7 @@ async fn a_lease_is_kept_alive_with_a_new_token() {
     assert_eq!(fake.script().logins, 2);
 }
 
-/// The session says so when its lease must have ended, though it waits for a login that is never answered.
+/// A session ends when its lease must have expired, even while a login hangs.
 #[tokio::test]
 async fn a_session_ends_with_its_lease_whatever_hangs() {
     let fake = Fake::default();

@@ -1,5 +1,5 @@
-//! Watches over a connection that breaks anywhere: against a store that keeps its whole history, what arrives is what
-//! happened, each event once and in order, or the truth about why it cannot be had any more.
+//! Watches over a connection that breaks at any byte. Each watch gets every event once and in order, or a
+//! correct compaction error.
 
 mod history;
 
@@ -11,7 +11,7 @@ use proptest::prelude::*;
 use std::time::{Duration, Instant};
 use tokio::{sync::watch, time::timeout};
 
-/// For what must happen; a busy machine takes its time.
+/// Timeout for expected events, on a busy machine.
 const PATIENCE: Duration = Duration::from_secs(120);
 const POLL: Duration = Duration::from_millis(5);
 const KEYS: [&str; 3] = ["a", "b", "c"];
@@ -19,14 +19,14 @@ const KEYS: [&str; 3] = ["a", "b", "c"];
 /// What is done to the store and the connection.
 #[derive(Clone, Debug)]
 enum Step {
-    /// One change of these keys, by number.
+    /// Changes the keys with these indexes in one revision.
     Write(Vec<usize>),
     Cut,
-    /// A cut when so many more bytes have come.
+    /// Cuts the connection after this many more bytes.
     CutAfter(usize),
-    /// History before this share of it, in percent, is forgotten.
+    /// Compacts this percentage of the history.
     Compact(i64),
-    /// All watches are up to date, or over.
+    /// Waits until every watch has caught up or ended.
     CatchUp,
 }
 
@@ -58,7 +58,7 @@ fn wish() -> impl Strategy<Value = Wish> {
 #[derive(Clone, Debug, Default)]
 struct Got {
     events: Vec<(i64, Key)>,
-    /// What ended it, with the compacted revision that came along.
+    /// The error that ended the watch, and the reported compacted revision.
     end: Option<(Option<Error>, i64)>,
 }
 
@@ -84,7 +84,7 @@ fn follow(mut watch: Watch) -> watch::Receiver<Got> {
 async fn catch_up(history: &History, number: usize, wish: &Wish, got: &mut watch::Receiver<Got>) {
     let Some(last) = history.events(KEYS[wish.first]).pop() else { return };
     let there = |got: &Got| {
-        // A watch from "now on" whose beginning got lost begins once more, and later.
+        // A watch without a start revision restarts at a later revision if its confirmation is lost.
         let concerned = history.start_of(number, wish.start).is_some_and(|start| last.0 >= start);
         !concerned || got.end.is_some() || got.events.contains(&last)
     };
@@ -95,7 +95,7 @@ async fn catch_up(history: &History, number: usize, wish: &Wish, got: &mut watch
     }
 }
 
-/// What the watch `number` got, against what there was.
+/// Compares the events that watch `number` received with the history.
 fn judge(history: &History, number: usize, wish: &Wish, got: &Got) -> Result<(), TestCaseError> {
     let start = history.start_of(number, wish.start).unwrap_or(i64::MAX);
     let mut expected = history.events(KEYS[wish.first]);
@@ -124,7 +124,7 @@ async fn run(wishes: &[Wish], steps: &[Step]) -> Result<(), TestCaseError> {
     for (number, wish) in wishes.iter().enumerate() {
         let request = WatchCreateRequest {
             key: KEYS[wish.first].into(),
-            // Bounds that differ in nothing but in whose they are.
+            // The range end identifies the watch to the server.
             range_end: History::end_of(number),
             start_revision: wish.start,
             fragment: wish.fragment,
@@ -146,11 +146,11 @@ async fn run(wishes: &[Wish], steps: &[Step]) -> Result<(), TestCaseError> {
             }
         }
     }
-    // A watch from now on that has not begun yet would miss the last word.
+    // A watch without a start revision must exist before the final writes, or it misses them.
     for number in 0..wishes.len() {
         timeout(PATIENCE, history.begun(number)).await.expect("every watch is asked for in the end");
     }
-    // Above every start.
+    // Advance the revision beyond every watch's start revision.
     for _ in 0..8 {
         history.write(KEYS);
     }
@@ -174,7 +174,7 @@ proptest! {
     }
 }
 
-/// What the property asks for at random, once for certain.
+/// A deterministic case of the property test above.
 #[tokio::test]
 async fn watch_resumed_after_compaction_reports_it() {
     let history = History::default();
@@ -191,7 +191,7 @@ async fn watch_resumed_after_compaction_reports_it() {
     let mut got = follow(client.watch(request));
     let wish = Wish { first: 0, start: 1, fragment: false, progress: false };
     catch_up(&history, 0, &wish, &mut got).await;
-    // While the connection is down, what comes next is written and forgotten.
+    // While the connection is down, the next revisions are written and compacted.
     proxy.freeze(true);
     proxy.cut();
     for _ in 0..4 {

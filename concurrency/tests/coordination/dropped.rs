@@ -1,5 +1,5 @@
-//! Calls that are dropped at any await, by sessions that go on: what they leave behind is never trusted, and they take
-//! nothing away from the calls after them.
+//! Calls cancelled at any await while their session lives on. Their leftover keys are never trusted, and
+//! later calls are unaffected.
 //!
 //! A checker tracks the holders. A holder's key must exist and be first in the queue; once no session wants a lock, no
 //! key may be left, although all leases are alive.
@@ -22,7 +22,7 @@ const LINE: &str = "line";
 /// Enough polls for every task that can finish to do so.
 const TURNS: usize = 5_000;
 
-/// Who holds, by lease, with the key and its fence.
+/// Each holder's key and fence, by lease.
 type Holders = Arc<StdMutex<BTreeMap<i64, (String, i64)>>>;
 
 /// One call, and after how many polls it is dropped.
@@ -31,7 +31,7 @@ enum Call {
     Lock(usize),
     Try(usize),
     Campaign(usize, bool),
-    /// Gives back what is held.
+    /// Releases the lock or the leadership.
     Release(usize),
     Proclaim(usize),
 }
@@ -134,7 +134,7 @@ impl Client {
         self.finish(mutex, election).await;
     }
 
-    /// Lets go of everything, however often the connection breaks.
+    /// Unlocks and resigns, retrying after lost responses.
     async fn finish(self, mut mutex: Mutex<Memory>, mut election: Election<Memory>) {
         self.lets_go();
         while mutex.unlock().await == Err(Error::Store(Failure::AnswerLost)) {}
@@ -145,7 +145,7 @@ impl Client {
     }
 }
 
-/// Takes and gives back whatever stands there for a lease.
+/// Locks and unlocks with `lease`, which removes its leftover key.
 async fn clear(memory: Memory, lease: i64) {
     let mut mutex = Mutex::new(&Session::detached(memory, lease), LINE);
     mutex.lock().await.expect("no answer is lost any more");
@@ -200,8 +200,8 @@ fn try_out(
         scheduler.step(turn);
         check()?;
     }
-    // Two dropped calls that know nothing of each other may each leave the key to the other one, and then others wait for it.
-    // The owner of the lease can always take it back.
+    // Two independent cancelled calls may each leave the key to the other, which blocks waiters. The lease's
+    // owner can always remove the key.
     for _ in 0..leases.len() {
         if !detached || memory.keys().is_empty() {
             break;
@@ -228,7 +228,7 @@ fn config() -> ProptestConfig {
     }
 }
 
-/// One handle gives up, another one of the same lease takes the lock, and the first gives up once more.
+/// One handle cancels a call, a second handle of the same lease locks, and the first cancels another call.
 #[test]
 fn cancelled_call_keeps_key_claimed_by_another_call() {
     for (first, second, order) in (1..8).flat_map(|first| {

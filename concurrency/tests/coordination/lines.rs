@@ -12,7 +12,7 @@ use std::{
     sync::{Arc, Mutex as StdMutex},
 };
 
-/// Leases that hold, as their holders believe, with their fences; and all fences in the order in which they were won.
+/// The fence of each self-declared holder by lease, and all fences in order of acquisition.
 #[derive(Default)]
 struct Holders {
     now: BTreeMap<i64, i64>,
@@ -53,7 +53,7 @@ async fn contend(memory: Memory, lease: i64, elects: bool, rounds: usize, holder
 #[derive(Clone, Debug)]
 enum Step {
     Poll(usize),
-    /// A contender dies where it stands; its lease goes on.
+    /// Kills a contender; its lease stays alive.
     Kill(usize),
     /// A lease ends, whatever its contender does.
     Expire(usize),
@@ -86,7 +86,7 @@ proptest! {
                 Step::Poll(choice) => scheduler.step(choice),
                 Step::Kill(which) => {
                     scheduler.kill(contenders[which].1);
-                    // It believes nothing any more.
+                    // A killed contender no longer counts as a holder.
                     holders.lock().unwrap().now.remove(&contenders[which].0);
                 }
                 Step::Expire(which) => memory.expire(contenders[which].0),
@@ -175,7 +175,7 @@ fn lease_expiry_releases_lock() {
         store.expire(lease);
         session.done().await;
         assert!(!mutex.is_held() && !session.is_alive());
-        // What it protects finds out too.
+        // A transaction guarded by the lock fails too.
         let compare = vec![mutex.is_owner().unwrap()];
         let txn = oxetcd_api::etcdserverpb::TxnRequest { compare, ..Default::default() };
         assert!(!oxetcd_concurrency::Kv::txn(&store, txn).await.unwrap().succeeded);

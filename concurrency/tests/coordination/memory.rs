@@ -26,7 +26,7 @@ pub(crate) type Keys = BTreeMap<Bytes, KeyValue>;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Failure {
     NoLease,
-    /// It may have happened, may yet happen, or never will.
+    /// The response was lost, so the transaction's outcome is unknown.
     AnswerLost,
 }
 
@@ -61,7 +61,7 @@ pub(crate) struct Memory {
 struct State {
     /// For how long a renewal is good.
     valid: Duration,
-    /// What becomes of the next transactions; later ones fare well.
+    /// Faults planned for the next transactions.
     fates: Vec<Fate>,
 }
 
@@ -97,7 +97,7 @@ impl Memory {
         now(self.store.grant(60)).unwrap()
     }
 
-    /// From now on renewals come so late that they say nothing any more.
+    /// Makes later renewals valid for zero time, as if their responses came too late.
     pub(crate) fn lapse(&self) {
         self.state.lock().unwrap().valid = Duration::ZERO;
     }
@@ -113,7 +113,7 @@ impl Memory {
         now(self.store.keep_alive(lease).next()).is_some()
     }
 
-    /// Decides on the next transaction that arrives.
+    /// Plans a fault for the next transaction.
     pub(crate) fn doom(&self, fate: Fate) {
         self.state.lock().unwrap().fates.push(fate);
     }

@@ -31,7 +31,7 @@ enum Op {
     Delete(usize),
 }
 
-/// What a transaction saw and did when it ran for the last time.
+/// The reads and writes of a transaction's final attempt.
 struct Record {
     level: Isolation,
     reads: Vec<Read>,
@@ -48,7 +48,7 @@ fn all_as_at(reads: &[Read], keys: &Keys) -> bool {
     reads.iter().all(|(key, value)| value_at(keys, key) == *value)
 }
 
-/// What the level promises, and nothing more.
+/// Whether `record` meets the guarantees of its isolation level.
 fn holds(record: &Record, revisions: &[Keys]) -> bool {
     let wrote = record.writes.len();
     let before = if wrote == 0 { record.revision } else { record.revision - 1 } as usize;
@@ -70,7 +70,8 @@ fn holds(record: &Record, revisions: &[Keys]) -> bool {
     }
 }
 
-/// Does the operations, and notes reads that went to the store. What was written is read back as it was written.
+/// Runs `ops`, and records the reads that reached the store. Reads of the transaction's own writes must
+/// return those writes.
 async fn body(
     stm: &Stm<Memory>,
     ops: &[Op],
@@ -122,7 +123,7 @@ proptest! {
         let mut scheduler = Scheduler::default();
         let memory = Memory::new(&scheduler.left);
         let records: Arc<Mutex<Vec<Record>>> = Arc::default();
-        // Every attempt of the two upper levels sees one moment, also those that are not committed.
+        // At the two highest levels every attempt reads a single revision, even if it does not commit.
         let seen: Arc<Mutex<Vec<Vec<Read>>>> = Arc::default();
         let tasks: Vec<_> = programs.into_iter().enumerate().map(|(number, (level, ops))| {
             let (memory, records, seen) = (memory.clone(), records.clone(), seen.clone());
@@ -211,9 +212,9 @@ fn disturbed(
 #[test]
 fn conflict_retries_depend_on_isolation_level() {
     let runs = |first, written, by| LEVELS.map(|level| disturbed(level, first, None, written, by).0);
-    // What was read has changed: only the lowest level writes over it.
+    // A key that was read has changed: all levels but the lowest retry.
     assert_eq!(runs("a", "a", &["a"]), [2, 2, 2, 1]);
-    // What is written unread has changed: only the highest level minds.
+    // A key that is only written has changed: only the highest level retries.
     assert_eq!(runs("a", "b", &["b"]), [2, 1, 1, 1]);
     // Something else has changed.
     assert_eq!(runs("a", "b", &["c"]), [1, 1, 1, 1]);

@@ -122,9 +122,8 @@ fn old_files_are_removed_and_others_left_alone() {
 proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
 
-    /// A damaged file is refused, or reads as exactly what was saved: a checksum takes five bytes on disk, which hold
-    /// 35 bits, and the three above the 32nd are dropped when it is decoded as 32 bits. To flip one of those changes
-    /// the file, but nothing that it says. A file that was cut short is always refused.
+    /// A damaged file is refused, or reads back unchanged. The latter happens when a flip hits the top three
+    /// bits of the checksum's 35-bit varint, which decoding drops. A truncated file is always refused.
     #[test]
     fn damage_is_noticed(at in any::<prop::sample::Index>(), flip in 1u8.., cut in any::<bool>()) {
         let (disk, store) = store();

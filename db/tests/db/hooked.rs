@@ -13,7 +13,7 @@ type Hook = Box<dyn FnMut() -> Stored<()> + Send>;
 pub(crate) struct Hooked(Memory, pub(crate) Mutex<Option<Hook>>);
 
 impl Hooked {
-    /// From now on each commit arrives at the receiver, and waits for its outcome. Without one it fails.
+    /// Makes each later commit block until the test sends its outcome. Dropping the sender fails the commit.
     pub(crate) fn gate(&self) -> mpsc::Receiver<mpsc::Sender<Stored<()>>> {
         let (arrivals, gate) = mpsc::channel();
         *self.1.lock() = Some(Box::new(move || {

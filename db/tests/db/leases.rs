@@ -73,7 +73,7 @@ fn lease_gets_full_ttl_if_remaining_time_was_not_saved() -> Result<(), Error> {
     let began = Instant::now();
     let remaining_s = Db::open_dyn(engine.clone())?.time_to_live(lease)?;
     assert!(remaining_s + began.elapsed().as_secs() as i64 >= 3599);
-    // That run has stored its times, which a full engine cannot delete.
+    // The previous run stored the leases' remaining times, which a full engine cannot delete.
     *engine.1.lock() = Some(Box::new(|| Err(full())));
     Db::open_dyn(engine)?.renew(lease)
 }

@@ -43,7 +43,7 @@ fn the_remaining_ttl_outlives_a_restart() {
     book.promote(0, 0);
     book.grant(&buffer.begin(), 0, 1, 100).unwrap();
     book.grant(&buffer.begin(), 0, 2, 10).unwrap();
-    // At its stop one lease has 69.5 s left, the other is over but not yet revoked.
+    // At shutdown one lease has 69.5 s left, and the other has expired but is not revoked yet.
     for last in book.checkpoint_all(30_500) {
         book.apply_checkpoint(&buffer.begin(), last.id, last.remaining_ttl);
     }
@@ -75,7 +75,7 @@ fn a_lease_that_is_kept_alive_costs_no_checkpoint() {
             book.checkpoint_due(second * 1_000, 10).into_iter().map(|it| (second, it.id, -it.remaining_ttl)),
         );
     }
-    // Nothing was applied, so the second one is asked for again.
+    // No checkpoint was applied, so lease 2 is due again.
     assert_eq!(due, [(5, 2, 7), (10, 2, 2)]);
 }
 

@@ -1,5 +1,5 @@
-//! What a primary has promised, its successor keeps: though checkpoints travel through the log, and are applied long after they
-//! were asked for, or never.
+//! A new primary honours its predecessor's renewals, even if checkpoints in the log are applied late or
+//! never.
 
 use oxetcd_lease::{LeaseBook, LeaseConfig};
 use oxetcd_storage::{Buffer, Memory};
@@ -8,7 +8,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 const CONFIG: LeaseConfig =
     LeaseConfig { min_ttl_s: 2, revokes_per_s: 1_000, retry_ms: 3_000, checkpoint_ms: 5_000 };
-/// Of each lease, in seconds.
+/// The TTL of every lease.
 const TTL_S: i64 = 20;
 const LEASES: i64 = 3;
 
@@ -16,11 +16,11 @@ const LEASES: i64 = 3;
 enum Op {
     Advance(u64),
     Renew(i64),
-    /// The primary writes down what is left.
+    /// The primary checkpoints the remaining TTLs.
     Checkpoint,
-    /// It applies so many entries of the log.
+    /// The primary applies this many log entries.
     Apply(usize),
-    /// It dies. Of what it has not applied, so much is in the log of its successor.
+    /// The primary dies. This many of its unapplied entries reach its successor.
     Die(usize),
 }
 
@@ -145,7 +145,7 @@ fn checkpoints_do_not_shorten_ttl_under_an_etcd_leader() {
     written.extend(book.checkpoint_all(60_000));
     assert_eq!(written.len(), 2);
     assert!(written.iter().all(|checkpoint| checkpoint.remaining_ttl <= 0), "{written:?}");
-    // We take it for what it is.
+    // Our book still recovers the remaining TTL from such a checkpoint.
     book.apply_checkpoint(&buffer.begin(), 1, written[0].remaining_ttl);
     book.promote(60_000, 0);
     assert_eq!(book.time_to_live(60_000, 1, false).unwrap().remaining_s, 240);

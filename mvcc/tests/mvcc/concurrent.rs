@@ -16,7 +16,7 @@ use std::{
 const REVISIONS: i64 = 4000;
 const KEYS: u64 = 300;
 
-/// A number that follows from another, in no visible order.
+/// A deterministic hash of `number`.
 fn mix(number: u64) -> u64 {
     let mixed = number.wrapping_add(1).wrapping_mul(0x9e37_79b9_7f4a_7c15);
     (mixed ^ mixed >> 29).wrapping_mul(0xbf58_476d_1ce4_e5b9) >> 20
@@ -26,8 +26,8 @@ fn key(number: u64) -> Bytes {
     format!("key/{:03}", number % KEYS).into()
 }
 
-/// What revision `revision` changes: known beforehand, so that readers know what they must see. Every revision
-/// puts a key; some delete the one next to it as well.
+/// The key that `revision` puts, and the key that it deletes, if any. Deterministic, so readers can predict
+/// each revision.
 fn change(revision: i64) -> (Bytes, Option<Bytes>) {
     let number = mix(revision as u64) % KEYS;
     let deleted = mix(revision as u64 + 77).is_multiple_of(3).then(|| key(number + 1));
@@ -135,7 +135,7 @@ fn follow(store: &Store, done: &AtomicBool) {
         match store.events(&range, next, limit) {
             Ok((batches, then)) => {
                 let found: Vec<_> = batches.iter().map(|batch| batch.revision).collect();
-                // Of the compacted revision itself only what was last is left.
+                // At the compacted revision only each key's last change is kept.
                 assert_eq!(found, (next..then).collect::<Vec<_>>());
                 for batch in batches {
                     let (put, _) = change(batch.revision);
@@ -149,7 +149,7 @@ fn follow(store: &Store, done: &AtomicBool) {
     }
 }
 
-/// Tells the others, also when the writer fails.
+/// Sets the flag on drop, so that the other threads stop even if the writer panics.
 struct Done<'a>(&'a AtomicBool);
 
 impl Drop for Done<'_> {

@@ -92,7 +92,7 @@ fn use_it(store: &Store) -> Result<(), Error> {
             prev_kv: true,
             ..Default::default()
         };
-        // Leases are not looked at here: which keys have one is a matter of the damaged records.
+        // Ignore leases, because damaged records may name any lease.
         store.apply_put(&store.buffer().begin(), &put, &mut Ignore(&mut leases))?;
     }
     let compaction = store.compact(&store.buffer().begin(), store.revision())?;

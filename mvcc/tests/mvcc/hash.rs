@@ -35,7 +35,7 @@ fn covers_all_tables_in_order_of_their_names() {
     for (ignored, value) in [("term", "t"), ("consistent_index", "i"), ("storageVersion", "3.7.0")] {
         assert_eq!(put(Table::Meta, ignored, value), expected);
     }
-    // Elsewhere the same names count.
+    // The same keys are hashed in other tables.
     assert_ne!(put(Table::Cluster, "term", "t"), expected);
 }
 
@@ -70,8 +70,9 @@ struct Stored {
     record: Vec<u8>,
 }
 
-/// Which of a key's records etcd counts at `revision`. A key has a generation from each creation to the deletion behind
-/// it; the first one that was not over before `revision` counts, and of that the newest record, unless it is the deletion.
+/// The record of a key that etcd counts at `revision`: the newest record, unless it is a tombstone, of the
+/// first generation that did not end before `revision`. A generation lasts from a creation to the next
+/// deletion.
 fn counted(records: &[Stored], of_key: &[usize], revision: i64) -> Option<usize> {
     let mut generations: Vec<&[usize]> = Vec::new();
     let mut rest = of_key;

@@ -276,10 +276,10 @@ fn schema_migration_updates_engine_and_exported_db() {
     }
 }
 
-/// For what cannot succeed while the other one is at work.
+/// Timeout for attempts that must fail while the lock is held.
 const SHORT: Duration = Duration::from_millis(1);
 
-/// Restores, and does something else once, as soon as `when` holds.
+/// Runs a restore, and calls `meanwhile` once, as soon as `when` holds.
 fn restore_while(
     restore: &Restore,
     when: impl Fn() -> bool,
@@ -331,12 +331,12 @@ fn failed_concurrent_restore_deletes_no_data() {
             let data = Offline::locate(&restore.data_dir, WAIT).expect("whole");
             table(&*data.open_engine(WAIT).expect("readable"), Table::Key).len()
         };
-        // The other one is quicker.
+        // A competing restore finishes first.
         let late = restore_while(&restore, || true, || restore.execute(&mut |_| {}).expect("restored"));
         assert!(late.is_err(), "{backend:?}");
         assert_eq!(keys(), old_cluster()["key"].len());
         fs::remove_dir_all(&restore.data_dir).expect("removed");
-        // The other one comes when this one has begun.
+        // A competing restore starts while this restore is running.
         let begun = || restore.data_dir.exists();
         let other =
             || assert!(restore.execute(&mut |_| {}).unwrap_err().to_string().contains("another process"));
@@ -347,7 +347,7 @@ fn failed_concurrent_restore_deletes_no_data() {
     }
 }
 
-/// Copies a folder. Not by a program: for an instant a new process has the locks of all tests that run beside this one.
+/// Copies a folder in this process. A child process would briefly inherit the file locks of concurrent tests.
 fn copy_all(from: &Path, to: &Path) -> std::io::Result<()> {
     fs::create_dir(to)?;
     for entry in fs::read_dir(from)? {
@@ -368,7 +368,7 @@ fn killed_restore_is_reported_as_incomplete() {
         let dir = tempfile::tempdir().expect("a folder");
         save(&old_cluster(), &dir.path().join("snapshot.db"));
         let first = restore(dir.path(), backend);
-        // What is on disk at some moment is what a kill leaves at that moment.
+        // A copy taken during the restore equals what a kill would leave.
         let killed = dir.path().join("killed");
         let copy = || copy_all(&first.data_dir, &killed).expect("copied");
         restore_while(&first, || first.data_dir.exists(), copy).expect("restored");

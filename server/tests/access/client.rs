@@ -9,7 +9,7 @@ use oxetcd_grpc::etcdserverpb::{
 use tonic::{Request, Status, transport::Channel};
 
 pub const PASSWORD: &str = "correct horse";
-/// What the role `part` may: read below `r`, write below `w`, both below `b`.
+/// Permissions of the role `part`: read below `r`, write below `w`, both below `b`.
 pub const GRANTS: [(&str, i32); 3] = [("r", 0), ("w", 1), ("b", 2)];
 
 /// A server, and its users: `root`; `part` with some rights; `none` without.

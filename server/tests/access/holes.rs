@@ -1,4 +1,4 @@
-//! Holes that etcd once had, by their names.
+//! Regression tests for etcd's past vulnerabilities, named by advisory.
 
 use crate::{
     client::{PASSWORD, World, by},
@@ -11,8 +11,8 @@ use tonic::Streaming;
 const SOON: Duration = Duration::from_secs(60);
 const DENIED: &str = "rpc error: code = PermissionDenied desc = etcdserver: permission denied";
 
-/// Passwords were to be found in the state of a request for debugging. They are nowhere: not in the log, the metrics, or
-/// any file; of those that were set, the log of the cluster has the hash.
+/// etcd exposed passwords in its request debugging output. No log line, metric or file may contain a
+/// password; the WAL holds only hashes.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn cve_2021_28235_no_password_in_log_or_files() {
     let dir = tempfile::tempdir().expect("a directory");
@@ -54,7 +54,7 @@ async fn cve_2021_28235_no_password_in_log_or_files() {
         for secret in secrets {
             assert_eq!(count(secret), 0, "{secret} in {name}");
         }
-        // What a hash of this cost begins with, in Base64.
+        // Count the Base64 prefix of a bcrypt hash with cost 4.
         hashes += if name.ends_with(".wal") { count("JDJhJDA0J") } else { 0 };
     }
     assert_eq!(hashes, 3, "two users, one of them twice");
@@ -75,7 +75,7 @@ fn files(folder: &std::path::Path) -> Vec<(String, Vec<u8>)> {
     found
 }
 
-/// What stood in a transaction within a transaction was not looked at.
+/// etcd did not check permissions in nested transactions.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn cve_2026_33343_nested_transactions() {
     let world = World::new(&[]).await;
@@ -93,7 +93,7 @@ async fn cve_2026_33343_nested_transactions() {
     assert_eq!(world.get(Some(&root), "x").await.expect("read").count, 0, "nothing was written");
 }
 
-/// Members, alarms, leases and compaction did not ask who called.
+/// etcd did not authenticate member, alarm, lease and compaction calls.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn cve_2026_33413_calls_without_a_user() {
     let world = World::new(&[]).await;
@@ -111,7 +111,7 @@ async fn cve_2026_33413_calls_without_a_user() {
     assert_eq!(refused.message(), "etcdserver: permission denied");
 }
 
-/// Routes of plain HTTP that change something ask, too.
+/// Plain HTTP routes that change state require authentication too.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn http_admin_routes_require_root() {
     let world = World::new(&[]).await;
@@ -159,7 +159,7 @@ async fn ghsa_xg4h_6gfc_h4m8_watch_without_an_end() {
     assert!(answer.created && !answer.canceled, "{answer:?}");
 }
 
-/// Ways to take a right away, by an administrator's hand.
+/// Revokes the access of the user `part`, in the way that `how` selects.
 async fn take_away(world: &World, root: &str, how: usize) {
     let (mut auth, root) = (world.auth(), Some(root));
     let part = || "part".to_owned();
@@ -197,7 +197,7 @@ async fn watch_ends_when_permission_is_revoked() {
         world.put(Some(&root), "b2").await.expect("put");
         assert_eq!(next(&mut stream).await.events.len(), 1, "another's rights do not matter");
         take_away(&world, &root, how).await;
-        // Acknowledged only after the watch was told; so this is never seen.
+        // The watch is cancelled before the revocation is acknowledged, so it never sees this put.
         world.put(Some(&root), "b3").await.expect("put");
         let answer = next(&mut stream).await;
         assert!(answer.canceled && !answer.created && answer.events.is_empty(), "{how}: {answer:?}");
@@ -205,7 +205,7 @@ async fn watch_ends_when_permission_is_revoked() {
     }
 }
 
-/// A long answer is under way while the right to it is taken away.
+/// The permission is revoked while a long response is streaming.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn range_stream_ends_when_permission_is_revoked() {
     let world = World::new(&[]).await;
@@ -223,7 +223,7 @@ async fn range_stream_ends_when_permission_is_revoked() {
     take_away(&world, &root, 0).await;
     let ended = async {
         loop {
-            // What is in the pipes already still comes.
+            // Messages that are already buffered still arrive.
             match stream.message().await {
                 Ok(page) => assert!(page.is_some(), "read to the end"),
                 Err(status) => return status,
@@ -234,7 +234,7 @@ async fn range_stream_ends_when_permission_is_revoked() {
     assert_eq!(status.message(), "etcdserver: revision of auth store is old");
 }
 
-/// A lease may be ended only by who may write all of its keys; and in time it ends by itself.
+/// Revoking a lease requires write permission on all its keys, but expiry does not.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn lease_expiry_needs_no_key_permission() {
     let world = World::new(&[]).await;

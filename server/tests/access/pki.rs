@@ -51,7 +51,7 @@ impl Pki {
         self.write(&format!("{name}.crt"), &issued.cert);
     }
 
-    /// Replaces a file at once, as good tools do.
+    /// Replaces a file atomically.
     pub fn write(&self, name: &str, text: &str) {
         let new = self.path(&format!("{name}.new"));
         std::fs::write(&new, text).expect("a file can be written");
@@ -107,7 +107,7 @@ impl Pki {
         flags.map(str::to_owned).to_vec()
     }
 
-    /// What a caller needs who shows this certificate.
+    /// TLS options of a client that presents the certificate `name`.
     pub fn caller(&self, name: &str) -> TlsOptions {
         TlsOptions {
             cert_file: Some(self.path(&format!("{name}.crt"))),
@@ -116,7 +116,7 @@ impl Pki {
         }
     }
 
-    /// What a caller needs who shows none.
+    /// TLS options of a client without a certificate.
     pub fn stranger(&self) -> TlsOptions {
         TlsOptions { trusted_ca_file: Some(self.path("ca.crt")), ..TlsOptions::default() }
     }

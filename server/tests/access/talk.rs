@@ -22,7 +22,7 @@ impl<S: AsyncRead + AsyncWrite + Send + Unpin> Socket for S {}
 /// The name that most requests call by.
 pub const HOST: (&str, &str) = ("Host", "localhost");
 
-/// A connection whose handshake is done, on this side at least.
+/// Connects and completes the client's side of the handshake. The server may still reject the client.
 pub async fn connect(to: &str, options: &TlsOptions, protocol: Protocol) -> io::Result<Box<dyn Socket>> {
     let tls = ClientTls::new(options.clone(), protocol).expect("files that can be used");
     let shaken = async {
@@ -63,7 +63,7 @@ pub async fn get(to: &str, options: &TlsOptions, path: &str) -> io::Result<(u16,
     Ok((answer.status, answer.body))
 }
 
-/// What a caller is told who is not let in, in the handshake or right after it.
+/// The error that a rejected client gets during or right after the handshake.
 pub async fn refusal(to: &str, options: &TlsOptions) -> String {
     let mut stream = match connect(to, options, Protocol::Http1).await {
         Ok(stream) => stream,
@@ -75,7 +75,7 @@ pub async fn refusal(to: &str, options: &TlsOptions) -> String {
     }
 }
 
-/// A gRPC connection that stands.
+/// Opens a gRPC connection.
 pub async fn channel(to: &str, options: &TlsOptions) -> Result<Channel, tonic::transport::Error> {
     let (to, options) = (Arc::new(to.to_owned()), Arc::new(options.clone()));
     let connector = tower::service_fn(move |_: http::Uri| {

@@ -225,7 +225,7 @@ async fn deleted_user_cannot_write() {
             Err(status) => Some(status.message().to_owned()),
         };
         let deleted = async {
-            // Some writes go before it.
+            // Let some writes succeed before the deletion.
             until("a write is done", || async {
                 world.get(Some(&root), "b0").await.is_ok_and(|found| found.count == 1)
             })

@@ -58,7 +58,7 @@ async fn a_watch_costs_the_same_however_many_its_stream_has() {
         }
         costs.push(cpu_ticks(&world) - before);
     }
-    // A look at every earlier watcher would make each of the last rounds cost forty times the first.
+    // Scanning every earlier watcher would make each of the last rounds cost forty times the first.
     assert!(costs[20..].iter().any(|cost| *cost <= 8 * costs[0] + 20), "ticks per thousand: {costs:?}");
 }
 
@@ -80,7 +80,7 @@ async fn compacted_watcher_is_not_cancelled_again_on_revoke() {
     world.auth().user_revoke_role(by(Some(&root), revoke)).await.expect("revoked");
     let ended = watches.next().await;
     assert!(ended.canceled && ended.watch_id == live, "{ended:?}");
-    // This refusal comes behind whatever else the revocation has ended.
+    // This refusal is queued after any other cancellations that the revocation caused.
     watches.create("b", 0);
     assert_eq!(watches.next().await.watch_id, -1);
 }

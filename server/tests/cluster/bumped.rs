@@ -52,7 +52,7 @@ async fn members_without_the_marker_raise_no_alarm_and_restore_it() {
     for index in [0, 1] {
         remove_marker(&cluster.member(index).data_dir());
     }
-    // They start while the only member with the marker is down.
+    // Members 0 and 1 start while the only member with the marker is down.
     cluster.start_together(&[0, 1]).await;
     cluster.restart(2).await;
     for leader in [0, 2] {

@@ -14,7 +14,7 @@ use std::env;
 const SIZE: usize = 5;
 const MOST_IN_TROUBLE: usize = 2;
 const STEPS: u64 = 12;
-/// A log this short makes snapshots of what members missed.
+/// A short log, so that lagging members need a snapshot.
 const FLAGS: [&str; 4] = ["--snapshot-count", "100", "--snapshot-catchup-entries", "10"];
 /// Calls that must be answered after every step.
 const CALLS: u64 = 40;

@@ -1,4 +1,4 @@
-//! A member whose data are not what they should be is found.
+//! Detection of a member with corrupt data.
 
 use crate::harness::{
     ask::{self, ANSWER_LIMIT, alarms, compact, connect, within},
@@ -133,7 +133,7 @@ async fn a_large_store_is_hashed_only_in_the_background_or_on_request() {
         let revision = ask_until(|| ask::get(&url, "any")).await.header.unwrap().revision;
         ask_until(|| ask::hash_kv(&url, revision)).await
     };
-    // After this one the member knows its size.
+    // After the first compaction the member knows its size.
     compact_and_hash().await;
     let unhashed = compact_and_hash().await;
     assert_eq!(unhashed.compact_revision, unhashed.hash_revision);

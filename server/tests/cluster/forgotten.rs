@@ -1,4 +1,4 @@
-//! Members that have forgotten what they confirmed. None of them may vote: each ends, says why, and what to do.
+//! Members that have lost acknowledged entries must not vote. Each exits, and logs the cause and the remedy.
 
 use crate::harness::{
     ask,
@@ -13,7 +13,7 @@ use std::{fs, time::Duration};
 
 const WRITES: usize = 20;
 const POLL: Duration = Duration::from_millis(50);
-/// What every one of them says.
+/// The message that each such member logs.
 pub(crate) const WAY_OUT: &str = "has lost acknowledged log entries, so it must not vote";
 
 /// Three members, and one of them that does not lead.
@@ -32,7 +32,7 @@ async fn write(cluster: &mut Cluster, through: Index, round: &str) {
     }
 }
 
-/// It ends by itself, with words, and the others go on.
+/// Asserts that `victim` exits with an error and logs `words`, and that the others still accept writes.
 async fn ends(cluster: &mut Cluster, victim: Index, words: &str) {
     assert!(!cluster.member(victim).end().await.success());
     let log = cluster.member(victim).log();
@@ -74,7 +74,7 @@ async fn member_with_stale_data_dir_exits() {
         copy_dir(&data_dir, &old);
         cluster.restart(victim).await;
         let before = term(&mut cluster, victim).await;
-        // What it acknowledges itself is in its log.
+        // Write through the victim, so that its log has the entries.
         write(&mut cluster, victim, "later").await;
         cluster.kill(victim);
         fs::remove_dir_all(&data_dir).expect("removed");
@@ -90,7 +90,8 @@ async fn member_with_stale_data_dir_exits() {
             ends(&mut cluster, victim, WAY_OUT).await;
             return cluster.replace_as_advised(victim).await;
         }
-        // A leader of a later term has no word of it, and gives it all that it lacks.
+        // A leader of a later term has no record of the victim's acknowledgements, and resends the lost
+        // entries.
         assert!(term(&mut cluster, victim).await > before, "it serves, under the leader that counts on it");
     }
 }
@@ -134,7 +135,7 @@ async fn a_snapshot_restored_into_one_member_of_a_running_cluster_does_not_start
     let restore =
         ["snapshot", "restore", &path, "--name", &member.name, "--initial-cluster", &member.initial.0, &url];
     etcdutl(&program(), &restore, &member.data_dir());
-    // The leader's heartbeat would stop it too, once it is connected: it does not come to that.
+    // The start-up check stops the member before the leader's heartbeat would.
     member.launch();
     ends(&mut cluster, victim, "restore and start all of its members").await;
     let all = cluster.indices();

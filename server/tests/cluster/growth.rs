@@ -35,14 +35,14 @@ async fn a_leader_that_was_alone_asks_the_others_before_it_answers_a_read() {
     let mut cluster = Cluster::start(1).await;
     let founder = cluster.leader().await;
     let url = cluster.member(founder).url();
-    // From here on it knows that it may answer alone.
+    // As the sole voter, the founder serves reads without a quorum check.
     ask::put(&url, "key", "old").await.expect("a lone member writes");
     ask::get(&url, "key").await.expect("a lone member reads");
     for _ in 0..2 {
         cluster.add(&program()).await;
     }
     cluster.isolate(founder, Fault::Silent);
-    // Whatever the others may write from now on, it cannot know.
+    // The isolated founder cannot see later writes, so it must not serve this read.
     let answer = ask::get(&url, "key").await;
     assert!(answer.is_err(), "a linearizable read was answered without the others: {answer:?}");
     let others = cluster.others(&[founder]);
@@ -62,7 +62,7 @@ async fn a_dead_member_is_replaced_by_a_new_one() {
         load.more(CALLS).await;
         let removed = cluster.remove(leader).await;
         cluster.add(&program()).await;
-        // It was dead when it was removed, and knows nothing of it.
+        // The member was down during its removal, and learns of it on restart.
         removed.comes_back_and_is_told().await;
         load.more(CALLS).await;
     }
@@ -78,7 +78,7 @@ async fn a_learner_catches_up_and_gets_a_vote() {
     load.more(CALLS).await;
     cluster.promote(learner).await;
     load.more(CALLS).await;
-    // With four voters, three must live: the new one has to do its part.
+    // The quorum is now three of four, so it needs the promoted member once a follower is killed.
     let leader = cluster.leader().await;
     let follower = cluster.others(&[leader, learner])[0];
     cluster.kill(follower);

@@ -22,7 +22,7 @@ const ID: i64 = 7;
 const TTL_S: i64 = ANSWER_LIMIT.as_secs().cast_signed();
 const TTL: Duration = Duration::from_secs(TTL_S as u64);
 const KEY: &str = "leased";
-/// Pause between two renewals, and between two looks.
+/// Pause between two renewals, and between two polls.
 const PAUSE: Duration = Duration::from_millis(100);
 const LIMIT: Duration = Duration::from_secs(60);
 
@@ -33,7 +33,7 @@ struct Renewals {
 }
 
 impl Renewals {
-    /// Grants the lease, hangs a key on it, and opens the stream.
+    /// Grants the lease, attaches a key, and opens the stream.
     async fn of_new_lease(url: &str) -> Renewals {
         let channel = connect(url).await.expect("a member that serves");
         let mut leases = LeaseClient::new(channel.clone());
@@ -42,7 +42,7 @@ impl Renewals {
         let put = PutRequest { key: KEY.into(), lease: ID, ..Default::default() };
         within(ANSWER_LIMIT, KvClient::new(channel).put(put)).await.expect("written");
         let (requests, sent) = mpsc::channel(1);
-        // The answer to the call itself comes with the first message at the earliest.
+        // Queue a request first: the response headers may wait for the first message.
         requests.send(LeaseKeepAliveRequest { id: ID }).await.expect("open");
         let answers = within(ANSWER_LIMIT, leases.lease_keep_alive(ReceiverStream::new(sent))).await;
         let mut renewals = Renewals { requests, answers: answers.expect("a stream") };
@@ -71,7 +71,7 @@ async fn is_there(url: &str) -> bool {
     get(url, KEY).await.expect("a member that answers").count == 1
 }
 
-/// What is left of the lease, and what was granted, as a member says.
+/// The lease's remaining and granted TTL, according to the member at `url`.
 async fn left(url: &str) -> (i64, i64) {
     let mut leases = LeaseClient::new(connect(url).await.expect("a member that serves"));
     let request = LeaseTimeToLiveRequest { id: ID, keys: true };
@@ -111,7 +111,7 @@ async fn paused_ex_leader_expires_no_live_lease() {
     let mut renewals = Renewals::of_new_lease(&url).await;
     cluster.member(leader).pause();
     cluster.leader_among(&others).await;
-    // For the one that sleeps the lease has long run out when it wakes up.
+    // By the paused leader's clock, the lease has long expired when that leader resumes.
     renewals.go_on(2 * TTL).await;
     cluster.member(leader).resume();
     renewals.go_on(TTL).await;
@@ -121,7 +121,7 @@ async fn paused_ex_leader_expires_no_live_lease() {
     assert_eq!(left(&woken).await.1, TTL_S);
 }
 
-/// Leases that others have ended while a leader slept.
+/// Leases that are revoked while the old leader is paused.
 const ENDED: std::ops::Range<i64> = 100..150;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -142,7 +142,7 @@ async fn paused_ex_leader_renews_no_revoked_lease() {
     for id in ENDED {
         within(ANSWER_LIMIT, successor.clone().lease_revoke(LeaseRevokeRequest { id })).await.expect("ended");
     }
-    // They are there when it wakes up, as news of the successor is.
+    // These requests race with the successor's messages when the old leader resumes.
     let asked: Vec<_> = ENDED
         .map(|id| {
             let (mut told, mut renewed) = (leases.clone(), leases.clone());
@@ -166,7 +166,7 @@ async fn paused_ex_leader_renews_no_revoked_lease() {
     }
 }
 
-/// Leases of short lives whose ids are granted again just as they end.
+/// Short leases whose ids are granted again at the moment of expiry.
 const REUSED: std::ops::Range<i64> = 1000..1400;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -181,10 +181,10 @@ async fn regranted_lease_id_ignores_old_expiry() {
             tokio::spawn(async move {
                 let short = leases.lease_grant(LeaseGrantRequest { ttl: 2, id }).await.expect("granted");
                 let end = Instant::now() + Duration::from_secs(short.into_inner().ttl.unsigned_abs());
-                // From a little before its end to a little after.
+                // Wake between 30 ms before and 10 ms after the lease expires.
                 let early = Duration::from_millis(id.unsigned_abs() % 40);
                 tokio::time::sleep_until(end + Duration::from_millis(10) - early).await;
-                // It may be over already.
+                // The lease may have expired already.
                 let _ = leases.lease_revoke(LeaseRevokeRequest { id }).await;
                 leases.lease_grant(LeaseGrantRequest { ttl: 600, id }).await.expect("granted again");
             })
@@ -193,7 +193,7 @@ async fn regranted_lease_id_ignores_old_expiry() {
     for task in reused {
         tokio::time::timeout(LIMIT, task).await.expect("in time").expect("no panic");
     }
-    // Behind whatever is on its way.
+    // This grant is applied after all revocations in flight.
     let last = LeaseGrantRequest { ttl: 600, id: REUSED.end };
     within(ANSWER_LIMIT, leases.clone().lease_grant(last)).await.expect("granted");
     let list =

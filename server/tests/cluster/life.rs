@@ -224,7 +224,7 @@ impl Life {
         let ours = self.rng.usize(..2) == 0;
         self.set_program(index, ours);
         if !ours {
-            // etcd ends if the first member that it asks has not heard of it yet.
+            // A joining etcd exits if the first peer that it asks has not applied the membership change.
             for url in &urls {
                 ask_until(|| ask::get(url, "any")).await;
             }

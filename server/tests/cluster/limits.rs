@@ -1,5 +1,5 @@
-//! A property of every limit: a size up to it is taken and reaches all members, by the log, by a snapshot and through a
-//! crash; a size beyond it is refused in plain words and leaves no trace.
+//! For every limit: a size within it reaches all members by the log, by a snapshot and across a crash. A
+//! larger size is refused with a clear error, and changes nothing.
 
 use crate::{
     harness::{

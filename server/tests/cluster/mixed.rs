@@ -69,7 +69,7 @@ async fn migrates_from_etcd_and_back_in_place() {
     change_and_change_back(&[]).await;
 }
 
-/// The same, while each member believes only the others' certificates.
+/// The in-place migration, with mutual TLS between peers.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the official etcd: cargo xtask mixed"]
 async fn migrates_from_etcd_and_back_in_place_with_peer_tls() {
@@ -123,7 +123,7 @@ async fn change_and_change_back(flags: &[&str]) {
     cluster.verify(load).await;
 }
 
-/// Restarted, an official member has no more of its log than what came after its last snapshot.
+/// Restarts each member. An official member then holds only the entries after its last snapshot.
 async fn restart_all(cluster: &mut Cluster, load: &mut Load) {
     for index in cluster.indices() {
         cluster.member(index).terminate().await;
@@ -175,14 +175,14 @@ async fn v2_tree_migrates_from_etcd_and_back() {
     let flags = ["--enable-v2", "--snapshot-count", "30"];
     let mut cluster = Cluster::start_with(&official(), SIZE, &flags).await;
     each_writes_v2(&mut cluster, "official").await;
-    // A new member of ours gets all of it from the others.
+    // A new member of ours gets the whole v2 tree from its peers.
     let new = cluster.add(&program()).await;
     each_writes_v2(&mut cluster, "joined").await;
     cluster.move_leader(new).await;
     each_writes_v2(&mut cluster, "led").await;
     cluster.remove(0).await;
-    // The others change their program on the same data, there and back. (A dir that never was etcd's is not left so
-    // that etcd could take it.)
+    // The other members switch to our server and back on the same data. The new member is left out: etcd
+    // cannot take over its data dir.
     for (to, round) in [(program(), "ours"), (official(), "back")] {
         for index in cluster.others(&[new]) {
             cluster.member(index).terminate().await;

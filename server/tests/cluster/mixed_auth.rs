@@ -63,7 +63,7 @@ impl Caller<'_> {
         Ok(within(ANSWER_LIMIT, self.auth().await.authenticate(self.by(login))).await?.token)
     }
 
-    /// Everything about users and roles, in words.
+    /// The auth status, users and roles, as text.
     async fn all(&self) -> String {
         let mut auth = self.auth().await;
         let status = within(ANSWER_LIMIT, auth.auth_status(self.by(pb::AuthStatusRequest {}))).await;
@@ -77,7 +77,7 @@ impl Caller<'_> {
         }
         let roles = within(ANSWER_LIMIT, auth.role_list(self.by(pb::AuthRoleListRequest {}))).await;
         for role in roles.expect("answered").roles {
-            // What the administrators' role may is not stored: 3.5 shows nothing, 3.7 everything.
+            // The permissions of the role `root` are not stored: 3.5 lists none, and 3.7 lists all.
             if role == "root" {
                 continue;
             }
@@ -88,7 +88,7 @@ impl Caller<'_> {
         said
     }
 
-    /// What becomes of reads and writes of each kind.
+    /// The outcomes of this caller's reads and writes on several ranges.
     async fn verdicts(&self) -> Vec<Result<(), String>> {
         let mut kv = KvClient::new(ask::connect(self.url).await.expect("it listens"));
         let mut verdicts = Vec::new();
@@ -115,7 +115,7 @@ fn assert_same<T: PartialEq + Debug>(what: &str, of_members: &[T]) {
     assert!(of_members.windows(2).all(|two| two[0] == two[1]), "{what}: {of_members:#?}");
 }
 
-/// Auth is on while `leader` leads: each user logs in everywhere, and each member is shown each one's tokens.
+/// Enables auth, logs each user in at every member, and tries every token at every member.
 async fn with_auth_on(urls: &[String], asked_first: usize, passwords: &[(&str, String)]) {
     let enable = Caller { url: &urls[asked_first], token: None };
     let mut auth = enable.auth().await;
@@ -146,7 +146,7 @@ async fn with_auth_on(urls: &[String], asked_first: usize, passwords: &[(&str, S
     }
     assert_same("nobody", &nobodies);
     assert_same("users and roles", &all);
-    // Who was deleted at one is gone at all.
+    // A user deleted through one member is rejected by all members.
     let other = Caller { url: &urls[(asked_first + 1) % urls.len()], token: Some(&root) };
     other.add_user("gone", "gone", "reader").await;
     let gone = nobody(&urls[asked_first]).log_in("gone", "gone").await.expect("logged in");
@@ -195,7 +195,7 @@ async fn users_and_roles_are_the_same_everywhere() {
 
     let mut all = Vec::new();
     for (member, url) in urls.iter().enumerate() {
-        // A read has it catch up.
+        // A linearizable read makes the member catch up.
         ask::get(url, "any").await.expect("read");
         all.push(at(member).all().await);
     }

@@ -1,7 +1,7 @@
 //! A member of etcd 3.6 or later that comes to a cluster in which the v2 API is used.
 //!
-//! It cannot read such entries and would stop at the first. `cargo xtask mixed --official FOLDER --only newer` runs this with
-//! such a release; with an older one, which reads them, there is nothing to see.
+//! Such a member would crash on the first v2 entry. `cargo xtask mixed --official FOLDER --only newer` runs
+//! this test with such a release. Older releases read v2 entries, so the test does not apply to them.
 
 use crate::{
     harness::{
@@ -14,7 +14,7 @@ use crate::{
 use std::process::Command;
 
 const SIZE: usize = 3;
-/// The log goes soon after a snapshot was written, and that happens often.
+/// Frequent snapshots, with few log entries kept after each.
 const FLAGS: [&str; 4] = ["--snapshot-count", "20", "--snapshot-catchup-entries", "5"];
 
 /// Major and minor version of the official program.
@@ -37,7 +37,7 @@ async fn newer_etcd_members_are_excluded_while_v2_data_exists() {
     let urls = cluster.running_urls();
     assert_eq!(answered(&urls[0], "PUT", "/v2/keys/d/a?value=1").await.status, 201);
 
-    // Nothing reaches it: it does not stop, and it does not serve.
+    // The newer member gets no entries, so it neither crashes nor serves.
     cluster.flags_of_new_members(&[]);
     let newer = cluster.admit(&official(), false).await;
     let leader = cluster.leader_among(&ours).await;
@@ -51,12 +51,12 @@ async fn newer_etcd_members_are_excluded_while_v2_data_exists() {
     assert!(cluster.member(newer).is_running(), "it has come upon something that it cannot read");
     assert!(!cluster.member(newer).log().contains("ready to serve client requests"));
 
-    // It is let in when there is nothing more of it, by a snapshot.
+    // Once the v2 data is deleted, the newer member catches up by a snapshot.
     assert_eq!(answered(&urls[0], "DELETE", "/v2/keys/d?recursive=true").await.status, 200);
     load.more(100).await;
     cluster.member(newer).ready().await;
 
-    // Then the next write is refused, until it has gone again.
+    // Now v2 writes are refused until the newer member is removed.
     let refused = v2::ask(&urls[0], "PUT", "/v2/keys/d/b?value=1").await.expect("an answer");
     assert_eq!(refused.status, 500, "{}", refused.body);
     assert!(refused.body.contains("which cannot read v2 entries"), "{}", refused.body);

@@ -1,6 +1,6 @@
 //! Networks that fail, both ways and one way.
 //!
-//! Clients can still reach every member: one that was cut off must not answer what it cannot know.
+//! Clients can still reach every member, so an isolated member must not serve stale data.
 
 use crate::harness::{
     ask,
@@ -69,7 +69,7 @@ async fn leader_that_cannot_receive_steps_down() {
     cluster.verify(load).await;
 }
 
-/// Three members in a row: the ends do not see each other.
+/// The leader and one follower are disconnected, but both reach the third member.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_follower_without_its_leader_does_not_stop_the_others() {
     let (mut cluster, mut load) = start(3).await;

@@ -69,7 +69,7 @@ async fn members_leave_a_primary_that_cannot_commit() {
     let (mut cluster, _route) = Cluster::start_on(&Postgres::url_at(&[old.port(), new.port()]), 2, &[]).await;
     block_in_place(|| new.sql("ALTER SYSTEM SET primary_conninfo = ''"));
     block_in_place(|| new.sql("SELECT pg_reload_conf()"));
-    // By then they have found the standby useless, and have returned.
+    // Wait until the members have rejected the standby and returned to the old primary.
     for index in cluster.indices() {
         cluster.member(index).logs("the database is unavailable", 1).await;
     }
@@ -98,7 +98,8 @@ async fn members_on_copied_and_original_database_ignore_each_other() {
     );
     block_in_place(|| database.sql(&copy));
 
-    // It keeps its id and address, so the original's leader, whom the copy names too, goes on sending to it.
+    // The moved member keeps its id and address, so the original's leader, which the copy also lists, keeps
+    // sending to it.
     cluster.kill(mover);
     cluster.member(mover).flags.iter_mut().for_each(|flag| *flag = flag.replace(schema, "copy"));
     cluster.member(mover).launch();
@@ -124,7 +125,7 @@ async fn partitioned_leader_steps_down_and_database_loss_fails_readiness() {
     put_at(&mut cluster, &others, "key", "new").await;
     let leader = cluster.leader_among(&others).await;
     cluster.member(leader).logs("reaches the database, but not this leader", 1).await;
-    // It follows the log in the database, so it holds up no compaction.
+    // The isolated member follows the log in the database, so it does not block compactions.
     let (url, revision) = (cluster.member(cut).url(), revision_at(&cluster.member(leader).url()).await);
     ask_until(|| async { (revision_at(&url).await >= revision).then_some(()).ok_or(unknown("behind")) })
         .await;

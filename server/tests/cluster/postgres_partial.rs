@@ -100,7 +100,7 @@ async fn no_member_is_ready_until_a_full_disk_has_room() {
         cluster.member(index).logs("the database refuses a write of this size", 1).await;
         readiness_becomes(&mut cluster, index, "503").await;
     }
-    // Without any client's write, as behind a load balancer.
+    // Readiness must recover without client writes, which a load balancer would withhold.
     sql(&database, &endpoint, "DROP FUNCTION fail CASCADE");
     for index in cluster.indices() {
         readiness_becomes(&mut cluster, index, "200").await;

@@ -49,7 +49,7 @@ async fn all_of_three_are_killed_at_once_again_and_again() {
     cluster.verify(load).await;
 }
 
-/// What an engine is asked to keep is the same for all of them, so they hash alike.
+/// All engines store the same records, so their hashes are equal.
 #[cfg(all(feature = "lmdb", feature = "sled"))]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn members_on_different_engines_agree() {

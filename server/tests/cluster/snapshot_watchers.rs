@@ -1,5 +1,4 @@
-//! A member that goes on running while it gets a snapshot: its clients' watchers see all that happened, or are
-//! told that it cannot be had any more.
+//! Watchers on a member that installs a snapshot get every event, or a compaction error.
 
 use crate::harness::{
     ask,
@@ -48,10 +47,11 @@ async fn write(url: &str) -> i64 {
     revision
 }
 
-/// Cuts `follower` off, does `meanwhile` at the leader, and lets it come back. Returns the last revision.
+/// Isolates `follower`, writes at the leader, compacts if `compact`, and reconnects the follower. Returns the
+/// last revision.
 async fn miss(cluster: &mut Cluster, follower: Index, leader: &str, compact: bool) -> i64 {
     let before = cluster.member(follower).metric(RECEIVED, "");
-    // Broken connections: what is on its way on one that is only silent would arrive after all.
+    // Break the connections: a silent link would deliver its buffered entries later.
     cluster.isolate(follower, Fault::Refused);
     let last = write(leader).await;
     if compact {
@@ -61,7 +61,7 @@ async fn miss(cluster: &mut Cluster, follower: Index, leader: &str, compact: boo
     }
     cluster.heal();
     let url = cluster.member(follower).url();
-    // A linearizable read there waits until everything is there.
+    // A linearizable read waits until the follower has caught up.
     ask_until(|| ask::get(&url, "k")).await;
     assert!(cluster.member(follower).metric(RECEIVED, "") > before, "it caught up without a snapshot");
     last
@@ -74,7 +74,7 @@ async fn watchers_resume_after_snapshot_or_report_compaction() {
     let follower = cluster.others(&[leader])[0];
     let (leader, url) = (cluster.member(leader).url(), cluster.member(follower).url());
     ask::put(&leader, "k", "first").await.expect("written");
-    // It has the first revision when the watch begins.
+    // Make the follower apply the first put before the watch starts.
     ask::get(&url, "k").await.expect("read");
     let mut watcher = watch(&url).await;
 
@@ -91,7 +91,7 @@ async fn watchers_resume_after_snapshot_or_report_compaction() {
     assert!(end.canceled && end.events.is_empty(), "{end:?}");
     assert_eq!(end.compact_revision, last - 1);
 
-    // What comes after reaches new watchers, and is the same everywhere.
+    // Later writes reach new watchers, and all members have the same hash.
     let mut watcher = watch(&url).await;
     ask::put(&leader, "k", "last").await.expect("written");
     let events = answer(&mut watcher).await.events;

@@ -11,7 +11,7 @@ use std::{
     time::Duration,
 };
 
-/// The log goes soon after a snapshot was written, and that happens often.
+/// Frequent snapshots, with few log entries kept after each.
 const FLAGS: [&str; 4] = ["--snapshot-count", "50", "--snapshot-catchup-entries", "5"];
 /// Calls after which a member that was away is behind the log.
 const TOO_MANY: u64 = 500;
@@ -34,7 +34,7 @@ async fn a_member_that_was_away_for_long_gets_a_snapshot() {
         received += cluster.member(follower).metric(SNAPSHOTS_RECEIVED, "");
     }
     assert!(received > 0.0, "it caught up without a snapshot");
-    // It has to stand on what it got: with one of the others dead, nothing happens without it.
+    // Kill the leader, so that the quorum depends on the member that got the snapshot.
     let leader = cluster.leader().await;
     cluster.kill(leader);
     load.more(CALLS).await;
@@ -84,7 +84,7 @@ async fn member_survives_repeated_kills_during_snapshot_transfer() {
     load.more(TOO_MANY).await;
     for life_ms in [20, 40, 60, 80, 100, 150, 200, 300] {
         cluster.member(follower).launch();
-        // How long it lives is what the test varies; nothing waits for it.
+        // The sleep varies the time of the kill; it is not for synchronisation.
         tokio::time::sleep(Duration::from_millis(life_ms)).await;
         cluster.kill(follower);
     }
@@ -103,7 +103,7 @@ fn temporary_files(dir: &Path) -> Vec<PathBuf> {
     let below: Vec<PathBuf> = folders.iter().flat_map(|folder| temporary_files(folder)).collect();
     let unfinished =
         |path: &PathBuf| path.file_name().is_some_and(|name| name.to_string_lossy().contains("tmp"));
-    // The log has its next segment ready under such a name.
+    // The WAL's preallocated next segment has a temporary name too.
     let of_the_log = |path: &PathBuf| path.parent().is_some_and(|parent| parent.ends_with("wal"));
     let all = folders.into_iter().chain(files).filter(|path| unfinished(path) && !of_the_log(path));
     all.chain(below).collect()

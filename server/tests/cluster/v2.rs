@@ -10,13 +10,13 @@ use fastrand::Rng;
 use oxetcd_testkit::poll;
 use std::env;
 
-/// The log goes soon after a snapshot was written, and that happens often.
+/// Frequent snapshots, with few log entries kept after each.
 const FLAGS: [&str; 4] = ["--snapshot-count", "50", "--snapshot-catchup-entries", "5"];
 /// Requests between two mishaps, and how many mishaps.
 const REQUESTS: usize = 60;
 const MISHAPS: u64 = 6;
 
-/// A request at random: few names, so that they meet.
+/// A random request. There are few key names, so that requests collide.
 fn request(rng: &mut Rng) -> (&'static str, String) {
     let names = ["a", "b", "_c", "d"];
     let mut path = String::from("/v2/keys");
@@ -38,7 +38,8 @@ fn request(rng: &mut Rng) -> (&'static str, String) {
     }
 }
 
-/// All that a member holds, as soon as it has caught up; what is left of a TTL aside, which depends on the moment.
+/// Returns a member's v2 index and whole tree, by a quorum read. Remaining TTLs are left out, because they
+/// change with time.
 async fn held(url: &str) -> (u64, String) {
     let tree = answered(url, "GET", "/v2/keys?recursive=true&sorted=true&quorum=true").await;
     let mut shown: serde_json::Value = serde_json::from_str(&tree.body).expect("JSON");
@@ -57,10 +58,10 @@ fn forget_ttl(value: &mut serde_json::Value) {
     }
 }
 
-/// An answer of a member that may still look for a leader.
+/// Sends a request, and retries while the member is unavailable.
 pub(crate) async fn answered(url: &str, method: &str, path: &str) -> Answer {
     let attempt = async || match v2::ask(url, method, path).await {
-        // One refusal of the tree has the status of a failure.
+        // "Not a file" can have a 5xx status, but is a final response.
         Ok(answer) if answer.status < 500 || answer.body.contains("Not a file") => Ok(answer),
         other => Err(other),
     };
@@ -68,7 +69,7 @@ pub(crate) async fn answered(url: &str, method: &str, path: &str) -> Answer {
     answer.unwrap_or_else(|other| panic!("{method} {path} at {url}: {other:?}"))
 }
 
-/// All members hold the same. Keys may expire meanwhile, so it may take several looks.
+/// Asserts that all members have the same tree and history. Retries, because keys may expire between reads.
 pub(crate) async fn assert_same(cluster: &mut Cluster) {
     let compare = async || {
         let mut trees = Vec::new();
@@ -88,10 +89,10 @@ pub(crate) async fn assert_same(cluster: &mut Cluster) {
     }
 }
 
-/// What each member remembers of the last changes.
+/// Each member's recent v2 events.
 async fn histories(cluster: &mut Cluster) -> Vec<Vec<String>> {
     let urls = cluster.running_urls();
-    // A change that every watcher sees, so that none waits for one that may not come.
+    // A final write that every watcher sees, so that no watch blocks.
     let last = answered(&urls[0], "PUT", "/v2/keys/last?value=").await.index;
     let mut all = Vec::new();
     for url in &urls {

@@ -20,7 +20,7 @@ async fn the_database_is_installed_and_kept() {
     assert_eq!(state_of(&server).await, state);
     server.kill();
     assert_eq!(fs::read(snap(dir.path()).join("db")).expect("kept"), database);
-    // Another engine can take it as well.
+    // Another engine can import the same database.
     forget_engine(dir.path());
     let server = Server::start(dir.path(), &["--backend", "memory"]);
     assert_eq!(state_of(&server).await, state);
@@ -31,7 +31,7 @@ async fn the_database_is_installed_and_kept() {
 async fn start_uses_newer_of_lmdb_and_exported_db() {
     let dir = tempfile::tempdir().expect("a folder");
     go_data_dir(dir.path(), &[LMDB]).await;
-    // Ours goes on, and has no time to write the database.
+    // Our server writes more, and is killed before it can export the database.
     let server = Server::start(dir.path(), &[LMDB]);
     let channel = connect(&server.url()).await;
     write(&channel, "third").await;
@@ -40,7 +40,7 @@ async fn start_uses_newer_of_lmdb_and_exported_db() {
     let server = Server::start(dir.path(), &[LMDB]);
     assert_eq!(state_of(&server).await, ahead);
     assert!(server.terminate().success());
-    // Now the database stands where the engine does; an engine that lost its directory loses nothing.
+    // The database is now as recent as the engine, so removing the engine's directory loses nothing.
     let kept = names(dir.path()).into_iter().find(|name| name.starts_with("lmdb")).expect("an engine");
     let old = snap(dir.path()).join(kept);
     let aside = dir.path().join("aside");
@@ -80,7 +80,7 @@ async fn every_clean_stop_leaves_a_database_unless_told_not_to() {
     write(&connect(&server.url()).await, "first").await;
     assert!(server.terminate().success());
     assert!(!path.exists());
-    // There is never enough time: that is said, and is no failure.
+    // The export times out, which is logged but is not a failure.
     let server = Server::start(dir.path(), &["--stop-export-timeout", "1ns"]);
     let (pid, state) = (server.pid(), state_of(&server).await);
     let said = server.terminate_and_read();
@@ -94,7 +94,7 @@ async fn every_clean_stop_leaves_a_database_unless_told_not_to() {
     );
     let server = Server::start(dir.path(), &[]);
     assert!(server.terminate().success());
-    // It holds all: the engine is not needed.
+    // The exported database is complete, so the engine can be removed.
     forget_engine(dir.path());
     assert_eq!(state_of(&Server::start(dir.path(), &[])).await, state);
 }

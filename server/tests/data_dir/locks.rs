@@ -57,7 +57,7 @@ async fn a_data_dir_in_use_is_left_alone() {
     assert!(as_older().is_err(), "an older version would start beside this server");
     assert!(server.terminate().success());
 
-    // What etcd is just receiving from its leader.
+    // Simulate a snapshot that etcd is receiving from its leader.
     std::fs::write(snap(dir.path()).join("tmp123"), "half").expect("written");
     let before = all_files(dir.path());
     let refused = |who: &str| {

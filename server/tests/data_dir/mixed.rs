@@ -14,7 +14,7 @@ use std::{
 };
 
 const TURNS: usize = 3;
-/// One that works in place, and one that imports and writes back.
+/// One engine that works on etcd's file in place, and one that imports and exports it.
 const ENGINES: [&str; 2] = ["bolt", "lmdb"];
 
 /// Starts the member with the official `program`, or else with ours.
@@ -66,7 +66,7 @@ async fn turn(server: Server, dir: &Path, before: Option<State>, name: &str) -> 
 /// Both in turn, beginning with the official program or ours.
 async fn take_turns(official: &Path, official_begins: bool, engine: &str) {
     let dir = tempfile::tempdir().expect("a folder");
-    // The ports must stay the same from turn to turn: they are part of who the member is.
+    // Keep the ports across turns, because the member's identity depends on its URLs.
     let ports = (oxetcd_testkit::free_port(), oxetcd_testkit::free_port());
     let mut state = None;
     for number in 0..2 * TURNS {

@@ -27,7 +27,7 @@ const FLAGS: [&str; 4] = [
     "--election-timeout=200",
 ];
 
-/// What clients were told.
+/// The results that the server acknowledged.
 #[derive(Default)]
 struct Told {
     /// The newest revision of each key.

@@ -11,7 +11,7 @@ use std::{
     net::TcpListener,
 };
 
-/// Answers every question as a member of 3.4 answers that for its version. Returns its URL.
+/// Starts a server that answers every request with the `/version` response of etcd 3.4. Returns its URL.
 fn old_member() -> String {
     let listener = TcpListener::bind("127.0.0.1:0").expect("loopback has ports");
     let url = format!("http://{}", listener.local_addr().expect("bound"));

@@ -30,7 +30,7 @@ async fn is_installed(backend: &str) {
         server.kill();
         let names = names(dir.path());
         assert!(!names.contains(&"db.tmp.received-1-0".to_owned()), "{names:?}");
-        // Memory has it nowhere else.
+        // Only the memory engine keeps the file, because it has no other durable copy.
         assert_eq!(names.contains(&database), backend == "memory", "{names:?}");
     }
 }
@@ -84,7 +84,7 @@ async fn a_missing_or_damaged_snapshot_is_named() {
         assert!(refusal.output.contains(&name), "{case}: {}", refusal.output);
         assert!(!refusal.output.contains("panicked"), "{case}: {}", refusal.output);
     }
-    // Nothing of the attempts is in the way of the whole file.
+    // The failed starts left nothing that prevents installing the intact file.
     fs::write(&path, whole).expect("written");
     let server = Server::start(dir.path(), &[]);
     assert_eq!(state_of(&server).await, state);

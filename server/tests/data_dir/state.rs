@@ -35,7 +35,7 @@ pub(crate) async fn connect(url: &str) -> Channel {
     Channel::from_shared(url.to_owned()).expect("a URL").connect().await.expect("the server listens")
 }
 
-/// Writes keys of its own name, one of them with a lease.
+/// Writes keys below `name`, one of them with a lease.
 pub(crate) async fn write(channel: &Channel, name: &str) {
     let mut kv = KvClient::new(channel.clone());
     let grant = LeaseGrantRequest { ttl: 5000, id: 0 };
@@ -47,7 +47,7 @@ pub(crate) async fn write(channel: &Channel, name: &str) {
     }
 }
 
-/// What is there.
+/// Reads the member's state.
 pub(crate) async fn read(channel: &Channel) -> State {
     let all = RangeRequest { key: vec![0].into(), range_end: vec![0].into(), ..Default::default() };
     let answer = KvClient::new(channel.clone()).range(all).await.expect("read").into_inner();
@@ -93,7 +93,7 @@ pub(crate) async fn go_data_dir(dir: &Path, flags: &[&str]) -> (State, u64) {
     (state, note_snapshot(dir))
 }
 
-/// Notes in the log that there is a snapshot, which the database is; returns its index.
+/// Records a raft snapshot at the database's index, and returns that index.
 fn note_snapshot(dir: &Path) -> u64 {
     let database = open_reader(&snap(dir).join("db"), Duration::from_secs(60)).expect("a database");
     let view = FileEngine::new(database).checkpoint().expect("readable");
@@ -110,7 +110,7 @@ pub(crate) fn snap(dir: &Path) -> PathBuf {
     dir.join("member/snap")
 }
 
-/// Removes the engine: what is left is what etcd's own server knows.
+/// Removes the engine's directories, which leaves only etcd's own files.
 pub(crate) fn forget_engine(dir: &Path) {
     for name in names(dir) {
         if ["lmdb", "sled"].iter().any(|engine| name.starts_with(engine)) {

@@ -1,4 +1,4 @@
-//! What makes room, or ends what should have ended, is let in however overloaded the member is.
+//! Compactions and lease revocations are admitted however overloaded the member is.
 
 use crate::support::Server;
 use etcd_client::{Client, CompactionOptions, Compare, CompareOp, Error, Txn, TxnOp};
@@ -11,7 +11,7 @@ type Outcome = Result<(), Box<dyn std::error::Error>>;
 const RECORDS: usize = 8_000;
 /// Operations or comparisons of a transaction, as many as are allowed.
 const OPS: usize = 128;
-/// More puts than may wait to be applied.
+/// More puts than the apply queue admits.
 const PUTS: usize = 8_000;
 const PATIENCE: Duration = Duration::from_secs(240);
 
@@ -34,7 +34,7 @@ fn slow() -> Txn {
     Txn::new().when(vec![differs; OPS]).and_then([TxnOp::put("slow", "", None)])
 }
 
-/// Has more wait than may. Returns whether a put was refused by the time that `vital` is done.
+/// Overfills the apply queue, and runs `vital`. Returns whether a put was refused, and the result of `vital`.
 async fn overload<T>(client: &Client, vital: impl AsyncFnOnce() -> T) -> (bool, T) {
     let (mut first, mut puts) = (client.clone(), JoinSet::new());
     let slow = tokio::spawn(async move { first.txn(slow()).await.map(drop) });

@@ -74,7 +74,7 @@ async fn an_audit_log_that_cannot_be_written_delays_nobody() -> Outcome {
     for number in 0..100 {
         client.put(format!("k{number}"), "v", None).await?;
     }
-    // The writer comes a few times a second.
+    // The audit writer runs only a few times a second, so poll.
     let dropped = || {
         let text = http_get(server.endpoint(), "/metrics").1;
         let line = text.lines().find_map(|line| line.strip_prefix("oxetcd_audit_dropped_total "));

@@ -52,7 +52,7 @@ async fn a_torn_tail_of_the_log_is_repaired() {
     server.terminate();
     let segment = files(&dir.path().join("member/wal"), "wal").pop().expect("a segment");
     let end = written_length(&segment);
-    // The first sectors of a record, as a power cut leaves it; the rest still is what preallocation put there.
+    // A torn record: its first sectors are written, and the rest is still preallocated zeros.
     let file = OpenOptions::new().write(true).open(&segment).expect("the log can be opened");
     let at = end.next_multiple_of(8);
     let beginning = [0x08, 0x02, 0x10, 0x05, 0x1a, 0xf9, 0x1f];

@@ -21,7 +21,7 @@ async fn periodic_auto_compaction_removes_old_revisions() -> Result<(), Box<dyn 
     Ok(())
 }
 
-// Several threads: the client answers the farewell of the server while this one waits.
+// Multi-threaded, so that the client can respond to the server's shutdown while the test thread blocks.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_compaction_that_pauses_does_not_keep_a_member_from_stopping()
 -> Result<(), Box<dyn std::error::Error>> {
@@ -33,9 +33,9 @@ async fn a_compaction_that_pauses_does_not_keep_a_member_from_stopping()
         client.put("k", value.to_string(), None).await?;
     }
     client.compact(5, None).await?;
-    // For an hour else, which no test waits.
+    // The shutdown must interrupt the compaction's one-hour pause.
     assert!(server.terminate().success());
-    // What was left is done after the next start.
+    // The compaction resumes after the next start.
     let server = Server::start(dir.path(), &[]);
     while http_get(server.endpoint(), "/metrics").1.contains("etcd_debugging_mvcc_db_compaction_last 0\n") {
         tokio::task::yield_now().await;

@@ -28,14 +28,14 @@ async fn lease(channel: &Channel) -> Result<i64, Status> {
     Ok(LeaseClient::new(channel.clone()).lease_grant(request).await?.into_inner().id)
 }
 
-/// How many stand in the line `name`.
+/// The number of keys in the wait queue `name`.
 async fn line(channel: &Channel, name: &str) -> Result<i64, Status> {
     let (key, range_end) = (format!("{name}/").into(), format!("{name}0").into());
     let request = RangeRequest { key, range_end, count_only: true, ..Default::default() };
     Ok(KvClient::new(channel.clone()).range(request).await?.into_inner().count)
 }
 
-/// Waits until as many as `wanted` stand in the line `name`.
+/// Waits until the wait queue `name` has `wanted` keys.
 async fn wait_for_line(channel: &Channel, name: &str, wanted: i64) -> Outcome {
     let waiting = async {
         while line(channel, name).await? != wanted {
@@ -66,7 +66,7 @@ async fn lock_passes_to_next_waiter() -> Outcome {
     let held = locks.lock(request(first)).await?.into_inner();
     assert_eq!(held.key, format!("gate/{first:x}").as_bytes());
     assert!(held.header.is_some_and(|header| header.revision > 0));
-    // Who holds it already gets it again.
+    // Locking again with the holder's lease returns the same key.
     assert_eq!(locks.lock(request(first)).await?.into_inner().key, held.key);
 
     let lock = |lease| {
@@ -160,7 +160,7 @@ async fn leadership_passes_to_next_candidate() -> Outcome {
     assert!(next.lease == second && next.rev > won.rev);
     let said = tokio::time::timeout(DEADLINE, observed.message()).await??.and_then(|said| said.kv);
     assert_eq!(said.map(|kv| kv.value), Some("c".into()));
-    // It is over for the first; to resign again changes nothing.
+    // The former leader cannot proclaim, and resigning again changes nothing.
     let late = elections.proclaim(ProclaimRequest { leader: Some(won.clone()), value: "d".into() }).await;
     assert_eq!(error_of(late), unknown("election: not leader"));
     elections.resign(ResignRequest { leader: Some(won) }).await?;
@@ -177,7 +177,7 @@ async fn proclaim_and_resign_require_leader_key() -> Outcome {
     let wanted = unknown("\"leader\" field must be provided");
     assert_eq!(error_of(elections.proclaim(ProclaimRequest::default()).await), wanted);
     assert_eq!(error_of(elections.resign(ResignRequest::default()).await), wanted);
-    // An observer does not hold up the end of the server.
+    // An open observer stream does not block the shutdown.
     let mut observed = elections.observe(LeaderRequest { name: "chair".into() }).await?.into_inner();
     assert!(server.terminate().success());
     observed.message().await.expect_err("the stream ends with a reason");

@@ -52,7 +52,7 @@ fn page(path: &str) -> String {
     std::fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
 
-/// A member that measures all, and that knows of another one.
+/// Scrapes a member that has `--metrics extensive` and one peer.
 async fn scraped() -> Result<String, Box<dyn std::error::Error>> {
     let dir = tempfile::tempdir()?;
     let mine = "http://127.0.0.1:2380";

@@ -7,7 +7,7 @@ use std::path::Path;
 
 type Outcome = Result<(), Box<dyn std::error::Error + Send + Sync>>;
 
-/// Arguments of a member of the new cluster. Peers meet at a file, whose name is known before anyone listens.
+/// Arguments of a member of the new cluster. Peers use Unix sockets, whose addresses are known in advance.
 fn arguments(dir: &Path, name: &str, service: &str, token: &str) -> Vec<String> {
     let peer = format!("unix://{}/{name}.sock", dir.display());
     let pairs = [
@@ -83,7 +83,7 @@ async fn missing_or_bad_size_key_is_reported() -> Outcome {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_member_finds_its_cluster_by_dns() -> Outcome {
     let dir = tempfile::tempdir()?;
-    // Known before the member listens: the name server says it.
+    // Choose the port in advance, because the SRV record must contain it.
     let port = oxetcd_testkit::free_port();
     let names = NameServer::start([("_etcd-server-x._tcp.example.org", "localhost.", port)]);
     let peer = format!("http://localhost:{port}");

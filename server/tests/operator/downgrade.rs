@@ -1,4 +1,4 @@
-//! Going back to the version before: asked for, begun, called off.
+//! Validating, enabling and cancelling a downgrade.
 
 use crate::support::{Server, http_get};
 use etcd_client::{Client, DowngradeOptions, Error};
@@ -13,7 +13,7 @@ type Outcome = Result<(), Box<dyn std::error::Error>>;
 
 const DEADLINE: Duration = Duration::from_secs(90);
 
-/// Asks, and returns the version told, or with code and text of the refusal.
+/// Sends a downgrade request. Returns the reported version, or the error's code and message.
 async fn ask(client: &Client, what: DowngradeOptions) -> Result<String, (i32, String)> {
     match client.maintenance_client().downgrade(what).await {
         Ok(answer) => Ok(answer.version().to_owned()),
@@ -57,7 +57,7 @@ async fn downgrade_survives_restart_and_can_be_cancelled() -> Outcome {
     }
     assert_eq!(ask(&client, validate("3.6")).await, Ok("3.7".to_owned()));
     assert_eq!(info(&mut client).await?, (false, String::new()));
-    // There is nothing to call off, and that is no mistake.
+    // Cancelling succeeds even without a downgrade in progress.
     assert_eq!(ask(&client, Cancel).await, Ok("3.7".to_owned()));
     assert!(ask(&client, enable("3.6.9")).await.is_ok());
     wait_for_version(&server, "3.6.0").await;

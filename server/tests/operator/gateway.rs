@@ -67,7 +67,7 @@ const CALLS: &[(&str, &str, u16, &str)] = &[
     ("/v3/kv/lease/leases", "{}", 200, r#"{"leases":[{"ID":"77"}]}"#),
     ("/v3/lease/revoke", r#"{"ID":77}"#, 200, "{}"),
     ("/v3/kv/lease/timetolive", r#"{"ID":"77"}"#, 200, r#"{"ID":"77","TTL":"-1"}"#),
-    // Nothing is an empty message.
+    // An empty body is an empty message.
     ("/v3/lease/leases", "", 200, "{}"),
     ("/v3/kv/put", "", 400, r#"{"code":3,"message":"etcdserver: key is not provided"}"#),
     ("/v3/kv/range", "{} and more", 400, r#"{"code":3,"message":"etcdserver: key is not provided"}"#),
@@ -83,7 +83,7 @@ const CALLS: &[(&str, &str, u16, &str)] = &[
         400,
         r#"{"code":11,"message":"etcdserver: mvcc: required revision is a future revision"}"#,
     ),
-    // Numbers in any form that JSON has, and mistakes in the words of Go, where the library would have its own.
+    // Any JSON number format is accepted, and parse errors use Go's wording.
     ("/v3/kv/range", r#"{"key":"Zm9v","limit":"1e1","revision":0.0}"#, 200, "{}"),
     (
         "/v3/kv/range",
@@ -128,7 +128,7 @@ fn calls_are_answered_in_json() {
     assert!(answer.starts_with("HTTP/1.1 504") && answer.contains("context deadline exceeded"), "{answer}");
     // A request whose deadline had already passed was not applied.
     assert_eq!(post(&server, "/v3/kv/range", r#"{"key":"bGF0ZQ=="}"#).1, "{}");
-    // These are counted like all others, whichever way they take.
+    // Gateway calls are counted in the gRPC metrics, whichever way they are dispatched.
     assert_eq!(http(server.endpoint(), "POST", "/v3/cluster/member/list", "{}").status, 200);
     let metrics = http(server.endpoint(), "GET", "/metrics", "").body;
     for (method, count) in [("Put", " 2"), ("MemberList", " 1"), ("LeaseGrant", " 1")] {
@@ -170,7 +170,7 @@ fn streams_are_lines_of_json() {
     let mut watch = Lines::of(&server, "/v3/watch", body);
     assert_eq!(watch.next(), line(r#"{"result":{"created":true}}"#));
     assert_eq!(watch.next(), line(r#"{"result":{"created":true,"watch_id":"7"}}"#));
-    // Its requests have ended, it has not.
+    // The request body has ended, but the watch stays open.
     assert_eq!(post(&server, "/v3/kv/put", r#"{"key":"Zm9v","value":"YmFy"}"#).0, 200);
     let put = r#"{"result":{"events":[{"kv":{"create_revision":"2","key":"Zm9v","mod_revision":"2","value":"YmFy","version":"1"}}]}}"#;
     assert_eq!(watch.next(), line(put));

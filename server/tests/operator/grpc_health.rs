@@ -53,7 +53,7 @@ async fn only_overall_health_is_reported() -> Result<(), Box<dyn std::error::Err
     assert_eq!(whole.message().await?.map(|answer| answer.status), Some(SERVING));
     let mut other = watch(&channel, "nope").await;
     assert_eq!(other.message().await?.map(|answer| answer.status), Some(SERVICE_UNKNOWN));
-    // A stream does not hold up the end.
+    // An open stream does not block the shutdown.
     assert!(server.terminate().success());
     assert_eq!(whole.message().await.expect_err("the stream ends").code(), Code::Unavailable);
     Ok(())

@@ -1,5 +1,5 @@
-//! Values at, below and above each limit: what the door takes is there after a crash, a clean stop, and in a cluster made
-//! of a snapshot; what it refuses, it refuses at once and in plain words.
+//! Values at, below and above each limit. Accepted values survive a crash, a clean stop and a snapshot
+//! restore; the others are refused at once with a clear error.
 
 use crate::support::{Server, http};
 use oxetcd_api::{etcdserverpb as pb, limits};
@@ -22,7 +22,7 @@ fn around(limit: usize) -> [usize; 3] {
     [limit - 1, limit, limit + 1]
 }
 
-/// Whether `answer` is what a value of this size deserves: the refusal names what is wrong.
+/// Asserts that a `size` up to `limit` is accepted, and that a larger one is refused with `words`.
 fn judge<T>(answer: Result<T, Status>, size: usize, limit: usize, words: &str) {
     match answer {
         Ok(_) => assert!(size <= limit, "{size} is beyond {limit}"),
@@ -75,7 +75,7 @@ async fn ask_for_all(server: &Server) -> Outcome {
         let add = pb::MemberAddRequest { peer_ur_ls: urls(bytes), is_learner: true };
         let added = cluster.member_add(add).await;
         if let Ok(added) = &added {
-            // One learner at a time. Who joins reads this list.
+            // Check the list that joining members read. Then remove the learner, since only one is allowed.
             let listed = http(server.peer(), "GET", "/members", "").body;
             assert!(listed.len() > bytes);
             let id = added.get_ref().member.as_ref().map_or(0, |member| member.id);
@@ -84,7 +84,7 @@ async fn ask_for_all(server: &Server) -> Outcome {
         judge(added, bytes, limits::MEMBER_URLS_BYTES, "peer URLs");
     }
     for bytes in around(limits::V2_PATH_BYTES) {
-        // A file is no directory: the next one begins elsewhere.
+        // Delete the previous path, whose file may be where the next path needs a directory.
         http(server.endpoint(), "DELETE", "/v2/keys/d?recursive=true", "");
         let answer = http(server.endpoint(), "PUT", &(path(bytes) + "?value=v"), "");
         let wanted = if bytes <= limits::V2_PATH_BYTES { 201 } else { 400 };
@@ -99,7 +99,7 @@ fn pb_options() -> oxetcd_api::authpb::UserAddOptions {
     oxetcd_api::authpb::UserAddOptions { no_password: true }
 }
 
-/// Looks for all that was taken.
+/// Checks that all accepted values are present.
 async fn find_all(server: &Server) -> Outcome<Channel> {
     let channel = Channel::from_shared(server.url())?.connect().await?;
     let range = pb::RangeRequest { key: "levels/".into(), range_end: "levels0".into(), ..Default::default() };

@@ -45,13 +45,13 @@ async fn blocked_log_output_does_not_block_server() -> Outcome {
     let dir = tempfile::tempdir()?;
     let pipe = dir.path().join("pipe");
     mkfifoat(CWD, &pipe, Mode::RWXU)?;
-    // Open at both ends, or the server would wait for a reader when it opens it.
+    // Keep both ends open, or the server would block when it opens the pipe.
     let _held = OpenOptions::new().read(true).write(true).open(&pipe)?;
     let outputs = format!("stderr,{}", pipe.display());
     let data = dir.path().join("data");
     let server = Server::start(&data, &["--log-level", "debug", "--log-outputs", &outputs]);
     let client = Client::connect([server.url()], None).await?;
-    // A line each, of more than 200 bytes: several pipes full.
+    // Each request logs over 200 bytes, which in total fills the pipe several times.
     let writers: Vec<_> = (0..8)
         .map(|writer| {
             let mut client = client.clone();
@@ -67,7 +67,7 @@ async fn blocked_log_output_does_not_block_server() -> Outcome {
         writer.await??;
     }
     assert_eq!(http_get(server.endpoint(), "/readyz").0, 200);
-    // Nor does it keep the process from ending.
+    // The blocked output does not prevent the shutdown either.
     assert!(server.terminate().success());
     Ok(())
 }

@@ -50,7 +50,7 @@ async fn invalid_member_changes_get_etcd_errors() -> Outcome {
     let text = "membership: can only promote a learner member\n";
     assert_eq!(promote(&me.to_string()), (412, text.to_owned()));
     assert_eq!(http_get(server.peer(), "/members/promote/7").0, 405);
-    // Nothing of it has changed anything, and the member still takes writes.
+    // The refused requests changed nothing, and the member still accepts writes.
     assert_eq!(client.member_list().await?.members().len(), 1);
     client.put("key", "value", None).await?;
     Ok(())
@@ -70,7 +70,7 @@ async fn learners_are_limited_to_one_and_need_not_be_up() -> Outcome {
     assert_eq!(refusal(client.member_add(["http://127.0.0.1:2"], learner).await), many);
     let lags = "etcdserver: can only promote a learner member which is in sync with leader".to_owned();
     assert_eq!(refusal(client.member_promote(id).await), (9, lags));
-    // It does not run, and has no vote: that is no hindrance.
+    // The learner is not running, but has no vote, so writes succeed.
     client.put("key", "value", None).await?;
     let moved = client.member_update(id, ["http://127.0.0.1:3".to_owned()]).await?;
     let urls: Vec<_> = moved.members().iter().filter(|member| member.id() == id).collect();
@@ -116,7 +116,7 @@ async fn cluster_version_is_decided_before_serving() -> Outcome {
     let server = alone(&dir);
     let version = r#"{"etcdserver":"3.7.1","etcdcluster":"3.7.0","storage":"3.7.0"}"#.to_owned();
     assert_eq!(http_get(server.endpoint(), "/version"), (200, version.clone()));
-    // There is nothing to raise, and that is no mistake.
+    // Raising succeeds even if the cluster version is already the highest.
     let raised = http(server.endpoint(), "POST", "/cluster/version/raise", "");
     assert_eq!((raised.status, raised.body), (200, version));
     assert_eq!(http_get(server.endpoint(), "/cluster/version/raise").0, 405);
@@ -138,7 +138,7 @@ async fn force_new_cluster_recovers_from_lost_quorum() -> Outcome {
     assert_eq!(client.get("key", None).await?.kvs()[0].value(), b"value");
     client.put("key", "again", None).await?;
     assert!(forced.terminate().success());
-    // Once is enough.
+    // Later starts do not need `--force-new-cluster`.
     let server = alone(&dir);
     let mut client = Client::connect([server.url()], None).await?;
     assert_eq!(client.member_list().await?.members().len(), 1);

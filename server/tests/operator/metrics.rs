@@ -163,7 +163,7 @@ async fn streams_are_counted_to_their_end() -> Outcome {
             ("etcd_debugging_server_watch_send_loop_control_stream_duration_seconds_count", 1.0),
         ],
     );
-    // One to say that it was created, and the events in one to three more.
+    // One `created` response, and one to three responses with events.
     let sent = seen[&rpc("msg_sent", "Watch", "Watch", "bidi_stream")];
     assert!((2.0..=4.0).contains(&sent), "{sent}");
     drop((watch, client));
@@ -177,7 +177,7 @@ async fn streams_are_counted_to_their_end() -> Outcome {
     while !ended() {
         tokio::task::yield_now().await;
     }
-    // Whatever happened to the last of them, none waits any more.
+    // No event is pending after the stream has ended.
     let seen = scrape(&server);
     check(
         &seen,
@@ -206,7 +206,7 @@ async fn a_removed_member_leaves_no_series() -> Outcome {
     wait_until_shown(true);
     client.member_remove(id).await?;
     wait_until_shown(false);
-    // Nor do members that no scrape has seen.
+    // Members that are added and removed between scrapes leave no series either.
     let mut ids = Vec::new();
     for _ in 0..5 {
         let url = format!("http://127.0.0.1:{}", oxetcd_testkit::free_port());

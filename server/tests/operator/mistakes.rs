@@ -1,4 +1,5 @@
-//! A file for each kind of mistake, in `mistakes/`: what `etcd check-config` says of it stands in its last line.
+//! Each file in `mistakes/` has one configuration mistake. Its last line is the expected message of
+//! `etcd check-config`.
 
 use oxetcd_server::check_config::run;
 use std::{fs, path::PathBuf};

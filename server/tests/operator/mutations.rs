@@ -15,8 +15,8 @@ const REQUESTS: usize = 10_000;
 /// Many, because the server waits a second before it drops a half-closed connection with a truncated request.
 const THREADS: usize = 100;
 const SEED: u64 = 0x0e7c_d5ee_d000_0001;
-/// What the process may be larger by after the last eight thousand than after the first two thousand. Its heap
-/// settles by some MiB; ten KiB lost a request would be eighty.
+/// Allowed memory growth over the last 8,000 requests. The heap varies by a few MiB; a leak of 10 KiB per
+/// request would add 80 MiB.
 const GROWTH_LIMIT_KIB: u64 = 48 << 10;
 
 const BODIES: &[(&str, &str)] = &[
@@ -97,7 +97,7 @@ fn connect(endpoint: &str) -> TcpStream {
     socket
 }
 
-/// A body that is nearly right, in a request that is. The answer has a status and, for errors, says what is wrong.
+/// Sends a valid HTTP request with a mutated JSON body. The server must respond, and explain any error.
 fn send_json(endpoint: &str, rng: &mut Rng) {
     let (path, body) = BODIES[rng.usize(..BODIES.len())];
     let body = mutate(rng, body.as_bytes());
@@ -126,7 +126,7 @@ fn send_json(endpoint: &str, rng: &mut Rng) {
     }
 }
 
-/// Any bytes that nearly are a request. There is an answer, or none.
+/// Sends a mutated HTTP request. The server may respond or close the connection.
 fn send_bytes(endpoint: &str, rng: &mut Rng) {
     let (path, body) = BODIES[rng.usize(..BODIES.len())];
     let paths = [

@@ -47,13 +47,13 @@ fn peers_compare_hashes() {
 async fn followers_ask_the_leader_about_leases() -> Result<(), etcd_client::Error> {
     let dir = tempfile::tempdir().expect("a directory");
     let server = Server::start(dir.path(), &[]);
-    // A renewal of lease 7, and the question what is left of it, in protobuf.
+    // A keep-alive and a time-to-live request for lease 7, in protobuf.
     let (renewal, question) = ("\x08\x07", "\x0a\x04\x08\x07\x10\x01");
     let ask = |path: &str, body: &str| {
         let answer = http(server.peer(), "POST", path, body);
         (answer.status, answer.body)
     };
-    // It serves a moment before it has taken the leases over.
+    // The member starts serving shortly before it becomes the primary lessor.
     let end = Instant::now() + Duration::from_secs(60);
     while ask("/leases", renewal) == (400, "not a primary lessor\n".to_owned()) && Instant::now() < end {
         tokio::time::sleep(Duration::from_millis(10)).await;

@@ -19,7 +19,7 @@ async fn reads_that_hang_turn_readiness_red_and_liveness_stays_green() -> Outcom
     assert_eq!(http_get(server.endpoint(), "/readyz"), (200, "ok\n".to_owned()));
     // The second voter never starts: from now on there is no quorum.
     client.member_add(["http://127.0.0.1:1"], None).await?;
-    // This one goes on as leader until it notices, or reads wait in vain: either is red.
+    // Readiness fails whether or not the leader has stepped down yet.
     let asked = Instant::now();
     let (status, lines) = http_get(server.endpoint(), "/readyz?verbose");
     let took = asked.elapsed();
@@ -39,7 +39,7 @@ async fn reads_that_hang_turn_readiness_red_and_liveness_stays_green() -> Outcom
     let (status, body) = http_get(server.endpoint(), "/health");
     assert_eq!(status, 503, "{body}");
     assert!(body.contains("RAFT NO LEADER") || body.contains("RANGE ERROR:"), "{body}");
-    // Not the five seconds themselves: a busy machine may add to them.
+    // The bound is far above the five-second timeout, to allow for a busy machine.
     assert!(took < Duration::from_secs(60), "{took:?}");
     Ok(())
 }
@@ -66,7 +66,7 @@ async fn liveness_stays_green_beside_a_defragmentation_many_writes_and_endless_s
             let all = etcd_client::GetOptions::new().with_all_keys();
             tokio::spawn(async move {
                 loop {
-                    // One that is refused for there are too many asks again.
+                    // A read that is refused for overload is retried.
                     let _ = client.get("", Some(all.clone())).await;
                 }
             })

@@ -188,7 +188,8 @@ async fn proxy_coalesces_watchers_without_losing_events() -> Outcome {
     Ok(())
 }
 
-/// How clients resume a watch, whose proxy was started anew say; and what kube-apiserver asks of a watch.
+/// Clients resume watches at a past revision, for example after a proxy restart, and kube-apiserver requests
+/// progress.
 #[tokio::test(flavor = "multi_thread")]
 async fn proxy_confirms_historical_watch_and_reports_progress() -> Outcome {
     let dir = tempfile::tempdir()?;
@@ -288,7 +289,7 @@ async fn proxy_enforces_permissions_per_client() -> Outcome {
     let mut root = Client::connect(&address, login("root")).await?;
     let serializable = || Some(GetOptions::new().with_serializable());
     assert_eq!(root.get("key", serializable()).await?.kvs().len(), 1);
-    // What root has read is in the cache now, and is not for others.
+    // The response cached for root must not be served to other users.
     let mut user = Client::connect(&address, login("u")).await?;
     let refused = user.get("key", serializable()).await.expect_err("no right to it");
     assert!(refused.to_string().contains("permission denied"), "{refused}");

@@ -1,5 +1,5 @@
-//! The space quota: a full member refuses what would grow it, still lets room be made, and opens again when an
-//! operator says so.
+//! The space quota: a full member refuses requests that grow the store, accepts those that free space, and
+//! recovers when the alarm is disarmed.
 
 use crate::support::{Server, http_get};
 use etcd_client::{AlarmAction, AlarmType, Client, DeleteOptions, GetOptions, Txn, TxnOp};
@@ -102,7 +102,7 @@ async fn with_auto_disarm_deleting_and_compacting_is_enough() -> Outcome {
     client.put("leased", "1", Some(etcd_client::PutOptions::new().with_lease(lease))).await?;
     let taken = fill(&mut client).await?;
     alarm_is_raised(&mut client).await?;
-    // Nothing has gone, so the alarm stays. What makes room goes on.
+    // No space was freed, so the alarm stays. Requests that free space still succeed.
     assert!(client.put("small", "1", None).await.is_err());
     client.lease_revoke(lease).await?;
     assert_eq!(client.get("leased", None).await?.count(), 0);

@@ -6,7 +6,7 @@ use etcd_client::{Client, Txn, TxnOp};
 #[tokio::test(flavor = "multi_thread")]
 async fn slow_requests_are_logged() -> Result<(), Box<dyn std::error::Error>> {
     let dir = tempfile::tempdir()?;
-    // Everything takes longer than nothing.
+    // With a threshold of 1 ns, every request is slow.
     let durations = ["--warning-apply-duration", "1ns", "--warning-unary-request-duration", "1ns"];
     let server = Server::start(dir.path(), &durations);
     let mut client = Client::connect([server.url()], None).await?;

@@ -34,15 +34,15 @@ async fn idle_connections_cannot_exhaust_file_descriptors() -> Outcome {
     let server = Server::start_after("ulimit -Sn 200; ulimit -Hn 400", dir.path(), &[]);
     assert_eq!(file_descriptor_limit(&server), Some(400), "all that it may have");
     let mut client = Client::connect([server.url()], None).await?;
-    // Only now it is connected.
+    // The client connects with its first request.
     client.put("a", "a", None).await?;
-    // 150 are the member's own.
+    // The member reserves 150 descriptors for itself.
     let mut idle = Vec::new();
     for _ in 0..400 {
         idle.push(TcpStream::connect(server.endpoint())?);
     }
     client.put("a", "b", None).await?;
-    // It opens a file and fills it.
+    // Defragmentation needs a descriptor for its new file.
     client.defragment().await?;
     let mut last = idle.pop().ok_or("connections")?;
     drop(idle);
@@ -96,14 +96,14 @@ async fn zero_disables_stream_limit_and_pings() -> Outcome {
     Ok(())
 }
 
-/// How often a server asks for a sign of life while it answers some hundred questions of that kind.
-/// Then waits until it has asked `at_least` times.
+/// Counts the server's HTTP/2 pings until it has acknowledged 300 client pings and sent `at_least` of its
+/// own.
 fn pings(endpoint: &str, at_least: usize) -> std::io::Result<usize> {
     const QUESTIONS: usize = 300;
     const PING: [u8; 9] = [0, 0, 8, 6, 0, 0, 0, 0, 0];
     let mut socket = TcpStream::connect(endpoint)?;
     socket.set_read_timeout(Some(DEADLINE))?;
-    // An empty frame of settings follows the greeting.
+    // The connection preface, then an empty SETTINGS frame.
     socket.write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0")?;
     socket.write_all(&[&PING[..], b"question"].concat())?;
     let (mut asked, mut answers) = (0, 0);
@@ -274,9 +274,9 @@ async fn idle_peer_and_metrics_connections_do_not_block_new_ones() -> Outcome {
     }
     assert!(ask(&mut TcpStream::connect(peer)?)?.contains("200 OK"));
     assert_eq!(http_get(metrics, "/livez").0, 200);
-    // It opens a file.
+    // Defragmentation needs a descriptor for its new file.
     Client::connect([server.url()], None).await?.defragment().await?;
-    // Clients take all that they may.
+    // Use up the client connection limit.
     for _ in 0..100 {
         idle.push(TcpStream::connect(server.endpoint())?);
     }

@@ -1,4 +1,4 @@
-//! Calls are told to a collector of traces, and go on without it.
+//! Calls are exported to a trace collector, and still succeed without one.
 
 use crate::support::{Server, http_with};
 use opentelemetry_proto::tonic::{
@@ -16,7 +16,7 @@ use tonic::{Request, Response, Status, transport::server::TcpIncoming};
 
 type Outcome = Result<(), Box<dyn std::error::Error>>;
 
-/// Hands on what it is told, with the name of the service that tells it.
+/// Forwards each received span to the test, with its service name.
 struct Collector(mpsc::UnboundedSender<(String, Span)>);
 
 #[tonic::async_trait]
@@ -33,7 +33,7 @@ impl TraceService for Collector {
                 _ => String::new(),
             };
             for span in part.scope_spans.into_iter().flat_map(|scope| scope.spans) {
-                // The test may have lost interest.
+                // The test may have dropped the receiver.
                 let _ = self.0.send((name.clone(), span));
             }
         }
@@ -58,7 +58,7 @@ fn traced_member(dir: &tempfile::TempDir) -> Result<Traced, Box<dyn std::error::
         &address,
         "--distributed-tracing-service-name",
         "here",
-        // Only those that others trace.
+        // Trace only the calls that the client has sampled.
         "--distributed-tracing-sampling-rate=0",
     ];
     Ok((Server::start(dir.path(), &flags), spans))

@@ -1,4 +1,4 @@
-//! Upkeep beside writers: what a snapshot holds is one revision whole, and defragmenting loses nothing.
+//! Maintenance during writes: a snapshot holds exactly one revision, and defragmentation loses nothing.
 
 use crate::support::Server;
 use etcd_client::{Client, DeleteOptions, GetOptions, Txn, TxnOp};
@@ -113,7 +113,7 @@ async fn snapshot_under_writes_is_consistent() -> Outcome {
         let found = restored.get(prefix, Some(options)).await?;
         sides.push(found.kvs().iter().map(|kv| kv.value().to_vec()).collect::<Vec<_>>());
     }
-    // A deletion of both is two steps; everything else is one.
+    // A pair is written atomically but deleted in two requests, so the sides may differ by one key.
     assert!(sides[0].len().abs_diff(sides[1].len()) <= 1);
     assert!(sides[0].iter().filter(|value| !sides[1].contains(value)).count() <= 1);
     Ok(())
@@ -142,7 +142,7 @@ async fn defragmenting_beside_writers_loses_nothing() -> Outcome {
     let after = client.status().await?.db_size();
     assert!(after < before, "{after} bytes of {before}");
     let hash = client.hash_kv(0).await?;
-    // What the engine had is all there is after a kill, but for what the log brings back.
+    // After a kill, the state comes only from the defragmented engine and the WAL.
     server.kill();
     let server = Server::start(dir.path(), &[]);
     let mut client = Client::connect([server.url()], None).await?;

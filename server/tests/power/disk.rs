@@ -1,7 +1,7 @@
 //! A disk whose power can be cut: a file system on a loop device.
 //!
-//! What a process has written and not synced lies in the memory of that file system, not in the device's file. So a copy of
-//! the file is what a machine finds after a power cut at that moment.
+//! Unsynced writes are in the file system's page cache, not in the device's backing file. So a copy of that
+//! file is the disk after a power cut.
 
 use std::{
     fs,
@@ -48,7 +48,7 @@ impl Disk {
         Disk::made_in(folder()?, file_system, bytes)
     }
 
-    /// An empty disk whose device fails to write once it has taken `taken_bytes`, until it is told otherwise.
+    /// An empty disk whose writes fail after `taken_bytes`, until `heal` is called.
     ///
     /// # Errors
     /// As [`Disk::new`].
@@ -58,7 +58,7 @@ impl Disk {
         let size = format!("size={taken_bytes}");
         run(Command::new("mount").args(["-t", "tmpfs", "-o", &size, "tmpfs"]).arg(dir.path()))?;
         let disk = Disk::made_in(dir, "ext4", BYTES)?;
-        // Page by page: of a longer piece that finds room for a part only, the device would say that all is written.
+        // Limit requests to one page: the loop device reports a partial write as a success.
         let pieces = format!("/sys/block/{}/queue/max_sectors_kb", disk.device);
         fs::write(&pieces, "4").map_err(|error| format!("cannot write {pieces}: {error}"))?;
         Ok(disk)
@@ -78,7 +78,8 @@ impl Disk {
             if file_system == "xfs" {
                 return run(Command::new("mkfs.xfs").args(["-q", "-f", "-K", device])).map(drop);
             }
-            // All of it now: a thread of the kernel would go on writing to the device otherwise. And little of it.
+            // Initialise eagerly, or a kernel thread would keep writing to the device. Keep journal and inode
+            // table small.
             let eager = "lazy_itable_init=0,lazy_journal_init=0,nodiscard";
             let mut make = Command::new("mkfs.ext4");
             make.args(["-q", "-F", "-E", eager, "-J", "size=8", "-N", "4096"]);
@@ -98,7 +99,7 @@ impl Disk {
         let options = if file_system == "xfs" { "nouuid" } else { "defaults" };
         let mounted = prepare(&device)
             .and_then(|()| run(Command::new("mount").args(["-o", options, &device]).arg(&point)).map(drop));
-        // Once it is mounted, this only says that the device goes with the last who uses it.
+        // A mounted device is detached only when its last user closes it.
         let let_go = run(Command::new("losetup").args(["--detach", &device])).map(drop);
         mounted.and(let_go)?;
         Ok(Disk { file_system, dir, device: device.trim_start_matches("/dev/").to_owned() })
@@ -109,15 +110,15 @@ impl Disk {
         mount_point(self.dir.path())
     }
 
-    /// What a machine would find on it after a power cut now. Its users must not run: a copy takes a while, and has to be
-    /// of one moment.
+    /// Copies the disk as a power cut would leave it. Suspend its users first, so that the copy is
+    /// consistent.
     pub(crate) fn cut(&self) -> Disk {
         let dir = folder().expect("there was room for the first disk");
         loop {
             let before = self.writes();
             run(Command::new("cp").arg("--sparse=auto").arg(image(self.dir.path())).arg(dir.path()))
                 .expect("the image can be copied");
-            // The kernel writes, too, and a sync that had begun goes on.
+            // Retry if the kernel, or a sync in progress, wrote during the copy.
             if before.is_some() && before == self.writes() {
                 return Disk::mounted(dir, self.file_system, |_| Ok(()))
                     .expect("a file system survives a power cut");
@@ -125,7 +126,7 @@ impl Disk {
         }
     }
 
-    /// What the device has been told to write so far; `None` while it writes.
+    /// The device's write counters; `None` while I/O is in flight.
     fn writes(&self) -> Option<Vec<u64>> {
         let stat = fs::read_to_string(format!("/sys/block/{}/stat", self.device)).expect("a block device");
         let numbers: Vec<u64> = stat.split_whitespace().filter_map(|number| number.parse().ok()).collect();
@@ -148,7 +149,7 @@ impl Drop for Disk {
         let _ = fs::write(format!("/sys/block/{}/queue/max_sectors_kb", self.device), "0");
         // Even if a process still has a file of it open.
         let _ = run(Command::new("umount").arg("--lazy").arg(self.path()));
-        // Only those that fail have a place of their own.
+        // Only disks from `Disk::failing` have a tmpfs to unmount.
         let _ = run(Command::new("umount").args(["--lazy", "--quiet"]).arg(self.dir.path()));
     }
 }
@@ -183,7 +184,7 @@ fn mount_point(dir: &Path) -> PathBuf {
     dir.join("mount")
 }
 
-/// What the program says, once it has succeeded.
+/// Runs a command, and returns its output if it succeeds.
 fn run(command: &mut Command) -> Result<String, String> {
     let name = command.get_program().to_string_lossy().into_owned();
     match command.output() {

@@ -22,7 +22,7 @@ const HANG_S: u64 = 4;
 /// Enough for the engine to catch up with the log.
 const FREED_BYTES: u64 = 150_000_000;
 
-/// Writes a new key; whether a client was told that it is there.
+/// Puts a new key, and returns whether the put was acknowledged.
 async fn put(channel: Channel, number: usize, bytes: usize) -> bool {
     let (key, value) = (format!("k{number:06}").into(), vec![7; bytes].into());
     KvClient::new(channel).put(PutRequest { key, value, ..Default::default() }).await.is_ok()
@@ -58,7 +58,7 @@ async fn expect_all(server: &Server, acknowledged: impl IntoIterator<Item = usiz
     assert!(lost.is_empty(), "acknowledged and lost, of {} keys: {lost:?}", found.len());
 }
 
-/// It ends by itself, and says why.
+/// Asserts that the server exits by itself and logs the cause.
 fn expect_stopped(server: Server) {
     let (status, log) = server.wait();
     assert_eq!(status.code(), Some(1), "{log}");
@@ -75,7 +75,7 @@ fn fill_up(path: &Path) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_full_disk_loses_nothing() {
-    // Two files of the log, a little, and the room that is freed in the end.
+    // Space for two WAL segments, a margin, and the ballast that is freed at the end.
     let disk = match Disk::new(220_000_000 + FREED_BYTES) {
         Ok(disk) => disk,
         Err(why) => return skip(&why),
@@ -119,7 +119,7 @@ async fn disk_that_hangs_only_delays_writes() {
         let channel = channel.clone();
         puts.spawn(async move { (number, put(channel, number, 1000).await) });
     }
-    // How long is what the test is about; nothing waits for it.
+    // The sleep sets how long the disk hangs; it is not for synchronisation.
     tokio::time::sleep(Duration::from_secs(number("OXETCD_HANG_S", HANG_S))).await;
     assert!(
         puts.try_join_next().is_none_or(|done| !done.expect("it does not panic").1),
@@ -128,13 +128,13 @@ async fn disk_that_hangs_only_delays_writes() {
     drop(hanging);
     let done = puts.join_all().await;
     assert!(server.is_running());
-    // Those that were given up may have been written all the same.
+    // Puts that timed out may still have been applied.
     expect_all(&server, done.into_iter().filter(|(_, done)| *done).map(|(number, _)| number)).await;
     assert!(put(channel, 100, 1000).await, "it works as before");
 }
 
-/// After a sync that failed the kernel shows what the device does not have. The next start must not build on that: a power cut
-/// would leave a hole.
+/// After a failed sync, the page cache holds data that the device lacks. The next start must not rely on that
+/// data, or a power cut would leave a hole.
 async fn a_failed_sync_is_not_built_on(engine: &str) {
     let disk = match Disk::failing(48 << 20) {
         Ok(disk) => disk,

@@ -1,4 +1,4 @@
-//! Power cuts while a member takes over the state of others, for it has missed too much of the log.
+//! Power cuts while a lagging member installs a snapshot.
 
 use crate::{
     disk::{BYTES, Disk},
@@ -15,7 +15,7 @@ const CUTS: u64 = 6;
 /// More entries than the others keep for a lagging follower.
 const WRITES: u64 = 100;
 const BYTES_A_WRITE: usize = 100_000;
-/// Longest time between a start and the power cut: by then a member has what it needs.
+/// Longest time from a start to the power cut, enough to install a snapshot.
 const WITHIN_US: u64 = 1_500_000;
 /// Longest time that a member may take to catch up on a busy machine before the test gives up.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -58,7 +58,7 @@ async fn a_snapshot_is_installed_whole_or_again(engine: &str) {
             revision = written.unwrap_or(0).max(revision);
         }
         let lagging = Process::spawn(member(engine, 2, &ports, &disk.path().join("data")));
-        // How far it gets is what the test varies; nothing waits for it.
+        // The sleep varies the time of the power cut; it is not for synchronisation.
         tokio::time::sleep(Duration::from_micros(rng.u64(..WITHIN_US))).await;
         lagging.signal(Signal::STOP);
         let copy = disk.cut();

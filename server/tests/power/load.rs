@@ -1,4 +1,4 @@
-//! Clients that write all the time, and remember how far they were told that it is done.
+//! Clients that write continuously, and track the highest acknowledged revision.
 
 use crate::support::Server;
 use fastrand::Rng;
@@ -13,7 +13,7 @@ const WRITERS: u64 = 8;
 const WRITES_A_CUT: i64 = 50;
 const PATIENCE: Duration = Duration::from_secs(120);
 const KEYS_PER_WRITER: usize = 50;
-/// Most writers think for so long between two writes: what they write in all has to be copied at each cut.
+/// The pause between most writers' puts. It limits the data that each cut must copy.
 const THINKS: Duration = Duration::from_millis(10);
 
 /// Clients under way; they end when this is dropped.
@@ -48,7 +48,7 @@ impl Load {
         self.is_running.send_replace(false);
     }
 
-    /// The newest revision of which a client was told.
+    /// The highest acknowledged revision.
     pub(crate) fn acknowledged(&self) -> i64 {
         *self.acknowledged.borrow()
     }
@@ -66,7 +66,7 @@ async fn write(
     mut is_running: watch::Receiver<bool>,
 ) {
     while is_running.wait_for(|is_running| *is_running).await.is_ok() {
-        // Engines keep large values elsewhere than small ones.
+        // Mix the sizes, because engines store large and small values differently.
         let bytes = match rng.usize(..100) {
             0 => 300_000,
             1..10 => 20_000 + rng.usize(..20_000),
@@ -74,7 +74,7 @@ async fn write(
             _ => rng.usize(..500),
         };
         let key = format!("{writer}/{}", rng.usize(..KEYS_PER_WRITER));
-        // On a busy machine the member may give one up.
+        // On a busy machine a put may time out.
         if let Some(revision) = put(&mut client, key, bytes, &mut rng).await {
             acknowledged.send_modify(|newest| *newest = revision.max(*newest));
         }

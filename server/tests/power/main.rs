@@ -1,5 +1,5 @@
-//! Power cuts for real: a member works on a disk of its own, is held for an instant, and what its disk has at that moment is
-//! copied. A member that starts on the copy must have all that clients were told, and hash like the one that went on.
+//! Power cuts on a real file system: a member is suspended, and its block device is copied. A member started
+//! on the copy must have every acknowledged write, and the same hash as the original.
 //!
 //! Needs root and loop devices; without them the tests are skipped. `OXETCD_CUTS=1000` asks for more than the usual
 //! number of cuts, `OXETCD_SEED=...` for other moments: `cargo xtask cuts` sets both.
@@ -62,7 +62,7 @@ async fn nothing_is_lost(engine: &str) {
             let under_way = moment.reach(&server, &data_dir, &load, &mut compacted, &mut rng).await;
             server.process().signal(Signal::STOP);
             let copy = disk.cut();
-            // Whatever clients have heard by now was said before the cut.
+            // The server is suspended, so every acknowledgement so far precedes the cut.
             let acknowledged = load.acknowledged();
             load.pause();
             server.process().signal(Signal::CONT);

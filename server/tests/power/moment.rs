@@ -1,4 +1,4 @@
-//! What a member is at when its power is cut.
+//! The activities during which a member's power is cut.
 
 use crate::{
     load::{Load, connect, put},
@@ -29,7 +29,7 @@ pub(crate) enum Moment {
 }
 
 impl Moment {
-    /// They come in turn; the log's files are large, so one begins only at the end of every fourth life.
+    /// The moment for cut number `cut`. WAL segments are large, so only every 40th cut follows a rotation.
     pub(crate) fn of(cut: u64) -> Moment {
         match cut % 10 {
             9 if cut % 40 == 9 => Moment::Rotating,
@@ -39,7 +39,7 @@ impl Moment {
         }
     }
 
-    /// Has the member get to it. What it has begun for that goes on behind the cut.
+    /// Brings the member to this moment. Returns the task of the started work, which continues after the cut.
     pub(crate) async fn reach(
         self,
         server: &Server,
@@ -72,7 +72,7 @@ impl Moment {
                 return tokio::spawn(async {});
             }
         };
-        // How far it gets is what the test varies; nothing waits for it.
+        // The sleep varies the time of the power cut; it is not for synchronisation.
         tokio::time::sleep(Duration::from_micros(rng.u64(..80_000))).await;
         under_way
     }

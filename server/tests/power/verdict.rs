@@ -5,8 +5,8 @@ use oxetcd_api::etcdserverpb::{CompactionRequest, HashKvRequest, RangeRequest};
 use oxetcd_grpc::etcdserverpb::{kv_client::KvClient, maintenance_client::MaintenanceClient};
 use tonic::transport::Channel;
 
-/// Starts a member on what the power cut left. `live` has the same history, and has gone on with it; `compacted` is the
-/// last revision that it was to be compacted at.
+/// Starts a member on `copy`, and compares it with the original, `live`. `compacted` is the last requested
+/// compaction revision.
 pub(crate) async fn of(
     copy: &Disk,
     flags: &[&str],
@@ -23,7 +23,7 @@ pub(crate) async fn of(
     let mut hashes = Vec::new();
     for channel in [found_channel, live_channel] {
         if compacted > 0 {
-            // It is an error if that was done before.
+            // The request fails harmlessly if the revision is already compacted.
             let request = CompactionRequest { revision: compacted, physical: true };
             let _ = KvClient::new(channel.clone()).compact(request).await;
         }

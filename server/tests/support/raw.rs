@@ -1,4 +1,4 @@
-//! Messages as the bytes that they are, so that any can be sent, good or bad.
+//! A gRPC codec for raw bytes, so that tests can send invalid messages too.
 
 use bytes::{Buf, BufMut, Bytes};
 use tonic::{
@@ -6,7 +6,7 @@ use tonic::{
     codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder},
 };
 
-/// Messages as the bytes that they are.
+/// Passes encoded messages through unchanged.
 #[derive(Clone, Copy, Default)]
 pub struct Raw;
 

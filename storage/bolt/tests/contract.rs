@@ -23,7 +23,7 @@ impl Subject for OnBolt {
 
 oxetcd_storage::engine_contract!(OnBolt, durable, strict, robust);
 
-/// Numbers without order, the same each time.
+/// A deterministic pseudo-random number generator.
 fn random(seed: u64) -> impl FnMut(u64) -> u64 {
     let mut rng = fastrand::Rng::with_seed(seed);
     move |end| rng.u64(..end)

@@ -23,7 +23,7 @@ impl Subject for OnSled {
         Sled::open(dir, Options::default())
     }
 
-    // Its files are a log: they shrink when they are written anew, which takes room itself.
+    // sled's files are a log: they shrink only by a rewrite, which itself needs space.
     fn reuses_room(&self) -> bool {
         false
     }

@@ -1,4 +1,4 @@
-//! The write buffer: what is pending reads as if it were in the engine, and gets there in whole steps.
+//! The write buffer: reads see pending writes, and commits contain only whole steps.
 
 use bytes::Bytes;
 use oxetcd_storage::{
@@ -11,7 +11,7 @@ use std::{
     sync::{Arc, Mutex},
 };
 
-/// The memory engine, with something that happens before its next scan, and commits that can be refused.
+/// The memory engine, with a hook before its next scan, and commits that can be made to fail.
 #[derive(Default)]
 struct Scripted {
     engine: Memory,
@@ -105,7 +105,7 @@ fn key(n: u8) -> Bytes {
 }
 
 proptest! {
-    /// Whatever is committed when, and whether it works: reads see all steps, the engine sees whole ones.
+    /// Reads see every step and the engine sees only whole steps, whenever commits run or fail.
     #[test]
     fn reads_see_pending_and_committed_writes_alike(events in vec(event(), 0..40)) {
         let engine = Arc::new(Scripted::default());
@@ -178,7 +178,8 @@ fn scan_is_consistent_when_a_commit_races_with_its_start() {
     let buffer = Arc::new(Buffer::new(engine.clone()));
     put(&buffer, &[("a", "1"), ("m", "1"), ("z", "1")]);
     buffer.commit(Durability::Synced).unwrap();
-    // Pending when the scan looks at the layers; then newer values of the same records get into the engine.
+    // These values are pending when the scan starts. Newer values are committed before the scan reads the
+    // engine.
     put(&buffer, &[("a", "2"), ("m", "2")]);
     let writer = buffer.clone();
     *engine.before_scan.lock().unwrap() = Some(Box::new(move || {

@@ -5,7 +5,7 @@ use oxetcd_api::etcdserverpb::WatchCreateRequest;
 
 const STEP: usize = 3;
 
-/// Requested progress ran on a channel of its own, and told of revisions whose events were still to come.
+/// etcd sent requested progress on a separate channel, so it could overtake pending events.
 #[test]
 fn issue_15220_progress_never_overtakes_events() {
     let world = World::new();
@@ -147,7 +147,7 @@ fn issue_19179_compaction_at_start_revision_keeps_watcher() {
     assert_eq!(client.brief(), [format!("0@{deleted} -a:{deleted}")]);
 }
 
-/// A watcher of the future was told of progress before its start, and after a reset got events from before.
+/// A watcher with a future start revision got early progress notifications, and earlier events after a reset.
 #[test]
 fn issue_20221_future_watcher_gets_nothing_before_its_start() {
     let world = World::new();

@@ -163,8 +163,8 @@ fn idle_watcher_survives_compaction() {
     assert_eq!(client.brief(), ["0@25 +quiet=2:25"]);
 }
 
-/// The reader took its replies just after the push failed and just before the watcher was set aside, so that
-/// it had no reason to say that it has drained.
+/// The reader drains the queue after a send fails but before the watcher is parked, so no drain notification
+/// follows.
 #[test]
 fn drain_racing_with_failed_send_still_wakes_watcher() {
     #[derive(Default)]
@@ -205,7 +205,7 @@ fn events_read_for_canceled_watcher_are_discarded() {
     let other = client.clone();
     let act = move || {
         other.stream.cancel(id);
-        // It takes the place of the first in the hub's memory.
+        // The new watcher reuses the cancelled watcher's slot in the hub.
         other.stream.create_watcher(&request(("b", ""), 1));
     };
     *world.store.during_read.lock().unwrap() = Some(Box::new(act));
@@ -311,7 +311,7 @@ fn watch_at_compacted_revision_is_created_then_canceled() {
     client.stream.create_watcher(&request(("a", ""), 3));
     assert_eq!(client.brief(), ["0@6 created", "0@0 canceled compacted:4"]);
     assert_eq!(world.hub.stats().watchers, 0);
-    // The id stays taken until the client gives it back, and that is answered once.
+    // The id stays reserved until the client cancels it. Only the first cancel gets a response.
     let again = WatchCreateRequest { watch_id: 0, ..request(("a", ""), 0) };
     assert_eq!(client.create(&again), 1);
     assert!(client.stream.cancel(0));

@@ -67,7 +67,7 @@ fn read(hub: &Arc<Hub>, key: &str, number: usize) -> Vec<i64> {
             revisions.extend(events.map(|(event, _)| event.revision.main));
         }
         stream.drained();
-        // Others come and go, now and then: each time two answers take room that events want.
+        // Create and cancel other watchers, whose two replies compete with events for queue space.
         if revisions.len() / 50 > visits {
             visits += 1;
             let id = stream.create_watcher(&request(("none", ""), 1));

@@ -81,7 +81,7 @@ const BACKGROUND: [&[Step]; 2] = [
         idle("benches", checks::benches),
         idle("reduced-builds", checks::reduced_builds),
         idle("single-engines", checks::single_engines),
-        // It compiles at idle priority by itself, and then runs servers for a few seconds.
+        // This step lowers its compiler's priority itself, and then runs servers for a few seconds.
         normal("packages", || packages::run(&packages::Options::default())),
     ],
     &[

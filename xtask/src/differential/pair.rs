@@ -89,7 +89,7 @@ impl<'a> Pair<'a> {
             Step::CancelWatch(_) => true,
             _ => false,
         };
-        // So would the reuse of the id of a watch that began before a compaction.
+        // Reusing the id of a watch that began before a compaction would also depend on timing.
         let names_id = matches!(step, Step::Watch(create) if create.has_field_by_name("watch_id"));
         if ends_watches || names_id {
             let parted = self.look().await?;
@@ -106,7 +106,7 @@ impl<'a> Pair<'a> {
                     return Ok(None);
                 }
                 if call.method.name() == "Compact" {
-                    // It would make etcd's HashKV differ: see docs/differences.md.
+                    // A compaction at revision 0 would make etcd's HashKV differ: see docs/differences.md.
                     if !call.request.has_field_by_name("revision") {
                         return Ok(None);
                     }

@@ -9,7 +9,7 @@ use crate::paths;
 use anyhow::Result;
 use std::fs;
 
-/// They keep their relative paths, so that their links work.
+/// The packaged documents. They keep their relative paths, so that their links work.
 const DOCUMENTS: [&str; 12] = [
     "README.md",
     "CHANGELOG.md",

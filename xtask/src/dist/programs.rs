@@ -79,7 +79,7 @@ impl Programs {
     /// Copies a program to `to` in a package, without its symbols.
     pub(super) fn install(&self, name: &str, tree: &Tree, to: &str) -> Result<()> {
         if self.arch() != ARCH {
-            // The host's `strip` cannot read it, and the linker has stripped it.
+            // The host's `strip` cannot read a foreign binary, which the linker has stripped already.
             return tree.copy(&self.dir.join(name), to, 0o755);
         }
         output_of(Command::new("strip").arg("-o").arg(tree.place(to)?).arg(self.dir.join(name))).map(drop)

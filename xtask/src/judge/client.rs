@@ -27,13 +27,13 @@ use tonic::{
     transport::{Channel, Endpoint},
 };
 
-/// More than renewals and pings move in that time.
+/// The least traffic that counts as progress. Renewals and pings alone stay below it.
 const PROGRESS_BYTES: usize = 32 << 10;
 const RENEWAL_INTERVAL: Duration = Duration::from_secs(1);
 const TICK: Duration = Duration::from_millis(200);
 
 pub(super) struct Client {
-    /// A connection without a relay, for what others do to the client's keys and lease.
+    /// A connection that bypasses the relay, for acting as another client on this client's keys and lease.
     direct: Channel,
     /// The start and the length of its pause, once that has begun.
     pause: Cell<Option<(Instant, Duration)>>,
@@ -157,7 +157,7 @@ impl Client {
     }
 }
 
-/// Ends when the link has carried next to nothing for too long.
+/// Returns an error once the link has made no progress for `PATIENCE` plus the planned pause.
 async fn stall(plan: &Plan, relay: &Relay) -> Status {
     let patience = PATIENCE + Duration::from_secs(plan.pause.map_or(0, |pause| pause.seconds));
     let (mut moved_bytes, mut moved_at) = (0, Instant::now());

@@ -17,7 +17,7 @@ use tonic::{Status, transport::Channel};
 
 /// The most that [`fill`] has in flight.
 pub(super) const FILL_BYTES: usize = 4 << 20;
-/// So long without progress, beyond its own pause, and a client gives up.
+/// A client gives up after this long without progress, not counting its own pause.
 pub(super) const PATIENCE: Duration = Duration::from_secs(30);
 
 /// Values are slices of this, and cost nothing to make.

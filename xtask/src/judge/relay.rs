@@ -21,9 +21,10 @@ use tokio::{
 };
 
 const CHUNK_BYTES: usize = 64 << 10;
-/// Of each socket, and of the path beyond what is on the wire. The kernel's own would grow to swallow a whole response.
+/// Buffer size of each socket, and of the relay beyond the bytes in transit. The kernel's default buffers
+/// would grow to hold a whole response.
 const BUFFER_BYTES: usize = 192 << 10;
-/// How much of a late timer the rate makes up for.
+/// The longest timer delay that the rate limiter compensates for.
 const BURST: Duration = Duration::from_millis(50);
 
 #[derive(Clone, Copy)]
@@ -116,7 +117,8 @@ impl Relay {
     }
 }
 
-/// Unlike a timer, it does not round a time that has passed up to the next millisecond.
+/// Sleeps until `time`. Returns at once for a past time, which a timer would round up to the next
+/// millisecond.
 async fn wait_until(time: Instant) {
     if time > Instant::now() {
         sleep_until(time).await;

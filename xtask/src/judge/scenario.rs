@@ -5,7 +5,7 @@ use fastrand::Rng;
 use std::fmt;
 
 const MB: usize = 1_000_000;
-/// What the clients of a single member move at most.
+/// The most bytes that the clients transfer in a single-member scenario.
 const VOLUME_BYTES: usize = 30 * MB;
 /// The neighbour's occasional large value.
 pub(super) const NEIGHBOUR_BYTES: usize = 200_000;
@@ -41,9 +41,9 @@ pub(super) struct Plan {
 pub(super) enum Work {
     Puts,
     PutsWithPrevKv,
-    /// Each compares, reads and replaces its keys.
+    /// Each transaction compares, reads and replaces its keys.
     Txns,
-    /// Each writes a small key, and lists.
+    /// Each transaction writes a small key, and reads a range.
     ListingTxns,
     Lists,
     SortedLists,
@@ -58,7 +58,7 @@ use Work::*;
 
 #[derive(Clone, Copy)]
 pub(super) struct Pause {
-    /// It begins when the link has carried so much.
+    /// The pause begins after the link has carried this many bytes.
     pub(super) after_bytes: usize,
     pub(super) seconds: u64,
     /// Whether only the reading of streams stops, while pings and renewals go on. Otherwise the link stops.
@@ -105,7 +105,7 @@ impl Scenario {
         let share_bytes = VOLUME_BYTES / count / if peers.is_some() { 2 } else { 1 };
         scenario.clients =
             (1..=count).map(|number| Plan::draw(rng, &scenario, number, share_bytes)).collect();
-        // Whether a compaction overtakes a watcher is luck on either side.
+        // No compactions beside watchers: on either server, timing decides whether a watcher is overtaken.
         if scenario.clients.iter().any(|plan| matches!(plan.work, LiveWatches | HistoryWatches)) {
             scenario
                 .clients
@@ -159,7 +159,8 @@ impl Plan {
         let calls = (values / keys).min(width * (2500 / round_ms)).min(250);
         let (percent, is_reader) = (rng.usize(5..50), Work::STREAMS.contains(&work) && rng.bool());
         let pause = Pause {
-            // A reader stops at once: later it may be inside a message that holds everything.
+            // A reader pauses at the start: later it may already be reading a message that holds all the
+            // data.
             after_bytes: if is_reader { 0 } else { calls * keys * value_bytes * percent / 100 },
             seconds: pick(rng, &[1, 1, 2, 2, 3, 3, 4, 4, 11, 11, 12, 15, 35, 35, 65]),
             is_reader,

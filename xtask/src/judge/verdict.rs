@@ -1,7 +1,8 @@
 //! The rule: whatever completes on the official server completes on ours, with its leases.
 //!
-//! Only where the clients have more than half the budget in flight are two more answers right: `too many requests`, and a
-//! closed connection after a pause of 10 s. A wrong response is never right.
+//! Two more outcomes are allowed if the clients have over half the memory budget in flight:
+//! `too many requests`, and a closed connection after a pause of 10 s. An incorrect response is never
+//! allowed.
 
 use std::{collections::BTreeMap, error::Error, time::Duration};
 use tonic::{Code, Status};

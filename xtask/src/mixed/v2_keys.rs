@@ -15,7 +15,7 @@ use anyhow::{Context, Result, bail, ensure};
 use std::{path::Path, process::Command};
 use tempfile::TempDir;
 
-/// Two members' worth of snapshots lie between these.
+/// The number of filler writes, enough to trigger raft snapshots.
 const FILLING: usize = 30;
 
 /// Fills a v2 server.
@@ -82,7 +82,7 @@ pub(super) fn run(official: &Path, ours: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Copies the data dir `old` to one that our server starts from, and its data dir to one that the official server does.
+/// Backs up the data dir `old` and starts our server on the copy, then backs that up for the official server.
 fn copies(official: &Path, ours: &Path, dir: &Path) -> Result<()> {
     let extra = ["--enable-v2=true".to_owned(), "--force-new-cluster=true".to_owned()];
     let mut from = "old";

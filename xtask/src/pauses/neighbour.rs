@@ -76,8 +76,8 @@ async fn read_all(channel: Channel, over: CancellationToken) -> Result<(usize, u
     Ok((scans, bytes >> 20))
 }
 
-/// Reads all keys in one response, and returns its length. It is dropped as it comes: mapping and freeing hundreds of
-/// megabytes would stall this process's other threads.
+/// Reads all keys in one response, and returns the response's length. Each chunk is discarded on arrival,
+/// because allocating and freeing hundreds of megabytes would stall this process's other threads.
 pub(crate) async fn whole_range(mut channel: Channel) -> Result<usize> {
     let message = RangeRequest::prefix("").encode_to_vec();
     let framed = Bytes::from([&[0, 0, 0, 0, u8::try_from(message.len())?], &message[..]].concat());

@@ -1,4 +1,4 @@
-//! What happened: by the store's history, and by the holders' own clock.
+//! Records a run: the store's history, and the holders' own timestamps.
 
 use super::{
     vigil::{Vigil, insist},
@@ -48,7 +48,7 @@ impl Line {
 }
 
 const LINES: [Line; 2] = [Line::Lock, Line::Election];
-/// The last word of the history.
+/// The key whose put marks the end of the history.
 const END: &str = "contend-record/over";
 
 /// Shared by all who take part.
@@ -63,15 +63,15 @@ struct State {
     events: Vec<Event>,
     watches: Vec<Received>,
     watches_ended: bool,
-    /// Times of certain possession.
+    /// Intervals in which a client was certainly the holder.
     spans: BTreeMap<&'static str, Vec<(Instant, Instant)>>,
-    /// Who held last, and by which lease.
+    /// The latest holder and its lease.
     holder: Option<(usize, LeaseId)>,
     counts: BTreeMap<String, usize>,
-    /// How the leases of holders that were killed ended, and how many of them have not ended yet.
+    /// The observed lease expiries of killed holders, and the number still pending.
     vigils: Vec<Vigil>,
     open_vigils: usize,
-    /// What must not happen and was seen outside of the test's own thread.
+    /// Violations detected outside the test's own thread.
     violations: Vec<String>,
 }
 
@@ -111,7 +111,7 @@ impl Board {
         *self.state().counts.entry(what.to_owned()).or_default() += 1;
     }
 
-    /// A turn ended with an error, as most do sooner or later.
+    /// Counts a turn that ended with an error.
     pub(super) fn failed(&self, error: &concurrency::Error<Error>) {
         self.count(&format!("turns that ended with: {error}"));
     }
@@ -125,12 +125,12 @@ impl Board {
         self.state().spans.entry(line.name()).or_default().push((since, until));
     }
 
-    /// Who held something last.
+    /// The client that was the latest holder.
     pub(super) fn holder(&self) -> Option<usize> {
         self.state().holder.as_ref().map(|(client, _)| *client)
     }
 
-    /// A client is gone. If it held, the end of its lease is followed.
+    /// Records a client's death. If the client was the holder, tracks its lease until expiry.
     pub(super) fn died(&self, client: usize) {
         self.count("clients killed");
         let mut state = self.state();
@@ -147,7 +147,7 @@ impl Board {
         });
     }
 
-    /// Something must not have happened.
+    /// Records a violation.
     pub(super) fn violated(&self, what: String) {
         self.state().violations.push(what);
     }
@@ -206,10 +206,10 @@ impl Board {
         }
     }
 
-    /// Holds the history against the rules.
+    /// Checks the history against the invariants.
     pub(super) async fn judge(&self, client: &Client) {
         let put = PutRequest { key: END.into(), ..PutRequest::default() };
-        // A fault may still be waiting for its byte.
+        // Retry, because a planned proxy fault may still be pending.
         let written = tokio::time::timeout(super::PATIENCE, insist(|| client.put(put.clone())));
         written.await.expect("the members are all up");
         let over = |event: &Event| event.kv.as_ref().is_some_and(|kv| kv.key == END);
@@ -235,7 +235,7 @@ impl Board {
     }
 }
 
-/// The history has every revision once, since no other keys are written; and each watch received a piece of it.
+/// Checks that the history has each revision once, and that each watch received a contiguous part of it.
 fn judge_watches(history: &[Event], watches: &[Received]) {
     for (events, expected) in history.chunk_by(|a, b| revision(a) == revision(b)).zip(2..) {
         assert_eq!(revision(&events[0]), expected, "the history has a gap");
@@ -253,8 +253,8 @@ fn judge_watches(history: &[Event], watches: &[Received]) {
     }
 }
 
-/// A client that wrote as a holder stood first in the line, with a fence that was never lower than one before. Tells how many
-/// such writes there were.
+/// Checks that each holder's write came from the head of the queue, and that fences never decrease. Returns
+/// the number of writes.
 fn judge_line(events: &[Event], line: Line) -> usize {
     let (mut standing, mut highest, mut writes, mut revision) = (BTreeMap::new(), 0, 0, 0);
     for event in events {

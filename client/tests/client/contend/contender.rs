@@ -1,5 +1,5 @@
-//! One client that wants everything, in a runtime of its own: so it can die as a process does, at any point and
-//! without a word.
+//! A client that contends for the lock and the election. It has its own runtime, so it can be killed abruptly
+//! like a process.
 
 use super::{
     TTL_S,
@@ -24,7 +24,7 @@ use tokio::{
 
 type Failure = concurrency::Error<Error>;
 
-/// Longest patience of a call that is dropped; others wait as long as it takes.
+/// Longest timeout of a call that is meant to be cancelled.
 const SHORT: Duration = Duration::from_millis(400);
 const FOR_EVER: Duration = Duration::from_secs(3600);
 /// Wait after something went wrong.
@@ -57,14 +57,14 @@ impl Contender {
         self.task = Some(runtime.spawn(work));
     }
 
-    /// Dies, and another takes its place.
+    /// Kills the client and starts a replacement.
     pub(super) fn crash(&mut self, board: &Board) {
         self.stop();
         board.died(self.number);
         self.begin();
     }
 
-    /// Is dropped where it stands, with time to clean up, and begins anew.
+    /// Cancels the client's work, lets it clean up, and starts over.
     pub(super) fn give_up(&mut self, board: &Board) {
         board.count("tasks dropped");
         if let Some(task) = self.task.take() {
@@ -73,7 +73,7 @@ impl Contender {
         self.begin();
     }
 
-    /// Dies.
+    /// Kills the client.
     fn stop(&mut self) {
         self.task = None;
         if let Some(runtime) = self.runtime.take() {
@@ -128,11 +128,11 @@ async fn lock(
     in_time(timeout(patience(random), mutex.unlock()).await, board).map(drop)
 }
 
-/// How long the next call may take until it is dropped, and the session goes on with another one.
+/// Draws the timeout after which the next call is cancelled.
 fn patience(random: &mut StdRng) -> Duration {
     match random.random_range(0..4) {
         0 => SHORT.mul_f64(random.random()),
-        // In the midst of the first questions.
+        // Short enough to cancel the call during its first requests.
         1 => (SHORT / 100).mul_f64(random.random()),
         _ => FOR_EVER,
     }
@@ -164,7 +164,7 @@ async fn lead(
     in_time(timeout(patience(random), election.resign()).await, board).map(drop)
 }
 
-/// Does what only a holder may, and notes how long it was one.
+/// Makes a fenced write as the holder, and records the interval of ownership.
 async fn hold(
     number: usize,
     session: &Session<Client>,
@@ -183,7 +183,7 @@ async fn hold(
     let txn = TxnRequest { compare: vec![owner], success, failure: Vec::new() };
     let written = session.kv().txn(txn).await?.succeeded;
     let until = Instant::now();
-    // Alive a moment later: then it was at `until`, too, and there was no other holder.
+    // A session that is alive now was alive at `until`, so there was no other holder.
     if session.is_alive() {
         board.held(line, since, until);
         if !written {

@@ -59,7 +59,7 @@ async fn once(client: &Client) -> Result<Vec<Event>, String> {
     let past = (current_revision(client).await - random_range(0..30)).max(2);
     let start_revision = if random_bool(0.5) { past } else { 0 };
     let request = WatchCreateRequest { start_revision, ..WatchCreateRequest::prefix("contend") };
-    // One that is given up before its confirmation must not be mistaken for the next.
+    // A watch that is dropped before its confirmation must not be mistaken for the next watch.
     drop(random_bool(0.3).then(|| client.watch(WatchCreateRequest::key("a"))));
     let mut watch = client.watch(request);
     let created = watch.created().await.map_err(|error| format!("was refused: {error}"))?;

@@ -46,7 +46,7 @@ pub struct Script {
     pub logins: usize,
     /// Errors for the next logins, one each.
     pub login_errors: VecDeque<Status>,
-    /// Streams are opened, and nothing is said on them.
+    /// Whether streams are accepted but get no responses.
     pub silent: bool,
     /// Whether logins from now on get no answer.
     pub hold_logins: bool,
@@ -62,7 +62,7 @@ pub struct Script {
     pub revisions: VecDeque<i64>,
     /// The members of the cluster.
     pub members: Vec<Member>,
-    /// The oldest token that watches and renewals take, by its number; 0 takes them without one.
+    /// The lowest token number that watches and renewals accept; 0 also accepts no token.
     pub oldest_token: usize,
 }
 
@@ -111,7 +111,7 @@ impl Fake {
         serve(services)
     }
 
-    /// With the next revision, if there is one to tell.
+    /// A header with the next scripted revision, if any.
     fn header(&self) -> Option<ResponseHeader> {
         let revision = self.script().revisions.pop_front()?;
         Some(ResponseHeader { revision, ..Default::default() })
@@ -196,7 +196,7 @@ impl Kv for Fake {
 impl Watch for Fake {
     type WatchStream = Answers<WatchResponse>;
 
-    /// Events from the asked revision on, one a revision; then the stream breaks.
+    /// Sends one event per revision from the start revision on, then breaks the stream.
     async fn watch(
         &self,
         request: Request<Streaming<WatchRequest>>,
@@ -206,7 +206,7 @@ impl Watch for Fake {
         let (sender, answers) = mpsc::unbounded_channel();
         let fake = self.clone();
         tokio::spawn(async move {
-            // Watchers of one stream are told apart by it.
+            // Each watcher of a stream gets its own id.
             let mut watch_id = -1;
             while let Ok(Some(request)) = requests.message().await {
                 let Some(watch_request::RequestUnion::CreateRequest(create)) = request.request_union else {

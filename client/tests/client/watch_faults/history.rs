@@ -30,7 +30,7 @@ struct State {
     events: Vec<(i64, Key)>,
     revision: i64,
     compacted: i64,
-    /// For each watch, where it began when it was last asked for without a start.
+    /// The revision last chosen for each watch that has no start revision.
     began: BTreeMap<usize, i64>,
 }
 
@@ -64,7 +64,7 @@ impl History {
         self.changed.send_modify(|changes| *changes += 1);
     }
 
-    /// Forgets what was before this share of the revisions.
+    /// Compacts `percent` percent of the revisions.
     pub(crate) fn compact(&self, percent: i64) {
         let mut state = self.state();
         let at = state.revision * percent / 100;
@@ -84,7 +84,7 @@ impl History {
         format!("d{number}").into()
     }
 
-    /// From where on the watch of this number sees events: as it wished, or where the server last said that it begins.
+    /// The start revision of watch `number`: `wished` if set, else the revision that the server last chose.
     pub(crate) fn start_of(&self, number: usize, wished: i64) -> Option<i64> {
         if wished > 0 { Some(wished) } else { self.state().began.get(&number).copied() }
     }
@@ -113,7 +113,7 @@ impl History {
             state.began.insert(number, start);
         } else {
             let began = state.began.entry(number).or_insert(start);
-            // One from now on that has seen nothing yet may come back with the revision that its confirmation told.
+            // A watch without a start revision or events may resume at the revision of its confirmation.
             if start + 1 == *began {
                 *began = start;
             }
@@ -123,7 +123,7 @@ impl History {
         (start, now)
     }
 
-    /// Answers for a watch that has everything before `next`; where it is then, and whether it is over.
+    /// Returns a watch's responses from revision `next` on, its new next revision, and whether it has ended.
     fn answers(&self, id: i64, request: &WatchCreateRequest, next: i64) -> (Vec<WatchResponse>, i64, bool) {
         let state = self.state();
         let header = Some(ResponseHeader { revision: state.revision, ..Default::default() });

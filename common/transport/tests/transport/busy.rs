@@ -133,7 +133,7 @@ async fn our_client_survives_late_responses_to_cancelled_calls() {
     tokio::spawn(async move {
         far.read_exact(&mut [0; 24]).await?;
         far.write_all(&frame(SETTINGS, 0, 0, &[])).await?;
-        // Only the call after the cancelled ones makes it answer, all of them.
+        // The server responds to all calls only when the call after the cancelled ones arrives.
         while let Some((kind, stream, _)) = read_frame(&mut far).await {
             if kind == HEADERS && stream > 2 * CALLS {
                 let responses = (1..=stream).step_by(2).flat_map(|stream| request(stream, b"\x88"));

@@ -244,7 +244,7 @@ impl Cluster {
             self.members[at].unrenewed_since_ms = None;
             let Member { id, registration, .. } = &mut self.members[at];
             registration.beat += 1;
-            // Without seals the leader would take all for stranded.
+            // Without seals the leader would consider all members stranded.
             registration.is_following =
                 !matches!(self.sabotage, Some(Sabotage::NobodyIsStranded | Sabotage::SealsAreIgnored));
             let (id, registration) = (*id, *registration);

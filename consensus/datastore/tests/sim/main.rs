@@ -35,7 +35,7 @@ fn inject_fault(cluster: &mut Cluster) {
         7 => {
             database.promote_standby();
             for member in &mut cluster.members {
-                // Those that could not reach the old primary find the new one first.
+                // Members that could not reach the old primary connect to the new one.
                 if !std::mem::take(&mut member.is_cut_from_database) && cluster.rng.bool() {
                     member.server = Server::Replaced;
                 }

@@ -86,7 +86,7 @@ fn database_rollback_stops_members_that_are_ahead_of_it() -> Verdict {
     cluster.run_for(2 * TIMEOUT_MS)?;
     let loss = Stop::RolledBack { index: 2, term: 1 };
     assert_eq!(cluster.database.standby.head.halted, Some(loss.to_string()));
-    // The second may see the mark of the first.
+    // The second member may stop at the first member's halt mark.
     let stops = [Some(Stop::Halted(loss.to_string())), Some(loss)];
     assert!(cluster.members.iter().all(|member| stops.contains(&member.stop)));
     Ok(())

@@ -70,7 +70,7 @@ async fn a_member_that_comes_back_is_dialed_again() {
 #[tokio::test]
 async fn unknown_peer_gets_a_response() {
     let (mut a, mut b) = (Member::start(0xa).await, Member::start(0xb).await);
-    // Only `a` knows of the other: what it sends goes by post.
+    // Only `a` knows its peer, so it sends by HTTP POST instead of a stream.
     a.knows(&b);
     let beat = message(MessageType::MsgHeartbeat, a.id, b.id, 3);
     a.peers.send(vec![beat.clone()]);

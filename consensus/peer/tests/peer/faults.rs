@@ -1,4 +1,4 @@
-//! Connections that break, hang or crawl: what is promised to raft and to clients all the same.
+//! Delivery guarantees over connections that break, hang or are slow.
 
 use crate::{
     support::{Member, Told, append, message, snapshot, until},
@@ -34,7 +34,7 @@ fn number(message: &Message) -> u64 {
     u64::from_be_bytes(message.entries[0].data()[..8].try_into().unwrap())
 }
 
-/// A message that did not leave.
+/// Extracts a message that was reported as undelivered.
 fn undelivered(told: Told) -> Option<Message> {
     match told {
         Told::Undelivered(message) => Some(*message),
@@ -42,7 +42,7 @@ fn undelivered(told: Told) -> Option<Message> {
     }
 }
 
-/// A leader that takes posts only, and breaks some connections when it has a message and owes the answer.
+/// A leader that accepts only POSTs, and closes some connections between request and response.
 struct BreakingLeader {
     address: SocketAddr,
     arrived: Arc<Mutex<Vec<u64>>>,
@@ -111,7 +111,7 @@ async fn a_post_that_may_have_arrived_is_not_sent_again() {
         while leader.times(number) == 0 {
             tokio::select! {
                 () = until(|| leader.times(number) > 0) => {}
-                // What did not leave comes back, and is made again, as the server does.
+                // Resend undelivered proposals, as the server does.
                 back = a.told(undelivered) => a.peers.send(vec![back]),
             }
         }
@@ -123,10 +123,10 @@ async fn a_post_that_may_have_arrived_is_not_sent_again() {
 #[tokio::test]
 async fn a_member_whose_streams_live_stays_active_when_a_post_fails() {
     let (a, mut b) = (Member::start(0xa).await, Member::start(0xb).await);
-    // The first connections are those of the streams, the next ones of posts: they break at once.
+    // The first connections carry streams. Later ones carry POSTs, and break at once.
     let wire = Wire::to(b.address).await;
     a.peers.add(b.id, &wire.urls());
-    // `b` does not listen to `a`, so that everything goes by post.
+    // `b` cannot dial streams to `a`, so `a` must send by POST.
     b.peers.add(a.id, &["http://127.0.0.1:1".to_owned()]);
     a.is_active(b.id).await;
     let beat = message(MessageType::MsgHeartbeat, b.id, a.id, 3);
@@ -144,7 +144,7 @@ async fn a_member_whose_streams_live_stays_active_when_a_post_fails() {
     assert!(b.told.try_recv().is_err());
 }
 
-/// Counts who calls, and hangs up.
+/// A listener that records the time of each connection and closes it.
 async fn dead_end() -> (SocketAddr, Arc<Mutex<Vec<Instant>>>, JoinSet<()>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let (address, calls) = (listener.local_addr().unwrap(), Arc::new(Mutex::new(Vec::new())));
@@ -161,7 +161,7 @@ async fn dead_end() -> (SocketAddr, Arc<Mutex<Vec<Instant>>>, JoinSet<()>) {
 #[tokio::test]
 async fn dials_to_a_down_peer_total_at_most_ten_per_second() {
     const DIALS: usize = 20;
-    /// All ways may try once before it is known that the member is down.
+    /// Dials that may happen before the peer is known to be down.
     const AT_FIRST: usize = 8;
     let a = Member::start(0xa).await;
     let (address, calls, _tasks) = dead_end().await;
@@ -200,7 +200,7 @@ async fn slow_link_with_backlog_stays_open() {
     }
     let mut next = 1;
     while next <= APPENDS {
-        // A leader goes on talking.
+        // Keep sending appends, as a leader does.
         a.peers.send(vec![append(a.id, b.id, 1_000_000, &[])]);
         let message = b.message().await;
         while let Ok(told) = a.told.try_recv() {
@@ -215,7 +215,8 @@ async fn slow_link_with_backlog_stays_open() {
 }
 
 fn fate() -> impl Strategy<Value = Fate> {
-    // A head has some 300 bytes, so that the cut lies in it, in the answer's, or among the messages.
+    // HTTP headers take about 300 bytes, so a cut may hit the request's headers, the response's, or a
+    // message.
     prop_oneof![
         1 => Just(Fate::Good),
         3 => (1_u64..2_000).prop_map(Fate::BreaksAfterAsked),
@@ -226,7 +227,7 @@ fn fate() -> impl Strategy<Value = Fate> {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 16, ..ProptestConfig::default() })]
 
-    /// Proposals that come back are made again, as the server does.
+    /// Undelivered proposals are resent, as the server does.
     #[test]
     fn a_proposal_arrives_at_most_once_whatever_breaks(
         (there, back) in (prop::collection::vec(fate(), 0..30), prop::collection::vec(fate(), 0..30)),
@@ -238,7 +239,8 @@ proptest! {
     }
 }
 
-/// Sends numbered proposals over wires of such fates, until the last one of them arrives. How often each arrived.
+/// Sends numbered proposals over faulty connections until the last one arrives. Returns each proposal's
+/// arrival count.
 async fn propose_over(there: Vec<Fate>, back: Vec<Fate>) -> HashMap<u64, usize> {
     const LAST: u64 = 300;
     let (mut a, mut b) = (Member::start(0xa).await, Member::start(0xb).await);
@@ -253,7 +255,7 @@ async fn propose_over(there: Vec<Fate>, back: Vec<Fate>) -> HashMap<u64, usize> 
         while !arrived.contains_key(&u64::MAX) {
             tokio::select! {
                 _ = step.tick() => {
-                    // The last is made again and again, since it may be lost.
+                    // The final proposal is repeated, since it may be lost.
                     a.peers.send(vec![proposal(a.id, b.id, if next <= LAST { next } else { u64::MAX })]);
                     next += 1;
                 }
@@ -303,14 +305,14 @@ async fn lost_snapshot_transfer_times_out() {
 #[tokio::test]
 async fn queued_proposals_are_returned_when_peer_is_removed() {
     let mut a = Member::start(0xa).await;
-    // It takes calls and says nothing.
+    // This listener never responds.
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     a.peers.add(0xb, &[format!("http://{}", listener.local_addr().unwrap())]);
     a.peers.send((1..=50).map(|number| proposal(a.id, 0xb, number)).collect());
     let (_socket, _) = listener.accept().await.unwrap();
     a.peers.remove(0xb);
     let mut back = Vec::new();
-    // A few may have left.
+    // A few proposals may have been sent already.
     while back.len() < 40 {
         back.push(number(&a.told(undelivered).await));
     }

@@ -9,7 +9,7 @@ use proptest::prelude::*;
 const LOCAL: u64 = 0xb;
 const REMOTE: u64 = 0xa;
 
-/// Appends of a leader: most follow the one before, as a real one's do; some begin elsewhere.
+/// A leader's appends. Most continue the previous append; some jump to another position.
 fn appends() -> impl Strategy<Value = Vec<Message>> {
     let entry = (prop::collection::vec(any::<u8>(), 0..40), any::<bool>());
     let step = (prop::collection::vec(entry, 0..4), 0_u8..6, 0_u64..5, any::<u32>());
@@ -89,7 +89,7 @@ proptest! {
     #[test]
     fn arbitrary_bytes_never_panic(bytes in prop::collection::vec(any::<u8>(), 0..200), kind in 0_u8..4) {
         let mut appends = MsgAppDecoder::new(LOCAL, REMOTE);
-        // Short counts and lengths, so that some of it is taken for frames.
+        // Small counts and lengths, so that some inputs parse as frames.
         let mut likely = vec![kind, 0, 0, 0, 0, 0, 0, 0];
         likely.extend(&bytes);
         appends.extend(&likely);

@@ -99,7 +99,7 @@ async fn malformed_snapshot_post_is_refused() {
     assert_eq!(std::fs::read_dir(b.host.dir.path()).unwrap().count(), 0);
 }
 
-/// Has `b` send its messages to `a`.
+/// Opens a message stream from `b`, posing as `a`.
 async fn dial(b: &Member, headers: &str) -> TcpStream {
     let mut socket = TcpStream::connect(b.address).await.unwrap();
     let head = format!("GET /raft/stream/message/a HTTP/1.1\r\nHost: x\r\n{headers}X-Raft-To: b\r\n\r\n");
@@ -154,7 +154,7 @@ async fn v2_entries_are_not_sent_to_peers_without_v2_support() {
         _ => None,
     });
     assert_eq!(back.await, proposal);
-    // Nor does any message at all, or a snapshot, once there is something of v2 here.
+    // Once the host has v2 data, this peer gets neither messages nor snapshots.
     b.host.has_v2.store(true, Ordering::Relaxed);
     b.peers.send(vec![snapshot(0xb, 0xa, 9), message(MessageType::MsgHeartbeat, 0xb, 0xa, 3)]);
     let sent = b.told(|told| match told {

@@ -26,7 +26,7 @@ pub(crate) const CLUSTER: u64 = 0xc1;
 /// What a test waits before it fails. Nothing waits for this long when all is well.
 const PATIENCE: Duration = Duration::from_secs(20);
 
-/// What a member was told.
+/// An event that the transport reported to its host.
 #[derive(Debug)]
 pub(crate) enum Told {
     Step(Box<Message>),
@@ -36,7 +36,7 @@ pub(crate) enum Told {
     Removed,
 }
 
-/// A host that remembers.
+/// A host that records the transport's events.
 pub(crate) struct Host {
     told: mpsc::UnboundedSender<Told>,
     pub(crate) removed: Mutex<HashSet<u64>>,
@@ -108,17 +108,17 @@ pub(crate) struct Member {
 }
 
 impl Member {
-    /// One that listens on a free port.
+    /// Starts a member on a free port.
     pub(crate) async fn start(id: u64) -> Member {
         Member::start_at(id, "127.0.0.1:0".parse().unwrap()).await
     }
 
-    /// One that listens there.
+    /// Starts a member at `address`.
     pub(crate) async fn start_at(id: u64, address: SocketAddr) -> Member {
         Member::launch(id, address, |_| {}).await
     }
 
-    /// One with a configuration of its own.
+    /// Starts a member with a modified configuration.
     pub(crate) async fn start_with(id: u64, configure: impl FnOnce(&mut PeerConfig)) -> Member {
         Member::launch(id, "127.0.0.1:0".parse().unwrap(), configure).await
     }
@@ -161,7 +161,7 @@ impl Member {
         self.address
     }
 
-    /// The next thing told that `wanted` picks; others are forgotten.
+    /// Waits for the next event that `wanted` selects, and discards earlier events.
     pub(crate) async fn told<T>(&mut self, wanted: impl Fn(Told) -> Option<T>) -> T {
         let search = async {
             loop {
@@ -183,13 +183,13 @@ impl Member {
         .await
     }
 
-    /// Waits until the other one answers.
+    /// Waits until peer `id` is active.
     pub(crate) async fn is_active(&self, id: u64) {
         until(|| self.peers.active_since(id).is_some()).await;
     }
 }
 
-/// Waits until something is so.
+/// Waits until the condition holds.
 pub(crate) async fn until(so: impl Fn() -> bool) {
     let in_time = poll::until_async(PATIENCE, Duration::from_millis(2), async || so()).await;
     assert!(in_time, "it did not come to be");
@@ -211,7 +211,7 @@ async fn serve(listener: TcpListener, peers: Peers) {
     }
 }
 
-/// A message with the least that makes it one.
+/// A message with only its type, sender, receiver and term set.
 pub(crate) fn message(kind: MessageType, from: u64, to: u64, term: u64) -> Message {
     Message {
         r#type: Some(kind.into()),

@@ -19,9 +19,9 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 pub(crate) enum Fate {
     /// Everything passes.
     Good,
-    /// It breaks after so many bytes from the side that called.
+    /// The connection breaks after this many bytes from the dialer.
     BreaksAfterAsked(u64),
-    /// It breaks after so many bytes to the side that called: what was asked has arrived by then.
+    /// The connection breaks after this many bytes to the dialer, so the request has arrived.
     BreaksAfterAnswered(u64),
     /// Forwards this many bytes to the dialed side, then silently drops the rest.
     Swallows(u64),
@@ -35,15 +35,15 @@ pub(crate) struct Wire {
 
 #[derive(Default)]
 struct Shared {
-    /// Of the next connections; good when there are no more.
+    /// Faults planned for the next connections. Later connections work normally.
     fates: Mutex<VecDeque<Fate>>,
-    /// Bytes a second in the direction of the side that called; 0 for as fast as it goes.
+    /// Rate limit towards the dialer, in bytes per second; 0 is unlimited.
     back_per_second: AtomicU64,
     connections: AtomicUsize,
 }
 
 impl Wire {
-    /// One that leads to `to`.
+    /// Starts a relay to `to`.
     pub(crate) async fn to(to: SocketAddr) -> Wire {
         let shared = Arc::new(Shared::default());
         let accepting = shared.clone();
@@ -59,12 +59,12 @@ impl Wire {
         vec![format!("http://{}", self.relay.address())]
     }
 
-    /// What becomes of the next connections, in turn.
+    /// Plans the faults of the next connections, in order.
     pub(crate) fn spoil(&self, fates: impl IntoIterator<Item = Fate>) {
         *self.shared.fates.lock() = fates.into_iter().collect();
     }
 
-    /// From now on so many bytes a second pass to the side that called.
+    /// Limits the rate towards the dialer, in bytes per second.
     pub(crate) fn slow_down(&self, back_per_second: u64) {
         self.shared.back_per_second.store(back_per_second, Ordering::Relaxed);
     }
@@ -92,7 +92,7 @@ impl Shared {
         }
     }
 
-    /// Passes up to `most` bytes on, but none after the first `heard`.
+    /// Reads up to `most` bytes, and forwards only the first `heard` of them.
     async fn pass(&self, Pipe { mut from, mut to }: Pipe, mut most: u64, mut heard: u64, back: bool) {
         let mut buffer = vec![0; 16 << 10];
         while most > 0 {

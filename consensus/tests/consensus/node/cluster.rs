@@ -65,7 +65,7 @@ impl Member {
 struct Cluster {
     members: BTreeMap<u64, Member>,
     network: Vec<Message>,
-    /// What was applied at an index by the first who did.
+    /// The payload that was first applied at each index.
     history: BTreeMap<u64, Bytes>,
     random: Random,
     proposed: u64,
@@ -119,7 +119,7 @@ impl Cluster {
         let (to, from) = (message.to(), message.from());
         let is_snapshot = message.r#type() == MessageType::MsgSnap;
         if let Some(receiver) = self.members.get_mut(&to) {
-            // A member that restarted may be asked for what it has forgotten; it refuses.
+            // A restarted member may reject messages that refer to state it has lost.
             let _ = receiver.driver.node.step(message);
         }
         if is_snapshot {

@@ -49,7 +49,7 @@ fn elected(log: RestoredLog, index: u64) -> Node {
     let mut node = started(log);
     node.campaign().unwrap();
     drain(&mut node);
-    // Pre-vote answers come from the term that was asked about.
+    // A pre-vote response carries the proposed term.
     node.step(message(MessageType::MsgPreVoteResp, 2, 2)).unwrap();
     drain(&mut node);
     answer(&mut node, MessageType::MsgVoteResp, 0);
@@ -85,7 +85,7 @@ fn removal_of_self() -> ConfChange {
 #[test]
 fn self_removed_leader_leads_until_handover() {
     let mut node = leader_of_two();
-    // The proposal in front of the removal is on its way to the other when that is committed.
+    // A proposal made before the removal is accepted; later proposals are dropped.
     node.propose(vec![bytes("before it")]).unwrap();
     assert!(node.takes_proposals());
     node.propose_conf_change(&removal_of_self()).unwrap();
@@ -99,7 +99,7 @@ fn self_removed_leader_leads_until_handover() {
     assert_eq!(node.conf_state().voters, [2]);
     assert!(told.iter().any(|message| message.commit() == 4), "the other hears of the removal: {told:?}");
     assert!(!node.takes_proposals());
-    // Found by the simulation: the one voter left is not this one, so what it knows may be old.
+    // The leader is not the remaining voter, so its commit index may be stale and it must refuse reads.
     assert_eq!(node.read_index(1), Err(NodeError::NoLeader));
     node.step(Message { term: None, entries: vec![entry(0, 0)], ..message(MessageType::MsgReadIndex, 2, 0) })
         .unwrap();
@@ -109,7 +109,7 @@ fn self_removed_leader_leads_until_handover() {
         let kinds: Vec<_> = drain(&mut node).iter().map(|message| message.r#type()).collect();
         assert_eq!(kinds, [MessageType::MsgHeartbeat, MessageType::MsgTimeoutNow]);
     }
-    // The heir stands for election, and this member gives it its vote.
+    // The remaining voter campaigns, and the removed member votes for it.
     let request = Message { index: Some(4), log_term: Some(2), ..message(MessageType::MsgVote, 2, 3) };
     node.step(Message { context: Some(bytes("CampaignTransfer")), ..request }).unwrap();
     let sent = drain(&mut node);
@@ -121,7 +121,7 @@ fn self_removed_leader_leads_until_handover() {
 #[test]
 fn removed_leader_replicates_entries_after_its_removal() {
     let mut node = leader_of_two();
-    // Entries of one message stay together, so there may be some behind a removal all the same.
+    // The entries of one message are appended together, so entries can still follow a removal.
     let both = vec![entry_that_removes(), entry(0, 0)];
     node.step(Message { term: None, entries: both, ..message(MessageType::MsgProp, 2, 0) }).unwrap();
     drain(&mut node);
@@ -129,7 +129,7 @@ fn removed_leader_replicates_entries_after_its_removal() {
     let told = drain(&mut node);
     assert_eq!((node.conf_state().voters, node.status().commit), (vec![2], 3));
     assert!(told.iter().any(|message| message.commit() == 3), "{told:?}");
-    // A confirmation of what is behind it commits nothing. The other gets it and can take over.
+    // Acknowledging the entry after the removal commits nothing, but lets the other member take over.
     node.tick();
     let kinds: Vec<_> = drain(&mut node).iter().map(|message| message.r#type()).collect();
     assert_eq!(kinds, [MessageType::MsgHeartbeat]);
@@ -142,7 +142,7 @@ fn removed_leader_replicates_entries_after_its_removal() {
     assert_eq!(node.status().role, Role::Leader);
 }
 
-/// The removal was proposed under another leader, so this one does not know what it is about.
+/// An earlier leader proposed the removal, so this leader still accepts proposals after it.
 #[test]
 fn later_entries_may_persist_after_removal_is_applied() {
     let removal = Entry { term: Some(1), index: Some(2), ..entry_that_removes() };
@@ -187,7 +187,7 @@ fn sole_voter_sends_nothing_before_vote_is_persisted() {
     assert_eq!(ready.hard_state.map(|state| (state.term(), state.vote())), Some((2, 1)));
     assert!(ready.messages.is_empty(), "{:?}", ready.messages);
     assert!(!ready.persisted_messages.is_empty());
-    // Neither does the next one, while the first waits for the disk.
+    // The next `Ready` also holds back its messages while the first is not persisted.
     node.propose(vec![bytes("a")]).unwrap();
     node.tick();
     let next = node.ready().unwrap();

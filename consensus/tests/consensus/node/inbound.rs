@@ -1,4 +1,4 @@
-//! Messages that make no sense are refused and change nothing. Each of these stops a member that trusts them.
+//! Invalid messages are refused and change nothing. Without validation, each would crash the member.
 
 use oxetcd_consensus::raftpb::{ConfState, EntryType, Message, MessageType, Snapshot, SnapshotMetadata};
 use oxetcd_consensus::{Node, NodeError};
@@ -174,8 +174,8 @@ proptest! {
     }
 }
 
-/// Found by the simulation: a leader of yesterday passes back what it was passed, if it takes the sender for the
-/// leader; and what was confirmed in a term that is over says nothing about today's log.
+/// Two stale messages are valid: a proposal that a former leader forwards back to its sender, and an
+/// acknowledgement from an earlier term that exceeds the current log.
 #[test]
 fn stale_messages_are_not_treated_as_invalid() {
     let mut node = follower(5);

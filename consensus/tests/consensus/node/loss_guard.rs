@@ -1,4 +1,4 @@
-//! Members whose disk has forgotten what they confirmed, and members that cannot know yet.
+//! Members that have lost acknowledged entries, and restarted members that defer their votes.
 
 use oxetcd_consensus::node::LostEntries;
 use oxetcd_consensus::raftpb::{Entry, Message, MessageType};
@@ -10,12 +10,12 @@ fn heartbeat(term: u64, commit: u64) -> Message {
     Message { commit: Some(commit), ..message(MessageType::MsgHeartbeat, 2, term) }
 }
 
-/// Candidate 3 asks, whose log ends where the member's own does.
+/// A vote request from candidate 3, whose log ends at `last`.
 fn request(kind: MessageType, term: u64, last: u64) -> Message {
     Message { index: Some(last), log_term: Some(u64::from(last > 0)), ..message(kind, 3, term) }
 }
 
-/// What the member says to others, with its disk done at once.
+/// The type and reject flag of each message that the node sends, if its disk syncs at once.
 fn says(node: &mut Node) -> Vec<(MessageType, bool)> {
     sent(node).iter().map(|message| (message.r#type(), message.reject())).collect()
 }
@@ -24,7 +24,7 @@ fn says(node: &mut Node) -> Vec<(MessageType, bool)> {
 fn heartbeat_commit_beyond_log_halts_the_member() {
     let joined = Node::new(&NodeConfig::new(1), RestoredLog::default()).unwrap();
     for (mut node, last) in [(follower(5), 5), (joined, 0)] {
-        // The vote that it has just given stays its own, too.
+        // Even a vote granted just before the heartbeat is not sent.
         node.step(request(MessageType::MsgVote, 2, last)).unwrap();
         assert!(matches!(node.step(heartbeat(2, last + 1)), Err(NodeError::BadMessage(_))));
         assert_eq!(node.lost_entries(), Some(LostEntries { leader: 2, confirmed: last + 1, last }));
@@ -38,11 +38,12 @@ fn heartbeat_commit_beyond_log_halts_the_member() {
 #[test]
 fn valid_or_stale_heartbeats_signal_no_data_loss() {
     let mut node = follower(5);
-    // At the end of the log; of a term that is over, whose entries may have been replaced since.
+    // One heartbeat commits the last entry. The other is from an old term, whose entries may have been
+    // replaced.
     node.step(heartbeat(3, 5)).unwrap();
     let _ = node.step(heartbeat(2, 9));
     assert_eq!(node.lost_entries(), None);
-    // Of a member that leads in the same term as this one.
+    // A heartbeat from a second leader in this member's own term.
     node.campaign().unwrap();
     says(&mut node);
     for kind in [MessageType::MsgPreVoteResp, MessageType::MsgVoteResp] {
@@ -66,7 +67,7 @@ fn restarted_member_listens_for_a_leader_before_voting() {
         node.step(request(kind, 2, 5)).unwrap();
         node.tick();
         assert_eq!(says(&mut node), []);
-        // No leader was heard from: it votes after all, once.
+        // No heartbeat arrived, so the deferred vote is granted, exactly once.
         node.tick();
         assert_eq!(says(&mut node), granted(answer));
         node.tick();

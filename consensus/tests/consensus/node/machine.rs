@@ -37,12 +37,12 @@ impl Machine {
 }
 
 impl Machine {
-    /// The membership change that everything behind it waits for.
+    /// The pending membership change, which blocks later entries.
     pub(crate) fn change(&self) -> Option<ConfChange> {
         Some(ConfChange::decode(self.queue.front()?.data()).unwrap())
     }
 
-    /// It is carried out; goes on.
+    /// Marks the pending membership change as applied, and applies later entries.
     pub(crate) fn change_done(&mut self) {
         let entry = self.queue.pop_front().unwrap();
         self.advance(&entry);

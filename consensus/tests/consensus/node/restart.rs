@@ -52,7 +52,8 @@ fn change(index: u64, kind: ConfChangeType, id: u64) -> Entry {
     Entry { r#type: Some(EntryType::EntryConfChange.into()), data, ..entry(1, index) }
 }
 
-/// A log of five entries as a WAL returns it, with a snapshot record before the third. Raft refuses that one.
+/// A log of five entries as a WAL returns it, with a snapshot record before the third. Raft refuses the third
+/// entry, which removes the only voter.
 fn log(snapshot_index: u64) -> RestoredLog {
     let entries = [
         change(1, ConfChangeType::ConfChangeAddNode, 1),

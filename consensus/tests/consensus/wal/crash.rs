@@ -29,7 +29,7 @@ enum Op {
 struct Life {
     ops: Vec<Op>,
     fault: Option<(u64, Fault)>,
-    /// How the power cut at its end chooses; `None` if only the process ends.
+    /// Seed of the final power cut; `None` if only the process ends.
     seed: Option<u64>,
 }
 
@@ -83,7 +83,7 @@ fn seen(replay: &Replay) -> (Vec<Entry>, HardState, usize) {
     (replay.entries.clone(), replay.hard_state, replay.snapshots.len())
 }
 
-/// Runs operations; `records` gets all that were tried, the result says how many of them are durable.
+/// Runs `ops`, and appends every attempted record to `records`. Returns the number of durable records.
 fn run(wal: &mut Wal, ops: &[Op], term: u64, records: &mut Vec<Record>) -> usize {
     let mut durable = records.len();
     for op in ops {
@@ -93,7 +93,7 @@ fn run(wal: &mut Wal, ops: &[Op], term: u64, records: &mut Vec<Record>) -> usize
                 let first = last.saturating_sub(if sizes.is_empty() { 0 } else { *overlap }) + 1;
                 let entries: Vec<_> =
                     (first..).zip(sizes).map(|(index, &size)| entry(term, index, size)).collect();
-                // What is committed stays so.
+                // The commit index never decreases.
                 let commit = fold(records).1.commit().max(first + records.len() as u64);
                 let state = with_state.then(|| state(term, commit));
                 records.extend(entries.iter().cloned().map(Record::Entry));
@@ -104,7 +104,7 @@ fn run(wal: &mut Wal, ops: &[Op], term: u64, records: &mut Vec<Record>) -> usize
                 records.push(Record::Snapshot);
                 let state = fold(records).1;
                 if last.max(1) > state.commit() {
-                    // It came from a leader, and says what is committed.
+                    // A snapshot beyond the commit index comes from a leader, and advances that index.
                     let vote = if state.term() >= term { state.vote() } else { 0 };
                     records.push(Record::State(HardState {
                         term: Some(state.term().max(term)),
@@ -128,8 +128,8 @@ fn run(wal: &mut Wal, ops: &[Op], term: u64, records: &mut Vec<Record>) -> usize
     durable
 }
 
-/// Found by the simulation: of a write that was cut off, later sectors stay without the first one. The log wipes
-/// them when it is opened, and the next write may be cut off too: then they must not shine through.
+/// A torn write can leave its later sectors without its first. Opening the log zeroes them, and they must not
+/// reappear if the next write is torn too.
 #[test]
 fn two_power_cuts_in_a_row_leave_a_log_that_can_be_read() {
     for seed in 0..500 {
@@ -149,8 +149,8 @@ fn two_power_cuts_in_a_row_leave_a_log_that_can_be_read() {
     }
 }
 
-/// After a failed sync the log is read from memory, as if all were well. What the next life builds on that must not hang in
-/// the air once the power is cut.
+/// After a failed sync, the page cache still serves the unsynced records. Appending after them must not leave
+/// a gap at the next power cut.
 #[test]
 fn wal_reopened_after_failed_sync_has_no_gap() {
     for seed in 0..200 {
@@ -174,8 +174,7 @@ fn wal_reopened_after_failed_sync_has_no_gap() {
 proptest! {
     #![proptest_config(cases())]
 
-    /// Whatever happens: after a crash the log holds all that was acknowledged, in order, and possibly some
-    /// more of what was tried, without a hole.
+    /// After a crash the log is a prefix of the attempted records that includes all acknowledged ones.
     #[test]
     fn what_was_synced_survives(lives in prop::collection::vec(life(), 1..5)) {
         let disk = MemDisk::new();

@@ -59,7 +59,7 @@ fn a_sector_that_never_reached_the_disk_ends_the_log() {
 fn stale_sectors_past_the_tail_are_zeroed_before_reuse() {
     let (disk, mut entries) = log(2);
     let path = &segments(&disk)[0];
-    // The later sector of a write whose first one, with the length, never came.
+    // A later sector of a torn write whose first sector, which holds the length, was lost.
     disk.corrupt(path, |bytes| bytes[1536..2048].fill(0xee));
     for index in 3..60 {
         let (mut wal, replay) = open(&disk, SEGMENT_BYTES).unwrap();
@@ -133,7 +133,7 @@ proptest! {
             .flat_map(|path| {
                 let starts = frames(&disk.contents(path).unwrap());
                 let end = *starts.last().unwrap();
-                // A type is covered by no checksum: the tests above say what becomes of it.
+                // Skip the type bytes, which no checksum covers. The tests above cover them.
                 let types: Vec<_> = starts.iter().map(|start| start + 9).collect();
                 (0..end).filter(move |at| !types.contains(at)).map(move |at| (path.clone(), at))
             })

@@ -1,4 +1,4 @@
-//! Who only reads a log writes nothing; who owns it keeps others out, of whatever version they are.
+//! Readers never write to a log, and its owner locks out other processes of any version.
 
 use std::fs::File;
 use std::os::unix::fs::MetadataExt;
@@ -38,7 +38,7 @@ fn reading_a_log_leaves_every_byte_and_name_as_it_was() {
     assert_eq!(replay.entries, [entry(1, 1, 300)]);
     assert!(!replay.repaired);
     assert_eq!((seen(&disk), disk.changes()), (before, changes));
-    // Its owner repairs it.
+    // Opening the log for writing repairs it.
     let (_, replay) = open(&disk, 64 << 10).unwrap();
     assert!(replay.repaired);
 }

@@ -27,8 +27,8 @@ fn a_log_is_opened_at_its_newest_valid_snapshot() {
             wal.save_snapshot(&snapshot(1, index - 3)).unwrap();
         }
     }
-    // Written by a follower that then stopped before it could move its commit index. (The reference does that
-    // with its next write, we with the same one, so its end has to be missing.)
+    // Simulate a follower that saved a snapshot but not the new commit index. etcd writes them separately; we
+    // write them together, so the last record is erased.
     wal.save_snapshot(&snapshot(1, 99)).unwrap();
     wal.close().unwrap();
     disk.corrupt(segments(&disk).last().unwrap(), |bytes| {
@@ -187,7 +187,7 @@ fn entries(term: u64, indexes: std::ops::RangeInclusive<u64>) -> Vec<Entry> {
     indexes.map(|index| entry(term, index, 5)).collect()
 }
 
-/// Found by the simulation: the end that a new leader's shorter log had replaced came back.
+/// Entries that a new leader's shorter log truncated must stay truncated.
 #[test]
 fn truncated_entries_do_not_reappear_after_snapshot() {
     let (start, found, _) = reopened(|wal| {
@@ -198,7 +198,7 @@ fn truncated_entries_do_not_reappear_after_snapshot() {
     assert_eq!((start, found), (snapshot(2, 5), vec![]));
 }
 
-/// Found by the simulation: a leader's snapshot takes the place of a log that it does not continue.
+/// A leader's snapshot replaces a log that conflicts with it.
 #[test]
 fn entries_that_conflict_with_snapshot_are_discarded() {
     let (start, found, hard_state) = reopened(|wal| {
@@ -212,7 +212,7 @@ fn entries_that_conflict_with_snapshot_are_discarded() {
         wal.append(&entries(1, 1..=6), Some(&state(1, 3)), true).unwrap();
         wal.save_snapshot(&snapshot(2, 4)).unwrap();
         wal.append(&entries(2, 5..=5), Some(&state(2, 4)), true).unwrap();
-        // Nor does a second record of it void what follows it.
+        // A second record of the same snapshot does not discard later entries.
         wal.save_snapshot(&snapshot(2, 4)).unwrap();
     });
     assert_eq!((start, found), (snapshot(2, 4), vec![(2, 5)]));
@@ -227,8 +227,8 @@ fn local_snapshot_keeps_later_entries() {
     assert_eq!((start, found, hard_state), (snapshot(1, 4), vec![(1, 5), (1, 6)], state(1, 5)));
 }
 
-/// A leader's snapshot and the entries behind it, and a power cut at any moment: there is the log of before, or
-/// the snapshot with some of the entries.
+/// After a power cut at any point, the WAL holds either the old log, or the leader's snapshot with a prefix
+/// of the later entries.
 #[test]
 fn a_leaders_snapshot_and_what_follows_it_survive_in_order() {
     for seed in 0..200 {

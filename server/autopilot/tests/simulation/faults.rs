@@ -76,7 +76,7 @@ impl World {
             Losses::None => false,
             Losses::Minority if !is_founded => self.wipes == 0 && self.founders > 2,
             Losses::Minority => others().any(keeps) && self.lists().all(keeps_majority),
-            // The first founder's data counts for nothing until another has seen it.
+            // The first founder's data may be lost as long as no other member has seen it.
             Losses::AllButOneFounder => {
                 others().any(keeps) || self.oracle.applied.is_empty() || at == 0 && self.is_unseen()
             }

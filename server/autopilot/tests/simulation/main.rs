@@ -47,7 +47,7 @@ fn seeds() {
 
 #[test]
 fn each_safety_rule_is_needed() {
-    // The search begins near a seed that shows it, because some need thousands.
+    // Each search starts near a seed known to fail, because some violations take thousands of seeds.
     for (sabotage, violation, first) in [
         (Sabotage::SilenceIsEmpty, "a second cluster", 50),
         (Sabotage::DamagedIsEmpty, "a second cluster", 160),

@@ -43,12 +43,13 @@ impl Neighbour {
         self.live.iter().filter(|_| is_dialed).flat_map(|member| member.peer_urls.clone()).collect()
     }
 
-    /// Whether a member with `token` cannot tell from it that this is another cluster.
+    /// Whether the cluster token fails to distinguish the neighbour from a cluster with `token`.
     fn is_doubtful(&self, token: &str) -> bool {
         self.token.is_empty() || self.token == token
     }
 
-    /// Whether its leader is among the `answers`, and looks for a member `name` at `url` that cannot tell it from its own cluster.
+    /// Whether the neighbour's leader is among `answers` and lists `name` at `url`, while `token` does not
+    /// distinguish the clusters.
     pub(crate) fn is_doubtful_dialer(
         &self,
         token: &str,
@@ -75,12 +76,13 @@ impl World {
         }
     }
 
-    /// A neighbour starts at `url`, under the name that `--initial-cluster` gives it if only the token can tell it apart.
+    /// Starts a neighbour member at `url`. It takes the seed's name from `--initial-cluster` if the token
+    /// distinguishes the two clusters.
     pub(crate) fn give_away(&mut self, url: String) {
         let id = 1000 + 2 * self.neighbour.live.len() as u64;
         let name =
             self.seeds.get(&url).cloned().flatten().filter(|_| !self.neighbour.is_doubtful(self.token));
-        // Such a seed forbids founding for good, and only the operator can end that.
+        // Any other neighbour at a seed's URL would block founding until an operator intervenes.
         if name.is_some() || self.is_founded() {
             self.neighbour.live.push(listed(id, &name.unwrap_or(format!("n{id}")), &url));
         }

@@ -1,4 +1,5 @@
-//! Strangers that the runs leave out: those that can only be told from an applicant's own cluster while that answers too.
+//! Foreign clusters that the random runs omit: an applicant can recognise these only while its own cluster
+//! responds too.
 
 use oxetcd_autopilot::{
     Answer, Applicant, Contacts, DEFAULT_TOKEN, Files, Identity, Listed, Record, Report, Running, Scout,

@@ -43,7 +43,7 @@ pub(crate) enum Sabotage {
 /// What a run's faults may destroy.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum Losses {
-    /// Nothing; silent voters are removed instead.
+    /// No data is lost; silent voters are removed instead.
     None,
     Minority,
     AllButOneFounder,

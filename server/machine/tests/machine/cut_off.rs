@@ -1,5 +1,5 @@
-//! An entry that stops a member is the first one that it meets again: the applied index names whole entries only, and
-//! half of one never reaches the engine.
+//! An entry that stops a member is replayed first after a restart: a partly applied entry never reaches the
+//! engine or the applied index.
 
 use bytes::Bytes;
 use oxetcd_api::etcdserverpb::{InternalRaftRequest, PutRequest, RequestOp, TxnRequest, request_op::Request};
@@ -17,7 +17,7 @@ use std::{
     },
 };
 
-/// What reading does.
+/// How the engine's reads behave.
 #[derive(Clone, Copy)]
 enum Reads {
     Work,
@@ -93,7 +93,7 @@ fn at(index: u64) -> Applied {
     Applied { index, term: 1 }
 }
 
-/// Applies a put that nothing speaks against.
+/// Applies a put that must succeed.
 fn put_whole(turn: &mut Turn<'_>, index: u64, key: &'static str) {
     turn.apply(at(index), entry_put(key), &|_| true).expect("the engine works").1.expect("it is valid");
 }
@@ -119,7 +119,7 @@ fn undecodable_entry_does_not_advance_applied_index() {
     let damaged = turn.apply(at(3), Bytes::from_static(b"\x1a\xff"), &|_| true);
     assert!(matches!(damaged, Err(Failure::Entry { index: 3, .. })));
     drop(turn);
-    // What was applied whole before it may stay.
+    // The entries applied before the damaged one may be committed.
     machine.buffer().commit(Durability::Synced).expect("memory does not fail");
     let again = open(&engine);
     assert_eq!((applied(&again), again.store().revision()), (2, 3));

@@ -68,7 +68,7 @@ fn apply(machine: &Machine, log: &[Bytes], from: u64) {
     }
 }
 
-/// All that a member could be asked for.
+/// A summary of the machine's observable state.
 fn state(machine: &Machine) -> (i64, i64, u32, Vec<i64>, usize, Applied) {
     let store = machine.store();
     let hash = store.hash_kv(0).expect("memory can be read").0;
@@ -110,7 +110,7 @@ proptest! {
     }
 }
 
-/// Every leased key hangs on a lease that exists.
+/// Checks that every leased key is attached to an existing lease.
 fn holds(machine: &Machine) -> Outcome {
     let leases = machine.leases().lock();
     for id in leases.list() {

@@ -1,4 +1,5 @@
-//! Rights that change between the look at a request and its turn in the log: what counts is what they are when it is applied.
+//! Permissions that change between a request's check and its application. The permissions at apply time
+//! decide.
 
 use bytes::Bytes;
 use oxetcd_api::{
@@ -48,7 +49,7 @@ impl World {
             let (user, role) = (user.to_owned(), role.to_owned());
             let grant = AuthUserGrantRoleRequest { user, role: role.clone() };
             world.done(request(|all| all.auth_user_add = Some(add)));
-            // The role of administrators is there for the second of them already.
+            // For the second administrator, the role `root` exists already.
             let _ = world.apply(request(|all| all.auth_role_add = Some(AuthRoleAddRequest { name: role })));
             world.done(request(|all| all.auth_user_grant_role = Some(grant)));
         }
@@ -94,7 +95,7 @@ fn writes() -> Vec<InternalRaftRequest> {
     ]
 }
 
-/// Each way in which rights can be changed while requests are on their way.
+/// Requests that change permissions while other requests are in flight.
 fn changes() -> Vec<InternalRaftRequest> {
     let alice = || "alice".to_owned();
     let revoke = AuthUserRevokeRoleRequest { name: alice(), role: alice() };
@@ -139,7 +140,7 @@ fn write_applied_before_auth_change_succeeds() {
     }
 }
 
-/// What administrators ask is judged by what they are now, at whichever revision they were looked at.
+/// Admin requests are checked against the user's roles at apply time, whatever auth revision they carry.
 #[test]
 fn an_administrator_deleted_or_demoted_between_check_and_apply() {
     let revoke = AuthUserRevokeRoleRequest { name: "admin".into(), role: "root".into() };
@@ -168,8 +169,8 @@ fn an_administrator_deleted_or_demoted_between_check_and_apply() {
     }
 }
 
-/// A login is in the log without its password; so a user that went meanwhile must be noticed, and a password that was changed
-/// too: the answer's revision tells the member that checked the old one.
+/// A login is logged without its password, so a concurrent user deletion or password change must be detected.
+/// The response's auth revision reveals the change to the member that checked the password.
 #[test]
 fn a_login_whose_user_was_deleted_or_changed_between_check_and_apply() {
     let login = || InternalAuthenticateRequest {

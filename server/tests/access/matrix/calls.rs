@@ -1,5 +1,5 @@
-//! Every call that is not about keys alone, in the name of a user: what it needs, and a request that changes nothing that
-//! the others need. An administrator's changes are of what is not there, or is so already.
+//! The cases beyond key operations, each with its required permissions. No request affects another case:
+//! admin requests name missing objects or change nothing.
 
 use super::model::{Need, Range, between, from, one, own};
 use super::{Case, Leases, case};
@@ -110,7 +110,7 @@ fn leases(user: &str, leases: &Leases) -> Vec<Case> {
         case(path("LeaseKeepAlive"), &pb::LeaseKeepAliveRequest { id: leases.empty }, vec![Need::User]),
         case(path("LeaseRevoke"), &pb::LeaseRevokeRequest { id: leases.to_revoke_empty }, vec![Need::User]),
         case(path("LeaseRevoke"), &pb::LeaseRevokeRequest { id: leases.to_revoke_own }, writes(&mine)),
-        // An administrator's would be the end of it for the others.
+        // A dedicated lease, because an administrator's revocation succeeds and would affect other cases.
         case(path("LeaseRevoke"), &pb::LeaseRevokeRequest { id: leases.to_revoke_other }, writes(&other)),
     ];
     // No such lease: it has no keys.
@@ -173,7 +173,7 @@ fn coordination(user: &str, leases: &Leases) -> Vec<Case> {
     cases
 }
 
-/// All of it, in the name of a user.
+/// All cases of this module, for `user`.
 pub fn cases(user: &str, lease_ids: &Leases) -> Vec<Case> {
     let all = [auth(user), members_and_maintenance(), leases(user, lease_ids), coordination(user, lease_ids)];
     all.concat()

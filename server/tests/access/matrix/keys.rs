@@ -5,7 +5,7 @@ use super::model::{Need, Range, between, from, one, own};
 use super::{Case, Leases, case};
 use oxetcd_api::etcdserverpb::{self as pb, request_op::Request};
 
-/// An operation, what it needs, and whether it may really be done without getting into the others' way.
+/// An operation, its required permissions, and whether it can run without affecting other cases.
 struct Operation {
     request: Request,
     needs: Vec<Need>,
@@ -42,7 +42,7 @@ fn operations(user: &str, leases: &Leases) -> Vec<Operation> {
             let request = pb::DeleteRangeRequest { key, range_end, prev_kv };
             let read = prev_kv.then(|| Need::Read(range.clone()));
             let needs = [Need::Write(range.clone())].into_iter().chain(read).collect();
-            // What is outside of these keys, others need.
+            // Other cases depend on the keys outside the prefix `k`.
             let is_harmless = range.0.starts_with(b"k") && range.1 != [0];
             all.push(Operation { request: Request::RequestDeleteRange(request), needs, is_harmless });
         }
@@ -64,7 +64,8 @@ fn puts(user: &str, leases: &Leases) -> Vec<Operation> {
                 let read = prev_kv.then(|| Need::Read(one(key)));
                 let hangs_on = hangs_on.map(|range| Need::WriteOfLease(vec![range]));
                 let needs = [Some(Need::Write(one(key))), hangs_on, read].into_iter().flatten().collect();
-                // A key that hangs on a lease changes what that lease needs; only its own keys do not.
+                // Attaching a key changes the permissions that a lease requires, unless both belong to the
+                // user.
                 let is_harmless = lease == 0 || (lease == leases.own && key == mine);
                 all.push(Operation { request: Request::RequestPut(request), needs, is_harmless });
             }
@@ -103,7 +104,7 @@ fn nestings(request: &Request, is_harmless: bool) -> Vec<pb::TxnRequest> {
     all
 }
 
-/// A condition over a range of keys, which is a look at them.
+/// Comparisons over a range of keys, which require read permission.
 fn compares(user: &str, range: &Range) -> Vec<pb::TxnRequest> {
     let (key, range_end) = (range.0.clone().into(), range.1.clone().into());
     let compare = pb::Compare { key, range_end, ..Default::default() };
@@ -135,7 +136,7 @@ fn alone(request: &Request, needs: &[Need], all: &mut Vec<Case>) {
     }
 }
 
-/// All of it, in the name of a user.
+/// All cases of this module, for `user`.
 pub fn cases(user: &str, leases: &Leases) -> Vec<Case> {
     let mut all = Vec::new();
     for Operation { request, needs, is_harmless } in operations(user, leases) {

@@ -49,8 +49,7 @@ pub struct Leases {
     to_revoke_empty: i64,
 }
 
-/// What came of a call: nothing when it was let through, else what the caller was told. What may go wrong beside is not
-/// a matter of rights.
+/// Returns the auth error of a call, if any. Errors unrelated to permissions count as success.
 fn told(path: &str, outcome: &Result<Bytes, Status>, wanted: Result<(), &str>) -> Result<(), String> {
     let refused = |text: &str| {
         let unknown = text == UNKNOWN && wanted == Err(UNKNOWN);
@@ -72,7 +71,7 @@ fn told(path: &str, outcome: &Result<Bytes, Status>, wanted: Result<(), &str>) -
     }
 }
 
-/// Makes all calls in the name of one caller. Returns what was not as the model says.
+/// Runs all cases as one caller. Returns the differences from the model.
 async fn differences(world: &World, shown: &Shown, cases: Vec<Case>) -> Vec<String> {
     let outcomes = futures::stream::iter(cases.into_iter().map(|case| async move {
         let wanted = verdict(&shown.standing, &case.needs);
@@ -111,7 +110,7 @@ async fn everything(world: World, everybody: Vec<Shown>, of: usize) {
     println!("{asked} calls by {} callers", everybody.len());
 }
 
-/// Last of all: it works for an administrator.
+/// Tests `AuthDisable`. Runs last, because an administrator's call succeeds.
 async fn turning_it_off(world: &World, everybody: &[Shown]) -> Vec<String> {
     let off = || case("/etcdserverpb.Auth/AuthDisable", &pb::AuthDisableRequest {}, vec![Need::Admin]);
     let (admins, others): (Vec<_>, Vec<_>) =
@@ -155,7 +154,7 @@ async fn signed_tokens() {
     everything(world, everybody, 1).await;
 }
 
-/// What a token says does not depend on how it is signed; so a part of the questions will do.
+/// Claims do not depend on the signing method, so a subset of the cases is enough.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn tokens_signed_with_pairs_of_keys() {
     for method in ["RS256", "PS256", "ES256", "ES384", "ES512", "EdDSA"] {
@@ -166,7 +165,7 @@ async fn tokens_signed_with_pairs_of_keys() {
     }
 }
 
-/// Users of certificates need no password; and who has none cannot log in with one.
+/// Certificate users need no password, and a user without one cannot log in by password.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn certificates() {
     let world = World::with_certificates().await;

@@ -1,7 +1,7 @@
 //! The rules, as a model: small, and written without a look at how the server keeps its rights.
 //!
-//! Who calls is a user of some standing; what a call needs is a list. The verdict is the first need that is not met, in the
-//! words that a client sees.
+//! A caller has a `Standing`, and a call has a list of `Need`s. The verdict is the error message for the
+//! first unmet need.
 
 /// What a permission is for, by its number on the wire.
 pub const READ: i32 = 0;
@@ -65,21 +65,21 @@ pub fn users() -> Vec<User> {
     ]
 }
 
-/// What the other side takes the caller for.
+/// The caller's identity as the server sees it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Standing {
-    /// Nothing was shown.
+    /// No credentials.
     Nobody,
-    /// What was shown is worth nothing.
+    /// Invalid credentials.
     Invalid,
-    /// A user, who may not exist. `is_current`: what was shown is as new as the users and roles are.
+    /// A user, who may not exist. `is_current`: the credentials carry the current auth revision.
     Named { user: String, is_current: bool },
 }
 
 /// What a call needs.
 #[derive(Clone, Debug)]
 pub enum Need {
-    /// Whatever is shown must be valid.
+    /// Credentials, if present, must be valid.
     Valid,
     /// A user, any.
     User,
@@ -88,13 +88,13 @@ pub enum Need {
     AdminOr(String),
     Read(Range),
     Write(Range),
-    /// Reading all keys of leases, which an administrator may whatever they are.
+    /// Read permission on all keys of the leases. Administrators always have it.
     ReadOfLease(Vec<Range>),
     WriteOfLease(Vec<Range>),
 }
 
-/// Every key is in one of the two halves that a key may be on either side of; so only the places where a grant begins or
-/// ends, and the beginning of the question, need be looked at.
+/// Whether the user's grants cover `range`. Coverage changes only at the bounds of grants, so only those and
+/// the range's start are checked.
 fn covers(user: &User, kind: i32, range: &Range) -> bool {
     let end = |(key, end): &Range| match &end[..] {
         [] => Some([&key[..], &[0]].concat()),

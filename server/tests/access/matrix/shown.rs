@@ -1,4 +1,4 @@
-//! What a caller may show for itself, and what that is worth.
+//! The credentials that callers present, and the identity that each gives.
 
 use super::{
     model::{Standing, users},
@@ -79,7 +79,7 @@ pub async fn certificates(world: &World) -> Vec<Shown> {
     all
 }
 
-/// A key to sign tokens with, and the flags of a server that believes them.
+/// A key to sign tokens with, and the flags of a server that accepts them.
 pub struct Signer {
     method: &'static str,
     jwt: Jwt,
@@ -103,7 +103,7 @@ impl Signer {
         Signer::new("HS256", b"a secret of some length, which nobody knows", None)
     }
 
-    /// With a pair of keys.
+    /// A signer for an asymmetric `method`.
     pub fn paired(method: &'static str) -> Signer {
         macro_rules! pair {
             ($name:literal) => {

@@ -213,7 +213,7 @@ impl World {
         let range = KvClient::new(self.channel.clone()).range(by(Some(&self.root), all)).await.expect("read");
         let range = range.into_inner();
         assert!(range.kvs.iter().any(|kv| kv.key == "x"), "it was nobody's to delete");
-        // What a lock is made of says nothing.
+        // Lock keys have empty values, which name no writer.
         let telling = range.kvs.into_iter().filter(|kv| !kv.value.is_empty());
         let wrong = telling.filter(|kv| {
             let (key, writer) = (String::from_utf8_lossy(&kv.key), String::from_utf8_lossy(&kv.value));

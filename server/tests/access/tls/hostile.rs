@@ -19,7 +19,7 @@ const HELLOS: usize = 4_500;
 const FRAMES: usize = 1_000;
 /// Connections at once.
 const WORKERS: usize = 20;
-/// What the server may hold more than before, in KiB. A connection of which a kilobyte or three stayed would be seen.
+/// Allowed memory growth, in KiB. A leak of a few KiB per connection exceeds it.
 const GROWTH_KIB: u64 = 24 << 10;
 
 /// Applies up to four random changes to `bytes`.
@@ -44,7 +44,7 @@ fn mutate(rng: &mut Rng, bytes: &[u8]) -> Vec<u8> {
     bytes
 }
 
-/// The first thing that a caller says.
+/// The bytes of a TLS `ClientHello`.
 async fn hello(options: &TlsOptions) -> Vec<u8> {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let address = listener.local_addr().expect("bound");
@@ -98,7 +98,7 @@ fn call() -> Vec<u8> {
     .concat()
 }
 
-/// Says this in the clear, and listens until the other side has had enough.
+/// Sends `bytes` without TLS, and reads until the server closes the connection.
 async fn babble(to: &str, bytes: &[u8]) -> io::Result<()> {
     let mut stream = TcpStream::connect(to).await?;
     stream.write_all(bytes).await?;
@@ -106,7 +106,7 @@ async fn babble(to: &str, bytes: &[u8]) -> io::Result<()> {
     stream.read_to_end(&mut Vec::new()).await.map(drop)
 }
 
-/// The same behind a good handshake.
+/// As `babble`, but after a valid TLS handshake.
 async fn babble_within(to: &str, options: &TlsOptions, bytes: &[u8]) -> io::Result<()> {
     let mut stream = connect(to, options, Protocol::Grpc).await?;
     stream.write_all(bytes).await?;
@@ -164,7 +164,7 @@ async fn survives_ten_thousand_malformed_connections() {
         call: call(),
         caller: caller.clone(),
     });
-    // What it sets aside for so many at once is not counted.
+    // Warm up, so that one-time allocations do not count as growth.
     attack.run(HELLOS / 10, FRAMES / 5, 1).await;
     let before = resident_kib(server.pid());
     attack.run(HELLOS, FRAMES, 2).await;

@@ -1,5 +1,5 @@
-//! Who is not let in: what the log says of it, and what they are told themselves. The words are Go's, since operators
-//! search for them.
+//! Rejected certificates: the server's log message and the client's error. Both use Go's wording, which
+//! operators search for.
 
 use crate::{
     pki::{Pki, data_dir, strs},
@@ -9,7 +9,7 @@ use crate::{
 use oxetcd_testkit::Process;
 use oxetcd_tls::TlsOptions;
 
-/// Whose certificate, what its owner is told, what the log says.
+/// Certificate name, client error and server log message.
 type Case = (&'static str, &'static str, &'static str);
 
 const NO_CERTIFICATE: Case =
@@ -33,7 +33,7 @@ fn caller(pki: &Pki, name: &str) -> TlsOptions {
     if name.is_empty() { pki.stranger() } else { pki.caller(name) }
 }
 
-/// Each is refused at `to`, in these words.
+/// Asserts that `to` rejects each case with the expected messages.
 async fn refused(pki: &Pki, server: &Server, to: &str, endpoint: &str, cases: &[Case]) {
     let line = format!("rejected connection on {endpoint} endpoint");
     for (name, told, logged) in cases {
@@ -55,7 +55,7 @@ async fn bad_client_certificates_are_refused() {
         let (status, body) = get(to, &pki.caller(name), "/health").await.expect("let in");
         assert_eq!(status, 200, "{name}: {body}");
     }
-    // The server must be the one that was called, and an authority of ours must say so.
+    // The client verifies the server's name and CA.
     let called = |name: &str| TlsOptions { server_name: Some(name.to_owned()), ..pki.caller("client") };
     let other = TlsOptions { trusted_ca_file: Some(pki.path("other-ca.crt")), ..pki.caller("client") };
     for (caller, told) in [
@@ -116,7 +116,7 @@ async fn bad_peer_certificates_are_refused() {
     flags.extend(["--peer-cert-allowed-cn", "bob,alice"].map(str::to_owned));
     let server = Server::start(&data_dir(&pki), &strs(&flags));
     let to = server.peer();
-    // No host is at the address it is for, and the connection ends without a word, as with etcd.
+    // The certificate is for another IP address. The connection closes without an alert, as with etcd.
     let elsewhere = ("elsewhere", "EOF", "x509: certificate is valid for 192.0.2.1, not 127.0.0.1");
     let names = "tls: \\\"127.0.0.1\\\" does not match any of DNSNames [\\\"*.bad.example\\\"]";
     let bad_host = ("wildcard", "EOF", names);
@@ -138,7 +138,7 @@ async fn peer_allowed_hostname_is_enforced() {
     assert_eq!(get(server.peer(), &pki.caller("good-host"), "/version").await.expect("let in").0, 200);
 }
 
-/// A member whose certificate others refuse hears of it behind the handshake only, and says so in its own log.
+/// A member learns only after the handshake that a peer rejected its certificate, and logs the error.
 #[test]
 fn refused_peer_logs_the_tls_error() {
     let pki = Pki::new();

@@ -1,4 +1,4 @@
-//! Files that change while a server runs: new ones are in force for the next connection, and those that stand go on.
+//! Reloading TLS files: new connections use the new files, and existing connections stay open.
 
 use crate::{
     pki::{Pki, data_dir, strs, subject},
@@ -28,7 +28,7 @@ async fn half_written_files_keep_previous_tls_config() {
     let mut failures = 0;
     for name in ["server.crt", "server.key", "ca.crt"] {
         let whole = std::fs::read_to_string(pki.path(name)).expect("a file");
-        // Cut in the middle, empty, something else, gone.
+        // The file is truncated, empty, not PEM, or missing.
         let halves = [&whole[..whole.len() / 2], "", "no certificate"];
         for half in halves.map(Some).into_iter().chain([None]) {
             match half {
@@ -69,12 +69,12 @@ async fn certificates_authorities_and_revocations_are_replaced() {
     let standing = channel(to, &victim).await.expect("connected");
     put(&standing, "a").await.expect("not revoked yet");
 
-    // Revoked, for connections to come.
+    // A revocation affects only new connections.
     pki.write("crl.pem", &pki.ca.revoke(&[crate::pki::REVOKED]).expect("a list"));
     assert_eq!(refusal(to, &victim).await, "remote error: tls: bad certificate");
     put(&standing, "b").await.expect("the connection stands");
 
-    // Another authority beside the old one, then alone.
+    // Trust a new CA together with the old one, then alone.
     let next = Authority::new("the next authority").expect("an authority");
     pki.issue(&next, "next", &subject("alice", &[], false, 30));
     pki.write("trusted.crt", &(pki.ca.cert() + &next.cert()));

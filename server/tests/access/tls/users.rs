@@ -30,7 +30,7 @@ async fn users(auth: &mut AuthClient<tonic::transport::Channel>) {
     auth.auth_enable(pb::AuthEnableRequest {}).await.expect("enabled");
 }
 
-/// A stream may be older than the users: who its caller is was said when it began.
+/// A stream opened before `auth enable` takes its user from the connection's certificate.
 #[tokio::test]
 async fn stream_opened_before_auth_enable_uses_certificate_user() {
     use pb::watch_request::RequestUnion::CreateRequest;
@@ -83,7 +83,7 @@ async fn common_name_authenticates_user() {
     assert_eq!(mallory.expect_err("no user").message(), "etcdserver: permission denied");
     let nobody = put(&channel(to, &pki.caller("nameless")).await.expect("connected"), "a").await;
     assert_eq!(nobody.expect_err("nobody").message(), "etcdserver: permission denied");
-    // It is good enough to look after the cluster: monitors have such.
+    // A nameless certificate, as monitors use, may list members and read the status.
     let monitor = channel(to, &pki.caller("nameless")).await.expect("connected");
     let mut cluster = ClusterClient::new(monitor.clone());
     assert_eq!(
@@ -98,7 +98,7 @@ async fn common_name_authenticates_user() {
     );
     MaintenanceClient::new(monitor).status(pb::StatusRequest::default()).await.expect("a status");
 
-    // Over JSON a certificate is no user, and to name one is refused.
+    // The JSON gateway takes no user from a certificate, and refuses certificates with a common name.
     let body = r#"{"key":"YQ==","value":"Yg=="}"#;
     for path in ["POST /v3/kv/put", "POST /v3beta/kv/put"] {
         let answer = http(to, &pki.caller("root"), path, &[HOST], body).await.expect("answered");
@@ -139,7 +139,7 @@ async fn common_name_is_ignored_without_client_cert_auth() {
     assert_eq!(put(&root, "a").await.expect_err("nobody").message(), "etcdserver: user name is empty");
 }
 
-/// The list of hosts keeps browsers out that were led here by a name; over TLS the certificate does.
+/// The host whitelist prevents DNS rebinding. Over TLS, the server's certificate does that.
 #[tokio::test]
 async fn host_whitelist_is_skipped_over_tls() {
     let pki = Pki::new();

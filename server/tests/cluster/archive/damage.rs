@@ -7,7 +7,7 @@ use std::fs;
 async fn every_unusable_object_is_named_with_the_last_reachable_revision() {
     let archive = Archive::new();
     let server = archive.start("data", &["--archive-interval=1ms"]);
-    // A base of two parts would need megabytes, so `s3` has that.
+    // A two-part base needs megabytes of data, so the `s3` test covers that case.
     for value in ["2", "3", "4"] {
         until("all is archived", || metric(&server, AGE) == 0.0).await;
         put(&server.url(), value).await;
@@ -22,7 +22,7 @@ async fn every_unusable_object_is_named_with_the_last_reachable_revision() {
         altered[content.len() / 2] ^= 1;
         for damaged in [None, Some(&content[..content.len() - 1]), Some(&altered[..]), Some(&[])] {
             damaged.map_or_else(|| fs::remove_file(&path), |bytes| fs::write(&path, bytes)).expect("damaged");
-            // Only the index is known of an object that is gone.
+            // For a missing object, the error can name only its index.
             let named =
                 if damaged.is_some() { &name[..] } else { &name[..name.rfind('/').expect("a folder") + 21] };
             let limit = match reachable {

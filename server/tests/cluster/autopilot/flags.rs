@@ -29,7 +29,7 @@ async fn invalid_flags_fail_before_any_write() {
         assert!(member.log().contains(words), "{flags}");
         assert!(!member.data_dir().exists(), "{flags}");
     }
-    // It would otherwise wait for a cluster, and fail only as its learner.
+    // An unknown backend must fail at once, not after the member has joined as a learner.
     member.flags = ["--autopilot", "--backend=unknown"].map(str::to_owned).to_vec();
     member.initial.0 = format!("other=http://{unused}");
     member.launch();

@@ -88,7 +88,7 @@ async fn restores_start_no_second_cluster() {
     cluster.put_everywhere("key", "value").await;
     let backup = cluster.backup(0).await;
 
-    // Beside the cluster that still runs.
+    // Restore one member while the old cluster still runs.
     cluster.wipe(0);
     let (file, initial, member) = (backup.to_string_lossy(), cluster.initial_cluster(), cluster.member(0));
     let url = format!("--initial-advertise-peer-urls={}", member.peer_url());
@@ -101,7 +101,8 @@ async fn restores_start_no_second_cluster() {
     assert!(!cluster.member(0).end().await.success());
     assert!(cluster.member(0).log().contains("stop the old one first"));
 
-    // On one member only, which has no autopilot: the empty ones must not outvote it.
+    // Only the restored member has data, and it runs without autopilot. The empty members must not outvote
+    // it.
     cluster.member(0).flags.clear();
     [1, 2].into_iter().for_each(|index| cluster.wipe(index));
     cluster.launch_stopped();

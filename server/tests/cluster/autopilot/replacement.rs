@@ -41,7 +41,7 @@ async fn without_a_quorum_members_wait_and_name_the_command() {
     cluster.whole().await;
     assert_set_aside(&dir, &data);
 
-    // It is lost for good.
+    // The quorum is lost permanently.
     let [first, second, survivor] = by_role(&mut cluster).await;
     cluster.wipe(first);
     cluster.wipe(second);

@@ -156,7 +156,7 @@ async fn lease_with_key(url: &str) -> i64 {
         within(ask::ANSWER_LIMIT, LeaseClient::new(channel.clone()).lease_grant(request)).await
     };
     let lease = ask_until(grant).await.id;
-    // The verdict wants each value written once, so a retry looks first.
+    // The final check requires each value to be written once, so read before each attempt.
     ask_until(|| async {
         if ask::get(url, LEASED_KEY).await?.kvs.is_empty() {
             let put =

@@ -90,7 +90,7 @@ impl Life {
             if tokio::time::timeout(Duration::from_secs(30), member.ready()).await.is_ok() {
                 return;
             }
-            // Heartbeats alone cause a few hundred.
+            // Heartbeats alone cause a few hundred write calls.
             if write_calls(pid).unwrap() < writes + 2000 {
                 return member.ready().await;
             }

@@ -1,4 +1,4 @@
-//! Questions to one member over gRPC, each with a time limit and without retries.
+//! Requests to one member over gRPC, each with a time limit and without retries.
 
 use bytes::Bytes;
 use oxetcd_api::etcdserverpb::{
@@ -71,7 +71,7 @@ pub(crate) async fn get(url: &str, key: &str) -> Result<RangeResponse, Status> {
     within(ANSWER_LIMIT, KvClient::new(connect(url).await?).range(request)).await
 }
 
-/// A write beside those that the clients' history knows.
+/// A put that is not recorded in the clients' history.
 pub(crate) async fn put(url: &str, key: &str, value: &str) -> Result<(), Status> {
     let bytes = |text: &str| Bytes::copy_from_slice(text.as_bytes());
     let request = PutRequest { key: bytes(key), value: bytes(value), ..Default::default() };

@@ -68,7 +68,7 @@ impl Cluster {
         let members = settle(&through, change, |members| members.iter().any(is_there)).await;
         let mut initial = Vec::new();
         for member in members {
-            // The new one has no name yet: it brings its own.
+            // The list has no name for the new member until that member starts.
             let name = if is_there(&member) { self.member(index).name.clone() } else { member.name };
             initial.extend(member.peer_ur_ls.iter().map(|url| format!("{name}={url}")));
         }

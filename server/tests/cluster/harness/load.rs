@@ -128,7 +128,7 @@ impl Load {
         assert!(reached, "{missing} of {calls} calls not answered in {PROGRESS_LIMIT:?}");
     }
 
-    /// The longest time in which no client got an answer. For reading, not for judging: a busy machine pauses, too.
+    /// The longest time without any response. Only for reports, since a busy machine causes pauses too.
     pub(crate) fn longest_pause(&self) -> Duration {
         self.seen.pauses.lock().unwrap_or_else(PoisonError::into_inner).longest
     }
@@ -155,7 +155,7 @@ struct Worker {
     answered: Arc<watch::Sender<u64>>,
     rng: Rng,
     think: Duration,
-    /// What it last saw in the keys: what its swaps expect.
+    /// The last value seen for each key, which the next swap expects.
     known: HashMap<String, Option<Value>>,
 }
 

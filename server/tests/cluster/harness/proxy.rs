@@ -1,7 +1,6 @@
-//! The address under which a member is known to its peers, for all its life.
+//! A proxy that gives a member a stable peer address.
 //!
-//! It belongs to the test, so it never changes and no other program can take it, while the member behind it comes
-//! and goes and may listen elsewhere each time.
+//! The test keeps the port bound, so no other program can take it while the member restarts or moves.
 
 use super::network::{Index, Link, Network};
 use oxetcd_testkit::relay::{Connection, Pipe, Relay};
@@ -49,7 +48,7 @@ async fn serve(connection: Connection, member: Index, network: Network) {
     }
 }
 
-/// Passes bytes on, for as long as both ends live. When one closes, all that it said has been passed on.
+/// Forwards bytes until either end closes, waiting while the link is cut.
 async fn pump(mut pipe: Pipe, mut link: Link) {
     let mut buffer = vec![0; BUFFER_BYTES];
     while let Ok(length @ 1..) = pipe.from.read(&mut buffer).await {

@@ -117,7 +117,7 @@ impl Cluster {
         for words in ["finished peer corruption check", "starting compact hash check"] {
             let count =
                 || self.members.iter().map(|member| member.log().matches(words).count()).sum::<usize>();
-            // One may have been under way.
+            // Wait for two checks, since the first may have started too early.
             let wanted = count() + 2;
             ask_until(|| async {
                 (count() >= wanted).then_some(()).ok_or_else(|| tonic::Status::unknown(words))

@@ -22,7 +22,7 @@ impl Cluster {
         for url in &urls {
             ask_until(|| ask::get(url, "any")).await;
         }
-        // A linearizable read has the member catch up; all writers have stopped.
+        // A linearizable read makes the member catch up; all writers have stopped.
         let mut revisions = BTreeMap::new();
         for url in &urls {
             let answer = ask_until(|| ask::get(url, "any")).await;
@@ -68,7 +68,7 @@ impl Cluster {
     }
 }
 
-/// Repeats a question until it is answered.
+/// Retries a request until it succeeds.
 pub(crate) async fn ask_until<T, A: Future<Output = Result<T, tonic::Status>>>(
     question: impl Fn() -> A,
 ) -> T {

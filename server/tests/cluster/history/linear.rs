@@ -27,15 +27,15 @@ const SHOWN_CALLS: usize = 12;
 struct Situation {
     /// All answered calls before this one have taken place.
     first: usize,
-    /// Those behind it that have, in ascending order.
+    /// Answered calls after `first` that have taken place, in ascending order.
     beyond: Vec<usize>,
-    /// Calls without an answer that have, in ascending order.
+    /// Unanswered calls that have taken place, in ascending order.
     open: Vec<usize>,
     /// What the register holds.
     state: Option<Value>,
 }
 
-/// The calls of one key, taken apart; both lists by their beginnings.
+/// The calls of one key, split into answered and unanswered, each sorted by start tick.
 struct Calls {
     answered: Vec<(Op, u64, u64, Answer)>,
     open: Vec<(Op, u64)>,

@@ -80,13 +80,13 @@ fn rejects_non_linearizable_histories() {
     }
 }
 
-/// A step of a register that is used by one after the other.
+/// One operation in a sequential history of a register.
 #[derive(Clone, Debug)]
 struct Step {
     kind: u8,
     /// What a swap expects: one of the values so far, or the present one.
     pick: prop::sample::Index,
-    /// How much earlier it began and how much later it ended than it took place.
+    /// Ticks from the call's start to its effect, and from its effect to its end.
     spread: (u64, u64),
     /// Whether the answer was lost.
     lost: bool,
@@ -136,7 +136,7 @@ fn honest(steps: &[Step]) -> Vec<Call> {
     calls
 }
 
-/// Tries everything.
+/// Checks linearizability by trying every order.
 fn any_order_fits(answered: &[Call], open: &[Call], state: Option<Value>) -> bool {
     let ends = |call: &Call| call.end.map_or(u64::MAX, |(end, _)| end);
     let Some(earliest_end) = answered.iter().map(ends).min() else { return true };
@@ -189,7 +189,7 @@ proptest! {
         which in any::<prop::sample::Index>(),
         other in any::<prop::sample::Index>(),
     ) {
-        // No answer is lost here: what a lost one wrote could excuse a wrong read.
+        // No response is lost, because a write with an unknown outcome could explain the wrong read.
         let steps: Vec<Step> = steps.into_iter().map(|step| Step { lost: false, ..step }).collect();
         let mut history = honest(&steps);
         let reads: Vec<usize> = (0..history.len()).filter(|at| history[*at].op == Op::Get).collect();

@@ -1,4 +1,4 @@
-//! What clients did and were told, and whether one register a key could have told them that.
+//! Records client calls, and checks that each key behaves as a linearizable register.
 //!
 //! A [`Call`] has a beginning and, if it was answered, an end. Both are ticks of one counter that all clients
 //! share, so a call that ended before another one began has the smaller tick, whatever the clocks say. A write

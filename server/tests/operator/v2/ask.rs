@@ -47,7 +47,7 @@ impl Answer {
         (!line.is_empty()).then(|| line.trim_end().to_owned())
     }
 
-    /// What comes until the connection ends, with the framing of chunks.
+    /// Reads the raw body, including chunk framing, until the connection closes.
     pub(crate) fn raw(self) -> String {
         std::io::read_to_string(self.socket).expect("the connection is closed")
     }
@@ -74,7 +74,7 @@ pub(crate) fn ask(server: &Server, method: &str, path: &str, form: &str) -> Answ
     ask_as(server, method, path, "application/x-www-form-urlencoded", form)
 }
 
-/// The same with another kind of body, and with whatever headers follow the kind.
+/// As `ask`, with the content type `kind`. More header lines may be appended to `kind`.
 pub(crate) fn ask_as(server: &Server, method: &str, path: &str, kind: &str, body: &str) -> Answer {
     let headers = [("Content-Type", kind)];
     let mut socket = http::open(server.endpoint(), (method, path), &headers, body, LIMIT).expect("sent");

@@ -60,7 +60,7 @@ fn users_and_roles_are_stored_and_enforced() {
     assert_eq!(status(&server, wrong, "GET", "/v2/keys/pub/a", &none), 401);
     assert_eq!(status(&server, "", "POST", "/v2/members", &json!({"peerURLs": ["http://127.0.0.1:1"]})), 401);
 
-    // All of it is in the log.
+    // Users and roles survive a kill, because they are in the WAL.
     server.kill();
     let server = Server::start(dir.path(), &["--bcrypt-cost", "4"]);
     let (_, users) = ask(&server, ROOT, "GET", "/v2/auth/users", &none).json();

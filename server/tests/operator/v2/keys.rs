@@ -17,7 +17,7 @@ fn wait_returns_the_next_change() {
     let server = server(dir.path());
     assert_eq!(json(&server, "PUT", "/v2/keys/foo", "value=old").0, 201);
     let mut waiting = ask(&server, "GET", "/v2/keys/foo?wait=true", "");
-    // Its headers are there, so it waits; whatever comes now is told.
+    // The response headers show that the watch is registered, so it sees the next write.
     assert_eq!(waiting.status, 200);
     let start = waiting.number("x-etcd-index");
     assert_eq!(json(&server, "PUT", "/v2/keys/foo", "value=bar").0, 200);

@@ -1,4 +1,4 @@
-//! The tree over the lives of a member: nothing before it is used, everything afterwards.
+//! The v2 tree across restarts: nothing is stored before its first use, and all of it afterwards.
 
 use crate::{
     support::Server,
@@ -14,14 +14,14 @@ fn occurs(dir: &Path, bytes: &[u8]) -> bool {
             return occurs(&path, bytes);
         }
         let mut content = Vec::new();
-        // The rest of a log is room for what comes.
+        // Beyond the first MiB, a WAL segment holds only preallocated space.
         let read = fs::File::open(&path).and_then(|file| file.take(1 << 20).read_to_end(&mut content));
         read.expect("a file can be read");
         content.windows(bytes.len()).any(|found| found == bytes)
     })
 }
 
-/// Keys of records of the tree begin with these bytes; requests in the log name the place of clients' keys.
+/// The key prefixes of v2 records in the engine, and of v2 requests in the WAL.
 const RECORD: &[u8] = b"v2/";
 const IN_LOG: &[u8] = b"/1/";
 
@@ -36,7 +36,7 @@ fn v2_stores_nothing_until_first_write() {
     assert_eq!(raft_index(&server), before, "reads are no entries");
     assert!(server.terminate().success());
     assert!(!occurs(dir.path(), RECORD) && !occurs(&dir.path().join("member/wal"), IN_LOG));
-    // The same after a write: so these bytes are what to look for.
+    // Control: after a v2 write, the same search finds these bytes.
     let server = Server::start(dir.path(), &[]);
     assert_eq!(json(&server, "PUT", "/v2/keys/foo", "value=v").0, 201);
     assert!(server.terminate().success());
@@ -46,7 +46,7 @@ fn v2_stores_nothing_until_first_write() {
 #[test]
 fn v2_tree_survives_stop_and_kill() {
     let dir = tempfile::tempdir().expect("a directory");
-    // Not the index: a start counts, too, for a member tells its name then.
+    // The index is not compared: each start raises it by publishing the member's name.
     let everything = |server: &Server| ask(server, "GET", "/v2/keys?recursive=true&sorted=true", "").text();
     let mut server = Server::start(dir.path(), &[]);
     for round in 0..3 {

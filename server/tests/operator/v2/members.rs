@@ -31,13 +31,14 @@ fn members_are_listed_added_and_changed() {
     assert_eq!(ask(&server, "POST", "/v2/members", "").status, 415);
     assert_eq!(change("DELETE", "/v2/members/1234", "").json().1, json!({"message": "No such member: 1234"}));
     assert_eq!(change("DELETE", "/v2/members", "").status, 405);
-    // Changes of the members have indexes, too: two for its own start, one for the version, one for the URLs.
+    // Membership changes use v2 indexes too: two for the member's start, one for the version, one for the
+    // URLs.
     assert_eq!(json(&server, "PUT", "/v2/keys/k", "value=").1["node"]["modifiedIndex"], 5);
     let added = change("POST", "/v2/members", r#"{"peerURLs":["http://127.0.0.1:2"]}"#).json();
     assert_eq!((added.0, &added.1["clientURLs"]), (201, &json!([])));
 }
 
-/// Status of the answer to a member of another version that posts something which is no message.
+/// Posts an invalid raft message as a peer of `version`, and returns the HTTP status.
 fn posted(server: &Server, version: &str) -> u16 {
     let cluster = ask(server, "GET", "/v2/keys", "").header("x-etcd-cluster-id").unwrap_or("").to_owned();
     let headers = [
@@ -56,7 +57,7 @@ fn posted(server: &Server, version: &str) -> u16 {
 fn etcd_3_6_peers_are_refused_while_v2_keys_exist() {
     let dir = tempfile::tempdir().expect("a directory");
     let server = Server::start(dir.path(), &[]);
-    // That it is no message is seen only when it is let in.
+    // 400 means that the peer was admitted and its message failed to parse; 412 that the peer was refused.
     let both = |server: &Server| (posted(server, "3.6.0"), posted(server, "3.5.1"));
     assert_eq!(both(&server), (400, 400));
     assert_eq!(json(&server, "PUT", "/v2/keys/k", "value=").0, 201);

@@ -202,7 +202,7 @@ impl Both {
         self.tree = moved;
         self.records.clear();
         self.store();
-        // Go has no such clock: it reads its own.
+        // etcd's snapshot stores no clock, because etcd uses the system time.
         self.model.clock = 0;
         self.stored = (0, self.model.counts.clone());
         Ok(())

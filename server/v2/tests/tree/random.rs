@@ -10,7 +10,7 @@ pub(crate) enum Step {
     Request(Draft),
     /// A local read, outside the log.
     Get { path: String, recursive: bool },
-    /// Starts a watch for what happened since `back` changes before the next but one, or from now on.
+    /// Starts a watch at the current index + 2 - `back`, or without a start index.
     Watch { path: String, recursive: bool, stream: bool, back: Option<u64> },
     /// A watcher is cancelled.
     Unwatch(prop::sample::Index),
@@ -24,11 +24,11 @@ pub(crate) enum Step {
     Move,
 }
 
-/// Part of a condition: it is seldom met by chance.
+/// One part of a condition, chosen relative to the node: random values would rarely match.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Part {
     Any,
-    /// As it is.
+    /// Matches the node's current state.
     Right,
     Wrong,
 }
@@ -55,7 +55,7 @@ pub(crate) enum Expires {
     In {
         ms: i64,
     },
-    /// Long ago, which means never when something is made.
+    /// A time long past, which at creation means no expiry.
     Ancient,
 }
 
@@ -97,7 +97,7 @@ fn step() -> impl Strategy<Value = Step> {
         .prop_map(|(path, recursive, stream, back)| {
             // etcd's membership changes are events under the root, which no client can watch.
             let path = if path == "/" { "/1".to_owned() } else { path };
-            // Seen from the next but one, some reach beyond what is kept.
+            // Some watches start before the oldest retained event.
             let back = back.map(|back| if back > 20 { 975 + back } else { back });
             Step::Watch { path, recursive, stream, back }
         });

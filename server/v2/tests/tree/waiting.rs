@@ -56,7 +56,7 @@ impl Waiting {
             let key = &told.node.key;
             let dir_went = told.action == "delete" || told.action == "expire";
             let dir_went = dir_went && told.prev.as_ref().is_some_and(|prev| prev.dir);
-            // The beginning of a path is enough then, even if it ends within a name.
+            // For a removed directory any prefix of the path matches, even one that ends within a name.
             key == path || recursive && is_below(key, path) || dir_went && path.starts_with(key)
         });
         // A watch that matches the history gets only that event, even as a stream.

@@ -142,7 +142,7 @@ pub(crate) fn content<S: ReadAt>(reader: &Reader<S>) -> Buckets {
     names.into_iter().map(|name| (name.clone(), records_from(reader, &name, b""))).collect()
 }
 
-/// A file that may be read only so often: who reads on and on fails instead of hanging.
+/// A file with a limit on reads, so that an endless loop fails instead of hanging.
 pub(crate) struct Counted {
     pub(crate) file: Vec<u8>,
     /// Reads that are left.

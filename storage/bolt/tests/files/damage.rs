@@ -1,4 +1,4 @@
-//! Files that lie. Whatever the bytes are, the reader comes to an end, with an error or with keys in order.
+//! Damaged files. On any input the reader terminates, with an error or with keys in order.
 
 use crate::common::*;
 use oxetcd_storage_bolt::{Error, Reader, Result};
@@ -7,8 +7,8 @@ use std::{cell::Cell, ops::ControlFlow};
 
 /// Does everything that a reader can do, each with no more reads than the number of pages allows.
 fn read_all(file: Vec<u8>) -> Result<u64> {
-    // A page costs three reads at most. A walk that reads more of them has met some page twice. Every step
-    // from bucket to bucket looks its root up.
+    // A page takes at most three reads, so a walk that exceeds this budget has visited a page twice. Each
+    // bucket also needs a lookup of its root.
     let reads = (file.len() as u64 / 512 + 1) * 4;
     let counted = Counted { file, reads: Cell::new(reads) };
     let reader = Reader::new(&counted)?;
@@ -35,7 +35,7 @@ fn read_all(file: Vec<u8>) -> Result<u64> {
     counted.reads.set(reads * (1 + names.as_ref().map_or(0, |names| names.len() as u64)));
     let check = reader.check();
     if let Ok(report) = &check {
-        // The check looks at no less than the scans do.
+        // If the integrity check passes, all scans must pass too.
         assert!(names.is_ok() && outcome.is_ok(), "{outcome:?}");
         assert_eq!(report.records, records);
     }
@@ -189,7 +189,7 @@ fn corrupt_elements_are_detected() {
         page[at..at + 4].copy_from_slice(&number.to_le_bytes());
         problem(file_of_tree([page]))
     };
-    // Count: the elements of a page and of its whole run are more than there is room for.
+    // An element count that exceeds the page's run.
     assert!(spoiled(8, 0x0200_0002).ends_with("page 3: more elements than fit"));
     assert!(spoiled(16, 2).ends_with("page 3: an element with unknown flags"));
     assert!(spoiled(20, 4).ends_with("page 3: an element out of bounds"));
@@ -266,7 +266,7 @@ fn corrupt_overflow_count_allocates_little() {
     let (check, scanned) = sparse(leaf(3, (1 << 20) - 1, &[(false, b"k", b"v")]));
     assert_eq!(check.unwrap_err(), "bbolt file is damaged: page 3: a run of pages longer than 1 GiB");
     assert!(!scanned);
-    // A shorter run is believed, but only what its elements claim is read.
+    // A shorter run is accepted, but only the bytes that its elements refer to are read.
     let (check, scanned) = sparse(leaf(3, 1 << 17, &[(false, b"k", b"v")]));
     assert_eq!(check.unwrap().overflow_pages, 1 << 17);
     assert!(scanned);

@@ -63,7 +63,7 @@ fn record_changes_between_passes_are_detected() {
         let found = write(&["key"], layout, Vec::new(), scan(count, value_bytes));
         assert!(matches!(found, Err(ExportError::Bolt(Error::Changed))), "{count} {value_bytes}");
     }
-    // Far too many records end at the planned size, not after all of them.
+    // An endless scan is stopped when the output exceeds the planned size.
     let visited = Cell::new(0u64);
     let many = |_: usize, visit: &mut Visit<'_>| {
         while visit(&visited.get().to_be_bytes(), &[3; 300]).is_continue() {

@@ -77,7 +77,7 @@ fn a_file_that_bbolt_grew_is_read() {
 #[test]
 fn a_torn_commit_leaves_the_older_state() {
     let mut file = grown_file();
-    // The older meta says that page 4 is the root, which here is none: but it is what counts now.
+    // With the newer meta damaged, the older one applies. Its root, page 4, is not a tree of buckets.
     file[4096 + 16 + 30] ^= 1;
     let problem = Reader::new(file).unwrap().buckets().unwrap_err();
     assert_eq!(problem.to_string(), "bbolt file is damaged: page 4: a record among the buckets");

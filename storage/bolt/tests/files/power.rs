@@ -11,7 +11,7 @@ const SECTOR: usize = 512;
 
 type Records = BTreeMap<Vec<u8>, Vec<u8>>;
 
-/// Numbers without order, the same each time.
+/// A deterministic pseudo-random number generator.
 fn random(seed: u64) -> impl FnMut(u64) -> u64 {
     let mut rng = fastrand::Rng::with_seed(seed);
     move |end| rng.u64(..end)
@@ -49,7 +49,7 @@ fn commits_are_atomic_across_power_cuts() {
     let engine = Bolt::open(&path).expect("an empty folder");
     let mut random = random(11);
     let copy = |path: &Path| fs::read(path).expect("readable");
-    // The newest two commits, and the file behind each.
+    // The file's contents after each of the last two commits.
     let mut older = copy(&path);
     let mut newer = older.clone();
     let mut was_buffered = false;
@@ -62,7 +62,7 @@ fn commits_are_atomic_across_power_cuts() {
                 _ => batch.put(Table::Key, key, vec![number as u8; random(900) as usize]),
             };
         }
-        // Nothing but the log's own flushes makes most commits durable.
+        // Most commits are not synced, as in a member, which relies on its WAL.
         let durability = if random(5) == 0 { Durability::Synced } else { Durability::Buffered };
         engine.commit(&batch, durability).expect("committed");
         let newest = copy(&path);

@@ -99,7 +99,8 @@ proptest! {
 
 #[test]
 fn every_number_of_records_makes_a_tree_that_bbolt_accepts() {
-    // Keys of 1,500 bytes: branches have few children, so all the odd ends of levels are met.
+    // With 1,500-byte keys a branch has few children, so these counts cover every size of a level's last
+    // branch.
     let key = |n: u64| [&n.to_be_bytes()[..], &[5; 1492]].concat();
     for count in 0..120 {
         check(&one_bucket((0..count).map(|n| (key(n), vec![1]))));

@@ -283,7 +283,7 @@ fn record_deletion_waits_for_starting_member() {
     let mut member = starting.join().expect("started");
     assert_eq!(member.machine.store().live_keys(), 1);
 
-    // It has learned what remains to be deleted.
+    // The new leader has learned which records remain to be deleted.
     leader.engine.set_leader_term(None);
     member.engine.set_leader_term(Some(2));
     member.run(&[]);

@@ -77,7 +77,7 @@ fn the_limit_refuses_writes_and_lets_deletes_through() {
     assert!(matches!(error, Error::Full(_)), "{error}");
     assert!(written * 1000 > 6 * MIB, "{written}");
     assert_eq!(count(&engine), written);
-    // Small writes go on a little: alarms and marks must have room. Not for ever.
+    // A limited reserve still admits small writes, such as alarms and marks.
     let mut small = written;
     while engine.commit(&fill(small..small + 10, 1000), Durability::Buffered).is_ok() {
         small += 10;
@@ -157,7 +157,7 @@ fn a_cut_or_foreign_file_is_refused() {
     assert_eq!(count(&Lmdb::open(dir.path(), Options::default()).unwrap()), 1000);
 }
 
-/// Numbers without order, the same each time.
+/// A deterministic pseudo-random number generator.
 fn random(seed: u64) -> impl FnMut(u64) -> u64 {
     let mut rng = fastrand::Rng::with_seed(seed);
     move |end| rng.u64(..end)
@@ -185,7 +185,7 @@ fn deep_trees_are_walked_from_anywhere() {
         engine.commit(&batch, Durability::Buffered).unwrap();
     }
     for round in 0..300 {
-        // Some of it after all pages have moved.
+        // The last rounds run after a defragmentation has moved all pages.
         if round == 200 {
             engine.defragment().unwrap();
         }
@@ -222,7 +222,7 @@ fn damaged_pages_are_errors_when_they_are_read() {
     let (mut random, mut refused) = (random(2), 0);
     for round in 0..80 {
         let mut bytes = whole.clone();
-        // Some rounds are about the page that LMDB finds the tables in, and about the roots.
+        // Some rounds damage the page that lists LMDB's tables and their roots.
         let at = if round < 10 {
             tables / 4096 * 4096 + round
         } else {
@@ -240,7 +240,7 @@ fn damaged_pages_are_errors_when_they_are_read() {
             engine.scan(Table::Key, b"", None, &mut |_, _| ControlFlow::Continue(()))
         };
         match read() {
-            // Of two roots the older may be the damaged one.
+            // The damage may have hit the older of the two roots, which is not read.
             Ok(()) => {}
             Err(Error::Corrupt(_)) => refused += 1,
             Err(error) => panic!("{error}"),
@@ -286,7 +286,7 @@ fn io_error_blocks_commits_until_reopen() {
     engine.commit(&fill(100..110, 100), Durability::Buffered).unwrap();
     let failed = while_writes_fail(dir.path(), || engine.commit(&fill(110..120, 100), Durability::Buffered));
     assert!(matches!(failed, Err(Error::Io(_) | Error::Engine { .. })), "{failed:?}");
-    // The device is well again, but what it has is not known.
+    // Writes would work again, but the state on disk is unknown, so commits are refused.
     for durability in [Durability::Buffered, Durability::Synced] {
         let refused = engine.commit(&fill(110..120, 100), durability);
         assert!(refused.is_err_and(|error| error.to_string().contains("opened again")));

@@ -26,7 +26,7 @@ fn count(engine: &dyn Engine) -> u64 {
     count
 }
 
-/// What fits into a page of its own.
+/// The value bytes that fit into one page.
 const PIECE: usize = 4080;
 
 #[test]
@@ -103,7 +103,7 @@ fn old_files_with_unchunked_values_stay_usable() {
     let open = || Lmdb::open(dir.path(), Options::default()).unwrap();
     open().commit(&fill(0..10, 10), Durability::Synced).unwrap();
     {
-        // As that program wrote long values.
+        // Write long values whole, as earlier releases did.
         let mut env = lmdb::Environment::new();
         let env = env.set_flags(lmdb::EnvironmentFlags::NO_SUB_DIR).set_max_dbs(12).set_map_size(64 << 20);
         let env = env.open(&dir.path().join("data.1.mdb")).unwrap();

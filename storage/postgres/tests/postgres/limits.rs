@@ -59,7 +59,7 @@ async fn a_statement_that_timed_out_is_repeated_smaller() {
     for index in 1..=ROWS as u64 {
         log.append(batch(index, 1)).await.unwrap().expect("appended");
     }
-    // In place of a clock: a statement is cancelled at its fourth row.
+    // Simulate a statement timeout: each statement is cancelled at its fourth row.
     postgres.sql(
         "CREATE FUNCTION tick() RETURNS bool LANGUAGE plpgsql AS $$ \
          DECLARE now text := statement_timestamp(); seen text := coalesce(current_setting('test.rows', true), ''); \
@@ -74,7 +74,7 @@ async fn a_statement_that_timed_out_is_repeated_smaller() {
              CREATE POLICY slow ON {table} USING (tick()) WITH CHECK (tick())"
         ));
     }
-    // Otherwise a statement would pay for rows that it does not want.
+    // Force index scans, or rows that a statement skips would count towards its limit.
     postgres.sql("ALTER ROLE etcd SET enable_seqscan = off; ALTER ROLE etcd SET enable_bitmapscan = off");
     let database = open(&url).await;
     let (log, store) = (database.log(), database.records());

@@ -39,7 +39,7 @@ async fn large_flushes_are_stored_whole_uncompressed_and_sharded_on_citus() {
         assert_eq!(postgres.sql(&method), "h");
     }
 
-    // More than one statement takes.
+    // These changes are too large for one SQL statement.
     let change =
         |at: u8| Op { table: Table::Meta, key: vec![at; 6 << 20].into(), value: Some(vec![at].into()) };
     assert!(

@@ -40,7 +40,7 @@ pub struct Store {
     pub examined: AtomicUsize,
     /// While true, single keys are read from an index: only their own revisions count as examined.
     pub indexed: AtomicBool,
-    /// A read looks at so many revisions at most; 0 is no limit of its own.
+    /// Maximum revisions per read; 0 is unlimited.
     pub step: AtomicUsize,
     /// Called once, in the middle of the next read.
     pub during_read: Mutex<Option<Box<dyn FnOnce() + Send>>>,
@@ -211,7 +211,7 @@ impl World {
         self.client_with(QueueLimit::default())
     }
 
-    /// A client whose queue takes so many events' replies, or one a watcher if that is more.
+    /// A client whose queue holds `replies` event replies, or one per watcher if that is more.
     pub fn slow_client(&self, replies: usize) -> Client {
         self.client_with(QueueLimit { replies, ..QueueLimit::default() })
     }
@@ -260,7 +260,7 @@ impl Client {
         self.take(usize::MAX)
     }
 
-    /// Everything that waits, in short; see [`brief`].
+    /// Takes all queued responses, formatted by [`brief`].
     pub fn brief(&self) -> Vec<String> {
         self.read().iter().map(brief).collect()
     }

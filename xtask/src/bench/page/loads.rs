@@ -21,7 +21,7 @@ pub(super) const THREE_MEMBERS: Loads = &[
     (Scenario::Put1000, "Put, 1,000 clients"),
     (Scenario::RangeLin, "Get, 1,000 clients"),
 ];
-/// The last ones grow the store most.
+/// The greedy loads. Those that grow the store most come last.
 pub(super) const BESIDE: Loads = &[
     (Scenario::BesideNobody, "nobody"),
     (Scenario::BesideGets, "1,000 gets"),

@@ -39,7 +39,7 @@ struct Cells {
 }
 
 impl Cells {
-    /// Only failures can be missing for one server: they are recorded where there are some.
+    /// Each server's median. Failure counts are recorded only when nonzero, so a missing value is 0.
     fn medians(&self) -> Vec<f64> {
         self.rounds.iter().map(|values| values.get(values.len() / 2).copied().unwrap_or(0.0)).collect()
     }

@@ -1,7 +1,7 @@
 //! A polite client beside a greedy one, on the aged store. Of the greedy one only the rate is measured.
 //!
-//! It puts, gets and renews a short lease in turn, at a fixed rate. The greedy one has many calls in flight, and runs at
-//! idle priority: it stands for another machine.
+//! The polite client puts, gets and renews a short lease in turn, at a fixed rate. The greedy client has many
+//! calls in flight, and runs at idle priority to simulate a separate machine.
 
 use super::{
     Sample, Target, aged, data,

@@ -110,7 +110,7 @@ fn has_stopped(pid: u32) -> Result<()> {
     Ok(())
 }
 
-/// The member at `at` counts its quorum rightly: it takes no write alone, and it does with a bare majority.
+/// Checks that the member at `at` refuses writes when alone, and accepts them with a bare majority.
 pub(super) fn quorum(cluster: &Cluster<'_>, at: usize) -> Result<()> {
     let (member, voters) = (&cluster.members[at], cluster.voters());
     if member.is_learner {

@@ -17,7 +17,8 @@ use std::{
 };
 use tempfile::TempDir;
 
-/// `--snapshot-count`s at which a round of [`Cluster::write`] leads to a raft snapshot, and at which nothing here does.
+/// Values of `--snapshot-count`: one at which each [`Cluster::write`] triggers a raft snapshot, and one that
+/// is never reached.
 pub(super) const SNAPSHOT_OFTEN: u32 = 8;
 pub(super) const SNAPSHOT_NEVER: u32 = 100_000;
 pub(super) const LEASE_TTL_S: u32 = 100_000;
@@ -191,7 +192,8 @@ impl<'a> Cluster<'a> {
         self.members = members;
     }
 
-    /// Saves a backup, and restores it with the tool of `tool` to `size` members. Those that ran keep their addresses, or none does.
+    /// Saves a backup, and restores it to `size` members with release `tool`. With `keeps_addresses`, they
+    /// reuse the old members' addresses.
     pub(super) fn restore(
         &mut self,
         tool: Release,
@@ -200,7 +202,7 @@ impl<'a> Cluster<'a> {
         token: &str,
     ) -> Result<()> {
         let file = self.dir.path().join("backup.db");
-        // etcd saves only what it has committed to its file, which a hash brings about.
+        // etcd's snapshot holds only committed data, and a hash request forces a commit.
         self.wait_for(self.voters()[0])?;
         until(|| self.first().call("maintenance/hash", &json!({})))?;
         until(|| self.etcdctl(self.release, self.first(), &["snapshot", "save", &file.to_string_lossy()]))?;
@@ -242,7 +244,7 @@ impl<'a> Cluster<'a> {
                 .or_else(|_| self.first().call("cluster/member/add", &request).and_then(|_| self.listed(at)))
         })?;
         let (id, mut list) = (self.listed(at)?.id, Vec::new());
-        // It may ask any of the others.
+        // The new member may ask any peer for the member list, so wait until all list it.
         for member in &self.members[..at] {
             list = until(|| {
                 member

@@ -84,7 +84,8 @@ fn upgrade(cluster: &mut Cluster<'_>) -> Result<()> {
     let Some(&release) = cluster.rng.choice(successors.collect::<Vec<_>>()) else { return Ok(()) };
     cluster.tell(format!("upgrade to {release:?}"));
     if cluster.release.has_v2() && !release.has_v2() {
-        // What etcd's manual asks for. Hidden keys are easily overlooked, also by etcd.
+        // Delete the v2 keys, as etcd's manual requires. Hidden keys stay: operators and etcd both overlook
+        // them.
         for path in std::mem::take(&mut cluster.model.v2_keys).keys().filter(|path| !path.starts_with('_')) {
             until(|| or_already(cluster.first().v2("DELETE", &format!("keys/{path}"), ""), "Key not found"))?;
         }
@@ -176,7 +177,7 @@ fn remove(cluster: &mut Cluster<'_>) -> Result<()> {
     }
     cluster.tell("remove");
     let id = cluster.members[at].id()?;
-    // It runs until the others have committed its removal.
+    // Keep the process alive until its removal has committed.
     let _removed = cluster.members.remove(at);
     cluster.remove(id)
 }

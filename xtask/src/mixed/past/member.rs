@@ -29,7 +29,7 @@ pub(super) fn until<T>(mut attempt: impl FnMut() -> Result<T>) -> Result<T> {
     }
 }
 
-/// A member's process has exited, with this last line. Waiting is of no use then.
+/// The error for a member that has exited, with its last log line. It is not retried.
 #[derive(Debug)]
 pub(super) struct Ended(pub(super) String);
 
@@ -138,7 +138,8 @@ impl Member {
         Ok(list)
     }
 
-    /// Its id. The list cannot tell: a member from before a restore may have the same URLs.
+    /// The member's id, from its status. The member list is ambiguous: an entry from before a restore may
+    /// have the same URLs.
     pub(super) fn id(&self) -> Result<u64> {
         let status = until(|| self.call("maintenance/status", &Value::Object(Default::default())))?;
         Ok(status["header"]["member_id"].as_str().context("no id")?.parse()?)
@@ -150,7 +151,7 @@ impl Member {
     }
 }
 
-/// Takes a refusal that contains `words` for success: a repeated request finds that the first one took effect.
+/// Treats an error that contains `words` as success: an earlier attempt has already taken effect.
 pub(super) fn or_already<T>(result: Result<T>, words: &str) -> Result<()> {
     match result {
         Err(error) if !format!("{error:#}").contains(words) => Err(error),

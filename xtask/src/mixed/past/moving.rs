@@ -34,7 +34,8 @@ pub(super) fn over_and_back(cluster: &mut Cluster<'_>) -> Result<()> {
     checks::logins(cluster)
 }
 
-/// Moves the first member, and returns the list. The way out of a refusal may uncover the cause of a second one.
+/// Moves the first member to our server, and returns the member list. Retries, because the remedy for one
+/// refusal may uncover another.
 fn move_first(cluster: &mut Cluster<'_>) -> Result<Vec<Listed>> {
     for _ in 0..3 {
         let list = checks::all(cluster)?;
@@ -58,7 +59,7 @@ fn move_member(cluster: &mut Cluster<'_>, at: usize, release: Release, list: &[L
     Ok(())
 }
 
-/// Does what the refusal of the first member says.
+/// Applies the remedy that the first member's refusal names.
 fn take_way_out(cluster: &mut Cluster<'_>, refusal: &str) -> Result<()> {
     ensure!(refusal.contains("Start etcd on this data dir again"), "{refusal}");
     cluster.restart(0, cluster.release, SNAPSHOT_NEVER)?;
