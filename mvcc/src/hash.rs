@@ -72,7 +72,8 @@ impl Crc {
 /// Computes both hashes of a [`HashPair`] in one pass.
 pub(crate) struct Hasher {
     crc: Crc,
-    /// Maintained only if there is a bump marker.
+    /// The checksum for `HashPair::legacy`. Updated only if `bump` is set; otherwise `crc` serves for both
+    /// hashes.
     legacy_crc: Crc,
     bump: Option<i64>,
     compact_revision: i64,

@@ -115,7 +115,8 @@ impl LogKeeping {
 
 /// Handles an entry that could not be read back from the WAL.
 ///
-/// An entry that was handed to the state machine is compacted, since a snapshot can replace it. Any other stops the member.
+/// If the state machine already has the entry, compacts the log, so that followers get a snapshot instead.
+/// Otherwise returns an error, which stops the member.
 pub(super) fn handle_unreadable_entry(node: &mut Node) -> Result<(), NodeError> {
     let Some(UnreadableEntry { index, cause }) = node.take_unreadable() else { return Ok(()) };
     let handed_over = node.status().applied;

@@ -22,17 +22,19 @@ const SIGNATURE_AT: usize = HEADER_BYTES + META_BYTES;
 const STAMP_AT: usize = SIGNATURE_AT + 8;
 const STAMP_SUM_AT: usize = STAMP_AT + 24;
 
-/// What a member that caches its key index adds to its commits. Like the signature, it is erased by anybody else's commit.
+/// Extra meta page fields, written by a member that caches its key index. Any other program's commit erases
+/// them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Stamp {
     /// Names the cache.
     pub(crate) token: u128,
-    /// Pages outside the commit's tree. With it the quota is exact before the free pages are found.
+    /// The number of pages outside the commit's tree, which makes the quota exact before the free pages are
+    /// found.
     pub(crate) unused_pages: u64,
 }
 
 impl Stamp {
-    /// Adds it to a page from [`Meta::signed_page`].
+    /// Writes the stamp into a page from [`Meta::signed_page`].
     pub(crate) fn encode(self, page: &mut [u8]) {
         page[STAMP_AT..][..16].copy_from_slice(&self.token.to_le_bytes());
         page[STAMP_AT + 16..][..8].copy_from_slice(&self.unused_pages.to_le_bytes());

@@ -73,7 +73,7 @@ pub(crate) struct Page {
 /// The first bytes of a run, with at least its table of elements, which are in bounds.
 struct Beginning {
     header: Header,
-    /// Of the run in the file.
+    /// The run's offset in the file.
     offset: u64,
     /// Where the last element ends.
     used_bytes: usize,
@@ -172,7 +172,7 @@ impl Page {
         self.data.len()
     }
 
-    /// Those bytes.
+    /// The bytes of the header, elements, keys and values.
     pub(crate) fn as_bytes(&self) -> &[u8] {
         &self.data
     }

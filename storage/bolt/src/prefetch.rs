@@ -5,13 +5,15 @@
 
 use crate::ReadAt;
 
-/// About the most that is announced at once. The WAL's syncs queue behind it: for 17 ms at 125 MB/s.
+/// Approximate maximum of bytes prefetched at once. WAL syncs queue behind these reads: for 17 ms at 125
+/// MB/s.
 const WINDOW_BYTES: u64 = 2 << 20;
-/// And the most runs, each of which may be a request: 21 ms at 3,000 IOPS.
+/// Maximum runs prefetched at once. Each may be one disk request: 21 ms in all at 3,000 IOPS.
 const WINDOW_RUNS: u64 = 64;
 /// A gap of this size is read too, which costs a cloud disk less than another request.
 const GAP_BYTES: u64 = 32 << 10;
-/// Linux ignores what an advice has beyond the device's read-ahead size, which is at least this by default.
+/// Maximum length of one hint. Linux truncates a hint to the device's read-ahead size, by default at least
+/// this.
 const ADVICE_BYTES: u64 = 128 << 10;
 /// A pass announces nothing before it has read this many runs, so lookups and short scans fetch only their own.
 const WARM_UP_RUNS: u64 = 8;
@@ -20,7 +22,7 @@ const WARM_UP_RUNS: u64 = 8;
 pub(crate) struct Prefetch {
     page_bytes: u64,
     runs_read: u64,
-    /// A branch does not store the lengths of its children. They are taken to be this, a slowly decaying maximum of those seen.
+    /// Estimated length of a run, which branches do not store: a slowly decaying maximum of the lengths seen.
     run_bytes: u64,
 }
 
@@ -36,8 +38,8 @@ impl Prefetch {
         self.run_bytes = read_bytes.max(self.run_bytes - self.run_bytes / 16).min(ADVICE_BYTES);
     }
 
-    /// Announces the first of the pages `upcoming`, and returns how many. They are never more than the pass has read, which bounds
-    /// the waste if it ends early.
+    /// Prefetches the first pages of `upcoming`, and returns their number. That number never exceeds the runs
+    /// read so far, which bounds the waste if the pass ends early.
     pub(crate) fn announce(&self, source: &impl ReadAt, upcoming: impl Iterator<Item = u64>) -> usize {
         if self.runs_read < WARM_UP_RUNS {
             return 0;

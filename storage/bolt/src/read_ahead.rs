@@ -51,7 +51,7 @@ impl<'a, S: ReadAt> ReadAhead<'a, S> {
         }
         state.window.resize(window_bytes, 0);
         state.offset = offset;
-        // An error may concern bytes that nobody asks for. If not, the direct read reports it.
+        // Ignore the error: it may lie beyond the requested bytes, and otherwise the direct read reports it.
         self.source.read_exact_at(&mut state.window, offset).inspect_err(|_| state.window.clear()).is_ok()
     }
 }

@@ -74,7 +74,8 @@ impl Shared {
         Ok(ControlFlow::Continue(()))
     }
 
-    /// Makes one call for the first wanted records. Each gets its data, or at least its length.
+    /// Fetches the next group of wanted slots in one database call. A record that is too long for the group
+    /// stays wanted, with its length now known.
     fn fetch(&self, slots: &mut [Slot], purpose: Purpose, group_bytes: usize) -> Result<(), Error> {
         let (revisions, len_max) = next_group(slots, group_bytes);
         let fetched = self.call(|store| store.fetch(&revisions, len_max))?;

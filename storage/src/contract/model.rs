@@ -135,7 +135,7 @@ fn value() -> impl Strategy<Value = Bytes> {
     prop_oneof![40 => small, 9 => (1500..9000_usize).prop_map(patterned), 1 => boundaries.prop_map(patterned)]
 }
 
-/// A value whose period is a prime, so that pages or chunks of it that change places show.
+/// A value with a repeating pattern of prime length, so that swapped pages or chunks are detected.
 pub(super) fn patterned(len: usize) -> Bytes {
     let period: [u8; 251] = std::array::from_fn(|at| at as u8);
     Bytes::from(period.repeat(len.div_ceil(period.len()))).slice(..len)

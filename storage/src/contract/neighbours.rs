@@ -130,7 +130,7 @@ pub fn defragmenting_keeps_owners_and_modes<S: Subject>(subject: &S) {
     for path in entries(dir.path()).into_iter().chain([dir.path().to_owned()]) {
         let mode = if path.is_dir() { 0o770 } else { 0o660 };
         fs::set_permissions(&path, Permissions::from_mode(mode)).expect("chmod");
-        // Only root can.
+        // Fails unless the test runs as root.
         let _ = chown(&path, Some(4711), Some(4712));
     }
     let owner = dir.path().metadata().expect("metadata");

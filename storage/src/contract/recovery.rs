@@ -31,7 +31,7 @@ impl Damage {
     }
 
     fn random(rng: &mut Rng, file_bytes: usize) -> Damage {
-        // Headers and the newest records decide most.
+        // Favour the start and end of the file, which hold the headers and the newest records.
         let at = match rng.u8(..3) {
             0 => rng.usize(..file_bytes.min(64)),
             1 => rng.usize(file_bytes.saturating_sub(SECTOR_BYTES)..file_bytes),

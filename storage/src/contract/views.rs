@@ -8,7 +8,8 @@ use std::{
     sync::atomic::{AtomicBool, Ordering},
 };
 
-/// A batch that leaves its number everywhere: at both ends of each table, and in how many records lie between.
+/// Batch `n`: in each table, stores `n` under the first and last key, and leaves `n % 16` records between
+/// them. A reader can thus detect a mix of batches.
 fn numbered(n: u64) -> Batch {
     let mut batch = Batch::new();
     for table in Table::ALL {
@@ -23,7 +24,7 @@ fn numbered(n: u64) -> Batch {
     batch
 }
 
-/// The number that a table's records carry; the records must agree on it.
+/// Returns the number of the batch that a scan sees. Panics if the scan mixes batches.
 fn number_of(mut scan: impl FnMut(&mut crate::Visit<'_>) -> crate::Result<()>) -> u64 {
     let (mut numbers, mut between) = (BTreeSet::new(), 0);
     scan(&mut |key, value| {

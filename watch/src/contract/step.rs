@@ -45,7 +45,7 @@ pub(super) enum Flag {
 #[derive(Clone, Debug)]
 pub(super) enum Step {
     Write(Changes),
-    /// Puts so many keys in each of so many revisions, to take either part of a revision beyond one byte.
+    /// Puts `keys` keys in each of `revisions` revisions, so that the main or sub revision exceeds one byte.
     Preload {
         revisions: usize,
         keys: usize,

@@ -51,7 +51,8 @@ const ROUNDING_US: i64 = SECOND;
 enum Rule {
     /// Retention keeps an expired base if its chain's later log needs it.
     KeepLiveChains,
-    /// A raft snapshot from the leader counts as a change that is not archived.
+    /// Installing a leader's snapshot marks the state as needing upload: the skipped entries may not be
+    /// archived.
     ArchiveSnapshots,
     /// The view for a first base is kept while the store is unavailable.
     HoldFirstView,

@@ -113,7 +113,8 @@ fn open_in_place(home: &EngineHome, path: &Path) -> Result<State, FatalError> {
 
 /// Imports the database at `path` if it has applied any entry, and otherwise creates an empty engine.
 ///
-/// The import comes first, because a generation decides the engine of later starts: a failed import must not leave one.
+/// No empty engine is created before the import. If the import failed, that generation would remain on disk,
+/// and later starts would select its engine.
 fn open_first_generation(home: &EngineHome, path: &Path) -> Result<State, FatalError> {
     match import_from(home, path, 1)? {
         Some(installed) => Ok(installed.into()),

@@ -8,7 +8,8 @@
 //! * **A restored snapshot** in a running cluster: the same, while its log has never seen a leader.
 //! * **A copy that runs beside the original**: another process responds with its id at its registered peer URL.
 //! * **An older copy of its own data**: the leader's first heartbeat refers to entries that it lacks
-//!   ([`oxetcd_consensus::node::LostEntries`]). It delays its votes until that heartbeat.
+//!   ([`oxetcd_consensus::node::LostEntries`]). A restarted member defers vote requests for three ticks, so
+//!   that this heartbeat can arrive first.
 //!
 //! If the majority was rolled back instead and already serves, this member stays out too: it could win an election and
 //! contradict what they have committed since.

@@ -18,7 +18,7 @@ const BRANCH_BYTES: u64 = 32 << 20;
 const LEAF_BYTES: u64 = 8 << 20;
 /// Capacity for short outlines, of which many fit into the memory of a page.
 const OUTLINE_BYTES: u64 = 16 << 20;
-/// The longest of those.
+/// Maximum length of a short outline.
 const SHORT_BYTES: usize = 512;
 
 /// A page with its id, so that a miss does not touch the page.
@@ -36,7 +36,7 @@ pub(super) struct Cache {
 
 impl Cache {
     pub(super) fn new(page_bytes: u64) -> Self {
-        // An odd number spreads ids that lie at regular distances.
+        // An odd slot count spreads page ids that are evenly spaced.
         let slots = |count: u64| (0..count | 1).map(|_| Slot::default()).collect();
         Cache {
             branches: slots(BRANCH_BYTES / page_bytes),

@@ -180,7 +180,7 @@ impl<'a, S: ReadAt> Change<'a, S> {
                 self.flush(&mut below)?;
             }
         }
-        // The last one has a neighbour on its left only.
+        // The last child has only a left sibling.
         if self.is_small(&below.elements)
             && let Some(Content::Child(page)) = below.children.pop().map(|child| child.content)
         {

@@ -51,7 +51,7 @@ const SMALL_BYTES: usize = 64 << 10;
 /// Maximum deletions replayed on a copy per commit. Each may rewrite a page, and the old pages are freed only
 /// afterwards, so a whole compaction in one commit would double the new file.
 const CATCH_UP_DELETIONS: usize = 500;
-/// Such a commit also ends at this size, because the backlog need not fit into memory.
+/// Maximum bytes replayed on a copy per commit, because the backlog may not fit into memory.
 const CATCH_UP_BYTES: usize = 8 << 20;
 
 /// The engine over one database file.
@@ -280,7 +280,7 @@ impl Engine for Bolt {
         while let Err(error) =
             writer.store.commit(&edits, &current.views(), frees_space, is_synced).map_err(failed)
         {
-            // The file may have room that is not known yet.
+            // After a resumed open, the file may have free pages that are not found yet.
             let is_full = matches!(error, oxetcd_storage::Error::Full(_)) && !writer.store.is_failed;
             if !(is_full && writer.store.find_free_pages().map_err(failed)?) {
                 return Err(error);
@@ -363,7 +363,7 @@ fn edits(batch: &Batch) -> Result<Edits> {
             .or_default()
             .push((op.key.clone(), op.value.clone().map(Content::Value)));
     }
-    // The write buffer hands them over in order.
+    // The write buffer delivers changes already sorted.
     for edits in tables.values_mut().filter(|edits| !edits.is_sorted_by(|a, b| a.0 < b.0)) {
         edits.reverse();
         edits.sort_by(|a, b| a.0.cmp(&b.0));

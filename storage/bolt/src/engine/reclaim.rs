@@ -46,7 +46,7 @@ impl Reclaimer {
         if std::mem::replace(&mut self.oldest_view, oldest_view) != oldest_view {
             self.births.retain(|_, born| oldest_view.is_some_and(|oldest| *born > oldest));
         }
-        // Runs that no tree from this commit on contains, or whose newest reader has left.
+        // Collect the runs whose replacing commit is durable, or whose newest reader has closed.
         let mut due = Vec::new();
         while let Some(entry) = self.pending.first_entry().filter(|entry| *entry.key() <= durable) {
             due.push(entry.remove_entry());

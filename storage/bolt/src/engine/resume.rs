@@ -6,8 +6,9 @@ use oxetcd_storage::{Result, Resumable, Visit};
 use std::{ops::ControlFlow, path::PathBuf};
 
 impl Bolt {
-    /// As [`Bolt::open`], which erases the file's token with its first commit. This keeps it, and reads only the meta pages of a
-    /// file that has one. Call [`Resumable::finish_open`] soon: until then the file's free space is not reused.
+    /// As [`Bolt::open`], but keeps the file's token, which `open` erases with its first commit. If there is
+    /// a token, only the meta pages are read. Call [`Resumable::finish_open`] soon: until then the file's
+    /// free space is not reused.
     ///
     /// # Errors
     /// As [`Bolt::open`].

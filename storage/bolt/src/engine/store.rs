@@ -111,7 +111,8 @@ impl Store {
         Ok(true)
     }
 
-    /// Takes the pages that were free at opening, unless they are known by now: some may be in use again then.
+    /// Adds the pages that were free at opening. Does nothing if they were added before, since some may be in
+    /// use again.
     pub(super) fn add_free_pages(&mut self, found: FreePages) {
         if self.unswept.take().is_some() {
             let freed_since = std::mem::replace(&mut self.free, found);
@@ -171,7 +172,8 @@ impl Store {
         let (reader, page_bytes) = (Reader::at(&self.file.locked, self.meta), self.meta.page_bytes);
         let mut change = Change::new(&self.file.locked, reader.bounds(), &mut self.free);
         let written = change_buckets(&reader, &mut change, edits).and_then(|root| {
-            // Free pages serve as the reserve too. Deletions on a full disk use up the one at the file's end for good.
+            // Enough free pages can replace the reserve at the file's end, which deletions on a full disk use
+            // up permanently.
             let may_use_reserve = frees_space || change.free_pages() * page_bytes >= SPARE_BYTES;
             self.space.take(self.file.locked.file(), change.high_water * page_bytes, may_use_reserve)?;
             self.file.write(page_bytes, &change.pages)?;

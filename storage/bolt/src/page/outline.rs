@@ -13,9 +13,9 @@ use crate::{
 const POSITION_BYTES: usize = 8;
 /// A run of two pages with more records than this is read whole: that takes fewer system calls.
 const FEW_RECORDS: u16 = 4;
-/// The key of a shorter value is read together with the keys that follow it.
+/// If a value is shorter than this, one read fetches its key and the following keys.
 const SHORT_VALUE_BYTES: u64 = 256;
-/// Bytes of such a read.
+/// Size of a read that fetches several keys.
 const WINDOW_BYTES: usize = 2048;
 
 impl Page {
