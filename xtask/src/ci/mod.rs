@@ -174,7 +174,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     if options.engines == Engines::All {
         reports.extend(runner::run(None, vec![lane(&[ROCKSDB])], FETCH.name, Vec::new()));
     }
-    println!("\n{}", runner::table(&reports));
+    println!("{}\n{}", runner::failures(&reports), runner::table(&reports));
     let failed: Vec<_> =
         reports.iter().filter(|report| report.outcome.is_err()).map(|report| report.name).collect();
     ensure!(

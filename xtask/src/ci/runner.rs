@@ -4,12 +4,15 @@ use crate::command;
 use anyhow::Result;
 use std::{
     fs::File,
-    io::{self, Seek},
+    io::{self, Read, Seek},
     process::{Command, Stdio},
     sync::{OnceLock, mpsc},
     thread,
     time::{Duration, Instant},
 };
+
+/// How many lines of a failed command's output are repeated.
+const TAIL_LINES: usize = 60;
 
 /// Named commands that run one after another.
 pub(super) type Lane = Vec<(&'static str, Command)>;
@@ -20,6 +23,8 @@ pub(super) struct Report {
     /// Since the start of the run.
     started: Duration,
     took: Duration,
+    /// Empty if the output was passed through.
+    output: String,
 }
 
 /// Runs `test` and the `background` lanes at once. The `foreground` lanes start when `test` has ended, and the background
@@ -66,11 +71,13 @@ pub(super) fn run(
             });
         }
         drop(sender);
-        for (report, log) in &ended {
+        for (mut report, log) in &ended {
             println!("\n== {}", report.name);
-            if let Some(Err(error)) = log.map(print_log) {
-                println!("cannot print the output: {error}");
+            if let Some(log) = log {
+                report.output =
+                    read_log(log).unwrap_or_else(|error| format!("cannot read the output: {error}\n"));
             }
+            print!("{}", report.output);
             reports.push(conclude(report));
         }
     });
@@ -81,16 +88,18 @@ pub(super) fn run(
 fn timed(name: &'static str, origin: Instant, work: impl FnOnce() -> Result<()>) -> Report {
     let start = Instant::now();
     let outcome = work();
-    Report { name, outcome, started: start - origin, took: start.elapsed() }
+    Report { name, outcome, started: start - origin, took: start.elapsed(), output: String::new() }
 }
 
 fn run_logged(command: &mut Command, log: &File) -> Result<()> {
     command::run_silently(command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log.try_clone()?))
 }
 
-fn print_log(mut log: File) -> io::Result<u64> {
+fn read_log(mut log: File) -> io::Result<String> {
     log.rewind()?;
-    io::copy(&mut log, &mut io::stdout())
+    let mut bytes = Vec::new();
+    log.read_to_end(&mut bytes)?;
+    Ok(String::from_utf8_lossy(&bytes).into_owned())
 }
 
 fn conclude(report: Report) -> Report {
@@ -99,6 +108,17 @@ fn conclude(report: Report) -> Report {
         Err(error) => println!("== {} FAILED in {}: {error:#}", report.name, minutes(report.took)),
     }
     report
+}
+
+/// The last lines of each failed command, for the end of the run: CI systems often keep only the end of a log.
+pub(super) fn failures(reports: &[Report]) -> String {
+    let mut text = String::new();
+    for report in reports.iter().filter(|report| report.outcome.is_err() && !report.output.is_empty()) {
+        let lines: Vec<&str> = report.output.lines().collect();
+        let tail = lines[lines.len().saturating_sub(TAIL_LINES)..].join("\n");
+        text.push_str(&format!("\n== the end of {}\n{tail}\n", report.name));
+    }
+    text
 }
 
 /// One row for each command: start, duration and result.
@@ -133,7 +153,7 @@ mod tests {
         };
         let background = vec![
             vec![
-                ("fetch", sh("touch fetching; await tested; touch fetched; false")),
+                ("fetch", sh("touch fetching; await tested; touch fetched; echo the cause; false")),
                 ("slow", sh("await done")),
             ],
             vec![("missing", Command::new("/no/such/program")), ("next", sh("true"))],
@@ -153,6 +173,7 @@ mod tests {
         ];
         assert_eq!(results, expected);
         assert_eq!(table(&reports).matches("FAILED").count(), 2);
+        assert_eq!(failures(&reports), "\n== the end of fetch\nthe cause\n");
     }
 
     #[test]

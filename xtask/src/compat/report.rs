@@ -15,28 +15,37 @@ pub(crate) struct Summary {
     compared: usize,
     equal: usize,
     explained: usize,
-    unexplained: usize,
-    broken: usize,
+    /// The failures. They are printed last, where the intended differences do not bury them.
+    unexplained: Vec<String>,
+    broken: Vec<String>,
 }
 
 impl Summary {
     /// Whether anything differs without a reason, or could not be run.
     pub(crate) fn failed(&self) -> bool {
-        self.unexplained > 0 || self.broken > 0
+        !self.unexplained.is_empty() || !self.broken.is_empty()
     }
 }
 
 impl fmt::Display for Summary {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for failure in self.unexplained.iter().chain(&self.broken) {
+            writeln!(out, "{failure}")?;
+        }
         write!(
             out,
             "{} commands, {} comparisons: {} equal, {} intended differences, {} unexplained, {} scripts did not run",
-            self.commands, self.compared, self.equal, self.explained, self.unexplained, self.broken
+            self.commands,
+            self.compared,
+            self.equal,
+            self.explained,
+            self.unexplained.len(),
+            self.broken.len()
         )
     }
 }
 
-/// Compares each pair's output with the first pair's, and prints the differences.
+/// Compares each pair's output with the first pair's, and prints the intended differences. The others go into `summary`.
 pub(crate) fn compare(
     script: &Script,
     columns: &[Column],
@@ -49,8 +58,7 @@ pub(crate) fn compare(
     let expected = match pairs.next() {
         Some((_, Ok(expected))) => expected,
         Some((_, Err(error))) => {
-            println!("\n{}: {error:#}", script.name);
-            summary.broken += 1;
+            summary.broken.push(format!("{}: {error:#}", script.name));
             return;
         }
         None => return,
@@ -64,10 +72,7 @@ pub(crate) fn compare(
     for (column, got) in pairs {
         match got {
             Ok(got) => compare_pair(script, column, &expected, &got, summary),
-            Err(error) => {
-                println!("\n{}: {error:#}", script.name);
-                summary.broken += 1;
-            }
+            Err(error) => summary.broken.push(format!("{}: {error:#}", script.name)),
         }
     }
 }
@@ -82,8 +87,11 @@ fn compare_pair(script: &Script, column: &Column, expected: &Records, got: &Reco
             summary.explained += 1;
             println!("\n{}\n    differs because {reason}", place(script, step, column));
         } else {
-            summary.unexplained += 1;
-            println!("\n{}\n{}", place(script, step, column), difference(expected, got));
+            summary.unexplained.push(format!(
+                "{}\n{}",
+                place(script, step, column),
+                difference(expected, got)
+            ));
         }
     }
 }

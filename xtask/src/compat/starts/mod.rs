@@ -59,7 +59,8 @@ fn report(
     pairs: impl Iterator<Item = Result<(Ending, Ending)>>,
     version: Version,
 ) -> Result<()> {
-    let (mut served, mut equal, mut explained, mut failed) = (0, 0, 0, 0);
+    let (mut served, mut equal, mut explained) = (0, 0, 0);
+    let mut failures = Vec::new();
     for (case, pair) in cases.iter().zip(pairs) {
         let (differences, reason) = match &pair {
             Ok((official, ours)) => {
@@ -78,11 +79,17 @@ fn report(
                 println!("\nstarts: {}\n    differs because {reason}", case.text);
             }
             None => {
-                failed += 1;
-                println!("\nstarts:{}: {}\n    {}", case.line, case.text, differences.join("\n    "));
+                failures.push(format!(
+                    "\nstarts:{}: {}\n    {}\n",
+                    case.line,
+                    case.text,
+                    differences.join("\n    ")
+                ));
             }
         }
     }
+    print!("{}", failures.concat());
+    let failed = failures.len();
     println!(
         "\n{} starts ({served} serve): {equal} equal, {explained} intended differences, {failed} unexplained",
         cases.len()
