@@ -1,9 +1,10 @@
 //! Password verification, which is slow by design, without delaying other requests.
 //!
-//! bcrypt runs on dedicated low-priority threads, a few at a time: a waiting login blocks no other request. Users take
-//! turns, and when too many logins wait, those of a user who has one waiting are rejected. A verified password is cached as a digest under a per-process key, with the
-//! hash it matched; so the next login costs microseconds, and a password change invalidates the entry. Logins queued
-//! with the same password find the cached result when their turn comes.
+//! bcrypt runs on dedicated threads, a few at a time, so a waiting login blocks no other request. Users take turns. When
+//! too many logins wait, those of a user who already has one waiting are rejected.
+//!
+//! A verified password is cached as a digest under a per-process key, with the hash it matched. So the next login costs
+//! microseconds, also if it is already queued, and a password change invalidates the entry.
 
 use crate::{Error, overload::background::with_low_priority};
 use oxetcd_admission::{ClientId, Permit, Pool};
@@ -25,13 +26,14 @@ const CACHE_CAPACITY: usize = 16 << 10;
 const MAX_QUEUED: usize = 1024;
 
 type Mac = [u8; 32];
+/// By user: the stored hash, and the digest of the password that matched it.
+type Verified = HashMap<String, (Vec<u8>, Mac)>;
 
 /// Checks and hashes passwords.
 pub struct Passwords {
     cost: u32,
     key: [u8; 32],
-    /// By user: the stored hash, and the digest of the password that matched it.
-    verified: Mutex<HashMap<String, (Vec<u8>, Mac)>>,
+    verified: Arc<Mutex<Verified>>,
     /// Limits the number of concurrent bcrypt threads.
     threads: Arc<Pool>,
     waiting: AtomicUsize,
@@ -49,7 +51,7 @@ impl Drop for Waiting<'_> {
 impl Passwords {
     pub(crate) fn new(cost: u32) -> Self {
         let threads = std::thread::available_parallelism().map_or(1, |count| count.get() / 2).max(1);
-        let (key, verified, waiting) = (rand::random(), Mutex::default(), AtomicUsize::new(0));
+        let (key, verified, waiting) = (rand::random(), Arc::default(), AtomicUsize::new(0));
         Passwords { cost, key, verified, threads: Pool::new(threads), waiting }
     }
 
@@ -71,16 +73,22 @@ impl Passwords {
         if self.is_cached(user, &hash, &digest) {
             return Ok(true);
         }
-        let (given, stored) = (password.to_owned(), hash.clone());
-        let verified = run_bcrypt(permit, move || password::matches(&given, &stored)).await?;
-        if verified {
-            let mut cache = self.verified.lock();
-            if cache.len() >= CACHE_CAPACITY && !cache.contains_key(user) {
-                cache.clear();
+        let user = user.to_owned();
+        let given = password.to_owned();
+        let cache = Arc::clone(&self.verified);
+        // The thread fills the cache, so that a client whose login has timed out succeeds when it retries.
+        let check = move || {
+            let matches = password::matches(&given, &hash);
+            if matches {
+                let mut cache = cache.lock();
+                if cache.len() >= CACHE_CAPACITY && !cache.contains_key(&user) {
+                    cache.clear();
+                }
+                cache.insert(user, (hash, digest));
             }
-            cache.insert(user.to_owned(), (hash, digest));
-        }
-        Ok(verified)
+            matches
+        };
+        self.run_bcrypt(permit, check).await
     }
 
     fn is_cached(&self, user: &str, hash: &[u8], digest: &Mac) -> bool {
@@ -96,7 +104,7 @@ impl Passwords {
     /// If the password is too long, the member is stopping or the queue is full.
     pub(crate) async fn hash_new(&self, password: String) -> Result<String, Error> {
         let (cost, permit) = (self.cost, self.acquire("").await?);
-        let hashed = run_bcrypt(permit, move || password::hash(&password, cost)).await?;
+        let hashed = self.run_bcrypt(permit, move || password::hash(&password, cost)).await?;
         Ok(hashed?)
     }
 
@@ -109,24 +117,51 @@ impl Passwords {
         let _waiting = Waiting(&self.waiting);
         Ok(self.threads.acquire(user, 1).await)
     }
-}
 
-/// Runs `work` on its own thread. The permit is held until it finishes, even if the caller is gone.
-async fn run_bcrypt<T: Send + 'static>(
-    permit: Permit,
-    work: impl FnOnce() -> T + Send + 'static,
-) -> Result<T, Error> {
-    let (sender, done) = oneshot::channel();
-    let spawned = with_low_priority("password", move || {
-        // The caller may be gone.
-        let _ = sender.send(work());
-        drop(permit);
-    });
-    spawned.map_err(Error::Spawn)?;
-    done.await.map_err(|_| Error::Stopped)
+    /// Runs `work` on its own thread. The permit is held until it finishes, even if the caller is gone.
+    async fn run_bcrypt<T: Send + 'static>(
+        &self,
+        permit: Permit,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, Error> {
+        let (sender, done) = oneshot::channel();
+        let job = move || {
+            // The caller may be gone.
+            let _ = sender.send(work());
+            drop(permit);
+        };
+        // A flood of logins must not slow other requests. But low priority also yields to other programs, and on a busy
+        // machine a single login would take ten times as long.
+        let spawned = if self.waiting.load(Ordering::Relaxed) > 0 {
+            with_low_priority("password", job)
+        } else {
+            std::thread::Builder::new().name("password".into()).spawn(job).map(drop)
+        };
+        spawned.map_err(Error::Spawn)?;
+        done.await.map_err(|_| Error::Stopped)
+    }
 }
 
 /// Compares in constant time.
 fn constant_time_eq(a: &Mac, b: &Mac) -> bool {
     a.iter().zip(b).fold(0, |differs, (a, b)| differs | (a ^ b)) == 0
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use futures::FutureExt;
+
+    #[tokio::test]
+    async fn an_abandoned_login_is_cached_if_its_password_is_correct() {
+        let passwords = Passwords { threads: Pool::new(1), ..Passwords::new(8) };
+        let hash = passwords.hash_new("secret".into()).await.unwrap().into_bytes();
+        let until_idle = async || drop(passwords.acquire("other").await.unwrap());
+        for (given, is_correct) in [("wrong", false), ("secret", true)] {
+            until_idle().await;
+            let _ = passwords.verify("alice", given, hash.clone()).now_or_never();
+            until_idle().await;
+            assert_eq!(passwords.is_cached("alice", &hash, &passwords.digest(given)), is_correct);
+        }
+    }
 }
