@@ -42,7 +42,7 @@ const MOMENTS: [&str; 13] = [
 ];
 
 static ID: LazyLock<Regex> =
-    LazyLock::new(|| Regex::new(r"\b[0-9a-f]{14,16}\b").expect("a regular expression"));
+    LazyLock::new(|| Regex::new(r"\b[0-9a-f]{12,16}\b").expect("a regular expression"));
 
 /// Normalises the responses of one server.
 pub(super) struct Normaliser {
