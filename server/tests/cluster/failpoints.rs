@@ -2,7 +2,7 @@
 
 use crate::harness::{
     ask,
-    cluster::{Cluster, program, require_ours},
+    cluster::{Cluster, LONG_ELECTION_TIMEOUT, program, require_ours},
 };
 use oxetcd_api::etcdserverpb::{
     LeaseGrantRequest, LeaseKeepAliveRequest, LeaseTimeToLiveRequest, RangeRequest,
@@ -14,7 +14,7 @@ async fn a_crash_anywhere_in_a_snapshots_installation_loses_nothing() {
     if !require_ours() {
         return;
     }
-    let mut cluster = Cluster::start_with(&program(), 3, &["--snapshot-catchup-entries=5"]).await;
+    let mut cluster = Cluster::start_steady(3, &["--snapshot-catchup-entries=5"]).await;
     let load = cluster.paced_load(std::time::Duration::from_millis(50));
     for point in
         oxetcd_failpoints::NAMES.iter().filter(|name| name.contains("Snap") || name.contains("WALRelease"))
@@ -54,14 +54,14 @@ async fn publish_stream_and_lease_forwarding_failpoints_are_hit() {
     if !require_ours() {
         return;
     }
-    let mut cluster = Cluster::start_with(&program(), 2, &[]).await;
+    let mut cluster = Cluster::planned(2).await;
     let controls = [(); 2].map(|()| format!("127.0.0.1:{}", oxetcd_testkit::free_port()));
     for (at, control) in controls.iter().enumerate() {
-        cluster.kill(at);
+        cluster.member(at).flags.push(LONG_ELECTION_TIMEOUT.to_owned());
         let points = POINTS.map(|point| format!("{point}=sleep(1)")).join(";");
         cluster.member(at).env = vec![("GOFAIL_HTTP", control.clone()), ("GOFAIL_FAILPOINTS", points)];
-        cluster.restart(at).await;
     }
+    cluster.start_together(&[0, 1]).await;
     let follower = 1 - cluster.leader().await;
     let channel = ask::connect(&cluster.member(follower).url()).await.unwrap();
     let mut pages = KvClient::new(channel.clone()).range_stream(RangeRequest::prefix("a")).await.unwrap();
@@ -123,7 +123,7 @@ async fn a_follower_that_applies_slowly_keeps_to_its_budget_and_catches_up() {
     if !require_ours() {
         return;
     }
-    let mut cluster = Cluster::start_with(&program(), 3, &["--memory-budget-bytes=16777216"]).await;
+    let mut cluster = Cluster::start_steady(3, &["--memory-budget-bytes=16777216"]).await;
     let leader = cluster.leader().await;
     let (slow, control) =
         (cluster.others(&[leader])[0], format!("127.0.0.1:{}", oxetcd_testkit::free_port()));

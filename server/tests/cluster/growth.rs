@@ -32,7 +32,7 @@ async fn cluster_grows_to_five_and_shrinks_to_three() {
 /// A sole leader needs no quorum check before a read; once it has peers, it does.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_that_was_alone_asks_the_others_before_it_answers_a_read() {
-    let mut cluster = Cluster::start(1).await;
+    let mut cluster = Cluster::start_steady(1, &[]).await;
     let founder = cluster.leader().await;
     let url = cluster.member(founder).url();
     // As the sole voter, the founder serves reads without a quorum check.

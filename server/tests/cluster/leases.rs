@@ -126,7 +126,7 @@ const ENDED: std::ops::Range<i64> = 100..150;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn paused_ex_leader_renews_no_revoked_lease() {
-    let mut cluster = Cluster::start(3).await;
+    let mut cluster = Cluster::start_steady(3, &[]).await;
     let leader = cluster.leader().await;
     let others = cluster.others(&[leader]);
     let leases =
@@ -203,7 +203,7 @@ async fn regranted_lease_id_ignores_old_expiry() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_removed_leader_renews_nothing() {
-    let mut cluster = Cluster::start(3).await;
+    let mut cluster = Cluster::start_steady(3, &[]).await;
     let leader = cluster.leader().await;
     let url = cluster.member(leader).url();
     let channel = connect(&url).await.expect("a member that serves");

@@ -8,7 +8,7 @@ use crate::harness::{
 
 /// Whether a follower that is cut off serves a value that the others have replaced.
 async fn serves_a_stale_read(sabotage: &str) -> bool {
-    let mut cluster = Cluster::start(3).await;
+    let mut cluster = Cluster::start_steady(3, &[]).await;
     let leader = cluster.leader().await;
     let follower = cluster.others(&[leader])[0];
     cluster.kill(follower);

@@ -22,7 +22,7 @@ const CONCURRENT_CLUSTERS: u32 = 2;
 static SLOTS: Semaphore = Semaphore::const_new(CONCURRENT_CLUSTERS as usize);
 
 /// An unoptimised member on a busy machine can stall for the default second. Later flags override this one.
-const LONG_ELECTION_TIMEOUT: &str = "--election-timeout=5000";
+pub(crate) const LONG_ELECTION_TIMEOUT: &str = "--election-timeout=5000";
 
 /// Selects a server other than ours for these tests.
 const PROGRAM_VARIABLE: &str = "OXETCD_CLUSTER_PROGRAM";
@@ -85,7 +85,7 @@ impl Cluster {
         Cluster::start_in_slots(1, program, flags_of_members).await
     }
 
-    /// Starts a cluster with a long election timeout, for tests that keep one leader and do not retry their calls.
+    /// Starts a cluster with a long election timeout, for tests that do not retry their calls.
     ///
     /// The first election does not wait for the timeout, but replacing a failed leader does.
     pub(crate) async fn start_steady(size: usize, flags: &[&str]) -> Cluster {
