@@ -21,8 +21,9 @@ async fn a_new_cluster_is_healthy_and_nothing_is_logged() {
     let doctor = Doctor::at(&url).minding(&NOISE);
     // Members serve before all their links are up. From then on, only a starved machine may cause a finding.
     doctor.finds(&[]).await;
+    let doctor = doctor.with(&["--command-timeout=60s"]);
     for _ in 0..5 {
-        let report = doctor.with(&["--command-timeout=60s"]).report().await;
+        let report = doctor.report().await;
         assert!(report.checks().all(|check| NOISE.contains(&check)), "a false alarm: {:#?}", report.0);
     }
     let index = async || ask_until(|| ask::status(&url)).await.raft_index;
@@ -36,6 +37,13 @@ async fn a_new_cluster_is_healthy_and_nothing_is_logged() {
                 (&b"OK: no findings (3 members)\n"[..], &[][..])
             );
             return;
+        }
+        if !output.status.success() {
+            let text = String::from_utf8_lossy(&output.stdout);
+            let headline = text.strip_prefix("WARNING: ").and_then(|rest| rest.split_once(" ("));
+            let is_noise =
+                headline.is_some_and(|(checks, _)| checks.split(", ").all(|check| NOISE.contains(&check)));
+            assert!(is_noise, "a false alarm: {output:?}");
         }
         assert!(Instant::now() < end, "{output:?}");
     }

@@ -20,23 +20,36 @@ use std::{
 };
 use tempfile::TempDir;
 
-/// What a starved machine may truly cause in any test.
+/// What a starved machine may truly cause in any test: it delays syncs, round trips and heartbeats.
 const NOISE: [&str; 3] = ["slow-disk", "slow-peer", "frequent-elections"];
 
 /// What is true for a moment while members start, stop, elect or reconnect.
 const TRANSIENT: [&str; 13] = [
+    // An election spans both samples.
     "no-leader",
+    // A voter is still down, stuck or without a leader.
     "fragile-quorum",
+    // Members listen before they have a quorum.
     "not-serving",
+    // A started or resumed member does not answer yet, or a removed one is still listed.
     "member-down",
+    // A member that was away is catching up.
     "member-behind",
+    // A member still names a leader that is gone, so its reads time out.
     "member-stuck",
+    // Members serve before all their links are up.
     "broken-link",
+    // A given endpoint does not answer in time, so it is matched to no member.
     "endpoint",
+    // A member does not answer, but its peers still count it as connected, or as their leader.
     "unreachable",
+    // A login needs a leader.
     "login",
+    // A member serves its metrics, but a status request times out or has no valid token.
     "status",
+    // The same for the member list, at every endpoint.
     "member-list",
+    // A member gives its status, but a request for its metrics times out.
     "metrics",
 ];
 

@@ -10,6 +10,9 @@ use crate::harness::{
 use oxetcd_testkit::free_address;
 use std::fs;
 
+/// The two sides are not connected, their logs differ in length, and the forced member lists no other.
+const EFFECTS_OF_SPLIT: [&str; 3] = ["broken-link", "member-behind", "endpoint"];
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_forced_member_beside_the_majority() {
     let mut cluster = Cluster::start(3).await;
@@ -19,7 +22,7 @@ async fn a_forced_member_beside_the_majority() {
     cluster.member(0).flags.push("--force-new-cluster".into());
     cluster.restart(0).await;
     // The forced member is found through the list of the others.
-    let doctor = Doctor::at(&cluster.member(1).url()).ignoring(&["broken-link", "member-behind", "endpoint"]);
+    let doctor = Doctor::at(&cluster.member(1).url()).ignoring(&EFFECTS_OF_SPLIT);
     let report = doctor.awaiting("snapshot save side-3").finds(&["split-brain"]).await;
     report.assert_shows("split-brain", "critical", "member lists");
     assert_eq!(report.0[0]["check"], "split-brain");
@@ -43,7 +46,7 @@ async fn reports_split_brain_with_auth_enabled() {
     cluster.member(0).flags.push("--force-new-cluster".into());
     cluster.member(0).launch();
     let doctor = Doctor::at(&cluster.member(1).url()).with(&["--user=root:secret"]);
-    let doctor = doctor.ignoring(&["broken-link", "member-behind", "endpoint"]);
+    let doctor = doctor.ignoring(&EFFECTS_OF_SPLIT);
     doctor.awaiting("snapshot save side-3").finds(&["split-brain"]).await;
 }
 
@@ -109,6 +112,7 @@ async fn a_restarted_member_waits_for_its_quorum() {
     report.assert_shows("not-serving", "critical", &format!("{silent}: the port accepts connections"));
     report.assert_shows("endpoint", "unknown", &format!("{closed}: connection refused"));
     assert!(report.lines("not-serving", "remedy").contains("--listen-metrics-urls"));
+    // The metrics URL serves neither the member list nor the status.
     let doctor = Doctor::at(&format!("{silent},{metrics}")).ignoring(&["member-list", "status"]);
     doctor.finds(&["not-serving", "no-leader"]).await;
 }
