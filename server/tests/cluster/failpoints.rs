@@ -3,11 +3,17 @@
 use crate::harness::{
     ask,
     cluster::{Cluster, LONG_ELECTION_TIMEOUT, program, require_ours},
+    member::LIMIT,
+    verdict::ask_until,
 };
 use oxetcd_api::etcdserverpb::{
     LeaseGrantRequest, LeaseKeepAliveRequest, LeaseTimeToLiveRequest, RangeRequest,
 };
 use oxetcd_grpc::etcdserverpb::{kv_client::KvClient, lease_client::LeaseClient};
+use oxetcd_testkit::poll;
+use std::time::{Duration, Instant};
+
+const POLL: Duration = Duration::from_millis(10);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_crash_anywhere_in_a_snapshots_installation_loses_nothing() {
@@ -15,7 +21,7 @@ async fn a_crash_anywhere_in_a_snapshots_installation_loses_nothing() {
         return;
     }
     let mut cluster = Cluster::start_steady(3, &["--snapshot-catchup-entries=5"]).await;
-    let load = cluster.paced_load(std::time::Duration::from_millis(50));
+    let load = cluster.paced_load(Duration::from_millis(50));
     for point in
         oxetcd_failpoints::NAMES.iter().filter(|name| name.contains("Snap") || name.contains("WALRelease"))
     {
@@ -24,7 +30,9 @@ async fn a_crash_anywhere_in_a_snapshots_installation_loses_nothing() {
         cluster.kill(follower);
         // A leader trims its log in memory every 256 entries.
         let far_enough = ask::status(&url).await.unwrap().raft_applied_index + 600;
+        let end = Instant::now() + LIMIT;
         while ask::status(&url).await.unwrap().raft_applied_index < far_enough {
+            assert!(Instant::now() < end, "the log does not grow");
             let client = ask::maintenance(&url).await.unwrap();
             // Listing alarms takes an entry, and changes no key.
             let entry =
@@ -104,12 +112,10 @@ async fn leases_are_renewed_while_the_apply_loop_hangs() {
     ask::cluster(&url).await.unwrap().member_add(learner).await.unwrap();
     oxetcd_testkit::http::http(&control, "PUT", &format!("/{POINT}"), r#"sleep("1h")"#);
     tokio::spawn(async move { ask::put(&url, "hangs", "").await });
-    while hits(&control, POINT) == 0 {
-        tokio::task::yield_now().await;
-    }
+    assert!(poll::until_async(LIMIT, POLL, async || hits(&control, POINT) > 0).await, "{POINT} is not hit");
     // Long enough for the leader's confirmation to expire.
-    let end = std::time::Instant::now() + std::time::Duration::from_secs(1);
-    while std::time::Instant::now() < end {
+    let end = Instant::now() + Duration::from_secs(1);
+    while Instant::now() < end {
         assert_eq!(renew().await, 3600);
     }
     cluster.kill(0);
@@ -136,8 +142,8 @@ async fn a_follower_that_applies_slowly_keeps_to_its_budget_and_catches_up() {
     let (before, value) = (held_mib(), "v".repeat(1 << 20));
     oxetcd_testkit::http::http(&control, "PUT", POINT, r#"sleep("1s")"#);
     for _ in 0..MEGABYTES {
-        // An election on a busy machine may fail a put.
-        while ask::put(&url, "large", &value).await.is_err() {}
+        // On a busy machine a put may time out.
+        ask_until(|| ask::put(&url, "large", &value)).await;
     }
     assert!(held_mib() < before + MEGABYTES / 2, "{before} MiB have grown to {}", held_mib());
     assert!(follower.log().contains("dropping appends from the leader"));
@@ -149,7 +155,7 @@ async fn a_follower_that_applies_slowly_keeps_to_its_budget_and_catches_up() {
             }
         }
     };
-    let version = tokio::time::timeout(std::time::Duration::from_secs(120), caught_up).await.unwrap();
+    let version = tokio::time::timeout(Duration::from_secs(120), caught_up).await.unwrap();
     assert!(version >= MEGABYTES as i64);
 }
 

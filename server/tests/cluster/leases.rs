@@ -231,9 +231,10 @@ async fn a_leader_that_stops_last_does_not_wait_until_its_checkpoints_time_out()
     within(ANSWER_LIMIT, leases.lease_grant(LeaseGrantRequest { ttl: 600, id: ID })).await.expect("granted");
     // A lease that has all of its time needs no checkpoint.
     let request = LeaseTimeToLiveRequest { id: ID, keys: false };
-    while within(ANSWER_LIMIT, leases.lease_time_to_live(request)).await.expect("an answer").ttl > 597 {
-        tokio::time::sleep(PAUSE).await;
-    }
+    let has_aged = async || {
+        within(ANSWER_LIMIT, leases.lease_time_to_live(request)).await.expect("an answer").ttl <= 597
+    };
+    assert!(poll::until_async(LIMIT, PAUSE, has_aged).await, "the lease does not age");
     drop(leases);
     for follower in cluster.others(&[leader]) {
         cluster.kill(follower);

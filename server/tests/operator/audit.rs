@@ -1,6 +1,6 @@
 //! Who did what: the audit log, and metrics by prefix.
 
-use crate::support::{Server, http, http_get};
+use crate::support::{Server, http, http_get, wait_until};
 use etcd_client::{Client, ConnectOptions, GetOptions, Permission, PutOptions, Txn, TxnOp};
 use oxetcd_api::etcdserverpb::RangeRequest;
 use oxetcd_grpc::etcdserverpb::kv_client::KvClient;
@@ -80,9 +80,7 @@ async fn an_audit_log_that_cannot_be_written_delays_nobody() -> Outcome {
         let line = text.lines().find_map(|line| line.strip_prefix("oxetcd_audit_dropped_total "));
         line.and_then(|count| count.parse::<u64>().ok()).unwrap_or(0)
     };
-    while dropped() < 100 {
-        tokio::task::yield_now().await;
-    }
+    wait_until("the records are dropped", async || dropped() >= 100).await;
     let nowhere = dir.path().join("no/such/dir/audit.log");
     let flag = format!("--audit-log={}", nowhere.display());
     let refused = Server::try_start(&dir.path().join("other"), &[&flag]).err().ok_or("it must not start")?;

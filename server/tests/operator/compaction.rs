@@ -1,6 +1,6 @@
 //! Automatic compaction.
 
-use crate::support::{Server, http_get};
+use crate::support::{Server, http_get, wait_until};
 use etcd_client::{Client, GetOptions};
 
 #[tokio::test]
@@ -12,9 +12,7 @@ async fn periodic_auto_compaction_removes_old_revisions() -> Result<(), Box<dyn 
         client.put("k", value.to_string(), None).await?;
     }
     let first = Some(GetOptions::new().with_revision(2));
-    while client.get("k", first.clone()).await.is_ok() {
-        tokio::task::yield_now().await;
-    }
+    wait_until("revision 2 is compacted", async || client.get("k", first.clone()).await.is_err()).await;
     assert_eq!(client.get("k", None).await?.kvs()[0].value(), b"9");
     let metrics = http_get(server.endpoint(), "/metrics").1;
     assert!(!metrics.contains("etcd_debugging_mvcc_compact_revision -1\n"));
@@ -37,8 +35,9 @@ async fn a_compaction_that_pauses_does_not_keep_a_member_from_stopping()
     assert!(server.terminate().success());
     // The compaction resumes after the next start.
     let server = Server::start(dir.path(), &[]);
-    while http_get(server.endpoint(), "/metrics").1.contains("etcd_debugging_mvcc_db_compaction_last 0\n") {
-        tokio::task::yield_now().await;
-    }
+    wait_until("the compaction ends", async || {
+        !http_get(server.endpoint(), "/metrics").1.contains("etcd_debugging_mvcc_db_compaction_last 0\n")
+    })
+    .await;
     Ok(())
 }

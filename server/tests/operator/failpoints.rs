@@ -1,6 +1,6 @@
 //! Failure points are set over HTTP, as etcd's robustness suite does it.
 
-use crate::support::{Server, http};
+use crate::support::{Server, http, wait_until};
 use etcd_client::{Client, CompactionOptions, Error, GetOptions};
 use std::path::Path;
 
@@ -105,9 +105,10 @@ async fn defrag_finishes_and_updates_metrics_after_client_cancels() -> Result<()
     let mut client = Client::connect([server.url()], None).await?;
     assert_eq!(http(&control, "PUT", "/defragBeforeCopy", r#"sleep("1s")"#).status, 204);
     let call = tokio::spawn(async move { client.defragment().await });
-    while http(&control, "GET", "/defragBeforeCopy/count", "").body == "0" {
-        tokio::task::yield_now().await;
-    }
+    wait_until("the defragmentation begins", async || {
+        http(&control, "GET", "/defragBeforeCopy/count", "").body != "0"
+    })
+    .await;
     call.abort();
     server.wait_for_log("finished defragment");
     let metrics = http(server.endpoint(), "GET", "/metrics", "").body;
@@ -125,9 +126,7 @@ async fn a_sole_member_whose_log_hangs_is_alive_but_not_healthy() -> Result<(), 
     client.put("key", "", None).await?;
     assert_eq!(http(&control, "PUT", "/walBeforeSync", r#"sleep("1h")"#).status, 204);
     tokio::spawn(async move { client.put("key", "", None).await });
-    while http(&control, "GET", "/walBeforeSync/count", "").body == "0" {
-        tokio::task::yield_now().await;
-    }
+    wait_until("the log hangs", async || http(&control, "GET", "/walBeforeSync/count", "").body != "0").await;
     for (path, status) in
         [("/livez", 200), ("/health?serializable=true", 200), ("/health", 503), ("/readyz", 503)]
     {

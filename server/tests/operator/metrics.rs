@@ -1,6 +1,6 @@
 //! `/metrics` tells what was done.
 
-use crate::support::{Server, http_get};
+use crate::support::{Server, http_get, wait_until};
 use etcd_client::{Client, CompactionOptions, PutOptions, Txn, TxnOp, WatchOptions};
 use oxetcd_testkit::poll;
 use std::{collections::HashMap, time::Duration};
@@ -113,10 +113,12 @@ async fn snapshots_refusals_and_leases_are_counted() -> Outcome {
     let mut snapshot = client.snapshot().await?;
     while snapshot.message().await?.is_some() {}
     // The thread that sends a snapshot ends a moment after its last message.
-    let mut seen = scrape(&server);
-    while seen["etcd_mvcc_db_open_read_transactions"] > 0.0 {
+    let mut seen = HashMap::<String, f64>::new();
+    wait_until("the snapshot is released", async || {
         seen = scrape(&server);
-    }
+        seen["etcd_mvcc_db_open_read_transactions"] <= 0.0
+    })
+    .await;
     check(
         &seen,
         &[
@@ -174,9 +176,7 @@ async fn streams_are_counted_to_their_end() -> Outcome {
         codes.iter().map(|name| seen[name]).sum::<f64>() == 1.0
             && seen["etcd_debugging_mvcc_watch_stream_total"] == 0.0
     };
-    while !ended() {
-        tokio::task::yield_now().await;
-    }
+    wait_until("the stream ends", async || ended()).await;
     // No event is pending after the stream has ended.
     let seen = scrape(&server);
     check(

@@ -1,6 +1,6 @@
 //! What a member does when it is told to stop.
 
-use crate::support::Server;
+use crate::support::{Server, wait_until};
 use oxetcd_api::etcdserverpb::InternalRaftRequest;
 use oxetcd_consensus::{Wal, disk::OsDisk};
 use oxetcd_testkit::{Process, Signal};
@@ -31,9 +31,10 @@ async fn shutdown_checkpoints_leases_unless_gate_is_explicitly_off() {
         let server = Server::start(dir.path(), &["--feature-gates", gates]);
         let mut client = etcd_client::Client::connect([server.url()], None).await.unwrap();
         let id = client.lease_grant(3600, None).await.unwrap().id();
-        while client.lease_time_to_live(id, None).await.unwrap().ttl() > 3597 {
-            tokio::time::sleep(std::time::Duration::from_millis(50)).await;
-        }
+        wait_until("the lease has aged", async || {
+            client.lease_time_to_live(id, None).await.unwrap().ttl() <= 3597
+        })
+        .await;
         drop(client);
         assert!(server.terminate().success());
         let log = Wal::read_newest(&OsDisk, &dir.path().join("member/wal")).unwrap();

@@ -1,6 +1,6 @@
 //! Maintenance during writes: a snapshot holds exactly one revision, and defragmentation loses nothing.
 
-use crate::support::Server;
+use crate::support::{Server, wait_until};
 use etcd_client::{Client, DeleteOptions, GetOptions, Txn, TxnOp};
 use oxetcd_datadir::{Member, Restore, member_id};
 use std::{
@@ -50,9 +50,10 @@ impl Writer {
     /// Waits until so many more were written.
     async fn goes_on(&self, more: i64) {
         let target = self.written.load(Ordering::Relaxed) + more;
-        while self.written.load(Ordering::Relaxed) < target && !self.task.is_finished() {
-            tokio::task::yield_now().await;
-        }
+        wait_until("more keys are written", async || {
+            self.written.load(Ordering::Relaxed) >= target || self.task.is_finished()
+        })
+        .await;
     }
 
     async fn stop(self) -> Result<i64, Box<dyn std::error::Error>> {

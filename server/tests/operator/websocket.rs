@@ -1,6 +1,6 @@
 //! The gateway over a web socket, and reflection: what tools of the browser and the shell use.
 
-use crate::support::{Server, http};
+use crate::support::{Server, http, wait_until};
 use futures::{SinkExt, StreamExt};
 use std::collections::BTreeSet;
 use tokio::net::TcpStream;
@@ -68,9 +68,7 @@ async fn watch_works_over_websocket() -> Outcome {
             .body
             .contains("\netcd_debugging_mvcc_watch_stream_total 0\n")
     };
-    while !streams() {
-        tokio::task::yield_now().await;
-    }
+    wait_until("the stream ends", async || streams()).await;
     Ok(())
 }
 

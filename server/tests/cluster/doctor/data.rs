@@ -6,10 +6,12 @@ use crate::{
     harness::{
         ask,
         cluster::{Cluster, program, require_ours},
+        member::LIMIT,
         verdict::ask_until,
     },
 };
-use std::{fs, path::Path};
+use oxetcd_testkit::poll;
+use std::{fs, path::Path, time::Duration};
 use tempfile::TempDir;
 
 /// Overwrites a key with 3 MB of history, and sets the quota so that `metric` is this `share` of it.
@@ -49,9 +51,10 @@ pub(super) async fn the_quota_fills(program: &Path, metric: &str) {
     assert!(fs::read(&saved).expect("read") == history, "a second paste has replaced the history");
 
     let value = "v".repeat(100_000);
-    while !ask::put(&url, "key", &value).await.is_err_and(|error| error.message().contains("space exceeded"))
-    {
-    }
+    let is_full = async || {
+        ask::put(&url, "key", &value).await.is_err_and(|error| error.message().contains("space exceeded"))
+    };
+    assert!(poll::until_async(LIMIT, Duration::ZERO, is_full).await, "the quota does not fill");
     let report = doctor.after(&["quota"]).finds(&["alarm-nospace"]).await;
     report.assert_shows("alarm-nospace", "critical", "alarm NOSPACE for m0");
     report.paste("alarm-nospace").await;

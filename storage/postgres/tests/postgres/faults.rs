@@ -7,8 +7,8 @@ use oxetcd_datastore::{
 };
 use oxetcd_postgres::Database;
 use oxetcd_storage_cached::{Fence, Flush, Reader};
-use oxetcd_testkit::{Pooler, Postgres, relay::Relay};
-use std::{net::TcpListener, sync::Arc, thread};
+use oxetcd_testkit::{Pooler, Postgres, poll, relay::Relay};
+use std::{net::TcpListener, sync::Arc, thread, time::Duration};
 
 /// Repeats a call through a few transient failures, as a member does.
 async fn retry<T>(call: impl AsyncFn() -> Result<T, StoreError>) -> T {
@@ -146,15 +146,19 @@ async fn stale_server_behind_pooler_returns_errors() {
     let (store, revisions) = (database.records(), [record(1, 1).revision]);
     new.promote();
     pooler.repoint(&new);
-    while !store.insert(FIRST_TERM, &[record(1, 1)]).is_ok_and(|is_stored| is_stored) {}
+    let (limit, interval) = (Duration::from_secs(60), Duration::from_millis(10));
+    let insert = || store.insert(FIRST_TERM, &[record(1, 1)]).is_ok_and(|is_stored| is_stored);
+    assert!(poll::until(limit, interval, insert), "the new server stores nothing");
     assert!(store.flush(FIRST_TERM, &Flush { index: 1, revision: 1, changes: Vec::new() }).unwrap());
     pooler.repoint(&old);
-    let stale = loop {
-        match store.fetch(&revisions, 1) {
-            Ok(found) => assert_eq!(found.len(), 1),
-            failed => break failed,
+    let stale = poll::retry(limit, interval, || match store.fetch(&revisions, 1) {
+        Ok(found) => {
+            assert_eq!(found.len(), 1);
+            Err(())
         }
-    };
+        failed => Ok(failed),
+    })
+    .expect("the pooler reaches the old server");
     assert_fails(stale, Transient, "the server is behind");
     assert_fails(store.list(revisions[0], 1, 1), Transient, "the server is behind");
     assert_fails(store.load(), Transient, "the server is behind");
