@@ -21,6 +21,29 @@ fn filled_member(engine: &str) -> Server {
 }
 
 #[test]
+fn help_of_backend_names_every_engine() {
+    let temporary = tempfile::tempdir().expect("a folder");
+    let dir = temporary.path();
+    let etcd = format!("'{}'", oxetcd_testkit::server_program().display());
+    // Both errors come from the table of engines. The tools' help lists only the persistent ones.
+    for (command, refused, before_list) in [
+        (etcd.as_str(), "unknown", ": there are "),
+        ("$UTL convert", "memory", ": choose "),
+        ("$UTL snapshot restore", "memory", ": choose "),
+    ] {
+        let error = succeeds(dir, &format!("! $UTL convert --data-dir data --backend {refused} 2>&1"));
+        let (_, engines) = error.split_once(before_list).unwrap_or_else(|| panic!("no list: {error}"));
+        let help = succeeds(dir, &format!("{command} --help 2>&1"));
+        let (_, rest) = help.split_once("  --backend ").expect("the flag");
+        let (entry, _) = rest.split_once("  -").expect("the next flag");
+        for engine in engines.trim().replace(" or ", ", ").split(", ") {
+            let is_named = entry.split(|c: char| !c.is_alphanumeric()).any(|word| word == engine);
+            assert!(is_named && !engine.is_empty(), "{command} does not name {engine:?}: {entry}");
+        }
+    }
+}
+
+#[test]
 fn a_conversion_warns_of_the_quota_if_the_data_grew() {
     let server = filled_member("bolt");
     let data_dir = server.dir.path().join("data");
