@@ -126,7 +126,7 @@ const ENDED: std::ops::Range<i64> = 100..150;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn paused_ex_leader_renews_no_revoked_lease() {
-    let mut cluster = Cluster::start(3).await;
+    let mut cluster = Cluster::start_steady(3, &[]).await;
     let leader = cluster.leader().await;
     let others = cluster.others(&[leader]);
     let leases =
@@ -203,7 +203,7 @@ async fn regranted_lease_id_ignores_old_expiry() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_removed_leader_renews_nothing() {
-    let mut cluster = Cluster::start(3).await;
+    let mut cluster = Cluster::start_steady(3, &[]).await;
     let leader = cluster.leader().await;
     let url = cluster.member(leader).url();
     let channel = connect(&url).await.expect("a member that serves");
@@ -231,9 +231,10 @@ async fn a_leader_that_stops_last_does_not_wait_until_its_checkpoints_time_out()
     within(ANSWER_LIMIT, leases.lease_grant(LeaseGrantRequest { ttl: 600, id: ID })).await.expect("granted");
     // A lease that has all of its time needs no checkpoint.
     let request = LeaseTimeToLiveRequest { id: ID, keys: false };
-    while within(ANSWER_LIMIT, leases.lease_time_to_live(request)).await.expect("an answer").ttl > 597 {
-        tokio::time::sleep(PAUSE).await;
-    }
+    let has_aged = async || {
+        within(ANSWER_LIMIT, leases.lease_time_to_live(request)).await.expect("an answer").ttl <= 597
+    };
+    assert!(poll::until_async(LIMIT, PAUSE, has_aged).await, "the lease does not age");
     drop(leases);
     for follower in cluster.others(&[leader]) {
         cluster.kill(follower);
