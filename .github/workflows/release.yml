@@ -27,6 +27,8 @@ jobs:
           cache: false
       - run: apt-get update && apt-get install -y --no-install-recommends dpkg-dev iproute2
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      # `cargo xtask` would update a stale Cargo.lock, and so hide it from the build's `--locked`.
+      - run: cargo fetch --locked
       - run: cargo xtask release notes "$GITHUB_REF_NAME"
       - run: cargo xtask dist
       - run: cargo xtask release test
