@@ -10,6 +10,8 @@ permissions:
 jobs:
   packages:
     strategy:
+      # A failure on one architecture must not discard the other's build.
+      fail-fast: false
       matrix:
         runner: [ubuntu-24.04, ubuntu-24.04-arm]
     runs-on: ${{ matrix.runner }}
