@@ -9,6 +9,7 @@ use super::{
 use crate::{command::output_of, paths};
 use anyhow::{Context, Result};
 use std::{
+    fs,
     path::{Path, PathBuf},
     process::Command,
 };
@@ -16,6 +17,9 @@ use std::{
 pub(super) fn make(programs: &Programs, out: &Path) -> Result<PathBuf> {
     let tree = Tree::new()?;
     contents::install(programs, &tree, &Layout { prefix: "usr", etc: "etc", local: false })?;
+    // Slim systems tell dpkg to leave out every document but this one.
+    let licence = fs::read_to_string(paths::root().join("LICENSE")).context("cannot read LICENSE")?;
+    tree.write("usr/share/doc/oxetcd/copyright", &format!("{licence}\n{}", programs.notices))?;
     let (libraries, architecture) = if programs.is_static() {
         (String::new(), programs.oci_arch().to_owned())
     } else {

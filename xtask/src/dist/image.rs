@@ -18,6 +18,14 @@ const USER: u32 = 999;
 const DATA: &str = "var/lib/etcd";
 /// Where Debian and Fedora keep the system's CA certificates.
 const CA_BUNDLES: [&str; 2] = ["/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt"];
+/// Debian's licence notices for the system libraries and CA certificates, and the texts that they refer to.
+const SYSTEM_NOTICES: [&str; 5] = [
+    "/usr/share/doc/libc6/copyright",
+    "/usr/share/doc/libgcc-s1/copyright",
+    "/usr/share/doc/ca-certificates/copyright",
+    "/usr/share/common-licenses/LGPL-2.1",
+    "/usr/share/common-licenses/GPL-3",
+];
 
 pub(super) fn make(programs: &Programs, out: &Path) -> Result<PathBuf> {
     let (root, archive) = (file_system(programs)?, Tree::new()?);
@@ -48,6 +56,9 @@ fn file_system(programs: &Programs) -> Result<Tree> {
     }
     let bundle = CA_BUNDLES.iter().map(Path::new).find(|path| path.exists());
     root.copy(bundle.context("the image needs the package ca-certificates")?, CA_BUNDLES[0], 0o644)?;
+    for notice in SYSTEM_NOTICES.into_iter().filter(|notice| Path::new(notice).exists()) {
+        root.copy(Path::new(notice), notice, 0o644)?;
+    }
     root.write("etc/passwd", &format!("root:x:0:0::/:\netcd:x:{USER}:{USER}::/{DATA}:\n"))?;
     root.write("etc/group", &format!("root:x:0:\netcd:x:{USER}:\n"))?;
     root.write("etc/nsswitch.conf", "hosts: files dns\n")?;

@@ -9,7 +9,9 @@ use std::{
     path::{Path, PathBuf},
 };
 
-const PREFACE: &str = "etcd, etcdctl and etcdutl contain the following crates. Their licence files follow the list, each text once.\n\
+const PREFACE: &str = "etcd, etcdctl and etcdutl contain Rust's standard library (MIT OR Apache-2.0), and schemas derived from\n\
+                       k8s.io/api and k8s.io/apimachinery (copyright The Kubernetes Authors, Apache-2.0).\n\n\
+                       They also contain the following crates. Their licence files follow the list, each text once.\n\
                        A crate that is published without such a file is under the standard text of the licence that it names.\n\n";
 /// How the names of licence files and their directories begin, in lower case.
 const PREFIXES: [&str; 6] = ["license", "licence", "unlicense", "copying", "copyright", "notice"];
