@@ -10,6 +10,8 @@ permissions:
 jobs:
   packages:
     strategy:
+      # A failure on one architecture must not discard the other's build.
+      fail-fast: false
       matrix:
         runner: [ubuntu-24.04, ubuntu-24.04-arm]
     runs-on: ${{ matrix.runner }}
@@ -27,6 +29,8 @@ jobs:
           cache: false
       - run: apt-get update && apt-get install -y --no-install-recommends dpkg-dev iproute2
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      # `cargo xtask` would update a stale Cargo.lock, and so hide it from the build's `--locked`.
+      - run: cargo fetch --locked
       - run: cargo xtask release notes "$GITHUB_REF_NAME"
       - run: cargo xtask dist
       - run: cargo xtask release test
