@@ -9,7 +9,7 @@ use oxetcd_client::concurrency::{Mutex, Session};
 use std::time::Duration;
 
 const MOMENT: Duration = Duration::from_millis(50);
-/// Longer than any wait here: no key goes with its lease.
+/// Longer than any wait here, so that no lease expires and deletes a key.
 const TTL_S: i64 = 600;
 
 #[tokio::test]

@@ -132,7 +132,7 @@ proptest! {
         if let Some(revision) = revisions.get(compact_at.index(revisions.len() + 1)).filter(|at| **at > 1) {
             let mut compaction = store.compact(&buffer.begin(), *revision).expect("it is the first one");
             while compaction.run_batch(100).expect("memory cannot fail") != Progress::Done {}
-            // Hashes of compactions are remembered: look at the records again.
+            // Reopen the store to bypass the compaction's cached hash.
             let (again, _) = Store::open(buffer, &mut |_, _| {}).expect("memory cannot fail");
             return compare(&again);
         }

@@ -1,4 +1,4 @@
-//! gRPC statuses: for the member's errors, and in grpc-go's words for tonic's.
+//! Converts the member's errors to gRPC statuses, and gives tonic's own errors the text that grpc-go uses.
 
 use oxetcd_node::Error;
 use oxetcd_transport::server::message_too_large;

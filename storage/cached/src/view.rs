@@ -17,7 +17,7 @@ const METADATA_PAGE_RECORDS: usize = 4096;
 /// Bytes that a scan fetches ahead of its visitor.
 const READ_AHEAD_BYTES: usize = 1 << 20;
 
-/// Gets a record, possibly without its value, and its whole length.
+/// A callback that is given a record, possibly without its value, and the record's full length.
 type VisitRecord<'a> = dyn FnMut(Revision, &Data, usize) -> ControlFlow<()> + 'a;
 
 /// The records as of one commit. While it exists, the database deletes none of them.

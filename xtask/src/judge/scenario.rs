@@ -1,4 +1,4 @@
-//! What a seed draws: members, links, clients and pauses.
+//! A random scenario, generated from a seed: its members, links, clients and pauses.
 
 use super::{data, relay::Link};
 use fastrand::Rng;

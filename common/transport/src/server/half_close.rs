@@ -1,7 +1,7 @@
 //! Responses for HTTP/1 clients that close their sending side after the request, as `nc` and health checkers do.
 //!
-//! hyper either drops the request at the end of the input, or ignores that end; then a lock or a watch would outlive its
-//! client. So the end is held back for a moment if a request is unanswered.
+//! By default hyper drops the request at EOF. It can be told to ignore EOF, but then a lock or a watch would outlive its
+//! client. So EOF is held back for a moment if a request is unanswered.
 //!
 //! HTTP/1 reads are also capped here: hyper doubles its buffer whenever a read fills it, and an idle connection keeps it.
 

@@ -165,7 +165,7 @@ impl<M: Outgoing + Unpin> http_body::Body for Pieces<M> {
 
 /// Whether the caller with this `User-Agent` may be etcd's Go client, which closes a running watch without an error when
 /// the server cancels it. Only a stream that ends with `Unavailable` gets a reason through: the client then creates its
-/// watches again, each where it was, and reports the refusal of one.
+/// watches again, each from its last revision, and reports an error if the server refuses to create one.
 #[doc(hidden)]
 pub fn drops_cancel_reasons(user_agent: &[u8]) -> bool {
     String::from_utf8_lossy(user_agent).contains("grpc-go/")

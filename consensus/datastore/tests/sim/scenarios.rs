@@ -1,4 +1,4 @@
-//! Single situations, and what they cost.
+//! Scripted scenarios in the simulator, which check the outcome and its cost.
 
 use crate::{
     cluster::Cluster,

@@ -85,8 +85,7 @@ pub(crate) fn install_snapshot(home: &EngineHome, index: u64) -> Result<Opened, 
     install(home, database, &notes, &path, true)
 }
 
-/// Opens the engine. The database of the official etcd becomes its data if it is ahead of the engine; the file
-/// is kept.
+/// Opens the engine. If etcd's database file is ahead of the engine, its contents are imported. The file is kept.
 ///
 /// # Errors
 /// When the engine cannot be opened, the file is in use, or it is damaged and the engine has no data.

@@ -47,7 +47,7 @@ async fn request(mut client: Client, mut rng: Rng) -> Result<(), etcd_client::Er
     Ok(())
 }
 
-/// Sends a burst, records the answers at all new revisions, and sometimes compacts those.
+/// Sends a burst of random requests, records what a read returns at each new revision, and sometimes compacts.
 async fn burst(url: &str, rng: &mut Rng, answers: &mut Answers) -> Result<(), Box<dyn std::error::Error>> {
     let mut client = Client::connect([url], None).await?;
     let requests = futures::future::join_all((0..BURST).map(|_| request(client.clone(), rng.fork())));

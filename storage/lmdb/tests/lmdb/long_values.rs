@@ -1,4 +1,5 @@
-//! Values longer than a page: whole, in scattered room, and in files from before they were cut into pieces.
+//! Values longer than a page are stored in pieces. They must read back whole, fit into fragmented free space, and be readable
+//! in older files that store them unsplit.
 
 use oxetcd_storage::{Batch, Durability, Engine, Table};
 use oxetcd_storage_lmdb::{Lmdb, Options};
