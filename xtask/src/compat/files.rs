@@ -6,7 +6,7 @@
 //! |---|---|
 //! | `snapshot.db` | a snapshot that the server's own etcdctl has saved |
 //! | `broken.db` | the same with one byte of a value changed |
-//! | `short.db` | the first half of it |
+//! | `short.db` | the same, truncated in its second page |
 //! | `text.db` | no database |
 //! | `member` | the data dir of the server, which was stopped |
 //!
@@ -31,6 +31,10 @@ use tempfile::TempDir;
 /// The value that is damaged in `broken.db`. The effect of damaging another byte would depend on the server's file
 /// layout.
 const DAMAGED: &str = "a value to damage";
+
+/// The length of `short.db`: both meta records, but less than the two whole pages that bbolt insists on. It does not notice
+/// a later cut, and then succeeds, fails or crashes, depending on the pages that the timing of etcd's commits left in use.
+const SHORT_BYTES: usize = 8000;
 
 /// The fixture's history, with a deletion and a compaction.
 const HISTORY: [&[&str]; 7] = [
@@ -87,7 +91,7 @@ fn make(server: &Path) -> Result<TempDir> {
     let value = whole.windows(DAMAGED.len()).position(|bytes| bytes == DAMAGED.as_bytes());
     broken[value.context("a value is missing in the snapshot")?] ^= 1;
     fs::write(path("broken.db"), broken)?;
-    fs::write(path("short.db"), &whole[..whole.len() / 2])?;
+    fs::write(path("short.db"), &whole[..SHORT_BYTES])?;
     fs::write(path("text.db"), "no database\n".repeat(100))?;
     fs::remove_file(path("member.log"))?;
     Ok(dir)
