@@ -27,7 +27,7 @@ jobs:
         with:
           go-version: "1.26"
           cache: false
-      - run: apt-get update && apt-get install -y --no-install-recommends dpkg-dev iproute2
+      - run: apt-get update && apt-get install -y --no-install-recommends curl dpkg-dev iproute2
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       # `cargo xtask` would update a stale Cargo.lock, and so hide it from the build's `--locked`.
       - run: cargo fetch --locked

@@ -1,7 +1,11 @@
 //! A server process with flags that every etcd release accepts, measured through `/proc`, and terminated on drop.
 
 use anyhow::{Context, Result};
-use oxetcd_testkit::{Process, Signal, free_address, http::is_healthy, usage};
+use oxetcd_testkit::{
+    Process, Signal, free_address,
+    http::{has_decided_versions, is_healthy},
+    usage,
+};
 use std::{
     net::{SocketAddr, TcpStream},
     path::{Path, PathBuf},
@@ -44,7 +48,7 @@ pub(crate) struct Server {
 }
 
 impl Server {
-    /// Starts a single member and waits until it is healthy.
+    /// Starts a single member, and waits until it is healthy and has its versions, which show in its status and snapshots.
     pub(crate) fn start(plan: &Plan<'_>) -> Result<Server> {
         Server::start_at(plan, Addresses::free())
     }
@@ -54,6 +58,9 @@ impl Server {
         let initial_cluster = format!("{}=http://{}", plan.name, addresses.peer);
         let mut server = Server::spawn(plan, addresses, &initial_cluster)?;
         server.wait_healthy()?;
+        // The peer address, because a member with TLS serves only metrics and health at `addresses.client`.
+        let decided = server.process.wait_until(|| has_decided_versions(addresses.peer).then_some(()));
+        decided.context("the server has not decided its versions")?;
         Ok(server)
     }
 

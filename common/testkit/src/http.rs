@@ -134,6 +134,21 @@ pub fn is_healthy(address: SocketAddr, path: &str) -> bool {
     probe(address, path).is_ok_and(|response| response.contains(r#""health":"true""#))
 }
 
+/// Whether the member at this client or peer address has its cluster version, and the storage version that follows it.
+///
+/// A healthy etcd may have neither. It sets them in the background: usually at once, but four seconds later if its monitor
+/// starts after the first election. oxetcd takes data from that time for a new cluster's, and sets its own version.
+#[doc(hidden)]
+pub fn has_decided_versions(address: SocketAddr) -> bool {
+    let Ok(answer) = try_http(address, ("GET", "/version"), &[], "", PROBE_TIMEOUT) else { return false };
+    let field = |name: &str| answer.body.split_once(&format!(r#""{name}":""#))?.1.split('"').next();
+    match field("etcdcluster") {
+        None | Some("not_decided" | "3.0.0") => false,
+        // etcd 3.5 reports no storage version.
+        Some(cluster) => field("storage").is_none_or(|storage| storage == cluster),
+    }
+}
+
 /// Sends a request, and returns the unread response, which may be a stream. Reads fail after `timeout` of silence.
 ///
 /// # Errors

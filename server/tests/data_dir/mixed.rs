@@ -7,7 +7,7 @@ use crate::{
     support::{Server, http, http_get},
 };
 use oxetcd_storage_bolt::Reader;
-use oxetcd_testkit::not_applicable;
+use oxetcd_testkit::{http::has_decided_versions, not_applicable};
 use std::{
     path::{Path, PathBuf},
     process::Command,
@@ -17,7 +17,8 @@ const TURNS: usize = 3;
 /// One engine that works on etcd's file in place, and one that imports and exports it.
 const ENGINES: [&str; 2] = ["bolt", "lmdb"];
 
-/// Starts the member with the official `program`, or else with ours.
+/// Starts the member with the official `program`, or else with ours. Waits for the cluster version, without which
+/// an older etcd could not get its data back.
 pub(crate) fn launch(
     program: Option<&Path>,
     dir: &Path,
@@ -45,7 +46,11 @@ pub(crate) fn launch(
     ];
     let mut command = Command::new(program.unwrap_or(Path::new(env!("CARGO_BIN_EXE_etcd"))));
     command.arg("--data-dir").arg(dir).args(flags).args(more);
-    Server::launch(command).unwrap_or_else(|refusal| panic!("{name}: {refusal:?}"))
+    let server = Server::launch(command).unwrap_or_else(|refusal| panic!("{name}: {refusal:?}"));
+    let address = server.endpoint().parse().expect("an address");
+    let decided = server.process().wait_until(|| has_decided_versions(address).then_some(()));
+    decided.unwrap_or_else(|error| panic!("{name} has not decided its versions: {error}"));
+    server
 }
 
 /// Compares a member with what was there, writes, and stops it.

@@ -114,6 +114,10 @@ impl Cluster {
         for member in &mut cluster.members {
             member.ready().await;
         }
+        // Tests move another program's cluster to ours and back, and only a decided version keeps the way back open.
+        if program != self::program() {
+            cluster.version_is_decided().await;
+        }
         cluster
     }
 
