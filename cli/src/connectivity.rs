@@ -1,7 +1,7 @@
 //! Which members a command cannot reach, and why.
 //!
-//! Calls wait for a connection, so all that they report is a timeout. The clients know the cause: it is added to the
-//! command's last message, and shown on a terminal while the command waits.
+//! Calls wait for a connection, so they report only a timeout. The clients know why they cannot connect. That cause is
+//! added to the command's last message, and shown on a terminal while the command waits.
 
 use crate::print::Window;
 use oxetcd_client::{Client, Config, Error};

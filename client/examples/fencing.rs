@@ -12,7 +12,7 @@ use oxetcd_client::{
 
 /// The name of the lock.
 pub const LOCK: &str = "example/lock";
-/// A key that only the holder of the lock is to write.
+/// A key that only the holder of the lock may write.
 pub const BALANCE: &str = "example/balance";
 
 /// An external resource that the lock also protects. It only compares fencing tokens.

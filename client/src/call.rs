@@ -34,9 +34,9 @@ const KEY_METHODS: [&str; 2] = ["/etcdserverpb.KV/", "/etcdserverpb.Lease/LeaseR
 /// Whether a call may be retried after `Unavailable`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Retry {
-    /// It is idempotent.
+    /// The call is idempotent, so it may be retried.
     Safe,
-    /// It may already have been applied.
+    /// The call may already have been applied, so a retry could apply it twice.
     Never,
 }
 

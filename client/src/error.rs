@@ -39,7 +39,7 @@ pub enum Error {
     /// The configuration has no endpoints.
     #[error("etcdclient: no available endpoints")]
     NoEndpoints,
-    /// Every member lags behind what was read before: see [`Client::ordered`](crate::Client::ordered).
+    /// Every member is behind a revision that was read before: see [`Client::ordered`](crate::Client::ordered).
     #[error("etcdclient: no cluster members have a revision higher than the previously received revision")]
     NoGreaterRevision,
     /// The client was dropped, or the stream was closed by the client.

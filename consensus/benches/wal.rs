@@ -1,5 +1,4 @@
-//! What an entry costs in the log: encoding alone (a disk that does nothing), with the real disk, and reading
-//! it back.
+//! Benchmarks of the WAL: encoding alone (on a no-op disk), appending on the real disk, and reading back.
 
 use std::hint::black_box;
 use std::io;
@@ -125,7 +124,7 @@ fn replay(criterion: &mut Criterion) {
 
 fn node(criterion: &mut Criterion) {
     let mut node = Node::new(&NodeConfig::new(1), bootstrap(&[(1, bytes::Bytes::new())])).unwrap();
-    // Its own membership is applied, then it leads.
+    // The node can win an election only after it has applied its own membership.
     let mut drain = |payloads: Option<Vec<bytes::Bytes>>| {
         match payloads {
             Some(payloads) => node.propose(payloads).unwrap(),

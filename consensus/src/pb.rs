@@ -1,4 +1,4 @@
-//! The generated protobuf messages: what is on the wire between members and in their files.
+//! The generated protobuf messages of the peer protocol and of a member's files.
 //!
 //! All three packages are proto2, so every field has presence. etcd writes zero values up to 3.6 and omits
 //! them since 3.7. The accessors (`entry.index()`) return the default for an absent field, and so read

@@ -179,7 +179,7 @@ impl Db {
     /// Compares keys, and then runs one of two lists of operations, atomically and in one revision.
     ///
     /// # Errors
-    /// Those of its operations, and [`Error::TooLarge`]. A comparison that fails is no error: see `succeeded`.
+    /// The errors of the operations, and [`Error::TooLarge`]. A comparison that fails is no error: see `succeeded`.
     pub fn txn(&self, request: &TxnRequest) -> Result<TxnResponse> {
         self.write(request.clone())
     }

@@ -55,7 +55,7 @@ pub enum Error {
         /// The cause.
         source: Arc<io::Error>,
     },
-    /// The engine that a snapshot is to be copied into holds data.
+    /// The engine to restore a snapshot into already holds data.
     #[error("a snapshot can only be restored into an empty engine")]
     NotEmpty,
     /// A restore into this engine has failed or was interrupted.

@@ -10,7 +10,7 @@ use std::{
 
 /// The future's output, or `None` once `deadline` has passed.
 ///
-/// It does not park the thread: a blocking call within another wait would consume that one's wake-up.
+/// Does not use thread parking: a nested blocking call would consume the outer wait's wake-up.
 pub(crate) fn wait<T>(future: impl Future<Output = T>, deadline: Option<Instant>) -> Option<T> {
     let signal = Arc::new(Signal::default());
     let waker = Waker::from(signal.clone());

@@ -36,7 +36,8 @@ fn work_until_killed(db: &Db) {
     });
 }
 
-/// Whatever a writer, a reader or a watcher has seen is there after the kill. `OXETCD_KILLS` sets their number.
+/// Checks that every write that a writer, reader or watcher has seen survives a kill. `OXETCD_KILLS` sets the number of
+/// kills.
 fn check(test: &str, open: impl Fn(&Path) -> Result<Db>) {
     if let Some(dir) = env::var_os(CHILD_DIR) {
         return work_until_killed(&open(dir.as_ref()).unwrap());

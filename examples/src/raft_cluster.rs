@@ -42,7 +42,7 @@ impl StateMachine for Journal {
 
 /// One member.
 pub struct Replica {
-    /// Its node takes proposals.
+    /// Proposals go to this driver's node.
     pub driver: Driver<MemoryLog>,
     /// The applied state.
     pub journal: Journal,

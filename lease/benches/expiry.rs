@@ -1,4 +1,4 @@
-//! What a million leases cost: granting, keeping alive, and all of them expiring at once.
+//! Benchmarks with a million leases: grants, renewals, and simultaneous expiry.
 #![allow(missing_docs)]
 
 use criterion::{BatchSize, Criterion, criterion_group, criterion_main};

@@ -6,7 +6,7 @@ use oxetcd_api::{LeaseId, etcdserverpb::LeaseCheckpoint};
 /// A renewed lease.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Renewal {
-    /// Its TTL in seconds, all of which now remains.
+    /// The lease's full TTL, in seconds.
     pub ttl_s: i64,
     /// A stored or in-flight checkpoint has a shorter remaining TTL. Before responding, the caller replicates a
     /// checkpoint of 0, or the next primary would cut the lease short, and then calls
@@ -143,8 +143,8 @@ impl LeaseBook {
     /// Up to `limit` checkpoints that are due: see the crate's header. A checkpoint that is not applied is due again
     /// after an interval.
     ///
-    /// They must precede in the log any later renewal that clears them, so the caller keeps the book locked until they
-    /// are proposed.
+    /// The checkpoints must reach the log before any later renewal that clears them, so the caller keeps the book
+    /// locked until they are proposed.
     ///
     /// The remaining TTL is encoded as a negative number, which etcd's lessor treats as "no checkpoint". A positive one
     /// would cap every later renewal by an official leader, unless that writes checkpoints itself.

@@ -2,7 +2,7 @@
 
 use oxetcd_api::LeaseId;
 
-/// What is stored of a lease. Its keys are not: each key's record names its lease.
+/// A lease's stored record. It lists no keys: each key's record names its lease.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct StoredLease {
     /// Its id; never 0.

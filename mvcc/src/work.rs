@@ -78,7 +78,7 @@ impl<'a> Work<'a> {
         self.left.get() == 0
     }
 
-    /// Counts `steps`, and returns whether the read may go on. May be called under a lock.
+    /// Counts `steps`, and returns whether the read may continue. May be called under a lock.
     pub(crate) fn charge(&self, steps: usize) -> bool {
         if self.left.get() != usize::MAX {
             self.left.set(self.left.get().saturating_sub(steps));

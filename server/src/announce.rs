@@ -98,7 +98,7 @@ fn requests(line: Notice, config: &Config) -> Notice {
         .with("auto-compaction-retention", retention.to_string())
         .with("auto-compaction-interval", retention.to_string())
         .with("enable-v2", config.listen.v2)
-        // Whatever the flag says, as with etcd.
+        // Like etcd, log this value regardless of `--v2-deprecation`.
         .with("v2-deprecation", "write-only")
 }
 

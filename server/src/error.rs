@@ -9,7 +9,7 @@ use std::{io, path::PathBuf};
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
-    /// Its settings, data or cluster are unusable, or it failed while running.
+    /// The member's settings, data or cluster are unusable, or it failed while running.
     #[error(transparent)]
     Node(#[from] FatalError),
     /// A listen address cannot be bound.

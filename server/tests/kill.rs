@@ -1,5 +1,5 @@
-//! Any number of SIGKILLs under concurrent writes: what was acknowledged is there, nothing is there twice,
-//! revisions have no gaps, and the data hashes like a replay of its own history.
+//! SIGKILLs under concurrent writes: acknowledged writes survive, none is applied twice, revisions have no gaps, and
+//! the data hashes like a replay of its own history.
 
 mod support;
 

@@ -84,7 +84,7 @@ impl DefragBacklog {
 /// batch to the copy, and `flush` ends a round.
 ///
 /// # Errors
-/// Those of `repeat` and `flush`, and of reading the spool.
+/// The errors of `repeat` and `flush`, and of reading the spool.
 pub fn catch_up<'w, W: AsMut<Option<DefragBacklog>>>(
     writer: &'w Mutex<W>,
     caught_up: &Condvar,

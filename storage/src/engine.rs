@@ -142,7 +142,7 @@ pub trait FileCopy {
 
 /// An engine that can vouch for a cache of the key index, and open without reading its records.
 ///
-/// It stores a token with its commits, which any other writer of its files erases.
+/// The engine stores a token with each commit. Any other writer of its files erases the token.
 pub trait Resumable {
     /// The token of the newest commit.
     fn token(&self) -> Option<u128>;

@@ -23,9 +23,9 @@ use std::{
 pub enum Stamp {
     /// The number under which it was created.
     Number(u64),
-    /// It has no stamp, and its data was last written at this time.
+    /// The generation has no stamp, and its data was last written at this time.
     Missing(SystemTime),
-    /// It is damaged, or no database of this engine.
+    /// The generation is damaged, or is no database of this engine.
     Unreadable,
 }
 

@@ -27,7 +27,7 @@ pub struct Ownership {
 }
 
 impl Ownership {
-    /// Those of an existing file.
+    /// The ownership of an existing file.
     pub fn of(metadata: &Metadata) -> Self {
         Ownership { uid: metadata.uid(), gid: metadata.gid(), mode: metadata.mode() & 0o7777 }
     }

@@ -6,7 +6,8 @@ use std::{cell::Cell, io, ops::ControlFlow};
 /// Visitor of [`Remote::scan_metadata`]: gets a key, its record without the value, and the whole record's length.
 pub type VisitMetadata<'a> = dyn FnMut(&[u8], &[u8], usize) -> ControlFlow<()> + 'a;
 
-/// What an [`Engine`](crate::Engine) offers if it does not keep [`Table::Key`](crate::Table::Key) locally.
+/// The additional interface of an [`Engine`](crate::Engine) that does not keep [`Table::Key`](crate::Table::Key)
+/// locally.
 ///
 /// Its reads of that table may fail with [`Error::is_unavailable`], except within [`retrying`]. Other members share its
 /// records, so it has three rules for writes, which `oxetcd-mvcc` follows: records are added in order of revision, each

@@ -1,4 +1,4 @@
-//! What one write costs the writer when many watch, and what catching up costs.
+//! Benchmarks of a write with many watchers, and of catching up.
 
 use bytes::Bytes;
 use criterion::{BatchSize, Criterion, Throughput, criterion_group, criterion_main};

@@ -37,7 +37,7 @@ impl Budget {
         self.used_bytes() > self.limit_bytes.load(Ordering::Relaxed)
     }
 
-    /// What can be charged before streams are held to their shares.
+    /// The bytes that can still be charged before streams are limited to their shares.
     pub(crate) fn spare_bytes(&self) -> usize {
         (self.limit_bytes.load(Ordering::Relaxed) / 2).saturating_sub(self.used_bytes())
     }

@@ -25,7 +25,7 @@ pub(crate) struct Chunk {
     /// One cell per event, allocated when the first watcher wants previous values.
     previous: OnceLock<Box<[OnceLock<Option<Bytes>>]>>,
     budget: Arc<Budget>,
-    /// What it has charged to the budget.
+    /// The bytes that this chunk has charged to the budget.
     charged_bytes: AtomicUsize,
 }
 

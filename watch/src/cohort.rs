@@ -10,14 +10,14 @@ use crate::{
 };
 use oxetcd_api::KeyRange;
 
-/// What the round has done for a member.
+/// The progress of a cohort's watcher in the current round.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Stage {
     /// No read has reached it.
     Waiting,
-    /// It has advanced.
+    /// The watcher has advanced.
     Served,
-    /// It was canceled or blocked.
+    /// The watcher was canceled or blocked.
     Gone,
 }
 

@@ -44,7 +44,7 @@ mod header {
     pub(super) const RAFT_TERM: u32 = 4;
 }
 
-/// What the server adds to each reply's header; the revision is the reply's own.
+/// The fields that the server adds to each reply's header; the revision is the reply's own.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Header {
     /// Id of the cluster.

@@ -29,7 +29,7 @@ pub enum HistoryError {
 /// The two revision getters are called with the hub's lock held: they must be quick (an atomic load) and must not call
 /// the hub. The other methods are called without it and may read from disk.
 pub trait History: Send + Sync {
-    /// The latest applied revision. It may run ahead of what was published to the hub, never behind.
+    /// The latest applied revision. It may be ahead of the last one published to the hub, never behind.
     fn current_revision(&self) -> i64;
 
     /// The revision of the latest compaction: events from this very revision on can be read, older ones

@@ -46,7 +46,7 @@ struct Inner {
     taken_bytes: usize,
     /// The size of the last reply with events, as an estimate for the next ones.
     typical_bytes: usize,
-    /// It has reached a limit, and has not been half empty since.
+    /// Whether the queue has reached a limit, and has not been half empty since.
     congested: bool,
     watchers: usize,
     closed: bool,

@@ -83,7 +83,7 @@ impl WatchReply {
     /// returns those in the same order. Watchers of the same events that call it concurrently each read them.
     ///
     /// # Errors
-    /// Those of `read`.
+    /// The errors of `read`.
     pub fn look_up_previous_with<E>(
         &self,
         read: impl FnOnce(&[&Event]) -> Result<Vec<Option<Bytes>>, E>,

@@ -37,7 +37,7 @@ pub(crate) enum Status {
 }
 
 pub(crate) struct Watcher {
-    /// Its stream's key in the state.
+    /// The key of the watcher's stream in the hub's state.
     pub(crate) stream: usize,
     pub(crate) sink: Arc<dyn Sink>,
     /// The id that the client knows.

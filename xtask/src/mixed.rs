@@ -64,7 +64,7 @@ type OwnTest = fn(&Path, &Path) -> Result<()>;
 /// The tests that are implemented in xtask, by name.
 const OWN: [(&str, OwnTest); 2] = [("snapshots", snapshots::run), ("v2-keys", v2_keys::run)];
 
-/// With this official etcd and what is built.
+/// Runs against the etcd at `official`, with our programs already built.
 pub(crate) fn run_all(official: &Path) -> Result<()> {
     run(&Options {
         official: Some(official.to_owned()),

@@ -70,7 +70,7 @@ impl Scrape {
 pub(crate) struct Memory {
     /// The resident set size.
     pub(crate) resident_kib: u64,
-    /// Its anonymous part. The rest varies as files are mapped.
+    /// The anonymous part of the resident memory. The rest varies as files are mapped.
     pub(crate) anonymous_kib: u64,
 }
 

@@ -220,7 +220,7 @@ impl Target {
         self.pids().for_each(process::reset_peak);
     }
 
-    /// What a failed server logged last.
+    /// The last lines of a failed server's log.
     pub(crate) fn log_tail(&self) -> String {
         self.servers.first().map_or_else(String::new, |server| format!("; its log:\n{}", server.log_tail()))
     }

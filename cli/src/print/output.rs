@@ -35,7 +35,7 @@ impl Output {
         Output(Rc::new(RefCell::new(Sink::Memory(Vec::new()))))
     }
 
-    /// What was written to memory.
+    /// The bytes written to an in-memory output.
     pub fn contents(&self) -> Vec<u8> {
         match &*self.0.borrow() {
             Sink::Memory(bytes) => bytes.clone(),

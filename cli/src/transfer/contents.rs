@@ -1,4 +1,4 @@
-//! What a file held beside its keys, and what the user should be told of it.
+//! Facts about an imported file as a whole, and the errors and warnings that follow from them.
 
 use super::{InputError, Problem, SETTLE, encoding::Decoder, rounding::Rounding};
 
@@ -18,7 +18,7 @@ pub(crate) struct Contents {
     pub(super) has_list_without_values: bool,
     pub(super) is_from_windows: bool,
     pub(super) is_limited: bool,
-    /// It has pieces of etcd's or Consul's output, so a program has rewritten it.
+    /// The file has only fragments of etcd's or Consul's output, so a program has rewritten it.
     pub(super) is_trimmed: bool,
     pub(super) decoder: Decoder,
     pub(super) rounding: Rounding,
@@ -42,7 +42,7 @@ impl Contents {
         self.rounding.is_rounded()
     }
 
-    /// What only the whole file shows to be wrong.
+    /// Checks for errors that show only once the whole file has been read.
     pub(super) fn check(&self, last_line: u64) -> Result<(), InputError> {
         if self.headers > self.ends {
             return Err(Problem::Truncated.at(last_line));
@@ -53,7 +53,7 @@ impl Contents {
         }
     }
 
-    /// What the user should know, although the file is valid.
+    /// Warnings about a file that is valid.
     pub(crate) fn warnings(&self) -> Vec<String> {
         let (keys, flagged) = (self.keys, self.flagged_keys);
         let edited = self.announced.filter(|announced| u64::try_from(*announced) != Ok(keys));

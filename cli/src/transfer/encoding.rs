@@ -161,11 +161,11 @@ struct Tally {
     total: u64,
     /// Valid base64 strings that are unlikely to be ordinary text.
     encoded: u64,
-    /// Those that read as words, numbers or paths, and decode to noise.
+    /// Valid base64 strings that read as words, numbers or paths, and decode to noise.
     words: u64,
-    /// Those that do not decode to text, or that are numbers.
+    /// Valid base64 strings that do not decode to text, or that are numbers.
     binary: u64,
-    /// Those of them that are [plain](is_plain).
+    /// The `binary` strings that are [plain](is_plain).
     plain: u64,
     first_plain: Option<String>,
 }

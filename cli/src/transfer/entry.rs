@@ -48,7 +48,7 @@ pub(super) enum Entry {
     End { count: Option<i64> },
     /// A key of an export.
     Key(Record),
-    /// What is left of `etcdctl get -w json` without its `kvs`.
+    /// A response of `etcdctl get -w json`, without its `kvs`.
     Response { more: bool, has_header: bool },
     /// A key of `etcdctl get -w json`, which omits empty values.
     EtcdKey(Record),

@@ -79,7 +79,7 @@ impl Problem {
 fn describe(error: &serde_json::Error) -> String {
     let message = error.to_string();
     if error.is_data() {
-        // It may quote a long string.
+        // The message may quote a long string, so its first part is truncated.
         let (found, expected) = message.rsplit_once(", expected ").unwrap_or((&message, "other JSON"));
         return format!("{found:.100}, expected {expected}");
     }

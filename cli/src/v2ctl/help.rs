@@ -4,7 +4,7 @@ use super::{flags, global};
 use crate::args::{Command, Flag, Kind};
 use std::fmt::Write as _;
 
-/// What `--help` shows of a command.
+/// The `--help` text of a command.
 pub(super) fn text(path: &[&'static Command]) -> String {
     let command = path[path.len() - 1];
     let name = path.iter().map(|command| command.name).collect::<Vec<_>>().join(" ");

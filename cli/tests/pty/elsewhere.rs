@@ -32,7 +32,7 @@ fn a_mirror_can_be_encrypted() {
         .args(["watch", "a", "--rev=1", "--", "sh", "-c", "kill -INT $PPID"])
         .spawn()
         .expect("etcdctl can be started");
-    // It ends when it has seen the key arrive.
+    // The watcher interrupts itself when the mirrored key arrives.
     assert!(!exit_in_time(audience).success());
     mirror.interrupt();
     assert!(!mirror.wait().success());

@@ -1,4 +1,4 @@
-//! What the tools leave of a member's files: owners, modes, links and mount points, on every engine.
+//! The tools preserve the owners, modes, links and mount points of a member's files, on every engine.
 //!
 //! Without root, files cannot be given away or mounted; modes and links are still checked.
 //!

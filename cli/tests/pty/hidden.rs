@@ -1,4 +1,4 @@
-//! What other users of the machine see of a command: `ps` shows no password.
+//! Passwords are hidden from the command line that `ps` shows to other users.
 
 use super::server::{ETCDCTL, PATIENCE};
 use oxetcd_testkit::poll;

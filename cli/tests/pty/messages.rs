@@ -1,4 +1,4 @@
-//! What a person reads: causes, hints, the server's log, and output that fits the window.
+//! Messages for people: causes, hints, the server's log, and output that fits the terminal.
 
 use super::{
     deadline::OutputInTime as _,

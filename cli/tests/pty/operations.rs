@@ -1,4 +1,4 @@
-//! What operators look at: the live picture of the store, and what a recovery would lose.
+//! Reports for operators: the live view of the store, and the data that a recovery would lose.
 //!
 //! covers: etcdctl top --interval --once --depth --limit --sort
 

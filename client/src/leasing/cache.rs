@@ -50,7 +50,7 @@ pub(super) enum Lookup<'a> {
     Owned(RangeResponse),
     /// The key may be acquired.
     Free(Ticket<'a>),
-    /// The key is to be read without acquiring it.
+    /// Read the key from the server, without acquiring it.
     Bypass,
 }
 

@@ -52,7 +52,7 @@ async fn run(client: Client, commands: mpsc::UnboundedReceiver<Command>) {
 enum Ended {
     /// All handles have been dropped.
     NoHandles,
-    /// It failed, or the server closed it.
+    /// The stream failed, or the server closed it.
     Broken(Error),
 }
 

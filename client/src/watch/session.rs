@@ -42,9 +42,9 @@ pub(super) struct Session {
 
 struct Entry {
     request: WatchCreateRequest,
-    /// Its id on this stream, once the server has assigned one.
+    /// The watch's id on this stream, once the server has assigned one.
     id: Option<i64>,
-    /// Its queue is full, so it is cancelled on the server.
+    /// The watch is cancelled on the server, because its queue is full.
     paused: bool,
 }
 

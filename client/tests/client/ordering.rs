@@ -1,4 +1,4 @@
-//! Reads that must not go back, against a server that answers with whatever revision it is told to.
+//! Monotonic reads, tested against a server that responds with scripted revisions.
 
 use crate::fake::Fake;
 use oxetcd_api::etcdserverpb::{PutRequest, RangeRequest, RequestOp, TxnRequest, request_op::Request};

@@ -16,7 +16,7 @@ const PATIENCE: Duration = Duration::from_secs(120);
 const POLL: Duration = Duration::from_millis(5);
 const KEYS: [&str; 3] = ["a", "b", "c"];
 
-/// What is done to the store and the connection.
+/// An action on the store or the connection.
 #[derive(Clone, Debug)]
 enum Step {
     /// Changes the keys with these indexes in one revision.
@@ -30,7 +30,7 @@ enum Step {
     CatchUp,
 }
 
-/// What is watched.
+/// The parameters of a watch.
 #[derive(Clone, Debug)]
 struct Wish {
     first: usize,

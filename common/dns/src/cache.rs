@@ -134,7 +134,7 @@ mod tests {
 
     static CACHE: Cache<&str, u8> = Cache::new();
 
-    /// A query whose resolver answers what is sent.
+    /// Starts a query whose resolver blocks until the returned sender supplies its result.
     fn held(name: &'static str) -> (Query<u8>, mpsc::Sender<Result<u8, Failure>>) {
         let (sender, answers) = mpsc::channel();
         let resolve = move |_: &_| answers.recv().map_err(Failure::temporary)?;

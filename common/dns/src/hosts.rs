@@ -14,7 +14,7 @@ const TEMPORARY: [&str; 2] = ["temporary failure", "try again"];
 /// Socket addresses with port 0, because they carry the zone of a link-local address.
 static HOSTS: Cache<String, Vec<SocketAddr>> = Cache::new();
 
-/// The addresses of `host`. The look-up starts at once, and goes on if the future is dropped. While the resolver is slow or
+/// Resolves `host`. The look-up starts at once, and continues if the future is dropped. While the resolver is slow or
 /// silent, the result is the last good one.
 ///
 /// # Errors

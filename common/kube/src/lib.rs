@@ -26,7 +26,7 @@ use tree::Budget;
 
 const ENCRYPTED: &[u8] = b"k8s:enc:";
 
-/// What a value turned out to be.
+/// The result of decoding a value.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub enum Decoded {

@@ -2,7 +2,7 @@
 
 use crate::{defaults, schema::Coverage, tree::Tree, yaml};
 
-/// What a Secret's data is replaced with.
+/// The placeholder for a Secret's data.
 const HIDDEN: &str = "(hidden)";
 /// Annotations in which tools keep a copy of the object, and so of a Secret's data.
 const COPIES: [&str; 3] = [

@@ -11,7 +11,7 @@ use crate::{
 /// Precedes the envelope, a `runtime.Unknown`.
 pub(crate) const MAGIC: &[u8] = b"k8s\0";
 
-/// What all kinds have in common.
+/// The fields that all Kubernetes kinds have in common.
 const ANY_KIND: &[Field] = &[Field {
     number: 1,
     name: Some("metadata"),

@@ -7,7 +7,7 @@ use std::fmt::Write as _;
 
 /// Parsers look ahead 1024 characters for a key's colon; a longer key needs a `?`.
 const SIMPLE_KEY_BYTES: usize = 1000;
-/// What YAML 1.1 resolves to a boolean, null, a special float, a merge or a default value.
+/// Plain scalars that YAML 1.1 resolves to a boolean, null, a special float, a merge or a default value.
 const KEYWORDS: [&str; 16] = [
     "y", "n", "yes", "no", "on", "off", "true", "false", "null", "~", ".inf", "+.inf", "-.inf", ".nan", "<<",
     "=",

@@ -181,7 +181,7 @@ impl Process {
     }
 
     fn poll<T>(&self, check: impl FnOnce() -> Option<T>, deadline: Instant) -> Result<Option<T>, WaitError> {
-        // Read first, so that the last check sees all that an exited process did.
+        // Read the status first, so that the last check sees every effect of a process that has exited.
         let status = self.status();
         match (check(), status) {
             (None, Some(status)) => Err(WaitError::Exited(Exited { status, output: self.log() })),

@@ -49,7 +49,7 @@ impl Cork {
         self.held.extend_from_slice(bytes);
     }
 
-    /// Holds `slices`, or writes them after what is held.
+    /// Buffers `slices`, or writes them after the buffered bytes.
     pub(crate) fn poll_write(
         &mut self,
         stream: &mut (impl AsyncWrite + Unpin),
@@ -89,7 +89,7 @@ impl Cork {
         Pin::new(stream).poll_flush(context)
     }
 
-    /// Writes all that is held.
+    /// Writes all buffered bytes.
     pub(crate) fn poll_drain(
         &mut self,
         stream: &mut (impl AsyncWrite + Unpin),

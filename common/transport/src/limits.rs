@@ -63,16 +63,17 @@ pub(crate) mod server {
     pub(crate) const UNCHARGED_CALLS: usize = 2048;
     /// The memory of an open call, without its messages.
     pub(crate) const CALL_BYTES: usize = 4 << 10;
-    /// What the kernel holds for a client beyond the bytes in flight. By default it is megabytes, which count against a cgroup's
-    /// limit, and hide a slow reader's progress.
+    /// Limits the unsent bytes in a client's kernel socket buffer. The default is megabytes, which count against a
+    /// cgroup's limit, and hide a slow reader's progress.
     #[cfg(target_os = "linux")]
     pub(crate) const UNSENT_BYTES: u32 = 128 << 10;
-    /// What the waiting calls of one connection may hold. Their unread data must not fill its window, or none could proceed.
+    /// Limits the unread bytes of one connection's waiting calls. If they filled its flow-control window, no call could
+    /// proceed.
     pub(crate) const WAITING_BYTES: usize = CONNECTION_WINDOW_BYTES as usize / 4 * 3;
 
     /// Reading pauses after this many frames until other tasks have run.
     pub(crate) const FRAMES_PER_BATCH: usize = 64;
-    /// It stays paused while so many requests of the connection have not started.
+    /// Reading stays paused while this many requests of the connection have not started.
     pub(crate) const UNSTARTED_TASKS: usize = 512;
     /// Streams that were reset before hyper accepted them (`too_many_resets`). A batch and one more read hold far fewer.
     pub(crate) const PENDING_RESETS: usize = 16 << 10;
@@ -81,9 +82,9 @@ pub(crate) mod server {
 
     /// The longest that the acknowledgement of a bandwidth probe waits for other output.
     pub(crate) const PROBE_DELAY: Duration = Duration::from_millis(100);
-    /// It waits only if so many frames were written since the last one: those of two unary responses.
+    /// The acknowledgement is delayed only if this many frames, two unary responses, were written since the last one.
     pub(crate) const PROBE_MIN_FRAMES: usize = 6;
-    /// And at most so many bytes: a quarter of the client's initial window.
+    /// The acknowledgement is not delayed after more bytes than this: a quarter of the client's initial window.
     pub(crate) const PROBE_MAX_BYTES: usize = 16 << 10;
 
     /// Log lines about one kind of refusal that a listener may write at once.

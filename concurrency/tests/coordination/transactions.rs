@@ -140,7 +140,7 @@ proptest! {
                 let (reads, writes) = done.value;
                 let revision = done.response.header.unwrap().revision;
                 let changed = memory.revisions()[revision as usize].values().any(|kv| kv.mod_revision == revision && kv.value.starts_with(tag.as_bytes()));
-                // Deleting what is not there changes nothing, and makes no revision.
+                // Deleting a missing key changes nothing, and creates no revision.
                 if changed || writes.is_empty() {
                     records.lock().unwrap().push(Record { level, reads, writes, revision });
                 }

@@ -1,4 +1,4 @@
-//! What members send to each other. Messages may be lost, delayed or reordered, but not duplicated.
+//! The messages between members. They may be lost, delayed or reordered, but not duplicated.
 
 use crate::{Batch, Entry, Malformed, Position, entry};
 use bytes::{Buf, BufMut, Bytes};

@@ -114,7 +114,7 @@ pub struct Leader {
     pub id: u64,
     /// Its peer URLs, for members that do not know it yet.
     pub peer_urls: Vec<String>,
-    /// Its election timeout. Others wait at least this long for its next beat.
+    /// The leader's election timeout. Other members wait at least this long for its next heartbeat.
     pub timeout_ms: u64,
 }
 
@@ -146,7 +146,7 @@ pub struct Batch {
 #[derive(Debug, thiserror::Error)]
 #[error("{source}")]
 pub struct StoreError {
-    /// What the caller does about it.
+    /// Decides how the caller handles the failure.
     pub severity: Severity,
     /// The cause.
     pub source: Box<dyn Error + Send + Sync>,

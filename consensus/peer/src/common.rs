@@ -15,7 +15,7 @@ pub(crate) const LEAST_READ_TIMEOUT: Duration = Duration::from_secs(5);
 pub struct PeerConfig {
     /// The member.
     pub id: u64,
-    /// Its cluster. Members of another one are refused.
+    /// The member's cluster id. Peers of another cluster are refused.
     pub cluster_id: u64,
     /// Its peer URLs, advertised to members that do not know it yet.
     pub peer_urls: Vec<String>,

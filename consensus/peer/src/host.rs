@@ -38,7 +38,7 @@ pub trait PeerHost: Send + Sync + 'static {
         false
     }
 
-    /// What identifies this start of the member, if its id does not suffice.
+    /// The id of this run of the member, if the member id does not suffice.
     #[doc(hidden)]
     fn session(&self) -> Option<u64> {
         None

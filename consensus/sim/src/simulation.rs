@@ -20,7 +20,7 @@ pub struct Simulation {
 /// A run without a violation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Outcome {
-    /// A digest of all that happened, in order.
+    /// A digest of all events of the run, in order.
     pub trace: u64,
     /// Event counts.
     pub counts: Counts,

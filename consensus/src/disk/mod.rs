@@ -75,7 +75,7 @@ pub trait Disk: Send + Sync {
     /// Any I/O error.
     fn remove_file(&self, path: &Path) -> io::Result<()>;
 
-    /// Removes a directory and all that is in it. It may be missing.
+    /// Removes a directory recursively. A missing directory is no error.
     ///
     /// # Errors
     /// Any I/O error.

@@ -21,11 +21,11 @@ use crate::wal::WalEntries;
 /// The entries that raft gets for an append to a follower; `catch_up` explains why.
 #[derive(Clone, Copy)]
 pub(super) enum AppendContent {
-    /// Those in memory. If the first is evicted, raft sends no message.
+    /// Only entries in memory. If the first is evicted, raft sends no message.
     InMemory,
     /// None, so raft sends an empty append.
     Nothing,
-    /// Evicted ones too.
+    /// Also entries that were evicted from memory.
     Any,
 }
 
@@ -191,7 +191,7 @@ impl LogCache {
         taken
     }
 
-    /// Keeps the failure with the highest index, which decides whether the member can go on.
+    /// Keeps the failure with the highest index, which decides whether the member can continue.
     fn note_unreadable(&self, index: u64, cause: String) {
         let higher = self.unreadable.take().filter(|earlier| earlier.index > index);
         self.unreadable.set(higher.or(Some(UnreadableEntry { index, cause })));

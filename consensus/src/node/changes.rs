@@ -7,7 +7,7 @@ use prost::Message;
 use super::{Node, NodeError, convert};
 use crate::pb::raftpb::{self, EntryType};
 
-/// What a driver tracks of the membership.
+/// The driver's state of membership changes.
 #[derive(Default)]
 pub(super) struct Changes {
     /// Committed, but not yet applied to raft.

@@ -82,7 +82,7 @@ pub(super) fn conf_state_in(state: &raftpb::ConfState) -> eraftpb::ConfState {
 }
 
 pub(super) fn conf_state_out(state: eraftpb::ConfState) -> raftpb::ConfState {
-    // The crate's sets are unordered; etcd writes them sorted.
+    // raft-rs's sets are unordered; etcd writes them sorted.
     let sorted = |mut ids: Vec<u64>| {
         ids.sort_unstable();
         ids

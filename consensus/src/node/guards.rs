@@ -45,7 +45,7 @@ impl Node {
             return;
         }
         if self.raw.raft.state != StateRole::Leader || departure::departed(&self.raw) {
-            // Their senders retry with the next leader.
+            // Dropping the reads is safe: their senders retry with the next leader.
             self.deferred_reads.clear();
         } else if self.raw.raft.commit_to_current_term() {
             for request in std::mem::take(&mut self.deferred_reads) {

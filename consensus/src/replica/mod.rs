@@ -244,7 +244,7 @@ impl<R> Replica<R> {
         self.node.lost_entries().map_or(Ok(()), |lost| Err(ReplicaError::LostEntries(lost)))
     }
 
-    /// Gives raft what has accumulated since the last round: a tick, the proposals and the reads.
+    /// Passes the input since the last round to raft: a tick, the proposals and the reads.
     fn begin_round(&mut self, now: Duration, host: &dyn Host<R>) -> Result<(), NodeError> {
         self.phase = Phase::Working;
         self.keeping.limit_size(&mut self.node, host.applied());

@@ -40,7 +40,7 @@ pub(crate) struct Record<'a> {
     pub(crate) end: u64,
 }
 
-/// What comes next in a segment.
+/// The next item in a segment.
 #[derive(Debug)]
 pub(crate) enum Next<'a> {
     Record(Record<'a>),

@@ -155,7 +155,7 @@ impl Leader {
         self.respond(MessageType::MsgHeartbeatResp, Message::default());
     }
 
-    /// Delivers what is on the link. Returns the number of snapshots among it.
+    /// Delivers the messages in flight. Returns the number of snapshots among them.
     fn deliver(&mut self) -> usize {
         let mut snapshots = 0;
         for message in std::mem::take(&mut self.link) {
@@ -187,7 +187,7 @@ impl Leader {
         snapshots
     }
 
-    /// Lets the learner catch up while writes go on. Returns the number of snapshots that it took.
+    /// Lets the learner catch up under continuing writes. Returns the number of snapshots that it needed.
     fn catch_up(&mut self) -> usize {
         let mut snapshots = 0;
         for _ in 0..200 {

@@ -1,4 +1,4 @@
-//! Snapshot files: what is written, what is passed over, what is removed.
+//! Writing, skipping and purging snapshot files.
 
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};

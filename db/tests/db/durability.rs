@@ -1,4 +1,4 @@
-//! What is visible before a commit, and what remains after a failure or reopening.
+//! Visibility before a commit, and durability across failures and reopening.
 
 use crate::hooked::{Hooked, full};
 use oxetcd_db::{Db, Engine, Error, Memory, WatchCreateRequest};

@@ -1,4 +1,4 @@
-//! What can happen to a book, and random sequences of it.
+//! Operations on a lease book, and random sequences of them.
 
 use crate::MAX_TTL_S;
 use oxetcd_api::{

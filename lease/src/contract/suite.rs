@@ -17,7 +17,8 @@ type Check = Result<(), Mismatch>;
 
 /// A store under test.
 pub trait Subject: LeaseStore {
-    /// Makes the changes so far durable, forgets all else as a restart would, and loads a book from what is stored.
+    /// Simulates a restart: makes the changes so far durable, drops all state in memory, and loads a book from the
+    /// store.
     fn reopen(&mut self, config: LeaseConfig) -> LeaseBook;
 }
 

@@ -62,7 +62,7 @@ pub fn range(request: &RangeRequest) -> Result {
     if known { Ok(()) } else { Err(Invalid::InvalidSortOption) }
 }
 
-/// Checks a range that is to be streamed.
+/// Validates the request of a streamed range.
 ///
 /// # Errors
 /// The reason why it is invalid.

@@ -108,7 +108,7 @@ fn run(open: &dyn Fn() -> Check<Arc<dyn Engine>>, steps: &[Step]) -> Check {
         }
         test.run(step)?;
     }
-    // What is left after all compactions must open to the same history.
+    // After all compactions have finished, the store must reopen with the same history.
     while !test.compactions.is_empty() {
         test.run(&Step::Work(3))?;
     }
@@ -125,7 +125,7 @@ fn run(open: &dyn Fn() -> Check<Arc<dyn Engine>>, steps: &[Step]) -> Check {
     test.reads().history(from, &KeyRange::prefix("".into()), HistoryLimit { revisions: 3, bytes: 100 })
 }
 
-/// What a store should hold.
+/// The expected contents of a store.
 #[derive(Clone, Default)]
 struct Stored {
     model: Model,

@@ -56,7 +56,7 @@ impl Reads<'_> {
                 found.extend(batches);
                 next = then;
             }
-            // An unfinished compaction has not yet removed all that it will.
+            // An unfinished compaction still has records to remove.
             let first = from + i64::from(from == compacted && self.is_compacting);
             if first > from {
                 found.retain(|batch| batch.revision >= first);

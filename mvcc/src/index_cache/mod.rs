@@ -16,7 +16,7 @@ mod write;
 pub use check::IndexCheck;
 pub use open::CachedIndex;
 
-/// What a cache describes at the end of a segment.
+/// The state of the store that a cache covers at the end of a segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Coverage {
     /// The cache has all versions up to this revision.

@@ -1,4 +1,4 @@
-//! Writes a segment of the cache, while requests go on.
+//! Writes a segment of the cache, concurrently with requests.
 
 use super::{Coverage, block::Block};
 use crate::{
@@ -29,7 +29,7 @@ impl Store {
     /// then supersedes the cached version.
     ///
     /// # Errors
-    /// Those of `emit` and of the engine.
+    /// The errors of `emit` and of the engine.
     #[doc(hidden)]
     pub fn write_cache_segment<E: From<Error>>(
         &self,

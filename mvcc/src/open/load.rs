@@ -47,7 +47,7 @@ pub(crate) struct Contents {
     pub(crate) leases: Vec<(Revision, LeaseId)>,
 }
 
-/// One change of a key, with all that the index and the leases need of its record.
+/// One change of a key, with the fields of its record that the index and the leases need.
 pub(crate) struct Version<'a> {
     pub(crate) key: &'a [u8],
     pub(crate) created: i64,
@@ -184,7 +184,7 @@ impl Loader {
     }
 }
 
-/// Adds the changes of keys in ascending order, with one descent for all that share a leaf.
+/// Adds the changes of keys in ascending order, with one descent of the tree per leaf.
 fn add_sorted<'a>(tree: &mut Tree, runs: impl Iterator<Item = (&'a [u8], &'a [Loaded])>) {
     let mut runs = runs.peekable();
     while let Some((first, _)) = runs.peek() {

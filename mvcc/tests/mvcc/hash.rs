@@ -88,7 +88,7 @@ fn counted(records: &[Stored], of_key: &[usize], revision: i64) -> Option<usize>
     newest.filter(|at| !records[*at].tombstone)
 }
 
-/// The hash as etcd's description has it, over all that `store` holds.
+/// Computes the hash of `store` independently, by etcd's definition.
 fn expected(store: &Store, revision: i64) -> u32 {
     let (mut records, mut keys) = (Vec::new(), BTreeMap::<Bytes, Vec<usize>>::new());
     let mut visit = |place: &[u8], record: &[u8]| {

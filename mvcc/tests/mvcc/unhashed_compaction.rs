@@ -9,7 +9,7 @@ use oxetcd_mvcc::Compaction;
 use oxetcd_storage::Table;
 use proptest::prelude::*;
 
-/// What becomes of a compaction after its first batches.
+/// How a compaction ends after its first batches.
 #[derive(Clone, Copy, Debug)]
 enum End {
     Finished,

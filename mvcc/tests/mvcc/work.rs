@@ -1,4 +1,4 @@
-//! What reads cost: records read from the engine, engine calls, and batches of the index.
+//! The cost of reads: records read from the engine, engine calls, and batches of the index.
 
 use crate::common::Leases;
 use bytes::Bytes;

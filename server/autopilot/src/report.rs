@@ -1,4 +1,5 @@
-//! What a process tells the others about itself. A report travels as JSON, and a missing field takes its safe default.
+//! The status that a process reports to its peers. A report travels as JSON, and a missing field takes its safe
+//! default.
 //!
 //! A member without autopilot serves no report. The host makes one up from that member's list of members, with the id
 //! 0.

@@ -40,10 +40,10 @@ pub struct ClusterConfig {
 /// Whether a member bootstraps a cluster or joins one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum ClusterState {
-    /// It bootstraps a new cluster with the other initial members.
+    /// The member bootstraps a new cluster with the other initial members.
     #[default]
     New,
-    /// It joins an existing cluster.
+    /// The member joins an existing cluster.
     Existing,
 }
 

@@ -48,7 +48,7 @@ pub enum ClusterError {
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum UrlMismatch {
-    /// Their number differs.
+    /// The lists have different numbers of URLs.
     #[error("len([{}]) != len([{}])", quoted(.advertised), quoted(.initial))]
     Count {
         /// The advertised URLs.
@@ -56,13 +56,13 @@ pub enum UrlMismatch {
         /// The URLs in `--initial-cluster`.
         initial: Vec<Url>,
     },
-    /// They cannot be compared, because DNS does not resolve a host.
+    /// The URLs cannot be compared, because DNS does not resolve a host.
     #[error("cannot resolve host {host:?}")]
     Unresolved {
         /// The host name.
         host: String,
     },
-    /// They differ after resolving the host names.
+    /// The URLs differ after resolving the host names.
     #[error("resolved urls: {advertised:?} != {initial:?}")]
     Address {
         /// The resolved advertised URL.

@@ -43,7 +43,7 @@ pub(super) fn convert(flag: &Flag, node: &Node, budget: &mut Budget) -> Result<O
         (_, Type::Bool(_)) if scalar.text.to_ascii_lowercase().parse::<bool>().is_ok() => None,
         // Only string settings can be set to the empty string.
         _ if scalar.text.is_empty() && flag.kind != Kind::Text => return Ok(None),
-        // These were single names before they became lists.
+        // The `-allowed-` settings were single names before they became lists.
         _ if flag.name.contains("-allowed-") => Some(Value::List(vec![scalar.text.clone()])),
         _ if flag.list_in_file => None,
         // etcd 3.7 does not validate `v2-deprecation` in a file.

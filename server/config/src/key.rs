@@ -5,7 +5,7 @@ use crate::{
     table::{self, FIELDS, Role},
 };
 
-/// What a key refers to.
+/// The setting that a key of the file refers to.
 pub(super) enum Meaning {
     Flag(&'static Flag),
     Field(Role),

@@ -30,7 +30,7 @@ impl Settings {
         Settings::defaults_of(table::flags().chain(table::FILE_ONLY))
     }
 
-    /// These flags at their defaults.
+    /// The default settings of `flags`.
     pub(super) fn defaults_of(flags: impl Iterator<Item = &'static Flag>) -> Self {
         let default = |flag: &'static Flag| (flag.name, Settings::default_of(flag));
         Settings { values: flags.map(default).collect(), given: BTreeSet::new() }

@@ -224,7 +224,7 @@ impl EngineHome {
     /// the old data.
     ///
     /// # Errors
-    /// Those of `fill`, the engine or the file system. No new generation is left behind.
+    /// The errors of `fill`, the engine or the file system. No new generation is left behind.
     pub fn build<E: From<DatadirError>>(
         &self,
         index: u64,

@@ -32,7 +32,7 @@ mod tests {
 
     #[test]
     fn ids_are_those_of_etcd() {
-        // What etcd 3.7.1 gives a single default member.
+        // The ids that etcd 3.7.1 computes for a single member with default flags.
         let id = member_id(&["http://localhost:2380".into()], "etcd-cluster");
         assert_eq!(format!("{id:x}"), "8e9e05c52164694d");
         assert_eq!(format!("{:x}", cluster_id(&[id])), "cdf818194e3a8c32");

@@ -45,7 +45,7 @@ impl Window {
     }
 }
 
-/// What would be lost by recovering from one member.
+/// The data that a recovery from one member would lose.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Loss {
     /// Index up to which everything is kept.

@@ -73,7 +73,7 @@ impl Replacement {
         &self.file
     }
 
-    /// Its path until it is committed.
+    /// The path of the new file until it is committed.
     pub fn temporary_path(&self) -> &Path {
         &self.temporary
     }
@@ -117,7 +117,7 @@ impl Drop for Replacement {
 /// preserved as by [`Replacement`].
 ///
 /// # Errors
-/// Those of `write` or the file system. The old file is left unchanged.
+/// The errors of `write` or the file system. The old file is left unchanged.
 pub fn replace_file(
     path: &Path,
     write: impl FnOnce(&File) -> Result<(), DatadirError>,

@@ -30,7 +30,7 @@ impl RestoreSource {
         Ok(RestoreSource { path: path.into(), reader })
     }
 
-    /// Its tables without any member, and with `bump_revision` revisions skipped and compacted.
+    /// The source's tables without any member, and with `bump_revision` revisions skipped and compacted.
     ///
     /// # Errors
     /// When it is damaged, or the revision overflows.

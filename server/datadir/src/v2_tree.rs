@@ -114,7 +114,7 @@ mod tests {
         std::fs::remove_dir_all(&snap_dir).expect("it is there");
         // The log still begins with its first entry.
         assert_eq!(found(dir.path()), expected);
-        // It does not lead to a snapshot that a leader has sent.
+        // Replaying the log cannot reach a snapshot that was received from a leader.
         let (mut wal, _) =
             Wal::open_newest(Arc::new(OsDisk), &wal_dir, WalOptions::default()).expect("a log");
         let received = walpb::Snapshot { index: Some(9), ..snapshot_record(&snapshot) };

@@ -1,4 +1,4 @@
-//! From a snapshot to a data dir, on every engine, and back to what was in it.
+//! Restores a snapshot into a data directory on every engine, and reads its contents back.
 
 use oxetcd_api::{Revision, mvccpb::KeyValue};
 use oxetcd_consensus::{OsDisk, SnapStore, Wal, WalOptions};

@@ -152,7 +152,7 @@ async fn call(
     if head.extensions.get::<headers::GrpcCredentials>().is_some() {
         headers::copy_credentials(&head.headers, inner.headers_mut());
     }
-    // They include the client's TLS identity.
+    // The extensions include the client's TLS identity.
     *inner.extensions_mut() = head.extensions;
     if let Some(charge) = &charge {
         inner.extensions_mut().insert(charge.clone());

@@ -62,7 +62,7 @@ impl Sink {
         }
     }
 
-    /// Waits until what is queued is written, within [`FLUSH_TIMEOUT`].
+    /// Waits until the queued lines are written, for at most [`FLUSH_TIMEOUT`].
     pub(super) fn flush(&self) {
         let (done, written) = bounded(1);
         if self.queue.send_timeout(Work::Flush(done), FLUSH_TIMEOUT).is_ok() {

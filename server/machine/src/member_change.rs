@@ -2,7 +2,7 @@
 
 use crate::Member;
 
-/// What a configuration change means for the list of members.
+/// The effect of a configuration change on the member list.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum MemberChange {
     /// Adds a member.
@@ -65,7 +65,7 @@ pub enum MemberRefusal {
     /// The maximum number of learners is reached.
     #[error("membership: too many learner members in cluster")]
     TooManyLearners,
-    /// It would remove the last voter, which raft does not allow.
+    /// The change would remove the last voter, which raft does not allow.
     #[error("membership: the last voting member cannot be removed")]
     LastVoter,
 }

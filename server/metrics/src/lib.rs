@@ -166,7 +166,7 @@ impl Metrics {
 
     /// Registers a callback that runs before every scrape, to update gauges.
     ///
-    /// It runs on the scraping thread, and must not call `render` or `on_scrape`.
+    /// `sampler` runs on the scraping thread, and must not call `render` or `on_scrape`.
     pub fn on_scrape(&self, sampler: impl Fn(&Metrics) + Send + Sync + 'static) {
         self.samplers.write().push(Box::new(sampler));
     }

@@ -52,7 +52,7 @@ pub struct MvccMetrics {
     pub compaction_total_ms: Histogram,
     /// Latency of sending a watch response with events, in seconds.
     pub watch_send: Histogram,
-    /// That latency divided by the number of events.
+    /// The latency of `watch_send`, divided by the number of events.
     pub watch_send_per_event: Histogram,
     /// Latency of sending a create or cancel response, in seconds.
     pub watch_send_control: Histogram,

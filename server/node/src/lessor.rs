@@ -42,7 +42,7 @@ const RETRY_DELAY: Duration = Duration::from_millis(50);
 pub(crate) enum LessorError {
     /// There is no such lease.
     NotFound,
-    /// It is not the leader, or not ready yet: retry.
+    /// This member is not the leader, or not ready yet: retry.
     Retry(&'static str),
     /// A permanent failure.
     Failed(Error),

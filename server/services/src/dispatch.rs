@@ -123,7 +123,7 @@ impl Dispatch {
             let path = request.uri().path().to_owned();
             let mut call = Call::begin(this.node.metrics(), &path, request.headers());
             let account = request.extensions().get::<Account>().cloned();
-            // These stay open until the client or the server ends them.
+            // These streams stay open until the client or the server ends them.
             let interrupted = [WATCH, KEEP_ALIVE, OBSERVE]
                 .contains(&&*path)
                 .then(|| gate::end_of_stream(&this.node, request.headers(), this.closing.clone()));

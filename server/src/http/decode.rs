@@ -1,6 +1,6 @@
 //! `POST /console/decode`: decodes the Kubernetes object in the request's body, for the console.
 //!
-//! It reads nothing of the member, so it needs no authentication.
+//! The route reads no state of the member, so it needs no authentication.
 
 use super::{Text, internal};
 use http::{Method, Request, StatusCode};
@@ -45,7 +45,7 @@ impl Decode {
         };
         let turn = self.turn.clone().acquire_owned().await;
         let decoding = tokio::task::spawn_blocking(move || {
-            // Held here, because the work goes on if the client disconnects.
+            // This task holds the permit, because decoding continues if the client disconnects.
             let _turn = turn;
             describe(&value).to_string()
         });

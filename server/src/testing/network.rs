@@ -153,7 +153,7 @@ impl Network {
         self.peer_urls.iter().position(|known| known == url)
     }
 
-    /// Sends `bytes`, and then all that `source` yields.
+    /// Sends `bytes`, and then the rest of `source`.
     async fn copy(
         &self,
         link: Link,

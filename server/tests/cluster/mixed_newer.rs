@@ -1,4 +1,4 @@
-//! A member of etcd 3.6 or later that comes to a cluster in which the v2 API is used.
+//! A member of etcd 3.6 or later joins a cluster that uses the v2 API.
 //!
 //! Such a member would crash on the first v2 entry. `cargo xtask mixed --official FOLDER --only newer` runs
 //! this test with such a release. Older releases read v2 entries, so the test does not apply to them.

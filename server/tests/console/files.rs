@@ -9,12 +9,12 @@ use crate::{
 use serde_json::json;
 use std::process::Command;
 
-/// What a parser made of a file.
+/// The result of parsing a file.
 #[derive(Debug)]
 struct Reading {
     /// `KEY=VALUE` of each key, sorted, as ASCII with escapes. `None` if the file was refused.
     pairs: Option<Vec<String>>,
-    /// Its warnings or its error.
+    /// The parser's warnings or error.
     message: String,
 }
 

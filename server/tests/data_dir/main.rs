@@ -1,4 +1,4 @@
-//! What a start finds in a data dir: databases in etcd's own format, received or left by etcd's own server.
+//! Starts on data directories with databases in etcd's format, received from or left by the official server.
 
 #[path = "../support/mod.rs"]
 mod support;

@@ -1,4 +1,4 @@
-//! One data dir, and etcd's official server and ours in turn: each goes on where the other stopped.
+//! The official server and ours take turns on one data directory; each continues where the other stopped.
 //!
 //! `cargo xtask mixed` runs this: it fetches the official release and says in `OXETCD_OFFICIAL` where it is.
 
@@ -53,7 +53,7 @@ pub(crate) fn launch(
     server
 }
 
-/// Compares a member with what was there, writes, and stops it.
+/// Checks a member's state against `before`, writes to it, and stops it.
 async fn turn(server: Server, dir: &Path, before: Option<State>, name: &str) -> State {
     let channel = connect(&server.url()).await;
     if let Some(before) = before {

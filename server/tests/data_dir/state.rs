@@ -119,7 +119,7 @@ pub(crate) fn forget_engine(dir: &Path) {
     }
 }
 
-/// Names of what is beside the database, in order.
+/// The sorted names of the files beside the database.
 pub(crate) fn names(dir: &Path) -> Vec<String> {
     let entries = std::fs::read_dir(snap(dir)).expect("a folder");
     let mut names: Vec<String> =

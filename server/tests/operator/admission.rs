@@ -51,7 +51,7 @@ async fn overload<T>(client: &Client, vital: impl AsyncFnOnce() -> T) -> (bool, 
     }
     let done = vital().await;
     while puts.join_next().await.is_some() {}
-    // It may have timed out.
+    // The slow request may have timed out.
     let _ = slow.await;
     (refused, done)
 }

@@ -1,4 +1,4 @@
-//! Who did what: the audit log, and metrics by prefix.
+//! The audit log, and metrics by prefix.
 
 use crate::support::{Server, http, http_get, wait_until};
 use etcd_client::{Client, ConnectOptions, GetOptions, Permission, PutOptions, Txn, TxnOp};

@@ -28,7 +28,7 @@ async fn get(server: &Server, key: &str) -> Option<Bytes> {
     answer.kvs.into_iter().next().map(|kv| kv.value)
 }
 
-/// The end of what was written into a preallocated segment.
+/// The length of the written part of a preallocated segment.
 fn written_length(segment: &Path) -> u64 {
     let bytes = fs::read(segment).expect("the log can be read");
     bytes.iter().rposition(|byte| *byte != 0).map_or(0, |last| last as u64 + 1)
@@ -251,7 +251,7 @@ async fn garbage_on_the_socket_is_survived() {
     let request = b"GET /\xff\xfe HTTP/9.9\r\nhost\r\n\r\n".to_vec();
     for garbage in [vec![0; 64], vec![0xff; 4096], preface, frame, request] {
         let mut socket = TcpStream::connect(server.endpoint()).expect("the server listens");
-        // It may hang up before it has read everything.
+        // The server may close the connection before it has read everything.
         let _ = socket.write_all(&garbage);
     }
     assert!(server.is_running());

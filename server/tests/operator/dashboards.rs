@@ -1,4 +1,4 @@
-//! Dashboards and alert rules find their series, and the page of metrics names all that there are.
+//! Every series of the dashboards and alert rules exists, and the metrics page documents every series.
 
 use crate::support::{Server, http_get};
 use etcd_client::{Client, MemberAddOptions};
@@ -6,8 +6,8 @@ use std::{collections::BTreeSet, path::PathBuf};
 
 type Outcome = Result<(), Box<dyn std::error::Error>>;
 
-/// What the queries of etcd's own dashboard and alert rules (its `contrib/mixin`) ask for: a series, and the labels
-/// that they select or group by.
+/// The series that etcd's own dashboard and alert rules (its `contrib/mixin`) query, with the labels that they select
+/// or group by.
 const ASKED: &[(&str, &[&str])] = &[
     ("etcd_disk_backend_commit_duration_seconds_bucket", &["le"]),
     ("etcd_disk_wal_fsync_duration_seconds_bucket", &["le"]),

@@ -1,4 +1,4 @@
-//! Changes of the members by an operator: what is refused and in which words, joining, leaving.
+//! Membership changes: joining, leaving, and the messages of refusals.
 
 use crate::support::{Server, http, http_get, run};
 use etcd_client::{Client, Error, MemberAddOptions};

@@ -80,7 +80,7 @@ pub(crate) async fn beside<T>(clients: impl Future, observer: impl Future<Output
 /// Sends as much of `request` as the member takes.
 pub(crate) async fn send(server: &Server, request: &str) -> TcpStream {
     let mut socket = TcpStream::connect(server.endpoint()).await.unwrap();
-    // It may be disconnected as stalled.
+    // The server may close the connection as stalled.
     let _ = socket.write_all(request.as_bytes()).await;
     socket
 }

@@ -1,4 +1,4 @@
-//! `/metrics` tells what was done.
+//! `/metrics` reflects the member's activity.
 
 use crate::support::{Server, http_get, wait_until};
 use etcd_client::{Client, CompactionOptions, PutOptions, Txn, TxnOp, WatchOptions};

@@ -151,7 +151,7 @@ fn send_bytes(endpoint: &str, rng: &mut Rng) {
         format!("{method} {path} HTTP/1.1\r\nHost: x\r\n{more}Content-Length: {length}\r\n\r\n{body}");
     let request = mutate(rng, request.as_bytes());
     let mut socket = connect(endpoint);
-    // It may hang up before it has read everything.
+    // The server may close the connection before it has read everything.
     let _ = socket.write_all(&request);
     let _ = socket.shutdown(Shutdown::Write);
     let mut answer = [0; 64];

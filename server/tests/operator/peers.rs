@@ -1,4 +1,4 @@
-//! What the listener for peers answers to plain HTTP.
+//! The peer listener's responses to plain HTTP requests.
 
 use crate::support::{Server, http, http_get};
 use std::time::{Duration, Instant};
@@ -65,7 +65,7 @@ async fn followers_ask_the_leader_about_leases() -> Result<(), etcd_client::Erro
     client.put("key", "", Some(etcd_client::PutOptions::new().with_lease(7))).await?;
     assert_eq!(ask("/leases", renewal), (200, "\x10\x07\x18\x3c".to_owned()));
     let (status, left) = ask("/leases/internal", question);
-    // An empty header, the id, what is left (59 or 60 seconds, or less on a slow machine), 60 granted, the key.
+    // Expects an empty header, the id, the remaining TTL (up to 60 s), the granted TTL of 60 s, and the key.
     assert_eq!(status, 200);
     assert!(
         left.starts_with("\x0a\x0d\x0a\x00\x10\x07\x18") && left.ends_with("\x20\x3c\x2a\x03key"),

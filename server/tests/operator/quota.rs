@@ -52,7 +52,7 @@ async fn writes_resume_after_freeing_space_and_disarm() -> Outcome {
     assert_eq!(http_get(server.endpoint(), "/readyz").0, 200);
     let status = client.status().await?;
     assert!(status.errors().iter().any(|error| error.contains("NOSPACE")), "{:?}", status.errors());
-    // Reads, deletions and compactions go on.
+    // Reads, deletions and compactions still work.
     assert_eq!(client.get("before", None).await?.count(), 1);
     let gone = client.delete("fill/", Some(DeleteOptions::new().with_prefix())).await?;
     assert_eq!(gone.deleted(), taken as i64);

@@ -1,4 +1,4 @@
-//! What a client is promised while the memory is short, and that memory is charged where it is held.
+//! Guarantees to clients under memory pressure, and the accounting of held memory.
 
 use crate::{
     memory::{

@@ -1,4 +1,4 @@
-//! Connections: how many there may be, how long they may be silent, and what is spoken where.
+//! Connection limits, idle timeouts, and the protocols of each listener.
 
 use crate::support::{Server, http_get, http_with};
 use etcd_client::Client;

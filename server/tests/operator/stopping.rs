@@ -1,4 +1,4 @@
-//! What a member does when it is told to stop.
+//! Graceful shutdown.
 
 use crate::support::{Server, wait_until};
 use oxetcd_api::etcdserverpb::InternalRaftRequest;

@@ -14,7 +14,7 @@ use tokio::task::JoinHandle;
 
 type Outcome = Result<(), Box<dyn std::error::Error>>;
 
-/// Writes until it is told to stop: transactions of two keys that must never be seen apart, and deletions.
+/// Writes until stopped: two-key transactions, which must appear atomic, and deletions.
 struct Writer {
     is_over: Arc<AtomicBool>,
     written: Arc<AtomicI64>,

@@ -91,7 +91,7 @@ async fn a_full_disk_loses_nothing() {
     fill_up(&disk.path().join("rest"));
     let mut later = acknowledged + 1..acknowledged + 1;
     match Server::try_start(&data_dir, &flags) {
-        // It serves until its engine's first commit, or until the room that the log has reserved is gone.
+        // The member serves until its engine's first commit, or until the WAL's preallocated space runs out.
         Ok(server) => {
             later.end = fill(&server, later.start, 500_000).await;
             let (status, log) = server.wait();

@@ -55,7 +55,7 @@ impl Moment {
                 *compacted = (load.acknowledged() - KEPT).max(*compacted).max(1);
                 let request = CompactionRequest { revision: *compacted, physical: true };
                 tokio::spawn(async move {
-                    // It may be compacted up to there already.
+                    // The revision may be compacted already.
                     let _ = KvClient::new(channel).compact(request).await;
                 })
             }

@@ -1,4 +1,4 @@
-//! Whether a member has all that it should have after a power cut: it is compared with the one that went on.
+//! Checks a member after a power cut, by comparing it with the member that kept running.
 
 use crate::{disk::Disk, load::connect, support::Server};
 use oxetcd_api::etcdserverpb::{CompactionRequest, HashKvRequest, RangeRequest};

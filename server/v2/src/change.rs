@@ -15,7 +15,7 @@ const HEAD: u8 = b'h';
 const NODE: u8 = b'n';
 const EVENT: u8 = b'e';
 
-/// What a record holds, by its key.
+/// The kind of a record, as its key encodes it.
 pub(crate) enum Kind {
     Head,
     Node(u64),

@@ -269,7 +269,7 @@ impl Tree {
         Ok(self.remove(&path, event))
     }
 
-    /// Removes all that has expired at `cutoff`, the soonest first.
+    /// Removes the nodes that have expired at `cutoff`, the earliest first.
     pub fn expire(&mut self, cutoff: i64) {
         while let Some((at, path)) = self.expiring.first().cloned() {
             if at > cutoff {

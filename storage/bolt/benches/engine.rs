@@ -1,4 +1,4 @@
-//! What bolt costs.
+//! Benchmarks of the bolt engine.
 
 use oxetcd_storage_bolt::Bolt;
 

@@ -4,7 +4,7 @@
 pub const MAX_KEY_BYTES: usize = 32_768;
 /// Longest value that bbolt accepts.
 pub const MAX_VALUE_BYTES: usize = (1 << 31) - 2;
-/// Length of the checksum (SHA-256 of all that precedes it) that ends a snapshot saved by etcdctl.
+/// Length of the checksum (SHA-256 of the preceding bytes) that ends a snapshot saved by etcdctl.
 pub const TRAILER_BYTES: u64 = 32;
 
 /// Whether a file of this length ends with a checksum: the pages before it fill whole disk sectors.

@@ -12,7 +12,7 @@ const PAGE_RECORDS: usize = 4096;
 /// A commit over several shards becomes visible shard by shard, so a shortfall must last for this many retry intervals.
 const SETTLE_INTERVALS: u32 = 10;
 
-/// What the first scan must find.
+/// The expected result of the first scan.
 pub(crate) struct Audit {
     /// The flushed revision at the start.
     pub(crate) revision: i64,

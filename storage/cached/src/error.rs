@@ -1,4 +1,4 @@
-//! Why an engine cannot start, read or go on.
+//! Why an engine cannot start, read or continue.
 
 use oxetcd_datastore::StoreError;
 

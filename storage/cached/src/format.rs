@@ -13,7 +13,7 @@ pub(crate) const FINISHED_COMPACTION: &[u8] = b"finishedCompactRev";
 
 /// The number of the field `value` in `mvccpb.KeyValue`.
 const VALUE_FIELD: u32 = 5;
-/// What a record in memory costs besides its bytes: its key, its allocation and its entries in maps and queues.
+/// The memory overhead of a record: its key, its allocation and its entries in maps and queues.
 const OVERHEAD_BYTES: usize = 160;
 
 /// A record in memory.

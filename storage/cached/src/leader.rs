@@ -40,7 +40,7 @@ pub(crate) struct Leader {
     flush: Option<Flush>,
     /// All records before this one are inserted.
     next_record: Revision,
-    /// What was inserted since the last heartbeat or flush.
+    /// The bytes inserted since the last heartbeat or flush.
     inserted_bytes: u64,
     deletion: Option<Deletion>,
     log_deleted: u64,

@@ -1,4 +1,4 @@
-//! What a member holds in memory, and how it relates to the database. No I/O.
+//! A member's in-memory state, and how it relates to the database. No I/O.
 
 use crate::{
     Flush, Progress,
@@ -15,7 +15,7 @@ use std::collections::VecDeque;
 
 /// The engine's name.
 pub(crate) const NAME: &str = "datastore";
-/// What an unflushed change of a small table costs besides its key and value.
+/// The memory overhead of an unflushed change of a small table, beyond its key and value.
 const CHANGE_OVERHEAD_BYTES: usize = 128;
 
 /// One of the newest records.
@@ -56,7 +56,7 @@ pub(crate) struct Local {
     pub(crate) stored_main: i64,
     /// The last compaction that this member has finished.
     pub(crate) compacted: i64,
-    /// What the database is known to have durably. It may be ahead of this member.
+    /// The progress that is known to be durable in the database. It may be ahead of this member.
     pub(crate) flushed: Progress,
 }
 
@@ -219,7 +219,7 @@ impl Local {
         true
     }
 
-    /// Drops all that is held for a record that the database has deleted.
+    /// Drops the local state of a record that the database has deleted.
     pub(crate) fn forget(&mut self, revision: Revision) {
         self.removed.forget(revision);
         self.cache.remove(revision);

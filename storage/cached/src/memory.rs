@@ -37,19 +37,19 @@ pub struct Tables {
     pub recovery_time: Duration,
 }
 
-/// What happens to a call.
+/// A fault injected into a call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Fault {
-    /// It fails, and has no effect.
+    /// The call fails, and has no effect.
     Fail(Severity),
-    /// It takes effect, and then fails.
+    /// The call takes effect, and then fails.
     LostResponse,
-    /// It fails, and takes effect at [`MemoryStore::run_delayed`].
+    /// The call fails, and takes effect at [`MemoryStore::run_delayed`].
     Delayed,
 }
 
-/// What one client has read.
+/// The read counters of one client.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Counts {
@@ -103,7 +103,7 @@ impl MemoryStore {
         work(&mut self.tables.lock())
     }
 
-    /// What this client has read since the last call of this method.
+    /// Returns this client's read counters, and resets them.
     pub fn take_counts(&self) -> Counts {
         std::mem::take(&mut self.counts.lock())
     }

@@ -1,4 +1,4 @@
-//! Reads records by revision: from memory, and what is missing there from the database, in groups of bounded size.
+//! Reads records by revision from memory. Cache misses are fetched from the database, in groups of bounded size.
 
 use crate::{Error, format::Data, shared::Shared};
 use hashbrown::HashMap;
@@ -10,11 +10,11 @@ const GROUP_RECORDS: usize = 1024;
 /// The most bytes per call, unless one record alone has more.
 pub(crate) const GROUP_BYTES: usize = 8 << 20;
 
-/// What is known of a requested record.
+/// The state of a requested record.
 pub(crate) enum Slot {
     Absent,
     Found(Data),
-    /// It is to be fetched. Its length may be known.
+    /// The record must be fetched. Holds its length, if known.
     Wanted(Revision, Option<usize>),
 }
 

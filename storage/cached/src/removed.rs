@@ -13,7 +13,7 @@ pub(crate) struct Compaction {
     /// A log index by which the compaction was scheduled. Until that index is flushed, a starting member still needs
     /// the compacted records.
     pub(crate) index: u64,
-    /// What it removed, in no order.
+    /// The records that the compaction removed, in no order.
     pub(crate) records: Arc<Vec<Revision>>,
 }
 
@@ -21,7 +21,7 @@ pub(crate) struct Compaction {
 pub(crate) struct Removed {
     /// The number of the commit that removed each record.
     commits: BTreeMap<Revision, u64>,
-    /// What the running compaction has removed.
+    /// The records that the running compaction has removed.
     open: Vec<Revision>,
     finished: VecDeque<Compaction>,
     /// Incremented whenever records are forgotten. A listing from an earlier generation may still contain those

@@ -60,7 +60,7 @@ impl Shared {
         }
     }
 
-    /// What this member still needs.
+    /// This member's registration as a reader, which says which log entries and records it still needs.
     pub(crate) fn reader(&self, beat: u64) -> Reader {
         let local = self.local.read();
         let compacted = self.holds.lock().first_key_value().map_or(local.compacted, |(oldest, _)| *oldest);

@@ -52,7 +52,7 @@ pub trait RecordStore: Send + Sync + 'static {
     /// [`Record::data`], only its length. Fewer than `limit` means that there are no more.
     fn list(&self, from: Revision, last_main: i64, limit: usize) -> Result<Vec<Listed>, StoreError>;
 
-    /// Those of the records at `revisions` that exist, in any order. At most a few thousand are requested, none twice.
+    /// Returns the records at `revisions` that exist, in any order. At most a few thousand are requested, none twice.
     /// The data of a record longer than `len_max` bytes is not read.
     fn fetch(&self, revisions: &[Revision], len_max: usize) -> Result<Vec<Fetched>, StoreError>;
 
@@ -81,7 +81,7 @@ pub trait RecordStore: Send + Sync + 'static {
     /// thousand; a later call deletes the rest.
     fn delete_log(&self, fence: Fence, through: u64) -> Result<bool, StoreError>;
 
-    /// Starts a restore, which goes on with [`RecordStore::insert`] and ends with one [`RecordStore::flush`].
+    /// Starts a restore, which continues with [`RecordStore::insert`] and ends with one [`RecordStore::flush`].
     ///
     /// Locks the `progress` row. Returns `false` and changes nothing if its term or revision is not 0, if `state`,
     /// `readers` or the log has a row, or if the log's head has a term. Otherwise sets `restore` to `token`, which is not
@@ -139,9 +139,9 @@ pub struct Reader {
     pub session: u64,
     /// Counts its heartbeats. Bit 62 is set once it follows the log.
     pub beat: u64,
-    /// It needs no log entry up to this index.
+    /// The member needs no log entry up to this index.
     pub applied: u64,
-    /// It needs no record that a compaction at this revision removes.
+    /// The member needs no record that a compaction at this revision removes.
     pub compacted: i64,
 }
 
@@ -163,7 +163,7 @@ pub struct Status {
     pub readers: Vec<Reader>,
 }
 
-/// What a member starts from.
+/// The stored state from which a member starts.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Stored {
     /// The `progress` row.

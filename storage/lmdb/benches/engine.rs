@@ -1,4 +1,4 @@
-//! What LMDB costs.
+//! Benchmarks of the LMDB engine.
 
 use oxetcd_storage_lmdb::{Lmdb, Options};
 

@@ -53,9 +53,9 @@ pub(crate) struct Connection {
 #[derive(Clone, Copy, PartialEq)]
 pub(crate) enum Health {
     Idle,
-    /// It was abandoned or has timed out, and may still be running.
+    /// A call was abandoned or has timed out, and may still be running.
     Busy,
-    /// It failed in a way that suggests a failover.
+    /// A call failed in a way that suggests a failover.
     Broken,
 }
 

@@ -23,12 +23,12 @@ pub struct Database {
     records: Arc<Records>,
 }
 
-/// What a starting member would find.
+/// The state of the database as a starting member would find it.
 #[doc(hidden)]
 #[derive(Debug, Default)]
 #[non_exhaustive]
 pub struct Inspection {
-    /// What [`Database::open`] would log.
+    /// The warnings that [`Database::open`] would log.
     pub warnings: Vec<&'static str>,
     /// [`Head::halted`](oxetcd_datastore::Head::halted).
     pub halted: Option<String>,
@@ -136,7 +136,7 @@ struct Needs {
 }
 
 impl Needs {
-    /// The schema, or `None` if it is to be created.
+    /// The schema, or `None` if it must be created.
     fn admit(self, found: Found, settings: &Settings) -> Result<Option<Schema>, Error> {
         match found {
             Found::Cluster { schema, is_restoring: true } if !self.accepts_restore => {

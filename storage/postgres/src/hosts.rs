@@ -25,7 +25,7 @@ const MAX_DOUBLINGS: u32 = 4;
 /// How long servers on other timelines get to answer, and then to commit, before a member adopts a new timeline.
 const RIVAL_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// What all pools of a process know about the hosts, so that they fail over together.
+/// The state of the hosts. All pools of a process share it, so that they fail over together.
 pub(crate) struct Hosts {
     settings: Settings,
     state: Mutex<State>,

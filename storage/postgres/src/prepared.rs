@@ -67,7 +67,7 @@ mod tests {
         }
         assert_eq!(connection.query("SELECT FROM pg_prepared_statements", &[]).await?.len(), 2);
 
-        // What a pooler does when it changes the session.
+        // Simulates a pooler that switches the session.
         connection.query_prepared(misled.token, &first.sql, &[(&0i64, Type::INT8)]).await?;
         assert_eq!(misled.query(&mut connection, &[]).await?.len(), 1);
         connection.execute("DEALLOCATE ALL", SILENCE_TIMEOUT).await?;

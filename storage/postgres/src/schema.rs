@@ -13,8 +13,8 @@ use tokio_postgres::{
 /// The version of the tables in `tables.sql`.
 pub(crate) const FORMAT: i32 = 1;
 
-/// Select list that configures the current transaction for writing, whatever the role's defaults are. A pooler may give
-/// the session to somebody else afterwards.
+/// Select list that configures the current transaction for writing, regardless of the role's defaults. A pooler may
+/// give the session to another client afterwards.
 pub(crate) const WRITE_SETTINGS: &str = "\
     CASE WHEN current_setting('synchronous_commit') <> 'remote_apply' \
         THEN set_config('synchronous_commit', 'on', true) END, \

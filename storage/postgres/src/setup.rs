@@ -55,7 +55,7 @@ const DURABILITY_WARNINGS: [&str; 5] = [
 const UNCHECKED_WARNING: &str = "the database does not show its settings or pg_stat_replication: check yourself that \
     fsync and autovacuum are on, and that a failover loses no commit";
 
-/// What a schema holds.
+/// The contents found in a schema.
 pub(crate) enum Found {
     /// No tables, and the role may create them.
     Nothing {

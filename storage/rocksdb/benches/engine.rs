@@ -1,4 +1,4 @@
-//! What RocksDB costs.
+//! Benchmarks of the RocksDB engine.
 
 #[cfg(feature = "engine")]
 oxetcd_storage::engine_bench!("rocksdb", |dir: &std::path::Path| {

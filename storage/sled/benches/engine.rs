@@ -1,4 +1,4 @@
-//! What sled costs.
+//! Benchmarks of the sled engine.
 
 use oxetcd_storage_sled::{Options, Sled};
 

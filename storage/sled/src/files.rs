@@ -257,7 +257,7 @@ pub(crate) struct Cleanup(pub(crate) Option<PathBuf>);
 impl Drop for Cleanup {
     fn drop(&mut self) {
         let Some(path) = &self.0 else { return };
-        // What stays behind is removed at the next open.
+        // Best effort: the next open removes any leftover files.
         if File::open(path.join("db")).is_ok_and(|log| wait_for_sled(&log)) {
             // The large files are freed gradually.
             drop(["db", JOURNAL].map(|name| UnlinkedFile::unlink(&path.join(name))));

@@ -19,7 +19,7 @@ use std::{
     path::PathBuf,
 };
 
-/// Its name in a database's directory.
+/// The journal's file name in a database's directory.
 pub(crate) const JOURNAL: &str = "journal";
 const HEADER_BYTES: usize = 12;
 const CHANGE_HEADER_BYTES: usize = 9;

@@ -149,7 +149,7 @@ impl Store {
         Ok(())
     }
 
-    /// From now on a recovery fails instead of losing what has been flushed.
+    /// From now on a recovery fails instead of losing flushed data.
     pub(crate) fn mark_synced(&self) {
         self.synced.raise(self.journal.lock().bytes());
     }

@@ -46,7 +46,7 @@ fn commit(dir: &Path, count: u8, value_bytes: usize) -> Model {
 
 /// Opens the engine as a power cut may leave it: not closed, and with nothing of use in sled's files.
 fn open_after_crash(dir: &Path) -> Result<Model> {
-    // It is missing if the last open was a recovery too.
+    // The `closed` marker is missing if the last open was a recovery too.
     let _ = fs::remove_file(dir.join("db.1/closed"));
     fs::write(dir.join("db.1/db"), "rubbish").expect("written");
     OnSled.open(dir).map(|engine| Model::read(&engine))

@@ -57,7 +57,7 @@ impl Child {
     }
 }
 
-/// What a child reports, in order.
+/// The reports of a child process, in order.
 pub(super) fn reports(child: &mut std::process::Child) -> impl Iterator<Item = String> + use<> {
     let out = child.stdout.take().expect("is piped");
     let lines = BufReader::new(out).lines().map_while(Result::ok);

@@ -69,7 +69,7 @@ pub(super) fn fill_up<S: Subject>(subject: &S, dir: &Path) {
     assert!(matches!(error, Error::Full(_)), "{error}");
     assert!(n > 4, "full after {n} batches of 256 KiB");
     Model::read(&engine).assert_is(&model, "after a refused batch");
-    // It is still full, and still intact.
+    // The engine is still full, and still intact.
     let error = engine.commit(&batch(n, 500), Durability::Synced).expect_err("no space");
     assert!(matches!(error, Error::Full(_)), "{error}");
     let found = engine.get(Table::Key, &[0; 16]).expect("get");

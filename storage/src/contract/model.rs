@@ -42,7 +42,7 @@ impl Model {
         }
     }
 
-    /// All that `engine` holds.
+    /// Reads all records of `engine`.
     ///
     /// # Panics
     /// When a scan fails.
@@ -51,7 +51,7 @@ impl Model {
             .unwrap_or_else(|error| panic!("{error}"))
     }
 
-    /// All that `checkpoint` holds.
+    /// Reads all records of `checkpoint`.
     ///
     /// # Panics
     /// When a scan fails.

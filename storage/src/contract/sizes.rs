@@ -29,7 +29,7 @@ pub(super) fn fill_from(engine: &dyn Engine, start: u64) {
     engine.commit(&Batch::new(), Durability::Synced).expect("commit");
 }
 
-/// The size grows with what is written, and not much beyond it.
+/// The reported size grows with the written data, and not much beyond it.
 pub fn sizes_are_plausible<S: Subject>(subject: &S) {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let engine = subject.open(dir.path()).expect("an empty directory");
@@ -54,7 +54,7 @@ pub fn checkpoints_do_not_count_as_in_use<S: Subject>(subject: &S) {
     assert!(held.in_use_bytes < before.in_use_bytes / 4 * 5, "{held:?} after {before:?}");
 }
 
-/// Defragmenting changes nothing but the size, which shrinks with what was deleted.
+/// Defragmenting keeps all records, and reclaims the space of deleted ones.
 pub fn defragmenting_keeps_and_shrinks<S: Subject>(subject: &S) {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let engine = subject.open(dir.path()).expect("an empty directory");

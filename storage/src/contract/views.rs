@@ -1,4 +1,4 @@
-//! What readers see during concurrent commits.
+//! The isolation of readers from concurrent commits.
 
 use super::{Model, Subject, brief::same};
 use crate::{Batch, Durability, Engine, Table};

@@ -20,7 +20,7 @@ pub(super) type Check = Result<(), Mismatch>;
 const HEADER: Header = Header { cluster_id: 1, member_id: 2, raft_term: 3 };
 const FRAGMENT_BYTES: usize = 60;
 
-/// What one watcher has asked for and got.
+/// One watcher's request, and the responses that it has received.
 struct Expected {
     request: WatchCreateRequest,
     /// The watcher has received all events before this revision, and the first `within` events of this revision.

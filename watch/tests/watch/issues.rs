@@ -97,8 +97,7 @@ fn issue_17247_transactions_do_not_share_events() {
     assert_eq!(client.brief(), ["0@2 +a=1:2 +b=1:2", "0@3 +b=2:3", "0@4 -a:4 +c=3:4"]);
 }
 
-/// With a full channel and a compaction, a slow watcher skipped what was compacted and went on as if nothing
-/// was missing.
+/// With a full channel and a compaction, a slow watcher silently skipped the compacted events.
 #[test]
 fn issue_17529_a_starved_watcher_is_told_that_it_lost_history() {
     let world = World::new();

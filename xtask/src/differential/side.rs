@@ -72,7 +72,7 @@ impl<'a> Side<'a> {
         Some(answer.into_inner().token)
     }
 
-    /// What the server logged last.
+    /// The last lines of the server's log.
     pub(super) fn log_tail(&self) -> String {
         let log = self.server.as_ref().map(Server::log_tail).unwrap_or_default();
         format!("{}; its log ends with:\n{log}", self.program.display())

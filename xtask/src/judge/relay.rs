@@ -72,7 +72,7 @@ impl Relay {
         Ok(relay)
     }
 
-    /// What it has delivered, in both directions.
+    /// The bytes relayed so far, in both directions.
     pub(super) fn moved_bytes(&self) -> usize {
         self.moved_bytes.load(Relaxed)
     }

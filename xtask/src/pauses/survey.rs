@@ -61,7 +61,7 @@ pub(crate) async fn run(
             load.puts_during(Neighbour::Defrag.work(&load, CancellationToken::new())).await?.0,
         ),
         ("a new member's snapshot", joining.await?),
-        // Last, because the server may go on with the scan that is cancelled.
+        // Measured last, because the server may continue the cancelled scan.
         ("full scans", load.puts_during(scans).await?.0),
     ];
     let mut all = Vec::new();

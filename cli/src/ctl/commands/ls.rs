@@ -65,11 +65,11 @@ struct Entry {
 
 struct Lister {
     client: Client,
-    /// What all requests share.
+    /// The fields that all range requests share.
     template: RangeRequest,
     separator: Vec<u8>,
     is_recursive: bool,
-    /// Those not yet printed.
+    /// Entries that are not printed yet.
     entries: Vec<Entry>,
 }
 

@@ -14,7 +14,7 @@ use crate::{
 };
 
 static RECURSIVE: Flag = Flag::switch("recursive", "include the whole subtree").short('r');
-/// It has no long name.
+/// `-p`, which has no long form.
 static SLASHES: Flag = Flag::switch("p", "append a slash to directories");
 
 pub(super) static LS: Command = Command {

@@ -19,7 +19,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// What is contended for.
+/// The primitive that the clients contend for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Line {
     Lock,
@@ -102,7 +102,7 @@ impl Board {
         self.state.lock().expect("nobody panics while holding it")
     }
 
-    /// What a holder writes.
+    /// The value that a holder writes: its fencing token and its key.
     pub(super) fn entry(fence: i64, key: &Bytes) -> Bytes {
         [fence.to_string().as_bytes(), b" ", key].concat().into()
     }

@@ -31,7 +31,7 @@ use tonic::{
 
 type Answers<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
 
-/// What the server does, and what it has seen.
+/// The fake server's scripted behaviour, and the calls that it has received.
 #[derive(Default)]
 pub struct Script {
     /// Errors for the next calls of KV, one each; then calls succeed.
@@ -126,7 +126,7 @@ impl Fake {
     }
 }
 
-/// What etcd says of a token that it does not know.
+/// etcd's error message for an unknown token.
 pub const INVALID_TOKEN: &str = "etcdserver: invalid auth token";
 
 /// The number of a request's token.

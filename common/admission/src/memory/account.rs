@@ -17,7 +17,7 @@ use std::{
 
 /// Reservations below this are small. The parts of a streamed response are not.
 const SMALL_BYTES: usize = 64 << 10;
-/// What the small reservations of one connection may hold beyond the limit.
+/// The bytes by which one connection's small reservations may exceed the limit.
 const ALLOWANCE_BYTES: usize = 256 << 10;
 
 /// One reservation takes at most this fraction of the [reserve](Pools::reserve).
@@ -28,10 +28,10 @@ const RESERVE_DIVISOR: usize = 8;
 #[error("too many calls wait for memory")]
 pub struct Exhausted;
 
-/// What a call holds, and whether it makes progress.
+/// The memory that one call holds, and the call's progress.
 pub struct Account {
     connection: Arc<Connection>,
-    /// Its key among the accounts that are checked for stalls. Most calls never wait for their client, and get none.
+    /// The key among the accounts that are checked for stalls. Assigned lazily: most calls never wait for their client.
     id: OnceLock<u64>,
     is_watch: AtomicBool,
     held_bytes: AtomicUsize,
@@ -39,7 +39,7 @@ pub struct Account {
     progress: Progress,
 }
 
-/// What the calls of a connection share.
+/// The accounting state that the calls of a connection share.
 struct Connection {
     memory: Arc<Memory>,
     id: u64,
@@ -349,7 +349,7 @@ impl Reservation {
         }
     }
 
-    /// Its transfer has moved some bytes.
+    /// Records that the transfer has moved some bytes.
     pub fn progress(&self) {
         self.account.progress.stalled_intervals.store(0, Relaxed);
         self.account.connection.traffic.moved_at.store(self.account.memory().now(), Relaxed);

@@ -19,7 +19,7 @@ use std::{
     time::Duration,
 };
 
-/// What exhausted memory did to a client.
+/// The effect of a memory shortage on a client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Shortage {
     /// A call waits.
@@ -66,7 +66,7 @@ pub struct Memory {
     parts: [Pools; 2],
     /// The number of intervals so far.
     now: AtomicU32,
-    /// What the watch hub holds.
+    /// The bytes that the watch hub holds.
     event_bytes: AtomicUsize,
     /// The bytes held by calls that are waiting for a reservation.
     waiting_bytes: AtomicUsize,

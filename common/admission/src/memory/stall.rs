@@ -52,7 +52,7 @@ pub(super) struct Traffic {
 /// The progress of one call.
 #[derive(Default)]
 pub(super) struct Progress {
-    /// Its reservations that only the client's sending or reading can end.
+    /// The number of reservations that wait for the client to send or read.
     pub(super) awaiting_client: AtomicUsize,
     pub(super) stalled_intervals: AtomicU32,
     pub(super) is_responding: AtomicBool,

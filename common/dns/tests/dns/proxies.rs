@@ -1,4 +1,4 @@
-//! Which proxy is chosen, and what is said to it.
+//! The choice of a proxy, and the handshake with it.
 
 use oxetcd_dns::{Proxies, Traffic};
 use tokio::{

@@ -43,7 +43,7 @@ struct Local {
     process: Mutex<Process>,
     port: u16,
     dir: TempDir,
-    /// Those of a Citus coordinator, which shares them with its standbys.
+    /// The workers of a Citus coordinator, shared with its standbys.
     workers: Arc<Workers>,
 }
 

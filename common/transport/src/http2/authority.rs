@@ -32,7 +32,7 @@ const _: () = assert!(HEADER_TABLE_BYTES / 32 <= Entries::BITS);
 pub(super) struct Rewriter {
     /// Entries whose name is `:authority`.
     authorities: Entries,
-    /// Those of them that were withheld from h2.
+    /// The `:authority` entries that were withheld from h2.
     withheld: Entries,
     /// The last value as it was encoded, and whether it is valid. Some clients repeat it in every request.
     last: (Vec<u8>, bool),

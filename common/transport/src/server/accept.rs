@@ -25,8 +25,8 @@ pub trait Handler: Send + Sync + 'static {
     /// Handles one HTTP/1.1 or HTTP/2 request. Over TLS it has an `Arc<Identity>` among its extensions.
     fn handle(self: &Arc<Self>, request: Request<Incoming>, remote: Remote) -> ResponseFuture;
 
-    /// What the listener calls. By default it adds `account` to the extensions, which costs three allocations, and calls
-    /// [`Handler::handle`].
+    /// Handles a request for the listener. By default it adds `account` to the extensions, which costs three
+    /// allocations, and calls [`Handler::handle`].
     fn handle_with_account(
         self: &Arc<Self>,
         request: Request<Incoming>,

@@ -139,7 +139,7 @@ impl Drop for InProgress {
     fn drop(&mut self) {
         let state = &mut *self.0.0.lock();
         state.requests -= 1;
-        // What has arrived beyond this request begins the next one.
+        // Bytes received beyond this request are the start of the next one.
         let has_surplus =
             state.past_header_bytes.take().zip(state.body_bytes).is_some_and(|(got, due)| got > due);
         (state.header_began, state.timer) = ((has_surplus && state.requests == 0).then(Instant::now), None);

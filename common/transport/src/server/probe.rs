@@ -14,7 +14,7 @@ const ACK: &[u8] = &[0, 0, 8, 6, 1, 0, 0, 0, 0, 2, 4, 16, 16, 9, 14, 7, 7];
 /// The delayed acknowledgement of one connection.
 #[derive(Default)]
 pub(super) struct ProbeAck {
-    /// What was written since the last acknowledgement.
+    /// The frames and bytes written since the last acknowledgement.
     frames: usize,
     bytes: usize,
     is_held: bool,

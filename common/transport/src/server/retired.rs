@@ -4,7 +4,7 @@
 use oxetcd_admission::Memory;
 use std::sync::Arc;
 
-/// What an exhausted budget did to a client.
+/// The effect of an exhausted budget on a client.
 #[deprecated(note = "use `oxetcd_admission::Shortage`")]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -21,6 +21,6 @@ pub enum Shortage {
 #[deprecated(note = "use `oxetcd_admission::Memory`")]
 pub struct Budget(pub(crate) Arc<Memory>);
 
-/// It has no effect.
+/// Has no effect; kept for compatibility.
 #[deprecated(note = "tokio schedules the tasks of connections")]
 pub struct Scheduler(pub(crate) ());

@@ -1,4 +1,4 @@
-//! Header sizes, timeouts, and the counts of what is refused.
+//! Header sizes, timeouts, and the counters of refusals.
 
 use crate::support::{POST, Peer, describing, read_frame, refused, request};
 use hyper::{Request, Uri};

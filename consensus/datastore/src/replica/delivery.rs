@@ -113,7 +113,7 @@ impl Delivery {
 }
 
 impl<R> Replica<R> {
-    /// What the database has confirmed so far, and must show to every later call.
+    /// The state that the database has confirmed so far, and must show to every later call.
     #[doc(hidden)]
     pub fn evidence(&self) -> Evidence {
         Evidence { term: self.term, index: 0, position: self.delivery.confirmed }

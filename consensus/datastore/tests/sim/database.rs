@@ -78,18 +78,18 @@ impl Tables {
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum Server {
     Primary,
-    /// It answers reads, and shows writes that it cannot confirm.
+    /// The server answers reads, and shows writes that it cannot confirm.
     Replaced,
     /// A standby that is behind. It refuses writes.
     Replaying,
-    /// It answers nothing.
+    /// The server does not respond.
     Frozen,
 }
 
 #[derive(Default)]
 pub(crate) struct Database {
     pub(crate) primary: Tables,
-    /// What is durable. The primary is ahead after a write whose wait for the standby was cancelled.
+    /// The durable tables. The primary is ahead after a write whose wait for the standby was cancelled.
     pub(crate) standby: Tables,
     pub(crate) replaced: Tables,
     pub(crate) replaying: Tables,

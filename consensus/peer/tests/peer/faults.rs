@@ -105,7 +105,7 @@ async fn a_post_that_may_have_arrived_is_not_sent_again() {
     let breaks = |number| number % 3 == 0 && number <= 24;
     let leader = BreakingLeader::start(breaks).await;
     a.peers.add(0xb, &[format!("http://{}", leader.address)]);
-    // The last ones pass, so that what was sent before them has arrived, however often.
+    // The last proposals are not broken off. Once they arrive, so have all earlier ones and any duplicates.
     for number in 1..=30 {
         a.peers.send(vec![proposal(a.id, 0xb, number)]);
         while leader.times(number) == 0 {
@@ -167,7 +167,7 @@ async fn dials_to_a_down_peer_total_at_most_ten_per_second() {
     let (address, calls, _tasks) = dead_end().await;
     a.peers.add(0xb, &[format!("http://{address}")]);
     until(|| {
-        // Raft goes on talking, more often than a dial is due.
+        // Raft keeps sending heartbeats, more often than a dial is due.
         a.peers.send(vec![message(MessageType::MsgHeartbeat, a.id, 0xb, 3)]);
         calls.lock().len() >= DIALS
     })
@@ -184,7 +184,7 @@ async fn slow_link_with_backlog_stays_open() {
     let patience = Duration::from_secs(1);
     let a = Member::start_with(0xa, |config| config.write_timeout = patience).await;
     let (mut a, mut b) = (a, Member::start(0xb).await);
-    // What `a` sends goes over streams that `b` dials.
+    // `a` sends its messages over streams that `b` dials.
     let wire = Wire::to(a.address).await;
     a.knows(&b);
     b.peers.add(a.id, &wire.urls());

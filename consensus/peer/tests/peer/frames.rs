@@ -100,7 +100,7 @@ proptest! {
     }
 }
 
-/// What the reference's encoder writes, byte by byte as its frames are described.
+/// Expects the exact bytes of etcd's frame format.
 #[test]
 fn consecutive_append_uses_compact_frame() {
     let (mut encoder, mut bytes) = (MsgAppEncoder::default(), BytesMut::new());

@@ -1,4 +1,4 @@
-//! Members for tests: a real listener and real streams, with a host that remembers what it is told.
+//! Members for tests: a real listener and real streams, with a host that records its calls.
 
 use bytes::Bytes;
 use futures::{StreamExt, future::BoxFuture};
@@ -23,7 +23,7 @@ use tokio::{net::TcpListener, runtime::Handle, sync::mpsc, task::JoinSet};
 
 /// The cluster of all tests.
 pub(crate) const CLUSTER: u64 = 0xc1;
-/// What a test waits before it fails. Nothing waits for this long when all is well.
+/// The timeout of every wait. A passing test never reaches it.
 const PATIENCE: Duration = Duration::from_secs(20);
 
 /// An event that the transport reported to its host.

@@ -57,7 +57,7 @@ impl Member {
         })
     }
 
-    /// Starts from what is on disk.
+    /// Starts the member from its disk.
     pub(crate) fn start(&mut self, build: &Build, around: &mut Around<'_>) -> Check {
         let disk: Arc<dyn Disk> = Arc::new(self.disk.clone());
         let (wal, replay, entries) =

@@ -1,8 +1,8 @@
 //! Three members on a network that loses, doubles and reorders messages, and disks that lose what was not
 //! synced; everything drawn from a seed.
 //!
-//! Checked all the time: members apply the same payloads at the same indexes, and none that was never proposed. In the
-//! end, with a network that works, every member has all that any member had.
+//! Safety, at every step: members apply the same payloads at the same indexes, and none that was never proposed.
+//! Liveness: once the network works, every member gets every payload that any member has applied.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -28,7 +28,7 @@ impl Random {
     }
 }
 
-/// A log on a machine whose power fails at the next write, when it is told to.
+/// A log that can simulate a power failure at its next write.
 struct Log {
     memory: MemoryLog,
     cut: bool,

@@ -22,7 +22,7 @@ fn started(log: RestoredLog) -> Node {
     Node::new(&NodeConfig { applied: 1, ..NodeConfig::new(1) }, log).unwrap()
 }
 
-/// Does what there is to do, with membership changes, and returns all messages.
+/// Processes the node's pending work, including membership changes, and returns its messages.
 fn drain(node: &mut Node) -> Vec<Message> {
     let mut sent = Vec::new();
     while let Some(ready) = node.ready() {

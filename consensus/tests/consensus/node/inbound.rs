@@ -128,7 +128,7 @@ fn any_message() -> impl Strategy<Value = Message> {
     )
 }
 
-/// Does what is asked for, without a disk.
+/// Processes the node's pending work, without a disk.
 fn drain(node: &mut Node) {
     while let Some(ready) = node.ready() {
         node.persisted(ready.number);

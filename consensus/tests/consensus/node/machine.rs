@@ -20,7 +20,7 @@ pub(crate) struct Machine {
 }
 
 impl Machine {
-    /// What another machine needs to go on from here. Payloads are eight bytes each.
+    /// A snapshot from which another machine can continue. Payloads are eight bytes each.
     pub(crate) fn snapshot(&self, conf_state: ConfState) -> Snapshot {
         let data: Vec<u8> = self
             .payloads

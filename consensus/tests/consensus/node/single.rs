@@ -36,7 +36,7 @@ impl Member {
         Member { disk, driver: Driver { node, log }, machine: Machine::default() }.lead()
     }
 
-    /// Settles, which applies what is committed, and then campaigns.
+    /// Applies the committed entries, and then campaigns.
     fn lead(mut self) -> Member {
         settle(&mut self.driver, &mut Outbox::default(), &mut self.machine).unwrap();
         self.driver.node.campaign().unwrap();

@@ -1,4 +1,4 @@
-//! What the tests share.
+//! Shared test helpers.
 
 use bytes::Bytes;
 use oxetcd_consensus::driver::{Driver, LogStore, Outcome};

@@ -61,7 +61,7 @@ enum Record {
     Snapshot,
 }
 
-/// What a log of these records is read as.
+/// The expected result of reading a log of `records`.
 fn fold(records: &[Record]) -> (Vec<Entry>, HardState, usize) {
     let mut entries: Vec<Entry> = Vec::new();
     let mut state = HardState::default();

@@ -1,4 +1,4 @@
-//! Damaged files: what is repaired, what is refused, and that nothing panics.
+//! Damaged WAL files are repaired or refused, and cause no panic.
 
 use std::path::PathBuf;
 
@@ -123,7 +123,7 @@ fn a_record_under_a_wrong_type_is_refused() {
 proptest! {
     #![proptest_config(cases())]
 
-    /// One wrong byte anywhere in what was written: an error, or everything is there all the same.
+    /// One flipped byte anywhere in the log either causes an error or loses no record.
     #[test]
     fn a_flipped_byte_is_found(position in any::<prop::sample::Index>(), flip in 1u8..) {
         let (disk, entries) = log(40);
@@ -150,7 +150,7 @@ proptest! {
         }
     }
 
-    /// Garbage in place of the tail never panics and never changes what is before it.
+    /// Garbage in place of the tail causes no panic, and leaves the earlier records unchanged.
     #[test]
     fn garbage_never_panics(start in 0usize..4096, garbage in prop::collection::vec(any::<u8>(), 1..300)) {
         let (disk, entries) = log(25);

@@ -80,7 +80,7 @@ fn flock_and_fcntl_locks_are_held_and_respected() {
     let wal = Wal::create(disk.clone(), &dir, METADATA, options(64 << 10)).unwrap();
     let path = dir.join("0000000000000000-0000000000000000.wal");
 
-    // What etcd tries, and what older versions of this program try.
+    // etcd takes a range lock, and older versions of oxetcd take `flock`. Both must be refused.
     assert!(take_range_lock(&opened(&path)).is_err());
     assert!(Flock::lock(opened(&path), FlockArg::LockExclusiveNonblock).is_err());
     drop(wal);

@@ -172,7 +172,7 @@ fn snapshot_record_needs_conf_state() {
     wal.save_snapshot(&snapshot(1, 5)).unwrap();
 }
 
-/// What a restart finds after `write`.
+/// Runs `write`, reopens the WAL, and returns its contents.
 fn reopened(write: impl FnOnce(&mut Wal)) -> (walpb::Snapshot, Vec<(u64, u64)>, HardState) {
     let disk = MemDisk::new();
     let mut wal = create(&disk, 4096);

@@ -1,4 +1,4 @@
-//! What the tests share: a log on a disk in memory, and messages to put into it.
+//! Shared test helpers: a WAL on an in-memory disk, and records for it.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

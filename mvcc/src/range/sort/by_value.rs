@@ -40,7 +40,7 @@ enum Place {
     Above(Reverse<u32>, Excerpt),
 }
 
-/// What follows the common prefix, padded with zeros.
+/// The bytes of a value after the common prefix, padded with zeros.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Excerpt {
     bytes: [u8; EXCERPT_BYTES],

@@ -32,7 +32,7 @@ impl LeaseBinding for Leases {
     }
 }
 
-/// What a request comes back with: the answer, or the words of its error as a client sees them.
+/// A request's response, or its error message as a client sees it.
 pub type Answer<T> = Result<T, String>;
 
 pub struct World {
@@ -64,7 +64,7 @@ impl World {
         self.store.buffer().commit(Durability::Synced).expect("memory cannot fail");
     }
 
-    /// Starts anew from what the engine has; what is still in the buffer is lost.
+    /// Simulates a crash: reopens the store from the engine, and loses the buffered writes.
     pub fn crash(self) -> Self {
         World::open(self.engine, self.leases, self.events)
     }

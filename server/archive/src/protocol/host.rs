@@ -26,7 +26,7 @@ pub(crate) struct Settings {
     pub(crate) is_forced: bool,
 }
 
-/// What a member encrypts to.
+/// The encryption keys of a member's uploads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Keys {
     /// The member uploads plaintext.

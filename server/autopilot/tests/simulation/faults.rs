@@ -49,7 +49,7 @@ impl World {
         self.hosts.iter_mut().for_each(|host| (host.side, host.stalled_until_ms) = (0, 0));
     }
 
-    /// The member lists that somebody may still act on.
+    /// The member lists that a process may still act on.
     fn lists(&self) -> impl Iterator<Item = &Vec<Listed>> {
         let disks =
             self.hosts.iter().filter(|host| !matches!(host.process, Process::Removed)).map(|host| &host.disk);

@@ -127,7 +127,7 @@ impl Member {
         let (now, mut outbox) = (Duration::from_millis(now_ms - self.began_ms), Vec::new());
         let view = View { applied: self.state.applied, now_ms };
         if writes {
-            // Its first write stands for the publishing of its attributes.
+            // The member's first write models the publishing of its attributes.
             let data = [self.id.to_le_bytes(), now_ms.to_le_bytes()].concat();
             self.inbox.push(Input::Propose { id: now_ms, data: data.into(), term: None });
         }

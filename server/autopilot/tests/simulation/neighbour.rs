@@ -88,7 +88,8 @@ impl World {
         }
     }
 
-    /// The neighbour finds its dead members elsewhere, if its dials forbid founding. Other dials go on.
+    /// Stops the neighbour's dials if they would forbid founding, as if it had found its dead members elsewhere.
+    /// Harmless dials continue.
     pub(crate) fn end_doubtful_dials(&mut self) {
         if self.neighbour.is_doubtful(self.token) {
             self.neighbour

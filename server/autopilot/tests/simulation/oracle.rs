@@ -1,4 +1,4 @@
-//! What must hold at every step, and at the end.
+//! The invariants that are checked at every step, and at the end.
 
 use crate::{
     routine::STANDING_LEARNER,

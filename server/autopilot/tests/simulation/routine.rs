@@ -4,7 +4,7 @@ use crate::world::{Check, Disk, Host, Losses, Process, Sabotage, World};
 use oxetcd_autopilot::Listed;
 use oxetcd_consensus::raftpb::ConfChangeType;
 
-/// Their names in the oracle's counts.
+/// The names of the routine jobs in the oracle's counts.
 pub(crate) const JOBS: [&str; 3] = ["a renewal", "a rolling move", "a replacement beside standing learners"];
 /// The name of a learner that never runs autopilot.
 pub(crate) const STANDING_LEARNER: &str = "standing";

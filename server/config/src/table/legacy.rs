@@ -9,7 +9,7 @@ pub(crate) struct Legacy {
     pub(crate) successor: Successor,
 }
 
-/// What replaces an old flag.
+/// The replacement of an old flag.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Successor {
     Flag(&'static str),

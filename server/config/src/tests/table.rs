@@ -53,7 +53,7 @@ fn sample(kind: &str) -> &'static str {
     }
 }
 
-/// What [`sample`] becomes.
+/// The value that [`sample`] should parse to.
 fn expected(kind: &str, flag: &Flag) -> Value {
     let texts = |texts: &[&str]| Value::List(texts.iter().map(|text| (*text).to_owned()).collect());
     match kind.split('(').next().unwrap_or(kind) {

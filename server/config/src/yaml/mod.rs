@@ -41,7 +41,7 @@ pub(super) struct Entry {
     pub(super) node: Rc<Node>,
     /// The value defines an anchor.
     pub(super) has_anchor: bool,
-    /// It overrides a key that was written out in the same mapping.
+    /// Whether the entry overrides an explicit key of the same mapping.
     pub(super) is_repeated: bool,
     is_merged: bool,
 }

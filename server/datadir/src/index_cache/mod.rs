@@ -27,7 +27,7 @@ pub type LeaseOf<'a> = dyn Fn(&[u8]) -> Option<LeaseId> + 'a;
 /// Why the cache was not updated.
 #[derive(Debug, thiserror::Error)]
 pub enum IndexCacheError {
-    /// Its file cannot be written. The member can do without.
+    /// The cache file cannot be written. The member can run without it.
     #[error(transparent)]
     File(#[from] io::Error),
     /// The database has failed.

@@ -19,7 +19,7 @@ pub enum InvalidChange {
     MemberMismatch(u64, u64),
 }
 
-/// What a change carries as JSON: a member, and whether that member is to be promoted.
+/// The JSON context of a membership change: a member, and whether the change promotes it.
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
 struct Context {

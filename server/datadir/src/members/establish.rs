@@ -32,7 +32,7 @@ pub struct Established {
     pub membership: Membership,
     /// Whether etcd could not start from the newest snapshot, because it is unreadable or may name the wrong members.
     pub is_snapshot_outdated: bool,
-    /// What the operator should know.
+    /// Warnings for the operator.
     pub warnings: Vec<String>,
 }
 

@@ -82,7 +82,7 @@ pub struct Membership {
 }
 
 impl Membership {
-    /// What the database's tables say.
+    /// Reads the membership from the database's tables.
     ///
     /// # Errors
     /// When they cannot be read or are damaged.

@@ -1,4 +1,4 @@
-//! Who the members are, according to a data directory that any release of etcd may have written.
+//! Determines the membership from a data directory that any release of etcd may have written.
 //!
 //! etcd keeps the membership in four places, and each release reads only some of them. The others go stale unnoticed:
 //!

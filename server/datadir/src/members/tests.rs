@@ -60,7 +60,7 @@ struct Dir {
 }
 
 impl Dir {
-    /// One that begins with a snapshot of these voters, as after a restore.
+    /// A directory whose WAL begins with a snapshot of the voters `ids`, as after a restore.
     fn of(ids: &[u64]) -> Self {
         let dir = tempfile::tempdir().unwrap();
         let options = WalOptions { fsync: false, ..WalOptions::default() };

@@ -12,7 +12,7 @@ const DB: &str = "member/snap/db";
 const CACHE: &str = "member/index-cache";
 const WAIT: Duration = Duration::from_secs(60);
 
-/// What happens while a member runs.
+/// An operation of a running member.
 #[derive(Clone, Debug)]
 enum Op {
     Write(Vec<Change>),
@@ -26,7 +26,7 @@ enum Op {
     SaveSnapshot,
 }
 
-/// What happens to the directory between two runs.
+/// A change to the directory between two runs.
 #[derive(Clone, Debug)]
 enum Event {
     Nothing,

@@ -98,7 +98,7 @@ impl Member {
         export.snapshot_file().unwrap().write(Vec::new()).unwrap()
     }
 
-    /// Compares all that clients can see, and the index itself unless a compaction is unfinished.
+    /// Compares the state that clients can see, and the index itself unless a compaction is unfinished.
     pub(crate) fn assert_equals(&self, other: &Member) {
         let numbers =
             |store: &Store| (store.revision(), store.compacted(), store.live_keys(), store.bump_revision());

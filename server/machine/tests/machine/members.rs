@@ -23,7 +23,7 @@ fn change() -> impl Strategy<Value = MemberChange> {
     ]
 }
 
-/// The rules once more, over plain lists: what is written here is what the reference does, in its order.
+/// A model of etcd's membership rules over plain lists. It checks them in etcd's order.
 #[derive(Default)]
 struct Model {
     members: Vec<Member>,

@@ -1,4 +1,4 @@
-//! What autopilot adds to a member's readiness.
+//! Autopilot's additional conditions for a member's readiness.
 
 use super::{listed, sorted};
 use crate::shared::{Pilot, Shared};

@@ -66,11 +66,11 @@ pub(super) fn has_served<'a>(id: u64, lists: impl IntoIterator<Item = &'a PeerLi
 
 /// The verdict of the member lists on a joining member.
 pub(super) enum Verdict {
-    /// They agree on its id. Holds the id and a list that contains it.
+    /// The lists agree on the member's id. Holds the id and a list that contains it.
     Joins(u64, PeerList),
-    /// They disagree because some peers lag. Holds the most frequent id.
+    /// The lists disagree because some peers lag. Holds the most frequent id.
     Unclear(u64, PeerList),
-    /// It cannot join, unless every peer lags.
+    /// The member cannot join, unless every peer lags.
     Refused(MembershipError),
 }
 

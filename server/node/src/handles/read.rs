@@ -23,7 +23,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// What a read may do on an async worker: a fraction of a millisecond, and no wait for the disk.
+/// The budget of a read on an async worker: a fraction of a millisecond, and no wait for the disk.
 pub(super) const INLINE: Budget = Budget::of_records(1000).without_blocking();
 
 /// A valid request that only reads keys.

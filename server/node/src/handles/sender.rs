@@ -75,7 +75,7 @@ impl<E> Sending<E> {
                 had_room
             };
             let count = self.ready.iter().take_while(fits).count();
-            // It fails only when the client has gone.
+            // Sending fails only if the client has disconnected.
             let _ = self.sender.try_send(Ok(self.ready.drain(..count).collect()));
         }
         self.ready.extend((!suffix.is_empty()).then_some(suffix));

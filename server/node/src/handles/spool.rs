@@ -12,7 +12,7 @@ use std::{
     },
 };
 
-/// What spools leave free in any case: a few segments of the log.
+/// The disk space that spools always leave free: a few WAL segments.
 const RESERVE_BYTES: u64 = 256 << 20;
 
 /// It is written whole, and then read.

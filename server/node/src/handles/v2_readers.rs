@@ -37,7 +37,7 @@ pub(super) async fn check(shared: &Shared) -> Result<(), Error> {
     }
     let queries = others.iter().map(|other| async move {
         match supports_v2(shared, other.id).await.or_else(|| shared.reads_v2(other.id)) {
-            // It has never started, so it is checked when it does, like a member that is added later.
+            // The member has never started. It is checked at its first start, like one that is added later.
             None if other.client_urls.is_empty() => Ok(()),
             Some(true) => Ok(()),
             Some(false) => Err(Error::V2Unsupported(name(other))),

@@ -78,7 +78,7 @@ impl Admission {
         lock.lock_owned().await
     }
 
-    /// Ends stalled calls while somebody waits for their memory. Never returns.
+    /// Ends stalled calls while other calls wait for memory. Never returns.
     pub(crate) async fn close_stalled(&self, hub: Weak<Hub>) {
         loop {
             tokio::time::sleep(Memory::CHECK_INTERVAL).await;

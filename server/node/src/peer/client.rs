@@ -143,7 +143,7 @@ impl PeerClient {
         PeerClient::with(Client::builder(TokioExecutor::new()), dialer)
     }
 
-    /// A client whose connections run on the current runtime, whoever opens them. Lease renewals share the
+    /// A client whose connections run on the current runtime, whichever task opens them. Lease renewals share the
     /// connections, which therefore must not run on the clients' busy runtime.
     pub(crate) fn on_this_runtime(dialer: Dialer) -> Self {
         PeerClient::with(Client::builder(Executor(Handle::current())), dialer)

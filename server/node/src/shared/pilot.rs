@@ -1,4 +1,4 @@
-//! What autopilot's rounds share with its route on the peer listeners.
+//! The state that autopilot's rounds share with its route on the peer listeners.
 
 use oxetcd_autopilot::DiskMonitor;
 use oxetcd_config::Config;

@@ -56,7 +56,7 @@ impl Shared {
     /// when it is appended. A deposed leader must not forward it to its successor.
     ///
     /// # Errors
-    /// Those of [`Shared::submit`].
+    /// The errors of [`Shared::submit`].
     pub(crate) fn submit_in_term(
         &self,
         mut request: InternalRaftRequest,
@@ -68,7 +68,7 @@ impl Shared {
     /// Proposes a v2 request, with `term` as in [`Shared::submit_in_term`].
     ///
     /// # Errors
-    /// Those of [`Shared::submit`].
+    /// The errors of [`Shared::submit`].
     pub(crate) fn submit_v2(&self, mut request: Request, term: Option<u64>) -> Result<Proposal, Error> {
         let encode = || {
             let id = self.ids.next();

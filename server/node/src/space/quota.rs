@@ -15,12 +15,12 @@ const KEY_OVERHEAD_BYTES: u64 = 256;
 /// The part of the quota that must be free after NOSPACE: with less, the next few writes would raise the alarm again.
 const FREE_PART: u64 = 20;
 
-/// What a put adds to the store at most, in bytes.
+/// An upper bound on the bytes that a put adds to the store.
 pub fn of_put(put: &PutRequest) -> u64 {
     KEY_OVERHEAD_BYTES + (put.key.len() + put.value.len()) as u64
 }
 
-/// What a transaction adds at most: the cost of its larger branch.
+/// An upper bound on the bytes that a transaction adds: the cost of its larger branch.
 pub fn of_txn(txn: &TxnRequest) -> u64 {
     let branch = |ops: &[RequestOp]| -> u64 {
         let cost = |op: &RequestOp| match &op.request {

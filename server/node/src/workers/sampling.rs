@@ -41,7 +41,7 @@ fn look_at_member(metrics: &Metrics, member: &Shared) {
     server.proposals_applied.set(applied as i64);
     server.proposals_pending.set(member.waiters.len() as i64);
     if let Some(version) = member.machine.load().members().cluster_version() {
-        // It is stored with a patch number, and exported without.
+        // The version is stored with a patch number, and exported without.
         let short = version.rsplit_once('.').map_or(version.as_str(), |(short, _)| short);
         server.set_cluster_version(short);
     }

@@ -1,4 +1,4 @@
-//! What the clients of one run ask for, and what they know together.
+//! The simulated clients' requests, and their shared knowledge of the store.
 
 use crate::{leases::Promises, model::Model};
 use oxetcd_api::{

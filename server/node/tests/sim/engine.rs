@@ -13,7 +13,7 @@ pub(crate) struct Lossy {
 }
 
 impl Lossy {
-    /// What the next process finds.
+    /// The engine as the next process finds it after a crash.
     pub(crate) fn after_crash(&self, power_cut: bool, random: &mut Random) -> Result<Lossy> {
         let commits = self.commits.lock();
         let synced = commits.iter().rposition(|(_, how)| *how == Durability::Synced).map_or(0, |at| at + 1);

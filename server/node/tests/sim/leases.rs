@@ -9,7 +9,7 @@ use oxetcd_machine::Machine;
 use oxetcd_sim::{Check, Context, Random};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// What holders were told, in true time.
+/// The lease lifetimes that were promised to holders, in true time.
 #[derive(Default)]
 pub(crate) struct Promises {
     until_ms: BTreeMap<i64, u64>,
@@ -111,7 +111,7 @@ fn is_official(term: u64) -> bool {
     term.is_multiple_of(3)
 }
 
-/// What the leader waits for.
+/// A pending step of the leader.
 enum Step {
     Promote { term: u64 },
     Confirm { term: u64, asked_ms: u64, lease: i64, began_ms: u64 },

@@ -28,7 +28,7 @@ impl Watcher {
         self.stream.create_watcher(&WatchCreateRequest { start_revision, ..WatchCreateRequest::prefix("") });
     }
 
-    /// Checks what has arrived. Returns whether there was anything.
+    /// Checks the received responses. Returns whether there were any.
     pub(crate) fn receive(&mut self, clients: &mut Clients) -> Check<bool> {
         let mut replies = Vec::new();
         self.replies.take(usize::MAX, &mut replies);

@@ -28,7 +28,7 @@ use tonic::{Status, body::Body, metadata::MetadataMap};
 const ENVELOPE_BYTES: usize = 512 << 10;
 /// A response up to this size is copied behind its prefix, which saves a frame.
 const COPIED_BYTES: usize = 16 << 10;
-/// Calls that may revoke a client's permission to read what is cached for it.
+/// Calls that may revoke a client's permission to read its cached responses.
 const RESTRICTING: [&str; 7] = [
     "/etcdserverpb.Auth/AuthEnable",
     "/etcdserverpb.Auth/UserDelete",

@@ -293,7 +293,7 @@ mod tests {
     }
 
     proptest! {
-        /// Whatever bytes a request has, its line is one line of JSON.
+        /// A request with arbitrary bytes is logged as one line of JSON.
         #[test]
         fn any_request_logs_one_json_line(
             method in prop::sample::select(vec!["KV/Range", "KV/Put", "KV/Txn", "Auth/UserAdd", "Watch/Watch", "No/Such"]),

@@ -11,7 +11,7 @@ use oxetcd_transport::server::{Account, streaming};
 use prost::Message;
 use tonic::{Status, body::Body};
 
-/// What the store reads of a sorted result at a time.
+/// The bytes of a sorted result that the store reads at a time.
 const PART_BYTES: usize = 1 << 20;
 
 /// Serves one call.

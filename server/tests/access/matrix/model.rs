@@ -3,7 +3,7 @@
 //! A caller has a `Standing`, and a call has a list of `Need`s. The verdict is the error message for the
 //! first unmet need.
 
-/// What a permission is for, by its number on the wire.
+/// The permission types, by their numbers on the wire.
 pub const READ: i32 = 0;
 pub const WRITE: i32 = 1;
 pub const BOTH: i32 = 2;
@@ -76,7 +76,7 @@ pub enum Standing {
     Named { user: String, is_current: bool },
 }
 
-/// What a call needs.
+/// The permission that a call needs.
 #[derive(Clone, Debug)]
 pub enum Need {
     /// Credentials, if present, must be valid.
@@ -109,7 +109,7 @@ fn covers(user: &User, kind: i32, range: &Range) -> bool {
     edges.filter(|edge| holds(range, edge)).all(|edge| granted.iter().any(|range| holds(range, &edge)))
 }
 
-/// Whether a call with these needs is let through, and what the caller is told if not.
+/// Whether a call with `needs` is permitted, and the error message if not.
 pub fn verdict(standing: &Standing, needs: &[Need]) -> Result<(), &'static str> {
     needs.iter().try_for_each(|need| met(standing, need))
 }

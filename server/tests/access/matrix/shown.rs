@@ -71,7 +71,7 @@ pub async fn certificates(world: &World) -> Vec<Shown> {
     };
     let names = users().into_iter().map(|user| user.name).chain([STRANGER]);
     let mut all: Vec<_> = names.map(|name| shown("a certificate", None, name, named(name, true))).collect();
-    // It is authenticated, but no user has that name.
+    // The caller is authenticated, but no user has its name.
     all.push(shown("a certificate without a name", None, NAMELESS, named("", true)));
     all.push(shown("a login over another's certificate", Some(&token), "none", named("both", true)));
     all.push(shown("a login over a certificate without a name", Some(&token), NAMELESS, named("both", true)));

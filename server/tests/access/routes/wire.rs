@@ -99,7 +99,7 @@ impl Client {
         client.ready().await.expect("a connection");
         let mut request = tonic::Request::new(futures::stream::iter([encoded(path, body)]));
         for (name, value) in &self.headers {
-            // That is the authority of `channel`.
+            // `channel` has the authority `localhost`, so the headers must name it too.
             let value = value.replace(&self.address, "localhost");
             request.metadata_mut().insert(*name, value.parse().expect("a header"));
         }

@@ -1,4 +1,4 @@
-//! What a configuration file or an old flag says about certificates decides who gets in.
+//! Certificate settings in a configuration file or in deprecated flags are enforced.
 
 use crate::{
     pki::{Pki, data_dir, strs},

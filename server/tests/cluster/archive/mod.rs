@@ -77,7 +77,7 @@ impl Archive {
         Server::launch(command).unwrap_or_else(|exited| panic!("not started: {exited:?}"))
     }
 
-    /// Runs `etcdutl archive`, and returns its JSON, or else all that it printed.
+    /// Runs `etcdutl archive`. Returns its JSON, or its whole output if it fails.
     fn run(&self, command: &str, args: &[&str]) -> Result<Value, String> {
         let mut etcdutl = Command::new(beside("oxetcd-cli", "etcdutl"));
         etcdutl.args(["archive", command, &self.url, "-w", "json"]).args(args).envs(self.env.clone());

@@ -1,4 +1,4 @@
-//! What an archive must not give away.
+//! An archive must not leak secrets.
 
 #![expect(deprecated, reason = "X25519 is the kind of key that age-keygen makes by default")]
 

@@ -166,7 +166,7 @@ async fn official_members_and_mixed_versions() {
     let mut cluster = Cluster::start_with(&official(), 3, &[]).await;
     members_stop(&mut cluster).await;
     let url = cluster.member(0).url();
-    // Its peers' connections stay active.
+    // Unlike a stopped member, a paused one keeps its peer connections.
     cluster.member(2).pause();
     Doctor::at(&url).finds(&["fragile-quorum", "member-down"]).await;
     cluster.member(2).resume();

@@ -20,10 +20,10 @@ use std::{
 };
 use tempfile::TempDir;
 
-/// What a starved machine may truly cause in any test: it delays syncs, round trips and heartbeats.
+/// Findings that an overloaded machine can cause in any test, by delaying syncs, round trips and heartbeats.
 const NOISE: [&str; 3] = ["slow-disk", "slow-peer", "frequent-elections"];
 
-/// What is true for a moment while members start, stop, elect or reconnect.
+/// Findings that are briefly true while members start, stop, elect or reconnect.
 const TRANSIENT: [&str; 13] = [
     // An election spans both samples.
     "no-leader",

@@ -1,4 +1,4 @@
-//! Findings about what is slow.
+//! Findings about performance.
 
 use super::{Doctor, restart_with};
 use crate::harness::{

@@ -29,7 +29,7 @@ pub(crate) struct Event {
     pub(crate) value: Option<Bytes>,
 }
 
-/// A connection that exists.
+/// Connects to `url` eagerly.
 pub(crate) async fn connect(url: &str) -> Result<Channel, Status> {
     if let Some(address) = url.strip_prefix("https://") {
         return super::tls::connect(address).await;
@@ -79,7 +79,7 @@ pub(crate) async fn put(url: &str, key: &str, value: &str) -> Result<(), Status>
 }
 
 pub(crate) async fn hash_kv(url: &str, revision: i64) -> Result<HashKvResponse, Status> {
-    // It reads the whole history, which takes long after a long run on a sharded database.
+    // Hashing reads the whole history, which is slow after a long run on a sharded database.
     within(super::member::LIMIT, maintenance(url).await?.hash_kv(HashKvRequest { revision })).await
 }
 

@@ -1,7 +1,7 @@
 //! Clients that read and write, each through one member at a time, and record what they were told.
 //!
-//! They never repeat a call. One that failed may have happened, and is recorded so; then its client goes on with
-//! the next member. Keys are used for a while and then left, so that a key's history stays short.
+//! Clients never retry a call. A failed call is recorded as possibly applied, and its client moves to the next member.
+//! Each key is used only for a while, so that its history stays short.
 
 use super::ask::{connect, within};
 use crate::history::{
@@ -54,7 +54,7 @@ pub(crate) struct Write {
     pub(crate) value: Option<Value>,
 }
 
-/// What all clients saw.
+/// The observations of all clients.
 #[derive(Default)]
 pub(crate) struct Seen {
     pub(crate) history: History,

@@ -15,7 +15,7 @@ use tokio::sync::watch;
 /// Number of a member within its cluster; never used again.
 pub(crate) type Index = usize;
 
-/// What is wrong with a link.
+/// A fault injected into a link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Fault {
     /// Bytes are neither lost nor delivered, as when packets vanish. Once it is restored, those of connections that are

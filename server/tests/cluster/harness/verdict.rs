@@ -48,7 +48,7 @@ impl Cluster {
         seen.history.assert_linearizable();
     }
 
-    /// All running members hash alike; clients may go on writing.
+    /// Asserts that all running members have the same hash. Clients may keep writing.
     pub(crate) async fn assert_equal_hashes(&mut self) {
         let urls = self.running_urls();
         let answer = ask_until(|| ask::get(&urls[0], "any")).await;

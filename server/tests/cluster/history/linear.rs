@@ -31,7 +31,7 @@ struct Situation {
     beyond: Vec<usize>,
     /// Unanswered calls that have taken place, in ascending order.
     open: Vec<usize>,
-    /// What the register holds.
+    /// The register's value.
     state: Option<Value>,
 }
 

@@ -84,7 +84,7 @@ fn rejects_non_linearizable_histories() {
 #[derive(Clone, Debug)]
 struct Step {
     kind: u8,
-    /// What a swap expects: one of the values so far, or the present one.
+    /// Selects the value that a swap expects: an earlier value, or the current one.
     pick: prop::sample::Index,
     /// Ticks from the call's start to its effect, and from its effect to its end.
     spread: (u64, u64),

@@ -22,10 +22,10 @@ use std::{
     },
 };
 
-/// What one client asked once, and what it was told.
+/// One client request and its response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Call {
-    /// What was asked.
+    /// The request.
     pub(crate) op: Op,
     /// The tick before it was sent.
     pub(crate) begin: u64,
@@ -41,7 +41,7 @@ pub(crate) struct History {
 }
 
 impl History {
-    /// A tick later than all that were given before.
+    /// Returns a logical time later than all earlier ones.
     pub(crate) fn tick(&self) -> u64 {
         self.ticks.fetch_add(1, Ordering::SeqCst)
     }

@@ -2,10 +2,10 @@
 //!
 //! Every write writes a number of its own, so an answer that shows a number also shows which write it saw.
 
-/// What a write leaves; no two writes of a history use the same.
+/// A written value, unique within a history.
 pub(crate) type Value = u64;
 
-/// What a client asks of a key.
+/// A client's operation on a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Op {
     /// Read it.
@@ -14,21 +14,21 @@ pub(crate) enum Op {
     Put(Value),
     /// Write it if it holds `expected`.
     Swap {
-        /// What it must hold; `None`: it must not exist.
+        /// The expected value; `None` if the key must not exist.
         expected: Option<Value>,
-        /// What it holds then.
+        /// The value to write.
         new: Value,
     },
     /// Remove it.
     Delete,
 }
 
-/// What a client is told.
+/// The response to an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Answer {
-    /// What the register held when a get, a put or a delete came.
+    /// The register's value before a get, a put or a delete.
     Before(Option<Value>),
-    /// A put was done; the client did not ask what was there.
+    /// A put succeeded; the client did not request the previous value.
     Done,
     /// A swap found what it expected.
     Swapped,
@@ -37,7 +37,7 @@ pub(crate) enum Answer {
 }
 
 impl Op {
-    /// What the register holds after this operation, by itself; says nothing about answers.
+    /// The register's value after this operation. Responses are not checked here.
     pub(crate) fn apply(self, state: Option<Value>) -> Option<Value> {
         match self {
             Op::Get => state,

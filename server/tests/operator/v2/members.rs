@@ -74,7 +74,7 @@ fn v2_stats_are_served() {
     let dir = tempfile::tempdir().expect("a directory");
     let server = Server::start(dir.path(), &[]);
     json(&server, "PUT", "/v2/keys/k", "value=");
-    // Its name and the cluster's version are counted, as in etcd.
+    // As in etcd, publishing the member's name and the cluster version count as sets too.
     assert_eq!(json(&server, "GET", "/v2/stats/store", "").1["setsSuccess"], 3);
     let (_, own) = json(&server, "GET", "/v2/stats/self", "");
     assert_eq!(

@@ -25,7 +25,7 @@ pub(crate) struct Both {
     model: Model,
     now: i64,
     watchers: Vec<(Option<WatchId>, Kept)>,
-    /// What the tree has stored.
+    /// The records that the tree has stored.
     records: BTreeMap<Vec<u8>, Vec<u8>>,
     /// The model's clock and counters at the last change: what came after does not outlive a restart.
     stored: (i64, BTreeMap<String, u64>),
@@ -150,7 +150,7 @@ impl Both {
         Ok(())
     }
 
-    /// What the HTTP API makes of an event besides its body.
+    /// Compares the parts of an event's HTTP response other than the body.
     fn compare_headers(&self, event: &Event) -> Checked {
         prop_assert_eq!(event.etcd_index, self.model.index);
         let is_new = event.action == oxetcd_v2::Action::Create

@@ -1,6 +1,6 @@
 //! A model of the tree that can be read at a glance: one map of paths, and the rules of etcd 3.5 written down one by one.
 //!
-//! It is slow and keeps everything, and has not a line in common with the tree. Its clock is the time of the requests, its
+//! The model is slow, keeps everything, and shares no code with the tree. Its clock is the time of the requests, its
 //! index the number of changes so far.
 
 use crate::told::{Refused, Shown, Told};
@@ -296,7 +296,7 @@ impl Model {
         }
     }
 
-    /// What clients see of an entry that is there, with so many levels of what is below it.
+    /// The client's view of the existing entry at `path`, with `levels` levels of descendants.
     fn shown(&self, path: &str, levels: usize) -> Shown {
         let Entry { value, created, modified, expires } = self.entries[path].clone();
         let below = if path == "/" { path.to_owned() } else { format!("{path}/") };

@@ -56,7 +56,7 @@ impl Caller {
         self.method != Method::GET && self.method != Method::HEAD
     }
 
-    /// Whether the request is allowed on `key`; with `recursive`, on all that is below it.
+    /// Whether the request is allowed on `key`; with `recursive`, on its whole subtree.
     pub(crate) async fn may_use_key(&self, member: &Node, key: &str, recursive: bool) -> bool {
         let need = if self.writes() { V3Need::Write(key) } else { V3Need::Nothing };
         self.is_admitted(member, self.has_v2_permission(member, key, recursive).await, need).await
@@ -81,7 +81,7 @@ impl Caller {
         if !member.users().is_enabled() {
             return by_v2;
         }
-        // Without v2 auth, its rules would admit everybody.
+        // While v2 auth is disabled its rules admit every caller, so they do not count.
         let by_v2 = by_v2 && Store(member).is_enabled();
         if by_v2 && need == V3Need::Nothing {
             return true;

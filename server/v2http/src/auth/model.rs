@@ -182,7 +182,7 @@ impl Role {
         Ok(Role { role: self.role.clone(), permissions: Permissions { kv }, grant: None, revoke: None })
     }
 
-    /// Whether it may read, or with `write` change, `key`; with `recursive`, all that is below as well.
+    /// Whether the role may read `key`, or with `write` change it; with `recursive`, its whole subtree.
     pub(super) fn may(&self, key: &str, recursive: bool, write: bool) -> bool {
         let list = if write { &self.permissions.kv.write } else { &self.permissions.kv.read };
         self.role == ROOT

@@ -1,5 +1,4 @@
-//! What the tests share: an encoder of pages written from the format's description alone, models of a file's
-//! content, and a source that counts.
+//! Shared test helpers: an independent page encoder, models of a file's content, and a source that counts reads.
 
 use oxetcd_storage_bolt::{Plan, ReadAt, Reader, Writer};
 use proptest::prelude::*;
@@ -135,7 +134,7 @@ pub(crate) fn records_from<S: ReadAt>(reader: &Reader<S>, bucket: &[u8], from: &
     records
 }
 
-/// All that a file holds.
+/// Reads all buckets of a file.
 pub(crate) fn content<S: ReadAt>(reader: &Reader<S>) -> Buckets {
     let names = reader.buckets().unwrap();
     assert!(names.is_sorted());

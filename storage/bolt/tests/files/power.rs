@@ -6,7 +6,7 @@ use oxetcd_storage_bolt::{Bolt, Reader};
 use std::{collections::BTreeMap, fs, ops::ControlFlow, path::Path};
 
 const PAGE: usize = 4096;
-/// What a device writes whole or not at all.
+/// The unit that a device writes atomically.
 const SECTOR: usize = 512;
 
 type Records = BTreeMap<Vec<u8>, Vec<u8>>;

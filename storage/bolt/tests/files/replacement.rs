@@ -92,7 +92,7 @@ fn a_removed_or_replaced_file_is_written_again() {
         triggers[trigger](&engine);
         let wanted = Model::read(&engine);
         if trigger < 2 {
-            // What a kill would leave.
+            // A copy of the open file has the state that a kill would leave.
             let (_dir, copy) = new_path();
             fs::copy(&path, &copy).unwrap();
             assert!(content(&copy) == wanted, "while the engine is open");

@@ -1,4 +1,4 @@
-//! What is written is read, and the trees have the shape that bbolt expects.
+//! Written files read back unchanged, and their trees have the shape that bbolt expects.
 
 use crate::common::*;
 use oxetcd_storage_bolt::{MAX_KEY_BYTES, Reader, SeekWriter};

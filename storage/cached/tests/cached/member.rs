@@ -116,7 +116,7 @@ impl Member {
         member
     }
 
-    /// Waits until the database has all that this member has committed, and the member knows it.
+    /// Waits until the member knows that all of its commits are flushed to the database.
     pub(crate) fn await_flush(&self) {
         eventually("a flush", || self.store.with_tables(|tables| tables.progress.index >= self.index));
         self.await_heartbeats(2);

@@ -15,7 +15,7 @@ use oxetcd_storage::{Engine, Memory, Table};
 use oxetcd_storage_cached::{CachedEngine, Error, Options, Restore, memory::MemoryStore};
 use std::{ops::ControlFlow, sync::Arc};
 
-/// Their values take ten times the cache.
+/// Enough keys for their values to fill the cache ten times.
 const KEYS: usize = 10 * CACHE_BYTES / 1024;
 
 /// A member with an empty cache on a database with all keys.

@@ -1,4 +1,4 @@
-//! What only this engine has: growth of the map, its limit, its files.
+//! Tests of LMDB's files, and of the growth and limit of its map.
 
 use oxetcd_storage::{Batch, Durability, Engine, Error, Table};
 use oxetcd_storage_lmdb::{Lmdb, Options};

@@ -1,4 +1,4 @@
-//! What only this engine has. The contract is a program of its own, because it starts child processes.
+//! Tests specific to LMDB. The contract suite is a separate program, because it starts child processes.
 
 mod files;
 mod long_values;

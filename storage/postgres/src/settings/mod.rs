@@ -34,7 +34,7 @@ pub struct Settings {
     pub(crate) ssl: Ssl,
     /// Per address, for the TCP connection; and again for TLS and authentication.
     pub(crate) connect_timeout: Duration,
-    /// All that is the same for every host.
+    /// The connection settings that all hosts share.
     common: Config,
     password: Password,
     /// The user whose lines in a passfile apply.
@@ -182,7 +182,7 @@ fn schema(parameters: &Parameters) -> Result<String, SettingsError> {
 }
 
 fn common(parameters: &Parameters) -> Result<Config, SettingsError> {
-    // Whatever is asked for, only a server that accepts writes is of use.
+    // The value is only validated: a member always needs a server that accepts writes.
     choice(parameters, "target_session_attrs", "read-write, primary, any")?;
     choice(parameters, "gssencmode", "disable, prefer")?;
     choice(parameters, "sslnegotiation", "postgres")?;

@@ -61,7 +61,7 @@ impl Store {
         self.indexed.load(Ordering::Relaxed) && matches!(range, KeyRange::Single(_))
     }
 
-    /// Applies a transaction without publishing it. Deleting what is not there changes nothing.
+    /// Applies a transaction without publishing it. Deleting a missing key changes nothing.
     pub fn txn(&self, ops: &[Op<'_>]) -> EventBatch {
         let bytes = |text: &str| Bytes::copy_from_slice(text.as_bytes());
         let changes = ops.iter().map(|op| match op {

@@ -58,7 +58,7 @@ fn frame<'a>(rest: &mut &'a [u8]) -> Option<(u8, u8, u32, &'a [u8])> {
     Some((kind, flags, u32::from_be_bytes(stream) & !(1 << 31), rest.split_off(..length)?))
 }
 
-/// What happens on each stream.
+/// Decodes frames into the events of each stream.
 fn decode(mut rest: &[u8]) -> Option<BTreeMap<u32, Vec<Event>>> {
     let (mut streams, mut decoder) = (BTreeMap::<u32, Vec<Event>>::new(), loona_hpack::Decoder::new());
     decoder.set_max_allowed_table_size(4096);

@@ -39,7 +39,7 @@ fn flood(uri: &str, greed: Greed, over: &CancellationToken) -> Result<Option<f64
         let (began, served) = (Instant::now(), Cell::new(0));
         let repeat = async |first: usize| {
             for ticket in (first..).step_by(width) {
-                // It may be refused.
+                // The server may refuse the call.
                 if greed.call(channels[first % channels.len()].clone(), ticket).await.is_ok() {
                     served.set(served.get() + 1u32);
                 }

@@ -26,7 +26,7 @@ const OF_ONE: [&str; 27] = [
     "corrupt-check-time-interval",
     "local-address",
     "experimental-local-address",
-    // What 3.5 does not log, or logs differently.
+    // Fields that etcd 3.5 does not log, or logs differently.
     "feature-gates",
     "compact-check-time-interval",
     "max-learners",

@@ -1,4 +1,4 @@
-//! What must hold of a cluster after each step.
+//! The invariants of a cluster after each step.
 
 use super::{
     cluster::{Cluster, base64},

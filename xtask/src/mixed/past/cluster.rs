@@ -23,7 +23,7 @@ pub(super) const SNAPSHOT_OFTEN: u32 = 8;
 pub(super) const SNAPSHOT_NEVER: u32 = 100_000;
 pub(super) const LEASE_TTL_S: u32 = 100_000;
 
-/// What clients have been told.
+/// The state that has been acknowledged to clients.
 #[derive(Default)]
 pub(super) struct Model {
     /// Values and leases, by key.

@@ -1,4 +1,4 @@
-//! What happens to a cluster in its years under etcd.
+//! The events in a cluster's history under etcd.
 
 use super::{
     checks,

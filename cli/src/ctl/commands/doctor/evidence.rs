@@ -1,4 +1,4 @@
-//! What was read from each URL, and which member that belongs to.
+//! The samples read from each URL, grouped by member.
 
 use super::{metrics::Metrics, views::View};
 use crate::print::one_line;
@@ -40,7 +40,7 @@ impl From<io::Error> for ReadError {
 
 pub(super) type Reading<T> = Result<T, ReadError>;
 
-/// What one URL served at one time.
+/// The responses of one URL at one time.
 pub(super) struct Sample {
     pub(super) status: Reading<StatusResponse>,
     pub(super) members: Reading<Vec<Member>>,
@@ -120,7 +120,7 @@ impl Probe {
     }
 }
 
-/// All that the checks know.
+/// The input of all checks.
 #[derive(Default)]
 pub(super) struct Evidence {
     /// The given endpoints come first.
@@ -130,7 +130,7 @@ pub(super) struct Evidence {
     pub(super) login_error: Option<ReadError>,
     /// The path and the contents of `--cert`.
     pub(super) client_file: Option<(String, Vec<Expiry>)>,
-    /// Those of `--cacert`.
+    /// The `--cacert` file, and the expiry of its certificates.
     pub(super) ca_file: Option<(String, Vec<Expiry>)>,
     /// At least this time has passed between the samples.
     pub(super) window_s: f64,
@@ -138,7 +138,7 @@ pub(super) struct Evidence {
     pub(super) now_s: f64,
 }
 
-/// One member, and what was read of it under any URL.
+/// One member, with the samples from any of its URLs.
 pub(super) struct Node<'a> {
     pub(super) id: u64,
     /// `None` if the member list is unknown.

@@ -218,7 +218,7 @@ impl Sampler<'_> {
         let mut config = self.config(url);
         (config.tls, config.credentials) = (Some(recorder.clone() as Arc<dyn TlsConnector>), None);
         let client = Client::connect(config).await.ok()?;
-        // It fails after the handshake.
+        // The request fails, because the recorder hangs up after the handshake.
         let _ = until(self.session.deadline(), client.http_get(url, "/")).await;
         recorder.chain.get().cloned()
     }

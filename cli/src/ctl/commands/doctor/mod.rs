@@ -1,4 +1,4 @@
-//! `doctor`: what is wrong with a cluster, and what to type.
+//! `doctor`: diagnoses a cluster, and suggests commands that repair it.
 //!
 //! [`gather`] and [`views`] do all I/O, and yield [`evidence`]; [`checks`] turns that into a [`report`] without any. It uses only
 //! what etcd has served since 3.5.

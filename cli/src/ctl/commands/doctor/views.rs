@@ -14,7 +14,7 @@ pub(super) const PASSES_MIN: usize = 3;
 const PASSES_MAX: usize = 16;
 const PASSES_TIME: Duration = Duration::from_secs(1);
 
-/// What one endpoint showed after a linearizable read.
+/// One endpoint's state after a linearizable read.
 #[derive(Clone, Debug, Default)]
 pub(super) struct View {
     /// The position of its probe in the evidence.

@@ -86,7 +86,7 @@ pub(super) async fn check(
     }
 }
 
-/// What a record adds to a transaction, which holds its key twice.
+/// The bytes that `record` adds to a transaction, which holds its key twice.
 fn txn_bytes(record: &Record) -> usize {
     let put = PutRequest::new(record.key.clone(), record.value.clone()).with_lease(record.lease);
     put.encoded_len() + record.key.len()

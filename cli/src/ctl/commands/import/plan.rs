@@ -44,11 +44,11 @@ pub(super) enum Action {
     Create,
     Replace,
     Unchanged,
-    /// It differs, and the user has not said what to do.
+    /// The key exists and differs, and the user has chosen no policy for that.
     Conflict,
     SkipExisting,
     SkipLeased,
-    /// Its lease had ended when it was exported.
+    /// The key's lease had expired at the time of the export.
     SkipExpired,
 }
 
@@ -128,7 +128,7 @@ impl<'a> Planner<'a> {
         let action = match (&current, self.policy.existing) {
             _ if lease != 0 && self.policy.leases == Leases::Skip => Action::SkipLeased,
             (None, _) => Action::Create,
-            // Its owner may have moved the key to a new lease.
+            // Lease ids are not compared: the key's owner may have moved it to a new lease.
             (Some(kv), _) if kv.value == record.value && (kv.lease == 0) == (lease == 0) => Action::Unchanged,
             (_, Existing::Refuse) => Action::Conflict,
             (_, Existing::Overwrite) => Action::Replace,

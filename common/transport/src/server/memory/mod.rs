@@ -32,7 +32,7 @@ impl From<Exhausted> for Status {
 #[derive(Clone)]
 pub struct Account {
     inner: Arc<admission::Account>,
-    /// Its clones count the connection's open calls.
+    /// The reference count tracks the connection's open calls.
     calls: Arc<()>,
 }
 
@@ -118,7 +118,7 @@ impl Account {
                 }
             }
         });
-        // It fails only when the runtime stops.
+        // Receiving fails only when the runtime stops.
         let mut reservation = granted.await.unwrap_or_else(|_| self.inner.charge(bytes));
         reservation.set_awaits_client(false);
         reservation.into()
@@ -129,7 +129,7 @@ impl Account {
     /// [`Account::reserve`].
     ///
     /// # Errors
-    /// Those of `build`, and as [`Account::reserve`].
+    /// The errors of `build` and of [`Account::reserve`].
     #[doc(hidden)]
     pub async fn build<T, E: From<Exhausted>, F: Future<Output = Result<T, E>>>(
         account: Option<&Self>,

@@ -85,7 +85,7 @@ impl<'a> Upload<'a> {
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum BodyError {
-    /// It exceeds the limit, with so many bytes read.
+    /// The body exceeds the limit. Holds the number of bytes read.
     #[error("http: POST too large")]
     TooLarge(usize),
     /// Too many requests wait for memory.

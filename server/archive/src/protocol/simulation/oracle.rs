@@ -1,5 +1,5 @@
-//! What must hold: a restore is exact, or refuses or warns; an age of 0 means that the newest revision restores; retention
-//! deletes nothing that its window needs.
+//! The invariants: a restore is exact, or refuses or warns; an age of 0 means that the newest revision restores;
+//! retention deletes nothing that its window needs.
 
 use super::{
     member::Process,

@@ -141,7 +141,7 @@ async fn falls_silent(client: &PeerClient, peer: &Member) -> AskError {
     }
 }
 
-/// Whether `peer` completes a linearizable read, and so has applied all that was committed before this call.
+/// Whether `peer` completes a linearizable read, and so has applied every entry that was committed before this call.
 pub(super) async fn catches_up(client: &PeerClient, peer: &Member) -> bool {
     // The only route of etcd's peer port that reads linearizably.
     let reply = client.ask_any(&peer.peer_urls, &PeerRequest::get("/downgrade/enabled")).await;

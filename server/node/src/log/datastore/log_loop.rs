@@ -268,7 +268,7 @@ impl Worker {
         Replication { id: self.parts.id, leader: self.leader, progress: all }
     }
 
-    /// Reports why the loop has ended, lets the member apply what was delivered, and closes the engine.
+    /// Reports why the loop has ended, lets the member apply the delivered entries, and closes the engine.
     async fn finish(self, failure: Option<FatalError>, inbox: Inbox) {
         let LogLoop { calls, replica, sink, engine, election_timeout: limit, .. } = self.parts;
         if failure.is_some() {

@@ -53,7 +53,7 @@ pub(crate) struct Mailbox {
     len: Arc<AtomicUsize>,
 }
 
-/// Its receiving end.
+/// The receiving end of the log loop's events.
 pub(crate) struct Inbox {
     receiver: mpsc::UnboundedReceiver<Mail>,
     len: Arc<AtomicUsize>,

@@ -33,7 +33,7 @@ pub(super) fn around<R>(work: &Work<R>, node: &Node) -> After {
             (Some("raftBeforeSave"), Some("raftAfterSave"))
         }
         Work::SaveSnapshot(_) => (Some("raftBeforeSaveSnap"), None),
-        // A leader's snapshot is ahead of what is applied here; one of this member's own is not.
+        // A snapshot from the leader is ahead of the applied index; a local snapshot is not.
         Work::RecordSnapshot(record) => (
             Some("raftBeforeWALSaveSnaphot"),
             (record.index() > node.status().applied).then_some("raftAfterSaveSnap"),

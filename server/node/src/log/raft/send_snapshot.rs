@@ -15,10 +15,10 @@ const QUEUE_CHUNKS: usize = 16;
 
 /// A database that is being sent.
 pub(crate) struct Outgoing {
-    /// Its metadata and v2 store.
+    /// The snapshot's metadata and v2 store.
     pub(crate) snapshot: Snapshot,
     pub(crate) length_bytes: u64,
-    /// Its bytes; the last chunk may be an error.
+    /// The snapshot's bytes; the last chunk may be an error.
     pub(crate) chunks: mpsc::Receiver<io::Result<Bytes>>,
 }
 

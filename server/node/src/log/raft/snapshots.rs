@@ -26,7 +26,7 @@ pub(crate) struct Snapshotter {
     pub(crate) is_wanted: Arc<AtomicBool>,
     /// Entries between two snapshots (`--snapshot-count`).
     pub(crate) interval: u64,
-    /// What the WAL has grown by since the last snapshot that was saved here.
+    /// The bytes appended to the WAL since the last snapshot that was saved here.
     pub(crate) logged_bytes: Arc<AtomicU64>,
     /// Whether the newest snapshot is unreadable or names the wrong members, so that etcd could not start from it.
     pub(crate) is_outdated: AtomicBool,

@@ -15,7 +15,7 @@ use std::{
 
 /// The limit of all backlogs together.
 const LIMIT_BYTES: usize = 64 << 20;
-/// What a backlog may always hold, so that stuck watchers do not break up the groups of others.
+/// The bytes that a backlog may always hold, so that stuck watchers do not break up the groups of others.
 const RESERVE_BYTES: usize = 64 << 10;
 
 /// The position of the next update that a watcher reads.

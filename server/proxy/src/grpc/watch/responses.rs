@@ -15,7 +15,7 @@ use tonic::Status;
 
 /// The capacity of the queue. A larger response has it to itself.
 const QUEUE_BYTES: usize = 128 << 10;
-/// What a queued response costs besides its encoding.
+/// The memory overhead of a queued response, beyond its encoding.
 const OVERHEAD_BYTES: usize = 512;
 /// Values from this size on are not copied.
 const LARGE_BYTES: usize = 16 << 10;

@@ -150,7 +150,7 @@ impl ClientStream {
     }
 
     async fn send(&self, response: WatchResponse) {
-        // It fails if the client has disconnected, which the loop notices.
+        // Sending fails if the client has disconnected, which the loop notices.
         self.responses.send(response).await;
     }
 }

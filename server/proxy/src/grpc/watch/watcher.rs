@@ -41,7 +41,7 @@ impl Sink {
     async fn report_progress(&self, header: ResponseHeader) {
         if let Some(revision) = self.progress.report(self.id, header.revision) {
             let header = Some(ResponseHeader { revision, ..header });
-            // It fails if the client has disconnected, which the next event notices.
+            // Sending fails if the client has disconnected, which the next event notices.
             self.responses.send(WatchResponse { header, watch_id: NO_WATCH_ID, ..Default::default() }).await;
         }
     }
@@ -215,7 +215,7 @@ impl Watcher {
         }
         let (from, last) = (*next, last_revision(&update.response));
         *next = from.max(last + 1);
-        // Progress below what was sent would make a client that reconnects receive events twice.
+        // A progress revision below the events already sent would make a reconnecting client receive them twice.
         if last + 1 < from {
             return true;
         }

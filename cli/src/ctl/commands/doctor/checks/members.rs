@@ -137,7 +137,8 @@ fn stuck(cluster: &Cluster, node: &Node) -> Option<&'static str> {
     }
 }
 
-/// A member is behind if it has not applied by the last sample what was committed by the first, at any write rate.
+/// Reports a lagging member: at the last sample, it has not applied the commit index of the first. This test works at
+/// any write rate.
 fn progress(cluster: &Cluster, node: &Node, report: &mut Report) {
     let Some([before, applied]) = node.applied().filter(|_| !node.is_leaderless()) else { return };
     let (committed, name) = (committed(cluster), node.name());

@@ -1,4 +1,5 @@
-//! What real members would take too long to show: old counters, large histories, and a learner in mid-flight.
+//! Tests the checks on states that real members take too long to reach: old counters, large histories, and a learner
+//! that is catching up.
 
 use super::{
     super::{
