@@ -224,7 +224,7 @@ async fn a_removed_leader_renews_nothing() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_that_stops_last_does_not_wait_until_its_checkpoints_time_out() {
-    let mut cluster = Cluster::start(3).await;
+    let mut cluster = Cluster::start_steady(3, &[]).await;
     let leader = cluster.leader().await;
     let url = cluster.member(leader).url();
     let mut leases = LeaseClient::new(connect(&url).await.expect("a member that serves"));
