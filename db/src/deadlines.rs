@@ -41,7 +41,7 @@ impl Deadlines {
         mut book: LeaseBook,
         remaining_ms: &[(LeaseId, u64)],
     ) -> Self {
-        // A member's checkpoints do not count, because renewals here do not clear them.
+        // Discard lease checkpoints written by an etcd member: `Db`'s renewals do not clear them, so they may be stale.
         book.clear_checkpoints_in(&mut NoStore);
         book.promote(0, 0);
         remaining_ms.iter().for_each(|(id, remaining_ms)| book.resume(0, *id, *remaining_ms));

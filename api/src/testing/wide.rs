@@ -42,7 +42,7 @@ pub fn extreme_number() -> impl Strategy<Value = i64> {
     prop_oneof![3 => large_number(), 1 => select(vec![-1, i64::MIN + 1, i64::MIN])]
 }
 
-/// Changes a `share` of the values of `usual` by one of `unusual`.
+/// Generates values from `usual`. With probability `share`, applies `change` with a value from `unusual`.
 fn mix<T: std::fmt::Debug, U: std::fmt::Debug>(
     usual: impl Strategy<Value = T>,
     share: f64,

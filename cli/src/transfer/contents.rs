@@ -18,7 +18,7 @@ pub(crate) struct Contents {
     pub(super) has_list_without_values: bool,
     pub(super) is_from_windows: bool,
     pub(super) is_limited: bool,
-    /// The file has only fragments of etcd's or Consul's output, so a program has rewritten it.
+    /// The file contains a fragment of etcd's or Consul's output, so a program has rewritten it.
     pub(super) is_trimmed: bool,
     pub(super) decoder: Decoder,
     pub(super) rounding: Rounding,

@@ -109,7 +109,7 @@ impl<R: Read> Utf16<R> {
 }
 
 impl<R: Read> Read for Utf16<R> {
-    /// `buffer` is a `BufReader`'s, and so holds any character.
+    /// Reads one character as UTF-8. `buffer` comes from a `BufReader`, so the character always fits.
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let Some(first) = self.next_unit()? else { return Ok(0) };
         let second = if (0xd800..0xdc00).contains(&first) { self.next_unit()? } else { None };

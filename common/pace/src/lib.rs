@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn expensive_syncs_get_large_pieces_up_to_a_limit() {
+    fn bytes_per_sync_grow_with_latency_up_to_a_limit() {
         assert_eq!(largest_piece(|_, _| 2_560), 1000);
         assert_eq!(largest_piece(|_, _| 500_000), 4096);
     }

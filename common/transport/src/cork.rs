@@ -49,7 +49,7 @@ impl Cork {
         self.held.extend_from_slice(bytes);
     }
 
-    /// Buffers `slices`, or writes them after the buffered bytes.
+    /// Holds `slices`, or writes them after the held bytes.
     pub(crate) fn poll_write(
         &mut self,
         stream: &mut (impl AsyncWrite + Unpin),
@@ -89,7 +89,7 @@ impl Cork {
         Pin::new(stream).poll_flush(context)
     }
 
-    /// Writes all buffered bytes.
+    /// Writes all held bytes.
     pub(crate) fn poll_drain(
         &mut self,
         stream: &mut (impl AsyncWrite + Unpin),

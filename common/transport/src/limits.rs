@@ -67,8 +67,8 @@ pub(crate) mod server {
     /// cgroup's limit, and hide a slow reader's progress.
     #[cfg(target_os = "linux")]
     pub(crate) const UNSENT_BYTES: u32 = 128 << 10;
-    /// Limits the unread bytes of one connection's waiting calls. If they filled its flow-control window, no call could
-    /// proceed.
+    /// Limits the bytes that one connection's waiting calls hold. Their unread data must not fill its flow-control
+    /// window, or no call could proceed.
     pub(crate) const WAITING_BYTES: usize = CONNECTION_WINDOW_BYTES as usize / 4 * 3;
 
     /// Reading pauses after this many frames until other tasks have run.

@@ -114,7 +114,7 @@ pub struct Leader {
     pub id: u64,
     /// Its peer URLs, for members that do not know it yet.
     pub peer_urls: Vec<String>,
-    /// The leader's election timeout. Other members wait at least this long for its next heartbeat.
+    /// The leader's election timeout. Other members wait at least this long for [`Head::beat`] to advance.
     pub timeout_ms: u64,
 }
 

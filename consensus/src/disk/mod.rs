@@ -102,7 +102,7 @@ pub trait DiskFile: Send {
     /// Any I/O error; some of the bytes may have been written.
     fn write_at(&mut self, bytes: &[u8], offset: u64) -> io::Result<()>;
 
-    /// Makes everything written to this file durable, with the length that reading it back needs.
+    /// Makes the file's data and length durable, like `fdatasync`.
     ///
     /// # Errors
     /// Any I/O error. The file must not be written again: see the module's documentation.

@@ -5,7 +5,7 @@ use crate::{
     table::{self, FIELDS, Role},
 };
 
-/// The setting that a key of the file refers to.
+/// The flag, field or section that a key of the file refers to.
 pub(super) enum Meaning {
     Flag(&'static Flag),
     Field(Role),

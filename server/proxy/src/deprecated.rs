@@ -45,7 +45,7 @@ mod tests {
     use oxetcd_transport::server::BindError;
 
     #[tokio::test]
-    async fn the_old_functions_return_the_new_errors_as_text() {
+    async fn deprecated_bind_returns_error_as_string() {
         let taken = crate::tcp::listen("127.0.0.1:0", false).await.expect("a free port");
         let listen = taken.local_addr().expect("an address").to_string();
         let options = Options {

@@ -76,7 +76,7 @@ async fn etcdctl_reads_the_samples() -> Outcome {
 }
 
 #[tokio::test]
-async fn the_console_reads_the_samples() -> Outcome {
+async fn console_parses_sample_import_files() -> Outcome {
     const READ: &str = r#"
         const [bytes, base64, done] = arguments;
         const codes = (text) => Array.from(text, (byte) => byte.charCodeAt(0));

@@ -289,7 +289,7 @@ async fn stuck_websockets_are_closed_to_free_their_memory() {
 }
 
 #[tokio::test]
-async fn watchers_that_are_stuck_in_different_large_events_are_disconnected() {
+async fn stalled_watchers_holding_distinct_large_events_are_evicted() {
     const WATCHERS: i64 = 20;
     let (_dir, server) = start(WATCHERS as usize).await;
     let mut stuck = Vec::new();

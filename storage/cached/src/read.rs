@@ -1,4 +1,5 @@
-//! Reads records by revision from memory. Cache misses are fetched from the database, in groups of bounded size.
+//! Reads records by revision, from memory or else from the database. Cache misses are fetched in groups of bounded
+//! size.
 
 use crate::{Error, format::Data, shared::Shared};
 use hashbrown::HashMap;

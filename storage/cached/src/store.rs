@@ -65,7 +65,8 @@ pub trait RecordStore: Send + Sync + 'static {
     /// raises [`Progress::revision`] to at least its revision, and sets `restore` to 0. Returns `true` in both cases.
     fn flush(&self, fence: Fence, flush: &Flush) -> Result<bool, StoreError>;
 
-    /// Fenced. Returns `false` and deletes nothing also if any reader's [`Reader::compacted`] is below `compaction`.
+    /// Fenced. Deletes compacted records. If any reader's [`Reader::compacted`] is below `compaction`, deletes nothing
+    /// and returns `false`.
     ///
     /// * With `revisions`, at most a few thousand: deletes those records, and subtracts the lengths of the data that it
     ///   deleted from [`Progress::record_bytes`]. If it deleted any, stores `revisions` as [`Stored::last_deleted`].

@@ -1,5 +1,5 @@
-//! Checks for free disk space before a commit. It must also cover RocksDB's later background writes, or RocksDB stops
-//! writing.
+//! Checks for free disk space before a commit. The space must also cover RocksDB's later background writes, or RocksDB
+//! stops writing.
 
 use crate::error::from_io;
 use oxetcd_storage::{Batch, Error, Result};

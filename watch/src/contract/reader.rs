@@ -20,7 +20,7 @@ pub(super) type Check = Result<(), Mismatch>;
 const HEADER: Header = Header { cluster_id: 1, member_id: 2, raft_term: 3 };
 const FRAGMENT_BYTES: usize = 60;
 
-/// One watcher's request, and the responses that it has received.
+/// One watcher's request, and its position in the event history.
 struct Expected {
     request: WatchCreateRequest,
     /// The watcher has received all events before this revision, and the first `within` events of this revision.

@@ -55,8 +55,8 @@ pub(crate) struct Options {
     faults: bool,
 }
 
-/// Runs for at most a minute, with the programs already built. The seeds are fixed, so that a failure points to the
-/// change under test.
+/// Runs a fixed number of sequences, with the programs already built. The seeds are fixed, so that a failure points to
+/// the change under test.
 pub(crate) fn run_briefly(official: &Path) -> Result<()> {
     let on_raft = Options {
         // The same sequences on every machine.

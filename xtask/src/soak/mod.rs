@@ -49,7 +49,7 @@ pub(crate) struct Options {
 enum LongForm {
     /// Add, remove, wipe, clone, move and kill members under load, also beside official ones.
     Life(life::Options),
-    /// Take a cluster whose data exceed its containers through every ordinary event, and check its memory.
+    /// Run routine operations on a cluster whose data exceed its containers' memory limit, and check its memory use.
     Container(container::Options),
     /// Send random requests to the official server and to ours.
     Differential(differential::Options),

@@ -173,7 +173,8 @@ impl<R> Replica<R> {
         reach
     }
 
-    /// Counts the yield of an outnumbered leader, or resets the count once the partition is over.
+    /// Increments `yields` if this leader is outnumbered by stranded peers. Resets the count once the partition is
+    /// over.
     pub(super) fn update_yields(&mut self, reach: Reach) {
         // During a term's first election timeout, peers count as served without having acknowledged anything.
         let is_reach_proven = self.now >= self.roster.term_began_at + self.election_timeout;

@@ -225,6 +225,6 @@ fn a_cut_off_leader_that_keeps_its_term_is_caught() {
 }
 
 #[test]
-fn keeping_leadership_without_record_access_is_caught() {
+fn detects_leader_that_cannot_reach_record_store() {
     assert_caught(Sabotage::NobodyIsDetached, "no member that reaches the records leads");
 }

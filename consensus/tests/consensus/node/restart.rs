@@ -103,7 +103,7 @@ fn every_combination_of_indexes_resumes_or_fails() {
 }
 
 #[test]
-fn machine_behind_configured_applied_index_is_refused() {
+fn restart_fails_if_state_machine_is_behind_applied_index() {
     let mut log = log(2);
     log.conf_state.learners = vec![2];
     run(&mut start(log.clone(), 5), &mut at(5)).unwrap();

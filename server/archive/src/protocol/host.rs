@@ -26,7 +26,7 @@ pub(crate) struct Settings {
     pub(crate) is_forced: bool,
 }
 
-/// The encryption keys of a member's uploads.
+/// Whether a member encrypts its uploads, and to which recipients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Keys {
     /// The member uploads plaintext.

@@ -57,7 +57,7 @@ pub enum Step {
 pub struct Applicant {
     identity: Identity,
     files: Files,
-    /// The member id that this process offers as a founder, or applies for.
+    /// The member id that this process offers as a founder, or requests when joining.
     id: u64,
     /// The id of the first founder, if the last round allows this process to consent to a founding by that id.
     first_founder: Option<u64>,

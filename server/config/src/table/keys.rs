@@ -26,7 +26,7 @@ pub(crate) const FILE_ONLY: &[Flag] = &[
 /// What a key of [`FIELDS`] does.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Role {
-    /// Sets this key; setting both is an error.
+    /// An alias of the given key. Setting both keys is an error.
     Alias(&'static str),
     /// Sets this key, unless the file does.
     Fallback(&'static str),

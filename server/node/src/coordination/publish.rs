@@ -74,9 +74,8 @@ async fn once(shared: &Shared, name: &str, client_urls: &[String]) -> Result<(),
     shared.submit(request)?.await.map(drop)
 }
 
-/// Whether to publish by a v2 request, because a member that is down may run a release that reads no other
-/// form. etcd 3.7 crashes on a v2 request, so the provisional cluster version, which no member has reported,
-/// does not count.
+/// Whether to publish the attributes by a v2 request. Below cluster version 3.5, a member that is down may read no
+/// other form. [`PROVISIONAL`] does not count: it says nothing about the members, and etcd 3.7 crashes on a v2 request.
 fn needs_v2(cluster_version: Option<Version>, has_member_without_v2: bool) -> bool {
     cluster_version.is_some_and(|version| version != PROVISIONAL && version < OLDEST_MEMBER)
         && !has_member_without_v2

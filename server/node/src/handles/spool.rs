@@ -15,7 +15,7 @@ use std::{
 /// The disk space that spools always leave free: a few WAL segments.
 const RESERVE_BYTES: u64 = 256 << 20;
 
-/// It is written whole, and then read.
+/// A spool file, written completely before it is read.
 pub(super) struct Spool {
     file: File,
     len: usize,

@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_default_of_the_datastore_cache_follows_the_budget() {
+    fn datastore_cache_scales_with_memory_budget_unless_set() {
         let cache_mib = |flags: &str| {
             datastore_cache_bytes(&Config::parse_flags(flags.split(' ').map(str::to_owned)).unwrap()) >> 20
         };

@@ -134,7 +134,7 @@ fn the_history_of_a_narrow_range_is_fetched_at_once() {
 }
 
 #[test]
-fn the_tables_stay_flat_under_updates_with_compaction() {
+fn compaction_bounds_table_size_under_updates() {
     let database = MemoryStore::default();
     let (mut leader, mut follower) = (Member::leader(&database, &[]), Member::start(&database, 2));
     for round in 1..=10 {

@@ -37,7 +37,7 @@ const OF_ONE: [&str; 27] = [
     "max-snapshots",
 ];
 
-/// The same setting by its name in 3.5.
+/// A renamed log field: its name in etcd 3.5, and its current name.
 const RENAMED: (&str, &str) = ("quota-size-bytes", "quota-backend-bytes");
 
 /// How a start ended.

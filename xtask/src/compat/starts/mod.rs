@@ -28,7 +28,8 @@ use std::{
 /// Concurrent cases. Each is one process that runs for at most a second, mostly waiting for the disk.
 const JOBS: usize = 4;
 
-/// Compares the programs in two folders, case by case. `only` picks lines that contain it.
+/// Runs each start-up case with the programs in `official` and `ours`, and compares the results. Skips cases that do
+/// not contain `only`.
 pub(super) fn compare(official: &Path, ours: &Path, only: &str) -> Result<()> {
     let version = Version::of_server(official)?;
     let cases: Vec<Case> = cases()?.into_iter().filter(|case| case.text.contains(only)).collect();

@@ -165,7 +165,8 @@ impl<H: Host> Uploader<H> {
         self.jobs.base_progress_at = self.now();
     }
 
-    /// Marks the chain as unverified, which keeps the age above zero until a new check has passed.
+    /// Marks the chain as unverified, and restarts its check. The archive's reported age stays above zero until the
+    /// check passes.
     pub(super) fn require_check(&mut self) {
         self.jobs.restart_check();
         let now = self.now();

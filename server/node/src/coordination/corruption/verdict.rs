@@ -14,7 +14,7 @@ pub(crate) struct Sample {
     pub(crate) hash: u32,
     /// The compacted revision that the hash was taken at. Only hashes taken at the same one can be compared.
     pub(crate) compact_revision: i64,
-    /// Its newest revision.
+    /// The member's current revision.
     pub(crate) revision: i64,
 }
 

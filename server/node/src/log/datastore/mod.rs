@@ -53,7 +53,7 @@ pub(crate) struct Mailbox {
     len: Arc<AtomicUsize>,
 }
 
-/// The receiving end of the log loop's events.
+/// The receiving end of the log loop's channel.
 pub(crate) struct Inbox {
     receiver: mpsc::UnboundedReceiver<Mail>,
     len: Arc<AtomicUsize>,

@@ -18,7 +18,7 @@ pub(crate) struct Outgoing {
     /// The snapshot's metadata and v2 store.
     pub(crate) snapshot: Snapshot,
     pub(crate) length_bytes: u64,
-    /// The snapshot's bytes; the last chunk may be an error.
+    /// The database file's bytes; the last chunk may be an error.
     pub(crate) chunks: mpsc::Receiver<io::Result<Bytes>>,
 }
 
