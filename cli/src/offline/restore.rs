@@ -7,12 +7,12 @@ use crate::{
     go::{os_error, quote::quote},
     progress,
 };
-use oxetcd_datadir::{Member, Restore, member_id};
+use oxetcd_datadir::{EngineHome, Member, Restore, member_id};
 use oxetcd_gotext::url::{MemberUrlError, Url};
 use std::{
     collections::{BTreeMap, BTreeSet},
     fs,
-    path::PathBuf,
+    path::{self, Path, PathBuf},
 };
 
 static DATA_DIR: Flag = Flag::text("data-dir", "", "data directory to create (default: <name>.etcd)");
@@ -89,6 +89,7 @@ pub(crate) async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
     if matches.bool(&MARK_COMPACTED) != (bump_revision > 0) {
         return Err(bad_args("--mark-compacted required if --revision-bump > 0"));
     }
+    warn_of_export(Path::new(&matches.arg(0)));
     if matches.is_set(&DATASTORE) || matches.is_set(&PASSWORD_FILE) {
         return to_datastore(matches).await;
     }
@@ -126,6 +127,18 @@ pub(crate) async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
     }
     log_step("restored snapshot", &restore);
     Ok(())
+}
+
+/// Warns if `snapshot` is the `db` of a member that keeps its data in an engine's directory. After a crash that file is
+/// missing, or outdated if an earlier release left it.
+fn warn_of_export(snapshot: &Path) {
+    let database = path::absolute(snapshot).ok().filter(|path| path.ends_with("db"));
+    if let Some(engine) = database.as_deref().and_then(Path::parent).and_then(EngineHome::found_in) {
+        tracing::warn!(
+            engine,
+            "this member's db is current only after a clean stop; otherwise run `etcdutl convert --backend bolt` first"
+        );
+    }
 }
 
 async fn to_datastore(matches: &Matches) -> Result<(), Failure> {

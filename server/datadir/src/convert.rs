@@ -1,6 +1,6 @@
 //! Moves the data of a stopped member to another engine.
 //!
-//! Every conversion goes through `member/snap/db`, which is kept for a return to etcd:
+//! Every conversion goes through `member/snap/db`, which stays until the member starts:
 //!
 //! 1. The old engine's records are written to `db`.
 //! 2. The new engine's directory is built from `db`, under a temporary name.

@@ -52,6 +52,16 @@ impl Database {
         Ok(notes)
     }
 
+    /// Whether the key table has any record.
+    pub(crate) fn has_keys(&self) -> Result<bool, DatadirError> {
+        let mut has_keys = false;
+        self.scan(Table::Key, |_, _| {
+            has_keys = true;
+            ControlFlow::Break(())
+        })?;
+        Ok(has_keys)
+    }
+
     /// Checks the file, and returns the bytes that the bolt engine would count against the quota.
     ///
     /// # Errors

@@ -4,7 +4,10 @@
 //! the WAL holds no entry that the older version cannot read.
 
 use crate::export::FIRST_RECORDED_VERSION;
-use crate::{Database, DatadirError, MigrateError, Offline, Opened, offline::open_waiting, open_reader};
+use crate::{
+    Database, DatadirError, MigrateError, Offline, Opened, offline::open_waiting, old_export::has_content,
+    open_reader,
+};
 use oxetcd_consensus::{
     OsDisk, Wal,
     raftpb::{Entry, EntryType},
@@ -148,7 +151,7 @@ fn set(offline: &Offline, target: (u64, u64), wait: Duration) -> Result<(), Data
 
 /// The database that a clean stop exported for etcd, if it is as recent as the engine.
 fn same_data_in_file(opened: &Opened, wait: Duration) -> Result<Option<PathBuf>, DatadirError> {
-    let path = opened.dir.as_ref().map(|dir| dir.with_file_name("db")).filter(|path| path.exists());
+    let path = opened.dir.as_ref().map(|dir| dir.with_file_name("db")).filter(|path| has_content(path));
     let Some(path) = path else { return Ok(None) };
     let in_file = Database::from_reader(open_reader(&path, wait)?, &path).read_notes()?.applied;
     let in_engine = meta::applied_in(&*opened.engine)?;

@@ -2,7 +2,7 @@
 
 use crate::{
     Database, DatadirError, EngineHome, EngineOptions, FileEngine, Opened, altered::Altered,
-    altered::Progress, ensure_complete,
+    altered::Progress, ensure_complete, old_export::has_content,
 };
 use oxetcd_machine::meta;
 use oxetcd_storage::{Buffer, Engine};
@@ -82,7 +82,7 @@ impl Offline {
             };
         };
         let opened = open(&EngineHome::for_engine(name, &snap_dir, EngineOptions { max_bytes: None })?)?;
-        if file.exists() {
+        if has_content(&file) {
             let in_file =
                 open_reader(&file, wait).and_then(|reader| Database::from_reader(reader, &file).read_notes());
             let in_engine = meta::applied_in(&*opened.engine)?.index;

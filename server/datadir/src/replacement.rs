@@ -61,9 +61,7 @@ impl Replacement {
             Err(source) => return Err(ReplaceError::Open { path: temporary, source }),
         };
         if let Some(old) = old {
-            copy_access_attributes(&target, &file);
-            // Only root may change the owner, and some file systems have none. Neither is a reason to fail a backup.
-            let _ = Ownership::of(&old).apply(&file);
+            FileAccess::of(&target, &old).apply(&file);
         }
         Ok(Replacement { file, temporary, target })
     }
@@ -191,17 +189,46 @@ fn is_at(file: &File, path: &Path) -> bool {
     matches!((file.metadata().map(id), path.symlink_metadata().map(id)), (Ok(open), Ok(named)) if open == named)
 }
 
-/// Copies the extended attributes that control access, where the file system supports them.
-#[cfg(target_os = "linux")]
-fn copy_access_attributes(from: &Path, to: &File) {
-    use rustix::fs::{XattrFlags, fsetxattr, getxattr};
-    let mut value = vec![0; 64 << 10];
-    for name in ["system.posix_acl_access", "security.selinux"] {
-        if let Ok(length) = getxattr(from, name, &mut value[..]) {
-            let _ = fsetxattr(to, name, &value[..length], XattrFlags::empty());
-        }
+/// A file's owner, group, mode, ACL and SELinux label, which its successor inherits.
+#[derive(Clone, Debug)]
+#[doc(hidden)]
+pub struct FileAccess {
+    ownership: Ownership,
+    /// The extended attributes that control access, where the file system supports them.
+    attributes: Vec<(&'static str, Vec<u8>)>,
+}
+
+impl FileAccess {
+    pub(crate) fn of(path: &Path, metadata: &Metadata) -> Self {
+        let names = ["system.posix_acl_access", "security.selinux"].into_iter();
+        let attributes = names.filter_map(|name| Some((name, attribute(path, name)?))).collect();
+        FileAccess { ownership: Ownership::of(metadata), attributes }
+    }
+
+    /// Sets them on `file`, as far as the process may.
+    pub fn apply(&self, file: &File) {
+        self.attributes.iter().for_each(|(name, value)| set_attribute(file, name, value));
+        // Only root may change the owner, and some file systems have none. Neither is a reason to fail a backup.
+        let _ = self.ownership.apply(file);
     }
 }
 
+#[cfg(target_os = "linux")]
+fn attribute(path: &Path, name: &str) -> Option<Vec<u8>> {
+    let mut value = vec![0_u8; 64 << 10];
+    let length = rustix::fs::getxattr(path, name, &mut value[..]).ok()?;
+    Some(value[..length].to_vec())
+}
+
+#[cfg(target_os = "linux")]
+fn set_attribute(file: &File, name: &str, value: &[u8]) {
+    let _ = rustix::fs::fsetxattr(file, name, value, rustix::fs::XattrFlags::empty());
+}
+
 #[cfg(not(target_os = "linux"))]
-fn copy_access_attributes(_from: &Path, _to: &File) {}
+fn attribute(_path: &Path, _name: &str) -> Option<Vec<u8>> {
+    None
+}
+
+#[cfg(not(target_os = "linux"))]
+fn set_attribute(_file: &File, _name: &str, _value: &[u8]) {}

@@ -19,8 +19,8 @@ pub(crate) const DAMAGED_LOG: &str = "Keep a copy of the data dir. If the other 
 
 /// Recovery instructions for a database that cannot be loaded.
 pub(crate) const DAMAGED_DATABASE: &str = "Keep a copy of the data dir. If the member last stopped cleanly on an engine with \
-     its own directory, member/snap/db has all data: move that engine's directory out of member/snap. Else, if the other members have a \
-     quorum, run `etcdctl member remove` and `etcdctl member add`, and start it with a new data dir and \
+     its own directory, and member/snap/db is there, that file has all data: move that engine's directory out of member/snap. \
+     Else, if the other members have a quorum, run `etcdctl member remove` and `etcdctl member add`, and start it with a new data dir and \
      --initial-cluster-state=existing. Otherwise restore a backup";
 
 /// Recovery instructions for a running member whose member list and raft configuration disagree.
@@ -33,7 +33,8 @@ pub(crate) fn mend_mismatch(mismatch: &oxetcd_datadir::members::Mismatch) -> Str
         "Quorums may be counted wrongly. Compare `etcdctl endpoint hashkv --cluster`, and run `etcdctl snapshot save` at each member. \
          Change no membership until all members run this release. {}If then a majority does not report this, replace the others one by \
          one, with new data dirs. Otherwise stop all members, and make their new data dirs from one snapshot with `etcdutl snapshot \
-         restore`; for a member that does not serve, DATA_DIR/member/snap/db with --skip-hash-check is one",
+         restore`; for a member that does not serve, DATA_DIR/member/snap/db with --skip-hash-check is one (with any engine but \
+         bolt, run `etcdutl convert --backend bolt` first)",
         surplus.unwrap_or_default()
     )
 }

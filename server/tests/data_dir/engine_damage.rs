@@ -9,7 +9,7 @@ use std::{fs, path::Path, process::Command, time::Duration};
 
 const FLAGS: [&str; 2] = ["--snapshot-count", "10"];
 
-/// A killed member whose log begins after the `db` of its last clean stop.
+/// A killed member whose log begins after its last clean stop.
 async fn killed_member(dir: &Path, engine: &str) -> State {
     let server = Server::start(dir, &["--backend", engine]);
     write(&connect(&server.url()).await, "exported").await;

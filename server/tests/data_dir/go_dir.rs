@@ -11,16 +11,15 @@ const LMDB: &str = "--backend=lmdb";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 #[cfg(feature = "lmdb")]
-async fn the_database_is_installed_and_kept() {
+async fn the_database_is_installed_and_exported_again() {
     let dir = tempfile::tempdir().expect("a folder");
     let (state, _) = go_data_dir(dir.path(), &[LMDB]).await;
     forget_engine(dir.path());
-    let database = fs::read(snap(dir.path()).join("db")).expect("read");
     let server = Server::start(dir.path(), &[LMDB]);
     assert_eq!(state_of(&server).await, state);
-    server.kill();
-    assert_eq!(fs::read(snap(dir.path()).join("db")).expect("kept"), database);
-    // Another engine can import the same database.
+    assert!(!snap(dir.path()).join("db").exists());
+    assert!(server.terminate().success());
+    // Another engine can import the export.
     forget_engine(dir.path());
     let server = Server::start(dir.path(), &["--backend", "memory"]);
     assert_eq!(state_of(&server).await, state);

@@ -10,6 +10,7 @@ mod locks;
 mod log_end;
 mod mixed;
 mod mixed_kills;
+mod old_export;
 mod older;
 mod past;
 mod received;

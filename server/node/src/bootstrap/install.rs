@@ -8,7 +8,7 @@
 
 use crate::{DataError, FatalError};
 use oxetcd_consensus::RestoredLog;
-use oxetcd_datadir::{Database, DatadirError, EngineHome, Opened};
+use oxetcd_datadir::{Database, DatadirError, EngineHome, OldExport, Opened};
 use oxetcd_machine::meta::{self, Applied, Notes};
 use oxetcd_storage::{Batch, Buffer, Durability, Engine, Table};
 use std::{
@@ -224,6 +224,12 @@ pub(crate) fn catch_up(
         // A `db` that is a mount point cannot be renamed over, only written to once it is closed.
         drop(state);
         return install_snapshot(home, index).map(State::from);
+    }
+    // The installation needs the space of `db`. But if this start has imported that file, a failure removes the import.
+    if state.dir.as_deref() == Some(path)
+        && let Some(export) = OldExport::find(home, &**state.buffer.engine())?
+    {
+        export.empty();
     }
     Ok(state.replace_with(install_snapshot(home, index)?))
 }

@@ -194,7 +194,7 @@ pub(crate) fn boot(options: &BootOptions, cache_limit_bytes: usize) -> Result<Bo
         index_cache,
         home,
         engine_dir: state.dir,
-        stop_export: StopExport { disk, snap_dir, wal_dir, wal_options, timeout, is_engine_volatile },
+        stop_export: StopExport::new(disk, snap_dir, wal_dir, wal_options, timeout, is_engine_volatile),
         compaction,
         snapshots,
         snapshot_index,

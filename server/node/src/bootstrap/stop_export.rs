@@ -5,13 +5,14 @@
 //! peers may still need. The engine's files stay: at the next start, whichever has the higher index is used.
 //!
 //! The export copies all data, so it takes time and disk space. It is abandoned on timeout, because a supervisor kills a
-//! server whose shutdown is slow, and it is skipped if it would fill the disk. No data is lost then. But once a snapshot
-//! record is newer than the file, the official etcd refuses the data dir until a later shutdown completes an export.
+//! server whose shutdown is slow, and it is skipped if it would fill the disk. No data is lost then. But the start has
+//! removed the previous export, so once the log has a snapshot record, the official etcd refuses the data dir until a later
+//! shutdown completes an export.
 
 use super::{HeldDir, install};
 use crate::{DataError, FatalError};
 use oxetcd_consensus::{Disk, Wal, WalOptions};
-use oxetcd_datadir::{Database, Export, replace_file};
+use oxetcd_datadir::{Database, Export, FileAccess, replace_file};
 use oxetcd_machine::meta;
 use oxetcd_storage::{Buffer, Checkpoint, Error, Result as Stored, Table, Visit};
 use std::{
@@ -39,9 +40,22 @@ pub struct StopExport {
     pub(crate) timeout: Duration,
     /// Whether the engine keeps its data only in memory.
     pub(crate) is_engine_volatile: bool,
+    /// The owner and permissions of the database that the start removed.
+    pub(crate) access: Option<FileAccess>,
 }
 
 impl StopExport {
+    pub(super) fn new(
+        disk: Arc<dyn Disk>,
+        snap_dir: HeldDir,
+        wal_dir: PathBuf,
+        wal_options: WalOptions,
+        timeout: Duration,
+        is_engine_volatile: bool,
+    ) -> Self {
+        StopExport { disk, snap_dir, wal_dir, wal_options, timeout, is_engine_volatile, access: None }
+    }
+
     /// Exports the state for the official etcd. A failure is logged, and leaves the engine's data intact. Everything in
     /// `buffer` must have been applied from a durable log.
     pub fn write(&self, buffer: &Buffer) {
@@ -93,6 +107,9 @@ impl StopExport {
             return Err(DataError::ExportNoSpace { path: path.to_owned(), needed, free }.into());
         }
         replace_file(path, |file| {
+            if let Some(access) = self.access.as_ref().filter(|_| !path.exists()) {
+                access.apply(file);
+            }
             export.write(layout, DeadlineFile { file, unflushed_bytes: 0, deadline })?;
             Export::sign(file)
         })?;

@@ -18,6 +18,7 @@ use oxetcd_consensus::{
     Node, Replica,
     replica::{ReplicaConfig, Start},
 };
+use oxetcd_datadir::OldExport;
 use oxetcd_metrics::Metrics;
 use oxetcd_peer::{PeerConfig, Peers};
 use std::{
@@ -32,10 +33,12 @@ use std::{
 /// Starts the loops of a booted member.
 pub(crate) fn run(
     config: &Config,
-    booted: Booted,
+    mut booted: Booted,
     metrics: Arc<Metrics>,
     dialer: Dialer,
 ) -> Result<Running, FatalError> {
+    let old_export = OldExport::find(&booted.home, &**booted.machine.buffer().engine())?;
+    booted.stop_export.access = old_export.as_ref().map(OldExport::access);
     let (inbox, inputs) = Inbox::new();
     let (snapshots, snapshot_wanted) = (Arc::new(booted.snapshots), Arc::new(AtomicBool::new(false)));
     let logged_bytes = Arc::new(AtomicU64::new(booted.entries.bytes_after(booted.snapshot_index)));
@@ -66,6 +69,10 @@ pub(crate) fn run(
         dialer,
     };
     let Started { shared, threads, watching } = start(config, parts, |shared| {
+        // This is the last moment before entries are applied, so a start that was refused earlier leaves `db` for etcd.
+        if let Some(export) = old_export.filter(|_| shared.check_files().is_ok()) {
+            export.remove();
+        }
         // A joining member's log does not name its peers yet.
         for member in &booted.remotes {
             shared.peers.add(member.id, &member.peer_urls);
