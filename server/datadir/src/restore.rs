@@ -13,7 +13,10 @@ use crate::{
     new_log::InitialCluster,
 };
 use oxetcd_api::Revision;
-use oxetcd_machine::{Member, V2Records, meta::Notes};
+use oxetcd_machine::{
+    Member, V2Records,
+    meta::{CHECKPOINT_TERM, Notes},
+};
 use oxetcd_storage::{Batch, Buffer, Durability, Engine, Memory, Table};
 use oxetcd_storage_bolt::Reader;
 use oxetcd_v2::Tree;
@@ -23,6 +26,8 @@ use std::{
     sync::Arc,
 };
 
+/// Key of the raft configuration.
+const CONF_STATE: &[u8] = b"confState";
 /// Key of the revision of the last scheduled compaction.
 const SCHEDULED: &[u8] = b"scheduledCompactRev";
 /// Key of the revision of the last finished compaction.
@@ -145,12 +150,22 @@ fn v2_tree(altered: &mut Altered<'_>) -> Result<Tree, DatadirError> {
     Ok(V2Records::in_buffer(&Buffer::new(Arc::new(meta)))?.to_tree()?)
 }
 
+/// Removes the records that hold only for the cluster and the log that a snapshot came from. Every restore begins with this,
+/// and then sets the applied index of its own log.
+pub(crate) fn forget_cluster(altered: &mut Altered<'_>) -> Result<(), oxetcd_storage_bolt::Error> {
+    altered.table(Table::Members)?.clear();
+    altered.table(Table::MembersRemoved)?.clear();
+    let meta = altered.table(Table::Meta)?;
+    meta.remove(CONF_STATE);
+    // Invalidates the lease checkpoints: terms restart, and leases may have been renewed since the backup.
+    meta.remove(CHECKPOINT_TERM);
+    Ok(())
+}
+
 /// Replaces the old cluster's members with the new ones.
 fn alter(altered: &mut Altered<'_>, cluster: &InitialCluster) -> Result<(), oxetcd_storage_bolt::Error> {
-    altered.table(Table::MembersRemoved)?.clear();
-    let members = altered.table(Table::Members)?;
-    members.clear();
-    members.extend(cluster.records());
+    forget_cluster(altered)?;
+    altered.table(Table::Members)?.extend(cluster.records());
     let mut batch = Batch::new();
     let notes = Notes {
         applied: cluster.applied,
@@ -159,8 +174,6 @@ fn alter(altered: &mut Altered<'_>, cluster: &InitialCluster) -> Result<(), oxet
     };
     notes.put_into(&mut batch);
     let meta = altered.table(Table::Meta)?;
-    // Invalidates the lease checkpoints: terms restart, and leases may have been renewed since the backup.
-    meta.remove(oxetcd_machine::meta::CHECKPOINT_TERM);
     for op in batch.ops() {
         meta.insert(op.key.to_vec(), op.value.as_deref().unwrap_or_default().to_vec());
     }

@@ -1,12 +1,13 @@
 //! A snapshot as the source of a restore into something other than a data directory.
 
-use crate::{Altered, DatadirError, altered::Progress, checksum::check_hash, restore::bump};
-use oxetcd_storage::Table;
+use crate::{
+    Altered, DatadirError,
+    altered::Progress,
+    checksum::check_hash,
+    restore::{bump, forget_cluster},
+};
 use oxetcd_storage_bolt::Reader;
 use std::path::{Path, PathBuf};
-
-/// Key of the raft configuration.
-const CONF_STATE: &[u8] = b"confState";
 
 /// An open snapshot whose checksum was verified.
 pub struct RestoreSource {
@@ -30,16 +31,14 @@ impl RestoreSource {
         Ok(RestoreSource { path: path.into(), reader })
     }
 
-    /// The source's tables without any member, and with `bump_revision` revisions skipped and compacted.
+    /// The source's tables without members or valid lease checkpoints, and with `bump_revision` revisions skipped and compacted.
     ///
     /// # Errors
     /// When it is damaged, or the revision overflows.
     pub fn contents(&self, bump_revision: u64) -> Result<Altered<'_>, DatadirError> {
         let damaged = DatadirError::in_database(&self.path);
         let mut altered = Altered::new(&self.reader).map_err(damaged)?;
-        altered.table(Table::Members).map_err(damaged)?.clear();
-        altered.table(Table::MembersRemoved).map_err(damaged)?.clear();
-        altered.table(Table::Meta).map_err(damaged)?.remove(CONF_STATE);
+        forget_cluster(&mut altered).map_err(damaged)?;
         if bump_revision > 0 {
             bump(&self.path, &self.reader, &mut altered, bump_revision)?;
         }

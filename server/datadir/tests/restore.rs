@@ -3,10 +3,10 @@
 use oxetcd_api::{Revision, mvccpb::KeyValue};
 use oxetcd_consensus::{OsDisk, SnapStore, Wal, WalOptions};
 use oxetcd_datadir::{
-    DatadirError, Export, FileEngine, FileStatus, Member, Migrated, Offline, Restore, member_id,
-    migrate_schema, open_reader, replace_file,
+    DatadirError, Export, FileEngine, FileStatus, Member, Migrated, Offline, Restore, RestoreSource,
+    member_id, migrate_schema, open_reader, replace_file,
 };
-use oxetcd_machine::meta::{Applied, Notes};
+use oxetcd_machine::meta::{Applied, CHECKPOINT_TERM, Notes};
 use oxetcd_mvcc::Store;
 use oxetcd_storage::{Batch, Buffer, Engine, Table};
 use oxetcd_storage_bolt::{plan, write};
@@ -138,6 +138,28 @@ fn a_data_dir_has_the_old_keys_and_the_new_members() {
             restore.execute(&mut |_| {}).unwrap_err().to_string().contains("not empty"),
             "nothing is overwritten"
         );
+    }
+}
+
+#[test]
+fn every_restore_invalidates_lease_checkpoints() {
+    let mut old = old_cluster();
+    old.entry("meta").or_default().insert(CHECKPOINT_TERM.to_vec(), 1_u64.to_be_bytes().to_vec());
+    for backend in backends() {
+        let dir = tempfile::tempdir().expect("a folder");
+        let restore = restore(dir.path(), backend);
+        save(&old, &restore.snapshot);
+        restore.execute(&mut |_| {}).expect("restored");
+        let engine =
+            Offline::locate(&restore.data_dir, WAIT).and_then(|data| data.open_engine(WAIT)).expect("found");
+        let mut in_dir = table(&*engine, Table::Meta);
+        assert!(!in_dir.contains_key(CHECKPOINT_TERM));
+        // A database gets the same metadata, apart from raft's configuration.
+        in_dir.remove(&b"confState"[..]);
+        let source = RestoreSource::open(&restore.snapshot, false, &mut |_| {}).expect("opened");
+        let mut contents = source.contents(0).expect("readable");
+        let in_database = contents.table(Table::Meta).expect("readable");
+        assert_eq!(Vec::from_iter(in_database.keys()), Vec::from_iter(in_dir.keys()));
     }
 }
 
