@@ -69,6 +69,8 @@ impl Shared {
     }
 
     fn finish(&self, mut compaction: Compaction) -> Result<()> {
+        // There are no peers to compare a hash with, and computing it would read the whole store.
+        compaction.skip_hash();
         loop {
             let progress;
             (progress, compaction) =

@@ -3,16 +3,23 @@
 use oxetcd_db::{Bytes, Engine, Memory};
 use oxetcd_storage::{Batch, Checkpoint, Durability, Size, Table, Visit};
 use parking_lot::Mutex;
-use std::sync::mpsc;
+use std::sync::{
+    atomic::{AtomicUsize, Ordering::Relaxed},
+    mpsc,
+};
 
 type Stored<T> = oxetcd_storage::Result<T>;
 type Hook = Box<dyn FnMut() -> Stored<()> + Send>;
 
-/// An engine that calls a hook before each commit.
+/// An engine that calls a hook before each commit, and counts the scans of the key table.
 #[derive(Default)]
-pub(crate) struct Hooked(Memory, pub(crate) Mutex<Option<Hook>>);
+pub(crate) struct Hooked(Memory, pub(crate) Mutex<Option<Hook>>, AtomicUsize);
 
 impl Hooked {
+    pub(crate) fn key_scans(&self) -> usize {
+        self.2.load(Relaxed)
+    }
+
     /// Makes each later commit block until the test sends its outcome. Dropping the sender fails the commit.
     pub(crate) fn gate(&self) -> mpsc::Receiver<mpsc::Sender<Stored<()>>> {
         let (arrivals, gate) = mpsc::channel();
@@ -35,6 +42,7 @@ impl Engine for Hooked {
     }
 
     fn scan(&self, table: Table, from: &[u8], to: Option<&[u8]>, visit: &mut Visit<'_>) -> Stored<()> {
+        self.2.fetch_add(usize::from(table == Table::Key), Relaxed);
         self.0.scan(table, from, to, visit)
     }
 

@@ -1,5 +1,6 @@
 //! The database through its public interface.
 
+mod compaction;
 mod durability;
 mod folders;
 mod full;

@@ -149,6 +149,8 @@ struct Commits {
 
 impl Commits {
     fn compact(&mut self, mut compaction: Compaction) -> Result<(), Error> {
+        // Nobody compares the hash, which would read the whole store for each archived compaction.
+        compaction.skip_hash();
         while compaction.run_batch(COMPACTION_RECORDS)? != Progress::Done {
             self.start_if_full()?;
         }

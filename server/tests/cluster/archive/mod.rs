@@ -4,6 +4,7 @@
 //! covers: etcdutl archive verify --history --identity
 //! covers: etcdutl archive restore --history --identity --output --to-revision --to-time
 
+mod cost;
 mod damage;
 mod histories;
 mod members;
