@@ -44,6 +44,11 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The apply loop is blocked by the storage engine on {{ $labels.instance }}."
+      - alert: OxetcdCorruptionCheckAbandoned
+        expr: oxetcd_corruption_check_abandoned == 1
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} gave up a corruption check that held back a compaction; run etcdctl doctor."
       - alert: OxetcdArchiveBehind
         expr: oxetcd_archive_age_seconds > 300
         for: 5m

@@ -20,6 +20,9 @@ pub struct ServerMetrics {
     /// 1 when the member list and raft's configuration disagree.
     #[doc(hidden)]
     pub membership_mismatch: IntGauge,
+    /// 1 from when a corruption check is given up until a later one completes.
+    #[doc(hidden)]
+    pub corruption_check_abandoned: IntGauge,
     /// Leader changes seen.
     pub leader_changes: IntCounter,
     /// Index of the last committed entry.
@@ -154,6 +157,10 @@ impl ServerMetrics {
             membership_mismatch: to.gauge(
                 "oxetcd_membership_mismatch",
                 "1 when the member list and raft's configuration disagree, else 0.",
+            ),
+            corruption_check_abandoned: to.gauge(
+                "oxetcd_corruption_check_abandoned",
+                "1 from when this member gives up a corruption check until a later one completes, else 0.",
             ),
             leader_changes: to.counter("etcd_server_leader_changes_seen_total", "Leader changes seen."),
             proposals_committed: to

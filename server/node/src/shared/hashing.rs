@@ -18,7 +18,7 @@ use std::{
     collections::HashMap,
     sync::{
         Arc,
-        atomic::{AtomicU8, Ordering},
+        atomic::{AtomicU8, AtomicU64, Ordering},
     },
 };
 use tokio::sync::Semaphore;
@@ -51,6 +51,7 @@ pub(crate) struct Hashing {
     is_compact_check_requested: bool,
     /// The number of further compactions to hash for a peer.
     wanted_by_peers: AtomicU8,
+    finished_scans: AtomicU64,
 }
 
 impl Hashing {
@@ -60,6 +61,7 @@ impl Hashing {
             permits: Arc::new(Semaphore::new(SCANS)),
             is_compact_check_requested: config.features.is_requested("CompactHashCheck"),
             wanted_by_peers: AtomicU8::new(0),
+            finished_scans: AtomicU64::new(0),
         }
     }
 
@@ -103,6 +105,20 @@ impl Shared {
         }
     }
 
+    /// A count that rises whenever a caller gets a hash for which the records were read.
+    pub(crate) fn finished_scans(&self) -> u64 {
+        self.hashing.finished_scans.load(Ordering::Relaxed)
+    }
+
+    fn note_finished_scan(&self) {
+        self.hashing.finished_scans.fetch_add(1, Ordering::Relaxed);
+        // A follower runs no periodic check: its scan is its whole part in the leader's. If that check is given up, the
+        // leader reports it.
+        if self.leadership().seen().leader != self.member_id {
+            self.metrics.server.corruption_check_abandoned.set(0);
+        }
+    }
+
     /// [`oxetcd_mvcc::Store::hash_pair`] on a background thread. Dropping the future ends the scan, unless others wait for it.
     pub(crate) async fn hash_in_background(self: &Arc<Self>, revision: i64) -> Hashed<Error> {
         let machine = self.machine.load_full();
@@ -122,12 +138,14 @@ impl Shared {
             return scan().await;
         }
         let scope = Scope { revision: if is_current { current } else { revision }, compacted, is_current };
-        match self.hashing.share(scope, scan().map_err(Arc::new).boxed()).await.map_err(Arc::into_inner) {
+        let joined = self.hashing.share(scope, scan().map_err(Arc::new).boxed()).await;
+        let hashed = match joined.map_err(Arc::into_inner) {
             Ok((hashes, revision_at_start)) => Ok((hashes, revision_at_start.max(current))),
             Err(Some(error)) => Err(error),
             // Another caller takes the shared error, which cannot be cloned, so this one scans again.
             Err(None) => scan().await,
-        }
+        };
+        hashed.inspect(|_| self.note_finished_scan())
     }
 
     async fn run_hash(

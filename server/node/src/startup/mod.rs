@@ -1,7 +1,7 @@
 //! Assembles a member: its shared state, its log and its workers.
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 mod with_datastore;
 mod with_raft;
 

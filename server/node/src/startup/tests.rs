@@ -36,7 +36,7 @@ const TERM: u64 = 1;
 
 /// The log of a sole member, which commits each proposal at once and stores nothing.
 #[derive(Default)]
-struct MemoryLog {
+pub(crate) struct MemoryLog {
     sink: OnceLock<Weak<dyn Sink>>,
     last_index: Mutex<u64>,
     barriers: AtomicU64,
@@ -104,7 +104,7 @@ impl Log for MemoryLog {
     }
 }
 
-type Outcome = Result<(), Box<dyn std::error::Error>>;
+pub(crate) type Outcome = Result<(), Box<dyn std::error::Error>>;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn member_serves_over_a_custom_log() -> Outcome {
@@ -135,7 +135,7 @@ async fn dropped_proposals_do_not_block_other_writes() -> Outcome {
 }
 
 /// Starts a member, runs `test`, and stops it.
-async fn with_member(test: impl AsyncFnOnce(&Node, &MemoryLog) -> Outcome) -> Outcome {
+pub(crate) async fn with_member(test: impl AsyncFnOnce(&Node, &MemoryLog) -> Outcome) -> Outcome {
     let dir = tempfile::tempdir()?;
     let config = Config::parse_flags([format!("--data-dir={}", dir.path().display())])?;
     let buffer = Arc::new(Buffer::new(Arc::new(Memory::new())));

@@ -91,12 +91,13 @@ impl Asked {
 }
 
 /// Runs `comparison`. Returns `None` once it has delayed a compaction by `COMPACTION_DELAY`; that cancels the
-/// scans on all members.
+/// scans on all members, and sets a metric until a later comparison completes.
 pub(super) async fn yielding_to_compaction<T>(
     member: &Shared,
     comparison: impl Future<Output = T>,
 ) -> Option<T> {
     let compacted = member.machine().store().compacted();
+    let scans = member.finished_scans();
     let overdue = async {
         while member.machine().store().compacted() == compacted {
             sleep(POLL_INTERVAL).await;
@@ -104,7 +105,12 @@ pub(super) async fn yielding_to_compaction<T>(
         sleep(COMPACTION_DELAY).await;
         tracing::warn!(delay = ?COMPACTION_DELAY, "gave up a corruption check, which held back a compaction");
     };
-    tokio::select! { done = comparison => Some(done), () = overdue => None }
+    let done = tokio::select! { done = comparison => Some(done), () = overdue => None };
+    // A comparison that ends without this member's hash, as after an error, has checked nothing.
+    if done.is_none() || member.finished_scans() > scans {
+        member.metrics.server.corruption_check_abandoned.set(i64::from(done.is_none()));
+    }
+    done
 }
 
 /// Asks all other members at once for their hashes at `revision`.
@@ -195,6 +201,58 @@ fn read(member: u64, status: StatusCode, body: &[u8]) -> Result<Sample, NoSample
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::{
+        log::{Event, Sink},
+        startup::tests::{Outcome, with_member},
+    };
+    use std::sync::Arc;
+
+    /// Whether a comparison completes that goes on for `delay` after a compaction. It runs on a paused clock.
+    async fn completes(member: Arc<Shared>, delay: Duration) -> bool {
+        let run = move || {
+            let comparison = async {
+                let machine = member.machine.load_full();
+                let store = machine.store();
+                store.compact(&machine.buffer().begin(), store.compacted() + 1).unwrap();
+                sleep(delay).await;
+            };
+            let runtime =
+                tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
+            runtime.unwrap().block_on(yielding_to_compaction(&member, comparison)).is_some()
+        };
+        tokio::task::spawn_blocking(run).await.unwrap()
+    }
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    async fn an_abandoned_check_is_reported_until_a_later_one_completes() -> Outcome {
+        for leads in [true, false] {
+            with_member(async |node, _| {
+                let member = &node.0;
+                let is_reported = || member.metrics.server.corruption_check_abandoned.get() == 1;
+                let second = Duration::from_secs(1);
+                assert!(completes(member.clone(), COMPACTION_DELAY - second).await);
+                assert!(!is_reported());
+                assert!(!completes(member.clone(), COMPACTION_DELAY + POLL_INTERVAL + second).await);
+                assert!(is_reported());
+                if !leads {
+                    Sink::report(&**member, Event::Leader { leader: member.member_id + 1, term: 2 });
+                }
+                for revision in [NO_RECORDS, i64::MAX] {
+                    assert!(
+                        yielding_to_compaction(member, member.hash_in_background(revision)).await.is_some()
+                    );
+                    assert!(is_reported(), "no record was compared");
+                }
+                member.hash_in_background(0).await?;
+                assert_eq!(is_reported(), leads, "a leader needs the peers' hashes too");
+                assert!(yielding_to_compaction(member, member.hash_in_background(0)).await.is_some());
+                assert!(!is_reported());
+                Ok(())
+            })
+            .await?;
+        }
+        Ok(())
+    }
 
     #[test]
     fn parses_peer_hash_responses_and_errors() {

@@ -1,4 +1,4 @@
-//! Checks of the stored data: alarms, the quota, compaction and the archive.
+//! Checks of the stored data: alarms, corruption checks, the quota, compaction and the archive.
 
 use super::{
     super::{
@@ -20,6 +20,8 @@ const REVISION: &str = "etcd_debugging_mvcc_current_revision";
 const COMPACTED: &str = "etcd_debugging_mvcc_compact_revision";
 const KEYS: &str = "etcd_debugging_mvcc_keys_total";
 pub(super) const METRICS: &[&str] = &[QUOTA, SIZE, SIZE_IN_USE, REVISION, COMPACTED, KEYS];
+/// Not among [`METRICS`], because etcd lacks it.
+const CHECK_ABANDONED: &str = "oxetcd_corruption_check_abandoned";
 
 const NEARLY_FULL: f64 = 0.9;
 /// This many more revisions than keys need a compaction, however small they are.
@@ -37,6 +39,7 @@ pub(super) fn check(cluster: &Cluster, report: &mut Report) {
     }
     let is_compacting = quota(cluster, &full, others.is_empty(), report);
     history(cluster, is_compacting || !others.is_empty(), report);
+    abandoned_check(cluster, report);
     for node in &cluster.nodes {
         let age_s = node.value("oxetcd_archive_age_seconds");
         if let Some(age_s) = age_s.filter(|age_s| *age_s > cluster.limits.archive_age_s) {
@@ -76,6 +79,17 @@ fn corrupt(cluster: &Cluster, id: u64, kind: &str, report: &mut Report) {
     finding
         .note("Once it is removed, clear the alarm. Keep its data directory, and add it again with an empty one.")
         .note(cluster.command_without(id, "alarm disarm"));
+}
+
+fn abandoned_check(cluster: &Cluster, report: &mut Report) {
+    for node in cluster.nodes.iter().filter(|node| node.value(CHECK_ABANDONED) > Some(0.0)) {
+        report
+            .finding(Warning, "corruption-check-abandoned", "A corruption check did not finish, so damage may go unnoticed.")
+            .saw(format!("{} gave up a check that held back a compaction", node.name()))
+            .note("Pause compactions, and compare the hashes. Under writes, add --rev with the current revision:")
+            .run(cluster.command("endpoint hashkv --cluster --command-timeout=2h"))
+            .note("So that the next check finishes, compact less often, shrink the store, or use faster disks.");
+    }
 }
 
 /// The bytes that count against a member's quota, and the quota. etcd counts free pages too.

@@ -97,6 +97,15 @@ fn only_recent_frequent_elections_warn() {
 }
 
 #[test]
+fn an_abandoned_corruption_check_warns_until_one_completes() {
+    let warning = "WARNING corruption-check-abandoned";
+    for (values, expected) in [([0, 0], ""), ([0, 1], warning), ([1, 1], warning), ([1, 0], "")] {
+        let [first, last] = values.map(|value| format!("oxetcd_corruption_check_abandoned {value}"));
+        assert_eq!(names(&leader_report(DAY_S, [&first, &last])), expected, "{values:?}");
+    }
+}
+
+#[test]
 fn old_or_isolated_slow_syncs_do_not_warn() {
     let page = |(fast, slow): (u32, u32)| {
         let buckets = [("0.064", fast), ("0.512", fast), ("1.024", fast + slow), ("+Inf", fast + slow)];
