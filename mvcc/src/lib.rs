@@ -111,6 +111,8 @@ pub use events::HistoryLimit;
 #[doc(hidden)]
 pub use events::previous::PreviousReader;
 pub use lease::{LeaseBinding, NoLeases};
+#[doc(hidden)]
+pub use open::unordered::IndexBuilder;
 pub use range::RangeResult;
 pub use range::reader::RangeReader;
 #[doc(hidden)]

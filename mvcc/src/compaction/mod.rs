@@ -6,15 +6,14 @@
 //! members to compare. After a crash the marker makes the compaction start again.
 //!
 //! That scan reads the whole store, only for the sake of the hash. [Without the hash](Compaction::skip_hash), and always on a remote
-//! engine, the index names the superseded records instead. They are collected in groups of whole keys, and each group is deleted
-//! in revision order. That is the engine's order, and it makes a crash harmless: a tombstone is deleted after its key's older puts.
+//! engine, the index names the superseded records instead: see [`walk`].
 
 pub(crate) mod marks;
+mod walk;
 
 use crate::{
     Error, Result, Store,
     hash::Hasher,
-    index::version_log::Entry,
     record::{self, scan::Scan},
     store::shared::Shared,
 };
@@ -22,18 +21,13 @@ use bytes::Bytes;
 use oxetcd_api::Revision;
 use oxetcd_storage::{Durability, Step, Table};
 use std::{
-    cmp::Reverse,
     ops::ControlFlow,
     sync::{Arc, atomic::Ordering},
 };
+use walk::IndexWalk;
 
 /// Records deleted per step, and keys pruned per hold of the index lock.
 const STEP_RECORDS: usize = 32;
-/// The number of index keys whose visit counts as one record against a batch's limit.
-const KEYS_PER_RECORD: usize = 16;
-/// The number of deletions that are sorted as one group, which takes 6 MiB. A key's deletions are never split between
-/// groups.
-const GROUP_RECORDS: usize = 1 << 18;
 
 /// The result of one compaction batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -59,12 +53,7 @@ pub struct Compaction {
     has_begun: bool,
     /// Whether superseded records are found through the index, instead of by a scan of the engine.
     walks_index: bool,
-    /// Where the walk through the index continues; `None` at its end.
-    next_key: Option<Vec<u8>>,
-    /// Versions that the walk has pruned from the index, and that will form the next group of deletions.
-    collected: Vec<Entry>,
-    /// The group whose records are being deleted, newest first.
-    sorted: Vec<Entry>,
+    walk: IndexWalk,
     removed: u64,
     done: bool,
 }
@@ -99,6 +88,7 @@ impl Compaction {
     pub(crate) fn new(shared: Arc<Shared>, revision: i64, previous: i64, hash_counts: bool) -> Self {
         let scan = Scan::new(Revision::new(0, 0), revision);
         Compaction {
+            walk: IndexWalk::new(&shared, revision),
             shared,
             revision,
             previous,
@@ -107,9 +97,6 @@ impl Compaction {
             scan,
             has_begun: false,
             walks_index: false,
-            next_key: Some(Vec::new()),
-            collected: Vec::new(),
-            sorted: Vec::new(),
             removed: 0,
             done: false,
         }
@@ -221,58 +208,10 @@ impl Compaction {
         Ok(more)
     }
 
-    /// Collects the superseded records of the next keys, or deletes those collected. Returns whether there are more.
+    /// Continues the walk through the index. Returns whether there is more to do.
     fn remove_by_index(&mut self, limit: usize) -> bool {
-        // A remote engine orders the deletions itself. It cannot be scanned for leftovers, so a batch finishes its group.
-        let is_remote = self.shared.buffer.engine().remote().is_some();
-        let group_records = if is_remote { 1 } else { GROUP_RECORDS };
-        let mut keys_left = limit.max(1).saturating_mul(KEYS_PER_RECORD);
-        while keys_left > 0 || (is_remote && !self.sorted.is_empty()) {
-            let work = if !self.sorted.is_empty() {
-                self.delete_oldest((keys_left / KEYS_PER_RECORD).clamp(1, STEP_RECORDS)) * KEYS_PER_RECORD
-            } else if let Some(from) = self.next_key.take() {
-                let visited = self.collect_leaf(&from);
-                if self.collected.len() >= group_records || self.next_key.is_none() {
-                    self.sorted = std::mem::take(&mut self.collected);
-                    self.sorted.sort_unstable_by_key(|entry| Reverse(entry.revision()));
-                }
-                visited
-            } else {
-                break;
-            };
-            keys_left = keys_left.saturating_sub(work);
-        }
-        self.next_key.is_some() || !self.sorted.is_empty()
-    }
-
-    /// Moves the superseded versions of one leaf from the index to `collected`. Returns the work, in keys.
-    fn collect_leaf(&mut self, from: &[u8]) -> usize {
-        let mut keys = Vec::new();
-        let mut visited = 1;
-        self.next_key = self.shared.index.histories(from, |key, history| {
-            let before = self.collected.len();
-            self.collected.extend(history.superseded(self.revision));
-            keys.extend((self.collected.len() > before).then(|| key.to_vec()));
-            visited += 1;
-        });
-        for chunk in keys.chunks(STEP_RECORDS) {
-            self.shared.index.compact(chunk.iter().map(Vec::as_slice), self.revision);
-        }
-        visited
-    }
-
-    /// Deletes up to `count` records of `sorted` in one step. Returns how many.
-    fn delete_oldest(&mut self, count: usize) -> usize {
-        let oldest = self.sorted.split_off(self.sorted.len().saturating_sub(count));
-        let step = self.shared.buffer.begin();
-        oldest.iter().for_each(|entry| step.delete(Table::Key, rev_key(entry)));
-        drop(step);
-        if let Some(remote) = self.shared.buffer.engine().remote() {
-            let puts = oldest.iter().filter(|entry| !entry.is_tombstone());
-            remote.compacted(puts.map(|entry| u64::from(entry.record.len())).sum());
-        }
-        self.removed += oldest.len() as u64;
-        oldest.len()
+        self.removed += self.walk.run_batch(&self.shared, limit);
+        self.walk.has_more()
     }
 
     /// Sets the "finished" marker, unless a later compaction has.
@@ -284,10 +223,4 @@ impl Compaction {
         }
         Ok(())
     }
-}
-
-/// The key of a version's record.
-fn rev_key(entry: &Entry) -> Vec<u8> {
-    let revision = entry.revision();
-    if entry.is_tombstone() { revision.to_tombstone_bytes().into() } else { revision.to_bytes().into() }
 }

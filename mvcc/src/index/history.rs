@@ -149,12 +149,51 @@ impl History {
         self.push(Entry { main, version: 0, sub, record: RecordInfo::default() });
     }
 
+    /// Adds a stored version of any age, with its `create_revision`. The history must not be read until it
+    /// [is normal](History::is_normal).
+    pub(crate) fn load(&mut self, created: i64, entry: Entry) {
+        self.with_log(|log| log.push_unordered(created, entry));
+    }
+
+    /// Whether the versions are as [`History::put`] and [`History::delete`] make them: oldest first, numbered without a
+    /// gap, and with no tombstone after another.
+    pub(crate) fn is_normal(&self) -> bool {
+        let History::Many(log) = self else { return true };
+        (1..log.len()).map(|at| (log.get(at - 1), log.get(at))).all(|(before, entry)| {
+            let follows = if entry.is_tombstone() {
+                !before.is_tombstone()
+            } else {
+                entry.version == before.version + 1
+            };
+            follows && before.revision() < entry.revision()
+        })
+    }
+
+    /// Makes loaded versions [normal](History::is_normal), by replaying them oldest first.
+    pub(crate) fn normalize(&mut self) {
+        let History::Many(log) = self else { return };
+        let mut later: Vec<Entry> = (1..log.len()).map(|at| *log.get(at)).collect();
+        later.sort_unstable_by_key(Entry::revision);
+        *self = History::new(log.created(0), *log.get(0));
+        for entry in later {
+            if !entry.is_tombstone() {
+                self.put(entry.main, entry.sub, |_, _| entry.record);
+            } else if self.newest().is_some() {
+                self.delete(entry.main, entry.sub);
+            }
+        }
+    }
+
     fn push(&mut self, entry: Entry) {
+        self.with_log(|log| log.push(entry));
+    }
+
+    fn with_log(&mut self, change: impl FnOnce(&mut Log)) {
         match self {
-            History::Many(log) => log.push(entry),
+            History::Many(log) => change(log),
             History::One(one) => {
                 let mut log = Log::new(one.created(), one.entry());
-                log.push(entry);
+                change(&mut log);
                 *self = History::Many(Box::new(log));
             }
         }
@@ -212,12 +251,13 @@ impl History {
         log.into_iter().flat_map(|(log, count)| (0..count).map(|at| log.get(at)))
     }
 
-    /// Drops the versions that a compaction at `main` removes. `false` if none is left, and the key must be removed.
-    pub(crate) fn compact(&mut self, main: i64, garbage: &mut Garbage) -> bool {
+    /// Drops the versions up to `last` that a compaction at `main` removes. `false` if none is left, and the key must be removed.
+    pub(crate) fn compact(&mut self, main: i64, last: Revision, garbage: &mut Garbage) -> bool {
         let History::Many(log) = self else { return true };
         let Some(found) = log.find(main) else { return true };
         let kept = log.get(found);
-        let first = if kept.is_tombstone() && kept.main < main { found + 1 } else { found };
+        let superseded = if kept.is_tombstone() && kept.main < main { found + 1 } else { found };
+        let first = superseded.min(log.partition_point(|entry| entry.revision() <= last));
         if first == log.len() {
             return false;
         }
@@ -276,7 +316,7 @@ mod tests {
         assert_eq!(kept, [None, Some(2), Some(2), Some(4), Some(4), Some(6), None, Some(8), Some(8)]);
         for main in 1..10 {
             let (mut compacted, full) = (sample(), sample());
-            assert!(compacted.compact(main, &mut Garbage::new()));
+            assert!(compacted.compact(main, Revision::new(main, 9), &mut Garbage::new()));
             for at in main..10 {
                 assert_eq!(compacted.at(at), full.at(at), "compacted at {main}, read at {at}");
             }
@@ -288,9 +328,9 @@ mod tests {
     fn a_deleted_key_is_removed_one_revision_after_its_tombstone() {
         let mut history = History::new(2, put(2, 1));
         history.delete(3, 0);
-        assert!(history.compact(3, &mut Garbage::new()));
+        assert!(history.compact(3, Revision::new(3, 0), &mut Garbage::new()));
         assert_eq!((history.at(2), history.at(3), history.modified().main), (None, None, 3));
-        assert!(!history.compact(4, &mut Garbage::new()));
+        assert!(!history.compact(4, Revision::new(4, 0), &mut Garbage::new()));
     }
 
     #[test]

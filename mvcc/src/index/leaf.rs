@@ -9,6 +9,7 @@ use super::{
     summary::Summary,
     version_log::{Garbage, RecordInfo},
 };
+use oxetcd_api::Revision;
 use std::sync::OnceLock;
 
 /// Keys of a full leaf.
@@ -299,8 +300,18 @@ impl Leaf {
         Some(before)
     }
 
-    /// Drops the versions that a compaction at `main` removes; `false` if none is left.
-    pub(crate) fn compact(&mut self, at: usize, main: i64, garbage: &mut Garbage) -> bool {
-        self.histories[at].compact(main, garbage)
+    /// Applies any `change` to a history, and updates the leaf's counts.
+    pub(crate) fn edit(&mut self, at: usize, change: impl FnOnce(&mut History)) {
+        let history = &mut self.histories[at];
+        self.live -= u32::from(history.newest().is_some());
+        change(history);
+        self.live += u32::from(history.newest().is_some());
+        self.newest = self.newest.max(history.modified().main);
+        self.summary.take();
+    }
+
+    /// See [`History::compact`].
+    pub(crate) fn compact(&mut self, at: usize, main: i64, last: Revision, garbage: &mut Garbage) -> bool {
+        self.histories[at].compact(main, last, garbage)
     }
 }

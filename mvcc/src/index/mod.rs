@@ -239,11 +239,16 @@ impl Index {
 
     /// Drops the versions of `keys` that a compaction at `main` removes.
     pub(crate) fn compact<'a>(&self, keys: impl Iterator<Item = &'a [u8]>, main: i64) {
+        self.compact_up_to(keys, main, Revision::new(main, i64::MAX));
+    }
+
+    /// As [`Index::compact`], but keeps all versions after `last`.
+    pub(crate) fn compact_up_to<'a>(&self, keys: impl Iterator<Item = &'a [u8]>, main: i64, last: Revision) {
         let mut garbage = Garbage::new();
         let mut tree = self.tree.write();
         for key in keys {
             let leaf = tree.leaf_mut(key);
-            if leaf.search(key).is_ok_and(|at| !leaf.compact(at, main, &mut garbage)) {
+            if leaf.search(key).is_ok_and(|at| !leaf.compact(at, main, last, &mut garbage)) {
                 tree.remove(key);
             }
         }

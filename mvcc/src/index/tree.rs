@@ -124,6 +124,17 @@ impl Tree {
         tree
     }
 
+    /// Makes all histories [normal](History::is_normal), after the last version is loaded.
+    pub(crate) fn normalize(&mut self) {
+        for leaf in self.leaves.values_mut() {
+            for at in 0..leaf.len() {
+                if !leaf.history(at).is_normal() {
+                    leaf.edit(at, History::normalize);
+                }
+            }
+        }
+    }
+
     /// Number of live keys.
     pub(crate) fn live(&self) -> i64 {
         self.leaves.values().map(|leaf| i64::from(leaf.live())).sum()

@@ -101,21 +101,40 @@ impl Log {
         self.last.push(entry);
     }
 
+    /// Adds an entry of any age, with its `create_revision`. Only the oldest entry keeps its place, because only its
+    /// `create_revision` cannot be derived from the others.
+    pub(crate) fn push_unordered(&mut self, created: i64, mut entry: Entry) {
+        let oldest = match self.full.front_mut() {
+            Some(segment) => &mut segment[self.skip],
+            None => &mut self.last[self.skip],
+        };
+        if entry.revision() < oldest.revision() {
+            std::mem::swap(oldest, &mut entry);
+            self.created = created;
+        }
+        self.push(entry);
+    }
+
     /// Number of the newest entry whose main revision is not above `main`.
     pub(crate) fn find(&self, main: i64) -> Option<usize> {
+        self.partition_point(|entry| entry.main <= main).checked_sub(1)
+    }
+
+    /// The number of entries for which `is_old` holds. They must precede all others.
+    pub(crate) fn partition_point(&self, is_old: impl Fn(&Entry) -> bool) -> usize {
         let (mut low, mut high) = (0, self.len());
-        if self.newest().main <= main {
-            return Some(high - 1);
+        if is_old(self.newest()) {
+            return high;
         }
         while low < high {
             let middle = low + (high - low) / 2;
-            if self.get(middle).main <= main {
+            if is_old(self.get(middle)) {
                 low = middle + 1;
             } else {
                 high = middle;
             }
         }
-        low.checked_sub(1)
+        low
     }
 
     /// `create_revision` of entry number `at`.

@@ -81,8 +81,7 @@ impl IndexCheck {
             return Ok(());
         }
         Err(Error::Corrupt(format!(
-            "its records differ from those that the index cache lists ({} stored, {} listed), so they have changed on disk; \
-             the next start has no cache, and cannot notice this",
+            "its records differ from those that the index cache lists ({} stored, {} listed), so they have changed on disk",
             self.stored.versions, self.indexed.versions
         )))
     }

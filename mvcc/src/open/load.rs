@@ -1,6 +1,6 @@
 //! Rebuilding the index from the records.
 //!
-//! Records arrive in revision order, but the tree is in key order. Inserting a million keys in random order would miss
+//! Records arrive in the engine's order, but the tree is in key order. Inserting a million keys in random order would miss
 //! the CPU cache at every step, so records are collected in bounded groups, sorted by key, and inserted in that order.
 //! The first group, often the only one, is bulk-loaded. Only the indexed fields of a record are read, and keys are
 //! copied into one arena.
@@ -10,7 +10,6 @@ use crate::{
     index::{
         Index,
         history::History,
-        leaf::Leaf,
         tree::Tree,
         version_log::{Entry, RecordInfo},
     },
@@ -88,7 +87,7 @@ pub(crate) fn parse<'a>(rev_key: &[u8], record: &'a [u8], len: usize) -> Result<
     }))
 }
 
-/// Builds an index from versions. The versions of each key must be added oldest first.
+/// Builds an index from versions, which may come in any order.
 #[derive(Default)]
 pub(crate) struct Loader {
     tree: Tree,
@@ -123,20 +122,21 @@ impl Loader {
         }
         outcome?;
         self.merge();
+        self.tree.normalize();
         let Loader { tree, newest, bump, mut leases, versions, .. } = self;
         leases.sort_unstable();
         let index = Index::new(tree);
         Ok(Contents { is_complete: index.versions() == versions, index, newest: newest.max(1), bump, leases })
     }
 
-    fn add_record(&mut self, parsed: Parsed<'_>) {
+    pub(super) fn add_record(&mut self, parsed: Parsed<'_>) {
         match parsed {
             Parsed::Bump(revision) => {
-                self.newest = revision;
-                self.bump = Some(revision);
+                self.newest = self.newest.max(revision);
+                self.bump = self.bump.max(Some(revision));
             }
             Parsed::Version(version) => {
-                self.newest = version.entry.main;
+                self.newest = self.newest.max(version.entry.main);
                 self.add(&version);
             }
         }
@@ -193,7 +193,7 @@ fn add_sorted<'a>(tree: &mut Tree, runs: impl Iterator<Item = (&'a [u8], &'a [Lo
             runs.next_if(|(key, _)| end.as_ref().is_none_or(|end| *key < end.as_slice()))
         {
             match leaf.search(key) {
-                Ok(at) => extend(leaf, at, run),
+                Ok(at) => leaf.edit(at, |history| extend(history, run)),
                 Err(at) if !leaf.is_full() => leaf.insert(at, key, history(run)),
                 Err(_) => {
                     tree.insert(key, history(run));
@@ -207,23 +207,10 @@ fn add_sorted<'a>(tree: &mut Tree, runs: impl Iterator<Item = (&'a [u8], &'a [Lo
 /// The history made of one key's changes.
 fn history(run: &[Loaded]) -> History {
     let mut history = History::new(run[0].created, run[0].entry);
-    for Loaded { entry, .. } in &run[1..] {
-        if !entry.is_tombstone() {
-            history.put(entry.main, entry.sub, |_, _| entry.record);
-        } else if history.newest().is_some() {
-            history.delete(entry.main, entry.sub);
-        }
-    }
+    extend(&mut history, &run[1..]);
     history
 }
 
-/// Adds changes of a key that is in the tree already.
-fn extend(leaf: &mut Leaf, at: usize, run: &[Loaded]) {
-    for Loaded { entry, .. } in run {
-        if entry.is_tombstone() {
-            leaf.delete(at, entry.main, entry.sub);
-        } else {
-            leaf.put(at, entry.main, entry.sub, |_, _| entry.record);
-        }
-    }
+fn extend(history: &mut History, run: &[Loaded]) {
+    run.iter().for_each(|loaded| history.load(loaded.created, loaded.entry));
 }

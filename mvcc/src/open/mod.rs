@@ -1,6 +1,7 @@
 //! Opens a store: rebuilds the index, reports leased keys, and resumes an interrupted compaction.
 
 pub(crate) mod load;
+pub(crate) mod unordered;
 
 #[cfg(doc)]
 use crate::Error;

@@ -8,6 +8,7 @@ mod hash;
 mod large;
 mod large_sorts;
 mod large_writes;
+mod long_history;
 mod model;
 mod unhashed_compaction;
 mod work;
