@@ -35,10 +35,15 @@ enum Event {
     FlipBit(Index),
     Truncate(Index),
     DeleteCache,
+    /// As after a kill, which saves no list of free pages.
+    LoseFreePages,
     Defragment,
     Convert,
     InstallSnapshot(Index),
-    Restore { snapshot: Index, bump_revision: u64 },
+    Restore {
+        snapshot: Index,
+        bump_revision: u64,
+    },
     OtherProgram(Vec<Op>),
 }
 
@@ -61,7 +66,8 @@ fn op() -> impl Strategy<Value = Op> {
 
 fn event() -> impl Strategy<Value = Event> {
     prop_oneof![
-        10 => Just(Event::Nothing),
+        5 => Just(Event::Nothing),
+        5 => Just(Event::LoseFreePages),
         2 => any::<Index>().prop_map(Event::OlderDatabase),
         2 => any::<Index>().prop_map(Event::OlderCache),
         1 => any::<Index>().prop_map(Event::FlipBit),
@@ -113,6 +119,10 @@ fn happen(event: &Event, dir: &Path, past: &mut Past) {
         }
         Event::Truncate(at) => fs::write(dir.join(CACHE), &cache[..at.index(cache.len())]).unwrap(),
         Event::DeleteCache => _ = fs::remove_file(dir.join(CACHE)),
+        Event::LoseFreePages => {
+            let pages_bytes = Reader::open(dir.join(DB)).unwrap().bytes();
+            fs::File::options().write(true).open(dir.join(DB)).unwrap().set_len(pages_bytes).unwrap();
+        }
         Event::Defragment => Offline::locate(dir, WAIT).unwrap().defrag(WAIT, &mut |_| {}).unwrap(),
         Event::Convert => {
             for engine in ["lmdb", "bolt"].into_iter().filter(|_| cfg!(feature = "lmdb")) {

@@ -24,8 +24,26 @@ impl Bolt {
     /// # Errors
     /// As [`Bolt::open`]. A file that cannot be opened is not moved.
     pub fn adopt(from: &Path, path: impl Into<PathBuf>) -> Result<Self> {
-        let name = Name::new(&path.into())?;
-        let store = LockedFile::open_alone(from).and_then(Store::open).map_err(failed)?;
+        Bolt::adopt_with(from, &path.into(), Store::open)
+    }
+
+    /// As [`Bolt::adopt`], and passes the key table's records to `visit` in the order of the file. One sequential pass then
+    /// serves the engine and the caller's index.
+    ///
+    /// # Errors
+    /// As [`Bolt::adopt`].
+    #[doc(hidden)]
+    pub fn adopt_visiting(from: &Path, path: &Path, visit: &mut dyn FnMut(&[u8], &[u8])) -> Result<Self> {
+        Bolt::adopt_with(from, path, |locked| Store::open_visiting(locked, visit))
+    }
+
+    fn adopt_with(
+        from: &Path,
+        path: &Path,
+        open: impl FnOnce(LockedFile) -> crate::Result<Store>,
+    ) -> Result<Self> {
+        let name = Name::new(path)?;
+        let store = LockedFile::open_alone(from).and_then(open).map_err(failed)?;
         let adopted = match name.take_over(from, &store.file.locked) {
             Ok(()) => {
                 name.sync()?;

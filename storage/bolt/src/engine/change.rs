@@ -71,9 +71,9 @@ impl<'a, S: ReadAt> Change<'a, S> {
         }
     }
 
-    /// Free pages that this commit has not taken.
-    pub(super) fn free_pages(&self) -> u64 {
-        self.free.pages()
+    /// The free pages that this commit has not taken, and those that it frees.
+    pub(super) fn unused_pages(&self) -> u64 {
+        self.free.pages() + self.freed.iter().chain(&self.unused).map(|(_, length)| length).sum::<u64>()
     }
 
     /// Aborts the commit, returning its pages to the free list.

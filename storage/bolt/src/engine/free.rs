@@ -18,6 +18,11 @@ impl FreePages {
         self.pages
     }
 
+    /// The first page and the length of each run, in ascending order.
+    pub(super) fn runs(&self) -> impl ExactSizeIterator<Item = (u64, u64)> {
+        self.runs.iter().map(|(first, length)| (*first, *length))
+    }
+
     /// Adds a run that is not free yet.
     pub(super) fn add(&mut self, mut first: u64, mut length: u64) {
         if length == 0 {

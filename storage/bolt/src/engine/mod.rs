@@ -18,6 +18,7 @@ mod name;
 mod node;
 mod reclaim;
 mod resume;
+mod saved_free;
 mod space;
 mod store;
 mod sweep;
@@ -280,9 +281,8 @@ impl Engine for Bolt {
         while let Err(error) =
             writer.store.commit(&edits, &current.views(), frees_space, is_synced).map_err(failed)
         {
-            // After a resumed open, the file may have free pages that are not found yet.
             let is_full = matches!(error, oxetcd_storage::Error::Full(_)) && !writer.store.is_failed;
-            if !(is_full && writer.store.find_free_pages().map_err(failed)?) {
+            if !(is_full && writer.store.make_room().map_err(failed)?) {
                 return Err(error);
             }
         }
@@ -329,8 +329,11 @@ impl Engine for Bolt {
 impl Drop for Bolt {
     fn drop(&mut self) {
         self.restore_if_unlinked();
+        let store = &mut self.writer.get_mut().store;
         if self.name.is_superseded() {
-            self.writer.get_mut().store.file.locked.set_retired();
+            store.file.locked.set_retired();
+        } else if let Err(error) = store.close() {
+            tracing::warn!(%error, "cannot save the list of free pages; the next start will search for them");
         }
     }
 }

@@ -10,7 +10,7 @@ pub(super) const SPARE_BYTES: u64 = 2 << 20;
 /// Preallocation increment.
 const STEP_BYTES: u64 = 16 << 20;
 /// File lengths are whole sectors: tools take any other length for a snapshot with a checksum.
-const ALIGN_BYTES: u64 = 4096;
+pub(super) const ALIGN_BYTES: u64 = 4096;
 
 /// The allocated space of one file.
 pub(super) struct Space {
@@ -24,22 +24,17 @@ impl Space {
         Space { reserved_bytes: file_bytes, file_bytes }
     }
 
-    /// Allocates space and extends the file up to `end`.
+    /// Extends the file up to `end`, and allocates at least `spare_bytes` beyond that.
     ///
     /// # Errors
     /// When the disk is full.
-    pub(super) fn take(&mut self, file: &File, end: u64, may_use_reserve: bool) -> Result<()> {
-        let needed = if may_use_reserve { end } else { end + SPARE_BYTES };
-        if needed > self.reserved_bytes {
-            let mut done = Ok(());
-            for wanted in [end + SPARE_BYTES + STEP_BYTES, needed] {
-                done = reserve_space(file, self.reserved_bytes, wanted);
-                if done.is_ok() {
-                    self.reserved_bytes = wanted;
-                    break;
-                }
-            }
-            done?;
+    pub(super) fn take(&mut self, file: &File, end: u64, spare_bytes: u64) -> Result<()> {
+        // A growing file gets the whole reserve while the disk has room: scattered free pages cannot hold a long value.
+        let wanted = end + if end > self.file_bytes { SPARE_BYTES } else { spare_bytes };
+        if wanted > self.reserved_bytes {
+            self.reserve(file, end + SPARE_BYTES + STEP_BYTES)
+                .or_else(|_| self.reserve(file, wanted))
+                .or_else(|_| self.reserve(file, end + spare_bytes))?;
         }
         if end > self.file_bytes {
             // Grows in steps, because a sync after a length change waits for the file system's journal.
@@ -47,6 +42,14 @@ impl Space {
                 * ALIGN_BYTES;
             let grow = |length| file.set_len(length).map(|()| length);
             self.file_bytes = grow(stepped.max(end)).or_else(|_| grow(end))?;
+        }
+        Ok(())
+    }
+
+    fn reserve(&mut self, file: &File, bytes: u64) -> Result<()> {
+        if bytes > self.reserved_bytes {
+            reserve_space(file, self.reserved_bytes, bytes)?;
+            self.reserved_bytes = bytes;
         }
         Ok(())
     }

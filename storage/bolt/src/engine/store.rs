@@ -6,7 +6,8 @@
 //! * a later sync has made the commit's meta page durable, since until then a power cut restores the previous tree;
 //! * no reader uses a tree that contains them.
 //!
-//! Like etcd's, the file stores no free list. The pages that are in no tree are found at opening, or soon after.
+//! As in etcd, a commit stores no free list. The pages that are in no tree are found at opening or soon after, unless they were
+//! [saved](saved_free) at closing.
 
 use super::{
     change::{Change, Edit},
@@ -14,7 +15,9 @@ use super::{
     free::FreePages,
     node::{self, Fill},
     reclaim::Reclaimer,
+    saved_free,
     space::{SPARE_BYTES, Space},
+    sweep::Sweep,
 };
 use crate::{
     Error, LockedFile, ReadAt, Reader, Result,
@@ -28,7 +31,7 @@ use crate::{
 };
 use bytes::Bytes;
 use oxetcd_storage::Table;
-use std::{collections::BTreeMap, io, sync::Arc};
+use std::{collections::BTreeMap, io, ops::ControlFlow, sync::Arc};
 
 /// Changes by bucket, each in order of keys.
 pub(super) type Edits = BTreeMap<&'static str, Vec<Edit>>;
@@ -64,7 +67,23 @@ impl Store {
         Ok(store)
     }
 
-    /// As [`Store::open`], but a file with a token keeps it, and its free pages are left for later. Until then the caller must hold a
+    /// As [`Store::open`], and passes the key table's records to `visit` in the order of the file.
+    pub(super) fn open_visiting(locked: LockedFile, visit: &mut dyn FnMut(&[u8], &[u8])) -> Result<Self> {
+        let mut store = Store::unswept(locked)?;
+        let free =
+            Sweep::plan(Reader::at(&store.file.locked, store.meta))?.find_free_pages(&mut |key, value| {
+                visit(key, value);
+                ControlFlow::Continue(())
+            })?;
+        // A sweep takes the pages of bbolt's own free list for free ones, but they must outlive the first commit.
+        match free.filter(|_| store.meta.free_list.is_none()) {
+            Some(free) => store.add_free_pages(free),
+            None => _ = store.find_free_pages()?,
+        }
+        Ok(store)
+    }
+
+    /// As [`Store::open`], but a file with a token keeps it, and the search for its free pages is left for later. Until then the caller must hold a
     /// view of the first commit.
     pub(super) fn resume(locked: LockedFile) -> Result<Self> {
         let mut store = Store::unswept(locked)?;
@@ -72,6 +91,9 @@ impl Store {
             Some(stamp) => {
                 store.token = Some(stamp.token);
                 store.unswept = Some(Unswept { meta: store.meta, free_pages: stamp.unused_pages });
+                if let Some(free) = saved_free::read(&store.file.locked, &store.meta, stamp) {
+                    store.add_free_pages(free);
+                }
             }
             None => _ = store.find_free_pages()?,
         }
@@ -94,7 +116,7 @@ impl Store {
     }
 
     /// Finds the pages that were free at opening. Returns `false` if they were known.
-    pub(super) fn find_free_pages(&mut self) -> Result<bool> {
+    fn find_free_pages(&mut self) -> Result<bool> {
         let Some(Unswept { meta, .. }) = self.unswept else { return Ok(false) };
         let reader = Reader::at(&self.file.locked, meta);
         let mut used = used_pages(&reader)?;
@@ -118,6 +140,25 @@ impl Store {
             let freed_since = std::mem::replace(&mut self.free, found);
             self.free.merge(freed_since);
         }
+    }
+
+    /// Saves the free pages for the next [`Store::resume`], if they are known. No commit may follow, because the pages of
+    /// readers count as free from now on.
+    pub(super) fn close(&mut self) -> Result<()> {
+        let (Some(token), None) = (self.token, self.unswept) else { return Ok(()) };
+        // If a power cut undid this commit, another could get its id, and would match the list.
+        self.sync()?;
+        self.replaced.release(self.durable, &[], &mut self.free);
+        Ok(saved_free::write(self.file.locked.file(), &self.meta, token, &self.free)?)
+    }
+
+    /// Makes more pages available to a commit that has found the disk full. Returns `false` if there are none.
+    pub(super) fn make_room(&mut self) -> Result<bool> {
+        // The pages that the last commit has replaced are reused only once it is durable.
+        if self.durable < self.meta.transaction {
+            return self.sync().map(|()| true);
+        }
+        self.find_free_pages()
     }
 
     pub(super) fn token(&self) -> Option<u128> {
@@ -172,10 +213,11 @@ impl Store {
         let (reader, page_bytes) = (Reader::at(&self.file.locked, self.meta), self.meta.page_bytes);
         let mut change = Change::new(&self.file.locked, reader.bounds(), &mut self.free);
         let written = change_buckets(&reader, &mut change, edits).and_then(|root| {
-            // Enough free pages can replace the reserve at the file's end, which deletions on a full disk use
-            // up permanently.
-            let may_use_reserve = frees_space || change.free_pages() * page_bytes >= SPARE_BYTES;
-            self.space.take(self.file.locked.file(), change.high_water * page_bytes, may_use_reserve)?;
+            // Unused pages within the file count towards the reserve. Deletions on a full disk turn the space at its end
+            // into such pages, permanently.
+            let unused_bytes = (change.unused_pages() + self.replaced.pages()) * page_bytes;
+            let spare_bytes = if frees_space { 0 } else { SPARE_BYTES.saturating_sub(unused_bytes) };
+            self.space.take(self.file.locked.file(), change.high_water * page_bytes, spare_bytes)?;
             self.file.write(page_bytes, &change.pages)?;
             Ok(root)
         });
@@ -245,7 +287,7 @@ fn used_pages(reader: &Reader<&LockedFile>) -> Result<PageSet> {
     reader.each_bucket(|name, root| {
         if Table::ALL.iter().all(|table| table.name().as_bytes() != name) {
             // Refuses buckets nested in another program's bucket: their pages would be taken for free ones.
-            reader.scan(name, b"", |_, _| std::ops::ControlFlow::Continue(()))?;
+            reader.scan(name, b"", |_, _| ControlFlow::Continue(()))?;
         }
         if let Root::Page(id) = root {
             level.push(id);

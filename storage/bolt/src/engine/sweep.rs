@@ -3,11 +3,12 @@
 //! In an aged file a walk in key order is random I/O. But nearly all pages are leaves of the key table, and its branches list them. So
 //! only the branches and the small tables are walked; one sequential pass then reads everything. The list takes 24 bytes per page.
 
+use super::free::FreePages;
 use crate::{
     LockedFile, Reader, Result, page::Page, prefetch::Prefetch, read_ahead::ReadAhead, reader::plain_record,
     walk::Root,
 };
-use oxetcd_storage::Table;
+use oxetcd_storage::{Table, Visit};
 use std::ops::ControlFlow;
 
 const KEY_TABLE: &[u8] = Table::Key.name().as_bytes();
@@ -27,7 +28,7 @@ pub(super) struct Sweep<'a> {
     /// All other pages. The walk has checked them.
     others: Vec<u64>,
     /// The key table, if it is small enough to have no page of its own.
-    pub(super) inline_leaf: Option<Page>,
+    inline_leaf: Option<Page>,
 }
 
 impl<'a> Sweep<'a> {
@@ -99,6 +100,26 @@ impl<'a> Sweep<'a> {
             }
         }
         Ok(())
+    }
+
+    /// Passes the key table's records to `visit`, and returns the pages that are in no tree; `None` if `visit` breaks.
+    pub(super) fn find_free_pages(&self, visit: &mut Visit<'_>) -> Result<Option<FreePages>> {
+        let mut visit_leaf = |leaf: &Page| {
+            (0..leaf.count()).map(|at| leaf.record(at)).try_for_each(|(key, value)| visit(key, value))
+        };
+        let mut free = FreePages::default();
+        // The meta pages come first.
+        let mut used_end = 2;
+        let swept = self.run(|page, has_records| {
+            free.add(used_end, page.id() - used_end);
+            used_end = page.id() + u64::from(page.overflow()) + 1;
+            if has_records { visit_leaf(page) } else { ControlFlow::Continue(()) }
+        })?;
+        if swept.is_break() || self.inline_leaf.iter().try_for_each(visit_leaf).is_break() {
+            return Ok(None);
+        }
+        free.add(used_end, self.reader.meta().high_water - used_end);
+        Ok(Some(free))
     }
 
     /// Passes each page to `visit` in ascending order of ids, and whether it is a leaf of the key table.

@@ -100,7 +100,9 @@ fn a_copy_fails_on_the_damage_that_a_check_finds() {
 fn a_resumed_engine_commits_before_it_knows_its_free_pages() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("db");
-    aged(&path).set_token(Some(7)).unwrap();
+    let killed = aged(&dir.path().join("killed"));
+    killed.set_token(Some(7)).unwrap();
+    fs::copy(dir.path().join("killed"), &path).unwrap();
     let size = Bolt::open(&path).unwrap().size().unwrap();
     let engine = Bolt::resume(&path).unwrap();
     assert_eq!((engine.token(), engine.size().unwrap()), (Some(7), size));
@@ -127,4 +129,77 @@ fn a_resumed_engine_commits_before_it_knows_its_free_pages() {
     write(&other_program, 0..1, Some(b"new"));
     drop(other_program);
     assert_eq!(Bolt::resume(&path).unwrap().token(), None);
+}
+
+/// Resumes a copy of `file`, and writes less than its free pages hold. Returns whether it has grown.
+fn grows(file: &[u8]) -> bool {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("db");
+    fs::write(&path, file).unwrap();
+    let engine = Bolt::resume(&path).unwrap();
+    let before = engine.size().unwrap();
+    write(&engine, 6000..6100, Some(SECRET));
+    let has_grown = engine.size().unwrap().total_bytes > before.total_bytes;
+    // The sweep finds the same free pages again, but some are in use by now.
+    assert!(engine.finish_open(&mut |_, _| ControlFlow::Continue(())).unwrap());
+    write(&engine, 7000..7600, Some(SECRET));
+    drop(engine);
+    let expected = records(file);
+    assert_eq!(Reader::open(&path).unwrap().check().unwrap().records, expected.len() as u64 + 700);
+    assert!(records(&fs::read(&path).unwrap()).starts_with(&expected));
+    has_grown
+}
+
+#[test]
+fn saved_free_pages_count_only_if_they_are_intact_and_of_the_newest_commit() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("db");
+    aged(&path).set_token(Some(7)).unwrap();
+    let closed = fs::read(&path).unwrap();
+    assert!(!grows(&closed));
+
+    let engine = Bolt::resume(&path).unwrap();
+    let size = engine.size().unwrap();
+    let list_at = size.total_bytes as usize;
+    for field in 0..10 {
+        let mut damaged = closed.clone();
+        damaged[list_at + field * 8] ^= 1;
+        assert!(grows(&damaged), "field {field}");
+    }
+    assert!(grows(&closed[..list_at + 50]));
+
+    // This commit leaves the list, and as many free pages, but other ones.
+    write(&engine, 600..601, Some(b"a value to hold."));
+    let killed = fs::read(&path).unwrap();
+    assert!(engine.size().unwrap() == size && killed[list_at..] == closed[list_at..]);
+    assert!(grows(&killed));
+    drop(engine);
+    assert!(!grows(&fs::read(&path).unwrap()), "a stop before the sweep saves the list too");
+}
+
+#[test]
+fn an_adopted_file_is_visited_once_in_its_own_order() {
+    let dir = tempfile::tempdir().unwrap();
+    let [received, path] = ["received", "db"].map(|name| dir.path().join(name));
+    let sender = aged(&dir.path().join("sender"));
+    let file = copy(&*sender.checkpoint().unwrap()).unwrap();
+    let mut damaged = file.clone();
+    damaged[file.len() / 2..][..100_000].fill(0xff);
+    fs::write(&received, damaged).unwrap();
+    assert!(matches!(Bolt::adopt_visiting(&received, &path, &mut |_, _| {}), Err(Error::Corrupt(_))));
+    assert!(!path.exists());
+
+    fs::write(&received, &file).unwrap();
+    let mut visited = Vec::new();
+    let engine =
+        Bolt::adopt_visiting(&received, &path, &mut |key, value| visited.push([key, value].concat()))
+            .unwrap();
+    assert_eq!(engine.size().unwrap(), sender.size().unwrap());
+    let mut rest = &file[..];
+    for record in &visited {
+        let at = rest.windows(record.len()).position(|bytes| bytes == record).expect("no step backwards");
+        rest = &rest[at + record.len()..];
+    }
+    visited.sort();
+    assert!(visited == records(&file));
 }

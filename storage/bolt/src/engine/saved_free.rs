@@ -1,0 +1,67 @@
+//! The free pages of a closed file, which spare a resumed engine from growing the file until it has read all of it.
+//!
+//! The list follows the last page in use, where no program looks and any commit may overwrite it. Its numbers are little-endian:
+//!
+//! ```text
+//!   token u128 | transaction, root, high-water mark, number of runs: u64 each | first page and length of each run: u64 each | FNV-1a of all that: u64
+//! ```
+//!
+//! A wrong list would have live pages overwritten. So it counts only for the commit that it names, and only if it has as many pages as that
+//! commit's [`Stamp`]. Otherwise it is ignored, which is also why it needs no sync.
+
+use super::{free::FreePages, space::ALIGN_BYTES};
+use crate::{
+    ReadAt,
+    format::{fnv1a, u64_at},
+    meta::{Meta, Stamp},
+};
+use std::{fs::File, io, os::unix::fs::FileExt};
+
+const HEADER_BYTES: usize = 48;
+const RUN_BYTES: usize = 16;
+const SUM_BYTES: usize = 8;
+
+fn header(meta: &Meta, token: u128, runs: u64) -> Vec<u8> {
+    let numbers = [meta.transaction, meta.root, meta.high_water, runs].map(u64::to_le_bytes);
+    [&token.to_le_bytes(), numbers.as_flattened()].concat()
+}
+
+/// Saves `free` as the free pages of the durable commit `meta`.
+pub(super) fn write(file: &File, meta: &Meta, token: u128, free: &FreePages) -> io::Result<()> {
+    let mut list = header(meta, token, free.runs().len() as u64);
+    list.extend(free.runs().flat_map(|(first, length)| [first, length]).flat_map(u64::to_le_bytes));
+    list.extend(fnv1a(&list).to_le_bytes());
+    let offset = meta.high_water * meta.page_bytes;
+    let end = offset + list.len() as u64;
+    if end > file.metadata()?.len() {
+        file.set_len(end.next_multiple_of(ALIGN_BYTES))?;
+    }
+    file.write_all_at(&list, offset)
+}
+
+/// The saved free pages of the commit `meta`; `None` in any doubt.
+pub(super) fn read(source: &impl ReadAt, meta: &Meta, stamp: Stamp) -> Option<FreePages> {
+    let offset = meta.high_water * meta.page_bytes;
+    let mut list = vec![0; HEADER_BYTES];
+    source.read_exact_at(&mut list, offset).ok()?;
+    let runs = u64_at(&list, HEADER_BYTES - 8);
+    if list != header(meta, stamp.token, runs) || runs > stamp.unused_pages.min(meta.high_water) {
+        return None;
+    }
+    let sum_at = HEADER_BYTES + usize::try_from(runs * RUN_BYTES as u64).ok()?;
+    list.resize(sum_at + SUM_BYTES, 0);
+    source.read_exact_at(&mut list, offset).ok()?;
+    if u64_at(&list, sum_at) != fnv1a(&list[..sum_at]) {
+        return None;
+    }
+    let mut free = FreePages::default();
+    // The meta pages come first.
+    let mut previous_end = 2;
+    for run in list[HEADER_BYTES..sum_at].chunks_exact(RUN_BYTES) {
+        let first = Some(u64_at(run, 0)).filter(|first| *first >= previous_end)?;
+        let length = u64_at(run, 8);
+        previous_end = first.checked_add(length).filter(|end| *end <= meta.high_water)?;
+        free.add(first, length);
+    }
+    (free.pages() == stamp.unused_pages).then_some(free)
+}
