@@ -10,14 +10,15 @@
 
 use bytes::Bytes;
 use oxetcd_storage::{
-    Batch, Checkpoint, Durability, Engine, Error, Op, Remote, Result, Size, Table, Visit, VisitFound,
+    Batch, Checkpoint, Durability, Engine, Error, Remote, Result, Size, Table, Visit, VisitFound,
+    pieces::{commit_in_pieces, is_compacted},
 };
 use std::sync::{
     Arc,
     atomic::{AtomicBool, Ordering::Relaxed},
 };
 
-/// Deletions in one piece.
+/// A batch with more deletions than this is split before a defragmentation is tried.
 const PIECE_RECORDS: usize = 16;
 /// A key that table `meta` never has.
 const ABSENT: &[u8] = b"dbAbsent";
@@ -32,11 +33,6 @@ pub(crate) struct WithReserve {
     engine: Arc<dyn Engine>,
     /// Whether records were removed since the last defragmentation. Otherwise another would gain nothing.
     has_garbage: AtomicBool,
-}
-
-/// Only a compaction deletes records.
-fn is_compacted(op: &Op) -> bool {
-    op.table == Table::Key && op.value.is_none()
 }
 
 impl WithReserve {
@@ -65,26 +61,17 @@ impl WithReserve {
         }
         outcome
     }
-
-    /// Commits a compaction's deletions in small batches, and then the rest of `batch`, with any end marker, as one.
-    /// The deletions need not be atomic: the compaction's start marker is already durable, and they are in revision
-    /// order, so no tombstone is deleted before its put.
-    fn commit_in_pieces(&self, batch: &Batch, durability: Durability) -> Result<()> {
-        let (compacted, rest): (Vec<_>, Vec<_>) = batch.ops().iter().cloned().partition(is_compacted);
-        let mut pieces = compacted.chunks(PIECE_RECORDS).chain([&*rest]).filter(|piece| !piece.is_empty());
-        pieces.try_for_each(|piece| self.commit_whole(&piece.iter().cloned().collect(), durability))
-    }
 }
 
 impl Engine for WithReserve {
     fn commit(&self, batch: &Batch, durability: Durability) -> Result<()> {
-        if batch.ops().iter().filter(|op| is_compacted(op)).count() <= PIECE_RECORDS {
-            return self.commit_whole(batch, durability);
-        }
-        match self.engine.commit(batch, durability) {
-            Err(Error::Full(_)) => self.commit_in_pieces(batch, durability),
-            outcome => outcome.inspect(|()| self.note_garbage()),
-        }
+        // A compaction's start marker is durable before its first deletion, as pieces require.
+        commit_in_pieces(batch, &|piece| {
+            if piece.ops().iter().filter(|op| is_compacted(op)).count() <= PIECE_RECORDS {
+                return self.commit_whole(piece, durability);
+            }
+            self.engine.commit(piece, durability).inspect(|()| self.note_garbage())
+        })
     }
 
     fn name(&self) -> &'static str {

@@ -21,14 +21,17 @@ pub use step::Step;
 
 use crate::{
     Batch, Checkpoint, Durability, Engine, Error, Op, Result, Size, Table, Visit, VisitFound,
-    sorted_map::SortedMap,
+    pieces::commit_in_pieces, sorted_map::SortedMap,
 };
 use bytes::Bytes;
 use parking_lot::{Mutex, ReentrantMutex, RwLock};
 use std::{
     iter::Peekable,
     ops::ControlFlow,
-    sync::{Arc, OnceLock},
+    sync::{
+        Arc, OnceLock,
+        atomic::{AtomicBool, Ordering},
+    },
     time::{Duration, Instant},
 };
 
@@ -101,6 +104,8 @@ pub struct Buffer {
     /// Why a step was aborted, if one was.
     failure: OnceLock<String>,
     observer: OnceLock<Box<dyn Fn(Duration) + Send + Sync>>,
+    /// See [`Buffer::prepare_compaction`].
+    commits_in_pieces: AtomicBool,
 }
 
 impl Buffer {
@@ -113,6 +118,7 @@ impl Buffer {
             commit: Mutex::new(()),
             failure: OnceLock::new(),
             observer: OnceLock::new(),
+            commits_in_pieces: AtomicBool::new(false),
         }
     }
 
@@ -257,6 +263,18 @@ impl Buffer {
         self.commit_locked(durability)
     }
 
+    /// Commits the marker of a scheduled compaction. From now on a full engine gets deletions of records
+    /// [in pieces](commit_in_pieces), so the caller must call this before the first batch of every later compaction too.
+    ///
+    /// # Errors
+    /// As [`Buffer::commit`].
+    #[doc(hidden)]
+    pub fn prepare_compaction(&self) -> Result<()> {
+        self.commit(Durability::Buffered)?;
+        self.commits_in_pieces.store(true, Ordering::Relaxed);
+        Ok(())
+    }
+
     fn commit_locked(&self, durability: Durability) -> Result<bool> {
         // A layer whose commit failed is retried first, on its own. Later steps are in the open layer.
         let is_left = self.commit_sealed(durability)?;
@@ -273,7 +291,11 @@ impl Buffer {
         let timer = self.observer.get().map(|observer| (observer, Instant::now()));
         #[cfg(feature = "failpoints")]
         oxetcd_failpoints::hit("beforeCommit");
-        self.engine.commit(&sealed.to_batch(), durability)?;
+        if self.commits_in_pieces.load(Ordering::Relaxed) {
+            commit_in_pieces(&sealed.to_batch(), &|piece| self.engine.commit(piece, durability))?;
+        } else {
+            self.engine.commit(&sealed.to_batch(), durability)?;
+        }
         #[cfg(feature = "failpoints")]
         oxetcd_failpoints::hit("afterCommit");
         if let Some((observer, began)) = timer {

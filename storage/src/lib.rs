@@ -48,6 +48,8 @@ pub mod generations;
 mod memory;
 mod nonblocking;
 mod ownership;
+#[doc(hidden)]
+pub mod pieces;
 mod remote;
 mod sorted_map;
 mod synced_mark;

@@ -1,7 +1,8 @@
-//! Automatic compaction.
+//! Compaction: automatic, interrupted, and on a full disk.
 
 use crate::support::{Server, http_get, wait_until};
-use etcd_client::{Client, GetOptions};
+use etcd_client::{Client, CompactionOptions, DeleteOptions, GetOptions, Txn, TxnOp};
+use std::{fs, process::Command};
 
 #[tokio::test]
 async fn periodic_auto_compaction_removes_old_revisions() -> Result<(), Box<dyn std::error::Error>> {
@@ -39,5 +40,43 @@ async fn a_compaction_that_pauses_does_not_keep_a_member_from_stopping()
         !http_get(server.endpoint(), "/metrics").1.contains("etcd_debugging_mvcc_db_compaction_last 0\n")
     })
     .await;
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn scattered_deletions_are_compacted_on_a_full_disk() -> Result<(), Box<dyn std::error::Error>> {
+    for engine in crate::support::engines().into_iter().filter(|engine| ["bolt", "lmdb"].contains(engine)) {
+        let (dir, wal) = (tempfile::tempdir()?, tempfile::tempdir()?);
+        // Too small for bolt to allocate more than its reserve in advance.
+        let mount = format!(
+            r#"exec unshare -rm sh -c 'mount -t tmpfs -o size=16m none "$0" && exec "$@"' {:?}"#,
+            dir.path()
+        );
+        if !Command::new("sh").args(["-c", &format!("{mount} true")]).status()?.success() {
+            oxetcd_testkit::skip("cannot mount a small tmpfs in a user namespace");
+            return Ok(());
+        }
+        let wal_dir = format!("--wal-dir={}", wal.path().join("wal").display());
+        let flags =
+            ["--backend", engine, &wal_dir, "--compaction-batch-limit=100000", "--backend-batch-interval=1h"];
+        let server = Server::start_after(&format!(r#"{mount} "$0" "$@""#), &dir.path().join("data"), &flags);
+        let mut client = Client::connect([server.url()], None).await?;
+        for hundred in 0..100 {
+            let put = |at| TxnOp::put(format!("{}/{hundred}/{at}", at % 10), [b'v'; 900], None);
+            client.txn(Txn::new().and_then((0..100).map(put).collect::<Vec<_>>())).await?;
+        }
+        let deleted = client.delete("0/", Some(DeleteOptions::new().with_prefix())).await?;
+        // A hash commits the write buffer.
+        client.hash().await?;
+        let filler = format!("/proc/{}/root{}/filler", server.pid(), dir.path().display());
+        assert_eq!(fs::write(filler, vec![1; 16 << 20]).unwrap_err().kind(), std::io::ErrorKind::StorageFull);
+
+        let physical = Some(CompactionOptions::new().with_physical());
+        client.compact(deleted.header().unwrap().revision(), physical).await.expect(engine);
+        client.put("afterwards", "v", None).await?;
+        client.hash().await.expect(engine);
+        let all = Some(GetOptions::new().with_all_keys().with_count_only());
+        assert_eq!(client.get("", all).await?.count(), 9001);
+    }
     Ok(())
 }

@@ -156,9 +156,14 @@ impl Writer {
     }
 
     fn commit(&mut self, env: &Env, ops: &[Op], demand: Demand, options: &Options) -> Result<()> {
+        let limit = self.space.limit(env, demand)?;
+        if let Some(limit) = limit {
+            env.remap(limit.min(options.map_limit_bytes()))?;
+        }
         loop {
             match env.write(|txn| apply(txn, env, ops)) {
                 Ok(()) => break,
+                Err(Code::MapFull) if limit.is_some() => return Err(env.error(Code::Other(libc::ENOSPC))),
                 Err(Code::MapFull) if env.grow(options.map_limit_bytes())? => {}
                 Err(code) => {
                     let error = self.explain(env, code, demand);

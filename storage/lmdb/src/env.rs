@@ -1,7 +1,8 @@
 //! One open data file.
 //!
 //! LMDB maps the whole file. The map is reserved far larger than the file, since address space is free and the file is
-//! not extended by it, so in practice it never moves. Where less address space is available, [`Env::grow`] remaps it.
+//! not extended by it, so in practice it never moves. Where less address space is available, or after the disk was nearly full,
+//! [`Env::grow`] remaps it.
 //! Readers are hardly affected: they use `pread`, not the map.
 //!
 //! Read transactions are pooled: each keeps its slot in LMDB's reader table, so reusing one costs two atomic writes
@@ -152,6 +153,8 @@ impl Env {
     /// A transaction that sees the newest commit, out of the pool if there is one.
     pub(crate) fn begin(&self) -> Result<Idle> {
         let idle = self.idle.lock().pop();
+        // LMDB reads the meta page through the map.
+        let _map = self.map.read_recursive();
         let begun = match idle {
             Some(mut idle) => idle.txn.renew().map(|()| idle),
             None => ReadTxn::begin(&self.env).map(|txn| Idle {
@@ -280,6 +283,7 @@ impl Env {
 
     /// How much of the file is used.
     pub(crate) fn usage(&self) -> Result<Usage> {
+        let _map = self.map.read_recursive();
         let info = self.env.info().map_err(|code| self.error(code))?;
         let total_bytes = (info.last_pgno() as u64 + 1) * self.page_bytes;
         Ok(Usage { commit: info.last_txnid(), total_bytes })
@@ -306,9 +310,21 @@ impl Env {
     /// Doubles the map, up to `limit_bytes`; `false` if it is at the limit. The caller is the only writer. Waits for
     /// readers to release the map.
     pub(crate) fn grow(&self, limit_bytes: u64) -> Result<bool> {
-        let old = self.env.info().map_err(|code| self.error(code))?.map_size() as u64;
+        let old = self.map_bytes()?;
         let new = open::map_size(old.saturating_mul(2), limit_bytes);
-        let (true, Ok(bytes)) = (new > old, usize::try_from(new)) else { return Ok(false) };
+        Ok(new > old && self.remap(new)?)
+    }
+
+    fn map_bytes(&self) -> Result<u64> {
+        Ok(self.env.info().map_err(|code| self.error(code))?.map_size() as u64)
+    }
+
+    /// Sets the size of the map, which always covers the used pages. Returns whether it has changed. The caller is the only writer.
+    pub(crate) fn remap(&self, bytes: u64) -> Result<bool> {
+        let bytes = bytes.max(self.usage()?.total_bytes);
+        let (true, Ok(bytes)) = (bytes != self.map_bytes()?, usize::try_from(bytes)) else {
+            return Ok(false);
+        };
         let map = self.map.write();
         // LMDB unmaps before it maps again; a failure in between would leave readers without a map.
         if !os::can_map(bytes) {

@@ -10,6 +10,9 @@
 //!
 //! Only a batch that deletes, and writes little, may use the reserve, so a full engine can always be emptied.
 //! The engine's size limit works the same way.
+//!
+//! How many pages a batch of deletions copies is not known in advance. On a nearly full disk LMDB's map is therefore
+//! [limited](Space::limit) to the allocated space. A batch that does not fit is then refused before anything is written.
 
 use crate::{env::Env, error::from_io};
 use oxetcd_storage::{Batch, Error, Result, fs::reserve_space};
@@ -26,6 +29,11 @@ const SMALL_BYTES: u64 = 64 << 10;
 /// Bounds of the preallocation increment.
 const STEP_MIN_BYTES: u64 = 1 << 20;
 const STEP_MAX_BYTES: u64 = 16 << 20;
+/// A generous estimate of the pages that one deletion copies: leaves, their siblings and their branches.
+const PAGES_PER_DELETION: u64 = 8;
+/// The end of the reserve is for single deletions. LMDB reuses the pages that a commit frees only after another commit,
+/// which must therefore fit.
+const LAST_PAGES: u64 = 64;
 
 /// The reserve for a file of `total_bytes`.
 pub(crate) fn spare_bytes(total_bytes: u64) -> u64 {
@@ -39,22 +47,23 @@ pub(crate) struct Demand {
     pub(crate) bytes: u64,
     /// Whether it deletes and is small.
     frees_space: bool,
+    deletions: u64,
 }
 
 impl Demand {
     /// The demand of `batch`.
     pub(crate) fn of(batch: &Batch, page_bytes: u64) -> Self {
-        let mut demand = Demand { bytes: 0, frees_space: false };
+        let mut demand = Demand { bytes: 0, frees_space: false, deletions: 0 };
         for op in batch.ops() {
             let Some(value) = &op.value else {
-                demand.frees_space = true;
+                demand.deletions += 1;
                 continue;
             };
             let bytes = (op.key.len() + value.len() + 16) as u64;
             // Large values use overflow pages.
             demand.bytes += if bytes > page_bytes / 2 { bytes.next_multiple_of(page_bytes) } else { bytes };
         }
-        demand.frees_space &= demand.bytes <= SMALL_BYTES;
+        demand.frees_space = demand.deletions > 0 && demand.bytes <= SMALL_BYTES;
         // Allow for partly filled pages and for branches.
         demand.bytes += demand.bytes / 8 + 16 * page_bytes;
         demand
@@ -93,8 +102,10 @@ impl Space {
         let leaves = demand.leaves(spare);
         let end = total + demand.bytes + leaves;
         // Pages that are free already need no new space.
-        let fits_inside = || env.free_bytes(env.oldest_view()).map(|free| demand.bytes + leaves <= free);
-        if max_bytes.is_some_and(|max| end > max.saturating_add(spare)) && !fits_inside()? {
+        let fits_with = |allocated: u64| {
+            env.free_bytes(env.oldest_view()).map(|free| demand.bytes + leaves <= free + allocated)
+        };
+        if max_bytes.is_some_and(|max| end > max.saturating_add(spare)) && !fits_with(0)? {
             let limit = max_bytes.unwrap_or_default();
             return Err(Error::Full(format!(
                 "{}: the limit of {limit} bytes is reached",
@@ -106,9 +117,25 @@ impl Space {
         }
         match self.reserve(total + demand.bytes + spare, end) {
             // Deletions are attempted regardless.
-            Err(error) if leaves > 0 && !fits_inside()? => Err(from_io(&error, env.path())),
+            Err(error) if leaves > 0 && !fits_with(self.reserved_bytes.saturating_sub(total))? => {
+                Err(from_io(&error, env.path()))
+            }
             _ => Ok(()),
         }
+    }
+
+    /// The size beyond which a batch must not grow the file; `None` if the disk has room for all that it may write.
+    pub(crate) fn limit(&mut self, env: &Env, demand: Demand) -> Result<Option<u64>> {
+        let page_bytes = env.page_bytes();
+        let end =
+            env.usage()?.total_bytes + demand.bytes + demand.deletions * PAGES_PER_DELETION * page_bytes;
+        let missing = end.saturating_sub(self.reserved_bytes);
+        let has_room = missing == 0
+            || rustix::fs::fstatvfs(&self.file).is_ok_and(|disk| disk.f_bavail.saturating_mul(disk.f_frsize) >= missing)
+            // Root may use more than is reported, and some file systems report nothing.
+            || self.reserve(end, end).is_ok();
+        let kept_pages = if demand.deletions > 1 { LAST_PAGES } else { 0 };
+        Ok((!has_room).then(|| (self.reserved_bytes / page_bytes).saturating_sub(kept_pages) * page_bytes))
     }
 
     /// Allocates one increment beyond `wanted` if possible, else up to `wanted`, else up to `needed`.

@@ -248,3 +248,39 @@ fn steps_commit_atomically() {
         assert_eq!(last, STEPS.to_be_bytes().to_vec());
     });
 }
+
+#[test]
+fn a_full_engine_gets_deletions_in_pieces_only_for_a_compaction() {
+    for is_prepared in [true, false] {
+        let engine = Arc::new(Scripted::default());
+        let buffer = Buffer::new(engine.clone());
+        buffer.begin().put(Table::Meta, "scheduled", "");
+        if is_prepared {
+            buffer.prepare_compaction().unwrap();
+            assert!(engine.get(Table::Meta, b"scheduled").unwrap().is_some());
+        }
+        ["a", "b"].into_iter().for_each(|key| buffer.begin().delete(Table::Key, key));
+        *engine.refusals.lock().unwrap() = 1;
+        assert_eq!(buffer.commit(Durability::Buffered).is_ok(), is_prepared);
+    }
+}
+
+#[test]
+fn pieces_are_committed_oldest_first_with_all_other_changes_in_the_last() {
+    let mut batch = Batch::new();
+    batch.put(Table::Meta, "M", "").delete(Table::Lease, "L");
+    ["1", "2", "3", "4", "5"].into_iter().for_each(|key| _ = batch.delete(Table::Key, key));
+    batch.put(Table::Key, "K", "");
+    for (room, expected) in [(8, "ML12345K "), (4, "12 3 4 5MLK "), (3, "12 3 4 ")] {
+        let committed = Mutex::new(Vec::new());
+        let outcome = oxetcd_storage::pieces::commit_in_pieces(&batch, &|piece| {
+            if piece.ops().len() > room {
+                return Err(Error::Full("as told".into()));
+            }
+            committed.lock().unwrap().extend(piece.ops().iter().map(|op| op.key[0]).chain(*b" "));
+            Ok(())
+        });
+        assert_eq!(String::from_utf8(committed.into_inner().unwrap()).unwrap(), expected);
+        assert_eq!(outcome.is_ok(), room > 3);
+    }
+}

@@ -169,6 +169,10 @@ impl Worker {
         let revision = job.revision();
         let mvcc = &shared.metrics.mvcc;
         let was_full = machine.alarms().no_space();
+        let is_local = machine.buffer().engine().remote().is_none();
+        if is_local {
+            machine.buffer().prepare_compaction()?;
+        }
         loop {
             if self.batch(shared, machine, &mut job)? == Progress::Done {
                 break;
@@ -185,7 +189,6 @@ impl Worker {
         machine.buffer().commit(Durability::Synced)?;
         // This may free enough space to end a NOSPACE alarm.
         shared.measure();
-        let is_local = machine.buffer().engine().remote().is_none();
         if is_local && job.removed() > 0 && (was_full || machine.alarms().no_space()) {
             defrag::if_still_full(shared, &self.data_dir);
         }

@@ -1,0 +1,35 @@
+//! Gets a compaction's deletions through a full engine.
+//!
+//! A tree copies each page that it deletes from, and frees the old page only afterwards. Engines keep a small reserve for that, which a
+//! batch of scattered deletions exceeds. In pieces it fits, because each piece reuses the pages that the previous one has freed.
+
+use crate::{Batch, Error, Op, Result, Table};
+
+/// Whether `op` removes a record, which only a compaction does.
+pub fn is_compacted(op: &Op) -> bool {
+    op.table == Table::Key && op.value.is_none()
+}
+
+/// Passes `batch` to `commit`. While that reports a full engine, the older half of a compaction's deletions is committed ahead of the rest.
+/// All other changes stay together, in the last piece.
+///
+/// A crash between two pieces is harmless if:
+///
+/// * the engine already has the marker that schedules the compaction, so that the next start resumes it;
+/// * `batch` is in key order, as those of the write buffer are, so that no tombstone is deleted before its key's puts.
+///
+/// # Errors
+/// Those of `commit`. Some of the deletions may be committed then.
+pub fn commit_in_pieces(batch: &Batch, commit: &dyn Fn(&Batch) -> Result<()>) -> Result<()> {
+    let outcome = commit(batch);
+    if !matches!(outcome, Err(Error::Full(_))) {
+        return outcome;
+    }
+    let (mut older, rest): (Vec<_>, Vec<_>) = batch.ops().iter().cloned().partition(is_compacted);
+    if older.len() < 2 {
+        return outcome;
+    }
+    let newer = older.split_off(older.len() / 2);
+    commit_in_pieces(&older.into_iter().collect(), commit)?;
+    commit_in_pieces(&newer.into_iter().chain(rest).collect(), commit)
+}
