@@ -18,6 +18,7 @@ use crate::{
     index_cache::IndexCache,
     scratch::Scratch,
 };
+use oxetcd_mvcc::IndexBuilder;
 use oxetcd_storage::{Batch, Durability, Engine, EngineFactory};
 use oxetcd_storage_bolt::Bolt;
 use std::{
@@ -197,7 +198,20 @@ impl EngineHome {
     /// # Errors
     /// When the file is damaged or cannot be renamed. The old data is kept.
     pub fn install_file(&self, path: &Path) -> Result<Opened, DatadirError> {
-        let adopted = Bolt::adopt(path, self.snap_dir.join(DATABASE));
+        self.installed(path, Bolt::adopt(path, self.snap_dir.join(DATABASE)))
+    }
+
+    /// As [`EngineHome::install_file`], and adds the file's records to `index` in the same pass that checks its pages.
+    ///
+    /// # Errors
+    /// As [`EngineHome::install_file`].
+    #[doc(hidden)]
+    pub fn install_and_index(&self, path: &Path, index: &mut IndexBuilder) -> Result<Opened, DatadirError> {
+        let visit = &mut |rev_key: &[u8], record: &[u8]| index.add(rev_key, record);
+        self.installed(path, Bolt::adopt_visiting(path, &self.snap_dir.join(DATABASE), visit))
+    }
+
+    fn installed(&self, path: &Path, adopted: oxetcd_storage::Result<Bolt>) -> Result<Opened, DatadirError> {
         let engine = adopted.map_err(|source| DatadirError::Install { path: path.to_owned(), source })?;
         Ok(Opened { engine: Arc::new(engine.with_cache_limit(self.cache_limit_bytes as u64)), dir: None })
     }

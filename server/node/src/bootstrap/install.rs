@@ -10,6 +10,7 @@ use crate::{DataError, FatalError};
 use oxetcd_consensus::RestoredLog;
 use oxetcd_datadir::{Database, DatadirError, EngineHome, OldExport, Opened};
 use oxetcd_machine::meta::{self, Applied, Notes};
+use oxetcd_mvcc::IndexBuilder;
 use oxetcd_storage::{Batch, Buffer, Durability, Engine, Table};
 use std::{
     path::{Path, PathBuf},
@@ -67,11 +68,16 @@ pub(crate) fn etcd_db_path(snap_dir: &Path) -> PathBuf {
     snap_dir.join("db")
 }
 
-/// Makes the database that came with the snapshot at `index` the engine's data. The old engine is left alone.
+/// Makes the database that came with the snapshot at `index` the engine's data. The old engine is left alone. The bolt
+/// engine adds all records to `keys` meanwhile, and other engines none.
 ///
 /// # Errors
 /// When the file is missing, damaged, or not the snapshot's.
-pub(crate) fn install_snapshot(home: &EngineHome, index: u64) -> Result<Opened, FatalError> {
+pub(crate) fn install_snapshot(
+    home: &EngineHome,
+    index: u64,
+    keys: Option<&mut IndexBuilder>,
+) -> Result<Opened, FatalError> {
     let path = snapshot_path(home.snap_dir(), index);
     if !path.exists() {
         return Err(DataError::SnapshotMissing { index, path }.into());
@@ -82,7 +88,7 @@ pub(crate) fn install_snapshot(home: &EngineHome, index: u64) -> Result<Opened, 
     if notes.applied.index < index {
         return Err(DataError::SnapshotBehind { path, applied: notes.applied.index, index }.into());
     }
-    install(home, database, &notes, &path, true)
+    install(home, database, &notes, &path, true, keys)
 }
 
 /// Opens the engine. If etcd's database file is ahead of the engine, its contents are imported. The file is kept.
@@ -162,7 +168,7 @@ fn import_from(home: &EngineHome, path: &Path, index: u64) -> Result<Option<Open
     }
     // A file that fails the page check, as with leaked pages, is still imported, because etcd serves it too.
     let before_bytes = database.in_use_bytes().unwrap_or(u64::MAX);
-    let installed = install(home, database, &notes, path, !Database::is_ours(path))?;
+    let installed = install(home, database, &notes, path, !Database::is_ours(path), None)?;
     let after_bytes = installed.engine.size()?.in_use_bytes;
     if after_bytes > before_bytes {
         tracing::warn!(before_bytes, after_bytes, "the data counts more against the quota in this engine");
@@ -179,6 +185,7 @@ fn install(
     notes: &Notes,
     path: &Path,
     is_foreign: bool,
+    keys: Option<&mut IndexBuilder>,
 ) -> Result<Opened, FatalError> {
     let began = Instant::now();
     tracing::info!(path = %path.display(), index = notes.applied.index, "installing database");
@@ -191,7 +198,10 @@ fn install(
         |engine: &dyn Engine| engine.commit(&batch, Durability::Synced).map_err(DatadirError::Storage);
     let opened = if home.is_in_place() {
         drop(database);
-        home.install_file(path).and_then(|opened| commit_notes(&*opened.engine).map(|()| opened))?
+        let opened =
+            keys.map_or_else(|| home.install_file(path), |keys| home.install_and_index(path, keys))?;
+        commit_notes(&*opened.engine)?;
+        opened
     } else {
         home.build(notes.applied.index, |engine| {
             database.copy_into(engine).and_then(|()| commit_notes(engine))
@@ -223,7 +233,7 @@ pub(crate) fn catch_up(
     if home.is_in_place() {
         // A `db` that is a mount point cannot be renamed over, only written to once it is closed.
         drop(state);
-        return install_snapshot(home, index).map(State::from);
+        return install_snapshot(home, index, None).map(State::from);
     }
     // The installation needs the space of `db`. But if this start has imported that file, a failure removes the import.
     if state.dir.as_deref() == Some(path)
@@ -231,5 +241,5 @@ pub(crate) fn catch_up(
     {
         export.empty();
     }
-    Ok(state.replace_with(install_snapshot(home, index)?))
+    Ok(state.replace_with(install_snapshot(home, index, None)?))
 }

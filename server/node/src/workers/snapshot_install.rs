@@ -13,7 +13,7 @@ use oxetcd_consensus::raftpb::SnapshotMetadata;
 use oxetcd_datadir::EngineHome;
 use oxetcd_lease::LeaseConfig;
 use oxetcd_machine::Machine;
-use oxetcd_mvcc::Compaction;
+use oxetcd_mvcc::{Compaction, IndexBuilder};
 use oxetcd_storage::{Buffer, UnlinkedFile};
 use std::{
     io,
@@ -47,11 +47,13 @@ impl SnapshotInstall {
         let conf_state = snapshot.conf_state.as_deref().map(oxetcd_datadir::decode_conf_state).transpose()?;
         let metadata =
             &SnapshotMetadata { index: Some(snapshot.index), term: Some(snapshot.term), conf_state };
-        let installed = install::install_snapshot(&self.home, snapshot.index)?;
+        let mut keys = IndexBuilder::default();
+        let installed = install::install_snapshot(&self.home, snapshot.index, Some(&mut keys))?;
         install::keep_ownership(self.dir.as_deref(), &installed);
         let buffer = Arc::new(Buffer::new(installed.engine));
         members::establish_received(&buffer, self.home.snap_dir(), metadata)?;
-        let (machine, compaction) = Machine::open(buffer, self.leases)?;
+        let (machine, compaction) =
+            Machine::open_with(buffer, self.leases, |buffer, leased| keys.open(buffer, leased))?;
         shared.meter(&machine);
         let machine = Arc::new(machine);
         machine.store().set_part_bytes(shared.admission.memory.part_bytes());
