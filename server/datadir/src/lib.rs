@@ -25,6 +25,7 @@ mod error;
 mod export;
 mod file_engine;
 mod file_status;
+mod finding;
 mod identity;
 mod import;
 #[doc(hidden)]
@@ -67,6 +68,8 @@ pub use export::SnapshotFile;
 pub use export::{Export, ExportFailure};
 pub use file_engine::FileEngine;
 pub use file_status::FileStatus;
+#[doc(hidden)]
+pub use finding::Finding;
 pub use identity::{cluster_id, member_id};
 pub use import::Database;
 pub use migrate::{Migrated, migrate_schema};

@@ -1,5 +1,8 @@
 //! Recovery instructions that end the error messages of a member whose data cannot be used.
 
+use oxetcd_datadir::Finding;
+use std::path::Path;
+
 /// How to replace member `id`, with and without a quorum. docs/recovery.md has the same steps.
 pub(crate) fn replace_member(id: u64) -> String {
     format!(
@@ -7,6 +10,18 @@ pub(crate) fn replace_member(id: u64) -> String {
          and `etcdctl member add`, and start it with a new data dir and --initial-cluster-state=existing. If they \
          cannot regain one, stop them, copy their data dirs, find the best with `etcdutl recover --dry-run`, start \
          that member once with --force-new-cluster, and add the others to it. If no data dir is intact, restore a backup"
+    )
+}
+
+/// What follows from a stored `finding`, and how to overrule it. Deleting its file alone would only make the check find it again.
+pub(crate) fn overrule(finding: Finding, snap_dir: &Path) -> String {
+    let skip_check = match finding {
+        Finding::Outvoted => "start it with --feature-gates=InitialCorruptCheck=false".to_owned(),
+        Finding::CacheMismatch => snap_dir.with_file_name("index-cache").display().to_string(),
+    };
+    format!(
+        "It serves nothing until its data are replaced, or the same check confirms them (to serve them anyway, delete {} and {skip_check})",
+        finding.path(snap_dir).display()
     )
 }
 

@@ -3,12 +3,14 @@
 use crate::harness::{
     ask::{self, ANSWER_LIMIT, alarms, compact, connect, within},
     cluster::{Cluster, require_ours},
+    member::Member,
+    network::Index,
     verdict::ask_until,
 };
 use oxetcd_api::etcdserverpb::{AlarmMember, AlarmType, DeleteRangeRequest, PutRequest, RangeRequest};
 use oxetcd_grpc::etcdserverpb::kv_client::KvClient;
 use oxetcd_storage::{Batch, Durability, Engine, Table};
-use oxetcd_testkit::poll;
+use oxetcd_testkit::{READY, free_address, http, poll};
 use std::{ops::ControlFlow, path::Path, time::Duration};
 use tonic::{Code, Status};
 
@@ -17,7 +19,9 @@ const POLL: Duration = Duration::from_millis(100);
 /// All data are compared each second, so a member that differs may start.
 const FLAGS: [&str; 2] = ["--corrupt-check-time", "1s"];
 
-/// Changes one byte of the first record that a stopped member holds.
+const OUTVOTED: &str = "member/snap/corrupt.outvoted";
+
+/// Changes one byte of the first record that a stopped member holds. A second call undoes that.
 pub(crate) fn damage(data_dir: &Path) {
     let path = data_dir.join("member/snap/db");
     assert!(path.exists(), "the engine is not where it was");
@@ -152,7 +156,91 @@ async fn a_large_store_is_hashed_only_in_the_background_or_on_request() {
         let log = cluster.member(victim).log();
         assert!(log.contains("found data inconsistency with peers"), "{log}");
         assert_eq!(log.contains("its hash will be compared while it serves"), is_deferred, "{log}");
+        assert_never_serves(cluster.member(victim)).await;
+        std::fs::remove_file(cluster.member(victim).data_dir().join(OUTVOTED)).unwrap();
         cluster.member(victim).flags.push("--feature-gates=InitialCorruptCheck=true".to_owned());
     }
     assert_eq!(alarms(&url).await, []);
+}
+
+/// Starts a member that must exit before it serves, and name the file of its finding.
+pub(crate) async fn assert_never_serves(member: &mut Member) {
+    member.launch();
+    assert!(!member.end().await.success());
+    let log = member.log();
+    assert!(!log.contains(READY) && log.contains("member/snap/corrupt."), "{log}");
+}
+
+/// Three members, of which the returned one has stopped because the others have outvoted it.
+async fn outvoted() -> (Cluster, Index) {
+    let mut cluster = Cluster::start_steady(3, &[]).await;
+    let leader = cluster.leader().await;
+    let victim = cluster.others(&[leader])[0];
+    cluster.put_everywhere("key", "value").await;
+    cluster.member(victim).terminate().await;
+    damage(&cluster.member(victim).data_dir());
+    assert_never_serves(cluster.member(victim)).await;
+    (cluster, victim)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_outvoted_member_votes_but_serves_only_once_a_majority_confirms_it() {
+    if !require_ours() {
+        return;
+    }
+    let (mut cluster, victim) = outvoted().await;
+    let others = cluster.others(&[victim]);
+    cluster.stop_each(&others).await;
+    let probed = free_address();
+    cluster.member(victim).flags.push(format!("--listen-metrics-urls=http://{probed}"));
+    cluster.member(victim).launch();
+    // The healthy member needs its vote, and is not disputed by its hash.
+    cluster.member(others[0]).launch();
+    cluster.member(others[0]).ready().await;
+    cluster.member(victim).logs("found different hash values", 2).await;
+    let url = cluster.member(others[0]).url();
+    ask_until(|| put(&url)).await;
+    assert_eq!(alarms(&url).await, []);
+    assert!(!cluster.member(victim).log().contains(READY));
+    assert!(http::is_healthy(probed, "/health?serializable=true") && !http::is_healthy(probed, "/health"));
+
+    cluster.member(victim).terminate().await;
+    damage(&cluster.member(victim).data_dir());
+    cluster.restart(victim).await;
+    cluster.assert_everywhere("key", Some("value")).await;
+    assert!(!cluster.member(victim).data_dir().join(OUTVOTED).exists());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn no_flag_overrules_a_finding_until_its_file_is_deleted() {
+    if !require_ours() {
+        return;
+    }
+    let (mut cluster, victim) = outvoted().await;
+    for flag in ["--feature-gates=InitialCorruptCheck=false", "--force-new-cluster"] {
+        cluster.member(victim).flags.push(flag.to_owned());
+        assert_never_serves(cluster.member(victim)).await;
+    }
+    cluster.member(victim).flags.pop();
+    std::fs::remove_file(cluster.member(victim).data_dir().join(OUTVOTED)).unwrap();
+    cluster.restart(victim).await;
+    let url = cluster.member(victim).url();
+    assert_eq!(ask_until(|| ask::get(&url, "key")).await.kvs[0].value, "valud");
+    assert_eq!(ask_until(|| ask::members(&url, true)).await.len(), 3);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_tie_stores_no_finding() {
+    if !require_ours() {
+        return;
+    }
+    let mut cluster = Cluster::start(2).await;
+    cluster.put_everywhere("key", "value").await;
+    let member = cluster.member(1);
+    member.terminate().await;
+    damage(&member.data_dir());
+    member.launch();
+    assert!(!member.end().await.success());
+    assert!(member.log().contains("no majority of the voters has the same data"), "{}", member.log());
+    assert!(!member.data_dir().join(OUTVOTED).exists());
 }

@@ -1,5 +1,6 @@
 //! A member with a large store starts from its index cache, and checks its database afterwards. Its snapshots are copies of its file.
 
+use crate::corruption::assert_never_serves;
 use crate::harness::{
     ask::{self, ANSWER_LIMIT, connect, within},
     cluster::{Cluster, require_ours},
@@ -10,6 +11,7 @@ use oxetcd_grpc::etcdserverpb::{kv_client::KvClient, lease_client::LeaseClient};
 use std::{fs::File, os::unix::fs::FileExt};
 
 const LOADED: &str = "loaded the index cache";
+const MISMATCH: &str = "member/snap/corrupt.cache-mismatch";
 const CHECKED: &str = "checked the database against the index cache";
 
 /// A member that has restarted from its cache. Its key `leased` belongs to lease 7.
@@ -90,6 +92,7 @@ async fn damage_stops_the_member_and_its_next_start_reads_everything() {
         let log = member.log();
         assert!(log.contains("bbolt file is damaged"), "{log}");
         assert_eq!(log.contains(LOADED), is_from_cache, "{log}");
+        assert!(!member.data_dir().join(MISMATCH).exists());
     }
 }
 
@@ -110,4 +113,48 @@ async fn a_snapshot_has_no_free_pages_that_would_exceed_the_quota_of_etcd() {
     cluster.member(0).flags.push("--quota-backend-bytes=9000000".to_owned());
     cluster.restart(0).await;
     assert!(cluster.backup(0).await.metadata().unwrap().len() < 9_000_000);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_mismatch_with_the_cache_is_remembered_until_the_records_match_again() {
+    if !require_ours() {
+        return;
+    }
+    let mut cluster = restarted().await;
+    let member = cluster.member(0);
+    let [db, cache, finding] =
+        ["member/snap/db", "member/index-cache", MISMATCH].map(|name| member.data_dir().join(name));
+    // Changes the first letter of the key in the oldest record, which is near the start of its page.
+    let rename_key = |letter: &[u8]| {
+        let file = File::options().write(true).open(&db).unwrap();
+        for (id, page) in std::fs::read(&db).unwrap().chunks(4096).enumerate() {
+            if let Some(at) = page[..128].windows(5).position(|bytes| bytes == b"eased") {
+                file.write_all_at(letter, (id * 4096 + at - 1) as u64).unwrap();
+            }
+        }
+    };
+    for is_repaired in [true, false] {
+        member.terminate().await;
+        rename_key(b"t");
+        member.launch();
+        assert!(!member.end().await.success());
+        assert_never_serves(member).await;
+        assert!(
+            [&finding, &cache].iter().all(|file| member.log().contains(file.to_str().unwrap())),
+            "{}",
+            member.log()
+        );
+        if is_repaired {
+            rename_key(b"l");
+        } else {
+            std::fs::remove_file(&cache).unwrap();
+            assert_never_serves(member).await;
+            std::fs::remove_file(&finding).unwrap();
+        }
+        member.launch();
+        member.ready().await;
+        let url = member.url();
+        assert_eq!(ask_until(|| ask::get(&url, "leased")).await.count, i64::from(is_repaired));
+        assert!(!finding.exists());
+    }
 }

@@ -6,10 +6,11 @@
 
 mod file;
 
+use crate::Finding;
 use file::{SPARE_BYTES, SegmentEnd, SegmentWriter, free_bytes};
 use oxetcd_api::LeaseId;
 use oxetcd_mvcc::{
-    Compaction, Store,
+    Compaction, Error, IndexBuilder, Store,
     index_cache::{Coverage, IndexCheck},
 };
 use oxetcd_storage::Buffer;
@@ -32,13 +33,14 @@ pub enum IndexCacheError {
     File(#[from] io::Error),
     /// The database has failed.
     #[error(transparent)]
-    Store(#[from] oxetcd_mvcc::Error),
+    Store(#[from] Error),
 }
 
 /// The index cache of one member.
 #[derive(Debug)]
 pub struct IndexCache {
     path: PathBuf,
+    snap_dir: PathBuf,
     /// The last segment that was read or written.
     end: Option<SegmentEnd>,
     check: Option<IndexCheck>,
@@ -47,20 +49,33 @@ pub struct IndexCache {
 impl IndexCache {
     /// The cache of the member in `data_dir`. It is outside `snap`, where etcd would warn of it.
     pub fn of(data_dir: &Path) -> Self {
-        IndexCache { path: data_dir.join("member/index-cache"), end: None, check: None }
+        IndexCache {
+            path: data_dir.join("member/index-cache"),
+            snap_dir: data_dir.join("member/snap"),
+            end: None,
+            check: None,
+        }
     }
 
     /// Whether a start may use the cache: the file exists, and the disk has room for `database` to grow until
     /// the background check has found its free pages.
     pub(crate) fn allows_resuming(&self, database: &Path) -> bool {
         let has_room = |file: File| Ok(free_bytes(&file)? >= SPARE_BYTES + file.metadata()?.len() / 16);
-        self.path.is_file() && File::open(database).and_then(has_room).unwrap_or(false)
+        self.path.is_file()
+            && (self.is_evidence() || File::open(database).and_then(has_room).unwrap_or(false))
+    }
+
+    /// Whether the records were found to differ from this cache. It is then the only means to check them again.
+    pub fn is_evidence(&self) -> bool {
+        Finding::CacheMismatch.exists(&self.snap_dir)
     }
 
     /// As [`Store::open`], from the cache if possible. Call [`IndexCache::take_check`] afterwards.
     ///
+    /// If the cache [is evidence](IndexCache::is_evidence), the check runs at once, and success clears the finding.
+    ///
     /// # Errors
-    /// As [`Store::open`]. A bad cache is no error.
+    /// As [`Store::open`]. A bad cache is no error, unless it is evidence.
     pub fn open_store(
         &mut self,
         buffer: Arc<Buffer>,
@@ -69,6 +84,7 @@ impl IndexCache {
         let engine = buffer.engine().resumable();
         let reason = match engine.and_then(|engine| engine.token()).map(|token| file::read(&self.path, token))
         {
+            None if !self.path.is_file() => "it is missing".to_owned(),
             None => "another program wrote the database last, or the disk is nearly full".to_owned(),
             Some(Err(error)) => error.to_string(),
             Some(Ok((index, end))) => match index.open(end.coverage, buffer.clone(), leased)? {
@@ -80,19 +96,45 @@ impl IndexCache {
                         "loaded the index cache"
                     );
                     self.end = Some(end);
-                    self.check = Some(check);
+                    if self.is_evidence() {
+                        self.confirm(check, &buffer)?;
+                    } else {
+                        self.check = Some(check);
+                    }
                     return Ok((store, compaction));
                 }
             },
         };
+        if self.is_evidence() {
+            return Err(Error::Corrupt(format!(
+                "its records were found to differ from those that the index cache lists, and the cache cannot confirm them now: {reason}"
+            )));
+        }
         if self.path.is_file() {
             tracing::info!(path = %self.path.display(), reason, "cannot use the index cache; reading all records");
         }
         self.remove();
+        let mut index = IndexBuilder::default();
         if let Some(engine) = engine {
-            engine.finish_open(&mut |_, _| ControlFlow::Continue(()))?;
+            engine.finish_open(&mut |rev_key, record| {
+                index.add(rev_key, record);
+                ControlFlow::Continue(())
+            })?;
         }
-        Store::open(buffer, leased)
+        index.open(buffer, leased)
+    }
+
+    /// Repeats the check that has failed before, and clears the finding if it passes.
+    fn confirm(&self, check: IndexCheck, buffer: &Buffer) -> oxetcd_mvcc::Result<()> {
+        tracing::warn!(
+            "the database differed from the index cache before; checking all of it before serving"
+        );
+        if !run_check(check, buffer, &|| false)? {
+            return Err(Error::Corrupt("its records cannot be compared with the index cache".to_owned()));
+        }
+        Finding::CacheMismatch.clear(&self.snap_dir).map_err(oxetcd_storage::Error::Io)?;
+        tracing::info!("the database matches the index cache again");
+        Ok(())
     }
 
     /// Takes the pending check, to be passed to [`run_check`]; `None` unless the store was opened from the
@@ -157,8 +199,11 @@ impl IndexCache {
         Ok(store.commit_cache_token(coverage, end.token)?)
     }
 
-    /// Deletes the file, so that the next start reads and checks all records.
+    /// Deletes the file, so that the next start reads and checks all records. [Evidence](IndexCache::is_evidence) is kept.
     pub fn remove(&mut self) {
+        if self.is_evidence() {
+            return;
+        }
         self.end = None;
         // Usually they do not exist.
         let _ = fs::remove_file(&self.path);

@@ -13,7 +13,7 @@
 //! 6. It removes the files that the start has replaced. A failure before this step removes the new generations instead.
 
 use super::{
-    DiskTimes, HeldDir, MeteredDisk, StopExport, force_new_cluster, install, leftovers,
+    DiskTimes, HeldDir, MeteredDisk, StopExport, findings, force_new_cluster, install, leftovers,
     log::{Log, create, reopen},
     members::{self, MemberStart},
     rollback::Rollback,
@@ -225,12 +225,16 @@ fn load(
     log: &mut Log,
     options: &BootOptions,
 ) -> Result<(Established, Machine, Option<Compaction>), FatalError> {
+    let snap_dir = options.data_dir.join("member/snap");
+    let is_empty = meta::applied(&buffer)?.index == 0;
+    findings::review(&snap_dir, log.member_id, is_empty, options.force_new_cluster)?;
     let established =
         MemberStart::of_boot(options).establish(&buffer, &log.restored, &log.entries, log.member_id)?;
     members::log_warnings(&established);
     log.restored.conf_state = established.membership.raft.to_conf_state();
     let (machine, compaction) =
-        Machine::open_with(buffer, options.leases, |buffer, leased| index_cache.open_store(buffer, leased))?;
+        Machine::open_with(buffer, options.leases, |buffer, leased| index_cache.open_store(buffer, leased))
+            .map_err(|failure| findings::with_advice(failure, &snap_dir, log.member_id))?;
     Ok((established, machine, compaction))
 }
 

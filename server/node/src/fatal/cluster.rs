@@ -1,6 +1,7 @@
 //! Errors in a member's relation to its cluster.
 
-use crate::advice::replace_member;
+use crate::advice::{overrule, replace_member};
+use oxetcd_datadir::Finding;
 use oxetcd_discovery::DiscoveryError;
 use oxetcd_dns::MembersError;
 
@@ -102,4 +103,9 @@ pub enum Divergence {
     AheadOfMajority { revision: i64 },
     #[error("no majority of the voters has the same data (if some are down, start them and try again)")]
     NoMajority,
+    #[error(
+        "a majority of the voters had other data. {}", overrule(Finding::Outvoted, "DATA_DIR/member/snap".as_ref())
+    )]
+    #[doc(hidden)]
+    Outvoted,
 }

@@ -162,6 +162,10 @@ impl Maintenance<'_> {
 
     /// The hashes that members compare, up to `revision`, and the current revision.
     pub async fn peer_hash(self, revision: i64) -> Result<(HashPair, i64), Error> {
+        // A hash that is known to be wrong must neither dispute a healthy member nor confirm a corrupt one.
+        if self.0.is_outvoted() {
+            return Err(Error::Corrupt);
+        }
         self.0.note_hash_request(revision);
         self.0.hash_in_background(revision).await
     }
@@ -177,14 +181,18 @@ impl Maintenance<'_> {
             barrier.await.map_err(|_| Error::Timeout)??;
         }
         let permit = HEALTH_READS.acquire().await.map_err(|_| Error::Stopped)?;
-        let machine = self.0.machine().clone();
+        let shared = self.0.clone();
         let read = tokio::task::spawn_blocking(move || {
             let _permit = permit;
+            // The member is not ready, but it is live: a restart would only make its check begin anew.
+            if linearizable && shared.is_outvoted() {
+                return Err(Error::Corrupt);
+            }
             let request =
                 RangeRequest { key: vec![0].into(), limit: 1, keys_only: true, ..Default::default() };
-            machine.store().range(&request).map(drop)
+            Ok(shared.machine().store().range(&request).map(drop)?)
         });
-        Ok(read.await.map_err(|_| Error::Stopped)??)
+        read.await.map_err(|_| Error::Stopped)?
     }
 
     /// Runs `work` on a background thread. It continues if the caller is cancelled, so it must record its own metrics.

@@ -2,13 +2,17 @@
 //!
 //! If it ran on, it could stay leader and report itself healthy while it fails ranges, watchers and the snapshots that other
 //! members need.
+//!
+//! The next start finds a damaged page again. Records that are well-formed but wrong it would serve, so proof of those is stored as a [`Finding`].
 
 use super::{Shared, Shutdown};
-use crate::{DataError, Error};
+use crate::{DataError, Divergence, Error, FatalError, MembershipError, advice::overrule};
+use oxetcd_datadir::Finding;
+use oxetcd_machine::Failure;
 use oxetcd_mvcc::Error as StoreError;
 use oxetcd_storage::Error as EngineError;
 use rustix::io::Errno;
-use std::fmt::Display;
+use std::{fmt::Display, io};
 
 impl Shared {
     /// Converts the error of a failed read. Stops the member if its database is damaged.
@@ -19,9 +23,62 @@ impl Shared {
 
     /// Stops the member if a read of the store failed because the database is damaged.
     pub(crate) fn check_read(&self, error: &StoreError) {
-        if is_store_damage(error) {
+        if self.contradicts_index_cache(error) {
+            self.stop_mismatched(error);
+        } else if is_store_damage(error) {
             self.stop_damaged(error);
         }
+    }
+
+    /// Whether `error` says that a record is not as the index lists it, and that index is cached. A read may find this
+    /// before the cache's own check does.
+    fn contradicts_index_cache(&self, error: &StoreError) -> bool {
+        matches!(error, StoreError::Corrupt(_))
+            && self.machine().buffer().engine().resumable().is_some_and(|engine| engine.token().is_some())
+    }
+
+    /// Stores the finding that the records differ from the index cache, and stops the member.
+    pub(crate) fn stop_mismatched(&self, error: &StoreError) {
+        match self.store_finding(Finding::CacheMismatch) {
+            Some(advice) => self.stop_damaged(&format_args!("{error}. {advice}")),
+            None => self.stop_damaged(error),
+        }
+    }
+
+    /// Stores a finding if a write or a compaction has stopped the member with `failure` at a record that differs from the index cache.
+    pub(crate) fn store_finding_of(&self, failure: &FatalError) {
+        if let FatalError::Store(error) | FatalError::Machine(Failure::Store(error)) = failure
+            && self.contradicts_index_cache(error)
+        {
+            self.store_finding(Finding::CacheMismatch);
+        }
+    }
+
+    /// Stores `finding`, and returns the advice for it; `None` if it cannot be stored.
+    pub(crate) fn store_finding(&self, finding: Finding) -> Option<String> {
+        let dir = self.snap_dir.as_ref()?;
+        // A directory that has replaced this member's must not inherit the finding.
+        if let Err(error) = dir.check().and_then(|()| finding.store(dir.path())) {
+            tracing::error!(%error, "cannot store that the data are corrupt; do not start this member on them again");
+            return None;
+        }
+        let advice = overrule(finding, dir.path());
+        tracing::error!("this member's data are corrupt. {advice}");
+        Some(advice)
+    }
+
+    /// Whether a majority has had other data than this member, and none has confirmed them since. The member then takes part in the log,
+    /// but passes its data to nobody.
+    pub(crate) fn is_outvoted(&self) -> bool {
+        self.snap_dir.as_ref().is_some_and(|dir| Finding::Outvoted.exists(dir.path()))
+    }
+
+    pub(crate) fn clear_outvoted(&self) -> io::Result<()> {
+        self.snap_dir.as_ref().map_or(Ok(()), |dir| Finding::Outvoted.clear(dir.path()))
+    }
+
+    pub(crate) fn outvoted_error(&self) -> FatalError {
+        MembershipError::Diverged { id: self.member_id, evidence: Divergence::Outvoted }.into()
     }
 
     /// Stops the member if a read of the engine failed because the database is damaged.

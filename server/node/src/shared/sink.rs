@@ -95,6 +95,10 @@ impl Sink for Shared {
 
     fn view(&self, guarded: bool) -> Result<View, FatalError> {
         let view = if guarded {
+            // A snapshot would spread the corrupt data to another member.
+            if self.is_outvoted() {
+                return Err(self.outvoted_error());
+            }
             OpenView::guarded(self)
         } else {
             OpenView::of(self.machine().buffer(), &self.metrics)

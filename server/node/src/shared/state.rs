@@ -86,6 +86,10 @@ pub struct Shared {
     pub(crate) logins: Logins,
     /// The engine's last measured size.
     pub(crate) size: Mutex<Size>,
+    /// Set by each commit of the engine, and cleared when the commit loop measures its size.
+    pub(crate) is_size_stale: Arc<AtomicBool>,
+    /// Set by each defragmentation, and cleared when the index cache is rewritten for it.
+    pub(crate) has_defragmented: AtomicBool,
     /// Held during a defragmentation.
     pub(crate) defragmenting: Mutex<()>,
     /// Where the engine's files are; `None` on an external database.
@@ -133,10 +137,14 @@ impl Shared {
         self.waiters.close();
     }
 
-    /// Times the commits of `machine`.
+    /// Times the commits of `machine`, and notes that they change its size.
     pub(crate) fn meter(&self, machine: &Machine) {
         let metrics = self.metrics.clone();
-        machine.buffer().observe_commits(move |took| metrics.backend_committed(took));
+        let is_size_stale = self.is_size_stale.clone();
+        machine.buffer().observe_commits(move |took| {
+            is_size_stale.store(true, Ordering::Release);
+            metrics.backend_committed(took);
+        });
     }
 
     /// Logs and counts it if the member list and raft's configuration disagree. Call it between turns of the apply loop.

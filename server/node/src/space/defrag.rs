@@ -2,7 +2,7 @@
 
 use crate::{shared::Shared, space::quota};
 use oxetcd_storage::Error;
-use std::{path::Path, time::Instant};
+use std::{path::Path, sync::atomic::Ordering, time::Instant};
 
 /// Disk space that an automatic defragmentation leaves to the write-ahead log and to commits.
 const SPARE_BYTES: u64 = 256 << 20;
@@ -21,6 +21,7 @@ pub(crate) fn run(shared: &Shared) -> oxetcd_storage::Result<()> {
         shared.check_files().map_err(Error::from).and_then(|()| shared.machine().buffer().defragment());
     shared.measure();
     if done.is_ok() {
+        shared.has_defragmented.store(true, Ordering::Release);
         disk.backend_defrag.observe(began.elapsed().as_secs_f64());
     }
     disk.defrag_inflight.set(0);

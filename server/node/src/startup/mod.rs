@@ -163,6 +163,8 @@ fn share(
         downgrade_saved: Default::default(),
         metrics,
         size: Mutex::new(Size::default()),
+        is_size_stale: Default::default(),
+        has_defragmented: Default::default(),
         defragmenting: Mutex::default(),
         snap_dir,
         compacted: tokio::sync::watch::Sender::new(compacted),
@@ -215,7 +217,7 @@ fn history(shared: &Arc<Shared>) -> StoreHistory {
     let (reader, stopper) = (shared.clone(), shared.clone());
     StoreHistory {
         machine: Box::new(move || reader.machine.load_full()),
-        fail: Box::new(move |error| stopper.stop_damaged(&error)),
+        fail: Box::new(move |error| stopper.check_read(&error)),
     }
 }
 

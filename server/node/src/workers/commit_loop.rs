@@ -30,8 +30,6 @@ pub(crate) struct CommitLoop {
 struct Worker {
     shared: Arc<Shared>,
     limits: CommitLimits,
-    /// The number of commits when the engine's size was last measured.
-    measured_commits: u64,
 }
 
 impl CommitLoop {
@@ -44,7 +42,7 @@ impl CommitLoop {
         limits: CommitLimits,
     ) -> std::io::Result<(CommitLoop, JoinHandle<()>)> {
         let (wake, wakes) = bounded(1);
-        let mut worker = Worker { shared, limits, measured_commits: 0 };
+        let worker = Worker { shared, limits };
         let thread = std::thread::Builder::new().name("commit".into());
         let thread = thread.spawn(move || worker.run(&wakes))?;
         Ok((CommitLoop { wake, limit_ops: limits.ops }, thread))
@@ -60,7 +58,7 @@ impl CommitLoop {
 }
 
 impl Worker {
-    fn run(&mut self, wakes: &Receiver<()>) {
+    fn run(&self, wakes: &Receiver<()>) {
         let shared = self.shared.clone();
         let _guard = shared.shutdown.fail_on_panic();
         loop {
@@ -79,17 +77,14 @@ impl Worker {
         }
     }
 
-    fn commit(&mut self) -> Result<(), FatalError> {
+    fn commit(&self) -> Result<(), FatalError> {
         let machine = self.shared.machine.load();
         let buffer = machine.buffer();
         // No sync is needed: after a power loss the entries are replayed from the log.
         buffer.commit(Durability::Buffered)?;
-        // The metric counts all commits, including those of hashes, snapshots and compactions.
-        let commits = self.shared.metrics.disk.backend_commit.get_sample_count();
+        // Hashes, snapshots and compactions commit too.
         // A remote engine is always measured: it shrinks later, when the leader deletes the records.
-        if std::mem::replace(&mut self.measured_commits, commits) != commits
-            || buffer.engine().remote().is_some()
-        {
+        if self.shared.is_size_stale.swap(false, Ordering::AcqRel) || buffer.engine().remote().is_some() {
             *self.shared.size.lock() = buffer.size()?;
         }
         // An older etcd replays the log from the newest snapshot, and panics at the entry that set a newer version.

@@ -5,10 +5,10 @@
 
 use crate::{overload::background, shared::Shared};
 use oxetcd_datadir::index_cache::{IndexCache, IndexCacheError, LeaseOf, run_check};
-use oxetcd_mvcc::{Store, index_cache::IndexCheck};
+use oxetcd_mvcc::{Error, Store, index_cache::IndexCheck};
 use std::{
     io,
-    sync::Arc,
+    sync::{Arc, atomic::Ordering},
     time::{Duration, Instant},
 };
 
@@ -25,8 +25,6 @@ pub(super) struct IndexCaching {
     /// The store's count of bytes at the last update; `None` before the first.
     put_bytes: Option<u64>,
     retry_at: Instant,
-    /// The number of defragmentations that the cache file already reflects.
-    defragmentations: u64,
 }
 
 impl IndexCaching {
@@ -36,12 +34,7 @@ impl IndexCaching {
             check_in_background(shared, check)?;
         }
         let is_supported = shared.machine().buffer().engine().resumable().is_some();
-        Ok(is_supported.then(|| IndexCaching {
-            cache,
-            put_bytes: None,
-            retry_at: Instant::now(),
-            defragmentations: 0,
-        }))
+        Ok(is_supported.then(|| IndexCaching { cache, put_bytes: None, retry_at: Instant::now() }))
     }
 
     /// Updates the cache if there is none, or if it lacks much.
@@ -83,8 +76,7 @@ impl IndexCaching {
     /// Rewrites the cache after a defragmentation. That erases deleted keys from the database, and their
     /// names must not survive in the cache.
     fn follow_defragmentation(&mut self, shared: &Shared) {
-        let count = shared.metrics.disk.backend_defrag.get_sample_count();
-        if std::mem::replace(&mut self.defragmentations, count) != count {
+        if shared.has_defragmented.swap(false, Ordering::AcqRel) {
             self.write(shared, IndexCache::rewrite);
         }
     }
@@ -104,7 +96,11 @@ impl IndexCaching {
             return;
         }
         // After a fatal error the index may be half changed, or the database damaged. The next start must find out before it serves.
-        if shared.shutdown.failure().is_some() || shared.has_small_store() {
+        if let Some(failure) = shared.shutdown.failure() {
+            shared.store_finding_of(&failure);
+            return self.cache.remove();
+        }
+        if shared.has_small_store() {
             return self.cache.remove();
         }
         let machine = shared.machine.load_full();
@@ -128,12 +124,16 @@ fn check_in_background(shared: &Arc<Shared>, check: IndexCheck) -> io::Result<()
     background::with_low_priority("check", move || {
         let _guard = shared.shutdown.fail_on_panic();
         let began = Instant::now();
-        let is_cancelled = || shared.shutdown.is_over() || !Arc::ptr_eq(shared.machine().buffer(), &buffer);
+        let is_replaced = || !Arc::ptr_eq(shared.machine().buffer(), &buffer);
+        let is_cancelled = || shared.shutdown.is_over() || is_replaced();
         match run_check(check, &buffer, &is_cancelled) {
             Ok(true) => {
                 tracing::info!(took = ?began.elapsed(), "checked the database against the index cache")
             }
             Ok(false) => {}
+            // A snapshot has replaced the damaged database.
+            Err(_) if is_replaced() => {}
+            Err(error @ Error::Corrupt(_)) => shared.stop_mismatched(&error),
             Err(error) => {
                 shared.check_read(&error);
                 // A transient error stops the member too: without a complete check, the database's free pages

@@ -7,17 +7,22 @@
 //!
 //! A large store would take minutes to hash. Unless the check was requested by name, its member compares only revisions before it
 //! serves, and hashes in the background.
+//!
+//! A member that is outvoted stores that as a [`Finding`]. Its later starts serve only once a majority has confirmed its hash.
 
 use super::{
     check::raise,
     peers::{Asked, NO_RECORDS, NoSample, Wait, ask, catches_up, yielding_to_compaction},
     verdict::{AtStart, CLUSTER, Sample, at_start},
 };
-use crate::{Divergence, FatalError, MembershipError, shared::Shared};
+use crate::{
+    Divergence, FatalError, MembershipError, coordination::hand_over_before_stopping, shared::Shared,
+};
 use futures::{FutureExt, StreamExt, stream::FuturesUnordered};
+use oxetcd_datadir::Finding;
 use oxetcd_machine::Member;
 use oxetcd_mvcc::{HashPair, KeyValueHash};
-use std::{sync::Arc, time::Duration};
+use std::{convert::Infallible, sync::Arc, time::Duration};
 use tokio::time::{Instant, sleep};
 
 /// How long to wait for the voters that would settle a dispute: they may be starting too.
@@ -25,6 +30,8 @@ const DISPUTE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The pause between two rounds. In the background it doubles up to the maximum, as a round may read all data.
 const PAUSE: Duration = Duration::from_millis(200);
 const MAX_PAUSE: Duration = Duration::from_secs(600);
+/// The longest pause of a member that does not serve meanwhile.
+const MAX_OUTVOTED_PAUSE: Duration = Duration::from_secs(30);
 
 /// The comparison of a starting member's data with the voters'.
 pub(crate) struct StartCheck {
@@ -61,7 +68,8 @@ impl StartCheck {
         match check.settle().await {
             AtStart::Confirmed => check.compares_hashes = false,
             AtStart::Unconfirmed => {}
-            AtStart::Disputed | AtStart::Tied | AtStart::Outvoted => return Err(check.refusal()),
+            AtStart::Disputed | AtStart::Tied => return Err(check.refusal()),
+            AtStart::Outvoted => return Err(check.store_outvoted()),
         }
         tracing::info!("local-member-id" = me, "initial corruption checking passed; no corruption");
         Ok(check)
@@ -114,7 +122,54 @@ impl StartCheck {
                 raise(&self.member, CLUSTER);
                 Ok(false)
             }
-            AtStart::Outvoted => Err(self.refusal()),
+            AtStart::Outvoted => Err(self.store_outvoted()),
+        }
+    }
+
+    /// Checks a member that [was outvoted](Shared::is_outvoted) and has joined again. Returns once a majority has confirmed its hash,
+    /// however long that takes, or once it is removed.
+    ///
+    /// # Errors
+    /// When it is outvoted again, has no other voter to compare with, or fails.
+    pub(crate) async fn confirm_outvoted(member: &Arc<Shared>) -> Result<(), FatalError> {
+        let check = StartCheck {
+            member: member.clone(),
+            has_joined: true,
+            compares_hashes: true,
+            is_hash_deferred: false,
+            wait: Wait::WhileAlive,
+        };
+        let shutdown = &member.shutdown;
+        tokio::select! {
+            confirmed = check.wait_for_majority() => confirmed,
+            never = decline_leadership(member) => match never {},
+            () = shutdown.removed().cancelled_owned() => Ok(()),
+            () = shutdown.token().cancelled_owned() => Err(shutdown.failure().map_or(FatalError::Stopped, FatalError::Failed)),
+        }
+    }
+
+    async fn wait_for_majority(&self) -> Result<(), FatalError> {
+        let mut pause = PAUSE;
+        loop {
+            let finding = self.member.outvoted_error();
+            tracing::warn!(%finding, "waiting for a majority to confirm this member's data");
+            match self.round().await {
+                AtStart::Confirmed => break,
+                AtStart::Outvoted => return Err(self.store_outvoted()),
+                // No alarm is raised: this member is the suspect, and the others may need its vote.
+                AtStart::Unconfirmed | AtStart::Disputed | AtStart::Tied => sleep(pause).await,
+            }
+            pause = MAX_OUTVOTED_PAUSE.min(pause * 2);
+        }
+        self.member.clear_outvoted()?;
+        tracing::info!("a majority has confirmed this member's data");
+        Ok(())
+    }
+
+    fn store_outvoted(&self) -> FatalError {
+        match self.member.store_finding(Finding::Outvoted) {
+            Some(_) => self.member.outvoted_error(),
+            None => self.refusal(),
         }
     }
 
@@ -139,7 +194,8 @@ impl StartCheck {
         let voters = peers.len();
         peers.retain(|peer| peer.id != self.member.member_id);
         if peers.is_empty() {
-            return AtStart::Confirmed;
+            // A sole voter cannot overturn a finding against itself.
+            return if self.member.is_outvoted() { AtStart::Outvoted } else { AtStart::Confirmed };
         }
         let reached = self.member.machine().store().revision();
         let hashed_at = if self.compares_hashes { reached } else { NO_RECORDS };
@@ -200,6 +256,16 @@ impl StartCheck {
             }
         }
         (sample.hash == own.etcd.hash).then_some(true)
+    }
+}
+
+/// Passes leadership on whenever `member` gets it. An outvoted member sends no snapshots, so followers could not catch up.
+async fn decline_leadership(member: &Shared) -> Infallible {
+    loop {
+        if member.leadership().seen().leader == member.member_id {
+            hand_over_before_stopping(member, member.limits().request_timeout).await;
+        }
+        sleep(PAUSE).await;
     }
 }
 

@@ -1,0 +1,65 @@
+//! Proven corruption, stored so that a restart does not forget it.
+//!
+//! A finding is an empty file in `member/snap`. It is outside the database, which cannot be trusted, but moves with it. Being empty, it
+//! can be made on a full disk, and cannot be torn.
+
+use crate::sync_name;
+use std::{
+    fs::{self, File},
+    io::{self, ErrorKind},
+    path::{Path, PathBuf},
+};
+
+/// The check that has proven a member's data wrong. Only the same check can confirm them again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Finding {
+    /// A majority of the voters has other data.
+    Outvoted,
+    /// The records are not those that the index cache lists.
+    CacheMismatch,
+}
+
+impl Finding {
+    /// All kinds of findings.
+    pub const ALL: [Finding; 2] = [Finding::Outvoted, Finding::CacheMismatch];
+
+    /// The name of its file.
+    pub fn file_name(self) -> &'static str {
+        match self {
+            Finding::Outvoted => "corrupt.outvoted",
+            Finding::CacheMismatch => "corrupt.cache-mismatch",
+        }
+    }
+
+    /// The path of its file.
+    pub fn path(self, snap_dir: &Path) -> PathBuf {
+        snap_dir.join(self.file_name())
+    }
+
+    /// Whether it is stored.
+    pub fn exists(self, snap_dir: &Path) -> bool {
+        self.path(snap_dir).exists()
+    }
+
+    /// Stores it durably.
+    ///
+    /// # Errors
+    /// File system errors.
+    pub fn store(self, snap_dir: &Path) -> io::Result<()> {
+        let path = self.path(snap_dir);
+        File::options().append(true).create(true).open(&path)?.sync_all()?;
+        sync_name(&path)
+    }
+
+    /// Removes it durably, if it is stored.
+    ///
+    /// # Errors
+    /// File system errors.
+    pub fn clear(self, snap_dir: &Path) -> io::Result<()> {
+        let path = self.path(snap_dir);
+        match fs::remove_file(&path) {
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+            removed => removed.and_then(|()| sync_name(&path)),
+        }
+    }
+}
