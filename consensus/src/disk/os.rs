@@ -1,5 +1,6 @@
 //! The operating system's files.
 
+use std::cell::Cell;
 use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::io;
 use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt};
@@ -17,24 +18,32 @@ pub struct OsDisk;
 
 /// An open file. Dropping it releases its lock, if any.
 enum OsFile {
-    Reading(File),
+    Reading { file: File, is_unread: Cell<bool> },
     Locked(lock::Locked),
 }
 
 impl OsFile {
     fn file(&self) -> &File {
         match self {
-            OsFile::Reading(file) => file,
+            OsFile::Reading { file, .. } => file,
             OsFile::Locked(file) => file,
         }
     }
+}
+
+/// Turns off the kernel's read-ahead, which queues megabytes on the disk in front of the WAL's next sync. A failure is harmless.
+fn stop_read_ahead(_file: &File) {
+    #[cfg(target_os = "linux")]
+    let _ = nix::fcntl::posix_fadvise(_file, 0, 0, nix::fcntl::PosixFadviseAdvice::POSIX_FADV_RANDOM);
 }
 
 impl Disk for OsDisk {
     fn open(&self, path: &Path, how: Open) -> io::Result<Box<dyn DiskFile>> {
         let mut options = OpenOptions::new();
         let file = match how {
-            Open::Read => OsFile::Reading(options.read(true).open(path)?),
+            Open::Read => {
+                OsFile::Reading { file: options.read(true).open(path)?, is_unread: Cell::new(true) }
+            }
             Open::Write => OsFile::Locked(lock::take(options.read(true).write(true).open(path)?)?),
             Open::Create => {
                 // Emptied only once the lock is ours: another process may be writing it.
@@ -81,6 +90,13 @@ impl Disk for OsDisk {
 
 impl DiskFile for OsFile {
     fn read_at(&self, buf: &mut [u8], offset: u64) -> io::Result<usize> {
+        // A scan begins at the start of its file. Any other reader wants only a few entries.
+        if let OsFile::Reading { file, is_unread } = self
+            && is_unread.replace(false)
+            && offset > 0
+        {
+            stop_read_ahead(file);
+        }
         loop {
             match self.file().read_at(buf, offset) {
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}

@@ -25,8 +25,8 @@ pub(super) enum AppendContent {
     InMemory,
     /// None, so raft sends an empty append.
     Nothing,
-    /// Also entries that were evicted from memory.
-    Any,
+    /// As many evicted entries as one read of the WAL yields.
+    Evicted,
 }
 
 /// An evicted entry that could not be read back.
@@ -256,6 +256,10 @@ impl Storage for LogCache {
                 Err(StorageError::LogTemporarilyUnavailable.into())
             }
             AppendContent::Nothing if is_for_follower => Ok(Vec::new()),
+            AppendContent::Evicted if is_for_follower => {
+                let last = self.wal.as_ref().and_then(|wal| wal.last_of_run(low)).unwrap_or(low);
+                Ok(self.read(low..high.min(last + 1), max_size.into()))
+            }
             _ => Ok(self.read(low..high, max_size.into())),
         }
     }

@@ -4,7 +4,7 @@
 //! memory for a slow link. So a lagging follower has a *window* of unacknowledged bytes:
 //!
 //! * While its window is full, it is paused. Until it lags, its appends share their memory with the log, and need no limit.
-//! * The log withholds evicted entries from raft. This module sends them, a few for each acknowledgement.
+//! * The log withholds evicted entries from raft. This module sends them, one append at a time, when the replica has time to read.
 //! * Probes are empty appends, and read nothing. One goes out at each tick, which reveals lost appends and acknowledgements, and
 //!   one after each rejection that moves the follower's next index.
 
@@ -13,9 +13,6 @@ use raft::{Progress, ProgressState, StateRole};
 
 use super::Node;
 use super::cache::AppendContent;
-
-/// Appends read for one acknowledgement. Several let the window fill; many would delay heartbeats on a slow disk.
-const APPENDS_PER_RESPONSE: usize = 4;
 
 /// A follower's response to an append, with the follower's progress from before raft processed the response.
 #[derive(Clone, Copy)]
@@ -42,7 +39,7 @@ impl Node {
         })
     }
 
-    /// Sends a lagging follower what its response calls for.
+    /// Sends a lagging follower what its response calls for. Reads no file.
     pub(super) fn continue_catch_up(&mut self, response: AppendResponse) {
         let AppendResponse { from, acknowledged, previous_next, was_paused } = response;
         let Some(next) = self.follower(from).map(|progress| progress.next_idx) else { return };
@@ -63,11 +60,22 @@ impl Node {
         {
             progress.become_replicate();
         }
-        for _ in 0..APPENDS_PER_RESPONSE {
-            if self.follower(from).is_some_and(|progress| self.can_take_more(progress)) {
-                self.send_append(from, AppendContent::Any);
-            }
+        if self.follower(from).is_some_and(|progress| self.can_take_more(progress)) {
+            self.send_append(from, AppendContent::InMemory);
         }
+    }
+
+    /// A follower that can take evicted entries now: the first after the id `previous`, in a circle.
+    pub(crate) fn next_to_catch_up(&self, previous: u64) -> Option<u64> {
+        let waiting = self.followers_where(|progress| {
+            self.is_evicted(progress.next_idx) && !progress.is_paused() && self.can_take_more(progress)
+        });
+        waiting.iter().find(|id| **id > previous).or(waiting.first()).copied()
+    }
+
+    /// Reads one append for a follower from the WAL.
+    pub(crate) fn send_evicted(&mut self, to: u64) {
+        self.send_append(to, AppendContent::Evicted);
     }
 
     /// Probes the followers to which raft itself sends no appends.

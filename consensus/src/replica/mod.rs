@@ -16,6 +16,7 @@
 //! The server's raft thread is one host, the simulator of `oxetcd-sim` another. `docs/design/replication.md` follows a
 //! write and a read through a cluster.
 
+mod catch_up_pace;
 mod election;
 mod input;
 mod log_keeping;
@@ -37,6 +38,7 @@ pub use work::{Event, Work};
 use crate::node::{LostEntries, Node, NodeError, Ready, SoftState};
 use crate::pb::raftpb::{ConfChange, ConfState, Message, MessageType};
 use crate::pb::walpb;
+use catch_up_pace::CatchUpPace;
 use election::Timer;
 use log_keeping::LogKeeping;
 use order::{Step, Steps};
@@ -89,6 +91,7 @@ pub struct Replica<R> {
     /// Index of the newest snapshot record in the log.
     snapshot_index: u64,
     keeping: LogKeeping,
+    catch_up: CatchUpPace,
     #[cfg(feature = "sabotage")]
     sabotage: Option<Sabotage>,
 }
@@ -106,6 +109,7 @@ impl<R> Replica<R> {
             leader: None,
             local_reads: false,
             keeping: LogKeeping::new(config.catchup_entries),
+            catch_up: CatchUpPace::new(config.tick),
             node,
             config,
             #[cfg(feature = "sabotage")]
@@ -136,7 +140,7 @@ impl<R> Replica<R> {
 
     /// When the next round is due, even without input.
     pub fn deadline(&self) -> Duration {
-        self.timer.next_tick
+        self.timer.next_tick.min(self.catch_up.deadline().unwrap_or(Duration::MAX))
     }
 
     /// Whether further input should wait for the next round.
@@ -321,7 +325,8 @@ impl<R> Replica<R> {
         }
     }
 
-    /// Runs when raft has no more work. Finishes the round, unless a campaign or a ReadIndex request may give raft new work.
+    /// Runs when raft has no more work. Finishes the round, unless a campaign, a ReadIndex request or a lagging follower gives
+    /// raft new work.
     fn end_round(&mut self, now: Duration, host: &dyn Host<R>) -> Result<(), NodeError> {
         if self.phase == Phase::Replaying {
             self.phase = Phase::Working;
@@ -337,6 +342,10 @@ impl<R> Replica<R> {
             if self.node.has_ready() {
                 return Ok(());
             }
+        }
+        // This comes last, so that the round's writes and heartbeats do not wait for the disk's reads.
+        if self.catch_up.read_next(&mut self.node, now) {
+            return Ok(());
         }
         self.phase = Phase::Finishing;
         if self.node.snapshot_wanted() {

@@ -89,6 +89,11 @@ impl WalEntries {
         Ok(entries)
     }
 
+    /// The last entry that is read together with the one at `index`.
+    pub(crate) fn last_of_run(&self, index: u64) -> Option<u64> {
+        self.lock().index.run_of(index).map(|run| run.last)
+    }
+
     /// The terms in the order of the log, each at least once.
     pub(crate) fn terms(&self) -> Vec<u64> {
         self.lock().index.runs().iter().map(|run| run.term).collect()

@@ -1,5 +1,7 @@
 //! A leader whose log is on disk, and a scripted learner that lags.
 
+mod slow_disk;
+
 use std::{sync::Arc, time::Duration};
 
 use oxetcd_consensus::disk::{MemDisk, Open};
@@ -49,6 +51,9 @@ struct Leader {
     /// The most data that was queued for the state machine without a wait for it.
     most_queued_bytes: usize,
     learner_index: u64,
+    /// The time that passes for each entry that is sent.
+    read_time: Duration,
+    longest_round: Duration,
 }
 
 impl Leader {
@@ -84,16 +89,22 @@ impl Leader {
             link: Vec::new(),
             most_queued_bytes: 0,
             learner_index: 0,
+            read_time: Duration::ZERO,
+            longest_round: Duration::ZERO,
         }
     }
 
     fn work(&mut self) -> Result<(), ReplicaError> {
         let mut queued_bytes = 0;
+        let began = self.now;
         while let Some(work) = self.replica.work(self.now, &self.applied)? {
             match work {
-                Work::Send(messages) => self.link.extend(
-                    messages.into_iter().filter(|message| message.r#type() != MessageType::MsgHeartbeat),
-                ),
+                Work::Send(mut messages) => {
+                    messages.retain(|message| message.r#type() != MessageType::MsgHeartbeat);
+                    let entries: usize = messages.iter().map(|message| message.entries.len()).sum();
+                    self.now += self.read_time * entries as u32;
+                    self.link.extend(messages);
+                }
                 Work::Append { entries, hard_state, sync } => {
                     self.wal.append(&entries, hard_state.as_ref(), sync).unwrap()
                 }
@@ -107,6 +118,7 @@ impl Leader {
                 _ => {}
             }
         }
+        self.longest_round = self.longest_round.max(self.now - began);
         assert!(self.replica.node().log_bytes() <= MEMORY_BYTES + ENTRY_BYTES);
         Ok(())
     }
