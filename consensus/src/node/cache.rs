@@ -6,6 +6,8 @@
 //! ```text
 //!   compacted ... base_index | evicted: only in the WAL ... evicted_index | in memory ... last()
 //! ```
+//!
+//! A WAL that is short of space may purge entries that are still in memory. Those are compacted when they leave it.
 
 use std::cell::Cell;
 use std::collections::VecDeque;
@@ -43,6 +45,8 @@ pub(super) struct LogCache {
     wal: Option<WalEntries>,
     /// The last entry that is not in memory. Without a WAL it is the base.
     evicted_index: u64,
+    /// The last entry that the WAL may have purged, and that therefore cannot be evicted.
+    unpinned_index: u64,
     entries: VecDeque<Entry>,
     /// The total payload size of `entries`.
     bytes: usize,
@@ -67,6 +71,7 @@ impl LogCache {
             base_index,
             base_term,
             evicted_index: wal.as_ref().and_then(WalEntries::last_index).unwrap_or(base_index),
+            unpinned_index: 0,
             wal,
             bytes: data_bytes(&entries),
             entries,
@@ -139,6 +144,15 @@ impl LogCache {
         }
     }
 
+    /// Lets the WAL purge the applied entries up to `index`. Those in memory stay in the log.
+    pub(super) fn unpin(&mut self, index: u64) {
+        self.compact(index.min(self.evicted_index));
+        self.unpinned_index = self.unpinned_index.max(index);
+        if let Some(wal) = &self.wal {
+            wal.discard_to(index);
+        }
+    }
+
     /// Evicts the oldest entries, but none after `index`, until the rest takes at most `kept_bytes` of memory. The WAL must
     /// have synced them.
     pub(super) fn evict(&mut self, index: u64, kept_bytes: usize) {
@@ -151,7 +165,11 @@ impl LogCache {
             bytes -= entry.data.len() + size_of::<Entry>();
             count += 1;
         }
-        self.drop_oldest(count);
+        let last = self.evicted_index + count;
+        if self.unpinned_index > self.base_index {
+            self.compact(last.min(self.unpinned_index));
+        }
+        self.drop_oldest(self.count_before(last + 1));
     }
 
     fn drop_oldest(&mut self, count: usize) {

@@ -330,6 +330,12 @@ impl Node {
         self.raw.mut_store().shrink(index, kept_bytes);
     }
 
+    /// As [`Node::compact`], but only frees the WAL: entries stay in the log for as long as they are in memory.
+    pub(crate) fn unpin(&mut self, index: u64) {
+        let index = index.min(self.raw.raft.raft_log.applied);
+        self.raw.mut_store().unpin(index);
+    }
+
     /// Drops the oldest durable entries from memory, but none after `index`, until the rest takes at most `kept_bytes`.
     /// Only for a node that has a [WAL](Node::wal).
     pub(crate) fn evict(&mut self, index: u64, kept_bytes: usize) {

@@ -8,7 +8,8 @@
 //!    lags by more than that number, or it has just received a snapshot. Otherwise a follower whose snapshot takes long would
 //!    find the following entries compacted, and need another snapshot.
 //! 3. The limits in bytes, for memory and for the WAL, override both rules; see [`LogKeeping::limit_size`].
-//!    Without a WAL, they wait for a snapshot in flight.
+//!    The WAL's limit takes no entry that is in memory, or in a segment that stays on disk anyway.
+//!    Without a WAL, the limits wait for a snapshot in flight.
 
 use crate::node::{Node, NodeError, PeerProgress, Role, Status, UnreadableEntry};
 use crate::wal::WalEntries;
@@ -90,27 +91,28 @@ impl LogKeeping {
         let Some(memory_bytes) = self.memory_bytes else { return };
         let Some(wal) = node.wal() else { return limit_without_wal(node, applied, memory_bytes) };
         if wal.bytes_after(0) > memory_bytes.min(UNCHECKED_BYTES) as u64 {
-            let index = self.wal_compaction_index(wal, &node.status(), applied);
-            node.compact(index);
+            let over_limit = wal.purgeable_over(self.wal_bytes);
+            let unneeded = unneeded_index(wal, &node.status(), applied);
+            node.compact(unneeded);
+            if let Some(index) = over_limit {
+                node.unpin(index.min(applied));
+            }
         }
         node.evict(applied, memory_bytes);
         // Unapplied entries are evicted only beyond a higher limit.
         node.evict(u64::MAX, memory_bytes.saturating_mul(UNAPPLIED_FACTOR));
         node.apply_windows();
     }
+}
 
-    /// The index up to which the WAL's size calls for compaction. Entries that a follower lacks go only beyond the WAL's limit,
-    /// and unapplied entries never.
-    fn wal_compaction_index(&self, wal: &WalEntries, status: &Status, applied: u64) -> u64 {
-        let is_only_member = matches!(status.progress[..], [only] if only.id == status.id);
-        if is_only_member {
-            return applied;
-        }
-        let slowest = status.progress.iter().map(|peer| peer.matched).min().unwrap_or(applied);
-        let unneeded = wal.excess_over(SPARE_WAL_BYTES).unwrap_or(0).min(slowest);
-        let over_limit = wal.excess_over(self.wal_bytes).unwrap_or(0);
-        unneeded.max(over_limit).min(applied)
+/// The index up to which entries are applied, lacked by no follower, and beyond [`SPARE_WAL_BYTES`].
+fn unneeded_index(wal: &WalEntries, status: &Status, applied: u64) -> u64 {
+    let is_only_member = matches!(status.progress[..], [only] if only.id == status.id);
+    if is_only_member {
+        return applied;
     }
+    let slowest = status.progress.iter().map(|peer| peer.matched).min().unwrap_or(applied);
+    wal.excess_over(SPARE_WAL_BYTES).unwrap_or(0).min(slowest).min(applied)
 }
 
 /// Handles an entry that could not be read back from the WAL.

@@ -108,6 +108,11 @@ impl WalEntries {
     pub(crate) fn excess_over(&self, kept_bytes: u64) -> Option<u64> {
         self.lock().index.excess_over(kept_bytes)
     }
+
+    /// As [`WalEntries::excess_over`], but only whole segments that the WAL would then purge.
+    pub(crate) fn purgeable_over(&self, kept_bytes: u64) -> Option<u64> {
+        self.lock().index.purgeable_over(kept_bytes)
+    }
 }
 
 /// Reads all entries of `index` into memory.

@@ -53,6 +53,8 @@ pub(super) struct LogIndex {
     runs: VecDeque<Run>,
     /// Whether replaced entries follow the last run in its file. The run must not grow then, or it would span them.
     is_truncated: bool,
+    /// The oldest segment that the last purge would have kept even without this index.
+    pub(super) retained_segment: u64,
 }
 
 impl LogIndex {
@@ -130,6 +132,15 @@ impl LogIndex {
         let kept_from = self.end_bytes().saturating_sub(kept_bytes);
         let excess_runs = self.runs.partition_point(|run| run.bytes_before < kept_from);
         Some(self.runs[excess_runs.checked_sub(1)?].last)
+    }
+
+    /// As [`LogIndex::excess_over`], but only whole segments before the retained ones. Discarding more would free no space.
+    pub(super) fn purgeable_over(&self, kept_bytes: u64) -> Option<u64> {
+        let first_kept = self.run_of(self.excess_over(kept_bytes)? + 1);
+        let kept_segment =
+            first_kept.map_or(u64::MAX, |run| run.extent.segment.sequence).min(self.retained_segment);
+        let purgeable_runs = self.runs.partition_point(|run| run.extent.segment.sequence < kept_segment);
+        Some(self.runs[purgeable_runs.checked_sub(1)?].last)
     }
 
     fn end_bytes(&self) -> u64 {

@@ -169,6 +169,9 @@ impl Wal {
     /// # Errors
     /// As [`Wal::purge`].
     pub fn unlink_old(&mut self, keep_files: usize) -> Result<Vec<Box<dyn DiskFile>>, WalError> {
+        if let Some(entries) = &self.entries {
+            entries.lock().index.retained_segment = self.segments.oldest_retained(keep_files);
+        }
         self.segments.purge(keep_files, self.entries.as_ref().and_then(WalEntries::oldest_segment))
     }
 

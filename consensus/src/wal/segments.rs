@@ -147,6 +147,13 @@ impl Segments {
         self.held.drain(..keep_from);
     }
 
+    /// The sequence number of the oldest segment that is held, or among the newest `keep_files`.
+    pub(super) fn oldest_retained(&self, keep_files: usize) -> u64 {
+        let oldest_held = self.held.first().map_or(0, |segment| segment.name.sequence);
+        let end = self.held.last().map_or(0, |segment| segment.name.sequence.saturating_add(1));
+        oldest_held.min(end.saturating_sub(keep_files as u64))
+    }
+
     /// Removes released segments until `keep_files` remain, but none from the sequence number `pinned` on. Returns the removed
     /// files, still open.
     pub(super) fn purge(

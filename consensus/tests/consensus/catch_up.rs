@@ -1,5 +1,6 @@
 //! A leader whose log is on disk, and a scripted learner that lags.
 
+mod full_disk;
 mod slow_disk;
 
 use std::{sync::Arc, time::Duration};

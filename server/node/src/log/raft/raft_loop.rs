@@ -76,12 +76,12 @@ impl RaftLoop {
             if stop {
                 return Ok(());
             }
+            self.space.purge_unpinned(&mut self.wal)?;
             self.inbox.next(started + self.replica.deadline(), &mut round);
             let now = started.elapsed();
             if now >= space_check_at {
                 space_check_at = now + WalSpace::CHECK_INTERVAL;
                 self.replica.set_wal_limit(self.space.limit_bytes(sink.database_bytes()));
-                self.space.purge_unpinned(&mut self.wal)?;
             }
             for mail in round.drain(..) {
                 match mail {

@@ -18,7 +18,7 @@ pub(crate) struct WalSpace {
 }
 
 impl WalSpace {
-    /// How often to recompute the limit, and to look for segments that raft no longer needs.
+    /// How often to recompute the limit.
     pub(super) const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
     pub(crate) fn new(dir: PathBuf, entries: WalEntries, max_wals: usize) -> Self {
