@@ -19,13 +19,21 @@ const SORT_COMPARISONS: usize = 4096;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Budget {
     steps: usize,
+    records_max: usize,
     may_block: bool,
 }
 
 impl Budget {
     /// As much work as reading `records` short records.
     pub const fn of_records(records: usize) -> Self {
-        Budget { steps: records.saturating_mul(RECORD_STEPS), may_block: true }
+        Budget { steps: records.saturating_mul(RECORD_STEPS), records_max: usize::MAX, may_block: true }
+    }
+
+    /// The read also gives up rather than fetch more than `records_max` records, each of which may cost a seek.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn fetching_at_most(self, records_max: usize) -> Self {
+        Budget { records_max, ..self }
     }
 
     /// The read also gives up when it would wait for the disk. The bolt and LMDB engines can tell; others wait.
@@ -40,15 +48,11 @@ pub(crate) fn copy_steps(len: usize) -> usize {
     len / STEP_BYTES
 }
 
-/// Steps for reading a record of `len` bytes.
-pub(crate) fn record_steps(len: u32) -> usize {
-    RECORD_STEPS + copy_steps(len as usize)
-}
-
 /// The remaining budget of one read, and the function that it calls between batches.
 pub(crate) struct Work<'a> {
     /// Steps left; 0 once the budget is spent.
     left: Cell<usize>,
+    records_left: Cell<usize>,
     pause: &'a dyn Fn(),
 }
 
@@ -60,12 +64,16 @@ impl<'a> Work<'a> {
 
     /// No budget; `pause` is called between batches, with no lock held.
     pub(crate) fn paced(pause: &'a dyn Fn()) -> Self {
-        Work { left: Cell::new(usize::MAX), pause }
+        Work { left: Cell::new(usize::MAX), records_left: Cell::new(usize::MAX), pause }
     }
 
     /// Runs `read` within `budget`; `None` if that does not suffice.
     pub(crate) fn attempt<T>(budget: Budget, read: impl FnOnce(&Work<'_>) -> Result<T>) -> Result<Option<T>> {
-        let work = Work { left: Cell::new(budget.steps), pause: &|| {} };
+        let work = Work {
+            left: Cell::new(budget.steps),
+            records_left: Cell::new(budget.records_max),
+            pause: &|| {},
+        };
         let result = if budget.may_block {
             Some(read(&work))
         } else {
@@ -84,6 +92,15 @@ impl<'a> Work<'a> {
             self.left.set(self.left.get().saturating_sub(steps));
         }
         !self.is_spent()
+    }
+
+    /// As [`Work::charge`], for a record of `len` bytes that is about to be fetched.
+    pub(crate) fn charge_record(&self, len: u32) -> bool {
+        match self.records_left.get().checked_sub(1) {
+            Some(left) => self.records_left.set(left),
+            None => self.left.set(0),
+        }
+        self.charge(RECORD_STEPS + copy_steps(len as usize))
     }
 
     /// As [`Work::charge`], at the end of a batch: no lock may be held.

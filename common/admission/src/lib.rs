@@ -23,7 +23,7 @@
 //!
 //! # Threads
 //! A long read needs one of as many threads as there are cores. While others wait, it gives the thread up every few milliseconds
-//! and queues again, so a short read does not wait for the end of a long one.
+//! and queues again, so another client's read does not wait for its end. Reads of a few uncached records have [`Threads`] of their own.
 
 mod memory;
 mod pool;

@@ -7,7 +7,7 @@ use crate::{
     range,
     record::{self, encoded::Encoder, fetch},
     store::shared::Shared,
-    work::{self, Work},
+    work::Work,
 };
 use oxetcd_api::{etcdserverpb::RangeRequest, mvccpb::KeyValue};
 
@@ -81,10 +81,13 @@ impl<'a> View<'a> {
         let mut encoder = Encoder::default();
         match Shape::of(request) {
             Shape::Meta => encoder.push_meta(key.into(), &key_version),
-            _ if !self.work.spend(work::record_steps(key_version.len)) => {}
-            shape => fetch::one(&self.shared.buffer, key_version.revision, |record| {
-                shape.push(&mut encoder, record)
-            })?,
+            _ if !self.work.charge_record(key_version.len) => {}
+            shape => {
+                self.work.pause();
+                fetch::one(&self.shared.buffer, key_version.revision, |record| {
+                    shape.push(&mut encoder, record)
+                })?;
+            }
         }
         result.kvs = encoder.finish();
         Ok(result)

@@ -74,7 +74,7 @@ impl Part {
         self.locations.push(location);
         self.len += 1;
         self.bytes += location.framed_len();
-        work.charge(work::record_steps(location.len));
+        work.charge_record(location.len);
     }
 
     /// Adds stored records until the part is full.

@@ -14,7 +14,6 @@ use crate::{
         gather::{self, Location},
         part,
     },
-    work,
 };
 use oxetcd_api::etcdserverpb::{
     Compare,
@@ -52,7 +51,7 @@ fn holds(view: &View<'_>, compare: &Compare) -> Result<bool> {
     let mut check = |key_version: KeyVersion, wanted: &mut Vec<_>, batch: usize| {
         any.set(true);
         if needs_record(&key_version) {
-            view.work.charge(work::record_steps(key_version.len));
+            view.work.charge_record(key_version.len);
             wanted.push((Location::of(&key_version), ()));
         } else {
             all &= meets(compare, known(compare, &key_version));

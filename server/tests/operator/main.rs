@@ -37,6 +37,7 @@ mod readiness;
 mod rightful_clients;
 mod slow;
 mod slow_dns;
+mod small_reads;
 mod sockets;
 mod stopping;
 #[path = "../support/mod.rs"]

@@ -215,7 +215,7 @@ impl<'a> Sort<'a> {
         let mut locations = Vec::new();
         self.candidates.advance(&self.shared.index, self.work, |_, key_version| {
             locations.push(Location::of(key_version));
-            self.work.charge(work::record_steps(key_version.len))
+            self.work.charge_record(key_version.len)
         });
         let more = locations.len() > self.limit;
         Ok((by_value::sort(self.shared, locations, self.descending, self.limit, self.work)?, more))
@@ -249,7 +249,7 @@ impl<'a> Sort<'a> {
             self.candidates.advance(&shared.index, work, |_, key_version| {
                 let has_room = wanted.len() < records_max;
                 if has_room {
-                    work.charge(work::record_steps(key_version.len));
+                    work.charge_record(key_version.len);
                     wanted.push((Location::of(key_version), count));
                     count += 1;
                 }

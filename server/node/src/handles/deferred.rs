@@ -3,7 +3,7 @@
 
 use super::{
     large_range::{self, RangeRemainder},
-    read::{self, INLINE},
+    read::{self, INLINE, SMALL},
     segments,
     txn::{Encoded, EncodedTxn, Form},
 };
@@ -42,10 +42,16 @@ impl Deferred {
             self.machine = shared.machine().clone();
             self.ranges.move_to(self.machine.store());
         }
-        if !shared.admission().connections.is_overdrawn()
-            && self.ranges.try_complete(&mut response, INLINE).map_err(|error| failed(shared, error))?
-        {
-            return Ok(Encoded::whole(response));
+        if !shared.admission().connections.is_overdrawn() {
+            let mut is_done = self.ranges.try_complete(&mut response, INLINE);
+            if matches!(is_done, Ok(false)) {
+                let small =
+                    move |_: &Shared| Ok((self.ranges.try_complete(&mut response, SMALL), self, response));
+                (is_done, self, response) = read::as_small_read(shared, &client, small).await?;
+            }
+            if is_done.map_err(|error| failed(shared, error))? {
+                return Ok(Encoded::whole(response));
+            }
         }
         if form == Form::Message {
             let whole = read::in_background(shared, &client, move |shared, pause| {

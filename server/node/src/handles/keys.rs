@@ -199,8 +199,8 @@ impl Keys<'_> {
     }
 }
 
-/// Builds the fair-queue identity lazily; only long reads queue.
-fn client_of(caller: Option<Caller>, context: &Context) -> impl FnOnce() -> Client {
+/// Builds the fair-queue identity lazily; only long or uncached reads queue.
+fn client_of(caller: Option<Caller>, context: &Context) -> impl Fn() -> Client {
     move || Client::new(caller.as_ref(), context.client)
 }
 

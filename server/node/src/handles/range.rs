@@ -2,13 +2,13 @@
 
 use super::{
     large_range::{self, RangeRemainder},
-    read::{self, INLINE, Outcome},
+    read::{self, Outcome, SHORT},
     segments,
 };
 use crate::{Error, overload::Client, shared::Shared};
 use bytes::Bytes;
 use oxetcd_api::etcdserverpb::{RangeRequest, RangeResponse, ResponseHeader};
-use oxetcd_mvcc::{Budget, PageEnd, RangeResult};
+use oxetcd_mvcc::{Budget, PageEnd, RangeResult, Store};
 use prost::Message;
 use std::sync::Arc;
 
@@ -51,13 +51,11 @@ impl EncodedRange {
 pub(super) async fn execute(
     shared: &Arc<Shared>,
     request: &RangeRequest,
-    client: impl FnOnce() -> Client,
+    client: impl Fn() -> Client,
 ) -> Result<EncodedRange, Error> {
     // One record is no larger than the request that wrote it.
-    let budget =
-        if request.range_end.is_empty() { Budget::of_records(usize::MAX).without_blocking() } else { INLINE };
-    let result = shared.machine().store().try_range(request, budget);
-    if let Some(result) = result.map_err(|error| shared.read_failed(error))? {
+    let budget = if request.range_end.is_empty() { Budget::of_records(usize::MAX) } else { SHORT };
+    if let Some(result) = read::unless_long(shared, &client, request, budget, Store::try_range).await? {
         return Ok(EncodedRange::complete(shared, result));
     }
     let (request, client) = (request.clone(), client());

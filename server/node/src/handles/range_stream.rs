@@ -6,7 +6,7 @@
 //! A stream lasts as long as its reader takes, so permissions are checked again for each page: after any change to users
 //! or roles, the stream fails and must be requested again.
 
-use super::read::{self, INLINE, Outcome};
+use super::read::{self, INLINE, Outcome, SMALL};
 use crate::{Error, authz, observe::spans::Traced, overload::Client, shared::Shared};
 use futures::{StreamExt, stream::BoxStream};
 use oxetcd_api::etcdserverpb::{RangeResponse, RangeStreamResponse, ResponseHeader};
@@ -53,9 +53,14 @@ impl Pager {
             return self.answer(page, began);
         }
         let (shared, client) = (self.shared.clone(), self.client.clone());
+        let small = move |_: &Shared| Ok((self.stream.try_next_page(self.keys, SMALL), self));
+        let (page, mut pager) = read::as_small_read(&shared, &client, small).await?;
+        if let Some(page) = page.transpose() {
+            return pager.answer(page, began);
+        }
         read::in_background(&shared, &client, move |_, pause| {
-            let page = self.stream.next_page_with_pauses(self.keys, pause);
-            Ok(self.answer(page, began))
+            let page = pager.stream.next_page_with_pauses(pager.keys, pause);
+            Ok(pager.answer(page, began))
         })
         .await?
     }

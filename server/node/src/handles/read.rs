@@ -2,6 +2,7 @@
 //!
 //! Whether a read is long is found by trying it. Every read starts on the async worker with the budget
 //! [`INLINE`]. If that runs out, it is dropped and repeated [in the background](in_background).
+//! A read that would wait for the disk is first tried as a [small read](as_small_read), which waits for no long one.
 
 use crate::{
     Error,
@@ -15,7 +16,7 @@ use oxetcd_api::etcdserverpb::{
 };
 use oxetcd_auth::Caller;
 use oxetcd_metrics::Op;
-use oxetcd_mvcc::{Budget, check};
+use oxetcd_mvcc::{Budget, Store, check};
 use prost::Message;
 use std::{
     cell::RefCell,
@@ -23,8 +24,14 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// The budget of a read on an async worker: a fraction of a millisecond, and no wait for the disk.
-pub(super) const INLINE: Budget = Budget::of_records(1000).without_blocking();
+/// The work of a read that is not long: a fraction of a millisecond.
+pub(super) const SHORT: Budget = Budget::of_records(1000);
+/// The budget of a read on an async worker, which must not wait for the disk.
+pub(super) const INLINE: Budget = SHORT.without_blocking();
+/// The most records of a small read: a tenth of a second on a spinning disk.
+pub(super) const SMALL_RECORDS: usize = 16;
+/// The budget of a small read.
+pub(super) const SMALL: Budget = SHORT.fetching_at_most(SMALL_RECORDS);
 
 /// A valid request that only reads keys.
 #[derive(Clone, Copy)]
@@ -62,18 +69,40 @@ pub(super) async fn in_background<T: Send + 'static>(
     done.await.ok_or(Error::Stopped)?
 }
 
-/// Runs `work` on this worker if the index has shown that it `is_short` and it needs no disk, and otherwise
-/// [in the background](in_background). `work` must be repeatable after an error.
-pub(super) async fn by_size<T: Send + 'static>(
+/// Runs `work`, which fetches at most [`SMALL_RECORDS`], on a background thread. It queues only behind other small reads.
+pub(super) async fn as_small_read<T: Send + 'static>(
     shared: &Arc<Shared>,
     client: &Client,
-    is_short: bool,
-    work: impl Fn(&Arc<Shared>, &dyn Fn()) -> oxetcd_mvcc::Result<T> + Send + 'static,
+    work: impl FnOnce(&Shared) -> oxetcd_mvcc::Result<T> + Send + 'static,
 ) -> Result<T, Error> {
-    if is_short && let Some(done) = oxetcd_storage::without_blocking(|| work(shared, &|| {})) {
+    let turn = shared.admission().small_read_thread_for(client).await;
+    let shared = shared.clone();
+    let done = background::offload(move || {
+        // The work outlives a cancelled caller, and so must its turn.
+        let _turn = turn;
+        work(&shared).map_err(|error| shared.read_failed(error))
+    });
+    done.await?
+}
+
+/// Tries `read` within `budget`: on this worker, or as a small read if it needs the disk. `None` if it is long.
+pub(super) async fn unless_long<R: Clone + Send + 'static, T: Send + 'static>(
+    shared: &Arc<Shared>,
+    client: impl FnOnce() -> Client,
+    request: &R,
+    budget: Budget,
+    read: fn(&Store, &R, Budget) -> oxetcd_mvcc::Result<Option<T>>,
+) -> Result<Option<T>, Error> {
+    if let Some(done) = oxetcd_storage::without_blocking(|| read(shared.machine().store(), request, budget)) {
         return done.map_err(|error| shared.read_failed(error));
     }
-    Box::pin(in_background(shared, client, work)).await
+    // Boxed to keep the future of every read small.
+    Box::pin(async move {
+        let request = request.clone();
+        let budget = budget.fetching_at_most(SMALL_RECORDS);
+        as_small_read(shared, &client(), move |shared| read(shared.machine().store(), &request, budget)).await
+    })
+    .await
 }
 
 /// Runs `execute` once the caller may see the result of `query`, and returns the caller with it.

@@ -3,12 +3,12 @@
 use super::{
     deferred::Reread,
     large_range::{self, RangeRemainder},
-    read::{self, INLINE, Outcome},
+    read::{self, Outcome, SHORT},
     segments,
 };
 use crate::{Error, overload::Client, shared::Shared};
 use oxetcd_api::etcdserverpb::{ResponseHeader, TxnRequest, TxnResponse};
-use oxetcd_mvcc::TxnReader;
+use oxetcd_mvcc::{Store, TxnReader};
 use std::sync::Arc;
 
 /// A response whose last field may be encoded already. Its encoding is that of its three parts, concatenated.
@@ -53,11 +53,10 @@ pub(super) enum Form {
 pub(super) async fn read(
     shared: &Arc<Shared>,
     request: &TxnRequest,
-    client: impl FnOnce() -> Client,
+    client: impl Fn() -> Client,
     form: Form,
 ) -> Result<EncodedTxn, Error> {
-    let response = shared.machine().store().try_read_txn(request, INLINE);
-    if let Some(response) = response.map_err(|error| shared.read_failed(error))? {
+    if let Some(response) = read::unless_long(shared, &client, request, SHORT, Store::try_read_txn).await? {
         return Ok(EncodedTxn::whole(response));
     }
     let (request, client) = (request.clone(), client());

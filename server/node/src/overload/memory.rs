@@ -64,6 +64,11 @@ impl MemoryBudget {
         cores.min(self.total_bytes / BYTES_PER_THREAD).max(MIN_THREADS)
     }
 
+    /// The number of threads for reads of a few uncached records. They wait for the disk, so the cores do not limit them.
+    pub(crate) fn small_read_threads(self) -> usize {
+        (self.total_bytes / BYTES_PER_THREAD).clamp(4, 32)
+    }
+
     /// The most that an engine's cache takes by default, in addition to the budget.
     pub(crate) fn cache_bytes(self) -> usize {
         self.total_bytes / 2

@@ -32,6 +32,7 @@ pub struct Admission {
     /// The total size of the responses' spool files.
     pub(crate) spooled_bytes: Arc<AtomicU64>,
     threads: Arc<Threads>,
+    small_read_threads: Arc<Threads>,
     exclusive: Mutex<HashMap<ClientId, Weak<tokio::sync::Mutex<()>>>>,
     reporter: Arc<Reporter>,
     #[expect(deprecated, reason = "deprecated methods lend what it holds")]
@@ -50,6 +51,7 @@ impl Admission {
             }),
             spooled_bytes: Arc::default(),
             threads: Threads::new(memory.threads(), memory.suspended_reads()),
+            small_read_threads: Threads::new(memory.small_read_threads(), 0),
             exclusive: Mutex::default(),
             reporter,
             wrappers: Default::default(),
@@ -58,8 +60,17 @@ impl Admission {
 
     /// Waits for a thread on which `client` may run a long read.
     pub(crate) async fn thread_for(&self, client: &Client) -> Turn {
+        self.turn_on(&self.threads, client).await
+    }
+
+    /// Waits for a thread on which `client` may read a few records. No long read takes those threads.
+    pub(crate) async fn small_read_thread_for(&self, client: &Client) -> Turn {
+        self.turn_on(&self.small_read_threads, client).await
+    }
+
+    async fn turn_on(&self, threads: &Arc<Threads>, client: &Client) -> Turn {
         let began = Instant::now();
-        let turn = self.threads.turn(client.id).await;
+        let turn = threads.turn(client.id).await;
         if began.elapsed() > LONG_WAIT {
             self.reporter.waited_for_thread(client);
         }

@@ -156,8 +156,7 @@ struct Lookup {
 
 impl Lookup {
     async fn run(self: Arc<Self>, shared: &Arc<Shared>) -> Result<Vec<Message>, Error> {
-        let lengths = self.events.iter().filter_map(|(event, _)| previous_len(&self.previous, event));
-        let bytes = if self.events.len() <= SHARED_EVENTS { lengths.sum() } else { usize::MAX };
+        let bytes = if self.events.len() <= SHARED_EVENTS { self.lengths().sum() } else { usize::MAX };
         let is_short = self.events.len() <= LOOKUPS_PER_TURN && bytes <= SHORT_BYTES;
         // Watchers of the same events wait for the first one's lookup.
         let _exclusive = match !is_short && self.may_share(bytes) {
@@ -168,13 +167,20 @@ impl Lookup {
             return Ok(self.complete_frames());
         }
         let this = self.clone();
-        let outcome = read::by_size(shared, &self.client, is_short, move |_, pause| {
+        let work = move |pause: &dyn Fn()| {
             if is_short {
                 this.machine.store().prefetch_previous(&mut this.ahead.iter())?;
             }
             this.read(bytes, pause)
-        });
-        Ok(match outcome.await? {
+        };
+        let outcome = if is_short && let Some(done) = oxetcd_storage::without_blocking(|| work(&|| {})) {
+            done.map_err(|error| shared.read_failed(error))
+        } else if bytes <= SHARED_BYTES && self.lengths().count() <= read::SMALL_RECORDS {
+            Box::pin(read::as_small_read(shared, &self.client, move |_| work(&|| {}))).await
+        } else {
+            Box::pin(read::in_background(shared, &self.client, move |_, pause| work(pause))).await
+        };
+        Ok(match outcome? {
             Outcome::Read(messages) => messages,
             Outcome::Measured(reader, frames) => {
                 let segments = vec![Segment::Events(reader)];
@@ -184,6 +190,11 @@ impl Lookup {
                 Feed::in_parts(remainder, charge).divide(frames)
             }
         })
+    }
+
+    /// The length of each previous record.
+    fn lengths(&self) -> impl Iterator<Item = usize> {
+        self.events.iter().filter_map(|(event, _)| previous_len(&self.previous, event))
     }
 
     fn may_share(&self, bytes: usize) -> bool {
