@@ -11,8 +11,7 @@ use tokio::{
     signal::unix::{Signal, SignalKind, signal},
 };
 
-/// mimalloc costs less CPU than the system allocator under many threads. It is built without huge pages,
-/// which took half of the process's memory.
+/// mimalloc costs less CPU than the system allocator under many threads.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
@@ -34,6 +33,10 @@ enum ProgramError {
 }
 
 fn main() -> ExitCode {
+    // On a host with transparent huge pages set to `always`, each thread's sparse heaps would take megabytes, and the process
+    // three times its memory. The setting covers the whole process, so the library leaves it to the program.
+    #[cfg(target_os = "linux")]
+    let _ = rustix::thread::disable_transparent_huge_pages(true);
     let args: Vec<String> = std::env::args_os().map(|arg| arg.to_string_lossy().into_owned()).collect();
     raise_limit();
     let outcome = match Run::load(&args) {

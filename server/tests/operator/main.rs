@@ -17,6 +17,7 @@ mod gateway;
 mod grpc_health;
 mod health;
 mod http2;
+mod huge_pages;
 mod large_deletions;
 mod large_leases;
 mod large_range;
