@@ -31,6 +31,7 @@ mod mistakes;
 mod mutations;
 mod overload;
 mod peers;
+mod priority;
 mod probes;
 mod proxies;
 mod quota;

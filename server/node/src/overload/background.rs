@@ -20,9 +20,9 @@ const JOBS: usize = 2;
 /// An async worker encodes or decodes a message with up to this many items itself.
 const SMALL_ITEMS: usize = 4096;
 
-/// Nice value for low-priority work.
+/// Nice increment for low-priority work.
 const NICE_LOW_PRIORITY: i32 = 10;
-/// Nice value for work that a client waits for: threads that wake up run first, but next to CPU-bound threads it still
+/// Nice increment for work that a client waits for: threads that wake up run first, but next to CPU-bound threads it still
 /// gets a third of their share.
 const NICE_REQUEST: i32 = 5;
 
@@ -34,7 +34,7 @@ const KEEP_ALIVE: Duration = Duration::from_millis(500);
 static POOL: LazyLock<Option<Runtime>> = LazyLock::new(|| {
     let mut pool = Builder::new_current_thread();
     pool.thread_name("background").thread_keep_alive(KEEP_ALIVE);
-    pool.on_thread_start(|| set_niceness(NICE_REQUEST)).build().ok()
+    pool.on_thread_start(|| lower_priority(NICE_REQUEST)).build().ok()
 });
 
 static JOB_PERMITS: LazyLock<Semaphore> = LazyLock::new(|| Semaphore::new(JOBS));
@@ -45,20 +45,33 @@ static JOB_PERMITS: LazyLock<Semaphore> = LazyLock::new(|| Semaphore::new(JOBS))
 /// If the thread cannot be spawned.
 pub fn with_low_priority(name: &str, work: impl FnOnce() + Send + 'static) -> std::io::Result<()> {
     std::thread::Builder::new().name(name.into()).spawn(move || {
-        set_niceness(NICE_LOW_PRIORITY);
+        lower_priority(NICE_LOW_PRIORITY);
         work();
     })?;
     Ok(())
 }
 
-/// Sets the nice value of the current thread.
-fn set_niceness(niceness: i32) {
-    // On Linux a thread id selects only that thread. A failure is harmless.
-    #[cfg(target_os = "linux")]
-    let _ = rustix::process::setpriority_process(Some(rustix::thread::gettid()), niceness);
-    #[cfg(not(target_os = "linux"))]
-    let _ = niceness;
+/// Makes the current thread nicer than the main thread, which has the operator's value, by `increment`. A failure is harmless.
+///
+/// Does nothing unless the thread is known to have no seccomp filter: a filter may kill the process for `setpriority`, and
+/// cannot be asked beforehand.
+#[cfg(target_os = "linux")]
+fn lower_priority(increment: i32) {
+    use rustix::process::{getpid, getpriority_process, setpriority_process};
+    let status = std::fs::read_to_string("/proc/thread-self/status").unwrap_or_default();
+    // On Linux a thread id selects only that thread.
+    let thread = Some(rustix::thread::gettid());
+    if status.lines().any(|line| line == "Seccomp:\t0")
+        && let Ok(of_main) = getpriority_process(Some(getpid()))
+        && let Ok(inherited) = getpriority_process(thread)
+    {
+        // The kernel caps the value at 19.
+        let _ = setpriority_process(thread, inherited.max(of_main + increment));
+    }
 }
+
+#[cfg(not(target_os = "linux"))]
+fn lower_priority(_increment: i32) {}
 
 /// Runs `work` as a background job. `None` if it panicked or no thread could be spawned.
 pub async fn run<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Option<T> {
