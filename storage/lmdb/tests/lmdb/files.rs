@@ -63,6 +63,21 @@ fn map_grows_during_checkpoint_scan() {
 }
 
 #[test]
+fn reads_begin_while_the_map_moves() {
+    for _ in 0..10 {
+        let dir = tempfile::tempdir().unwrap();
+        let engine = Lmdb::open(dir.path(), Options { reserve_bytes: MIB, ..Options::default() }).unwrap();
+        std::thread::scope(|scope| {
+            let writer = scope.spawn(|| engine.commit(&fill(0..50, 100_000), Durability::Buffered).unwrap());
+            while !writer.is_finished() {
+                assert_eq!(engine.get(Table::Meta, b"absent").unwrap(), None);
+                assert!(engine.size().unwrap().total_bytes > 0);
+            }
+        });
+    }
+}
+
+#[test]
 fn the_limit_refuses_writes_and_lets_deletes_through() {
     let dir = tempfile::tempdir().unwrap();
     let options = Options { max_bytes: Some(8 * MIB), ..Options::default() };
