@@ -12,7 +12,7 @@ use crate::{
     go::os_error,
     print::{Format, Style},
 };
-use oxetcd_datadir::{DatadirError, FileEngine, Offline, open_reader};
+use oxetcd_datadir::{DatadirError, FileEngine, Finding, Offline, open_reader};
 use oxetcd_mvcc::Store;
 use oxetcd_storage::Buffer;
 use std::{
@@ -45,6 +45,17 @@ pub(crate) enum ReadError {
         .data_dir.display()
     )]
     ShortLog { data_dir: PathBuf, applied: u64, last: u64 },
+    #[error(
+        "this member's data were found corrupt, so use another member's or a backup. To use them anyway, delete {}", .finding.display()
+    )]
+    Corrupt { finding: PathBuf },
+}
+
+/// Refuses data that their member has found corrupt. They must not seed a new cluster, and a rewritten database could no longer be
+/// checked against its index cache.
+pub(crate) fn refuse_corrupt(snap_dir: &Path) -> Result<(), ReadError> {
+    let stored = Finding::ALL.into_iter().find(|finding| finding.exists(snap_dir));
+    stored.map_or(Ok(()), |finding| Err(ReadError::Corrupt { finding: finding.path(snap_dir) }))
 }
 
 /// The metadata of `path`, with Go's error message.

@@ -1,6 +1,6 @@
 //! `snapshot restore`: creates a data directory from a snapshot.
 
-use super::failed;
+use super::{failed, refuse_corrupt};
 use crate::{
     args::{Command, Failure, Flag, Invocation, Kind, Matches},
     exit,
@@ -89,7 +89,7 @@ pub(crate) async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
     if matches.bool(&MARK_COMPACTED) != (bump_revision > 0) {
         return Err(bad_args("--mark-compacted required if --revision-bump > 0"));
     }
-    warn_of_export(Path::new(&matches.arg(0)));
+    check_member_database(Path::new(&matches.arg(0)))?;
     if matches.is_set(&DATASTORE) || matches.is_set(&PASSWORD_FILE) {
         return to_datastore(matches).await;
     }
@@ -129,16 +129,19 @@ pub(crate) async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Warns if `snapshot` is the `db` of a member that keeps its data in an engine's directory. After a crash that file is
-/// missing, or outdated if an earlier release left it.
-fn warn_of_export(snapshot: &Path) {
+/// If `snapshot` is a member's `db`, refuses corrupt data, and warns if the data are in an engine's directory. After a crash that
+/// file is missing, or outdated if an earlier release left it.
+fn check_member_database(snapshot: &Path) -> Result<(), Failure> {
     let database = path::absolute(snapshot).ok().filter(|path| path.ends_with("db"));
-    if let Some(engine) = database.as_deref().and_then(Path::parent).and_then(EngineHome::found_in) {
+    let Some(snap_dir) = database.as_deref().and_then(Path::parent) else { return Ok(()) };
+    refuse_corrupt(snap_dir).map_err(failed)?;
+    if let Some(engine) = EngineHome::found_in(snap_dir) {
         tracing::warn!(
             engine,
             "this member's db is current only after a clean stop; otherwise run `etcdutl convert --backend bolt` first"
         );
     }
+    Ok(())
 }
 
 async fn to_datastore(matches: &Matches) -> Result<(), Failure> {

@@ -3,8 +3,10 @@
 use super::{failed, modify, require, wait};
 use crate::{
     args::{Command, Failure, Flag, Invocation},
+    offline::refuse_corrupt,
     progress,
 };
+use std::path::Path;
 
 static BACKEND: Flag =
     Flag::text("backend", "", "target storage engine: bolt, lmdb, sled or rocksdb (required)");
@@ -19,6 +21,7 @@ pub(super) static CONVERT: Command = Command {
 async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
     require(invocation, &[&BACKEND, &DATA_DIR])?;
     let (dir, target) = (invocation.matches.text(&DATA_DIR), invocation.matches.text(&BACKEND));
+    refuse_corrupt(&Path::new(&dir).join("member/snap")).map_err(failed)?;
     let bar = progress::known_bytes(0);
     let done = modify(&dir, |dir| {
         oxetcd_datadir::convert_and_measure(dir, &target, wait(invocation), &mut |done, total| {

@@ -4,7 +4,7 @@ use super::{failed, usage, wait};
 use crate::{
     args::{Command, Failure, Flag, Invocation, Kind},
     go::quote::quote,
-    offline::ReadError,
+    offline::{ReadError, refuse_corrupt},
     print::Output,
 };
 use jiff::Timestamp;
@@ -66,6 +66,7 @@ async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
 }
 
 fn inspect(dir: &Path, wait: Duration) -> Result<MemberState, ReadError> {
+    refuse_corrupt(&dir.join("member/snap"))?;
     let survivor = Survivor::from_wal(dir, None)?;
     // A member that never applied an entry has no database.
     if !dir.join("member/snap").is_dir() {

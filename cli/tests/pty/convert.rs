@@ -146,3 +146,21 @@ fn tools_refuse_an_engine_that_has_lost_entries() {
     succeeds(dir, "cd data/member/snap/lmdb && mv misplaced data.1.mdb");
     assert_serves(&dir.join("data"));
 }
+
+#[test]
+fn data_that_were_found_corrupt_are_refused_until_the_finding_is_deleted() {
+    let server = filled_member("bolt");
+    let dir = server.dir.path();
+    for command in [
+        "recover --dry-run --data-dir data",
+        "snapshot restore data/member/snap/db --skip-hash-check --data-dir restored",
+        "defrag --data-dir data",
+        "convert --backend lmdb --data-dir data",
+    ] {
+        for finding in ["data/member/snap/corrupt.outvoted", "data/member/snap/corrupt.cache-mismatch"] {
+            let said = succeeds(dir, &format!("touch {finding} && ! $UTL {command} 2>&1 && rm {finding}"));
+            assert!(said.contains("were found corrupt") && said.contains(finding), "{command}: {said}");
+        }
+        succeeds(dir, &format!("$UTL {command}"));
+    }
+}

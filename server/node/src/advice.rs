@@ -1,6 +1,6 @@
 //! Recovery instructions that end the error messages of a member whose data cannot be used.
 
-use oxetcd_datadir::Finding;
+use oxetcd_datadir::{Finding, index_cache::IndexCache};
 use std::path::Path;
 
 /// How to replace member `id`, with and without a quorum. docs/recovery.md has the same steps.
@@ -17,7 +17,7 @@ pub(crate) fn replace_member(id: u64) -> String {
 pub(crate) fn overrule(finding: Finding, snap_dir: &Path) -> String {
     let skip_check = match finding {
         Finding::Outvoted => "start it with --feature-gates=InitialCorruptCheck=false".to_owned(),
-        Finding::CacheMismatch => snap_dir.with_file_name("index-cache").display().to_string(),
+        Finding::CacheMismatch => IndexCache::path_beside(snap_dir).display().to_string(),
     };
     format!(
         "It serves nothing until its data are replaced, or the same check confirms them (to serve them anyway, delete {} and {skip_check})",

@@ -49,12 +49,13 @@ pub struct IndexCache {
 impl IndexCache {
     /// The cache of the member in `data_dir`. It is outside `snap`, where etcd would warn of it.
     pub fn of(data_dir: &Path) -> Self {
-        IndexCache {
-            path: data_dir.join("member/index-cache"),
-            snap_dir: data_dir.join("member/snap"),
-            end: None,
-            check: None,
-        }
+        let snap_dir = data_dir.join("member/snap");
+        IndexCache { path: IndexCache::path_beside(&snap_dir), snap_dir, end: None, check: None }
+    }
+
+    /// The cache's file for the database in `snap_dir`.
+    pub fn path_beside(snap_dir: &Path) -> PathBuf {
+        snap_dir.with_file_name("index-cache")
     }
 
     /// Whether a start may use the cache: the file exists, and the disk has room for `database` to grow until
@@ -85,6 +86,7 @@ impl IndexCache {
         let reason = match engine.and_then(|engine| engine.token()).map(|token| file::read(&self.path, token))
         {
             None if !self.path.is_file() => "it is missing".to_owned(),
+            None if self.is_evidence() => "another program or engine has written the data since".to_owned(),
             None => "another program wrote the database last, or the disk is nearly full".to_owned(),
             Some(Err(error)) => error.to_string(),
             Some(Ok((index, end))) => match index.open(end.coverage, buffer.clone(), leased)? {

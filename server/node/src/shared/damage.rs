@@ -7,7 +7,7 @@
 
 use super::{Shared, Shutdown};
 use crate::{DataError, Divergence, Error, FatalError, MembershipError, advice::overrule};
-use oxetcd_datadir::Finding;
+use oxetcd_datadir::{Finding, index_cache::IndexCache};
 use oxetcd_machine::Failure;
 use oxetcd_mvcc::Error as StoreError;
 use oxetcd_storage::Error as EngineError;
@@ -35,6 +35,8 @@ impl Shared {
     fn contradicts_index_cache(&self, error: &StoreError) -> bool {
         matches!(error, StoreError::Corrupt(_))
             && self.machine().buffer().engine().resumable().is_some_and(|engine| engine.token().is_some())
+            // The token outlives the cache of a store that has become small.
+            && self.snap_dir.as_ref().is_some_and(|dir| IndexCache::path_beside(dir.path()).is_file())
     }
 
     /// Stores the finding that the records differ from the index cache, and stops the member.
