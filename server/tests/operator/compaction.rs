@@ -1,7 +1,7 @@
 //! Compaction: automatic, interrupted, and on a full disk.
 
 use crate::support::{Server, http_get, wait_until};
-use etcd_client::{Client, CompactionOptions, DeleteOptions, GetOptions, Txn, TxnOp};
+use etcd_client::{Client, DeleteOptions, GetOptions, Txn, TxnOp};
 use std::{fs, process::Command};
 
 #[tokio::test]
@@ -71,12 +71,31 @@ async fn scattered_deletions_are_compacted_on_a_full_disk() -> Result<(), Box<dy
         let filler = format!("/proc/{}/root{}/filler", server.pid(), dir.path().display());
         assert_eq!(fs::write(filler, vec![1; 16 << 20]).unwrap_err().kind(), std::io::ErrorKind::StorageFull);
 
-        let physical = Some(CompactionOptions::new().with_physical());
-        client.compact(deleted.header().unwrap().revision(), physical).await.expect(engine);
+        // An unread snapshot keeps the pages that deletions free.
+        let snapshot = Client::connect([server.url()], None).await?.snapshot().await?;
+        client.compact(deleted.header().unwrap().revision(), None).await?;
+        server.wait_for_log("the compaction waits until no snapshot is being read");
+        drop(snapshot);
+        server.wait_for_log("finished scheduled compaction");
         client.put("afterwards", "v", None).await?;
         client.hash().await.expect(engine);
         let all = Some(GetOptions::new().with_all_keys().with_count_only());
         assert_eq!(client.get("", all).await?.count(), 9001);
     }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_compaction_with_room_does_not_wait_for_a_snapshot() -> Result<(), Box<dyn std::error::Error>> {
+    let dir = tempfile::tempdir()?;
+    let server = Server::start(dir.path(), &[]);
+    let mut client = Client::connect([server.url()], None).await?;
+    for _ in 0..20 {
+        client.put("k", vec![1; 1 << 20], None).await?;
+    }
+    let _unread = Client::connect([server.url()], None).await?.snapshot().await?;
+    client.compact(20, None).await?;
+    server.wait_for_log("finished scheduled compaction");
+    assert!(!server.process().log().contains("the compaction waits"));
     Ok(())
 }

@@ -90,6 +90,8 @@ pub struct Shared {
     pub(crate) is_size_stale: Arc<AtomicBool>,
     /// Set by each defragmentation, and cleared when the index cache is rewritten for it.
     pub(crate) has_defragmented: AtomicBool,
+    /// Each snapshot that is being read holds a clone, so the reference count says whether there are any.
+    pub(crate) snapshot_readers: Arc<()>,
     /// Held during a defragmentation.
     pub(crate) defragmenting: Mutex<()>,
     /// Where the engine's files are; `None` on an external database.

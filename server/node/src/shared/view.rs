@@ -36,6 +36,7 @@ impl OpenView {
     pub(crate) fn guarded(member: &Shared) -> oxetcd_storage::Result<OpenView> {
         let buffer = member.machine().buffer().clone();
         let guarded = Guarded {
+            _reader: member.snapshot_readers.clone(),
             checkpoint: buffer.checkpoint()?,
             shutdown: member.shutdown.clone(),
             member_id: member.member_id,
@@ -77,6 +78,8 @@ struct Guarded {
     shutdown: Shutdown,
     member_id: u64,
     quota_bytes: Option<u64>,
+    /// See [`Shared::snapshot_readers`].
+    _reader: Arc<()>,
 }
 
 impl Guarded {

@@ -110,19 +110,7 @@ fn share(
     parts: Parts,
     apply_queue: Sender<Option<Committed>>,
 ) -> Result<(Arc<Shared>, Install), FatalError> {
-    let Parts {
-        member_id,
-        cluster_id,
-        machine,
-        log,
-        peer_inbox,
-        peer_host,
-        install,
-        snap_dir,
-        metrics,
-        dialer,
-        ..
-    } = parts;
+    let Parts { member_id, cluster_id, machine, log, install, snap_dir, metrics, dialer, .. } = parts;
     let applied = machine.applied()?.index;
     let compacted = machine.store().compacted();
     let logins = Logins::from_config(config)?;
@@ -135,7 +123,7 @@ fn share(
             config,
             (member_id, cluster_id),
             weak,
-            (peer_inbox, peer_host),
+            (parts.peer_inbox, parts.peer_host),
             memory,
             &metrics,
             &dialer,
@@ -165,6 +153,7 @@ fn share(
         size: Mutex::new(Size::default()),
         is_size_stale: Default::default(),
         has_defragmented: Default::default(),
+        snapshot_readers: Default::default(),
         defragmenting: Mutex::default(),
         snap_dir,
         compacted: tokio::sync::watch::Sender::new(compacted),

@@ -21,6 +21,8 @@ use std::{
 const SLICE_RECORDS: usize = 100;
 /// A batch with this many deletions is committed at once. The commit loop would write ten such batches together.
 const COMMIT_RECORDS: u64 = 50;
+/// A compaction goes on beside a snapshot only with this much free disk space, which is several batches' worth of copied pages.
+const ROOM_BYTES: u64 = 64 << 20;
 /// How often an idle loop checks whether the index cache is due.
 const TICK: Duration = Duration::from_secs(1);
 
@@ -173,8 +175,15 @@ impl Worker {
         if is_local {
             machine.buffer().prepare_compaction()?;
         }
+        let mut has_waited = false;
         loop {
-            if self.batch(shared, machine, &mut job)? == Progress::Done {
+            if must_wait_for_snapshots(shared) {
+                if !std::mem::replace(&mut has_waited, true) {
+                    tracing::warn!(
+                        "the disk is nearly full, so the compaction waits until no snapshot is being read"
+                    );
+                }
+            } else if self.batch(shared, machine, &mut job)? == Progress::Done {
                 break;
             }
             // The compaction resumes at the next start, or is already complete in the snapshot.
@@ -212,4 +221,15 @@ impl Worker {
         self.cache(IndexCaching::tick);
         Ok(())
     }
+}
+
+/// Whether a batch could fill the disk and stop the member. Deletions copy pages, and a snapshot keeps the old ones from being reused.
+fn must_wait_for_snapshots(shared: &Shared) -> bool {
+    let Some(dir) = shared.snap_dir.as_ref().filter(|_| Arc::strong_count(&shared.snapshot_readers) > 1)
+    else {
+        return false;
+    };
+    // A file system without a size, such as ramfs, reports no blocks.
+    rustix::fs::statvfs(dir.path())
+        .is_ok_and(|disk| disk.f_blocks > 0 && disk.f_bavail.saturating_mul(disk.f_frsize) < ROOM_BYTES)
 }
