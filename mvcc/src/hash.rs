@@ -15,6 +15,7 @@ use crate::{
     store::{bump, shared::Shared},
 };
 use oxetcd_api::Revision;
+use oxetcd_limits::{CodePath, Limit};
 use oxetcd_storage::{Buffer, Table};
 use std::ops::ControlFlow;
 
@@ -220,7 +221,7 @@ impl Store {
             Hasher::new(compacted, revision, counts_any, shared.bump_revision()).with_alternatives(shared);
         let mut scan = Scan::new(Revision::new(0, 0), revision);
         let mut bytes = 0;
-        while scan.next(&shared.buffer, HASH_RECORDS, &mut |scanned| {
+        while scan.next(&shared.buffer, Limit::HashRecords.cap(HASH_RECORDS), &mut |scanned| {
             let kept = || {
                 let entry = shared.index.find(record::fields(scanned.record)?.key, &counted);
                 Ok(entry.is_some_and(|entry| entry.revision() == scanned.revision))
@@ -229,6 +230,7 @@ impl Store {
             bytes += scanned.record.len();
             Ok(if bytes < HASH_BYTES { ControlFlow::Continue(()) } else { ControlFlow::Break(()) })
         })? {
+            CodePath::HashInScans.taken();
             bytes = 0;
             pause();
         }

@@ -303,7 +303,7 @@ impl Buffer {
         }
         // Dropped after the lock is released, because freeing a large layer is slow.
         let done = self.layers.write().sealed.take();
-        drop(done);
+        assert!(done.is_some_and(|done| Arc::ptr_eq(&done, &sealed)), "only the committed layer is dropped");
         Ok(true)
     }
 
@@ -314,6 +314,7 @@ impl Buffer {
             return Err(Error::Engine { engine: "write buffer", message: cause.clone() });
         }
         let mut layers = self.layers.write();
+        assert!(layers.sealed.is_none(), "a sealed layer is committed before the next one replaces it");
         if layers.open.pending.ops > 0 {
             layers.sealed = Some(Arc::new(std::mem::take(&mut layers.open)));
             layers.seals += 1;

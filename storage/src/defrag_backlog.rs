@@ -7,6 +7,7 @@
 //! disk, commits wait once the memory is full, until the backlog is drained.
 
 use crate::{Batch, Op, Result, defrag_spool::DefragSpool};
+use oxetcd_limits::{CodePath, Limit};
 use parking_lot::{Condvar, Mutex, MutexGuard};
 use std::{io, path::PathBuf};
 
@@ -66,14 +67,16 @@ impl DefragBacklog {
     /// Whether commits must wait.
     pub fn is_full(&self) -> bool {
         match self.spool_dir {
-            Some(_) => self.bytes + self.ops * size_of::<Op>() > SPOOLED_BYTES,
+            Some(_) => self.bytes + self.ops * size_of::<Op>() > Limit::DefragBacklogBytes.cap(SPOOLED_BYTES),
             None => self.bytes > UNSPOOLED_BYTES,
         }
     }
 
     /// Whether it is small enough to replay while commits are blocked.
     fn is_small(&self) -> bool {
-        self.spool.is_none() && self.bytes <= SMALL_BYTES && self.ops <= SMALL_OPS
+        self.spool.is_none()
+            && self.bytes <= Limit::DefragFinalBytes.cap(SMALL_BYTES)
+            && self.ops <= SMALL_OPS
     }
 }
 
@@ -99,9 +102,11 @@ pub fn catch_up<'w, W: AsMut<Option<DefragBacklog>>>(
         *held.as_mut() =
             Some(DefragBacklog { spool_dir: missed.spool_dir.clone(), ..DefragBacklog::default() });
         let is_last = missed.is_small() || rounds == ROUNDS_MAX;
+        CodePath::DefragInRounds.taken_if(!is_last);
         let held = is_last.then_some(held);
         caught_up.notify_all();
         if let Some(spool) = missed.spool {
+            CodePath::DefragSpooled.taken();
             spool.replay(&mut repeat)?;
         }
         missed.batches.iter().try_for_each(&mut repeat)?;

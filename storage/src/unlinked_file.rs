@@ -8,6 +8,7 @@
 //! proves that nobody else has it open or mapped. Otherwise it is just closed, and freed at its last close.
 
 use crate::file_lease;
+use oxetcd_limits::{CodePath, Limit};
 use std::{
     fs::{self, File, OpenOptions},
     io,
@@ -40,7 +41,8 @@ impl UnlinkedFile {
     /// When it cannot be removed.
     pub fn unlink(path: &Path) -> io::Result<UnlinkedFile> {
         // If it cannot be opened, it is freed at once.
-        let is_large = path.metadata().is_ok_and(|metadata| metadata.len() > SMALL_BYTES);
+        let is_large =
+            path.metadata().is_ok_and(|metadata| metadata.len() > Limit::UnlinkedBytes.cap(SMALL_BYTES));
         let file = is_large.then(|| OpenOptions::new().write(true).open(path).ok()).flatten();
         fs::remove_file(path)?;
         Ok(UnlinkedFile(file))
@@ -79,7 +81,9 @@ impl Drop for UnlinkedFile {
     fn drop(&mut self) {
         let Some(file) = self.0.take() else { return };
         // A file that still has a link may be a backup, or the target of a symbolic link.
-        if !file.metadata().is_ok_and(|metadata| metadata.nlink() == 0 && metadata.len() > SMALL_BYTES) {
+        if !file.metadata().is_ok_and(|metadata| {
+            metadata.nlink() == 0 && metadata.len() > Limit::UnlinkedBytes.cap(SMALL_BYTES)
+        }) {
             return;
         }
         if !file_lease::take_exclusive(&file) {
@@ -94,8 +98,10 @@ impl Drop for UnlinkedFile {
 /// `open` began before the unlink would take an empty file for a new database.
 fn shorten(file: &File) {
     let mut len = file.metadata().map_or(0, |metadata| metadata.len());
-    while len >= 2 * STEP_BYTES && file_lease::is_exclusive(file) {
-        len -= STEP_BYTES;
+    let step_bytes = Limit::UnlinkedStepBytes.cap(STEP_BYTES);
+    while len >= 2 * step_bytes && file_lease::is_exclusive(file) {
+        CodePath::UnlinkedTruncated.taken();
+        len -= step_bytes;
         let began = Instant::now();
         if file.set_len(len).is_err() {
             return;

@@ -62,6 +62,14 @@ impl Watcher {
         next: i64,
         budget: &Budget,
     ) -> Result<(), SinkError> {
+        debug_assert!(
+            events.iter().all(|(event, _)| (self.next..next).contains(&event.revision.main)),
+            "a watcher gets no event twice"
+        );
+        debug_assert!(
+            events.iter().is_sorted_by_key(|(event, _)| event.revision.main),
+            "a watcher gets events in order"
+        );
         if self.sink.exceeds(budget) {
             return Err(SinkError::Full);
         }

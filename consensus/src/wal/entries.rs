@@ -10,6 +10,7 @@ use super::error::{WalError, io_error};
 use super::index::{LogIndex, Run};
 use crate::disk::{Disk, Open};
 use crate::pb::raftpb::Entry;
+use oxetcd_limits::CodePath;
 
 /// The entries of a log, read on demand.
 ///
@@ -91,6 +92,7 @@ impl WalEntries {
 
     /// The last entry that is read together with the one at `index`.
     pub(crate) fn last_of_run(&self, index: u64) -> Option<u64> {
+        CodePath::LogReadBack.taken();
         self.lock().index.run_of(index).map(|run| run.last)
     }
 

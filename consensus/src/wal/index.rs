@@ -11,6 +11,7 @@
 use std::collections::VecDeque;
 
 use super::name::SegmentName;
+use oxetcd_limits::Limit;
 
 /// A run ends at this size. Reading an entry begins at the start of its run.
 const RUN_BYTES: u64 = 256 << 10;
@@ -39,7 +40,9 @@ pub(super) struct Run {
 impl Run {
     /// Whether the next entry, of `term` and written at `extent`, may join this run.
     fn accepts(&self, term: u64, extent: Extent) -> bool {
-        self.term == term && self.extent.segment == extent.segment && self.bytes() < RUN_BYTES
+        self.term == term
+            && self.extent.segment == extent.segment
+            && self.bytes() < Limit::WalRunBytes.cap(RUN_BYTES)
     }
 
     fn bytes(&self) -> u64 {

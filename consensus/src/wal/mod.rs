@@ -53,6 +53,7 @@ use segments::Segments;
 
 use crate::disk::DiskFile;
 use crate::pb::{raftpb, walpb};
+use oxetcd_limits::{CodePath, Limit};
 
 /// Buffered records beyond this size are written even without a sync.
 const UNSYNCED_BYTES: usize = 1 << 20;
@@ -94,6 +95,9 @@ impl Wal {
         sync: bool,
     ) -> Result<(), WalError> {
         self.check_not_poisoned()?;
+        if self.entries.is_some() {
+            self.assert_continues(entries, hard_state);
+        }
         self.put_entries(entries)?;
         if let Some(last) = entries.last() {
             self.last_index = last.index();
@@ -205,6 +209,25 @@ impl Wal {
         self.close()
     }
 
+    /// Stops a member before it logs a gap, which its next start would refuse, or a second vote in one term.
+    ///
+    /// Only a member's log has an index. Tools and tests may write any records.
+    fn assert_continues(&self, entries: &[raftpb::Entry], hard_state: Option<&raftpb::HardState>) {
+        if let Some(first) = entries.first().map(raftpb::Entry::index) {
+            assert!(
+                first.saturating_sub(self.last_index) <= 1,
+                "entry {first} cannot follow entry {}",
+                self.last_index
+            );
+        }
+        assert!(entries.is_sorted_by(|a, b| a.index() + 1 == b.index()), "a batch has consecutive indexes");
+        if let (Some(old), Some(new)) = (&self.hard_state, hard_state) {
+            assert!(new.term() >= old.term(), "the term never falls: {old:?}, then {new:?}");
+            let may_vote = new.term() > old.term() || old.vote() == 0;
+            assert!(may_vote || new.vote() == old.vote(), "a vote holds for its term: {old:?}, then {new:?}");
+        }
+    }
+
     /// Buffers `entries`, and adds their future places in the segment to the index.
     fn put_entries(&mut self, entries: &[raftpb::Entry]) -> Result<(), WalError> {
         // A batch is never split: the segment is cut after it.
@@ -263,11 +286,13 @@ impl Wal {
     /// zeros pays that cost once for many appends. The blocks already read as zeros, so no crash can show a difference.
     fn zero_ahead(&mut self, pending_bytes: u64) -> Result<(), WalError> {
         let end = self.offset + pending_bytes;
-        let step_end = (end / ZEROED_BYTES + 1) * ZEROED_BYTES;
-        let is_new_step = end / ZEROED_BYTES > self.offset / ZEROED_BYTES;
+        let step_bytes = Limit::WalZeroedBytes.cap(ZEROED_BYTES).next_multiple_of(PAGE_BYTES as u64);
+        let step_end = (end / step_bytes + 1) * step_bytes;
+        let is_new_step = end / step_bytes > self.offset / step_bytes;
         let is_worthwhile = self.options.fsync && pending_bytes < SMALL_APPEND_BYTES;
         let is_preallocated = step_end <= self.options.segment_bytes;
         if is_new_step && is_worthwhile && is_preallocated {
+            CodePath::WalZeroedAhead.taken();
             // Page by page: one large write would be cached as one unit, which each append would then dirty.
             for offset in (end.next_multiple_of(PAGE_BYTES as u64)..step_end).step_by(PAGE_BYTES) {
                 self.segments.last()?.write(&[0; PAGE_BYTES], offset)?;
@@ -301,9 +326,11 @@ impl Wal {
 
     /// Closes the last segment and opens the next.
     fn cut(&mut self) -> Result<(), WalError> {
+        CodePath::WalCut.taken();
         self.write()?;
         self.segments.last()?.truncate(self.offset)?;
         self.write_and_sync()?;
+        assert_eq!(self.synced, self.offset, "only the last segment can have a torn end");
         self.segments.take_next()?;
         self.offset = 0;
         self.synced = 0;

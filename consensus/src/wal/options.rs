@@ -1,5 +1,7 @@
 //! Settings of a log.
 
+use oxetcd_limits::Limit;
+
 /// Settings of a log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct WalOptions {
@@ -12,6 +14,6 @@ pub struct WalOptions {
 impl Default for WalOptions {
     /// 64,000,000-byte segments, with fsync.
     fn default() -> WalOptions {
-        WalOptions { segment_bytes: 64_000_000, fsync: true }
+        WalOptions { segment_bytes: Limit::WalSegmentBytes.cap(64_000_000), fsync: true }
     }
 }

@@ -12,6 +12,7 @@
 use super::STEP_RECORDS;
 use crate::{index::version_log::Entry, store::shared::Shared};
 use oxetcd_api::Revision;
+use oxetcd_limits::{CodePath, Limit};
 use oxetcd_storage::Table;
 use std::{
     cmp::Reverse,
@@ -23,10 +24,22 @@ const DELETION_WORK: usize = 64;
 const PRUNING_WORK: usize = 3;
 /// Collected deletions are made once there are this many, which take 6 MiB, even if their group has more.
 const COLLECTED_MAX: usize = 1 << 18;
+/// The samples among that many versions.
+const SAMPLES: usize = 512;
+
+fn collected_max() -> usize {
+    Limit::CompactionGroupRecords.cap(COLLECTED_MAX)
+}
+
 /// One superseded version in this many is sampled.
-const SAMPLE_RATE: usize = 512;
+fn sample_rate() -> usize {
+    collected_max().div_ceil(SAMPLES)
+}
+
 /// The samples of a group. The margin of an eighth is three standard deviations of its size.
-const GROUP_SAMPLES: usize = COLLECTED_MAX / 8 * 7 / SAMPLE_RATE;
+fn group_samples() -> usize {
+    (collected_max() * 7).div_ceil(8 * sample_rate())
+}
 
 /// The progress of a compaction through the index.
 pub(super) struct IndexWalk {
@@ -99,7 +112,8 @@ impl IndexWalk {
             self.samples = Some(samples);
         } else {
             samples.sort_unstable();
-            self.group_ends.extend(samples.into_iter().step_by(GROUP_SAMPLES).skip(1).rev());
+            self.group_ends.extend(samples.into_iter().step_by(group_samples()).skip(1).rev());
+            CodePath::CompactionInGroups.taken_if(self.group_ends.len() > 1);
         }
         self.next_key = next_key.unwrap_or_default();
         work
@@ -122,7 +136,7 @@ impl IndexWalk {
         if next_key.is_none() {
             self.group_ends.pop();
         }
-        if next_key.is_none() || self.is_remote || self.collected.len() >= COLLECTED_MAX {
+        if next_key.is_none() || self.is_remote || self.collected.len() >= collected_max() {
             std::mem::swap(&mut self.sorted, &mut self.collected);
             self.sorted.sort_unstable_by_key(|entry| Reverse(entry.revision()));
         }
@@ -137,6 +151,10 @@ impl IndexWalk {
             0 => std::mem::take(&mut self.sorted),
             rest => self.sorted.split_off(rest),
         };
+        assert!(
+            oldest.iter().all(|entry| entry.main <= self.revision),
+            "a compaction deletes no newer record"
+        );
         let step = shared.buffer.begin();
         oldest.iter().for_each(|entry| step.delete(Table::Key, rev_key(entry)));
         drop(step);
@@ -151,7 +169,7 @@ impl IndexWalk {
 /// Samples by a hash. Every nth version would be of the same age if all keys had n versions.
 fn is_sampled(entry: &Entry) -> bool {
     let hash = BuildHasherDefault::<DefaultHasher>::new().hash_one((entry.main, entry.sub));
-    hash.is_multiple_of(SAMPLE_RATE as u64)
+    hash.is_multiple_of(sample_rate() as u64)
 }
 
 /// The key of a version's record.

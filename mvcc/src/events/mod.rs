@@ -13,6 +13,7 @@ use crate::{
 };
 use bytes::Bytes;
 use oxetcd_api::{Event, EventBatch, EventKind, KeyRange, Revision};
+use oxetcd_limits::{CodePath, Limit};
 use oxetcd_storage::Table;
 use std::ops::ControlFlow;
 
@@ -52,9 +53,12 @@ impl Store {
         let pin = self.shared.pins.pin_from(from).ok_or(Error::Compacted)?;
         let mut scan = Scan::new(Revision::new(from.max(1), 0), current);
         let mut found = Found { range, limit, batches: Vec::new(), bytes: 0, looked_at: 0, next: None };
+        let records = Limit::EventScanRecords.cap(SCAN_RECORDS);
         while found.next.is_none()
-            && scan.next(&self.shared.buffer, SCAN_RECORDS, &mut |scanned| found.look_at(&scanned))?
-        {}
+            && scan.next(&self.shared.buffer, records, &mut |scanned| found.look_at(&scanned))?
+        {
+            CodePath::EventsInScans.taken();
+        }
         drop(pin);
         Ok((found.batches, found.next.unwrap_or(current + 1)))
     }

@@ -146,6 +146,7 @@ impl History {
 
     /// Adds a tombstone after a live version.
     pub(crate) fn delete(&mut self, main: i64, sub: u32) {
+        debug_assert!(self.newest().is_some(), "only a live key is deleted");
         self.push(Entry { main, version: 0, sub, record: RecordInfo::default() });
     }
 
@@ -185,6 +186,8 @@ impl History {
     }
 
     fn push(&mut self, entry: Entry) {
+        // A damaged file may have a put and a tombstone at the same revision.
+        assert!(entry.revision() >= self.modified(), "a key's revisions never fall");
         self.with_log(|log| log.push(entry));
     }
 

@@ -32,6 +32,7 @@ impl CachedIndex {
         let scheduled = marks::read(&buffer, marks::SCHEDULED)?.unwrap_or(-1);
         let is_overtaken = scheduled.max(finished) > coverage.revision;
         if is_overtaken
+            || self.0.newest > coverage.revision
             || self.0.versions != coverage.versions
             || !crate::open::load::SANE.contains(&coverage.revision)
         {

@@ -9,6 +9,7 @@ use crate::{
     record::{self, fetch},
 };
 use oxetcd_api::LeaseId;
+use oxetcd_limits::{CodePath, Limit};
 use oxetcd_storage::Durability;
 
 /// A block ends when it has reached this size.
@@ -75,7 +76,8 @@ impl Store {
                         0
                     };
                     block.push(&Version { key, created, entry, lease });
-                    if block.bytes.len() >= BLOCK_BYTES {
+                    if block.bytes.len() >= Limit::CacheBlockBytes.cap(BLOCK_BYTES) {
+                        CodePath::CacheBlockFull.taken();
                         emit(&std::mem::take(&mut block).bytes)?;
                     }
                 }

@@ -17,6 +17,7 @@ use crate::{
     store::bump,
 };
 use oxetcd_api::{LeaseId, Revision};
+use oxetcd_limits::{CodePath, Limit};
 use oxetcd_storage::{Buffer, Durability, Table};
 use std::ops::ControlFlow;
 
@@ -135,10 +136,7 @@ impl Loader {
                 self.newest = self.newest.max(revision);
                 self.bump = self.bump.max(Some(revision));
             }
-            Parsed::Version(version) => {
-                self.newest = self.newest.max(version.entry.main);
-                self.add(&version);
-            }
+            Parsed::Version(version) => self.add(&version),
         }
     }
 
@@ -155,10 +153,12 @@ impl Loader {
         });
         self.arena.extend_from_slice(key);
         self.versions += 1;
+        self.newest = self.newest.max(entry.main);
         if lease != 0 {
             self.leases.push((entry.revision(), lease));
         }
-        if self.group.len() == GROUP_RECORDS {
+        if self.group.len() == Limit::LoadGroupRecords.cap(GROUP_RECORDS) {
+            CodePath::LoadInGroups.taken();
             self.merge();
         }
     }

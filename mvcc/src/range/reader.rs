@@ -3,6 +3,7 @@
 use super::{Selection, view::View};
 use crate::{EncodedKvs, Error, PageEnd, Pin, Result, Store, index::history::At, range, work::Work};
 use oxetcd_api::etcdserverpb::RangeRequest;
+use oxetcd_limits::Limit;
 use std::sync::Arc;
 
 /// The lower bound of a part's size limit.
@@ -117,7 +118,8 @@ impl RangeReader {
             return Ok(None);
         }
         let shared = &self.store.shared;
-        let large_bytes = max_bytes.max(MIN_PART_BYTES).min(shared.part_bytes());
+        let large_bytes =
+            max_bytes.max(Limit::ResponsePartBytes.cap(MIN_PART_BYTES)).min(shared.part_bytes());
         let kvs = self.selection.next_part(shared, large_bytes, &Work::paced(pause))?;
         let left = self.remaining_len.checked_sub(kvs.encoded_len()).filter(|_| !kvs.is_empty());
         self.remaining_len = left.ok_or_else(|| Error::Corrupt("a pinned range has changed".into()))?;

@@ -31,6 +31,7 @@ impl Pins {
     /// Marks everything below `revision` as compacted. It must not decrease.
     pub(crate) fn compact(&self, revision: i64) {
         let _pinned = self.pinned.lock();
+        assert!(revision >= self.compacted(), "the compacted revision never falls");
         self.compacted.store(revision, Ordering::Release);
     }
 

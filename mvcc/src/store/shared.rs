@@ -89,6 +89,7 @@ impl Shared {
 
     /// Makes the changes of `revision` visible.
     pub(crate) fn publish(&self, revision: i64) {
+        assert_eq!(revision, self.current() + 1, "each transaction raises the revision by one");
         self.current.store(revision, Ordering::Release);
     }
 }

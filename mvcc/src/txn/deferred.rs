@@ -17,6 +17,7 @@ use oxetcd_api::etcdserverpb::{
     DeleteRangeRequest, RangeRequest, RequestOp, ResponseHeader, TxnRequest, TxnResponse,
     request_op::Request, response_op::Response,
 };
+use oxetcd_limits::{CodePath, Limit};
 use std::{ops::ControlFlow, sync::Arc};
 
 /// Single-key reads are deferred if a transaction has more of them than this.
@@ -59,7 +60,9 @@ impl Store {
             if !is_large {
                 let revision = if range.revision > 0 { range.revision } else { self.revision() };
                 (singles, bytes) = (singles + 1, bytes + self.record_len_at(&range.key, revision));
-                is_large = !range.range_end.is_empty() || singles > SINGLE_READS || bytes > SINGLE_BYTES;
+                is_large = !range.range_end.is_empty()
+                    || singles > SINGLE_READS
+                    || CodePath::ResultDeferred.taken_if(bytes > Limit::DeferredBytes.cap(SINGLE_BYTES));
             }
             oldest = if range.revision > 0 { oldest.min(range.revision) } else { oldest };
         });
@@ -87,14 +90,14 @@ impl Store {
                     // The newest versions need no pin.
                     Walk::new(&self.shared.index, span, i64::MAX, false).run(work, |_, version| {
                         *bytes += version.len as usize;
-                        if *bytes > PREVIOUS_BYTES {
+                        if *bytes > Limit::DeferredBytes.cap(PREVIOUS_BYTES) {
                             ControlFlow::Break(())
                         } else {
                             ControlFlow::Continue(())
                         }
                     });
                 }
-                *bytes > PREVIOUS_BYTES || work.is_spent()
+                *bytes > Limit::DeferredBytes.cap(PREVIOUS_BYTES) || work.is_spent()
             }
             Some(Request::RequestTxn(nested)) => self.returns_many_previous(nested, bytes, work),
             _ => false,

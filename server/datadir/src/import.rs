@@ -4,6 +4,7 @@
 
 use crate::DatadirError;
 use bytes::BytesMut;
+use oxetcd_limits::{CodePath, Limit};
 use oxetcd_machine::meta::Notes;
 use oxetcd_storage::{Batch, Durability, Engine, Table};
 use oxetcd_storage_bolt::{Reader, Report};
@@ -135,7 +136,9 @@ impl<'a> BatchWriter<'a> {
         let value_part = key_part.split_off(key.len());
         self.batch.put(table, key_part, value_part);
         self.bytes += key.len() + value.len();
-        if self.bytes >= BATCH_BYTES || self.batch.ops().len() >= BATCH_RECORDS {
+        if self.bytes >= BATCH_BYTES || self.batch.ops().len() >= Limit::ImportBatchRecords.cap(BATCH_RECORDS)
+        {
+            CodePath::ImportInBatches.taken();
             self.commit()?;
         }
         Ok(())

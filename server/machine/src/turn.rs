@@ -101,7 +101,7 @@ impl Turn<'_> {
         awaited: &dyn Fn(u64) -> bool,
     ) -> Result<(u64, Outcome, Effects), Failure> {
         let mut effects = Effects::default();
-        self.machine.checkpoint_term.note_entry(at.term);
+        self.begin_entry(at);
         if data.is_empty() {
             self.applied = Some(at);
             return Ok((0, Ok(Response::Done), effects));
@@ -118,12 +118,18 @@ impl Turn<'_> {
         let id = request.header.as_ref().map_or(request.id, |header| header.id);
         let (request, header) = (Request::of(&request), request.header.as_ref());
         effects.kind = request.kind();
+        let revision = self.machine.store().revision();
         match self.execute(at.index, (request, header), &|| awaited(id), &mut effects) {
             Err(ApplyError::Store(error)) if !error.is_deterministic() => {
                 self.step.fail(&error);
                 Err(Failure::Store(error))
             }
             outcome => {
+                let raised_by = self.machine.store().revision() - revision;
+                assert!(
+                    raised_by <= i64::from(outcome.is_ok()),
+                    "an entry makes at most one revision, and a refused one none"
+                );
                 self.applied = Some(at);
                 Ok((id, outcome, effects))
             }
@@ -133,7 +139,7 @@ impl Turn<'_> {
     /// Applies a configuration change: the new raft configuration as JSON, and the membership change, which is `None`
     /// if it was rejected.
     pub fn apply_conf_change(&mut self, at: Applied, change: Option<MemberChange>, conf_state: Vec<u8>) {
-        self.machine.checkpoint_term.note_entry(at.term);
+        self.begin_entry(at);
         if let Some(change) = change {
             let counted = v2_apply::of_change(&change);
             self.machine.members().make(&self.step, change);
@@ -141,6 +147,14 @@ impl Turn<'_> {
         }
         meta::set_conf_state(&self.step, conf_state);
         self.applied = Some(at);
+    }
+
+    fn begin_entry(&self, at: Applied) {
+        debug_assert!(
+            self.applied.is_none_or(|last| last.index < at.index),
+            "no entry is applied twice: {at:?}"
+        );
+        self.machine.checkpoint_term.note_entry(at.term);
     }
 
     fn execute(

@@ -6,6 +6,7 @@ use crate::{Fence, Flush, Progress, Reader, Record, Status, format, shared::Shar
 use hashbrown::HashMap;
 use oxetcd_api::Revision;
 use oxetcd_datastore::StoreError;
+use oxetcd_limits::{CodePath, Limit};
 use std::{
     sync::Arc,
     time::{Duration, Instant},
@@ -95,11 +96,13 @@ impl Leader {
         }
         let Some(flush) = &self.flush else { return Ok(Outcome::Idle) };
         let (from, mut bytes) = (self.next_record.max(Revision::new(local.flushed.revision + 1, 0)), 0);
-        let piece = local.recent(from).take(PIECE_RECORDS).take_while(|(revision, data)| {
-            let fits = bytes < PIECE_BYTES;
-            bytes += data.bytes.len();
-            fits && revision.main <= flush.revision
-        });
+        let piece = local.recent(from).take(Limit::DatastorePieceRecords.cap(PIECE_RECORDS)).take_while(
+            |(revision, data)| {
+                let fits = bytes < PIECE_BYTES;
+                bytes += data.bytes.len();
+                fits && revision.main <= flush.revision
+            },
+        );
         let piece: Vec<_> = piece.map(|(revision, data)| (revision, data.clone())).collect();
         let (known, fence) = (local.flushed, Fence { index: flush.index, ..self.fence });
         drop(local);
@@ -144,7 +147,8 @@ impl Leader {
             Deletion { compaction: oldest.revision, records, done: 0 }
         });
         let rest = &deletion.records[deletion.done..];
-        let piece = &rest[..rest.len().min(PIECE_RECORDS)];
+        let piece = &rest[..rest.len().min(Limit::DatastorePieceRecords.cap(PIECE_RECORDS))];
+        CodePath::DatastoreInPieces.taken_if(piece.len() < rest.len());
         if !shared.store.delete_records(self.fence, deletion.compaction, piece)? {
             return Ok(Outcome::Rejected);
         }

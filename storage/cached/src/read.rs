@@ -4,6 +4,7 @@
 use crate::{Error, format::Data, shared::Shared};
 use hashbrown::HashMap;
 use oxetcd_api::Revision;
+use oxetcd_limits::Limit;
 use std::ops::ControlFlow;
 
 /// The most records per call to the database.
@@ -61,7 +62,7 @@ impl Shared {
     ) -> Result<ControlFlow<()>, Error> {
         for at in 0..slots.len() {
             while matches!(slots[at], Slot::Wanted(..)) {
-                let end = slots.len().min(at + GROUP_RECORDS);
+                let end = slots.len().min(at + Limit::DatastorePageRecords.cap(GROUP_RECORDS));
                 self.fetch(&mut slots[at..end], purpose, group_bytes)?;
             }
             let data = match std::mem::replace(&mut slots[at], Slot::Absent) {

@@ -8,6 +8,7 @@ use crate::{
 };
 use bytes::Bytes;
 use oxetcd_api::Revision;
+use oxetcd_limits::Limit;
 use oxetcd_storage::{Op, Table};
 use std::{collections::BTreeMap, time::Duration};
 
@@ -66,7 +67,9 @@ impl<'a> Restore<'a> {
                 }
                 self.piece_bytes += bytes.len();
                 self.piece.push(Data { tombstone, bytes }.into_record(revision));
-                if self.piece.len() >= PIECE_RECORDS || self.piece_bytes >= PIECE_BYTES {
+                if self.piece.len() >= Limit::DatastorePieceRecords.cap(PIECE_RECORDS)
+                    || self.piece_bytes >= PIECE_BYTES
+                {
                     self.send()?;
                 }
             }

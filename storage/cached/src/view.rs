@@ -8,6 +8,7 @@ use crate::{
     shared::Shared,
 };
 use oxetcd_api::Revision;
+use oxetcd_limits::{CodePath, Limit};
 use oxetcd_storage::{Checkpoint, Error, Result, Table, Visit, VisitMetadata};
 use std::{ops::ControlFlow, sync::Arc};
 
@@ -113,9 +114,14 @@ impl View {
         visit: &mut VisitRecord<'_>,
     ) -> Result<ControlFlow<()>> {
         let (shared, from) = (&self.shared, cursor.next);
-        let limit = if cursor.with_values { PAGE_RECORDS } else { METADATA_PAGE_RECORDS };
+        let limit = Limit::DatastorePageRecords.cap(if cursor.with_values {
+            PAGE_RECORDS
+        } else {
+            METADATA_PAGE_RECORDS
+        });
         let last_main = from.main.saturating_add(cursor.window - 1).min(cursor.last_main).min(stored_main);
         let mut listed = shared.call(|store| store.list(from, last_main, limit))?;
+        CodePath::DatastoreInPages.taken_if(listed.len() == limit);
         shared.check_registered()?;
         let local = shared.local.read();
         if local.removed.generation != generation {

@@ -16,6 +16,7 @@
 
 use super::{Call, Output, ReadCall, Replica, Stop};
 use crate::{Batch, Evidence, Head, Position, store::extends};
+use oxetcd_limits::{CodePath, Limit};
 use std::collections::VecDeque;
 
 /// Delivery pauses while this many bytes or entries are not applied.
@@ -66,7 +67,8 @@ impl Delivery {
 
     /// Whether delivery must wait for the state machine.
     pub(super) fn is_full(&self) -> bool {
-        self.backlog_bytes >= BACKLOG_BYTES || self.index.saturating_sub(self.applied) >= BACKLOG_ENTRIES
+        let has_many = self.index.saturating_sub(self.applied) >= Limit::NotifyEntries.cap(BACKLOG_ENTRIES);
+        CodePath::DatastoreBacklogFull.taken_if(has_many || self.backlog_bytes >= BACKLOG_BYTES)
     }
 
     /// The confirmed position, if it is not delivered yet.

@@ -7,6 +7,7 @@
 
 use super::{Call, Output, Replica, WriteCall, optional_id, reads::Round};
 use crate::{Claim, Commit, Evidence, Head, Message, entry::mix};
+use oxetcd_limits::Limit;
 use std::time::Duration;
 
 /// A follower acknowledges at least once per this many bytes.
@@ -70,7 +71,8 @@ impl Following {
 
     /// Whether to acknowledge a commit: regularly to show that this member is alive, and by size to keep its window open.
     fn is_ack_due(&self, offset: u64, now: Duration) -> bool {
-        now >= self.next_ack || offset >= self.acked_offset.saturating_add(ACK_BYTES)
+        now >= self.next_ack
+            || offset >= self.acked_offset.saturating_add(Limit::DatastoreWindowBytes.cap(ACK_BYTES))
     }
 
     /// The state of a leader that has stepped down, and last saw the head at `term` and `beat`.

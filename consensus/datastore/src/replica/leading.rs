@@ -15,6 +15,7 @@
 use super::{Call, FollowerStatus, Following, Output, Replica, WriteCall, optional_id, reads::Round};
 use crate::{Batch, Commit, Entry, Evidence, Head, Message, Position};
 use bytes::Bytes;
+use oxetcd_limits::{CodePath, Limit};
 use std::{collections::BTreeMap, time::Duration};
 
 /// A follower with this many unacknowledged bytes gets only positions, and reads the entries from the database.
@@ -356,7 +357,9 @@ impl<R> Replica<R> {
         let mut messages = Vec::new();
         for (id, follower) in &leading.followers {
             if is_heartbeat || follower.silence(self.now) < self.election_timeout {
-                let has_room = offset_before_batch.saturating_sub(follower.offset) < WINDOW_BYTES;
+                let has_room = offset_before_batch.saturating_sub(follower.offset)
+                    < Limit::DatastoreWindowBytes.cap(WINDOW_BYTES);
+                CodePath::DatastoreWindowFull.taken_if(!has_room);
                 let batch = if has_room { batch.clone() } else { Batch::new(self.term, batch.last, &[]) };
                 messages.push((*id, Message::Commit(Commit { batch, beat, timeout_ms, offset })));
             }

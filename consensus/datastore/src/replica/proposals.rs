@@ -8,6 +8,7 @@
 
 use super::{Output, Replica};
 use crate::{Entry, Message};
+use oxetcd_limits::{CodePath, Limit};
 use std::{collections::VecDeque, time::Duration};
 
 /// A batch or message ends once it has this size.
@@ -102,7 +103,7 @@ impl<R> Replica<R> {
     /// Moves the oldest proposals into a batch.
     pub(super) fn take_proposals(&mut self, entries: &mut Vec<Entry>, is_awaited: &dyn Fn(u64) -> bool) {
         let mut bytes = 0;
-        while bytes < BATCH_BYTES
+        while !CodePath::DatastoreBatchFull.taken_if(bytes >= Limit::DatastoreBatchBytes.cap(BATCH_BYTES))
             && let Some(proposal) = self.proposals.queue.pop_front()
         {
             if !self.is_abandoned(&proposal, is_awaited) {
@@ -122,7 +123,7 @@ impl<R> Replica<R> {
             } else if !self.is_abandoned(&proposal, is_awaited) {
                 outgoing.push(proposal);
             }
-            if outgoing.bytes >= BATCH_BYTES {
+            if outgoing.bytes >= Limit::DatastoreBatchBytes.cap(BATCH_BYTES) {
                 self.send_proposals(leader, std::mem::take(&mut outgoing));
             }
         }

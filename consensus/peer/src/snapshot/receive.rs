@@ -10,6 +10,7 @@ use http::StatusCode;
 use http_body::Body;
 use http_body_util::BodyExt;
 use oxetcd_consensus::raftpb::{Message, MessageType};
+use oxetcd_limits::{CodePath, Limit};
 use std::{
     fmt, io,
     path::{Path, PathBuf},
@@ -177,7 +178,7 @@ where
             bytes += data.len() as u64;
             buffer.extend_from_slice(data);
         }
-        if buffer.len() >= WRITE_BYTES || next.is_none() {
+        if buffer.len() >= Limit::ReceiveWriteBytes.cap(WRITE_BYTES) || next.is_none() {
             file.write_all(&buffer).await?;
             sync.wrote(&mut file, buffer.len()).await?;
             buffer.clear();
@@ -202,9 +203,10 @@ impl BackgroundSync {
     /// Counts bytes written to `file`. When a sync is due, waits for the previous one and starts it.
     async fn wrote(&mut self, file: &mut File, bytes: usize) -> io::Result<()> {
         self.unsynced_bytes += bytes;
-        if self.unsynced_bytes < SYNC_BYTES {
+        if self.unsynced_bytes < Limit::ReceiveSyncBytes.cap(SYNC_BYTES) {
             return Ok(());
         }
+        CodePath::ReceiveSyncedEarly.taken();
         self.unsynced_bytes = 0;
         self.wait().await?;
         file.flush().await?;

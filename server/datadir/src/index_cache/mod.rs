@@ -9,6 +9,7 @@ mod file;
 use crate::Finding;
 use file::{SPARE_BYTES, SegmentEnd, SegmentWriter, free_bytes};
 use oxetcd_api::LeaseId;
+use oxetcd_limits::CodePath;
 use oxetcd_mvcc::{
     Compaction, Error, IndexBuilder, Store,
     index_cache::{Coverage, IndexCheck},
@@ -97,6 +98,7 @@ impl IndexCache {
                         revision = store.revision(),
                         "loaded the index cache"
                     );
+                    CodePath::CacheLoaded.taken();
                     self.end = Some(end);
                     if self.is_evidence() {
                         self.confirm(check, &buffer)?;
@@ -179,6 +181,7 @@ impl IndexCache {
                 if is_written {
                     fs::rename(&temporary, &self.path)?;
                     crate::sync_name(&self.path)?;
+                    CodePath::CacheWritten.taken();
                 }
                 Ok(is_written)
             });
@@ -197,6 +200,7 @@ impl IndexCache {
         let emit = &mut |block: &[u8]| writer.block(block).map_err(IndexCacheError::File);
         let Some(coverage) = store.write_cache_segment(previous, lease_of, emit)? else { return Ok(false) };
         let end = writer.finish(coverage)?;
+        CodePath::CacheAppended.taken_if(previous.is_some());
         self.end = Some(end);
         Ok(store.commit_cache_token(coverage, end.token)?)
     }

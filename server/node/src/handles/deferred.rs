@@ -3,8 +3,7 @@
 
 use super::{
     large_range::{self, RangeRemainder},
-    read::{self, INLINE, SMALL},
-    segments,
+    read, segments,
     txn::{Encoded, EncodedTxn, Form},
 };
 use crate::{Error, overload::Client, shared::Shared};
@@ -43,10 +42,11 @@ impl Deferred {
             self.ranges.move_to(self.machine.store());
         }
         if !shared.admission().connections.is_overdrawn() {
-            let mut is_done = self.ranges.try_complete(&mut response, INLINE);
+            let mut is_done = self.ranges.try_complete(&mut response, read::inline_budget());
             if matches!(is_done, Ok(false)) {
-                let small =
-                    move |_: &Shared| Ok((self.ranges.try_complete(&mut response, SMALL), self, response));
+                let small = move |_: &Shared| {
+                    Ok((self.ranges.try_complete(&mut response, read::small_budget()), self, response))
+                };
                 (is_done, self, response) = read::as_small_read(shared, &client, small).await?;
             }
             if is_done.map_err(|error| failed(shared, error))? {

@@ -5,6 +5,7 @@
 use super::{event_reader, read, segments::Segment, spool::Spool};
 use crate::{Error, overload::Client, shared::Shared};
 use bytes::Bytes;
+use oxetcd_limits::CodePath;
 use oxetcd_machine::Machine;
 use oxetcd_mvcc::Error as StoreError;
 use std::{collections::VecDeque, sync::Arc};
@@ -108,6 +109,7 @@ impl RangeRemainder {
             [Segment::Events(reader)] => (event_reader::SMALL_PART_BYTES, reader.large_part_bytes()),
             _ => (small_part_bytes(shared, &segments), shared.admission().memory.part_bytes()),
         };
+        CodePath::ResponseInParts.taken();
         let source = Source::Store(machine, segments.into());
         RangeRemainder(Box::new(Cursor {
             shared: shared.clone(),
@@ -180,7 +182,8 @@ impl RangeRemainder {
                 let part = read_segments(segments, *part_bytes, WHOLE_PARTS * MAX_PART_BYTES, pause);
                 spool.write(&part.map_err(|error| shared.read_failed(error))?).map_err(spool_failed)?;
             }
-            cursor.source = Source::Spool(spool);
+            CodePath::ResponseSpooled.taken();
+cursor.source = Source::Spool(spool);
             Ok(())
         });
         Ok(spooled.await?.1)

@@ -2,7 +2,7 @@
 
 use super::{
     large_range::{self, RangeRemainder},
-    read::{self, Outcome, SHORT},
+    read::{self, Outcome},
     segments,
 };
 use crate::{Error, overload::Client, shared::Shared};
@@ -54,7 +54,8 @@ pub(super) async fn execute(
     client: impl Fn() -> Client,
 ) -> Result<EncodedRange, Error> {
     // One record is no larger than the request that wrote it.
-    let budget = if request.range_end.is_empty() { Budget::of_records(usize::MAX) } else { SHORT };
+    let budget =
+        if request.range_end.is_empty() { Budget::of_records(usize::MAX) } else { read::short_budget() };
     if let Some(result) = read::unless_long(shared, &client, request, budget, Store::try_range).await? {
         return Ok(EncodedRange::complete(shared, result));
     }

@@ -6,7 +6,7 @@
 //! A stream lasts as long as its reader takes, so permissions are checked again for each page: after any change to users
 //! or roles, the stream fails and must be requested again.
 
-use super::read::{self, INLINE, Outcome, SMALL};
+use super::read::{self, Outcome};
 use crate::{Error, authz, observe::spans::Traced, overload::Client, shared::Shared};
 use futures::{StreamExt, stream::BoxStream};
 use oxetcd_api::etcdserverpb::{RangeResponse, RangeStreamResponse, ResponseHeader};
@@ -49,11 +49,11 @@ impl Pager {
         #[cfg(feature = "failpoints")]
         crate::overload::background::failpoint("beforeRangeStreamChunk").await;
         let began = Instant::now();
-        if let Some(page) = self.stream.try_next_page(self.keys, INLINE).transpose() {
+        if let Some(page) = self.stream.try_next_page(self.keys, read::inline_budget()).transpose() {
             return self.answer(page, began);
         }
         let (shared, client) = (self.shared.clone(), self.client.clone());
-        let small = move |_: &Shared| Ok((self.stream.try_next_page(self.keys, SMALL), self));
+        let small = move |_: &Shared| Ok((self.stream.try_next_page(self.keys, read::small_budget()), self));
         let (page, mut pager) = read::as_small_read(&shared, &client, small).await?;
         if let Some(page) = page.transpose() {
             return pager.answer(page, began);

@@ -1,7 +1,7 @@
 //! The read path: barrier, permission check, read, second permission check, metrics.
 //!
-//! Whether a read is long is found by trying it. Every read starts on the async worker with the budget
-//! [`INLINE`]. If that runs out, it is dropped and repeated [in the background](in_background).
+//! Whether a read is long is found by trying it. Every read starts on the async worker with the
+//! [`inline_budget`]. If that runs out, it is dropped and repeated [in the background](in_background).
 //! A read that would wait for the disk is first tried as a [small read](as_small_read), which waits for no long one.
 
 use crate::{
@@ -15,6 +15,7 @@ use oxetcd_api::etcdserverpb::{
     RangeRequest, TxnRequest, TxnResponse, request_op::Request, response_op::Response,
 };
 use oxetcd_auth::Caller;
+use oxetcd_limits::{CodePath, Limit};
 use oxetcd_metrics::Op;
 use oxetcd_mvcc::{Budget, Store, check};
 use prost::Message;
@@ -25,13 +26,24 @@ use std::{
 };
 
 /// The work of a read that is not long: a fraction of a millisecond.
-pub(super) const SHORT: Budget = Budget::of_records(1000);
-/// The budget of a read on an async worker, which must not wait for the disk.
-pub(super) const INLINE: Budget = SHORT.without_blocking();
+const SHORT_RECORDS: usize = 1000;
 /// The most records of a small read: a tenth of a second on a spinning disk.
 pub(super) const SMALL_RECORDS: usize = 16;
+
+/// The budget of a read that is not long.
+pub(super) fn short_budget() -> Budget {
+    Budget::of_records(Limit::ShortReadRecords.cap(SHORT_RECORDS))
+}
+
+/// The budget of a read on an async worker, which must not wait for the disk.
+pub(super) fn inline_budget() -> Budget {
+    short_budget().without_blocking()
+}
+
 /// The budget of a small read.
-pub(super) const SMALL: Budget = SHORT.fetching_at_most(SMALL_RECORDS);
+pub(super) fn small_budget() -> Budget {
+    short_budget().fetching_at_most(SMALL_RECORDS)
+}
 
 /// A valid request that only reads keys.
 #[derive(Clone, Copy)]
@@ -58,6 +70,7 @@ pub(super) async fn in_background<T: Send + 'static>(
     client: &Client,
     work: impl FnOnce(&Arc<Shared>, &dyn Fn()) -> oxetcd_mvcc::Result<T> + Send + 'static,
 ) -> Result<T, Error> {
+    CodePath::LongRead.taken();
     let (turn, shared) = (RefCell::new(shared.admission().thread_for(client).await), shared.clone());
     let done = background::cancellable(move |end_if_cancelled| {
         let pause = || {
@@ -122,9 +135,15 @@ pub(super) async fn read<T: Outcome, F: Future<Output = Result<T, Error>>>(
         }
         let caller = context.caller(shared).await?;
         query.authorize(shared, caller.clone())?;
+        #[cfg(feature = "failpoints")]
+        background::failpoint("afterReadPermissionCheck").await;
         let executing = Instant::now();
         let result = execute(caller.clone()).await;
         authz::check_unchanged(&shared.machine(), caller.as_ref())?;
+        if caller.is_none() && shared.machine().auth().is_enabled() {
+            // Authentication was enabled meanwhile, so the result may hold keys that were never public.
+            query.authorize(shared, Box::pin(context.caller(shared)).await?)?;
+        }
         query.count(shared, result.as_ref().ok(), executing);
         Ok((result?, caller))
     }

@@ -3,7 +3,7 @@
 use super::{
     deferred::Reread,
     large_range::{self, RangeRemainder},
-    read::{self, Outcome, SHORT},
+    read::{self, Outcome},
     segments,
 };
 use crate::{Error, overload::Client, shared::Shared};
@@ -56,7 +56,9 @@ pub(super) async fn read(
     client: impl Fn() -> Client,
     form: Form,
 ) -> Result<EncodedTxn, Error> {
-    if let Some(response) = read::unless_long(shared, &client, request, SHORT, Store::try_read_txn).await? {
+    if let Some(response) =
+        read::unless_long(shared, &client, request, read::short_budget(), Store::try_read_txn).await?
+    {
         return Ok(EncodedTxn::whole(response));
     }
     let (request, client) = (request.clone(), client());

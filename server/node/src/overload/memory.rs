@@ -3,6 +3,7 @@
 //! The parts are fixed, so that none can starve another: a full write buffer never keeps a response from leaving.
 
 use oxetcd_config::{Config, DatastoreConfig};
+use oxetcd_limits::Limit;
 use std::path::{Path, PathBuf};
 
 /// The default is this fraction of the available memory. The rest is for the key index, caches and the allocator's slack.
@@ -86,7 +87,7 @@ impl MemoryBudget {
 
     /// The least that a large response reads at a time. It holds about three times as much, however slow its client is.
     pub(crate) fn min_part_bytes(self) -> usize {
-        (self.total_bytes / 1024).clamp(64 << 10, 1 << 20)
+        Limit::ResponsePartBytes.cap((self.total_bytes / 1024).clamp(64 << 10, 1 << 20))
     }
 
     /// The number of long reads that may have given up their thread, each with a part and the space to sort it.
@@ -107,7 +108,7 @@ impl MemoryBudget {
 
     /// For applied changes that the engine does not have yet.
     pub(crate) fn write_buffer_bytes(self) -> usize {
-        (self.total_bytes / 4).min(MAX_QUEUE_BYTES)
+        Limit::WriteBufferBytes.cap((self.total_bytes / 4).min(MAX_QUEUE_BYTES))
     }
 
     /// For events that watch streams have not sent yet.
@@ -117,7 +118,7 @@ impl MemoryBudget {
 
     /// For applied entries that followers may need. Older ones are read from the WAL.
     pub(crate) fn log_bytes(self) -> usize {
-        self.total_bytes / 8
+        Limit::LogMemoryBytes.cap(self.total_bytes / 8)
     }
 }
 

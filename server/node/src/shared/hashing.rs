@@ -11,6 +11,7 @@ use futures::{
     future::{BoxFuture, WeakShared},
 };
 use oxetcd_config::Config;
+use oxetcd_limits::Limit;
 use oxetcd_machine::Machine;
 use oxetcd_mvcc::HashPair;
 use parking_lot::Mutex;
@@ -80,7 +81,7 @@ impl Hashing {
 
 impl Shared {
     pub(crate) fn has_small_store(&self) -> bool {
-        self.size().in_use_bytes <= SMALL_STORE_BYTES
+        self.size().in_use_bytes <= Limit::SmallStoreBytes.cap(SMALL_STORE_BYTES)
     }
 
     /// Whether this member hashes its compactions without being asked by a peer. Only such a member asks

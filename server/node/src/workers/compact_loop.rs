@@ -6,6 +6,7 @@ use crate::{FatalError, shared::Shared, space::defrag};
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, unbounded};
 use oxetcd_config::Config;
 use oxetcd_datadir::index_cache::IndexCache;
+use oxetcd_limits::{CodePath, Limit};
 use oxetcd_machine::Machine;
 use oxetcd_mvcc::{Compaction, Progress};
 use oxetcd_storage::Durability;
@@ -24,7 +25,7 @@ const COMMIT_RECORDS: u64 = 50;
 /// A compaction goes on beside a snapshot only with this much free disk space, which is several batches' worth of copied pages.
 const ROOM_BYTES: u64 = 64 << 20;
 /// How often an idle loop checks whether the index cache is due.
-const TICK: Duration = Duration::from_secs(1);
+const TICK_MS: u64 = 1000;
 
 /// A handle on the compaction loop.
 pub(crate) struct CompactLoop(Sender<Job>);
@@ -92,8 +93,9 @@ impl Worker {
 
     /// `None` once the apply loop has ended.
     fn next_job(&mut self) -> Option<Job> {
+        let tick = Duration::from_millis(Limit::CacheTickMs.cap(TICK_MS));
         loop {
-            match self.waiting.pop_front().map_or_else(|| self.queue.recv_timeout(TICK), Ok) {
+            match self.waiting.pop_front().map_or_else(|| self.queue.recv_timeout(tick), Ok) {
                 Ok(job) => return Some(job),
                 Err(RecvTimeoutError::Timeout) => self.cache(IndexCaching::tick),
                 Err(RecvTimeoutError::Disconnected) => return None,
@@ -111,6 +113,7 @@ impl Worker {
                 if self.waiting.iter().any(|later| later.machine.ptr_eq(&job.machine)) {
                     continue;
                 }
+                CodePath::CompactionHashSkipped.taken();
                 job.compaction.skip_hash();
             }
             self.cache(IndexCaching::before_compaction);
@@ -146,16 +149,20 @@ impl Worker {
     ) -> Result<Progress, FatalError> {
         let (limit, removed) = (self.batch_limit.max(1), job.removed());
         let (mut progress, mut worked) = (Progress::More, Duration::ZERO);
-        for done in (0..limit).step_by(SLICE_RECORDS) {
+        let slice = Limit::CompactionSliceRecords.cap(SLICE_RECORDS);
+        for done in (0..limit).step_by(slice) {
             let began = Instant::now();
-            progress = job.run_batch(SLICE_RECORDS.min(limit - done))?;
+            progress = job.run_batch(slice.min(limit - done))?;
             worked += began.elapsed();
             if progress != Progress::More {
                 break;
             }
         }
         shared.metrics.mvcc.compaction_pause_ms.observe(worked.as_secs_f64() * 1e3);
-        if progress == Progress::More && job.removed() - removed >= COMMIT_RECORDS {
+        if progress == Progress::More
+            && job.removed() - removed >= Limit::CompactionCommitRecords.cap(COMMIT_RECORDS)
+        {
+            CodePath::CompactionBatchCommitted.taken();
             machine.buffer().commit(Durability::Buffered)?;
         }
         Ok(progress)

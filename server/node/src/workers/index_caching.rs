@@ -5,6 +5,7 @@
 
 use crate::{overload::background, shared::Shared};
 use oxetcd_datadir::index_cache::{IndexCache, IndexCacheError, LeaseOf, run_check};
+use oxetcd_limits::{CodePath, Limit};
 use oxetcd_mvcc::{Error, Store, index_cache::IndexCheck};
 use std::{
     io,
@@ -46,8 +47,9 @@ impl IndexCaching {
         let store = shared.machine().store().clone();
         let is_due = match (self.cache.coverage(&store), self.put_bytes) {
             (Some(coverage), Some(put_bytes)) => {
-                store.put_bytes().abs_diff(put_bytes) >= UNCACHED_BYTES
-                    || store.revision() - coverage.revision >= UNCACHED_REVISIONS
+                store.put_bytes().abs_diff(put_bytes) >= Limit::UncachedBytes.cap(UNCACHED_BYTES)
+                    || store.revision() - coverage.revision
+                        >= Limit::UncachedRevisions.cap(UNCACHED_REVISIONS)
             }
             _ => true,
         };
@@ -128,6 +130,7 @@ fn check_in_background(shared: &Arc<Shared>, check: IndexCheck) -> io::Result<()
         let is_cancelled = || shared.shutdown.is_over() || is_replaced();
         match run_check(check, &buffer, &is_cancelled) {
             Ok(true) => {
+                CodePath::CacheChecked.taken();
                 tracing::info!(took = ?began.elapsed(), "checked the database against the index cache")
             }
             Ok(false) => {}

@@ -76,6 +76,25 @@ impl<'a, S: ReadAt> Change<'a, S> {
         self.free.pages() + self.freed.iter().chain(&self.unused).map(|(_, length)| length).sum::<u64>()
     }
 
+    /// Checks that no page is both free and in a tree, as far as this commit has seen. A damaged file can cause that too, so it is an
+    /// error and not a panic.
+    pub(super) fn check_pages(&self) -> Result<()> {
+        let mut replaced = FreePages::default();
+        for &(page, length) in &self.freed {
+            let last_taken = self.taken.range(..page + length).next_back();
+            if self.free.overlaps(page, length)
+                || last_taken.is_some_and(|(first, its_length)| first + its_length > page)
+            {
+                return Err(Error::Page { page, problem: "both free and in use" });
+            }
+            replaced.add(page, length);
+        }
+        match self.free.freed_twice.or(replaced.freed_twice) {
+            Some(page) => Err(Error::Page { page, problem: "used twice" }),
+            None => Ok(()),
+        }
+    }
+
     /// Aborts the commit, returning its pages to the free list.
     pub(super) fn undo(self) {
         self.taken.into_iter().for_each(|(first, length)| self.free.add(first, length));

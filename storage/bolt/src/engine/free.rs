@@ -10,6 +10,8 @@ pub(super) struct FreePages {
     /// (length, first page) of each run, for best-fit allocation.
     by_length: BTreeSet<(u64, u64)>,
     pages: u64,
+    /// The first run that was added although a part of it was free. Such a run is ignored.
+    pub(super) freed_twice: Option<u64>,
 }
 
 impl FreePages {
@@ -23,9 +25,21 @@ impl FreePages {
         self.runs.iter().map(|(first, length)| (*first, *length))
     }
 
+    /// Whether any page of a run is free.
+    pub(super) fn overlaps(&self, first: u64, length: u64) -> bool {
+        self.runs
+            .range(..first + length)
+            .next_back()
+            .is_some_and(|(start, its_length)| start + its_length > first)
+    }
+
     /// Adds a run that is not free yet.
     pub(super) fn add(&mut self, mut first: u64, mut length: u64) {
         if length == 0 {
+            return;
+        }
+        if self.overlaps(first, length) {
+            self.freed_twice.get_or_insert(first);
             return;
         }
         self.pages += length;
@@ -44,6 +58,7 @@ impl FreePages {
 
     /// Adds runs that are not free yet.
     pub(super) fn merge(&mut self, other: FreePages) {
+        self.freed_twice = self.freed_twice.or(other.freed_twice);
         other.runs.into_iter().for_each(|(first, length)| self.add(first, length));
     }
 

@@ -29,6 +29,7 @@ use bytes::Bytes;
 use error::{NAME, failed};
 use name::Name;
 use node::Content;
+use oxetcd_limits::{CodePath, Limit};
 use oxetcd_storage::{
     Batch, Checkpoint, DefragBacklog, Durability, Engine, Op, Result, Resumable, Size, Table, Visit,
     VisitFound, catch_up,
@@ -224,7 +225,9 @@ impl CatchUp {
         self.missed.extend_from_slice(batch.ops());
         self.deletions += batch.ops().iter().filter(|op| op.value.is_none()).count();
         self.bytes += bytes(batch) + size_of_val(batch.ops());
-        if self.deletions < CATCH_UP_DELETIONS && self.bytes < CATCH_UP_BYTES { Ok(()) } else { self.flush() }
+        let is_full = self.deletions >= CATCH_UP_DELETIONS
+            || self.bytes >= Limit::DefragReplayBytes.cap(CATCH_UP_BYTES);
+        if CodePath::DefragReplayCommitted.taken_if(is_full) { self.flush() } else { Ok(()) }
     }
 
     fn flush(&mut self) -> Result<()> {

@@ -28,6 +28,11 @@ impl Reclaimer {
         self.pages
     }
 
+    /// The runs awaiting reuse.
+    pub(super) fn runs(&self) -> impl Iterator<Item = Run> {
+        self.pending.values().chain(self.pinned.values()).flatten().map(|(run, _)| *run)
+    }
+
     /// Records that `commit` has replaced the runs `freed`, and written those that begin at `written`.
     pub(super) fn record(&mut self, commit: u64, freed: Vec<Run>, written: impl Iterator<Item = u64>) {
         for run in freed {
@@ -42,6 +47,7 @@ impl Reclaimer {
     /// Moves reusable pages to `free`. `views` are the commits that have readers, in ascending order; new readers must
     /// get commit `durable` or a later one.
     pub(super) fn release(&mut self, durable: u64, views: &[u64], free: &mut FreePages) {
+        assert!(views.is_sorted(), "readers are listed oldest first");
         let oldest_view = views.first().copied();
         if std::mem::replace(&mut self.oldest_view, oldest_view) != oldest_view {
             self.births.retain(|_, born| oldest_view.is_some_and(|oldest| *born > oldest));

@@ -30,6 +30,7 @@ use crate::{
     walk::Root,
 };
 use bytes::Bytes;
+use oxetcd_limits::CodePath;
 use oxetcd_storage::Table;
 use std::{collections::BTreeMap, io, ops::ControlFlow, sync::Arc};
 
@@ -149,6 +150,10 @@ impl Store {
         // If a power cut undid this commit, another could get its id, and would match the list.
         self.sync()?;
         self.replaced.release(self.durable, &[], &mut self.free);
+        // Without a saved list, the next start reads the trees, and finds the damage.
+        if self.free.freed_twice.is_some() {
+            return Ok(());
+        }
         Ok(saved_free::write(self.file.locked.file(), &self.meta, token, &self.free)?)
     }
 
@@ -210,9 +215,13 @@ impl Store {
         self.check_usable()?;
         let transaction = self.next_transaction()?;
         self.replaced.release(self.durable, views, &mut self.free);
+        if oxetcd_limits::wants_costly_checks() {
+            self.audit_pages()?;
+        }
         let (reader, page_bytes) = (Reader::at(&self.file.locked, self.meta), self.meta.page_bytes);
         let mut change = Change::new(&self.file.locked, reader.bounds(), &mut self.free);
         let written = change_buckets(&reader, &mut change, edits).and_then(|root| {
+            change.check_pages()?;
             // Unused pages within the file count towards the reserve. Deletions on a full disk turn the space at its end
             // into such pages, permanently.
             let unused_bytes = (change.unused_pages() + self.replaced.pages()) * page_bytes;
@@ -238,7 +247,31 @@ impl Store {
         if is_synced { self.sync() } else { Ok(()) }
     }
 
+    /// Checks that no page of a tree is free, and that none is lost. It reads all trees, so a larger file is checked at fewer commits.
+    fn audit_pages(&self) -> Result<()> {
+        if self.unswept.is_some() || !self.meta.transaction.is_multiple_of(self.meta.high_water.div_ceil(16))
+        {
+            return Ok(());
+        }
+        // Damaged trees must be found by the same code as in a release.
+        let Ok(mut known) = used_pages(&Reader::at(&self.file.locked, self.meta)) else { return Ok(()) };
+        CodePath::PagesAudited.taken();
+        let runs = self.free.runs().chain(self.replaced.runs());
+        if let Some(page) =
+            runs.flat_map(|(first, length)| first..first + length).find(|page| !known.insert(*page))
+        {
+            return Err(Error::Page { page, problem: "both free and in use" });
+        }
+        let mut lost = None;
+        known.missing(2..self.meta.high_water, |page, _| lost = Some(page));
+        lost.map_or(Ok(()), |page| Err(Error::Page { page, problem: "neither free nor in use" }))
+    }
+
     pub(super) fn write_meta(&self, meta: Meta) -> io::Result<()> {
+        assert!(
+            meta.transaction.saturating_sub(self.durable) <= 1,
+            "the only durable meta page is never overwritten"
+        );
         let (id, mut page) = meta.signed_page();
         if let Some(token) = self.token {
             Stamp { token, unused_pages: self.unused_pages() }.encode(&mut page);

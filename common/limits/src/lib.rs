@@ -1,0 +1,24 @@
+//! Thresholds that test builds can lower, so that a few kilobytes reach the code that otherwise needs gigabytes.
+//!
+//! A threshold stays a constant beside its code, which passes it through [`Limit::cap`]. The code behind it reports a [`CodePath`].
+//! Both compile to nothing without the feature `failpoints`. With it, a process reads two variables, once:
+//!
+//! * `OXETCD_LIMITS` is a list such as `small,turn_entries=1`, in which later items override earlier ones. `small` gives each limit
+//!   its small value, and a number is a seed from which each is drawn. `name=value` sets one limit, and `name=default` restores it.
+//! * `OXETCD_PATHS` names a directory. The process creates an empty file there when it first takes a path, so a kill loses no report.
+
+mod code_path;
+mod limit;
+mod settings;
+
+pub use code_path::CodePath;
+pub use limit::Limit;
+
+/// Whether this is a test build.
+const IS_ENABLED: bool = cfg!(feature = "failpoints");
+
+/// Whether to run the checks of invariants that are too costly for a release: in a test build with `OXETCD_LIMITS`.
+#[inline]
+pub fn wants_costly_checks() -> bool {
+    IS_ENABLED && limit::CAPS.iter().any(Option::is_some)
+}
