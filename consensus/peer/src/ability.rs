@@ -1,12 +1,12 @@
-//! Peer capabilities: which log entry formats a peer can read.
+//! Peer capabilities: which log entry formats a peer can read, and whether it takes part in fast failovers.
 //!
 //! Writes of the v2 API have their own log entry format. etcd 3.6 dropped it, and stops on such an entry. So a peer
 //! that reads them declares it in every request and response, peers older than 3.6 read them implicitly, and no other
 //! peer is sent any. [`PeerHost`](crate::PeerHost) knows what is affected.
 
-use crate::headers::{READS_V2, SERVER_VERSION, Version, parse_version, text};
+use crate::headers::{FAILOVER, READS_V2, SERVER_VERSION, Version, parse_version, text};
 use http::HeaderMap;
-use std::sync::atomic::{AtomicU8, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
 
 /// The first version of etcd that does not read entries of the v2 API.
 const UNABLE: Version = (3, 6);
@@ -15,23 +15,31 @@ const UNKNOWN: u8 = 0;
 const ABLE: u8 = 1;
 const NOT_ABLE: u8 = 2;
 
-/// Whether a peer reads v2 entries, according to its latest headers.
+/// What a peer can do, according to its latest headers.
 #[derive(Debug, Default)]
-pub(crate) struct Ability(AtomicU8);
+pub(crate) struct Ability {
+    v2: AtomicU8,
+    failover: AtomicBool,
+}
 
 impl Ability {
     /// `None` while that is unknown.
     pub(crate) fn reads_v2(&self) -> Option<bool> {
-        match self.0.load(Ordering::Relaxed) {
+        match self.v2.load(Ordering::Relaxed) {
             UNKNOWN => None,
             ability => Some(ability == ABLE),
         }
     }
 
+    pub(crate) fn declares_failover(&self) -> bool {
+        self.failover.load(Ordering::Relaxed)
+    }
+
     /// Updates the state from the headers of a request or response.
     pub(crate) fn learn(&self, headers: &HeaderMap) {
         if let Some(able) = declared(headers) {
-            self.0.store(if able { ABLE } else { NOT_ABLE }, Ordering::Relaxed);
+            self.v2.store(if able { ABLE } else { NOT_ABLE }, Ordering::Relaxed);
+            self.failover.store(headers.contains_key(FAILOVER), Ordering::Relaxed);
         }
     }
 }

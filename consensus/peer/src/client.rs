@@ -92,8 +92,8 @@ impl Connection {
         Connection::dial(peer).await
     }
 
-    /// Connects to the peer's current URL; on failure the next URL becomes current.
-    async fn dial(peer: &Peer) -> Result<Connection, PeerError> {
+    /// Connects to the peer's current URL, ignoring the backoff; on failure the next URL becomes current.
+    pub(crate) async fn dial(peer: &Peer) -> Result<Connection, PeerError> {
         let Some(url) = peer.urls.pick() else {
             peer.redial.failed();
             return Err(PeerError::NoUrl);

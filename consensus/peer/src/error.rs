@@ -36,6 +36,11 @@ impl PeerError {
         matches!(self, PeerError::Refused(..)) || self.is_refusal()
     }
 
+    /// Whether nothing listens at the peer's address, or a firewall says so.
+    pub(crate) fn is_port_closed(&self) -> bool {
+        matches!(self, PeerError::Io(error) if error.kind() == io::ErrorKind::ConnectionRefused)
+    }
+
     /// Whether either side rejected the other, so that retries can be slow.
     pub(crate) fn is_refusal(&self) -> bool {
         // Missing certificates, or a TLS failure on either side.

@@ -21,6 +21,19 @@ pub trait PeerHost: Send + Sync + 'static {
         let _ = message;
     }
 
+    /// Whether to tell peers that this member checks the stamps of proposals, and that as a leader it may be replaced before its
+    /// election timeout. The answer must not change.
+    #[doc(hidden)]
+    fn declares_failover(&self) -> bool {
+        false
+    }
+
+    /// All streams from member `id` have ended, and it has refused a new connection. Called once for each such loss.
+    #[doc(hidden)]
+    fn refused(&self, id: u64) {
+        let _ = id;
+    }
+
     /// Reports a snapshot transfer's result: `arrived` if the peer has it on disk.
     fn snapshot_sent(&self, id: u64, arrived: bool);
 

@@ -95,6 +95,12 @@ impl Peers {
         self.inner.peer(id)?.ability.reads_v2()
     }
 
+    /// Whether a member's latest headers [declare fast failover](PeerHost::declares_failover).
+    #[doc(hidden)]
+    pub fn declares_failover(&self, id: u64) -> bool {
+        self.inner.peer(id).is_some_and(|peer| peer.ability.declares_failover())
+    }
+
     /// The number of active peers.
     pub fn active_count(&self) -> usize {
         let table = self.inner.table.read();

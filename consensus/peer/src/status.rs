@@ -17,6 +17,8 @@ struct State {
     active_since: Option<Instant>,
     /// Streams from the peer that are being read. They time out when idle, so they prove that it is alive.
     streams: usize,
+    /// Whether a stream has ended since [`Status::take_loss`] last returned `true`.
+    has_lost_stream: bool,
     /// The last error of each channel, so that a persistent error is logged once.
     last_errors: BTreeMap<String, String>,
 }
@@ -26,7 +28,9 @@ pub(crate) struct Reading<'a>(&'a Status);
 
 impl Drop for Reading<'_> {
     fn drop(&mut self) {
-        self.0.state.lock().streams -= 1;
+        let mut state = self.0.state.lock();
+        state.streams -= 1;
+        state.has_lost_stream = true;
     }
 }
 
@@ -49,6 +53,12 @@ impl Status {
     /// Whether any stream of the peer is read.
     pub(crate) fn is_read(&self) -> bool {
         self.state.lock().streams > 0
+    }
+
+    /// Whether the peer had streams and all have ended. Returns `true` once for each such loss.
+    pub(crate) fn take_loss(&self) -> bool {
+        let mut state = self.state.lock();
+        state.streams == 0 && std::mem::take(&mut state.has_lost_stream)
     }
 
     /// Records a success.

@@ -5,8 +5,10 @@
 //! repeats step for step:
 //!
 //! * **Network:** messages are lost, duplicated, delayed and reordered; links are cut one way or both, or break after delivery.
+//!   Killed processes refuse connections, and so do firewalls in front of live ones.
 //! * **Disks**, under the real log and snapshot files: slow, hanging, failing, and torn by power cuts.
-//! * **Members** crash, pause, hand leadership over, join and leave. Their clocks drift.
+//! * **Members** crash, pause, hand leadership over, join and leave. Their clocks drift. Some behave like etcd or like
+//!   an earlier release.
 //!
 //! Checked at every step: one leader a term, matching logs, equal states at equal indexes, no proposal applied twice, no
 //! acknowledged one lost, and linearizable reads and writes. At the end the faults stop, and the cluster must recover.
@@ -21,6 +23,7 @@ mod member;
 mod oracle;
 mod plan;
 mod random;
+mod release;
 mod replicated;
 mod simulation;
 mod world;

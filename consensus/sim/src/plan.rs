@@ -5,6 +5,7 @@
 //! membership changes.
 
 use crate::random::Random;
+use crate::release::Release;
 
 /// The tick length of an accurate clock.
 pub(crate) const TICK: u64 = 100;
@@ -15,6 +16,8 @@ pub(crate) struct Plan {
     pub(crate) election_ticks: usize,
     pub(crate) heartbeat_ticks: usize,
     pub(crate) pre_vote: bool,
+    /// Each start of a member draws one of these, so members are also upgraded and rolled back.
+    pub(crate) releases: &'static [Release],
     pub(crate) max_message_bytes: u64,
     pub(crate) max_inflight: usize,
     pub(crate) max_apply_bytes: u64,
@@ -48,11 +51,14 @@ pub(crate) struct Plan {
 }
 
 /// Kinds of faults.
-pub(crate) const FAULTS: usize = 9;
+pub(crate) const FAULTS: usize = 11;
 
 /// Base weights: crash, disk failure, cluster-wide power cut, partition, pause, clock skew, leadership
-/// transfer, disk hang, membership change.
-const USUAL: [u64; FAULTS] = [6, 6, 1, 6, 3, 2, 4, 2, 9];
+/// transfer, disk hang, killed leader, firewall, membership change.
+const USUAL: [u64; FAULTS] = [6, 6, 1, 6, 3, 2, 4, 2, 3, 3, 9];
+
+const MIXED: &[Release] =
+    &[Release::Current, Release::Current, Release::Current, Release::Earlier, Release::Etcd];
 
 impl Plan {
     pub(crate) fn draw(random: &mut Random) -> Plan {
@@ -83,6 +89,7 @@ impl Plan {
             client_every: random.between(5, 80),
             fault_every: if calm { 1 << 20 } else { random.between(60, 900) },
             weights,
+            releases: if random.chance(300) { MIXED } else { &[Release::Current] },
             log_memory_bytes: random.pick(&[0, 300, 2000, 1 << 20, 1 << 20]).unwrap_or(0),
             log_disk_bytes: random.pick(&[4000, 1 << 20]).unwrap_or(0),
         }

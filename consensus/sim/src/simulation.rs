@@ -15,6 +15,7 @@ pub struct Simulation {
     build: Build,
     steps: u64,
     verbose: bool,
+    is_drill: bool,
 }
 
 /// A run without a violation.
@@ -40,7 +41,7 @@ impl Simulation {
     /// A cluster whose members each begin with the empty state that `machine` makes.
     pub fn new<M: Machine + 'static>(machine: impl Fn() -> M + 'static) -> Self {
         let build = Build { machine: Box::new(move || Box::new(machine())), prepare: Box::new(|_| {}) };
-        Simulation { build, steps: 1000, verbose: false }
+        Simulation { build, steps: 1000, verbose: false, is_drill: false }
     }
 
     /// A cluster of the state that a [`Member`](oxetcd_consensus::Member) runs. `propose` makes each command. It sees the
@@ -63,6 +64,14 @@ impl Simulation {
     #[must_use]
     pub fn verbose(self, verbose: bool) -> Self {
         Simulation { verbose, ..self }
+    }
+
+    /// Replaces the random faults by a firewall and then a dead leader, and checks that only the latter causes an election,
+    /// and that writes do not wait for their timeout.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn failover_drill(self) -> Self {
+        Simulation { is_drill: true, ..self }
     }
 
     /// Calls `prepare` with every replica that starts, for example to sabotage it.
@@ -91,7 +100,10 @@ impl Simulation {
     fn play(self, seed: u64) -> Check<Outcome> {
         let mut world = World::new(seed, self.build)?;
         world.verbose = self.verbose;
-        let done = (0..self.steps).try_for_each(|_| world.step()).and_then(|()| world.finish());
+        let done = match self.is_drill {
+            true => world.drill(),
+            false => (0..self.steps).try_for_each(|_| world.step()).and_then(|()| world.finish()),
+        };
         done.map_err(|what| format!("step {}: {what}", world.steps))?;
         Ok(Outcome { trace: world.trace, counts: world.oracle.counts })
     }

@@ -3,7 +3,7 @@
 //! `SIM_FIRST=<seed> SIM_SEEDS=1 SIM_TRACE=1` repeats a failed seed and prints every event.
 
 use bytes::Bytes;
-use oxetcd_consensus::replica::Sabotage;
+use oxetcd_consensus::replica::{Sabotage, Shortcut};
 use oxetcd_sim::{Check, Command, Context, Counts, Machine, Replicated, Seen, Simulation, mix_bytes};
 use std::{env, io};
 
@@ -41,9 +41,12 @@ fn cluster() -> Simulation {
     Simulation::new(|| Chain(0)).verbose(env::var_os("SIM_TRACE").is_some())
 }
 
+fn number(name: &str, default: u64) -> u64 {
+    env::var(name).map_or(default, |text| text.parse().unwrap())
+}
+
 #[test]
 fn seeds() {
-    let number = |name, default| env::var(name).map_or(default, |text| text.parse().unwrap());
     let (first, count) = (number("SIM_FIRST", 0), number("SIM_SEEDS", 1000));
     let (mut counts, mut failures) = (Counts::default(), Vec::new());
     for seed in first..first + count {
@@ -86,6 +89,40 @@ fn every_sabotage_is_caught() {
         let caught = (0..within).find_map(run).unwrap_or_else(|| panic!("{sabotage:?} goes unnoticed"));
         println!("{sabotage:?}: {caught}");
         cluster().run(caught.seed).expect("the seed is at fault, not the sabotage");
+    }
+}
+
+fn drill() -> Simulation {
+    cluster().failover_drill()
+}
+
+#[test]
+fn drill_seeds_have_no_needless_election_and_no_slow_failover() {
+    let first = number("SIM_FIRST", 0);
+    let seeds = first..first + number("SIM_SEEDS", 200);
+    let failures: Vec<_> = seeds.filter_map(|seed| drill().run(seed).err()).take(20).collect();
+    assert_eq!(failures, []);
+}
+
+#[test]
+fn every_shortcut_is_caught() {
+    const TWICE: &str = "applied a second time";
+    for (shortcut, simulation, harm) in [
+        (Shortcut::IgnoreStamp, cluster as fn() -> Simulation, TWICE),
+        (Shortcut::RepeatInNewTerm, cluster, TWICE),
+        (Shortcut::RepeatAfterSnapshot, cluster, TWICE),
+        (Shortcut::KeepUndeliveredRecord, cluster, TWICE),
+        (Shortcut::CampaignOnEveryRefusal, drill, "a needless election"),
+        (Shortcut::ForceVotes, drill, "a needless election"),
+        (Shortcut::ApplyBeforeAppend, cluster, "applied before it is logged"),
+        (Shortcut::ServeLaterRounds, cluster, "a stale read"),
+    ] {
+        let run =
+            |seed| simulation().with_replicas(move |replica| replica.take_shortcut(shortcut)).run(seed).err();
+        let caught = (0..2000).filter_map(run).find(|violation| violation.what.contains(harm));
+        let caught = caught.unwrap_or_else(|| panic!("{shortcut:?} goes unnoticed"));
+        println!("{shortcut:?}: {caught}");
+        simulation().run(caught.seed).expect("the seed is at fault, not the shortcut");
     }
 }
 

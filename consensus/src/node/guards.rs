@@ -30,7 +30,7 @@ impl Node {
                 Some(message)
             }
             MessageType::MsgReadIndex if !raft.commit_to_current_term() => {
-                // Keep only each member's newest request: it has one read round open, which that request completes.
+                // Keep only each member's newest request: its answer completes that member's earlier read rounds too.
                 self.deferred_reads.retain(|earlier| earlier.from != message.from);
                 self.deferred_reads.push(message);
                 None

@@ -46,11 +46,16 @@ impl LossGuard {
         self.lost.is_some() || self.diverged_at.is_some()
     }
 
+    /// Whether vote requests are still deferred after a start.
+    pub(super) fn is_listening(&self) -> bool {
+        self.listening_ticks > 0
+    }
+
     /// Defers a vote request while a leader's heartbeat may still arrive. Returns any other message.
     pub(super) fn defer_vote(&mut self, message: Message) -> Option<Message> {
         let is_vote_request =
             matches!(message.msg_type, MessageType::MsgRequestVote | MessageType::MsgRequestPreVote);
-        if self.listening_ticks == 0 || !is_vote_request {
+        if !self.is_listening() || !is_vote_request {
             return Some(message);
         }
         self.requests.retain(|earlier| earlier.from != message.from);

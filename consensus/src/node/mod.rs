@@ -25,6 +25,7 @@ mod config;
 mod convert;
 mod departure;
 mod error;
+mod failover;
 mod guards;
 mod inbound;
 mod logger;

@@ -22,7 +22,7 @@ pub struct ReplicaConfig {
     pub start: Start,
     /// The election timeout in ticks, if the first election after the start should come early; `None` waits a full timeout.
     pub early_election: Option<usize>,
-    /// Reads fail after this time without a quorum.
+    /// Reads fail after this time without a quorum, and lost proposals of this age are not repeated.
     pub read_timeout: Duration,
     /// The base of ReadIndex ids. They must not collide with those of another member or an earlier run,
     /// whose responses would be stale.
@@ -86,4 +86,17 @@ pub trait Host<R> {
 
     /// Whether this member was removed from the cluster.
     fn is_removed(&self) -> bool;
+
+    /// Whether this peer has declared that it checks the stamps of proposals, and that it may be replaced before its election
+    /// timeout. A host that returns `true` must give each proposal a payload of its own.
+    #[doc(hidden)]
+    fn declares_failover(&self, _peer: u64) -> bool {
+        false
+    }
+
+    /// As [`Host::is_awaited`], but `false` for a proposal that the host keeps although its client has gone.
+    #[doc(hidden)]
+    fn is_client_waiting(&self, id: u64) -> bool {
+        self.is_awaited(id)
+    }
 }

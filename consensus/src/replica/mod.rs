@@ -26,13 +26,15 @@ mod read_round;
 mod reads;
 #[cfg(feature = "sabotage")]
 mod sabotage;
+mod stamped;
+mod succession;
 #[cfg(test)]
 mod tests;
 mod work;
 
 pub use input::{Host, Input, ReplicaConfig, Start};
 #[cfg(feature = "sabotage")]
-pub use sabotage::Sabotage;
+pub use sabotage::{Sabotage, Shortcut};
 pub use work::{Event, Work};
 
 use crate::node::{LostEntries, Node, NodeError, Ready, SoftState};
@@ -45,6 +47,7 @@ use order::{Step, Steps};
 use proposals::Proposals;
 use read_round::{ReadRound, Resend};
 use std::time::Duration;
+use succession::Succession;
 
 /// The leader's id in raft's public state while no leader is known.
 const NO_LEADER: u64 = 0;
@@ -82,6 +85,8 @@ pub struct Replica<R> {
     phase: Phase,
     steps: Steps<R>,
     timer: Timer,
+    /// Present while this member takes its leader for dead.
+    succession: Option<Succession>,
     proposals: Proposals,
     reads: ReadRound<R>,
     /// The leader, as last reported by [`Event::Leader`].
@@ -94,6 +99,8 @@ pub struct Replica<R> {
     catch_up: CatchUpPace,
     #[cfg(feature = "sabotage")]
     sabotage: Option<Sabotage>,
+    #[cfg(feature = "sabotage")]
+    shortcut: Option<Shortcut>,
 }
 
 impl<R> Replica<R> {
@@ -105,7 +112,8 @@ impl<R> Replica<R> {
             snapshot_index: node.first_index() - 1,
             phase: Phase::Replaying,
             steps: Steps::default(),
-            proposals: Proposals::default(),
+            succession: None,
+            proposals: Proposals::new(),
             leader: None,
             local_reads: false,
             keeping: LogKeeping::new(config.catchup_entries),
@@ -114,6 +122,8 @@ impl<R> Replica<R> {
             config,
             #[cfg(feature = "sabotage")]
             sabotage: None,
+            #[cfg(feature = "sabotage")]
+            shortcut: None,
         }
     }
 
@@ -140,7 +150,12 @@ impl<R> Replica<R> {
 
     /// When the next round is due, even without input.
     pub fn deadline(&self) -> Duration {
-        self.timer.next_tick.min(self.catch_up.deadline().unwrap_or(Duration::MAX))
+        let pre_vote = self.succession.as_ref().map(|succession| succession.next_pre_vote);
+        let read_round = self.reads.next_round_at().filter(|_| !self.is_sole_voter());
+        [self.catch_up.deadline(), pre_vote, read_round]
+            .into_iter()
+            .flatten()
+            .fold(self.timer.next_tick, Duration::min)
     }
 
     /// Whether further input should wait for the next round.
@@ -153,8 +168,12 @@ impl<R> Replica<R> {
     /// # Errors
     /// When the member has to stop.
     pub fn input(&mut self, input: Input<R>, now: Duration, host: &dyn Host<R>) -> Result<(), ReplicaError> {
+        #[cfg(feature = "sabotage")]
+        let input = self.tamper_with_input(input);
         match input {
-            Input::Propose { id, data, term } => self.proposals.add(id, data, term),
+            Input::Propose { id, data, term } => {
+                self.proposals.add(id, data, term, now.saturating_add(self.config.read_timeout))
+            }
             Input::ConfChange(change) => self.proposals.add_change(change),
             Input::Read(read) => self.add_read(read),
             Input::Step(message) => return self.step(*message, now, host),
@@ -175,6 +194,20 @@ impl<R> Replica<R> {
             Input::Applied(index) => self.keeping.compact(&mut self.node, index, now),
         }
         Ok(())
+    }
+
+    /// Takes, as an input of a round, the news that the streams of peer `id` have ended and that it refuses connections.
+    /// Report each loss once, and after the messages that those streams have brought.
+    #[doc(hidden)]
+    pub fn peer_refused(&mut self, id: u64, now: Duration, host: &dyn Host<R>) {
+        #[cfg(feature = "sabotage")]
+        self.tamper_with_refusal();
+        // etcd's leader renews leases without a quorum, and so relies on the election timeout.
+        if host.declares_failover(id)
+            && let Some(succession) = Succession::begin(&mut self.node, id, now, self.config.tick)
+        {
+            self.succession = Some(succession);
+        }
     }
 
     /// The next piece of work; `None` ends the round. The previous one must be finished.
@@ -220,20 +253,28 @@ impl<R> Replica<R> {
     }
 
     /// Passes a peer's message to raft. A forwarded proposal is held while raft would drop it.
-    fn step(&mut self, message: Message, now: Duration, host: &dyn Host<R>) -> Result<(), ReplicaError> {
+    fn step(&mut self, mut message: Message, now: Duration, host: &dyn Host<R>) -> Result<(), ReplicaError> {
         if message.r#type() == MessageType::MsgProp {
             if !self.node.takes_proposals() {
                 self.proposals.hold(message, now);
                 return Ok(());
             }
             // Queued proposals go first: the revocation of a lease must not overtake a later grant of the same id.
-            self.proposals.flush(&mut self.node, now, &|id| host.is_awaited(id))?;
+            self.proposals.flush(&mut self.node, now, host)?;
+            let Some(admitted) = stamped::admit(message, &self.node) else { return Ok(()) };
+            message = admitted;
         }
         let kind = message.r#type();
         let from = message.from();
         match self.node.step(message) {
             Ok(()) | Err(NodeError::ProposalDropped) => {}
             Err(error) => self.steps.report(Event::Ignored(kind, error)),
+        }
+        if let Some(succession) = &mut self.succession
+            && kind == MessageType::MsgPreVote
+            && self.node.has_granted_pre_vote(from)
+        {
+            succession.give_way(&mut self.node, from, now);
         }
         self.keeping.heard_from(from, &self.node, now);
         self.check_log_is_intact()
@@ -252,23 +293,35 @@ impl<R> Replica<R> {
     fn begin_round(&mut self, now: Duration, host: &dyn Host<R>) -> Result<(), NodeError> {
         self.phase = Phase::Working;
         self.keeping.limit_size(&mut self.node, host.applied());
-        let awaited = |id| host.is_awaited(id);
         if self.timer.is_late(now) {
             // After a stall, the retries of clients should not queue behind their own first attempts.
-            self.proposals.drop_abandoned(now, &awaited);
+            self.proposals.drop_abandoned(now, &|id| host.is_awaited(id));
             if self.is_leader() {
                 self.steps.report(Event::LateHeartbeat);
             }
         }
+        if now >= self.timer.next_tick {
+            self.proposals.expire_stamped(now);
+        }
         self.timer.run(&mut self.node, now, &|id| host.is_connected(id));
+        self.succession.take_if(|succession| succession.is_over(&self.node, now));
+        if let Some(succession) = &mut self.succession {
+            succession.run(&mut self.node, now);
+        }
         if let Some(reads) = self.reads.expire(now, self.config.read_timeout) {
             self.steps.push(Work::FailReads(reads));
         }
-        self.proposals.flush(&mut self.node, now, &awaited)?;
+        self.propose(now, host)?;
+        self.request_read_index(Resend::IfOverdue, now, host)
+    }
+
+    /// Passes the queued proposals to raft, and fails those that have missed their term.
+    fn propose(&mut self, now: Duration, host: &dyn Host<R>) -> Result<(), NodeError> {
+        self.proposals.flush(&mut self.node, now, host)?;
         for id in self.proposals.take_rejected() {
             self.steps.push(Work::FailProposal(id));
         }
-        self.request_read_index(Resend::IfOverdue, now, host)
+        Ok(())
     }
 
     /// Turns one `Ready` of raft into steps.
@@ -294,6 +347,8 @@ impl<R> Replica<R> {
             self.snapshot_index = order::snapshot_record(snapshot).index();
         }
         self.pace_evicted_entries(&ready);
+        self.proposals.settle(&ready);
+        self.steps.hand_over_early(&mut ready);
         self.steps.add(ready);
         Ok(())
     }
@@ -325,8 +380,8 @@ impl<R> Replica<R> {
         }
     }
 
-    /// Runs when raft has no more work. Finishes the round, unless a campaign, a ReadIndex request or a lagging follower gives
-    /// raft new work.
+    /// Runs when raft has no more work. Finishes the round, unless a campaign, a lost proposal, a ReadIndex request or a lagging
+    /// follower gives raft new work.
     fn end_round(&mut self, now: Duration, host: &dyn Host<R>) -> Result<(), NodeError> {
         if self.phase == Phase::Replaying {
             self.phase = Phase::Working;
@@ -336,7 +391,10 @@ impl<R> Replica<R> {
             }
             return Ok(());
         }
-        if self.reads.needs_new_round() {
+        if self.proposals.has_new_repeats() {
+            return self.propose(now, host);
+        }
+        if self.reads.needs_new_round(now) {
             // These reads arrived during the ReadIndex round that has just ended.
             self.request_read_index(Resend::IfOverdue, now, host)?;
             if self.node.has_ready() {

@@ -9,7 +9,10 @@
 //! | Append the entries and the hard state. | The entries continue the snapshot. |
 //! | Send votes and acknowledgements. | They are promises, which a crash must not take back. |
 //! | Restore the snapshot, and release the older log. | A restart no longer needs that part of the log. |
-//! | Apply the committed entries. | The state machine must not get ahead of the durable log. |
+//! | Apply the committed entries. | A membership change follows the hard state that commits it. |
+//!
+//! Raft emits a committed entry only once an earlier `Ready` has made it durable here. A replica therefore applies ordinary
+//! entries before the append, so that they do not wait for the sync of later ones; see [`Steps::hand_over_early`].
 
 use super::{Event, Work};
 use crate::node::Ready;
@@ -36,6 +39,17 @@ impl<R> Default for Steps<R> {
 }
 
 impl<R> Steps<R> {
+    /// Takes from `ready` the committed entries that need not wait for its sync, and queues them behind a leader's messages.
+    ///
+    /// A membership change waits, because a member that acted on it and then lost the commit index would restart with the former
+    /// voters. Entries after a snapshot need that restored first.
+    pub(super) fn hand_over_early(&mut self, ready: &mut Ready) {
+        if ready.must_sync && ready.snapshot.is_none() && !ready.committed.iter().any(changes_members) {
+            self.send(std::mem::take(&mut ready.messages));
+            self.hand_over(std::mem::take(&mut ready.committed));
+        }
+    }
+
     /// Queues the network, disk and state machine work of `ready`.
     pub(crate) fn add(&mut self, ready: Ready) {
         let Ready { entries, hard_state, snapshot, .. } = ready;

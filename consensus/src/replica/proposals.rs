@@ -5,9 +5,11 @@
 //! errors. The same applies to proposals forwarded by other members.
 //!
 //! A proposal that has left this member is never reported as failed: a paused former leader can still pass it on, and it would
-//! then overwrite its client's next write.
+//! then overwrite its client's next write. It is proposed again only if it was not delivered, or if [`stamped`] proves it lost.
 
-use crate::node::{Node, NodeError};
+use super::Host;
+use super::stamped::{self, Stamped};
+use crate::node::{Node, NodeError, Ready};
 use crate::pb::raftpb;
 use bytes::Bytes;
 use prost::Message as _;
@@ -34,12 +36,23 @@ struct Request {
     data: Bytes,
     /// If set, it is proposed only while this member leads in this term.
     term: Option<u64>,
+    /// Its position in the order of arrival.
+    sequence: u64,
+    /// It is not repeated after this time.
+    deadline: Duration,
+    /// Whether a leader has lost it.
+    is_repeat: bool,
 }
 
 impl Request {
     /// Whether the request is bound to a term in which this member does not lead.
     fn has_missed_term(&self, node: &Node) -> bool {
         self.term.is_some_and(|term| !node.leads_in(term))
+    }
+
+    /// Whether the request was lost and its client has given up. It could now overwrite that client's next write.
+    fn is_late_repeat<R>(&self, now: Duration, host: &dyn Host<R>) -> bool {
+        self.is_repeat && (now >= self.deadline || !host.is_client_waiting(self.id))
     }
 }
 
@@ -50,9 +63,12 @@ struct FailedDelivery {
 }
 
 /// Proposals that wait for the next batch.
-#[derive(Default)]
 pub(super) struct Proposals {
     waiting: VecDeque<Request>,
+    stamped: Stamped<Request>,
+    last_sequence: u64,
+    /// Whether lost requests were queued since the last flush.
+    has_new_repeats: bool,
     /// The number of requests added since the last flush.
     added_count: usize,
     /// The size of those requests.
@@ -60,7 +76,7 @@ pub(super) struct Proposals {
     changes: VecDeque<raftpb::ConfChange>,
     /// Other members' proposals, with their arrival times.
     held: VecDeque<(Duration, raftpb::Message)>,
-    /// This member's undelivered proposals, with the times of their return.
+    /// This member's undelivered proposals without a stamp, with the times of their return.
     returned: VecDeque<(Duration, Bytes)>,
     /// Present while proposals are paused.
     failed_delivery: Option<FailedDelivery>,
@@ -71,10 +87,36 @@ pub(super) struct Proposals {
 }
 
 impl Proposals {
-    pub(super) fn add(&mut self, id: u64, data: Bytes, term: Option<u64>) {
+    pub(super) fn new() -> Self {
+        Proposals {
+            waiting: VecDeque::new(),
+            stamped: Stamped::new(),
+            last_sequence: 0,
+            has_new_repeats: false,
+            added_count: 0,
+            added_bytes: 0,
+            changes: VecDeque::new(),
+            held: VecDeque::new(),
+            returned: VecDeque::new(),
+            failed_delivery: None,
+            rejected: Vec::new(),
+            last_check: Duration::ZERO,
+        }
+    }
+
+    /// Queues a request, which may be repeated until `deadline`.
+    pub(super) fn add(&mut self, id: u64, data: Bytes, term: Option<u64>, deadline: Duration) {
+        self.last_sequence += 1;
         self.added_count += 1;
         self.added_bytes += data.len();
-        self.waiting.push_back(Request { id, data, term });
+        self.waiting.push_back(Request {
+            id,
+            data,
+            term,
+            sequence: self.last_sequence,
+            deadline,
+            is_repeat: false,
+        });
     }
 
     /// Queues a membership change.
@@ -92,6 +134,12 @@ impl Proposals {
 
     /// Requeues proposals that did not reach the leader.
     pub(super) fn requeue(&mut self, message: raftpb::Message, node: &Node, now: Duration) {
+        if stamped::has_stamp(&message) {
+            // A late report about a former leader must not pause the proposals to its successor.
+            self.failed_delivery = Some(FailedDelivery { term: message.term(), at: now });
+            let requests = self.stamped.take_undelivered(message);
+            return self.put_back(requests);
+        }
         self.failed_delivery = Some(FailedDelivery { term: node.term(), at: now });
         if message.from() != node.id() {
             return self.hold(message, now);
@@ -105,6 +153,36 @@ impl Proposals {
                 _ => self.changes.extend(raftpb::ConfChange::decode(data).ok()),
             }
         }
+    }
+
+    /// Queues the stamped requests that the committed entries of `ready` prove lost.
+    pub(super) fn settle(&mut self, ready: &Ready) {
+        if ready.snapshot.is_some() {
+            // A snapshot does not show which proposals it contains.
+            self.stamped.retain(|_| false);
+        }
+        let mut lost = self.stamped.settle(&ready.committed);
+        lost.iter_mut().for_each(|request| request.is_repeat = true);
+        self.has_new_repeats |= !lost.is_empty();
+        self.put_back(lost);
+    }
+
+    /// Whether [`Proposals::settle`] has queued requests since the last flush.
+    pub(super) fn has_new_repeats(&self) -> bool {
+        self.has_new_repeats
+    }
+
+    /// Returns requests to the queue, in the order of their arrival.
+    fn put_back(&mut self, requests: Vec<Request>) {
+        if !requests.is_empty() {
+            self.waiting.extend(requests);
+            self.waiting.make_contiguous().sort_by_key(|request| request.sequence);
+        }
+    }
+
+    /// Frees the payloads of stamped requests that are too old to be repeated.
+    pub(super) fn expire_stamped(&mut self, now: Duration) {
+        self.stamped.retain(|request| now < request.deadline);
     }
 
     /// The requests that have missed their term since the last call.
@@ -128,12 +206,14 @@ impl Proposals {
     ///
     /// # Errors
     /// The permanent errors of [`Node::propose`].
-    pub(super) fn flush(
+    pub(super) fn flush<R>(
         &mut self,
         node: &mut Node,
         now: Duration,
-        awaited: &dyn Fn(u64) -> bool,
+        host: &dyn Host<R>,
     ) -> Result<(), NodeError> {
+        let awaited = &|id| host.is_awaited(id);
+        self.has_new_repeats = false;
         self.added_count = 0;
         self.added_bytes = 0;
         if !node.takes_proposals() || self.is_paused(node, now) {
@@ -141,8 +221,10 @@ impl Proposals {
             return Ok(());
         }
         for (_, message) in self.held.drain(..) {
-            // An invalid message is dropped.
-            let _ = node.step(message);
+            if let Some(message) = stamped::admit(message, node) {
+                // An invalid message is dropped.
+                let _ = node.step(message);
+            }
         }
         while !self.returned.is_empty() {
             let batch = self.next_returned_batch();
@@ -153,7 +235,8 @@ impl Proposals {
                 Err(error) => return Err(error),
             }
         }
-        self.flush_requests(node)?;
+        self.waiting.retain(|request| !request.is_late_repeat(now, host));
+        self.flush_requests(node, host)?;
         self.flush_changes(node, awaited)
     }
 
@@ -172,7 +255,7 @@ impl Proposals {
     }
 
     /// Proposes the waiting requests in batches, and rejects those that have missed their term.
-    fn flush_requests(&mut self, node: &mut Node) -> Result<(), NodeError> {
+    fn flush_requests<R>(&mut self, node: &mut Node, host: &dyn Host<R>) -> Result<(), NodeError> {
         while !self.waiting.is_empty() {
             let mut batch = Vec::new();
             let mut bytes = 0;
@@ -188,6 +271,14 @@ impl Proposals {
                     bytes += request.data.len();
                     batch.push(request.data.clone());
                 }
+            }
+            if !batch.is_empty() && node.followed_leader().is_some_and(|id| host.declares_failover(id)) {
+                let term = node.forward_stamped(batch);
+                // A follower has rejected every request that is bound to a term.
+                for request in self.waiting.drain(..count).filter(|request| request.term.is_none()) {
+                    self.stamped.record(request.data.clone(), term, request);
+                }
+                continue;
             }
             match node.propose(batch) {
                 Ok(()) => drop(self.waiting.drain(..count)),

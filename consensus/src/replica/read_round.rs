@@ -1,15 +1,24 @@
 //! Batches linearizable reads into ReadIndex rounds.
 //!
 //! A read is linearizable once the state machine has applied everything that was committed when the read
-//! arrived. The leader provides that index after confirming its leadership with a quorum (ReadIndex). One
-//! round is in flight at a time; reads that arrive during it form the next. An unanswered round is retried
-//! under a new id, because raft would count the acknowledgements that it collected for the old one.
+//! arrived. The leader provides that index after confirming its leadership with a quorum (ReadIndex).
+//!
+//! An answer serves the rounds that began before its request was sent, and no later one: its index may predate their reads.
+//! An unanswered request is repeated under a new id, because raft would count the acknowledgements that it collected for the
+//! old one.
+//!
+//! Reads that arrive during a round form the next. Between near members that begins when the answer comes, which makes large
+//! batches. Between far members it begins after [`SPACING`], so that a read does not wait for two round trips.
 
 use crate::node::{Node, NodeError};
-use std::time::Duration;
+use std::{collections::VecDeque, time::Duration};
 
 /// An unanswered round is retried after this time.
 const RETRY: Duration = Duration::from_millis(500);
+/// The least time between the starts of two rounds in flight.
+const SPACING: Duration = Duration::from_millis(5);
+/// The most rounds in flight.
+const MAX_ROUNDS: usize = 32;
 
 /// When to repeat the request of a round that is in flight.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -22,12 +31,12 @@ pub(super) enum Resend {
 
 /// Reads that wait for a read index.
 pub(super) struct ReadRound<R> {
-    /// The reads for the next round. They cannot join the round in flight, whose index may predate their arrival.
+    /// The reads for the next round. They cannot join a round in flight, whose index may predate their arrival.
     waiting: Vec<R>,
-    /// The round in flight.
-    round: Option<Round<R>>,
+    /// The rounds in flight, oldest first.
+    rounds: VecDeque<Round<R>>,
     /// The id of the last request.
-    last_id: u64,
+    pub(super) last_id: u64,
 }
 
 struct Round<R> {
@@ -49,7 +58,7 @@ impl<R> ReadRound<R> {
     /// Ids begin after `start`, which must differ between runs so that a response to an earlier run is not
     /// accepted.
     pub(super) fn new(start: u64) -> Self {
-        ReadRound { last_id: start, waiting: Vec::new(), round: None }
+        ReadRound { last_id: start, waiting: Vec::new(), rounds: VecDeque::new() }
     }
 
     /// Queues a read.
@@ -59,17 +68,17 @@ impl<R> ReadRound<R> {
 
     /// Whether no read waits here.
     pub(super) fn is_empty(&self) -> bool {
-        self.waiting.is_empty() && self.round.is_none()
+        self.waiting.is_empty() && self.rounds.is_empty()
     }
 
     /// Removes all reads, for when they need no round.
     pub(super) fn drain(&mut self) -> Vec<R> {
         let mut all = std::mem::take(&mut self.waiting);
-        all.extend(self.round.take().into_iter().flat_map(|round| round.waiters));
+        all.extend(self.rounds.drain(..).flat_map(|round| round.waiters));
         all
     }
 
-    /// Starts a round for the waiting reads, or repeats the request of the round in flight. Returns whether that round was overdue.
+    /// Sends one request, if a new round is due or those in flight need a repetition. Returns whether a round was overdue.
     ///
     /// # Errors
     /// The permanent errors of [`Node::read_index`].
@@ -80,59 +89,70 @@ impl<R> ReadRound<R> {
         now: Duration,
         is_abandoned: &dyn Fn(&R) -> bool,
     ) -> Result<bool, NodeError> {
-        let Some(round) = &mut self.round else {
-            self.start_round(node, now, is_abandoned)?;
-            return Ok(false);
-        };
-        let is_overdue = round.is_overdue(now);
-        if is_overdue || resend == Resend::Now || round.sent_at.is_none() {
+        let is_overdue = self.rounds.front().is_some_and(|round| round.is_overdue(now));
+        let is_unsent = self.rounds.back().is_some_and(|round| round.sent_at.is_none());
+        let repeats = is_overdue || is_unsent || resend == Resend::Now;
+        let first_to_send = if repeats { 0 } else { self.rounds.len() };
+        for round in self.rounds.range_mut(first_to_send..) {
             round.waiters.retain(|waiter| !is_abandoned(waiter));
-            self.send_request(node, now)?;
+        }
+        if self.needs_new_round(now) {
+            self.start_round(now, is_abandoned);
+        }
+        if first_to_send < self.rounds.len() {
+            let sent_at = self.send_request(node)?.then_some(now);
+            self.rounds.range_mut(first_to_send..).for_each(|round| round.sent_at = sent_at);
         }
         Ok(is_overdue)
     }
 
     /// Starts a round for the reads whose clients still wait, if there are any.
-    fn start_round(
-        &mut self,
-        node: &mut Node,
-        now: Duration,
-        is_abandoned: &dyn Fn(&R) -> bool,
-    ) -> Result<(), NodeError> {
+    fn start_round(&mut self, now: Duration, is_abandoned: &dyn Fn(&R) -> bool) {
         self.waiting.retain(|waiter| !is_abandoned(waiter));
-        if self.waiting.is_empty() {
-            return Ok(());
+        if !self.waiting.is_empty() {
+            let waiters = std::mem::take(&mut self.waiting);
+            self.rounds.push_back(Round { first_id: self.last_id + 1, began: now, sent_at: None, waiters });
         }
-        let waiters = std::mem::take(&mut self.waiting);
-        self.round = Some(Round { first_id: self.last_id + 1, began: now, sent_at: None, waiters });
-        self.send_request(node, now)
     }
 
-    /// Sends the request of the round in flight, under a new id.
-    fn send_request(&mut self, node: &mut Node, now: Duration) -> Result<(), NodeError> {
-        let Some(round) = &mut self.round else { return Ok(()) };
+    /// Sends a request under a new id. Returns whether the node has accepted it.
+    fn send_request(&mut self, node: &mut Node) -> Result<bool, NodeError> {
         self.last_id += 1;
-        round.sent_at = match node.read_index(self.last_id) {
-            Ok(()) => Some(now),
+        match node.read_index(self.last_id) {
+            Ok(()) => Ok(true),
             // The request is repeated at the next event, which may be the leader's first commit.
-            Err(NodeError::NoLeader | NodeError::NotReady) => None,
-            Err(error) => return Err(error),
-        };
-        Ok(())
+            Err(NodeError::NoLeader | NodeError::NotReady) => Ok(false),
+            Err(error) => Err(error),
+        }
     }
 
-    /// Whether reads are waiting and no round is in flight.
-    pub(super) fn needs_new_round(&self) -> bool {
-        self.round.is_none() && !self.waiting.is_empty()
+    /// When the waiting reads get their round, unless an answer comes first.
+    pub(super) fn next_round_at(&self) -> Option<Duration> {
+        let can_start = !self.waiting.is_empty() && self.rounds.len() < MAX_ROUNDS;
+        can_start.then(|| self.rounds.back().map_or(Duration::ZERO, |newest| newest.began + SPACING))
     }
 
-    /// Gives up a round that has had no response for `timeout`, and returns its reads.
+    /// Whether a round for the waiting reads is due.
+    pub(super) fn needs_new_round(&self, now: Duration) -> bool {
+        self.next_round_at().is_some_and(|at| at <= now)
+    }
+
+    /// Gives up the rounds that have had no response for `timeout`, and returns their reads.
     pub(super) fn expire(&mut self, now: Duration, timeout: Duration) -> Option<Vec<R>> {
-        self.round.take_if(|round| now.saturating_sub(round.began) >= timeout).map(|round| round.waiters)
+        self.take_oldest(|round| now.saturating_sub(round.began) >= timeout)
     }
 
-    /// Ends the round in flight and returns its reads, if `id` is one of its requests. Any other response is stale.
+    /// Ends the rounds that began before request `id` was sent, and returns their reads. An id of another run ends none.
     pub(super) fn complete(&mut self, id: u64) -> Option<Vec<R>> {
-        self.round.take_if(|round| (round.first_id..=self.last_id).contains(&id)).map(|round| round.waiters)
+        let last_id = self.last_id;
+        self.take_oldest(|round| (round.first_id..=last_id).contains(&id))
+    }
+
+    fn take_oldest(&mut self, has_ended: impl Fn(&Round<R>) -> bool) -> Option<Vec<R>> {
+        let count = self.rounds.iter().take_while(|round| has_ended(round)).count();
+        self.rounds.drain(..count).map(|round| round.waiters).reduce(|mut all, more| {
+            all.extend(more);
+            all
+        })
     }
 }

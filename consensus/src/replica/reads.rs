@@ -26,7 +26,7 @@ impl<R> Replica<R> {
         self.reads.add(read);
     }
 
-    /// Starts a ReadIndex round for the waiting reads, or repeats the request of the round in flight.
+    /// Starts a ReadIndex round for the waiting reads, or repeats the request of the rounds in flight.
     pub(super) fn request_read_index(
         &mut self,
         resend: Resend,

@@ -3,6 +3,8 @@
 use crate::node::{NodeError, SoftState};
 use crate::pb::raftpb::{Entry, HardState, Message, MessageType, Snapshot};
 use crate::pb::walpb;
+use crate::snap::{SnapError, SnapStore};
+use crate::wal::{Wal, WalError};
 
 /// One piece of work. If a write fails, the member stops.
 #[derive(Debug)]
@@ -48,6 +50,28 @@ pub enum Work<R> {
     FailProposal(u64),
     /// A notification; no action is required.
     Report(Event),
+}
+
+impl<R> Work<R> {
+    /// Carries out a [`Work::SaveSnapshot`], [`Work::RecordSnapshot`] or [`Work::Append`], and ignores other work.
+    /// The server and the simulator share this, so that neither decides what is synced.
+    ///
+    /// # Errors
+    /// When a write fails.
+    #[doc(hidden)]
+    pub fn persist<E: From<WalError> + From<SnapError>>(
+        &self,
+        wal: &mut Wal,
+        snapshots: &SnapStore,
+    ) -> Result<(), E> {
+        match self {
+            Work::SaveSnapshot(snapshot) => snapshots.save(snapshot)?,
+            Work::RecordSnapshot(record) => wal.save_snapshot(record)?,
+            Work::Append { entries, hard_state, sync } => wal.append(entries, hard_state.as_ref(), *sync)?,
+            _ => {}
+        }
+        Ok(())
+    }
 }
 
 /// A notification for the rest of the member.

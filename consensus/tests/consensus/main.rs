@@ -4,5 +4,6 @@ mod catch_up;
 mod contract;
 mod member;
 mod node;
+mod replica;
 mod snap;
 mod wal;

@@ -62,6 +62,9 @@ where
     if let Some(version) = version {
         answer.headers_mut().insert(SERVER_VERSION, version);
         answer.headers_mut().insert(READS_V2, HeaderValue::from_static("true"));
+        if inner.common.host.declares_failover() {
+            answer.headers_mut().insert(headers::FAILOVER, HeaderValue::from_static("true"));
+        }
     }
     answer.headers_mut().insert(headers::CLUSTER_ID, inner.common.cluster_id_value.clone());
     answer

@@ -1,4 +1,4 @@
-//! The reading end: dials a stream, reads it to its end, and redials.
+//! The reading end: dials a stream, reads it to its end, and redials. It tells the host when the peer's process seems dead.
 
 use crate::{
     client::{self, Connection},
@@ -22,9 +22,17 @@ const REFUSED_PAUSE: Duration = Duration::from_secs(1);
 /// Reads a peer's streams of one kind, one after the other, until cancelled.
 pub(crate) async fn read(peer: &Peer, kind: Kind) {
     let mut mismatch_logged = false;
+    let mut has_lost_stream = false;
     loop {
         let begun = Instant::now();
-        let error = match dial(peer, kind).await {
+        let dialed = if has_lost_stream && peer.ability.declares_failover() {
+            dial_after_loss(peer, kind).await
+        } else {
+            peer.redial.turn().await;
+            dial(peer, kind).await
+        };
+        has_lost_stream = dialed.is_ok();
+        let error = match dialed {
             Ok(body) => {
                 let _reading = peer.status.reads();
                 // Keep this log text: Bitnami's entrypoint treats it as proof that the member still belongs to the
@@ -45,6 +53,9 @@ pub(crate) async fn read(peer: &Peer, kind: Kind) {
         match &error {
             Some(PeerError::Removed) => peer.common.host.this_member_was_removed(),
             Some(PeerError::OtherCluster(cluster)) if !mismatch_logged => log_cluster_mismatch(peer, cluster),
+            Some(error) if error.is_port_closed() && peer.status.take_loss() => {
+                peer.common.host.refused(peer.id)
+            }
             _ => {}
         }
         mismatch_logged = matches!(error, Some(PeerError::OtherCluster(_)));
@@ -72,8 +83,21 @@ fn log_cluster_mismatch(peer: &Peer, cluster: &str) {
     );
 }
 
+/// Dials without the backoff, because an election may wait for the result.
+///
+/// A dying process closes its sockets one by one, so its port may still accept a connection, and reset it a moment later.
+/// A second dial is then refused.
+async fn dial_after_loss(peer: &Peer, kind: Kind) -> Result<Incoming, PeerError> {
+    match dial(peer, kind).await {
+        Err(error @ (PeerError::Io(_) | PeerError::Http(_))) if !error.is_port_closed() => {
+            dial(peer, kind).await
+        }
+        dialed => dialed,
+    }
+}
+
 async fn dial(peer: &Peer, kind: Kind) -> Result<Incoming, PeerError> {
-    let mut connection = Connection::open(peer).await?;
+    let mut connection = Connection::dial(peer).await?;
     let path = format!("{}{:x}", kind.prefix(), peer.common.id);
     let mut request = client::request(&peer.common, Method::GET, &path, None, client::empty());
     request.headers_mut().insert(headers::RAFT_TO, headers::id_value(peer.id));

@@ -4,6 +4,7 @@
 mod exchange;
 mod faults;
 mod frames;
+mod refusals;
 mod requests;
 mod support;
 mod wire;

@@ -136,6 +136,20 @@ async fn peer_without_v2_support_is_refused_while_v2_data_exists() {
 }
 
 #[tokio::test]
+async fn latest_headers_decide_whether_a_peer_declares_failover() {
+    let b = Member::start(0xb).await;
+    b.peers.add(0xa, &[]);
+    assert!(!b.peers.declares_failover(0xa));
+    let post = message(MessageType::MsgHeartbeat, 0xa, 0xb, 3).encode_to_vec();
+    let earlier = format!("{PROPER}X-Etcd-Reads-V2: true\r\n");
+    let current = format!("{earlier}X-Oxetcd-Failover: true\r\n");
+    for headers in [&current, PROPER, &current, &earlier] {
+        assert_eq!(ask(&b, "POST /raft", headers, &post).await.0, 204);
+        assert_eq!(b.peers.declares_failover(0xa), headers == current);
+    }
+}
+
+#[tokio::test]
 async fn v2_entries_are_not_sent_to_peers_without_v2_support() {
     let mut b = Member::start(0xb).await;
     b.peers.add(0xa, &["http://127.0.0.1:1".to_owned()]);

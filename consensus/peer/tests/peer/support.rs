@@ -33,6 +33,7 @@ pub(crate) enum Told {
     Unreachable(u64),
     Undelivered(Box<Message>),
     SnapshotSent(u64, bool),
+    Refused(u64),
     Removed,
 }
 
@@ -61,6 +62,14 @@ impl PeerHost for Host {
 
     fn undelivered(&self, message: Message) {
         let _ = self.told.send(Told::Undelivered(Box::new(message)));
+    }
+
+    fn declares_failover(&self) -> bool {
+        true
+    }
+
+    fn refused(&self, id: u64) {
+        let _ = self.told.send(Told::Refused(id));
     }
 
     fn snapshot_sent(&self, id: u64, arrived: bool) {

@@ -8,11 +8,12 @@ use crate::machine::Machine;
 use crate::oracle::Oracle;
 use crate::plan::{Plan, TICK};
 use crate::random::Random;
+use crate::release::Release;
 use oxetcd_consensus::disk::MemDisk;
 use oxetcd_consensus::raftpb::{ConfChange, ConfState, Entry, Message, Snapshot};
 use oxetcd_consensus::replica::{Host, Input};
 use oxetcd_consensus::{Replica, SnapStore, Wal};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 pub(crate) use start::Build;
 
@@ -74,6 +75,11 @@ pub(crate) struct Process {
     pub(crate) replica: Replica<u64>,
     pub(crate) machine: Box<dyn Machine>,
     pub(crate) inbox: VecDeque<Input<u64>>,
+    /// The peers that have refused a connection since the last round.
+    pub(crate) refusals: Vec<u64>,
+    /// The times of the scheduled tick, and of the last wake-up that was scheduled before a tick.
+    pub(crate) tick_at: u64,
+    pub(crate) wake_at: u64,
     pub(crate) view: View,
     pub(crate) raft: RaftThread,
     pub(crate) queue: VecDeque<Committed>,
@@ -86,6 +92,8 @@ pub(crate) struct Process {
     snapshot_wanted: bool,
     /// Index of the last snapshot made here or received.
     snapshot_index: u64,
+    /// The index of the last entry written.
+    logged_index: u64,
     /// The last commit index written, and the last one synced.
     logged_commit: u64,
     pub(crate) durable_commit: u64,
@@ -113,6 +121,9 @@ pub(crate) enum Committed {
 /// The member's state as the replica sees it.
 pub(crate) struct View {
     pub(crate) applied: u64,
+    pub(crate) release: Release,
+    /// The peers that declared fast failover when they were last heard.
+    pub(crate) declaring: BTreeSet<u64>,
     /// Open requests by id.
     pub(crate) waiting: BTreeMap<u64, Waiting>,
 }
@@ -134,6 +145,10 @@ impl Host<u64> for View {
 
     fn is_abandoned(&self, read: &u64) -> bool {
         !self.is_awaited(*read)
+    }
+
+    fn declares_failover(&self, peer: u64) -> bool {
+        self.release == Release::Current && self.declaring.contains(&peer)
     }
 
     fn is_connected(&self, _: u64) -> bool {

@@ -5,9 +5,9 @@ use crate::machine::Check;
 use oxetcd_consensus::NodeError;
 use oxetcd_consensus::node::Role;
 use oxetcd_consensus::raftpb::{ConfChange, ConfChangeType, ConfState, Entry, HardState, MessageType};
-use oxetcd_consensus::replica::{Event, Work};
+use oxetcd_consensus::replica::{Event, Input, Work};
 use prost::Message as _;
-use std::time::Duration;
+use std::{error::Error, time::Duration};
 
 impl Process {
     /// Runs until there is nothing to do, or the disk or the machine has to be waited for.
@@ -21,12 +21,12 @@ impl Process {
             match self.raft {
                 RaftThread::Syncing => return Ok(()),
                 RaftThread::AwaitingApplied(index) if self.view.applied < index => return Ok(()),
-                RaftThread::Idle if self.inbox.is_empty() && now < self.replica.deadline() => return Ok(()),
-                RaftThread::Idle => {
-                    for input in self.inbox.drain(..) {
-                        self.replica.input(input, now, &self.view)?;
-                    }
+                RaftThread::Idle
+                    if self.inbox.is_empty() && self.refusals.is_empty() && now < self.replica.deadline() =>
+                {
+                    return Ok(());
                 }
+                RaftThread::Idle => self.take_input(now)?,
                 RaftThread::Working | RaftThread::AwaitingApplied(_) => {}
             }
             self.raft = RaftThread::Working;
@@ -37,6 +37,21 @@ impl Process {
         }
     }
 
+    fn take_input(&mut self, now: Duration) -> Check {
+        for input in self.inbox.drain(..) {
+            if let Input::Step(message) = &input
+                && !self.view.release.receives(message, self.replica.node())?
+            {
+                continue;
+            }
+            self.replica.input(input, now, &self.view)?;
+        }
+        for peer in self.refusals.drain(..) {
+            self.replica.peer_refused(peer, now, &self.view);
+        }
+        Ok(())
+    }
+
     /// The disk finishes the sync that the member waits for.
     pub(crate) fn sync(&mut self) -> Check {
         self.wal.append(&[], None, true)?;
@@ -44,17 +59,30 @@ impl Process {
         Ok(())
     }
 
-    fn carry_out(&mut self, work: Work<u64>, around: &mut Around<'_>) -> Check {
+    fn carry_out(&mut self, mut work: Work<u64>, around: &mut Around<'_>) -> Check {
+        if let Work::Append { sync, .. } = &mut work
+            && *sync
+            && !around.fast_disk
+        {
+            // The sync is an event of its own, so that a crash can come first.
+            *sync = false;
+            self.raft = RaftThread::Syncing;
+        }
+        work.persist::<Box<dyn Error>>(&mut self.wal, &self.snaps)?;
         match work {
             Work::Send(mut messages) => around.outbox.append(&mut messages),
-            Work::SaveSnapshot(snapshot) => self.snaps.save(&snapshot)?,
-            Work::RecordSnapshot(record) => self.wal.save_snapshot(&record)?,
-            Work::Append { entries, hard_state, sync } => self.append(&entries, hard_state, sync, around)?,
+            Work::SaveSnapshot(_) | Work::RecordSnapshot(_) => {}
+            Work::Append { entries, hard_state, sync } => {
+                self.note_append(&entries, hard_state, sync, around)?
+            }
             Work::ReleaseLog(index) => {
                 self.wal.release_to(index);
                 self.wal.purge(1)?;
             }
             Work::Restore(snapshot) => self.queue.push_back(Committed::Snapshot(snapshot)),
+            Work::Apply(entries) if entries.iter().any(|entry| entry.index() > self.logged_index) => {
+                return Err("an entry is applied before it is logged".into());
+            }
             Work::Apply(entries) => self.queue.extend(entries.into_iter().map(Committed::Entry)),
             Work::AwaitApplied(index) => self.raft = RaftThread::AwaitingApplied(index),
             Work::ChangeMembers(entry) => self.change_members(entry, around)?,
@@ -72,7 +100,7 @@ impl Process {
         Ok(())
     }
 
-    fn append(
+    fn note_append(
         &mut self,
         entries: &[Entry],
         state: Option<HardState>,
@@ -85,12 +113,10 @@ impl Process {
             let previous = entries.first().and_then(|first| node.term_at(first.index() - 1));
             around.oracle.appends(node.id(), previous, entries)?;
         }
-        self.wal.append(entries, state.as_ref(), false)?;
+        self.logged_index = entries.last().map_or(self.logged_index, Entry::index);
         self.logged_commit = state.map_or(self.logged_commit, |state| state.commit());
-        match (sync, around.fast_disk) {
-            (true, true) => self.sync()?,
-            (true, false) => self.raft = RaftThread::Syncing,
-            (false, _) => {}
+        if sync {
+            self.durable_commit = self.logged_commit;
         }
         Ok(())
     }

@@ -5,6 +5,7 @@ use crate::counts::Seen;
 use crate::machine::{Check, Machine};
 use crate::plan::{Plan, TICK};
 use crate::random::Random;
+use crate::release::Release;
 use bytes::Bytes;
 use oxetcd_consensus::disk::MemDisk;
 use oxetcd_consensus::node::bootstrap;
@@ -82,11 +83,16 @@ impl Member {
         (build.prepare)(&mut replica);
         self.life += 1;
         self.clock.since = (around.now, 0);
+        let release = around.random.pick(around.plan.releases).unwrap_or(Release::Current);
         let process = self.process.insert(Process {
+            logged_index: replica.node().status().last_index,
             replica,
             machine,
             inbox: Default::default(),
-            view: View { applied, waiting: Default::default() },
+            refusals: Vec::new(),
+            tick_at: 0,
+            wake_at: 0,
+            view: View { applied, release, declaring: Default::default(), waiting: Default::default() },
             raft: RaftThread::Working,
             queue: Default::default(),
             wal,

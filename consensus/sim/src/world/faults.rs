@@ -48,6 +48,16 @@ impl World {
                 let leader = self.leader().filter(|_| self.random.chance(500));
                 self.hang_disk(leader.unwrap_or(id));
             }
+            8 => {
+                let leader = self.leader().unwrap_or(id);
+                self.crash(leader)?;
+                self.refuse(leader, &up);
+            }
+            9 => {
+                let dialers = if self.random.chance(700) { up } else { vec![any] };
+                let time = self.random.between(1, 15 * TICK);
+                self.firewall(self.leader().unwrap_or(id), &dialers, time);
+            }
             // Most operators send their request to the leader.
             _ => {
                 let leader = self.leader().filter(|_| self.random.chance(700));

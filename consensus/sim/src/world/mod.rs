@@ -3,6 +3,7 @@
 //! Events wait in a queue ordered by simulated time. A step takes the next event, runs the member
 //! concerned, and queues the resulting events.
 
+mod drill;
 mod faults;
 mod finish;
 mod network;
@@ -16,12 +17,25 @@ use crate::random::{Random, mix};
 use oxetcd_consensus::{SnapError, WalError, raftpb::Message, replica::Input};
 use std::collections::{BTreeMap, BTreeSet};
 
+/// The most by which two conversions of one deadline to the true time differ.
+const ROUNDING_MS: u64 = 2;
+
 /// A scheduled event. One with a `life` is ignored if that process of the member has ended.
 #[derive(Debug)]
 pub(crate) enum Event {
     Tick {
         id: u64,
         life: u64,
+    },
+    /// The replica has asked for a round before its next tick.
+    Wake {
+        id: u64,
+    },
+    /// Member `id` has lost the streams of `peer`, which refuses a new connection.
+    Refused {
+        id: u64,
+        life: u64,
+        peer: u64,
     },
     Deliver(Box<Message>),
     /// Reports the result of a send to the sender.
@@ -138,6 +152,8 @@ impl World {
     fn busy(&self, event: &Event) -> Option<u64> {
         let id = match event {
             Event::Tick { id, .. }
+            | Event::Wake { id }
+            | Event::Refused { id, .. }
             | Event::Notice { id, .. }
             | Event::Synced { id, .. }
             | Event::Apply { id, .. } => *id,
@@ -156,7 +172,16 @@ impl World {
                 process.apply(around.random.between(1, 20) as usize, around)
             }),
             Event::Notice { id, life, input } if self.lives(id, life) => self.tell(id, input),
-            Event::Tick { .. } | Event::Synced { .. } | Event::Apply { .. } | Event::Notice { .. } => Ok(()),
+            Event::Refused { id, life, peer } if self.lives(id, life) => self.run(id, |process, _| {
+                process.refusals.push(peer);
+                Ok(())
+            }),
+            Event::Wake { id } => self.run(id, |_, _| Ok(())),
+            Event::Tick { .. }
+            | Event::Refused { .. }
+            | Event::Synced { .. }
+            | Event::Apply { .. }
+            | Event::Notice { .. } => Ok(()),
             Event::Deliver(message) => self.deliver(*message),
             Event::Start { id } => self.start(id),
             Event::Client => {
@@ -183,6 +208,10 @@ impl World {
 
     fn process(&self, id: u64) -> Option<&Process> {
         self.members.get(&id)?.process.as_ref()
+    }
+
+    fn process_mut(&mut self, id: u64) -> Option<&mut Process> {
+        self.members.get_mut(&id)?.process.as_mut()
     }
 
     fn with_member(
@@ -214,6 +243,7 @@ impl World {
         self.route(id);
         let Err(error) = done else {
             self.schedule(id);
+            self.schedule_wake(id);
             return Ok(());
         };
         if self.members[&id].disk_may_fail && (error.is::<WalError>() || error.is::<SnapError>()) {
@@ -240,6 +270,27 @@ impl World {
         }
     }
 
+    /// Schedules a round at an idle replica's deadline, unless one comes by then.
+    fn schedule_wake(&mut self, id: u64) {
+        let now = self.now;
+        let Some(delay) = self.time_to_deadline(id) else { return };
+        let Some(process) = self.process_mut(id).filter(|process| process.raft == RaftThread::Idle) else {
+            return;
+        };
+        let next_round_at = if process.wake_at > now { process.wake_at } else { process.tick_at };
+        if now + delay + ROUNDING_MS < next_round_at {
+            process.wake_at = now + delay;
+            self.after(delay, Event::Wake { id });
+        }
+    }
+
+    /// The true time until the deadline of a running member's replica.
+    fn time_to_deadline(&self, id: u64) -> Option<u64> {
+        let deadline_ms = self.process(id)?.replica.deadline().as_nanos().div_ceil(1_000_000) as u64;
+        let clock = &self.members[&id].clock;
+        Some((deadline_ms.saturating_sub(clock.at(self.now)) * clock.tick_time).div_ceil(TICK))
+    }
+
     /// Caps delays once the faults have ended.
     fn slowest(&self, time: u64) -> u64 {
         if self.healed { time.clamp(1, 10) } else { time.max(1) }
@@ -247,7 +298,7 @@ impl World {
 
     /// Gives a replica an input, which is processed at once or batched with the next.
     fn tell(&mut self, id: u64, input: Input<u64>) -> Check {
-        let Some(process) = self.members.get_mut(&id).and_then(|member| member.process.as_mut()) else {
+        let Some(process) = self.process_mut(id) else {
             return Ok(());
         };
         process.inbox.push_back(input);
@@ -256,11 +307,13 @@ impl World {
 
     fn tick(&mut self, id: u64, life: u64) -> Check {
         self.run(id, Process::tick)?;
-        let Some(process) = self.process(id) else { return Ok(()) };
-        let clock = &self.members[&id].clock;
+        let Some(left) = self.time_to_deadline(id) else { return Ok(()) };
         // A replica past its deadline is blocked on its disk or state machine. It ticks when it resumes.
-        let left = (process.replica.deadline().as_millis() as u64).saturating_sub(clock.at(self.now));
-        let delay = if left == 0 { clock.tick_time } else { (left * clock.tick_time).div_ceil(TICK) };
+        let delay = if left == 0 { self.members[&id].clock.tick_time } else { left };
+        let tick_at = self.now + delay;
+        if let Some(process) = self.process_mut(id) {
+            process.tick_at = tick_at;
+        }
         self.after(delay, Event::Tick { id, life });
         Ok(())
     }

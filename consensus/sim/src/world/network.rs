@@ -4,6 +4,7 @@
 use super::{Event, World};
 use crate::machine::Check;
 use crate::random::mix;
+use crate::release::Release;
 use oxetcd_consensus::raftpb::{Message, MessageType};
 use oxetcd_consensus::replica::Input;
 
@@ -14,7 +15,8 @@ impl World {
             let (kind, to) = (message.r#type(), message.to());
             let parts = [id, to, message.term(), message.index(), message.commit()];
             self.trace = parts.into_iter().fold(mix(self.trace, kind as u64), mix);
-            if self.cut.contains(&(id, to)) || self.random.chance(self.loss()) {
+            let is_refused = kind == MessageType::MsgProp && self.process(to).is_none();
+            if is_refused || self.cut.contains(&(id, to)) || self.random.chance(self.loss()) {
                 match kind {
                     MessageType::MsgProp if self.random.chance(700) => {
                         self.notify(id, Input::Undelivered(Box::new(message)))
@@ -52,7 +54,34 @@ impl World {
         } else if message.r#type() == MessageType::MsgSnap {
             self.notify(from, Input::SnapshotSent { id: to, arrived: true });
         }
+        self.exchange_headers(from, to);
         self.tell(to, Input::Step(Box::new(message)))
+    }
+
+    /// Tells member `to` what `from` declares now. A delayed message may stem from another release than these headers.
+    fn exchange_headers(&mut self, from: u64, to: u64) {
+        let Some(release) = self.process(from).map(|process| process.view.release) else { return };
+        let Some(process) = self.process_mut(to) else { return };
+        match release {
+            Release::Current => process.view.declaring.insert(from),
+            Release::Earlier | Release::Etcd => process.view.declaring.remove(&from),
+        };
+    }
+
+    /// Ends the streams from `peer` to each of `dialers`, after the messages in them, and refuses the next dials.
+    pub(super) fn refuse(&mut self, peer: u64, dialers: &[u64]) {
+        for &id in dialers.iter().filter(|id| **id != peer) {
+            let drained = self.arrivals.get(&(peer, id)).map_or(0, |last| last.saturating_sub(self.now));
+            let delay = drained + self.latency();
+            self.after(delay, Event::Refused { id, life: self.members[&id].life, peer });
+        }
+    }
+
+    /// Puts a firewall that refuses connections between the live member `peer` and `dialers`, for `time`.
+    pub(super) fn firewall(&mut self, peer: u64, dialers: &[u64], time: u64) {
+        self.cut.extend(dialers.iter().filter(|id| **id != peer).flat_map(|&id| [(id, peer), (peer, id)]));
+        self.refuse(peer, dialers);
+        self.after(time, Event::Heal);
     }
 
     /// Loses a message, and may report the failure to its sender.

@@ -1,0 +1,107 @@
+//! A failover drill: one fault at a time in a healthy cluster.
+//!
+//! Under random faults, any election and any timeout may be justified. Here a needless election, a slow one and an unanswered
+//! write are violations.
+
+use super::World;
+use crate::machine::Check;
+use crate::plan::TICK;
+use crate::release::Release;
+
+const ELECTION_TICKS: u64 = 10;
+const ELECTION: u64 = ELECTION_TICKS * TICK;
+/// A time in which no election timer runs out.
+const BRIEFLY: u64 = 3 * TICK;
+
+impl World {
+    /// Runs the drill on a new world.
+    pub(crate) fn drill(&mut self) -> Check {
+        if self.plan.founders == 1 {
+            return Ok(());
+        }
+        self.healed = true;
+        self.plan.election_ticks = ELECTION_TICKS as usize;
+        self.plan.heartbeat_ticks = 1;
+        self.plan.batching = 0;
+        self.plan.duplication = 0;
+        self.plan.max_inflight = 512;
+        // A snapshot would leave the fate of a write in doubt.
+        self.plan.snapshot_entries = 1000;
+        self.await_leader()?;
+        self.pass(ELECTION)?;
+        let leader = self.leader().ok_or("the first leader has not lasted")?;
+        let followers: Vec<u64> = self.up().into_iter().filter(|id| *id != leader).collect();
+        self.survive_firewall(leader, &followers)?;
+        self.lose_leader(leader, &followers)
+    }
+
+    /// Refuses as many followers, and for as long, as must cause no election.
+    fn survive_firewall(&mut self, leader: u64, followers: &[u64]) -> Check {
+        let term = |world: &World| world.process(leader).map(|process| process.replica.node().term());
+        let before = term(self);
+        let (refused, time) = match self.plan.pre_vote && self.is_current(leader) {
+            true => (&followers[..followers.len() / 2], 3 * ELECTION),
+            false => (followers, BRIEFLY),
+        };
+        self.firewall(leader, refused, time);
+        self.pass(time + BRIEFLY)?;
+        if term(self) != before {
+            return Err(format!("a needless election: leader {leader} has refused {refused:?}").into());
+        }
+        Ok(())
+    }
+
+    /// Ends the leader, with or without refused connections, while the followers' writes are on their way.
+    fn lose_leader(&mut self, leader: u64, followers: &[u64]) -> Check {
+        let stamping: Vec<u64> =
+            followers.iter().copied().filter(|id| self.is_current(*id) && self.is_current(leader)).collect();
+        for &id in followers {
+            self.run(id, |process, around| {
+                process.call(around, |_, context| {
+                    context.propose("");
+                    Ok(())
+                })
+            })?;
+            let pause = self.random.below(8);
+            self.pass(pause)?;
+        }
+        self.with_member(leader, |member, _, around| member.crash(around.random))?;
+        let is_refusing = self.random.chance(700);
+        if is_refusing {
+            self.refuse(leader, followers);
+        }
+        if !(is_refusing && self.plan.pre_vote && stamping == followers) {
+            self.await_leader()?;
+        }
+        self.pass(BRIEFLY)?;
+        let waits = |id: &u64| self.process(*id).is_some_and(|process| !process.view.waiting.is_empty());
+        if self.leader().is_none() || stamping.iter().any(waits) {
+            return Err(format!("a slow failover: clients still wait for a successor of {leader}").into());
+        }
+        Ok(())
+    }
+
+    fn is_current(&self, id: u64) -> bool {
+        self.process(id).is_some_and(|process| process.view.release == Release::Current)
+    }
+
+    fn await_leader(&mut self) -> Check {
+        let end = self.now + 30 * ELECTION;
+        while self.leader().is_none() {
+            if self.now > end {
+                return Err("no leader is elected".into());
+            }
+            self.pass(TICK)?;
+        }
+        Ok(())
+    }
+
+    fn pass(&mut self, time: u64) -> Check {
+        let end = self.now + time;
+        while self.events.first_key_value().is_some_and(|((at, _), _)| *at <= end) {
+            self.step()?;
+        }
+        self.now = end;
+        Ok(())
+    }
+}

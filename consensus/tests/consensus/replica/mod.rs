@@ -1,0 +1,7 @@
+//! The replica's rules for failovers, slow disks and far members, each seen through the work of one member.
+
+mod order;
+mod read_rounds;
+mod repeats;
+mod succession;
+mod support;
