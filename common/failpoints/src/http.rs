@@ -2,7 +2,7 @@
 //!
 //! It has a thread of its own and no runtime, so it responds while the member sleeps.
 
-use crate::registry::{CONTROL, NAMES, SETTINGS, set, set_all};
+use crate::registry::{CONTROL, NAMES, SETTINGS, remove, set, set_all};
 use std::{
     io::{self, BufRead, BufReader, Read, Write},
     net::{TcpListener, TcpStream},
@@ -54,7 +54,7 @@ fn respond(method: Option<&str>, name: &str, body: &str) -> io::Result<Option<St
         }
         (Some("GET"), Some(name)) => SETTINGS.lock().get(name).map(|setting| Some(setting.hits.to_string())),
         (Some("GET"), None) => text(name).map(Some),
-        (Some("DELETE"), _) => SETTINGS.lock().remove(name).map(|_| None),
+        (Some("DELETE"), _) => remove(name).map(|_| None),
         _ => return Err(io::Error::other("the methods are GET, PUT and DELETE")),
     };
     found.ok_or_else(|| io::Error::other(format!("the failure point {name:?} is not set")))

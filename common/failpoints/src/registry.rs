@@ -1,7 +1,7 @@
 //! The failure points of this process, and what each is set to.
 
 use crate::term::Term;
-use parking_lot::Mutex;
+use parking_lot::{Condvar, Mutex};
 use std::{collections::BTreeMap, io};
 
 /// All points. `docs/suites.md` says where they are.
@@ -49,6 +49,10 @@ pub const NAMES: &[&str] = &[
     "beforeRangeStreamChunk",
     "defragOpenFileError",
     "defragdbFail",
+    "afterReadPermissionCheck",
+    "beforeWatchPermissionCheck",
+    "afterPasswordCheck",
+    "beforeAutopilotAction",
 ];
 
 pub(crate) struct Setting {
@@ -58,10 +62,12 @@ pub(crate) struct Setting {
 }
 
 pub(crate) static SETTINGS: Mutex<BTreeMap<String, Setting>> = Mutex::new(BTreeMap::new());
+/// Wakes the paused threads after a change of [`SETTINGS`].
+static CHANGED: Condvar = Condvar::new();
 /// Held during a control request, so that its response leaves before the crash that it causes.
 pub(crate) static CONTROL: Mutex<()> = Mutex::new(());
 
-/// Sets a point to `panic`, `sleep("1s")`, `sleep(100)`, `return("text")` or `off`.
+/// Sets a point to `panic`, `pause`, `sleep("1s")`, `sleep(100)`, `return("text")` or `off`.
 ///
 /// # Errors
 /// For an unknown name or term.
@@ -69,10 +75,18 @@ pub fn set(name: &str, text: &str) -> io::Result<()> {
     if !NAMES.contains(&name) {
         return Err(io::Error::other(format!("there is no failure point {name:?}")));
     }
-    let term = Term::parse(text)
-        .ok_or_else(|| io::Error::other(format!("{text:?} is not panic, sleep(...), return(...) or off")))?;
+    let term = Term::parse(text).ok_or_else(|| {
+        io::Error::other(format!("{text:?} is not panic, pause, sleep(...), return(...) or off"))
+    })?;
     SETTINGS.lock().insert(name.to_owned(), Setting { text: text.to_owned(), hits: 0, term });
+    CHANGED.notify_all();
     Ok(())
+}
+
+pub(crate) fn remove(name: &str) -> Option<Setting> {
+    let removed = SETTINGS.lock().remove(name);
+    CHANGED.notify_all();
+    removed
 }
 
 pub(crate) fn set_all(list: &str) -> io::Result<()> {
@@ -100,6 +114,9 @@ pub fn returned(name: &str) -> Option<String> {
     match term? {
         Term::Return(text) => return Some(text),
         Term::Sleep(time) => std::thread::sleep(time),
+        Term::Pause => CHANGED.wait_while(&mut SETTINGS.lock(), |settings| {
+            settings.get(name).is_some_and(|setting| matches!(setting.term, Term::Pause))
+        }),
         Term::Panic => {
             let _responded = CONTROL.lock();
             eprintln!("panic: failpoint panic: {name}");

@@ -10,5 +10,6 @@ mod large_sorts;
 mod large_writes;
 mod long_history;
 mod model;
+mod races;
 mod unhashed_compaction;
 mod work;

@@ -1,6 +1,6 @@
 //! A server with users, and calls in their names.
 
-use crate::support::Server;
+use crate::support::{Server, failpoints::Failpoints};
 use oxetcd_api::{authpb::Permission, etcdserverpb as pb};
 use oxetcd_grpc::etcdserverpb::{
     auth_client::AuthClient, cluster_client::ClusterClient, kv_client::KvClient, lease_client::LeaseClient,
@@ -16,6 +16,7 @@ pub const GRANTS: [(&str, i32); 3] = [("r", 0), ("w", 1), ("b", 2)];
 pub struct World {
     pub server: Server,
     pub channel: Channel,
+    pub(crate) failpoints: Failpoints,
     _dir: tempfile::TempDir,
 }
 
@@ -33,9 +34,11 @@ impl World {
     pub async fn bare(extra: &[&str]) -> World {
         let dir = tempfile::tempdir().expect("a directory");
         let flags = [&["--bcrypt-cost", "4"], extra].concat();
-        let server = Server::start(dir.path(), &flags);
+        let failpoints = Failpoints::new();
+        let server =
+            Server::start_after(&format!("export GOFAIL_HTTP={}", failpoints.address), dir.path(), &flags);
         let channel = Channel::from_shared(server.url()).expect("a URL").connect().await.expect("connected");
-        World { server, channel, _dir: dir }
+        World { server, channel, failpoints, _dir: dir }
     }
 
     /// Stops the server. Returns what it logged since it served.

@@ -128,7 +128,7 @@ async fn http_admin_routes_require_root() {
     }
 }
 
-async fn watch(world: &World, token: &str, key: &str, range_end: &[u8]) -> Streaming<pb::WatchResponse> {
+pub async fn watch(world: &World, token: &str, key: &str, range_end: &[u8]) -> Streaming<pb::WatchResponse> {
     let create = pb::WatchCreateRequest {
         key: key.to_owned().into(),
         range_end: range_end.to_vec().into(),
@@ -139,7 +139,7 @@ async fn watch(world: &World, token: &str, key: &str, range_end: &[u8]) -> Strea
     world.watch().watch(by(Some(token), requests)).await.expect("a stream").into_inner()
 }
 
-async fn next(stream: &mut Streaming<pb::WatchResponse>) -> pb::WatchResponse {
+pub async fn next(stream: &mut Streaming<pb::WatchResponse>) -> pb::WatchResponse {
     let message = tokio::time::timeout(SOON, stream.message()).await;
     message.expect("in time").expect("no error").expect("not the end")
 }
@@ -160,7 +160,7 @@ async fn ghsa_xg4h_6gfc_h4m8_watch_without_an_end() {
 }
 
 /// Revokes the access of the user `part`, in the way that `how` selects.
-async fn take_away(world: &World, root: &str, how: usize) {
+pub async fn take_away(world: &World, root: &str, how: usize) {
     let (mut auth, root) = (world.auth(), Some(root));
     let part = || "part".to_owned();
     match how {

@@ -9,6 +9,7 @@ mod late;
 mod matrix;
 mod pki;
 mod promotion;
+mod races;
 mod routes;
 #[path = "../support/mod.rs"]
 mod support;

@@ -5,6 +5,7 @@ use crate::harness::{
     cluster::{Cluster, program},
     network::Fault,
 };
+use oxetcd_api::etcdserverpb::{MemberAddRequest, MemberRemoveRequest};
 
 const CALLS: u64 = 50;
 
@@ -87,4 +88,21 @@ async fn a_learner_catches_up_and_gets_a_vote() {
     cluster.move_leader(learner).await;
     load.more(CALLS).await;
     cluster.verify(load).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn changes_that_would_cost_the_quorum_are_refused() {
+    let mut cluster = Cluster::start(3).await;
+    let id = cluster.id(0).await;
+    cluster.put_everywhere("key", "value").await;
+    cluster.kill(2);
+    // The new process has never been connected to the dead member, so it needs no time to notice the death.
+    cluster.kill(0);
+    cluster.restart(0).await;
+    let mut members = ask::cluster(&cluster.member(0).url()).await.unwrap();
+    let peer_ur_ls = vec![format!("http://{}", oxetcd_testkit::free_address())];
+    let refusal = members.member_add(MemberAddRequest { peer_ur_ls, is_learner: false }).await.unwrap_err();
+    assert_eq!(refusal.message(), "etcdserver: unhealthy cluster");
+    let refusal = members.member_remove(MemberRemoveRequest { id }).await.unwrap_err();
+    assert_eq!(refusal.message(), "etcdserver: unhealthy cluster");
 }

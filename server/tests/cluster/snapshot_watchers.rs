@@ -1,19 +1,19 @@
-//! Watchers on a member that installs a snapshot get every event, or a compaction error.
+//! Watchers on a member that installs a snapshot get every event, or a compaction error. Revoked tokens stay revoked.
 
 use crate::harness::{
     ask,
-    cluster::Cluster,
+    cluster::{Cluster, require_ours},
     member::LIMIT,
     network::{Fault, Index},
     verdict::ask_until,
 };
 use bytes::Bytes;
 use oxetcd_api::etcdserverpb::{
-    CompactionRequest, PutRequest, WatchCreateRequest, WatchRequest, WatchResponse,
-    watch_request::RequestUnion,
+    AuthEnableRequest, AuthUserChangePasswordRequest, CompactionRequest, PutRequest, RangeRequest,
+    WatchCreateRequest, WatchRequest, WatchResponse, watch_request::RequestUnion,
 };
-use oxetcd_grpc::etcdserverpb::{kv_client::KvClient, watch_client::WatchClient};
-use tonic::Streaming;
+use oxetcd_grpc::etcdserverpb::{auth_client::AuthClient, kv_client::KvClient, watch_client::WatchClient};
+use tonic::{Request, Streaming};
 
 const FLAGS: [&str; 4] = ["--snapshot-count", "50", "--snapshot-catchup-entries", "5"];
 /// Writes after which a member that missed them is behind the log.
@@ -97,4 +97,43 @@ async fn watchers_resume_after_snapshot_or_report_compaction() {
     let events = answer(&mut watcher).await.events;
     assert_eq!(events.len(), 1);
     cluster.assert_equal_hashes().await;
+}
+
+fn with_token<T>(token: &str, message: T) -> Request<T> {
+    let mut request = Request::new(message);
+    request.metadata_mut().insert("token", token.parse().expect("a token is text"));
+    request
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_token_that_was_revoked_within_a_snapshot_is_refused() {
+    if !require_ours() {
+        return;
+    }
+    let mut cluster = Cluster::start_steady(3, &[&FLAGS[..], &["--bcrypt-cost=4"]].concat()).await;
+    let leader = cluster.leader().await;
+    let follower = cluster.others(&[leader])[0];
+    let [leader, url] = [leader, follower].map(|index| cluster.member(index).url());
+    let mut auth = AuthClient::new(ask::connect(&leader).await.unwrap());
+    ask::add_root(&leader, "old").await;
+    auth.auth_enable(AuthEnableRequest {}).await.unwrap();
+    let old = ask_until(|| ask::log_in_as_root(&url, "old")).await;
+
+    cluster.isolate(follower, Fault::Refused);
+    let change =
+        AuthUserChangePasswordRequest { name: "root".into(), password: "new".into(), ..Default::default() };
+    auth.user_change_password(with_token(&old, change)).await.unwrap();
+    let new = ask_until(|| ask::log_in_as_root(&leader, "new")).await;
+    let mut kv = KvClient::new(ask::connect(&leader).await.unwrap());
+    for _ in 0..MISSED {
+        kv.put(with_token(&new, PutRequest::new("k", ""))).await.unwrap();
+    }
+    cluster.heal();
+    let new = ask_until(|| ask::log_in_as_root(&url, "new")).await;
+    assert!(cluster.member(follower).metric(RECEIVED, "") > 0.0, "it caught up without a snapshot");
+
+    let mut kv = KvClient::new(ask::connect(&url).await.unwrap());
+    kv.range(with_token(&new, RangeRequest::key("k"))).await.unwrap();
+    let refusal = kv.range(with_token(&old, RangeRequest::key("k"))).await.unwrap_err();
+    assert_eq!(refusal.message(), "etcdserver: invalid auth token");
 }

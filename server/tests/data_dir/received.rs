@@ -65,8 +65,11 @@ async fn a_missing_or_damaged_snapshot_is_named() {
     let name = kill_before_install(dir.path(), index);
     let path = snap(dir.path()).join(&name);
     let whole = fs::read(&path).expect("read");
-    let cases: [(&str, Option<Vec<u8>>); 4] = [
+    let young = tempfile::tempdir().expect("a folder");
+    assert!(Server::start(young.path(), &[]).terminate().success());
+    let cases: [(&str, Option<Vec<u8>>); 5] = [
         ("missing", None),
+        ("behind its index", Some(fs::read(snap(young.path()).join("db")).expect("read"))),
         ("empty", Some(Vec::new())),
         ("cut short", Some(whole[..whole.len() / 2].to_vec())),
         ("of zeros from the middle on", {

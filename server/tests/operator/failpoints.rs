@@ -1,6 +1,6 @@
 //! Failure points are set over HTTP, as etcd's robustness suite does it.
 
-use crate::support::{Server, http, wait_until};
+use crate::support::{Server, failpoints::Failpoints, http, wait_until};
 use etcd_client::{Client, CompactionOptions, Error, GetOptions};
 use std::path::Path;
 
@@ -36,7 +36,7 @@ async fn a_crash_at_any_point_keeps_what_was_acknowledged() -> Result<(), Error>
     let (dir, mut acknowledged) = (tempfile::tempdir()?, Vec::new());
     let (mut server, mut control) = start(dir.path());
     let mut client = Client::connect([server.url()], None).await?;
-    let of_cluster_tests = [
+    let of_other_tests = [
         "Snap",
         "WALRelease",
         "Follower",
@@ -46,8 +46,11 @@ async fn a_crash_at_any_point_keeps_what_was_acknowledged() -> Result<(), Error>
         "Forward",
         "Publishing",
         "RangeStream",
+        "PermissionCheck",
+        "PasswordCheck",
+        "Autopilot",
     ];
-    let is_elsewhere = |name: &str| of_cluster_tests.iter().any(|part| name.contains(part));
+    let is_elsewhere = |name: &str| of_other_tests.iter().any(|part| name.contains(part));
     let listed = http(&control, "GET", "/", "").body;
     for point in listed.lines().map(|line| line.trim_end_matches('=')).filter(|name| !is_elsewhere(name)) {
         assert_eq!(http(&control, "PUT", &format!("/{point}"), "panic").status, 204);
@@ -133,5 +136,23 @@ async fn a_sole_member_whose_log_hangs_is_alive_but_not_healthy() -> Result<(), 
         assert_eq!(http(server.endpoint(), "GET", path, "").status, status, "{path}");
     }
     server.kill();
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn writes_do_not_wait_for_an_engine_commit() -> Result<(), Error> {
+    let dir = tempfile::tempdir()?;
+    let (server, address) = start(dir.path());
+    let failpoints = Failpoints { address };
+    let mut client = Client::connect([server.url()], None).await?;
+    failpoints.pause("beforeCommit");
+    client.put("key", "", None).await?;
+    failpoints.reached("beforeCommit").await;
+    client.put("key", "", None).await?;
+    assert_eq!(client.get("key", None).await?.kvs()[0].version(), 2);
+
+    server.kill();
+    let (server, _) = start(dir.path());
+    assert_eq!(Client::connect([server.url()], None).await?.get("key", None).await?.kvs()[0].version(), 2);
     Ok(())
 }

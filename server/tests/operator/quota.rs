@@ -1,7 +1,7 @@
 //! The space quota: a full member refuses requests that grow the store, accepts those that free space, and
 //! recovers when the alarm is disarmed.
 
-use crate::support::{Server, http_get};
+use crate::support::{Server, http, http_get};
 use etcd_client::{AlarmAction, AlarmType, Client, DeleteOptions, GetOptions, Txn, TxnOp};
 use std::time::Duration;
 
@@ -145,6 +145,24 @@ async fn nospace_recovery_frees_fragmented_pages_on_every_engine() -> Outcome {
         deactivate.with_member(gone.header().ok_or("a header")?.member_id());
         client.alarm(AlarmAction::Deactivate, AlarmType::Nospace, Some(deactivate)).await?;
         client.put("small", "1", None).await.map_err(|error| format!("{backend}: {error}"))?;
+    }
+    Ok(())
+}
+
+#[test]
+fn every_request_that_adds_data_checks_the_quota() -> Outcome {
+    for (path, body) in [
+        ("/v3/kv/txn", r#"{"success":[{"request_put":{"key":"YQ=="}}]}"#),
+        ("/v3/kv/txn", r#"{"failure":[{"request_txn":{"success":[{"request_put":{"key":"YQ=="}}]}}]}"#),
+        ("/v3/lease/grant", r#"{"TTL":60}"#),
+        ("/v2/keys/a?value=v", ""),
+    ] {
+        // A new member each time, because the alarm refuses writes by itself.
+        let dir = tempfile::tempdir()?;
+        let server = Server::start(dir.path(), &["--quota-backend-bytes=1"]);
+        assert_eq!(http_get(server.endpoint(), "/health").0, 200);
+        assert!(http(server.endpoint(), "POST", path, body).status >= 400, "{path} {body}");
+        assert!(http_get(server.endpoint(), "/health").1.contains("NOSPACE"), "{path} {body}");
     }
     Ok(())
 }

@@ -1,6 +1,7 @@
 //! Helpers that several of the server's test programs share, beside those of `oxetcd_testkit`.
 #![allow(dead_code, missing_docs, unreachable_pub, unused_imports)]
 
+pub mod failpoints;
 pub mod raw;
 
 pub use oxetcd_testkit::{
@@ -31,6 +32,11 @@ pub fn engines() -> Vec<&'static str> {
         .filter(|(_, is)| *is)
         .map(|(name, _)| name)
         .collect()
+}
+
+/// [`Server::start`] with lower thresholds, given as for `OXETCD_LIMITS`.
+pub fn start_limited(data_dir: &Path, limits: &str, flags: &[&str]) -> Server {
+    Server::start_after(&format!("export OXETCD_LIMITS={limits}"), data_dir, flags)
 }
 
 /// Runs the server program with arguments that make it exit.

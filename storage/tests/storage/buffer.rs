@@ -16,6 +16,7 @@ use std::{
 struct Scripted {
     engine: Memory,
     before_scan: Mutex<Option<Box<dyn FnOnce() + Send>>>,
+    before_commit: Mutex<Option<Box<dyn FnOnce() + Send>>>,
     refusals: Mutex<usize>,
 }
 
@@ -41,6 +42,9 @@ impl Engine for Scripted {
     }
 
     fn commit(&self, batch: &Batch, durability: Durability) -> Result<()> {
+        if let Some(before) = self.before_commit.lock().unwrap().take() {
+            before();
+        }
         let mut refusals = self.refusals.lock().unwrap();
         if *refusals > 0 {
             *refusals -= 1;
@@ -283,4 +287,19 @@ fn pieces_are_committed_oldest_first_with_all_other_changes_in_the_last() {
         assert_eq!(String::from_utf8(committed.into_inner().unwrap()).unwrap(), expected);
         assert_eq!(outcome.is_ok(), room > 3);
     }
+}
+
+#[test]
+fn a_layer_is_readable_during_its_commit() {
+    let engine = Arc::new(Scripted::default());
+    let buffer = Arc::new(Buffer::new(engine.clone()));
+    put(&buffer, &[("a", "1"), ("b", "1")]);
+    let other = buffer.clone();
+    *engine.before_commit.lock().unwrap() = Some(Box::new(move || {
+        put(&other, &[("b", "2")]);
+        assert_eq!(other.get(Table::Key, b"a").unwrap().unwrap(), "1");
+        assert_eq!(text(read(&other, b"", None, 9)), "a=1 b=2");
+    }));
+    buffer.commit(Durability::Synced).unwrap();
+    assert_eq!(text(read(&buffer, b"", None, 9)), "a=1 b=2");
 }

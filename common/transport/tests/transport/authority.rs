@@ -2,6 +2,7 @@
 
 use crate::support::{POST, Peer, describing, request};
 use oxetcd_testkit::http2::*;
+use oxetcd_transport::Filter;
 
 const REPLACED: &str = "invalid,authority";
 const START: &[u8] = b"\x83\x86\x84";
@@ -91,4 +92,19 @@ async fn a_repeated_authority_stays_an_error() {
     assert_eq!(peer.expect(RST_STREAM, 1).await, "\0\0\0\x01");
     peer.send(&request(3, POST)).await;
     assert_eq!(peer.expect(DATA, 3).await, "m  0");
+}
+
+#[test]
+fn input_that_the_filter_cannot_parse_passes_unchanged() {
+    for frames in [
+        frame(HEADERS, END_HEADERS, 1, &[0xff; 9]),
+        frame(HEADERS, END_HEADERS, 1, &[0x83; (1 << 14) + 1]),
+        [frame(HEADERS, 0, 1, START), frame(DATA, 0, 1, b"within a header block")].concat(),
+        frame(CONTINUATION, END_HEADERS, 1, START),
+    ] {
+        let input = [&b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"[..], &frames].concat();
+        let mut rest = Vec::new();
+        let unchanged = Filter::default().push(&input, &mut rest);
+        assert_eq!([&input[..unchanged], &rest].concat(), input);
+    }
 }

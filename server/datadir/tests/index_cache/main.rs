@@ -260,3 +260,39 @@ fn the_check_finds_a_record_that_changed_under_the_cache() {
     let error = Member::start(dir.path(), true).check().unwrap_err();
     assert!(error.to_string().contains("that the index cache lists"), "{error}");
 }
+
+#[test]
+fn no_first_segment_is_written_during_a_compaction() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut member = after_a_deletion(dir.path());
+    member.schedule(0, true);
+    let store = member.store.clone();
+    let begin_compaction = &mut |_: &[u8]| {
+        member.compact(1);
+        oxetcd_mvcc::Result::<()>::Ok(())
+    };
+    assert!(store.write_cache_segment(None, &|_| None, begin_compaction).unwrap().is_none());
+    assert!(!member.cache.rewrite(&store, &|_| None).unwrap());
+    member.compact(usize::MAX);
+    assert!(member.cache.rewrite(&store, &|_| None).unwrap());
+}
+
+#[test]
+fn a_foreign_or_damaged_cache_is_not_used() {
+    let [dir, other] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    drop([&dir, &other].map(|dir| after_a_deletion(dir.path())));
+    assert!(assert_equals_full_scan(dir.path()));
+    let [database, intact] = [DB, CACHE].map(|file| fs::read(dir.path().join(file)).unwrap());
+    let is_used = |cache: &[u8]| {
+        fs::write(dir.path().join(DB), &database).unwrap();
+        fs::write(dir.path().join(CACHE), cache).unwrap();
+        Member::start(dir.path(), true).is_from_cache
+    };
+    assert!(!is_used(&fs::read(other.path().join(CACHE)).unwrap()));
+    for at in (0..intact.len()).step_by(3) {
+        let mut damaged = intact.clone();
+        damaged[at] ^= 1;
+        assert!(!is_used(&damaged), "byte {at}");
+    }
+    assert!(is_used(&intact));
+}

@@ -7,7 +7,7 @@ use oxetcd_api::etcdserverpb::{
     LeaseRevokeRequest, PutRequest, RequestHeader, RequestOp, TxnRequest, request_op::Request,
 };
 use oxetcd_lease::LeaseConfig;
-use oxetcd_machine::{ApplyError, Machine, Response, meta::Applied};
+use oxetcd_machine::{ApplyError, Machine, Member, MemberChange, Response, meta::Applied};
 use oxetcd_storage::{Buffer, Durability, Engine, Memory};
 use proptest::prelude::*;
 use prost::Message;
@@ -178,4 +178,18 @@ fn undecodable_entry_stops_the_member() {
     let mut turn = machine.begin(1);
     let garbage = Bytes::from_static(&[0xff; 9]);
     assert!(turn.apply(Applied { index: 1, term: 1 }, garbage, &|_| true).is_err());
+}
+
+#[test]
+fn membership_changes_advance_the_v2_index_in_their_own_step() {
+    let engine: Arc<dyn Engine> = Arc::new(Memory::new());
+    let add = MemberChange::Add(Member { id: 1, is_learner: true, ..Member::default() });
+    // etcd also creates a node for a removed member.
+    let changes = [(add, 1), (MemberChange::Promote(1), 2), (MemberChange::Remove(1), 4)];
+    for (index, (change, v2_index)) in (1..).zip(changes) {
+        let machine = open(&engine);
+        machine.begin(1).apply_conf_change(Applied { index, term: 1 }, Some(change), b"{}".to_vec());
+        machine.buffer().commit(Durability::Synced).expect("memory does not fail");
+        assert_eq!(open(&engine).v2().lock().index(), v2_index);
+    }
 }

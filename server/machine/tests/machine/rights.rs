@@ -231,7 +231,9 @@ fn an_alarm_is_reported_before_a_missing_permission() {
         request(|all| all.alarm = Some(AlarmRequest { action: 1, member_id: 1, alarm: kind.into() }))
     };
     world.done(alarm(AlarmType::Nospace));
-    assert!(matches!(world.apply(writes().remove(0)), Err(ApplyError::NoSpace)));
+    assert!(writes().into_iter().take(3).all(|put| matches!(world.apply(put), Err(ApplyError::NoSpace))));
     world.done(alarm(AlarmType::Corrupt));
     assert!(writes().into_iter().all(|write| matches!(world.apply(write), Err(ApplyError::Corrupt))));
+    let compaction = request(|all| all.compaction = Some(Default::default()));
+    assert!(matches!(world.apply(compaction), Err(ApplyError::Corrupt)));
 }

@@ -106,11 +106,21 @@ impl Logins {
             (AuthChange::Disabled, Some(tokens)) => tokens.clear(),
             _ => {}
         }
-        self.replaced(revision);
+        self.announce(revision);
     }
 
     /// Publishes the revision of the auth store, after it was changed or replaced.
     pub(crate) fn replaced(&self, revision: u64) {
+        // A snapshot does not say whose tokens the changes within it have revoked, so all users must log in again.
+        if let Tokens::Simple(tokens) = &self.tokens
+            && revision != self.revision.load(Ordering::Acquire)
+        {
+            tokens.clear();
+        }
+        self.announce(revision);
+    }
+
+    fn announce(&self, revision: u64) {
         self.revision.store(revision, Ordering::Release);
         self.changes.send_replace(revision);
     }

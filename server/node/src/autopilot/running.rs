@@ -142,6 +142,8 @@ impl Pilot {
     /// Carries out an action that was decided in `term` on the state `own`. Returns why it failed, or else an
     /// empty string.
     async fn act(&self, shared: &Shared, term: u64, own: &Running, action: Action) -> String {
+        #[cfg(feature = "failpoints")]
+        crate::overload::background::failpoint("beforeAutopilotAction").await;
         let (kind, id, reason) = describe(&action, &self.config);
         let acted = tokio::time::timeout(shared.limits().request_timeout, async {
             shared.read_barrier().await?;

@@ -128,6 +128,8 @@ impl Users<'_> {
                 return Err(AuthError::Failed.into());
             }
             // The password stays out of the log.
+            #[cfg(feature = "failpoints")]
+            crate::overload::background::failpoint("afterPasswordCheck").await;
             let login = InternalAuthenticateRequest {
                 name: name.to_owned(),
                 simple_token: logins.letters(),

@@ -1,7 +1,9 @@
-//! Which member leads.
+//! Which member leads, and when it acts.
 
 use crate::harness::{
-    cluster::{Cluster, require_ours},
+    ask,
+    cluster::{Cluster, program, require_ours},
+    failpoints::Failpoints,
     network::Index,
 };
 use oxetcd_testkit::{free_address, http::http};
@@ -34,4 +36,30 @@ async fn leader_with_slow_disk_steps_down_despite_priority() {
     assert_eq!(cluster.lead_until(0, "priority").await, ids[&1]);
     http(&failpoints, "DELETE", "/walBeforeSync", "");
     cluster.verify(load).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_decision_on_an_outdated_member_list_is_dropped() {
+    const DECIDED: &str = "beforeAutopilotAction";
+    if !require_ours() {
+        return;
+    }
+    let mut cluster = Cluster::planned_on_autopilot(1, &["--max-learners=3"]).await;
+    let failpoints = Failpoints::new();
+    cluster.member(0).env = vec![("GOFAIL_HTTP", failpoints.address.clone())];
+    cluster.launch_stopped();
+    cluster.whole().await;
+    failpoints.pause(DECIDED);
+    let gone = cluster.launch_newcomer().await;
+    failpoints.reached(DECIDED).await;
+
+    // Only the stopped decision could still add this applicant.
+    cluster.kill(gone);
+    let gone_url = cluster.member(gone).peer_url();
+    cluster.register(&program(), true).await;
+    failpoints.resume(DECIDED);
+    cluster.launch_newcomer().await;
+    cluster.member(0).logs("autopilot acted", 1).await;
+    let members = ask::members(&cluster.member(0).url(), false).await.unwrap();
+    assert!(members.iter().all(|member| !member.peer_ur_ls.contains(&gone_url)), "{members:?}");
 }

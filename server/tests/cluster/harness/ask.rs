@@ -2,13 +2,14 @@
 
 use bytes::Bytes;
 use oxetcd_api::etcdserverpb::{
-    AlarmMember, AlarmRequest, CompactionRequest, HashKvRequest, HashKvResponse, Member, MemberListRequest,
+    AlarmMember, AlarmRequest, AuthUserAddRequest, AuthUserGrantRoleRequest, AuthenticateRequest,
+    CompactionRequest, HashKvRequest, HashKvResponse, LeaseKeepAliveRequest, Member, MemberListRequest,
     PutRequest, RangeRequest, RangeResponse, SnapshotRequest, StatusRequest, StatusResponse,
     WatchCreateRequest, WatchRequest, watch_request::RequestUnion,
 };
 use oxetcd_grpc::etcdserverpb::{
-    cluster_client::ClusterClient, kv_client::KvClient, maintenance_client::MaintenanceClient,
-    watch_client::WatchClient,
+    auth_client::AuthClient, cluster_client::ClusterClient, kv_client::KvClient, lease_client::LeaseClient,
+    maintenance_client::MaintenanceClient, watch_client::WatchClient,
 };
 use std::{fs, path::Path, time::Duration};
 use tonic::{
@@ -78,6 +79,13 @@ pub(crate) async fn put(url: &str, key: &str, value: &str) -> Result<(), Status>
     within(ANSWER_LIMIT, KvClient::new(connect(url).await?).put(request)).await.map(drop)
 }
 
+/// Renews a lease once, and returns its TTL in seconds. The caller sets the time limit.
+pub(crate) async fn renew(member: Channel, id: i64) -> Result<i64, Status> {
+    let request = tokio_stream::once(LeaseKeepAliveRequest { id });
+    let response = LeaseClient::new(member).lease_keep_alive(request).await?.into_inner().message().await?;
+    Ok(response.ok_or_else(|| Status::unavailable("the stream ended"))?.ttl)
+}
+
 pub(crate) async fn hash_kv(url: &str, revision: i64) -> Result<HashKvResponse, Status> {
     // Hashing reads the whole history, which is slow after a long run on a sharded database.
     within(super::member::LIMIT, maintenance(url).await?.hash_kv(HashKvRequest { revision })).await
@@ -138,4 +146,19 @@ pub(crate) async fn compact(url: &str) -> Result<(), Status> {
         Err(status) if status.code() == tonic::Code::OutOfRange => Ok(()),
         response => response.map(drop),
     }
+}
+
+/// Adds the user `root` with its role, so that authentication can be enabled.
+pub(crate) async fn add_root(url: &str, password: &str) {
+    let mut auth = AuthClient::new(connect(url).await.expect("a member that serves"));
+    let user = AuthUserAddRequest { name: "root".into(), password: password.into(), ..Default::default() };
+    auth.user_add(user).await.expect("added");
+    let role = AuthUserGrantRoleRequest { user: "root".into(), role: "root".into() };
+    auth.user_grant_role(role).await.expect("granted");
+}
+
+/// Returns a token.
+pub(crate) async fn log_in_as_root(url: &str, password: &str) -> Result<String, Status> {
+    let login = AuthenticateRequest { name: "root".into(), password: password.into() };
+    Ok(within(ANSWER_LIMIT, AuthClient::new(connect(url).await?).authenticate(login)).await?.token)
 }

@@ -6,6 +6,8 @@ mod changes;
 pub(crate) mod cluster;
 #[cfg(feature = "postgres")]
 pub(crate) mod database;
+#[path = "../../support/failpoints.rs"]
+pub(crate) mod failpoints;
 pub(crate) mod load;
 pub(crate) mod member;
 pub(crate) mod network;

@@ -61,7 +61,11 @@ impl Receiver {
                     Some(Err(())) => return queue.close(),
                 },
                 _ = ticks.tick() => stream.tick(),
-                () = auth_change(&mut auth_changes, &mut recheck_at) => permissions.recheck(stream),
+                () = auth_change(&mut auth_changes, &mut recheck_at) => {
+                    #[cfg(feature = "failpoints")]
+                    crate::overload::background::failpoint("beforeWatchPermissionCheck").await;
+                    permissions.recheck(stream);
+                }
                 () = self.done.cancelled() => return,
                 () = closing.cancelled() => return queue.close(),
             }
