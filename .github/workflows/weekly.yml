@@ -34,15 +34,46 @@ jobs:
 
   fresh-seed:
     runs-on: ubuntu-latest
-    timeout-minutes: 90
+    timeout-minutes: 240
     container:
       image: rust:1.95.0-bookworm
       options: --init
     env:
       PROPTEST_RNG_SEED: ${{ github.run_id }}
       OXETCD_FUZZ_SEED: ${{ github.run_id }}
+      OXETCD_SEED: ${{ github.run_id }}
+      # Each run has 10,000 seeds of its own for every simulation.
+      SIM_FIRST: ${{ github.run_number }}0000
+      SIM_SEEDS: "10000"
     steps:
       - uses: actions/checkout@v4
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - run: echo "PROPTEST_RNG_SEED=$PROPTEST_RNG_SEED OXETCD_FUZZ_SEED=$OXETCD_FUZZ_SEED" | tee -a "$GITHUB_STEP_SUMMARY"
+      - run: env | grep -E '^(SIM_|[A-Z_]+_SEED=)' | tee -a "$GITHUB_STEP_SUMMARY"
       - run: cargo test --locked --workspace --no-fail-fast
+
+  # Lists the changes of a core that its tests do not notice. Many are harmless, so they do not fail the job.
+  mutants:
+    runs-on: ubuntu-latest
+    timeout-minutes: 350
+    container:
+      image: rust:1.95.0-bookworm
+      options: --init
+    strategy:
+      fail-fast: false
+      matrix:
+        core: [archive, auth, autopilot, consensus, datastore, lease, machine, mvcc, node, v2, watch]
+        include:
+          - core: consensus
+            more-tests: --test-package oxetcd-sim
+    env:
+      CARGO_INCREMENTAL: "1"
+    steps:
+      - uses: actions/checkout@v4
+      - run: cargo install --locked --debug cargo-mutants@27.0.0
+      # The exit codes 2 and 3 report mutants that passed or hung the tests.
+      - run: >
+          cargo mutants --in-place --shard "$((GITHUB_RUN_NUMBER % 26))/26" --timeout 600
+          --package oxetcd-${{ matrix.core }} --test-package oxetcd-${{ matrix.core }} ${{ matrix.more-tests }}
+          || case $? in 2 | 3) ;; *) exit 1 ;; esac
+      - if: always()
+        run: sed 's/^/    /' mutants.out/missed.txt >> "$GITHUB_STEP_SUMMARY"

@@ -183,7 +183,8 @@ fn run(seed: u64, sabotage: Option<Sabotage>) -> Result<(u64, u64), String> {
 #[test]
 fn ten_thousand_clusters_agree_and_recover() {
     let (mut entries, mut terms) = (0, 0);
-    for seed in 0..SEEDS {
+    let first = std::env::var("SIM_FIRST").map_or(0, |first| first.parse().expect("a number"));
+    for seed in first..first + SEEDS {
         let work = run(seed, None).unwrap_or_else(|violation| panic!("seed {seed}: {violation}"));
         (entries, terms) = (entries + work.0, terms + work.1);
     }

@@ -240,11 +240,12 @@ fn run(seed: u64) {
     }
 }
 
-/// `OXETCD_SEEDS` sets the number of runs.
+/// `OXETCD_SEEDS` sets the number of runs, and `SIM_FIRST` the first seed.
 #[test]
 fn members_match_a_local_engine() {
-    let seeds = std::env::var("OXETCD_SEEDS").map_or(12, |seeds| seeds.parse().expect("a number"));
-    for seed in 0..seeds {
+    let seeds: u64 = std::env::var("OXETCD_SEEDS").map_or(12, |seeds| seeds.parse().expect("a number"));
+    let first: u64 = std::env::var("SIM_FIRST").map_or(0, |first| first.parse().expect("a number"));
+    for seed in first..first + seeds {
         eprintln!("seed {seed}");
         run(seed);
     }
