@@ -25,6 +25,9 @@ pub(crate) trait Sink: Send + Sync {
     /// Whether a client still waits for the proposal. If not, the log may drop it.
     fn is_awaited(&self, id: u64) -> bool;
 
+    /// As [`Sink::is_awaited`], but `false` once the client has gone, whatever the kind of request.
+    fn is_client_waiting(&self, id: u64) -> bool;
+
     /// Whether this member was removed from the cluster.
     fn is_removed(&self) -> bool;
 

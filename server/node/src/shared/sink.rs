@@ -69,6 +69,10 @@ impl Sink for Shared {
         self.waiters.has(id)
     }
 
+    fn is_client_waiting(&self, id: u64) -> bool {
+        self.waiters.has_client(id)
+    }
+
     fn is_removed(&self) -> bool {
         self.shutdown.is_removed()
     }

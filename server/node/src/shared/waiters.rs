@@ -108,6 +108,11 @@ impl Waiters {
         self.0.lock().remove(&id);
     }
 
+    /// Whether the result of request `id` would still be received.
+    pub(crate) fn has_client(&self, id: u64) -> bool {
+        self.0.lock().get(&id).is_some_and(|waiter| !waiter.answer.is_closed())
+    }
+
     /// Whether request `id` has a waiter.
     pub(crate) fn has(&self, id: u64) -> bool {
         self.0.lock().get(&id).is_some_and(|waiter| !(waiter.is_cancellable && waiter.answer.is_closed()))

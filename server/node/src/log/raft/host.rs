@@ -19,6 +19,14 @@ impl Host<Read> for ReplicaHost<'_> {
         self.sink.is_awaited(id)
     }
 
+    fn is_client_waiting(&self, id: u64) -> bool {
+        self.sink.is_client_waiting(id)
+    }
+
+    fn declares_failover(&self, peer: u64) -> bool {
+        self.peers.declares_failover(peer)
+    }
+
     fn is_abandoned(&self, read: &Read) -> bool {
         read.waiter.is_closed()
     }

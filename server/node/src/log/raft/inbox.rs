@@ -22,6 +22,8 @@ pub(crate) type Input = replica::Input<Read>;
 /// An event for the raft loop.
 pub(crate) enum Mail {
     Input(Input),
+    /// The streams of this peer have ended, and it refuses connections.
+    Refused(u64),
     /// A request for raft's state.
     Status(Box<dyn FnOnce(Status) + Send>),
     /// Stop when everything before this has been handled.
@@ -44,6 +46,8 @@ impl Mail {
                 Some((message.entries.len(), message.entries.iter().map(|entry| entry.data().len()).sum()))
             }
             Mail::Input(Input::ConfChange(_)) | Mail::Stop => Some((0, 0)),
+            // A dead leader's append that came later would pass for a sign of life.
+            Mail::Refused(_) => Some((0, 0)),
             _ => None,
         }
     }

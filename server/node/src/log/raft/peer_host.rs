@@ -1,7 +1,7 @@
 //! Implements the peer transport's host interface for the member.
 
 use super::{
-    inbox::{Inbox, Input},
+    inbox::{Inbox, Input, Mail},
     send_snapshot::{Outgoing, open_snapshot},
 };
 use crate::log::{Event, Sink};
@@ -89,6 +89,14 @@ impl PeerHost for MemberHost {
 
     fn undelivered(&self, message: raftpb::Message) {
         self.inbox.send(Input::Undelivered(Box::new(message)));
+    }
+
+    fn declares_failover(&self) -> bool {
+        true
+    }
+
+    fn refused(&self, id: u64) {
+        self.inbox.send(Mail::Refused(id));
     }
 
     fn snapshot_sent(&self, id: u64, arrived: bool) {

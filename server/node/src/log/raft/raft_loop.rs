@@ -86,6 +86,7 @@ impl RaftLoop {
             for mail in round.drain(..) {
                 match mail {
                     Mail::Input(input) => self.replica.input(input, now, &host)?,
+                    Mail::Refused(id) => self.replica.peer_refused(id, now, &host),
                     Mail::Status(reply) => reply(self.replica.node().status()),
                     Mail::Stop => stop = true,
                 }
@@ -96,13 +97,12 @@ impl RaftLoop {
     fn carry_out(&mut self, work: Work<Read>, sink: &dyn Sink) -> Result<(), FatalError> {
         #[cfg(feature = "failpoints")]
         let _after = super::failpoints::around(&work, self.replica.node());
+        let before_bytes = self.wal.written_bytes();
+        work.persist::<FatalError>(&mut self.wal, &self.snapshots)?;
         match work {
             Work::Send(messages) => Transport::send(&mut self.peers, messages),
-            Work::SaveSnapshot(snapshot) => self.snapshots.save(&snapshot)?,
-            Work::RecordSnapshot(record) => self.wal.save_snapshot(&record)?,
-            Work::Append { entries, hard_state, sync } => {
-                let before_bytes = self.wal.written_bytes();
-                self.wal.append(&entries, hard_state.as_ref(), sync)?;
+            Work::SaveSnapshot(_) | Work::RecordSnapshot(_) => {}
+            Work::Append { entries, .. } => {
                 self.logged_bytes.fetch_add(self.wal.written_bytes() - before_bytes, Ordering::Relaxed);
                 if !entries.is_empty() {
                     self.metrics.queues.append_entries.observe(entries.len() as f64);
