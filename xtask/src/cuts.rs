@@ -1,17 +1,15 @@
-//! `cargo xtask cuts`: simulates many power cuts.
-//!
-//! The server's test `power` runs a few; this runs it with the requested number.
+//! `cargo xtask cuts`: the long forms of the server's test `power`.
 
 use crate::command;
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use clap::Args;
 
 #[derive(Args)]
 pub(crate) struct Options {
-    /// Number of power cuts.
-    #[arg(long, default_value_t = 1000)]
-    cuts: u64,
-    /// Seed for their timing.
+    /// Instead of replaying recordings, cut a loop device under load this many times. Needs root.
+    #[arg(long)]
+    cuts: Option<u64>,
+    /// Seed for the writes that survive, or for the timing of --cuts.
     #[arg(long, default_value_t = 1)]
     seed: u64,
     /// Storage engine; by default each engine of the default build.
@@ -19,13 +17,20 @@ pub(crate) struct Options {
     engine: Option<String>,
 }
 
-/// Needs root and loop devices; the test reports when they are missing.
+/// Fails if strace is missing. With `--cuts`, the test reports missing loop devices.
 pub(crate) fn run(options: &Options) -> Result<()> {
-    let name = format!("{}_survives_power_cuts", options.engine.as_deref().unwrap_or_default());
-    let mut test = command::cargo(&["test", "--workspace", "--test", "power", &name]);
-    if name.starts_with("rocksdb") {
+    let engine = options.engine.as_deref().unwrap_or_default();
+    let mut test = command::cargo(&["test", "--workspace", "--test", "power"]);
+    if engine == "rocksdb" {
+        ensure!(options.cuts.is_some(), "RocksDB is tested only on loop devices: add --cuts");
         test.args(["--features", "oxetcd-server/rocksdb"]);
     }
-    test.env("OXETCD_CUTS", options.cuts.to_string()).env("OXETCD_SEED", options.seed.to_string());
-    command::run(&mut test)
+    if let Some(cuts) = options.cuts {
+        test.arg(format!("{engine}_survives_power_cuts")).env("OXETCD_CUTS", cuts.to_string());
+    } else {
+        test.args(["replay::", "--", "--show-output", "--skip", "replay::recording"]);
+        test.env("OXETCD_ALL_POINTS", "1").env("OXETCD_REQUIRE_ALL", "1");
+        test.envs(options.engine.iter().map(|engine| ("OXETCD_ENGINE", engine)));
+    }
+    command::run(test.env("OXETCD_SEED", options.seed.to_string()))
 }

@@ -1,15 +1,17 @@
-//! Power cuts on a real file system: a member is suspended, and its block device is copied. A member started
+//! Power cuts and failing disks. [`replay`] cuts the power at chosen points of a recording, and needs only strace.
+//!
+//! The tests in this file add concurrent clients and a real file system, and serve engines that cannot be recorded.
+//! A member is suspended, and its block device is copied. A member started
 //! on the copy must have every acknowledged write, and the same hash as the original.
 //!
-//! Needs root and loop devices; without them the tests are skipped. `OXETCD_CUTS=1000` asks for more than the usual
-//! number of cuts, `OXETCD_SEED=...` for other moments: `cargo xtask cuts` sets both.
+//! They need root and loop devices, and are skipped without them. `OXETCD_CUTS=1000` asks for more than the usual
+//! number of cuts, `OXETCD_SEED=...` for other moments and limits: `cargo xtask cuts --cuts` sets both.
 
-mod convert;
 mod disk;
 mod failing;
-mod install;
 mod load;
 mod moment;
+mod replay;
 #[path = "../support/mod.rs"]
 mod support;
 mod verdict;
@@ -20,10 +22,11 @@ use load::Load;
 use moment::Moment;
 use oxetcd_testkit::{Signal, skip};
 use std::io::Write;
-use support::Server;
 
-/// Cuts, unless told otherwise.
-const CUTS: u64 = 20;
+/// Cuts, unless told otherwise: during writes, a compaction and a defragmentation.
+const CUTS: u64 = 3;
+/// The same for RocksDB, which [`replay`] does not cover.
+const ROCKSDB_CUTS: u64 = 20;
 /// After so many cuts a new member begins with an empty disk: copies stay small.
 const CUTS_A_LIFE: u64 = 10;
 /// Snapshots and their purges come often.
@@ -35,7 +38,8 @@ fn number(name: &str, otherwise: u64) -> u64 {
 
 /// Lives of a member, one after the other, whose power is cut again and again.
 async fn nothing_is_lost(engine: &str) {
-    let (cuts, seed) = (number("OXETCD_CUTS", CUTS), number("OXETCD_SEED", 1));
+    let usual_cuts = if engine == "rocksdb" { ROCKSDB_CUTS } else { CUTS };
+    let (cuts, seed) = (number("OXETCD_CUTS", usual_cuts), number("OXETCD_SEED", 1));
     let flags = [&["--backend", engine][..], &FLAGS].concat();
     let (mut done, file_systems) = (0, disk::file_systems());
     while done < cuts {
@@ -46,7 +50,9 @@ async fn nothing_is_lost(engine: &str) {
             Err(why) => panic!("there was a disk before: {why}"),
         };
         let data_dir = disk.path().join("data");
-        let server = Server::start(&data_dir, &flags);
+        // These two limits are scaled to the load's large values.
+        let limits = format!("{},wal_segment_bytes=1000000,unlinked_step_bytes=default", seed << 32 | done);
+        let server = support::start_limited(&data_dir, &limits, &flags);
         let mut rng = Rng::with_seed(seed << 32 | done);
         let load = Load::start(&server, seed + done).await;
         let mut compacted = 0;
@@ -71,7 +77,7 @@ async fn nothing_is_lost(engine: &str) {
             under_way.await.expect("it does not panic");
         }
         done = cuts.min(done + CUTS_A_LIFE);
-        if cuts > CUTS {
+        if cuts > usual_cuts {
             // libtest would capture `eprintln!`.
             let _ = writeln!(std::io::stderr(), "{engine}: {done} cuts on {file_systems:?}, nothing lost");
         }

@@ -53,7 +53,7 @@ enum LongForm {
     Container(container::Options),
     /// Send random requests to the official server and to ours.
     Differential(differential::Options),
-    /// Cut the power of a member under load.
+    /// The same as `cargo xtask cuts`.
     Cuts(cuts::Options),
 }
 
