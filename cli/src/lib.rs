@@ -26,3 +26,6 @@ pub mod progress;
 mod transfer;
 pub mod utl;
 pub mod v2ctl;
+
+#[doc(hidden)]
+pub use transfer::is_importable;

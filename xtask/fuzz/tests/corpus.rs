@@ -73,6 +73,7 @@ macro_rules! tests {
 
 // Each count takes up to about ten seconds in a debug build.
 tests! {
+    archive: 80,
     bolt_engine: 1_000,
     bolt_reader: 50_000,
     config_file: 1_000,
@@ -81,6 +82,9 @@ tests! {
     go_text: 100_000,
     grpc: 15_000,
     http2: 20_000,
+    import: 5_000,
+    index_cache: 3_000,
+    jwt: 1_000,
     kube: 10_000,
     peer: 50_000,
     pem: 3_000,

@@ -1,0 +1,6 @@
+//! The `cargo fuzz` entry point of the target `archive`.
+#![no_main]
+
+libfuzzer_sys::fuzz_target!(|input: &[u8]| {
+    oxetcd_fuzz::targets::archive::run(input);
+});
