@@ -12,6 +12,8 @@ programs=$(realpath "${1:?folder of etcd, etcdctl and etcdutl}")
 out=$(realpath -m "${2:?folder for logs and verdicts}")
 shift 2
 mkdir -p "$out"/{common,e2e}
+. "$(dirname "$0")/wrap.sh"
+wrap_programs
 export SUITES REFERENCE programs out
 
 all_tests() {
@@ -51,4 +53,5 @@ export -f run_test
 chosen_tests "$@" | xargs -r -n 1 -P "${JOBS:-6}" bash -c 'run_test "$0"'
 cat "$out"/*/*.verdict >"$out/verdicts.txt"
 cut -d/ -f1 "$out/verdicts.txt" | sort -k2 | uniq -c
+report_paths
 ! grep '^FAIL' "$out/verdicts.txt"

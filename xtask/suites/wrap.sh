@@ -1,0 +1,29 @@
+# Sourced by the scripts beside it, which set $programs and $out.
+
+# wrap_programs [FLAG ...]: points $programs at wrappers that add the flags to etcd's, and set OXETCD_LIMITS.
+# etcd's harness removes that variable from the environment of the programs that it starts.
+wrap_programs() {
+    [ -n "${OXETCD_LIMITS:-}$*" ] || return 0
+    local name flags
+    wrapped=$(mktemp -d)
+    trap 'rm -rf "$wrapped"' EXIT
+    mkdir -p "$out/paths"
+    ln -s "$programs"/* "$wrapped"
+    for name in etcd etcdctl etcdutl; do
+        if [ $name = etcd ]; then flags=$*; else flags=; fi
+        rm -f "$wrapped/$name"
+        printf '#!%s\nOXETCD_LIMITS=%q OXETCD_PATHS=%q exec %q "$@" %s\n' \
+            "$BASH" "${OXETCD_LIMITS:-}" "$out/paths" "$programs/$name" "$flags" >"$wrapped/$name"
+        chmod +x "$wrapped/$name"
+    done
+    programs=$wrapped
+}
+
+# Prints the code paths that were taken under OXETCD_LIMITS. Fails if there are none, because the programs have ignored it then.
+report_paths() {
+    [ -n "${OXETCD_LIMITS:-}" ] || return 0
+    local taken
+    taken=$(ls "$out/paths" | xargs)
+    echo "code paths taken: ${taken:-none; build the programs with --features failpoints}"
+    [ -n "$taken" ]
+}
