@@ -11,10 +11,10 @@ use std::{
 use tokio::{
     io::AsyncReadExt,
     net::{
-        TcpListener, TcpStream,
+        TcpListener, TcpSocket, TcpStream,
         tcp::{OwnedReadHalf, OwnedWriteHalf},
     },
-    sync::watch,
+    sync::{mpsc, oneshot, watch},
     task::JoinSet,
 };
 
@@ -24,6 +24,15 @@ pub struct Relay {
     /// The accept loop exits when this sender is dropped.
     target: watch::Sender<Option<String>>,
     cutter: Cutter,
+    switches: mpsc::UnboundedSender<Switch>,
+    /// Keeps the port while the relay does not listen.
+    _reservation: TcpSocket,
+}
+
+/// Asks the accept loop to close or reopen its listener.
+struct Switch {
+    refuses: bool,
+    done: oneshot::Sender<()>,
 }
 
 impl Relay {
@@ -53,12 +62,18 @@ impl Relay {
     }
 
     fn bind() -> (Relay, Acceptor) {
-        let listener = std::net::TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).expect("a free port");
+        let reservation = TcpSocket::new_v4().expect("a socket");
+        reservation.bind((Ipv4Addr::LOCALHOST, 0).into()).expect("a free port");
+        reservation.set_reuseaddr(true).expect("the socket is open");
+        let address = reservation.local_addr().expect("the socket is bound");
+        let listener = std::net::TcpListener::bind(address).expect("the port is reserved");
         listener.set_nonblocking(true).expect("the socket is open");
-        let address = listener.local_addr().expect("the socket is bound");
-        let relay =
-            Relay { address, target: watch::Sender::new(None), cutter: Cutter(watch::Sender::new(())) };
-        let acceptor = Acceptor { listener, target: relay.target.subscribe(), cutter: relay.cutter.clone() };
+        let target = watch::Sender::new(None);
+        let cutter = Cutter(watch::Sender::new(()));
+        let (switches, requested) = mpsc::unbounded_channel();
+        let acceptor =
+            Acceptor { listener, target: target.subscribe(), cutter: cutter.clone(), switches: requested };
+        let relay = Relay { address, target, cutter, switches, _reservation: reservation };
         (relay, acceptor)
     }
 
@@ -70,6 +85,13 @@ impl Relay {
     /// Sets the `host:port` that new connections lead to.
     pub fn set_target(&self, target: impl ToString) {
         self.target.send_replace(Some(target.to_string()));
+    }
+
+    /// Sets whether the kernel refuses new connections, as it does for a dead process. Open ones are not affected.
+    pub async fn refuse_dials(&self, refuses: bool) {
+        let (done, switched) = oneshot::channel();
+        let _ = self.switches.send(Switch { refuses, done });
+        switched.await.expect("the accept loop runs");
     }
 
     /// Closes all open connections. New ones are still accepted.
@@ -100,6 +122,7 @@ impl Cutter {
 struct Acceptor {
     listener: std::net::TcpListener,
     target: watch::Receiver<Option<String>>,
+    switches: mpsc::UnboundedReceiver<Switch>,
     cutter: Cutter,
 }
 
@@ -108,14 +131,24 @@ impl Acceptor {
     where
         F: Future<Output = ()> + Send + 'static,
     {
-        let listener = TcpListener::from_std(self.listener).expect("the runtime has I/O");
+        let address = self.listener.local_addr().expect("the socket is bound");
+        let mut listener = Some(TcpListener::from_std(self.listener).expect("the runtime has I/O"));
         let mut connections = JoinSet::new();
         loop {
             let accepted = tokio::select! {
                 biased;
                 changed = self.target.changed() => if changed.is_ok() { continue } else { return },
                 Some(_) = connections.join_next() => continue,
-                accepted = listener.accept() => accepted,
+                Some(Switch { refuses, done }) = self.switches.recv() => {
+                    if refuses {
+                        listener = None;
+                    } else if listener.is_none() {
+                        listener = Some(TcpListener::bind(address).await.expect("the port is reserved"));
+                    }
+                    let _ = done.send(());
+                    continue;
+                }
+                Some(accepted) = async { Some(listener.as_ref()?.accept().await) } => accepted,
             };
             let Ok((client, _)) = accepted else { continue };
             // Subscribe first: a cut that follows a change of target must reach connections to the old target.

@@ -20,7 +20,8 @@ async fn a_crash_anywhere_in_a_snapshots_installation_loses_nothing() {
     if !require_ours() {
         return;
     }
-    let mut cluster = Cluster::start_steady(3, &["--snapshot-catchup-entries=5"]).await;
+    let mut cluster =
+        Cluster::start_limited(3, "small", &[LONG_ELECTION_TIMEOUT, "--snapshot-catchup-entries=5"]).await;
     let load = cluster.paced_load(Duration::from_millis(50));
     for point in
         oxetcd_failpoints::NAMES.iter().filter(|name| name.contains("Snap") || name.contains("WALRelease"))
@@ -28,8 +29,7 @@ async fn a_crash_anywhere_in_a_snapshots_installation_loses_nothing() {
         let leader = cluster.leader().await;
         let (follower, url) = (cluster.others(&[leader])[0], cluster.member(leader).url());
         cluster.kill(follower);
-        // A leader trims its log in memory every 256 entries.
-        let far_enough = ask::status(&url).await.unwrap().raft_applied_index + 600;
+        let far_enough = ask::status(&url).await.unwrap().raft_applied_index + 100;
         let end = Instant::now() + LIMIT;
         while ask::status(&url).await.unwrap().raft_applied_index < far_enough {
             assert!(Instant::now() < end, "the log does not grow");
@@ -37,14 +37,14 @@ async fn a_crash_anywhere_in_a_snapshots_installation_loses_nothing() {
             // Listing alarms takes an entry, and changes no key.
             let entry =
                 async |_| client.clone().alarm(oxetcd_api::etcdserverpb::AlarmRequest::default()).await;
-            futures::future::join_all((0..100).map(entry)).await;
+            futures::future::join_all((0..20).map(entry)).await;
         }
         let member = cluster.member(follower);
-        member.env = vec![("GOFAIL_FAILPOINTS", format!("{point}=panic"))];
+        member.env.push(("GOFAIL_FAILPOINTS", format!("{point}=panic")));
         member.launch();
         assert_eq!(member.end().await.code(), Some(2), "{point}");
         assert!(member.log().contains(&format!("failpoint panic: {point}")));
-        member.env.clear();
+        member.env.pop();
         cluster.restart(follower).await;
     }
     cluster.verify(load).await;
@@ -159,7 +159,7 @@ async fn a_follower_that_applies_slowly_keeps_to_its_budget_and_catches_up() {
     assert!(version >= MEGABYTES as i64);
 }
 
-fn hits(control: &str, point: &str) -> u64 {
+pub(crate) fn hits(control: &str, point: &str) -> u64 {
     let (_, count) = oxetcd_testkit::http::http_get(control, &format!("/{point}/count"));
     count.trim_end().parse().unwrap()
 }

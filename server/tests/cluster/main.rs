@@ -8,13 +8,16 @@
 mod archive;
 mod autopilot;
 mod awaited_lines;
+mod barriers;
 mod bumped;
 mod chaos;
+mod code_paths;
 #[cfg(target_os = "linux")]
 mod container;
 mod corruption;
 mod damage;
 mod doctor;
+mod failover;
 mod failpoints;
 mod farewell;
 mod forgotten;

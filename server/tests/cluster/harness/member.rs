@@ -36,6 +36,7 @@ pub(crate) struct Member {
     pub(super) metrics: Option<SocketAddr>,
     dir: PathBuf,
     proxy: Proxy,
+    bypasses_proxy: bool,
     /// Kept so that no other program binds an address that peers may still dial.
     former_proxies: Vec<Proxy>,
     network: Network,
@@ -61,6 +62,7 @@ impl Member {
             env: Vec::new(),
             metrics: None,
             proxy: Proxy::start(index, network.clone()).await,
+            bypasses_proxy: false,
             former_proxies: Vec::new(),
             network: network.clone(),
             client: free_address(),
@@ -81,9 +83,20 @@ impl Member {
         self.metrics.unwrap_or(self.client)
     }
 
-    /// Its advertised peer URL, which is its proxy's.
+    /// Its advertised peer URL, which is usually its proxy's.
     pub(crate) fn peer_url(&self) -> String {
-        format!("{}://{}", self.peer_scheme(), self.proxy.address())
+        let address = if self.bypasses_proxy { self.peer } else { self.proxy.address() };
+        format!("{}://{address}", self.peer_scheme())
+    }
+
+    /// Advertises its own socket, which closes with its process. Its links then cannot be cut.
+    pub(crate) fn bypass_proxy(&mut self) {
+        self.bypasses_proxy = true;
+    }
+
+    /// Sets whether its proxy refuses the dials of all peers. Otherwise it accepts them even when the member is dead.
+    pub(crate) async fn refuse_dials(&self, refuses: bool) {
+        self.proxy.refuse_dials(refuses).await;
     }
 
     fn peer_scheme(&self) -> &'static str {

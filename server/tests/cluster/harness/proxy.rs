@@ -26,6 +26,11 @@ impl Proxy {
         self.0.address()
     }
 
+    /// See [`Relay::refuse_dials`].
+    pub(crate) async fn refuse_dials(&self, refuses: bool) {
+        self.0.refuse_dials(refuses).await;
+    }
+
     /// Where the member listens from now on.
     pub(crate) fn set_target(&self, target: SocketAddr) {
         self.0.set_target(target);
