@@ -13,6 +13,7 @@ mod cuts;
 mod dial;
 mod differential;
 mod dist;
+mod failover;
 mod judge;
 mod kube;
 mod life;
@@ -25,6 +26,7 @@ mod paths;
 mod pauses;
 mod postgres;
 mod process;
+mod relay;
 mod release;
 mod scrape;
 mod secured;
@@ -88,10 +90,12 @@ enum Task {
     Manual(manual::Options),
     /// Run scripted commands against the official programs and ours, and compare.
     Compat(compat::Options),
-    /// Simulate repeated power failures of a member under load, and check for lost writes.
+    /// Simulate a power cut at every write of a member and of the offline commands. Needs strace.
     Cuts(cuts::Options),
     /// Send random requests to the official server and to ours, and compare all responses.
     Differential(differential::Options),
+    /// Measure the waits after a leader's failure, on a slow disk and between far members, beside the official etcd.
+    Failover(failover::Options),
     /// Run random well-behaved clients against the official server and ours: what completes there must complete here.
     Judge(judge::Options),
     /// Package all crates, and run the examples and READMEs against the packages, outside the checkout.
@@ -128,6 +132,7 @@ fn main() -> ExitCode {
         Task::Compat(options) => compat::run(&options),
         Task::Cuts(options) => cuts::run(&options),
         Task::Differential(options) => differential::run(&options),
+        Task::Failover(options) => failover::run(&options),
         Task::Judge(options) => judge::run(&options),
         Task::Packages(options) => packages::run(&options),
         Task::Pauses(options) => pauses::run(&options),

@@ -3,11 +3,11 @@
 use super::{
     data::{self, PATIENCE, expect, patiently},
     gateway::Gateway,
-    relay::Relay,
     scenario::{BASE_TTL_S, NEIGHBOUR_BYTES, Plan, Work},
     verdict::Failure,
     work::Caller,
 };
+use crate::relay::Relay;
 use anyhow::Result;
 use futures::{StreamExt, stream};
 use oxetcd_api::etcdserverpb::{

@@ -1,8 +1,9 @@
 //! The members of one side, with relays between them.
 
-use super::{relay::Relay, scenario::Scenario};
+use super::scenario::Scenario;
 use crate::{
     process::{Addresses, Server},
+    relay::Relay,
     target,
 };
 use anyhow::Result;

@@ -7,7 +7,6 @@ mod client;
 mod data;
 mod gateway;
 mod members;
-mod relay;
 mod scenario;
 mod side;
 mod verdict;

@@ -28,10 +28,10 @@ const BUFFER_BYTES: usize = 192 << 10;
 const BURST: Duration = Duration::from_millis(50);
 
 #[derive(Clone, Copy)]
-pub(super) struct Link {
+pub(crate) struct Link {
     /// In each direction, over all connections.
-    pub(super) bytes_per_s: usize,
-    pub(super) rtt_ms: usize,
+    pub(crate) bytes_per_s: usize,
+    pub(crate) rtt_ms: usize,
 }
 
 impl fmt::Display for Link {
@@ -41,10 +41,10 @@ impl fmt::Display for Link {
 }
 
 /// Runs as long as the runtime does.
-pub(super) struct Relay {
-    pub(super) address: SocketAddr,
+pub(crate) struct Relay {
+    pub(crate) address: SocketAddr,
     /// Once set, nothing is delivered until then.
-    pub(super) stopped_until: OnceLock<Instant>,
+    pub(crate) stopped_until: OnceLock<Instant>,
     link: Link,
     moved_bytes: AtomicUsize,
     /// By direction.
@@ -52,7 +52,7 @@ pub(super) struct Relay {
 }
 
 impl Relay {
-    pub(super) fn start(server: SocketAddr, link: Link) -> io::Result<Arc<Relay>> {
+    pub(crate) fn start(server: SocketAddr, link: Link) -> io::Result<Arc<Relay>> {
         let socket = socket()?;
         socket.bind((Ipv4Addr::LOCALHOST, 0).into())?;
         let listener = socket.listen(128)?;
@@ -73,7 +73,7 @@ impl Relay {
     }
 
     /// The bytes relayed so far, in both directions.
-    pub(super) fn moved_bytes(&self) -> usize {
+    pub(crate) fn moved_bytes(&self) -> usize {
         self.moved_bytes.load(Relaxed)
     }
 

@@ -1,0 +1,88 @@
+//! `cargo xtask failover`: how long clients wait when the leader fails, its disk is slow, or members are far apart.
+//!
+//! The subcommands check that the short waits are safe. They are the long forms of the tests in
+//! `server/tests/cluster/failover/repeated.rs`.
+
+mod far;
+mod members;
+mod outage;
+mod slow_disk;
+mod table;
+
+use crate::{build, command, official};
+use anyhow::Result;
+use clap::{Args, Subcommand};
+use std::{
+    num::NonZeroUsize,
+    path::{PathBuf, absolute},
+};
+
+#[derive(Args)]
+pub(crate) struct Options {
+    #[command(subcommand)]
+    check: Option<Check>,
+    /// Our server. By default it is built: for release for the table, and as for the tests otherwise.
+    #[arg(long, global = true)]
+    ours: Option<PathBuf>,
+    /// Folder of the official `etcd` for the table; by default the current release, built with Go.
+    #[arg(long)]
+    official: Option<PathBuf>,
+    /// Measurements of which the table shows the median.
+    #[arg(long, default_value = "5")]
+    rounds: NonZeroUsize,
+}
+
+#[derive(Subcommand)]
+enum Check {
+    /// Kill and freeze leaders: no put may be applied twice or be lost, and no lease may end early.
+    Kills {
+        /// Failures of the leader in each cluster.
+        #[arg(long, default_value_t = 200)]
+        count: u32,
+        /// Another server program. It has the majority in one cluster, and ours in a second.
+        #[arg(long)]
+        beside: Option<PathBuf>,
+    },
+    /// Reset and refuse the connections of one follower: there must be no election.
+    Links {
+        /// Duration.
+        #[arg(long, default_value_t = 600)]
+        seconds: u32,
+    },
+}
+
+pub(crate) fn run(options: &Options) -> Result<()> {
+    let Some(check) = &options.check else { return print_table(options) };
+    let mut test = build::test("cluster")?;
+    if let Some(ours) = &options.ours {
+        test.env("OXETCD_CLUSTER_PROGRAM", absolute(ours)?);
+    }
+    match check {
+        Check::Kills { count, beside } => {
+            test.arg("failover::repeated::kills").env("OXETCD_FAILOVERS", count.to_string());
+            if let Some(beside) = beside {
+                test.arg("--ignored").env("OXETCD_BESIDE", absolute(beside)?);
+            }
+        }
+        Check::Links { seconds } => {
+            test.arg("failover::repeated::broken_links").env("OXETCD_LINKS_S", seconds.to_string());
+        }
+    }
+    command::run(test.arg("--nocapture"))
+}
+
+/// The load is light enough for an unoptimised generator.
+fn print_table(options: &Options) -> Result<()> {
+    let ours = options.ours.clone().map_or_else(|| build::release().map(|dir| dir.join("etcd")), Ok)?;
+    let (name, official) = match &options.official {
+        Some(dir) => ("etcd".to_owned(), dir.clone()),
+        None => (format!("etcd {}", official::CURRENT), official::release(official::CURRENT)?),
+    };
+    let theirs = table::column(&official.join("etcd"), options.rounds.get())?;
+    let ours = table::column(&ours, options.rounds.get())?;
+    println!("| |{name}|oxetcd|\n|---|--:|--:|");
+    for ((row, theirs), (_, ours)) in theirs.iter().zip(&ours) {
+        println!("|{row}|{theirs}|{ours}|");
+    }
+    Ok(())
+}
