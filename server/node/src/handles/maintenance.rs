@@ -95,6 +95,7 @@ impl Maintenance<'_> {
         context.require_admin(self.0).await?;
         let began = Instant::now();
         let (HashPair { etcd: hash, .. }, revision) = self.0.hash_in_background(revision).await?;
+        self.0.note_client_hash(hash.revision);
         self.0.metrics().mvcc.hash_rev.observe(began.elapsed().as_secs_f64());
         Ok(HashKvResponse {
             header: Some(ResponseHeader { revision, ..self.0.header() }),

@@ -19,7 +19,7 @@ use std::{
     collections::HashMap,
     sync::{
         Arc,
-        atomic::{AtomicU8, AtomicU64, Ordering},
+        atomic::{AtomicI64, AtomicU8, AtomicU64, Ordering},
     },
 };
 use tokio::sync::Semaphore;
@@ -52,6 +52,8 @@ pub(crate) struct Hashing {
     is_compact_check_requested: bool,
     /// The number of further compactions to hash for a peer.
     wanted_by_peers: AtomicU8,
+    /// The revision of the last hash that a client got.
+    client_revision: AtomicI64,
     finished_scans: AtomicU64,
 }
 
@@ -62,6 +64,7 @@ impl Hashing {
             permits: Arc::new(Semaphore::new(SCANS)),
             is_compact_check_requested: config.features.is_requested("CompactHashCheck"),
             wanted_by_peers: AtomicU8::new(0),
+            client_revision: AtomicI64::new(-1),
             finished_scans: AtomicU64::new(0),
         }
     }
@@ -90,13 +93,20 @@ impl Shared {
         self.hashing.is_compact_check_requested || self.has_small_store()
     }
 
-    /// Decides whether the compaction that begins now computes its hash.
-    pub(crate) fn decide_compaction_hash(&self) -> bool {
+    /// Decides whether the compaction at `revision`, which begins now, computes its hash.
+    pub(crate) fn decide_compaction_hash(&self, revision: i64) -> bool {
         let counted =
             self.hashing
                 .wanted_by_peers
                 .fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1));
-        counted.is_ok() || self.wants_compaction_hashes()
+        counted.is_ok()
+            || self.wants_compaction_hashes()
+            || revision == self.hashing.client_revision.load(Ordering::Relaxed)
+    }
+
+    /// Notes that a client got the hash at `revision`. A compaction there keeps that hash, so the client finds it unchanged afterwards.
+    pub(crate) fn note_client_hash(&self, revision: i64) {
+        self.hashing.client_revision.store(revision, Ordering::Relaxed);
     }
 
     /// Notes a peer's request for the hash at `revision`, if that is the revision of a compaction.

@@ -107,7 +107,9 @@ impl Worker {
         while let Some(mut job) = self.next_job() {
             let Some(shared) = self.shared.upgrade() else { return };
             let Some(machine) = job.machine.upgrade() else { continue };
-            if machine.buffer().engine().remote().is_none() && !shared.decide_compaction_hash() {
+            if machine.buffer().engine().remote().is_none()
+                && !shared.decide_compaction_hash(job.compaction.revision())
+            {
                 self.waiting.extend(self.queue.try_iter());
                 // A later compaction removes these records too, and releases the clients that wait for this one.
                 if self.waiting.iter().any(|later| later.machine.ptr_eq(&job.machine)) {
