@@ -43,9 +43,10 @@ fn check(test: &str, open: impl Fn(&Path) -> Result<Db>) {
         return work_until_killed(&open(dir.as_ref()).unwrap());
     }
     let dir = tempfile::tempdir().unwrap();
-    for _ in 0..env::var("OXETCD_KILLS").map_or(3, |kills| kills.parse().unwrap()) {
+    for seed in 0..env::var("OXETCD_KILLS").map_or(3, |kills| kills.parse().unwrap()) {
         let mut command = Command::new(env::current_exe().unwrap());
         command.args([test, "--exact", "--nocapture", "--quiet"]).env(CHILD_DIR, dir.path());
+        command.env("OXETCD_LIMITS", format!("{seed}"));
         let child = Process::spawn(command);
         for witness in ["writer", "reader", "watcher"].repeat(3) {
             child.wait_for_log(witness);

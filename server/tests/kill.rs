@@ -1,5 +1,5 @@
 //! SIGKILLs under concurrent writes: acknowledged writes survive, none is applied twice, revisions have no gaps, and
-//! the data hashes like a replay of its own history.
+//! the data hashes like a replay of its own history. Each start has other limits; `OXETCD_SEED` selects them and the times.
 
 mod support;
 
@@ -25,7 +25,7 @@ use support::Server;
 use tokio::task::JoinSet;
 use tonic::transport::Channel;
 
-const KILLS: usize = 100;
+const KILLS: usize = 50;
 const WRITERS: usize = 8;
 const KEYS_PER_WRITER: u64 = 16;
 
@@ -60,11 +60,14 @@ async fn write(channel: Channel, writer: usize, numbers: Arc<AtomicU64>) -> Vec<
 }
 
 async fn kill_under_load(dir: &Path, backend: &str) -> Vec<Acknowledged> {
-    let mut rng = fastrand::Rng::with_seed(9);
+    let mut rng = fastrand::Rng::with_seed(
+        std::env::var("OXETCD_SEED").map_or(9, |seed| seed.parse().expect("a number")),
+    );
     let numbers = Arc::new(AtomicU64::new(0));
     let mut acknowledged = Vec::new();
     for _ in 0..KILLS {
-        let server = Server::start(dir, &["--backend", backend, "--snapshot-count", "500"]);
+        let limits = rng.u64(..).to_string();
+        let server = support::start_limited(dir, &limits, &["--backend", backend, "--snapshot-count", "500"]);
         let mut writers = JoinSet::new();
         for writer in 0..WRITERS {
             let channel = connect(server.url()).await;

@@ -39,6 +39,8 @@ limits! {
     HashRecords = 4,
     /// The same for a watcher that catches up.
     EventScanRecords = 4,
+    /// A watcher whose lookup in the key index takes more work scans the engine instead.
+    EventLookupWork = 16,
     /// A read with more work moves to a background thread.
     ShortReadRecords = 4,
     /// A response of several such parts is read as the client takes it, or spooled.

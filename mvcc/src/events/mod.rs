@@ -127,7 +127,8 @@ impl Store {
             }
             changes.len() - before
         };
-        if !self.shared.index.changed_since(span, from, LOOKUP_WORK, &mut collect) {
+        if !self.shared.index.changed_since(span, from, Limit::EventLookupWork.cap(LOOKUP_WORK), &mut collect)
+        {
             return None;
         }
         changes.retain(|change| change.main < end);

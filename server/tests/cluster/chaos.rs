@@ -1,10 +1,10 @@
 //! Faults in random order. At most two of five members are faulty at a time, so clients must always make progress.
 //!
-//! `OXETCD_SEED` selects the faults and their order, though not their timing.
+//! `OXETCD_SEED` selects the limits, the faults and their order, though not their timing.
 //! `OXETCD_STEPS` says how many.
 
 use crate::harness::{
-    cluster::{Cluster, program},
+    cluster::Cluster,
     load::Load,
     network::{Fault, Index},
 };
@@ -52,7 +52,7 @@ async fn cluster_survives_random_faults() {
     let number = |name| env::var(name).ok().and_then(|text| text.parse().ok());
     let seed = number("OXETCD_SEED").unwrap_or(1);
     eprintln!("OXETCD_SEED={seed}");
-    let cluster = Cluster::start_with(&program(), SIZE, &FLAGS).await;
+    let cluster = Cluster::start_limited(SIZE, &seed.to_string(), &FLAGS).await;
     let load = cluster.load();
     let mut chaos = Chaos { cluster, load, rng: Rng::with_seed(seed), in_trouble: Vec::new() };
     for _ in 0..number("OXETCD_STEPS").unwrap_or(STEPS) {

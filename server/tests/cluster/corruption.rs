@@ -2,7 +2,7 @@
 
 use crate::harness::{
     ask::{self, ANSWER_LIMIT, alarms, compact, connect, within},
-    cluster::{Cluster, require_ours},
+    cluster::{Cluster, LONG_ELECTION_TIMEOUT, require_ours},
     member::Member,
     network::Index,
     verdict::ask_until,
@@ -122,14 +122,10 @@ async fn a_large_store_is_hashed_only_in_the_background_or_on_request() {
     if !require_ours() {
         return;
     }
-    let mut cluster = Cluster::start_alone_with(3, &["--unsafe-no-fsync", "--election-timeout=3000"]).await;
+    let mut cluster = Cluster::start_limited(3, "small_store_bytes=1", &[LONG_ELECTION_TIMEOUT]).await;
     let leader = cluster.leader().await;
     let (victim, url) = (cluster.others(&[leader])[0], cluster.member(leader).url());
-    let value = "v".repeat(1 << 20);
-    for number in 0..140 {
-        let key = number.to_string();
-        ask_until(|| ask::put(&url, &key, &value)).await;
-    }
+    ask_until(|| ask::put(&url, "first", "value")).await;
     // The hash that a compaction leaves is as of the previous compacted revision.
     let compact_and_hash = async || {
         ask_until(|| put(&url)).await;
@@ -139,6 +135,11 @@ async fn a_large_store_is_hashed_only_in_the_background_or_on_request() {
     };
     // After the first compaction the member knows its size.
     compact_and_hash().await;
+    // A client that hashes before and after a compaction sees no change.
+    ask_until(|| put(&url)).await;
+    let before = ask_until(|| ask::hash_kv(&url, 0)).await;
+    ask_until(|| compact(&url)).await;
+    assert_eq!(ask_until(|| ask::hash_kv(&url, before.hash_revision)).await.hash, before.hash);
     let unhashed = compact_and_hash().await;
     assert_eq!(unhashed.compact_revision, unhashed.hash_revision);
     let peer = cluster.member(leader).peer.to_string();

@@ -16,7 +16,7 @@ const CHECKED: &str = "checked the database against the index cache";
 
 /// A member that has restarted from its cache. Its key `leased` belongs to lease 7.
 async fn restarted() -> Cluster {
-    let mut cluster = Cluster::start_alone_with(1, &["--unsafe-no-fsync"]).await;
+    let mut cluster = Cluster::start_limited(1, "small_store_bytes=1000000,cache_tick_ms=50", &[]).await;
     let member = cluster.member(0);
     let url = member.url();
     let channel = connect(&url).await.unwrap();
@@ -25,8 +25,8 @@ async fn restarted() -> Cluster {
         .put(PutRequest { key: "leased".into(), lease: 7, ..Default::default() })
         .await
         .unwrap();
-    let value = "v".repeat(1 << 20);
-    for key in (0..140).map(|number| number.to_string()) {
+    let value = "v".repeat(64 << 10);
+    for key in (0..30).map(|number| number.to_string()) {
         ask_until(|| ask::put(&url, &key, &value)).await;
     }
     let cache = member.data_dir().join("member/index-cache");
@@ -81,7 +81,7 @@ async fn damage_stops_the_member_and_its_next_start_reads_everything() {
     let file = File::options().write(true).open(member.data_dir().join("member/snap/db")).unwrap();
     // The first page of every leaf of long values in the middle of the file gets a wrong id.
     let bytes = std::fs::read(member.data_dir().join("member/snap/db")).unwrap();
-    for (id, page) in bytes.chunks(4096).enumerate().skip(10_000).take(5_000) {
+    for (id, page) in bytes.chunks(4096).enumerate().skip(150).take(150) {
         if page.starts_with(&(id as u64).to_le_bytes()) && page.ends_with(b"vvvv") {
             file.write_all_at(&[0; 8], id as u64 * 4096).unwrap();
         }

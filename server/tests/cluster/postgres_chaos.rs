@@ -1,7 +1,7 @@
 //! Members on PostgreSQL under faults in random order. One member always reaches the database, so clients must always
 //! make progress.
 //!
-//! `OXETCD_SEED` selects the faults, and `OXETCD_STEPS` says how many, or `OXETCD_CHAOS_S` for how many seconds.
+//! `OXETCD_SEED` selects the limits and the faults, and `OXETCD_STEPS` says how many, or `OXETCD_CHAOS_S` for how many seconds.
 //! `OXETCD_TEST_POSTGRES_URL` selects another database, which is neither restarted nor replaced, and `OXETCD_TEST_CITUS` a
 //! temporary Citus cluster. With `OXETCD_TEST_POOLER`, members connect through PgBouncer.
 
@@ -25,6 +25,8 @@ const STEPS: u64 = 12;
 const CALLS: u64 = 40;
 /// Small, so that reads go to the database.
 const FLAGS: [&str; 1] = ["--datastore-cache-bytes=4096"];
+/// The final check reads the whole history in one call, which has no time for a round trip per few records.
+const FULL_SCANS: &str = "hash_records=default,event_scan_records=default,datastore_page_records=default";
 
 #[derive(Clone, Copy, Debug)]
 enum Step {
@@ -61,8 +63,11 @@ async fn cluster_survives_random_faults() {
     let number = |name| env::var(name).ok().and_then(|text| text.parse().ok());
     let (true, Some(primary)) = (require_ours(), Postgres::any()) else { return };
     let mut database = FaultyPostgres::new(primary);
-    let mut rng = Rng::with_seed(number("OXETCD_SEED").unwrap_or(1));
-    let (mut cluster, _route) = Cluster::start_on(&database.url(), 3, &FLAGS).await;
+    let seed = number("OXETCD_SEED").unwrap_or(1);
+    let mut rng = Rng::with_seed(seed);
+    let (mut cluster, _route) = Cluster::planned_on(&database.url(), &FLAGS).await;
+    cluster.set_env("OXETCD_LIMITS", &format!("{seed},{FULL_SCANS}"));
+    cluster.start_empty_members(3).await;
     let (mut load, mut steps) = (cluster.load(), Vec::new());
     let (began, count) = (Instant::now(), number("OXETCD_STEPS").unwrap_or(STEPS));
     let seconds = number("OXETCD_CHAOS_S");

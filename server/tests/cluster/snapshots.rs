@@ -2,7 +2,7 @@
 
 use crate::harness::{
     ask,
-    cluster::{Cluster, program},
+    cluster::{Cluster, is_ours, program},
     member::SNAPSHOTS_RECEIVED,
 };
 use std::{
@@ -13,13 +13,18 @@ use std::{
 
 /// Frequent snapshots, with few log entries kept after each.
 const FLAGS: [&str; 4] = ["--snapshot-count", "50", "--snapshot-catchup-entries", "5"];
-/// Calls after which a member that was away is behind the log.
-const TOO_MANY: u64 = 500;
+/// The log is trimmed often.
+const LIMITS: &str = "notify_entries=8";
 const CALLS: u64 = 50;
+
+/// Calls after which a member that was away is behind the log. Another server ignores [`LIMITS`].
+fn too_many() -> u64 {
+    if is_ours() { 150 } else { 500 }
+}
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_that_was_away_for_long_gets_a_snapshot() {
-    let mut cluster = Cluster::start_with(&program(), 3, &FLAGS).await;
+    let mut cluster = Cluster::start_limited(3, LIMITS, &FLAGS).await;
     let mut load = cluster.load();
     load.more(CALLS).await;
     // A leader keeps its log for a while after it has sent a snapshot: it need not send one each time.
@@ -28,7 +33,7 @@ async fn a_member_that_was_away_for_long_gets_a_snapshot() {
         let leader = cluster.leader().await;
         let follower = cluster.others(&[leader])[0];
         cluster.kill(follower);
-        load.more(TOO_MANY).await;
+        load.more(too_many()).await;
         cluster.restart(follower).await;
         load.more(CALLS).await;
         received += cluster.member(follower).metric(SNAPSHOTS_RECEIVED, "");
@@ -44,9 +49,9 @@ async fn a_member_that_was_away_for_long_gets_a_snapshot() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_new_member_begins_with_a_snapshot_and_survives_a_kill() {
-    let mut cluster = Cluster::start_with(&program(), 1, &FLAGS).await;
+    let mut cluster = Cluster::start_limited(1, LIMITS, &FLAGS).await;
     let mut load = cluster.load();
-    load.more(TOO_MANY).await;
+    load.more(too_many()).await;
     let mut received = 0.0;
     for _ in 0..2 {
         let new = cluster.add(&program()).await;
@@ -54,7 +59,7 @@ async fn a_new_member_begins_with_a_snapshot_and_survives_a_kill() {
         load.more(CALLS).await;
         cluster.kill(new);
         cluster.restart(new).await;
-        load.more(TOO_MANY).await;
+        load.more(too_many()).await;
     }
     assert!(received > 0.0, "it caught up without a snapshot");
     cluster.verify(load).await;
@@ -66,7 +71,7 @@ const FAT_VALUES: usize = 40;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn member_survives_repeated_kills_during_snapshot_transfer() {
-    let mut cluster = Cluster::start_with(&program(), 3, &FLAGS).await;
+    let mut cluster = Cluster::start_limited(3, LIMITS, &FLAGS).await;
     let mut load = cluster.load();
     load.more(CALLS).await;
     let leader = cluster.leader().await;
@@ -81,7 +86,7 @@ async fn member_survives_repeated_kills_during_snapshot_transfer() {
         missing -= usize::from(written);
     }
     assert_eq!(missing, 0, "the leader does not write");
-    load.more(TOO_MANY).await;
+    load.more(too_many()).await;
     for life_ms in [20, 40, 60, 80, 100, 150, 200, 300] {
         cluster.member(follower).launch();
         // The sleep varies the time of the kill; it is not for synchronisation.

@@ -183,9 +183,12 @@ fn unknown_flags_and_backends_are_refused() {
 #[tokio::test]
 async fn a_full_disk_stops_the_member_and_loses_nothing() {
     let dir = tempfile::tempdir().expect("a directory");
-    // The log's first segment fits; the engine's file, and a second segment, do not for long.
+    // The log's segments fit; the engine's file does not for long.
     // With SIGXFSZ ignored, a write beyond the limit fails as on a full disk.
-    let limit = format!("trap '' XFSZ; ulimit -f {}", (66 << 20) / 512);
+    let limit = format!(
+        "trap '' XFSZ; export OXETCD_LIMITS=wal_segment_bytes=1000000; ulimit -f {}",
+        (8 << 20) / 512
+    );
     let server = Server::start_after(&limit, dir.path(), &["--quota-backend-bytes", "-1"]);
     let mut client = KvClient::new(connect(&server).await);
     let mut acknowledged = 0;

@@ -11,7 +11,7 @@ use std::{path::Path, time::Duration};
 use tokio::task::JoinHandle;
 
 /// Bytes of a value that fills the log quickly.
-const LARGE_BYTES: usize = 1_000_000;
+const LARGE_BYTES: usize = 200_000;
 /// Revisions that a compaction leaves.
 const KEPT: i64 = 100;
 
@@ -29,10 +29,10 @@ pub(crate) enum Moment {
 }
 
 impl Moment {
-    /// The moment for cut number `cut`. WAL segments are large, so only every 40th cut follows a rotation.
+    /// The moment for cut number `cut`.
     pub(crate) fn of(cut: u64) -> Moment {
         match cut % 10 {
-            9 if cut % 40 == 9 => Moment::Rotating,
+            6 => Moment::Rotating,
             1 | 4 | 8 => Moment::Compacting,
             2 | 5 | 9 => Moment::Defragmenting,
             _ => Moment::Writing,

@@ -1,8 +1,15 @@
 //! Entries that are read back from the files, against a vector as the model.
 
-use std::sync::Arc;
+use std::{
+    panic::{AssertUnwindSafe, catch_unwind},
+    sync::Arc,
+};
 
-use oxetcd_consensus::{Wal, disk::MemDisk, raftpb::Entry};
+use oxetcd_consensus::{
+    Wal,
+    disk::MemDisk,
+    raftpb::{Entry, HardState},
+};
 use proptest::prelude::*;
 
 use super::support::*;
@@ -66,5 +73,24 @@ proptest! {
             prop_assert_eq!(entries.last_index(), Some(model.len() as u64));
             prop_assert!(model.iter().all(|entry| entries.term(entry.index()) == entry.term));
         }
+    }
+}
+
+#[test]
+fn a_member_stops_before_it_logs_a_gap_a_lower_term_or_a_second_vote() {
+    let voted = |term, vote| HardState { vote: Some(vote), ..state(term, 0) };
+    for (indexes, next, is_valid) in [
+        ([2, 3], voted(3, 8), true),
+        ([3, 4], voted(2, 7), false),
+        ([2, 4], voted(2, 7), false),
+        ([2, 3], voted(1, 7), false),
+        ([2, 3], voted(2, 8), false),
+    ] {
+        let disk = MemDisk::new();
+        create(&disk, 2048).append(&[entry(1, 1, 1)], Some(&voted(2, 7)), true).unwrap();
+        let (mut wal, ..) = Wal::open_indexed(Arc::new(disk.clone()), &dir(), options(2048)).unwrap();
+        let append = move || wal.append(&indexes.map(|index| entry(1, index, 1)), Some(&next), true).unwrap();
+        assert_eq!(catch_unwind(AssertUnwindSafe(append)).is_ok(), is_valid, "{indexes:?}, {next:?}");
+        assert_eq!(open(&disk, 2048).unwrap().1.entries.len(), if is_valid { 3 } else { 1 });
     }
 }

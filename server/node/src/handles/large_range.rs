@@ -5,7 +5,7 @@
 use super::{event_reader, read, segments::Segment, spool::Spool};
 use crate::{Error, overload::Client, shared::Shared};
 use bytes::Bytes;
-use oxetcd_limits::CodePath;
+use oxetcd_limits::{CodePath, Limit};
 use oxetcd_machine::Machine;
 use oxetcd_mvcc::Error as StoreError;
 use std::{collections::VecDeque, sync::Arc};
@@ -116,7 +116,7 @@ impl RangeRemainder {
             client,
             source,
             part_bytes,
-            large_part_bytes,
+            large_part_bytes: Limit::ResponsePartBytes.cap(large_part_bytes),
             charge: None,
             is_of_write: false,
         }))

@@ -64,6 +64,8 @@ pub(crate) struct Cluster {
     pub(crate) network: Network,
     pub(super) dir: TempDir,
     pub(super) flags: Vec<String>,
+    /// The environment of new members.
+    env: Vec<(&'static str, String)>,
     pub(super) next_index: Index,
     pub(super) endpoints: watch::Sender<Vec<String>>,
     _slots: SemaphorePermit<'static>,
@@ -103,6 +105,29 @@ impl Cluster {
         Cluster::start_in_slots(CONCURRENT_CLUSTERS, &program(), &vec![&flags[..]; size]).await
     }
 
+    /// Starts a cluster with lower thresholds, given as for `OXETCD_LIMITS`.
+    pub(crate) async fn start_limited(size: usize, limits: &str, flags: &[&str]) -> Cluster {
+        let mut cluster = Cluster::plan(1, &program(), &vec![flags; size]).await;
+        cluster.set_env("OXETCD_LIMITS", limits);
+        cluster.launch_all().await;
+        cluster
+    }
+
+    /// Sets a variable for all later starts, also of new members.
+    pub(crate) fn set_env(&mut self, name: &'static str, value: &str) {
+        for env in self.members.iter_mut().map(|member| &mut member.env).chain([&mut self.env]) {
+            env.push((name, value.to_owned()));
+        }
+    }
+
+    /// Starts all members, and waits until they serve.
+    pub(crate) async fn launch_all(&mut self) {
+        self.members.iter_mut().for_each(Member::launch);
+        for member in &mut self.members {
+            member.ready().await;
+        }
+    }
+
     /// A new cluster whose members are not launched yet.
     pub(crate) async fn planned(size: usize) -> Cluster {
         Cluster::plan(1, &program(), &vec![&[][..]; size]).await
@@ -110,10 +135,7 @@ impl Cluster {
 
     async fn start_in_slots(slots: u32, program: &Path, flags_of_members: &[&[&str]]) -> Cluster {
         let mut cluster = Cluster::plan(slots, program, flags_of_members).await;
-        cluster.members.iter_mut().for_each(Member::launch);
-        for member in &mut cluster.members {
-            member.ready().await;
-        }
+        cluster.launch_all().await;
         // Tests move another program's cluster to ours and back, and only a decided version keeps the way back open.
         if program != self::program() {
             cluster.version_is_decided().await;
@@ -128,6 +150,7 @@ impl Cluster {
             network: Network::new(),
             dir: TempDir::with_prefix("oxetcd-cluster-").expect("a folder"),
             flags: Vec::new(),
+            env: Vec::new(),
             next_index: 0,
             endpoints: watch::Sender::default(),
             _slots: slots,
@@ -155,6 +178,7 @@ impl Cluster {
         self.next_index += 1;
         let mut member = Member::new(index, self.dir.path(), program, &self.network).await;
         member.flags.clone_from(&self.flags);
+        member.env.clone_from(&self.env);
         self.members.push(member);
         index
     }
@@ -234,10 +258,7 @@ impl Cluster {
     /// SIGKILL for all at once; waits until all serve again.
     pub(crate) async fn crash_and_restart_all(&mut self) {
         self.members.iter_mut().for_each(Member::kill);
-        self.members.iter_mut().for_each(Member::launch);
-        for member in &mut self.members {
-            member.ready().await;
-        }
+        self.launch_all().await;
     }
 
     /// Restores all links.

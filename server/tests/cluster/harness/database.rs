@@ -23,6 +23,13 @@ impl Route {
 impl Cluster {
     /// Starts members, all at once, on the database at `url`, whose hosts have ports.
     pub(crate) async fn start_on(url: &str, size: usize, flags: &[&str]) -> (Cluster, Route) {
+        let (mut cluster, route) = Cluster::planned_on(url, flags).await;
+        cluster.start_empty_members(size).await;
+        (cluster, route)
+    }
+
+    /// As [`Cluster::start_on`], without members yet.
+    pub(crate) async fn planned_on(url: &str, flags: &[&str]) -> (Cluster, Route) {
         let mut cluster = Cluster::start(0).await;
         let hosts = url.split(['@', '/', '?']).rfind(|part| part.contains(':')).expect("a host and port");
         let mut proxies = Vec::new();
@@ -34,7 +41,6 @@ impl Cluster {
         let addresses: Vec<String> = proxies.iter().map(|proxy| proxy.address().to_string()).collect();
         let endpoint = format!("--datastore-endpoint={}", url.replace(hosts, &addresses.join(",")));
         cluster.flags_of_new_members(&[&[&endpoint[..]], flags].concat());
-        cluster.start_empty_members(size).await;
         (cluster, Route(proxies))
     }
 

@@ -203,3 +203,27 @@ fn an_adopted_file_is_visited_once_in_its_own_order() {
     visited.sort();
     assert!(visited == records(&file));
 }
+
+/// A resumed engine commits before it has read its trees.
+#[test]
+fn a_commit_refuses_a_tree_that_leads_to_a_free_page() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("db");
+    let engine = Bolt::open(&path).unwrap();
+    write(&engine, 0..50, Some(SECRET));
+    write(&engine, 0..1, Some(b"new"));
+    engine.set_token(Some(7)).unwrap();
+    drop(engine);
+    // The current branch gets the children of the replaced one, whose first leaf is intact but free.
+    let mut bytes = fs::read(&path).unwrap();
+    let mut branches = bytes.chunks_mut(4096).filter(|page| page[8..10] == [1, 0]);
+    let (one, other) = (branches.next().unwrap(), branches.next().unwrap());
+    one[8..].swap_with_slice(&mut other[8..]);
+    fs::write(&path, &bytes).unwrap();
+
+    let engine = Bolt::resume(&path).unwrap();
+    let error =
+        engine.commit(Batch::new().put(Table::Key, vec![0; 8], "newer"), Durability::Synced).unwrap_err();
+    assert!(error.to_string().contains("both free and in use"), "{error}");
+    assert!(fs::read(&path).unwrap() == bytes);
+}
