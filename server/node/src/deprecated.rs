@@ -99,6 +99,7 @@ fn to_member_error(error: FatalError) -> MemberError {
         FatalError::Membership(_)
         | FatalError::Datastore(_)
         | FatalError::Stopped
+        | FatalError::LogGap { .. }
         | FatalError::Failed(_) => MemberError::Cluster(error.to_string()),
         FatalError::ConfChange { index, source } => {
             MemberError::ConfChange { index, cause: source.to_string() }

@@ -2,7 +2,6 @@
 //!
 //! The raft loop writes it on every leader change that raft reports; other tasks read it, or wait for the next change.
 
-use parking_lot::Mutex;
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
 
@@ -38,34 +37,14 @@ pub struct Leadership {
     seen: watch::Sender<LeaderView>,
     /// Whether there has been no leader for so long that streams end.
     given_up: watch::Sender<bool>,
-    election: Duration,
-    /// The term in which a majority last confirmed this member as its leader, and when it was asked.
-    confirmed: Mutex<Option<(u64, Instant)>>,
+    /// The election timeout.
+    pub(crate) election: Duration,
 }
 
 impl Leadership {
     /// Starts without a leader. `election` is the election timeout.
     pub(crate) fn new(election: Duration) -> Self {
-        Leadership {
-            seen: watch::Sender::default(),
-            given_up: watch::Sender::default(),
-            election,
-            confirmed: Mutex::default(),
-        }
-    }
-
-    /// Records that a quorum, queried at `asked`, confirmed this member as the leader of `term`.
-    pub(crate) fn confirm(&self, term: u64, asked: Instant) {
-        let mut confirmed = self.confirmed.lock();
-        *confirmed = (*confirmed).max(Some((term, asked)));
-    }
-
-    /// Whether a quorum has confirmed this member as the leader of `term` within half an election timeout.
-    /// That is safe because a successor extends every lease by a full election timeout.
-    pub(crate) fn is_confirmed(&self, term: u64) -> bool {
-        self.confirmed
-            .lock()
-            .is_some_and(|(confirmed, asked)| confirmed == term && asked.elapsed() < self.election / 2)
+        Leadership { seen: watch::Sender::default(), given_up: watch::Sender::default(), election }
     }
 
     /// Records the new leader; 0 for none.
@@ -99,6 +78,20 @@ impl Leadership {
             std::future::pending::<()>().await;
         }
         found
+    }
+
+    /// Runs `call`, which waits for `leader`, and abandons it as soon as another member is known to lead. While there is
+    /// no leader it goes on, because nobody else could answer.
+    pub(crate) async fn unless_replaced<T>(&self, leader: u64, call: impl Future<Output = T>) -> Option<T> {
+        let replaced = async {
+            // It cannot fail: `self` owns the sender.
+            let _ = self.seen.subscribe().wait_for(|seen| seen.leader != 0 && seen.leader != leader).await;
+        };
+        tokio::select! {
+            biased;
+            answer = call => Some(answer),
+            () = replaced => None,
+        }
     }
 
     /// Resolves when there has been no leader for too long.

@@ -1,34 +1,36 @@
 //! Lease renewals and TTL queries, which need the leader's lease book. Served here if this member is the leader,
 //! otherwise forwarded to it.
 //!
-//! A partitioned or paused leader may have been deposed without knowing it. So it responds only after a quorum has
-//! confirmed its leadership, and reconfirms after half an election timeout. Concurrent requests share one confirmation,
-//! and requests between two need none. A successor elected right after a confirmation extends every lease by an
-//! election timeout, so the TTLs promised here still hold.
+//! The decisions are those of [`Lessor`](crate::protocol::leases::Lessor), whose host in the server is here.
 
+pub(crate) use crate::protocol::leases::LessorError;
 use crate::{
     Error,
+    authz::AsUser,
     overload::{ClientId, background},
     peer::{
         AskError, PeerRequest, PeerResponse,
         routes::{LEASE_RENEW, LEASE_TIME_TO_LIVE, PROTOBUF},
     },
+    protocol::leases::LeaseHost,
     shared::Shared,
 };
+use arc_swap::Guard;
 use bytes::Bytes;
-use futures::{FutureExt, future::BoxFuture};
+use futures::{FutureExt, TryFutureExt, future::BoxFuture};
 use http::StatusCode;
 use oxetcd_api::{
     LeaseId,
     etcdserverpb::{
-        InternalRaftRequest, LeaseCheckpoint, LeaseCheckpointRequest, LeaseKeepAliveRequest,
-        LeaseKeepAliveResponse, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse,
+        InternalRaftRequest, LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseTimeToLiveRequest,
+        LeaseTimeToLiveResponse,
     },
     leasepb::{LeaseInternalRequest, LeaseInternalResponse},
 };
-use oxetcd_lease::{LeaseError, LeaseKeys};
+use oxetcd_lease::LeaseKeys;
+use oxetcd_machine::Machine;
 use prost::Message;
-use std::time::{Duration, Instant};
+use std::{sync::Arc, time::Duration};
 
 /// Response size limit: a lease may have very many keys.
 const REPLY_LIMIT_BYTES: usize = 100 << 20;
@@ -36,27 +38,6 @@ const REPLY_LIMIT_BYTES: usize = 100 << 20;
 const SHORT_KEY_BYTES: usize = 16;
 /// Delay before a retry, which may go to a new leader.
 const RETRY_DELAY: Duration = Duration::from_millis(50);
-
-/// Why the presumed leader did not serve a lease request.
-#[derive(Debug)]
-pub(crate) enum LessorError {
-    /// There is no such lease.
-    NotFound,
-    /// This member is not the leader, or not ready yet: retry.
-    Retry(&'static str),
-    /// A permanent failure.
-    Failed(Error),
-}
-
-impl From<LessorError> for Error {
-    fn from(error: LessorError) -> Self {
-        match error {
-            LessorError::NotFound => Error::LeaseNotFound,
-            LessorError::Retry(_) => Error::NotPrimary,
-            LessorError::Failed(error) => error,
-        }
-    }
-}
 
 /// The response to a TTL query, without a header.
 pub(crate) struct TimeToLive {
@@ -129,7 +110,8 @@ pub(crate) async fn time_to_live(
     .await
 }
 
-/// Calls `answer` with the leader (`None` for this member), retrying until the request timeout.
+/// Calls `answer` with the leader (`None` for this member), retrying until the request timeout. A call that
+/// still waits when the leader is replaced starts again at its successor.
 async fn at_leader<'a, T>(
     shared: &'a Shared,
     answer: impl Fn(Option<u64>) -> BoxFuture<'a, Result<T, LessorError>>,
@@ -138,7 +120,9 @@ async fn at_leader<'a, T>(
     let answered = tokio::time::timeout(shared.limits().request_timeout, async {
         loop {
             let leader = shared.leadership().leader().await;
-            match answer(Some(leader).filter(|leader| *leader != me)).await {
+            let attempt = answer(Some(leader).filter(|leader| *leader != me));
+            let Some(answered) = shared.leadership().unless_replaced(leader, attempt).await else { continue };
+            match answered {
                 Err(LessorError::Retry(why)) => {
                     tracing::debug!(
                         leader = format!("{leader:x}"),
@@ -148,7 +132,7 @@ async fn at_leader<'a, T>(
                 }
                 answered => return answered,
             }
-            tokio::time::sleep(RETRY_DELAY).await;
+            shared.leadership().unless_replaced(leader, tokio::time::sleep(RETRY_DELAY)).await;
         }
     });
     answered.await.unwrap_or_else(|_| {
@@ -183,32 +167,10 @@ async fn ask<A: Message + Default + 'static>(
 /// # Errors
 /// When this member does not lead, or there is no such lease.
 pub(crate) async fn renew_here(shared: &Shared, id: LeaseId) -> Result<i64, LessorError> {
-    confirm_leadership(shared).await?;
-    wait_for_grant(shared, id).await?;
-    #[cfg(feature = "failpoints")]
-    background::failpoint("beforeCheckpointInLeaseRenew").await;
-    let term = shared.leadership().seen().term;
-    let (renewed, renewed_ms) = {
-        let machine = shared.machine();
-        let mut book = machine.leases().lock();
-        let now_ms = shared.now_ms();
-        (book.renew(now_ms, id), now_ms)
-    };
-    let renewal = renewed.map_err(to_lessor_error)?;
-    if renewal.clear_checkpoint {
-        // Otherwise the next leader would resume from the checkpoint taken before the renewal.
-        let cleared = LeaseCheckpoint { id, remaining_ttl: 0 };
-        let lease_checkpoint = Some(LeaseCheckpointRequest { checkpoints: vec![cleared] });
-        let request = InternalRaftRequest { lease_checkpoint, ..Default::default() };
-        let cleared = shared.submit_in_term(request, term).map_err(LessorError::Failed)?.await;
-        if let Err(error) = cleared {
-            let same = shared.leadership().seen().term == term;
-            return Err(if same { LessorError::Failed(error) } else { LessorError::Retry("was replaced") });
-        }
-        shared.machine().leases().lock().checkpoint_cleared(renewed_ms, id);
-    }
+    check_not_removed(shared)?;
+    let ttl_s = shared.lessor.renew(shared, id).await?;
     shared.metrics().lease.renewed.inc();
-    Ok(renewal.ttl_s)
+    Ok(ttl_s)
 }
 
 /// Gets a lease's remaining TTL from this member's lease book.
@@ -220,63 +182,66 @@ pub(crate) async fn time_to_live_here(
     request: LeaseTimeToLiveRequest,
 ) -> Result<TimeToLive, LessorError> {
     let LeaseTimeToLiveRequest { id, keys } = request;
-    confirm_leadership(shared).await?;
-    wait_for_grant(shared, id).await?;
-    #[cfg(feature = "failpoints")]
-    background::failpoint("beforeLookupWhenLeaseTimeToLive").await;
-    let machine = shared.machine();
-    let book = machine.leases().lock();
-    let found = book.time_to_live(shared.now_ms(), id, false).map_err(to_lessor_error)?;
+    check_not_removed(shared)?;
+    let (found, keys) = shared.lessor.time_to_live(shared, id, keys).await?;
     let response = LeaseTimeToLiveResponse {
         id,
         ttl: found.remaining_s,
         granted_ttl: found.granted_s,
         ..Default::default()
     };
-    Ok(TimeToLive { response, keys: keys.then(|| book.keys_of(id)).flatten() })
+    Ok(TimeToLive { response, keys })
 }
 
-/// Confirms that this member is the leader; see the module's header.
-async fn confirm_leadership(shared: &Shared) -> Result<(), LessorError> {
-    let (me, leadership) = (shared.header().member_id, shared.leadership());
-    if shared.machine().members().is_removed(me) {
-        // A removed member never learns of a new leader.
-        return Err(LessorError::Failed(Error::Stopped));
-    }
-    let seen = leadership.seen();
-    if seen.leader != me {
-        return Err(LessorError::Retry("does not lead"));
-    }
-    if leadership.is_confirmed(seen.term) {
-        return Ok(());
-    }
-    let asked = Instant::now();
-    let answered = tokio::time::timeout(shared.limits().request_timeout, shared.leader_confirmed());
-    if !matches!(answered.await, Ok(Ok(()))) {
-        return Err(LessorError::Failed(Error::NotPrimary));
-    }
-    let now = leadership.seen();
-    if (now.leader, now.term) != (me, seen.term) {
-        return Err(LessorError::Retry("was replaced"));
-    }
-    leadership.confirm(seen.term, asked);
-    Ok(())
+/// A removed member never learns of a new leader.
+fn check_not_removed(shared: &Shared) -> Result<(), LessorError> {
+    let is_removed = shared.machine().members().is_removed(shared.member_id);
+    if is_removed { Err(LessorError::Failed(Error::Stopped)) } else { Ok(()) }
 }
 
-/// Waits for a read barrier if the lease book may be stale: the lease is unknown, so its grant may not be
-/// applied yet, or its revocation is committed but not applied.
-async fn wait_for_grant(shared: &Shared, id: LeaseId) -> Result<(), LessorError> {
-    if !shared.is_revocation_pending(id) && shared.machine().leases().lock().contains(id) {
-        return Ok(());
-    }
-    shared.read_barrier().await.map_err(LessorError::Failed)
-}
+impl LeaseHost for Shared {
+    type Proposal = BoxFuture<'static, Result<(), Error>>;
 
-fn to_lessor_error(error: LeaseError) -> LessorError {
-    match error {
-        LeaseError::NotFound => LessorError::NotFound,
-        // The revocation is pending, but a new leader could still extend the lease.
-        LeaseError::Expired => LessorError::Retry("waits for the lease's revocation"),
-        _ => LessorError::Retry("is not a primary lessor"),
+    fn machine(&self) -> Guard<Arc<Machine>> {
+        self.machine.load()
+    }
+
+    fn now_ms(&self) -> u64 {
+        self.clock.now_ms()
+    }
+
+    fn election_ms(&self) -> u64 {
+        self.leadership.election.as_millis() as u64
+    }
+
+    fn leads_in(&self) -> Option<u64> {
+        let seen = self.leadership.seen();
+        (seen.leader == self.member_id).then_some(seen.term)
+    }
+
+    fn logs_checkpoints(&self) -> bool {
+        self.checkpoints_leases
+    }
+
+    fn is_revocation_pending(&self, id: LeaseId) -> bool {
+        Shared::is_revocation_pending(self, id)
+    }
+
+    async fn confirm_leader(&self) -> Result<(), Error> {
+        let answered = tokio::time::timeout(self.limits.request_timeout, self.leader_confirmed());
+        answered.await.map_err(|_| Error::Timeout)?
+    }
+
+    fn read_barrier(&self) -> impl Future<Output = Result<(), Error>> {
+        Shared::read_barrier(self)
+    }
+
+    fn propose(&self, request: InternalRaftRequest, term: u64) -> Result<Self::Proposal, Error> {
+        Ok(self.submit_in_term(request.by_cluster(&self.machine.load()), term)?.map_ok(drop).boxed())
+    }
+
+    #[cfg(feature = "failpoints")]
+    fn failpoint(&self, name: &'static str) -> impl Future<Output = ()> {
+        background::failpoint(name)
     }
 }

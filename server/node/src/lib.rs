@@ -25,6 +25,8 @@ mod log;
 mod observe;
 mod overload;
 mod peer;
+#[doc(hidden)]
+pub mod protocol;
 mod shared;
 mod space;
 mod startup;

@@ -57,8 +57,9 @@ fn check_file(file: &str, source: &Source) -> Vec<String> {
 /// Whether `file` is source of a core, and not one of its exceptions.
 fn is_core(file: &str, cores: &Table) -> bool {
     cores.iter().any(|(core, exceptions)| {
-        is_below(file, &format!("{core}/src"))
-            && !exceptions.iter().any(|path| path == file || is_below(file, path))
+        // A core is a crate, or one module of a crate.
+        let folder = if core.contains("/src/") { core.clone() } else { format!("{core}/src") };
+        is_below(file, &folder) && !exceptions.iter().any(|path| path == file || is_below(file, path))
     })
 }
 
@@ -113,6 +114,8 @@ mod tests {
         let cores = Table::from([("core".to_owned(), ["core/src/disk/os.rs".to_owned()].into())]);
         assert!(is_core("core/src/a.rs", &cores) && !is_core("core/src/disk/os.rs", &cores));
         assert!(!is_core("core/tests/a.rs", &cores) && !is_core("core2/src/a.rs", &cores));
+        let module = Table::from([("host/src/core".to_owned(), [].into())]);
+        assert!(is_core("host/src/core/a.rs", &module) && !is_core("host/src/a.rs", &module));
         let text = "// Instant::now\nuse std::{fmt, fs};\nfn a() { let x = Instant::now(); }";
         assert_eq!(check_core("a.rs", &source(text)).len(), 2);
     }

@@ -101,6 +101,8 @@ fn check_length(peer_urls: &[String]) -> Result<(), Error> {
 /// When it may not be promoted.
 pub(crate) async fn promote(shared: &Shared, id: u64, token: Option<&str>) -> Result<Vec<Member>, Error> {
     let deadline = tokio::time::Instant::now() + shared.limits().request_timeout;
+    let was_learner = shared.machine().members().get(id).is_some_and(|member| member.is_learner);
+    let mut is_repeated = false;
     loop {
         let leader = tokio::time::timeout_at(deadline, shared.leadership().leader()).await;
         let leader = leader.map_err(|_| Error::Timeout)?;
@@ -111,8 +113,14 @@ pub(crate) async fn promote(shared: &Shared, id: u64, token: Option<&str>) -> Re
         } else {
             forward_promotion(shared, leader, id, token).await.as_ref().and_then(promotion_outcome)
         };
-        if let Some(outcome) = outcome {
-            return outcome;
+        match outcome {
+            // An earlier attempt has succeeded, and only its answer was lost.
+            Some(Err(Error::MemberNotLearner)) if was_learner && is_repeated => {
+                shared.read_barrier().await?;
+                return Ok(shared.machine().members().list());
+            }
+            Some(outcome) => return outcome,
+            None => is_repeated = true,
         }
         if tokio::time::Instant::now() + RETRY_DELAY > deadline {
             return Err(Error::Timeout);
@@ -140,7 +148,7 @@ pub(crate) async fn promote_here(shared: &Shared, id: u64) -> Option<Result<Vec<
 /// just checks that the learner is ready, and this member proposes the change. Returns `None` when the
 /// request to the leader must be retried.
 async fn promote_without_token(shared: &Shared, leader: u64, id: u64) -> Option<Result<Vec<Member>, Error>> {
-    let reply = shared.ask(leader, PeerRequest::get(&format!("{PROMOTABLE}{id}"))).await.ok()?;
+    let reply = ask_leader(shared, leader, PeerRequest::get(&format!("{PROMOTABLE}{id}"))).await?;
     match reply.status {
         StatusCode::NO_CONTENT => Some(change(shared, MemberChange::Promote(id)).await),
         // The leader lacks that route. Earlier releases of ours need no token.
@@ -168,7 +176,12 @@ async fn forward_promotion(
         token.set_sensitive(true);
         request = request.with_header(header::AUTHORIZATION, token);
     }
-    shared.ask(leader, request).await.ok()
+    ask_leader(shared, leader, request).await
+}
+
+/// `None` if the leader is unreachable, or is replaced before it answers.
+async fn ask_leader(shared: &Shared, leader: u64, request: PeerRequest) -> Option<PeerResponse> {
+    shared.leadership().unless_replaced(leader, shared.ask(leader, request)).await?.ok()
 }
 
 /// Parses the leader's response to a forwarded promotion; `None` when the request must be retried.

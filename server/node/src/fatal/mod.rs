@@ -85,6 +85,14 @@ pub enum FatalError {
     /// The running member failed with this error.
     #[error(transparent)]
     Failed(Arc<FatalError>),
+    /// The log has left out entries. Nothing after them was applied.
+    #[error("the log continues with entry {next}, but the last applied entry is {applied}")]
+    LogGap {
+        /// The index of the last applied entry.
+        applied: u64,
+        /// The index of the entry that was delivered next.
+        next: u64,
+    },
 }
 
 impl FatalError {

@@ -6,8 +6,9 @@ pub(crate) mod raft;
 mod replication;
 mod sink;
 
+pub(crate) use crate::protocol::{DecidedChange, Entry, Payload};
 pub use replication::{MemberProgress, Replication};
-pub(crate) use sink::{Committed, DecidedChange, Entry, Event, Payload, Sink, Snapshot, View};
+pub(crate) use sink::{Committed, Event, Sink, Snapshot, View};
 
 use crate::FatalError;
 use bytes::Bytes;

@@ -1,11 +1,10 @@
 //! The output of a log, and its queries to the member.
 
 use super::ReadWaiter;
-use crate::FatalError;
+use crate::{FatalError, protocol::Entry};
 use arc_swap::Guard;
-use bytes::Bytes;
 use oxetcd_datadir::Export;
-use oxetcd_machine::{Machine, MemberChange, MemberRefusal};
+use oxetcd_machine::Machine;
 use std::{ops::Deref, sync::Arc};
 
 /// The member, as its [`Log`](super::Log) sees it. Only [`Sink::wait_applied`] and [`Sink::view`] block.
@@ -67,42 +66,11 @@ pub(crate) enum Committed {
     Snapshot(Snapshot),
 }
 
-/// A committed entry.
-pub(crate) struct Entry {
-    pub(crate) index: u64,
-    pub(crate) term: u64,
-    pub(crate) payload: Payload,
-}
-
-impl Entry {
-    /// The size of the data of `entries`.
-    pub(crate) fn total_bytes(entries: &[Entry]) -> usize {
-        let bytes = |entry: &Entry| if let Payload::Data(data) = &entry.payload { data.len() } else { 0 };
-        entries.iter().map(bytes).sum()
-    }
-}
-
-pub(crate) enum Payload {
-    /// A proposal's data; empty in an entry that the log appended by itself.
-    Data(Bytes),
-    Change(Box<DecidedChange>),
-}
-
-/// A committed and validated membership change.
-pub(crate) struct DecidedChange {
-    /// The proposal's id; 0 for none.
-    pub(crate) id: u64,
-    /// The change, or why it was rejected.
-    pub(crate) verdict: Result<MemberChange, MemberRefusal>,
-    /// The voters and learners after it, in the database's JSON form.
-    pub(crate) conf_state: Vec<u8>,
-}
-
 /// Another member's state, whose files are durable in the data directory.
 pub(crate) struct Snapshot {
     pub(crate) index: u64,
     pub(crate) term: u64,
-    /// As in [`DecidedChange`].
+    /// As in [`DecidedChange`](super::DecidedChange).
     pub(crate) conf_state: Option<Vec<u8>>,
 }
 

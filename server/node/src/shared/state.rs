@@ -7,6 +7,7 @@ use crate::{
     log::{Committed, Log},
     overload::Admission,
     peer::PeerClient,
+    protocol::leases::Lessor,
 };
 use arc_swap::ArcSwap;
 use crossbeam_channel::Sender;
@@ -78,6 +79,7 @@ pub struct Shared {
     pub(crate) autopilot: Option<super::Pilot>,
     /// Admission control.
     pub(crate) admission: Arc<Admission>,
+    pub(crate) lessor: Lessor,
     /// Whether this member logs the remaining TTLs of leases while it leads.
     pub(crate) checkpoints_leases: bool,
     /// Weak, because the hub reads history through this state.

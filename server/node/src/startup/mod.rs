@@ -146,6 +146,7 @@ fn share(
         autopilot: Pilot::new(config),
         hashing: Hashing::new(config),
         hub: Default::default(),
+        lessor: Default::default(),
         checkpoints_leases: config.features.lease_checkpoints(),
         admission: Arc::new(Admission::new(memory, &metrics)),
         downgrade_saved: Default::default(),
@@ -212,8 +213,7 @@ fn history(shared: &Arc<Shared>) -> StoreHistory {
 
 /// Spawns the background tasks.
 fn spawn_tasks(config: &Config, shared: &Arc<Shared>) {
-    let leases = LeaseLoop { shared: shared.clone(), extend_ms: config.raft.election_ms };
-    tokio::spawn(leases.run());
+    tokio::spawn(LeaseLoop { shared: shared.clone() }.run());
     tokio::spawn(watch_leader(shared.clone()));
     tokio::spawn(crate::autopilot::run(shared.clone()));
     let (admission, over) = (shared.admission.clone(), shared.shutdown.token());

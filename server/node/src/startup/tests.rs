@@ -13,7 +13,7 @@ use crate::{
 use bytes::Bytes;
 use futures::{StreamExt, stream};
 use oxetcd_api::etcdserverpb::{
-    LeaseGrantRequest, PutRequest, RangeRequest, WatchCreateRequest, WatchRequest,
+    InternalRaftRequest, LeaseGrantRequest, PutRequest, RangeRequest, WatchCreateRequest, WatchRequest,
     watch_request::RequestUnion,
 };
 use oxetcd_config::Config;
@@ -21,6 +21,7 @@ use oxetcd_machine::{Machine, Member, MemberChange};
 use oxetcd_metrics::Metrics;
 use oxetcd_storage::{Buffer, Memory};
 use parking_lot::Mutex;
+use prost::Message;
 use std::{
     sync::{
         Arc, OnceLock, Weak,
@@ -43,6 +44,8 @@ pub(crate) struct MemoryLog {
     /// Large proposals are only counted, so they stay in flight.
     drops_large: AtomicBool,
     dropped: AtomicU64,
+    /// The terms that the revocations of leases were bound to.
+    revocations: Mutex<Vec<Option<u64>>>,
 }
 
 impl MemoryLog {
@@ -59,7 +62,10 @@ impl MemoryLog {
 }
 
 impl Log for MemoryLog {
-    fn propose(&self, _: u64, data: Bytes, _: Option<u64>) -> Result<(), Stopped> {
+    fn propose(&self, _: u64, data: Bytes, term: Option<u64>) -> Result<(), Stopped> {
+        if InternalRaftRequest::decode(data.clone()).is_ok_and(|request| request.lease_revoke.is_some()) {
+            self.revocations.lock().push(term);
+        }
         if data.len() > 1000 && self.drops_large.load(Ordering::Relaxed) {
             self.dropped.fetch_add(1, Ordering::Relaxed);
             return Ok(());
@@ -111,6 +117,10 @@ async fn member_serves_over_a_custom_log() -> Outcome {
     with_member(async |node, log| {
         use_keys_watch_and_lease(node).await?;
         assert!(log.barriers.load(Ordering::Relaxed) >= 2, "linearizable reads pass through the log");
+        let mut terms = log.revocations.lock().clone();
+        terms.sort_unstable();
+        terms.dedup();
+        assert_eq!(terms, [None, Some(TERM)], "an expiry is bound to its term, unlike a client's revocation");
         Ok(())
     })
     .await

@@ -10,6 +10,7 @@ use crate::{
     },
     overload::MemoryBudget,
     peer::Dialer,
+    protocol::snapshots::Snapshots,
     shared::Shared,
     workers::SnapshotInstall,
 };
@@ -21,6 +22,7 @@ use oxetcd_consensus::{
 use oxetcd_datadir::OldExport;
 use oxetcd_metrics::Metrics;
 use oxetcd_peer::{PeerConfig, Peers};
+use parking_lot::Mutex;
 use std::{
     sync::{
         Arc, Weak,
@@ -44,12 +46,14 @@ pub(crate) fn run(
     let logged_bytes = Arc::new(AtomicU64::new(booted.entries.bytes_after(booted.snapshot_index)));
     let snapshotter = Snapshotter {
         store: snapshots.clone(),
-        index: booted.snapshot_index.into(),
+        snapshots: Mutex::new(Snapshots {
+            index: booted.snapshot_index,
+            interval: config.raft.snapshot_count,
+            is_outdated: booted.is_snapshot_outdated,
+            is_engine_volatile: booted.home.is_volatile(),
+        }),
         is_wanted: snapshot_wanted.clone(),
-        interval: config.raft.snapshot_count,
         logged_bytes: logged_bytes.clone(),
-        is_outdated: booted.is_snapshot_outdated.into(),
-        is_engine_volatile: booted.home.is_volatile(),
         metrics: metrics.clone(),
     };
     let mut install =

@@ -1,20 +1,22 @@
 //! The apply loop: the one thread that changes the state machine.
 //!
-//! It takes committed entries in turns (see [`Turn`]), then notifies readers by the applied index,
-//! watchers by events, proposers by responses - in this order, so that a client that has a response also sees its
-//! effect.
+//! It takes committed entries in turns, and hosts [`apply`], which decides the order of their effects.
 
-use super::{CommitLoop, CompactLoop, apply_meter::ApplyMeter};
+use super::{
+    CommitLoop, CompactLoop,
+    apply_meter::{self, ApplyMeter},
+};
 use crate::{
     FatalError,
     log::{Committed, DecidedChange, Entry, Payload, Snapshot},
+    protocol::apply::{self, ApplyHost, TurnObserver},
     shared::{Shared, damage::is_unavailable},
 };
+use bytes::Bytes;
 use crossbeam_channel::Receiver;
-use oxetcd_api::EventBatch;
 use oxetcd_archive::Batch;
-use oxetcd_machine::{ApplyError, Effects, Failure, Machine, Outcome, Response, Turn, meta::Applied};
-use oxetcd_metrics::Op;
+use oxetcd_limits::{CodePath, Limit};
+use oxetcd_machine::{AuthChange, Effects, Failure, Kind, Machine, Outcome, meta::Applied};
 use oxetcd_mvcc::Compaction;
 use oxetcd_storage::Durability;
 use oxetcd_watch::Hub;
@@ -80,9 +82,11 @@ impl ApplyLoop {
 
     fn apply(&mut self, entries: Vec<Entry>) -> Result<(), FatalError> {
         let (bytes, mut entries) = (Entry::total_bytes(&entries), entries.into_iter());
+        let turn_limit = Limit::TurnEntries.cap(TURN_LIMIT);
+        CodePath::SeveralTurns.taken_if(entries.len() > turn_limit);
         while entries.len() > 0 {
-            self.prefetch(&entries.as_slice()[..entries.len().min(TURN_LIMIT)])?;
-            let mut prefetched = entries.by_ref().take(TURN_LIMIT);
+            self.prefetch(&entries.as_slice()[..entries.len().min(turn_limit)])?;
+            let mut prefetched = entries.by_ref().take(turn_limit);
             while prefetched.len() > 0 {
                 self.turn(&mut prefetched)?;
                 self.throttle()?;
@@ -103,7 +107,7 @@ impl ApplyLoop {
     /// Replaces this member's state by a snapshot from the leader.
     fn restore(&mut self, snapshot: &Snapshot) -> Result<(), FatalError> {
         let shared = &self.shared;
-        if shared.position.applied.load(Ordering::Relaxed) >= snapshot.index {
+        if !apply::needs_snapshot(self, snapshot.index) {
             return Ok(());
         }
         #[cfg(feature = "failpoints")]
@@ -114,19 +118,11 @@ impl ApplyLoop {
         #[cfg(feature = "failpoints")]
         oxetcd_failpoints::hit("applyAfterOpenSnapshot");
         let machine = shared.machine.load_full();
-        let applied = machine.applied()?.index;
         shared.measure();
         let compacted = machine.store().compacted();
-        if let Some(compaction) = compaction {
-            self.compactions.run(&machine, compaction);
-        }
         shared.compacted.send_if_modified(|done| std::mem::replace(done, compacted.max(*done)) < compacted);
-        // Publishes the auth revision before reads are released, because they pair their tokens with it.
-        shared.logins.replaced(machine.auth().revision());
-        shared.position.applied.store(applied, Ordering::Release);
-        shared.applied_waits.reached(applied);
-        // Watchers catch up from the new store's history, unless it is compacted.
-        self.hub.reset();
+        apply::publish_snapshot(self, &machine, compaction)?;
+        let applied = self.applied();
         tracing::info!(index = applied, revision = machine.store().revision(), "restored snapshot");
         shared.update_role();
         shared.sync_peers();
@@ -139,128 +135,21 @@ impl ApplyLoop {
 
     /// Applies some of `entries`.
     fn turn(&mut self, entries: &mut impl ExactSizeIterator<Item = Entry>) -> Result<(), FatalError> {
-        let shared = self.shared.clone();
-        let done = shared.position.applied.load(Ordering::Relaxed);
-        let mut answers: Vec<(u64, Op, Outcome)> = Vec::with_capacity(entries.len());
-        let (mut changed, mut events) = (Vec::new(), Vec::new());
-        let mut last = done;
-        let machine = shared.machine.load();
-        let mut turn = machine.begin(shared.clock.now_ms());
-        let mut archived = shared.archiver.as_ref().map(|(archiver, _)| archiver.batch(&machine));
-        let mut meter = ApplyMeter::new(&shared.metrics, machine.store(), shared.limits.warn_apply);
-        let full_at = machine.store().put_bytes() + TURN_BYTES;
-        for entry in entries {
-            let at = Applied { index: entry.index, term: entry.term };
-            // After a restart, entries that the engine already has are delivered again.
-            if at.index <= done {
-                continue;
-            }
-            last = at.index;
-            let data = match entry.payload {
-                Payload::Data(data) => data,
-                Payload::Change(decided) => {
-                    changed.push(self.change_members(&machine, &mut turn, archived.as_mut(), at, *decided));
-                    continue;
-                }
-            };
-            #[cfg(feature = "failpoints")]
-            oxetcd_failpoints::hit("beforeApplyOneEntryNormal");
-            let awaited = |id| shared.waiters.has(id);
-            let applied = turn.apply(at, data.clone(), &awaited);
-            let (id, outcome, effects) = applied?;
-            if let Some(batch) = &mut archived {
-                batch.entry(at, &data, id, &outcome, &effects);
-            }
-            let op = meter.note(&data, &outcome, &effects);
-            self.apply_effects(&machine, effects, &mut events);
-            if id != 0 {
-                answers.push((id, op, outcome));
-            }
-            if machine.store().put_bytes() >= full_at || meter.took > TURN_ENTRY_TIME {
-                break;
-            }
-        }
-        #[cfg(feature = "failpoints")]
-        oxetcd_failpoints::hit("commitBeforePreCommitHook");
-        drop(turn);
-        #[cfg(feature = "failpoints")]
-        oxetcd_failpoints::hit("commitAfterPreCommitHook");
-        drop(meter);
-        if let Some(batch) = archived {
-            batch.finish();
-        }
-        #[cfg(feature = "failpoints")]
-        oxetcd_failpoints::hit("beforeWritebackBuf");
-        shared.position.applied.store(last, Ordering::Release);
-        #[cfg(feature = "failpoints")]
-        oxetcd_failpoints::hit("afterWritebackBuf");
-        self.announce(last, changed, events);
-        self.respond(answers);
-        self.notify_log(last);
+        let (shared, machine) = (&*self.shared, self.shared.machine.load());
+        apply::turn(self, &machine, entries, || Observer {
+            shared,
+            machine: &machine,
+            archived: shared.archiver.as_ref().map(|(archiver, _)| archiver.batch(&machine)),
+            meter: ApplyMeter::new(&shared.metrics, machine.store(), shared.limits.warn_apply),
+            full_at: machine.store().put_bytes() + Limit::TurnBytes.cap(TURN_BYTES),
+            has_changed_members: false,
+        })?;
+        self.notify_log(self.applied());
         Ok(())
     }
 
-    /// Applies a membership change. Returns its proposal's id and outcome.
-    fn change_members(
-        &self,
-        machine: &Machine,
-        turn: &mut Turn<'_>,
-        archived: Option<&mut Batch<'_>>,
-        at: Applied,
-        DecidedChange { id, verdict, conf_state }: DecidedChange,
-    ) -> (u64, Outcome) {
-        let refusal = verdict.as_ref().err().copied();
-        if let Some(batch) = archived {
-            batch.conf_change(at, verdict.as_ref().ok(), &conf_state);
-        }
-        turn.apply_conf_change(at, verdict.ok(), conf_state);
-        let outcome = match refusal {
-            Some(refusal) => Err(ApplyError::Member(refusal)),
-            None => Ok(Response::Members(machine.members().list())),
-        };
-        self.shared.update_role();
-        (id, outcome)
-    }
-
-    /// Notifies the proposers of membership changes, then readers and watchers.
-    fn announce(&self, last: u64, changed: Vec<(u64, Outcome)>, events: Vec<EventBatch>) {
-        let shared = &self.shared;
-        if !changed.is_empty() {
-            shared.check_membership();
-        }
-        // Answers the proposers before the applied index is announced: at that point a removed member fails
-        // every pending proposal.
-        for (id, outcome) in changed {
-            shared.waiters.answer(id, outcome);
-        }
-        shared.applied_waits.reached(last);
-        if !events.is_empty() {
-            self.hub.publish(events);
-        }
-    }
-
-    fn respond(&self, answers: Vec<(u64, Op, Outcome)>) {
-        let now = Instant::now();
-        for (id, op, outcome) in answers {
-            if let Some(since) = self.shared.waiters.answer(id, outcome) {
-                self.shared.metrics.server.requested(op, true, now.saturating_duration_since(since));
-            }
-        }
-    }
-
-    fn apply_effects(&self, machine: &Arc<Machine>, effects: Effects, events: &mut Vec<EventBatch>) {
-        events.extend(effects.events);
-        if let Some(compaction) = effects.compaction {
-            self.compactions.run(machine, compaction);
-        }
-        if let Some(change) = effects.auth {
-            let revision = machine.auth().revision();
-            self.shared.logins.applied(change, revision, self.shared.clock.now_ms());
-        }
-    }
-
     fn notify_log(&mut self, applied: u64) {
-        if applied >= self.notified + NOTIFY_AFTER {
+        if applied >= self.notified + Limit::NotifyEntries.cap(NOTIFY_AFTER) {
             self.notified = applied;
             self.shared.log.applied(applied);
         }
@@ -274,9 +163,104 @@ impl ApplyLoop {
         let is_remote = machine.buffer().engine().remote().is_some();
         let limit_bytes = self.shared.admission.memory.write_buffer_bytes();
         if pending.bytes > if is_remote { limit_bytes.min(REMOTE_PENDING_LIMIT_BYTES) } else { limit_bytes } {
+            CodePath::ApplyThrottled.taken();
             self.shared.metrics.queues.apply_held_back.inc();
             machine.buffer().commit(Durability::Synced)?;
         }
         Ok(())
+    }
+}
+
+impl ApplyHost for ApplyLoop {
+    fn now_ms(&self) -> u64 {
+        self.shared.clock.now_ms()
+    }
+
+    fn hub(&self) -> &Hub {
+        &self.hub
+    }
+
+    fn applied(&self) -> u64 {
+        self.shared.position.applied.load(Ordering::Relaxed)
+    }
+
+    fn set_applied(&self, index: u64) {
+        self.shared.position.applied.store(index, Ordering::Release);
+    }
+
+    fn release_reads(&self, index: u64) {
+        self.shared.applied_waits.reached(index);
+    }
+
+    fn is_awaited(&self, id: u64) -> bool {
+        self.shared.waiters.has(id)
+    }
+
+    fn compact(&self, machine: &Arc<Machine>, compaction: Compaction) {
+        self.compactions.run(machine, compaction);
+    }
+
+    fn update_logins(&self, change: Option<AuthChange>, revision: u64) {
+        match change {
+            Some(change) => self.shared.logins.applied(change, revision, self.now_ms()),
+            None => self.shared.logins.replaced(revision),
+        }
+    }
+
+    fn respond_to_changes(&self, outcomes: Vec<(u64, Outcome)>) {
+        self.shared.check_membership();
+        for (id, outcome) in outcomes {
+            self.shared.waiters.answer(id, outcome);
+        }
+    }
+
+    fn respond(&self, outcomes: Vec<(u64, Kind, Outcome)>) {
+        let now = Instant::now();
+        for (id, kind, outcome) in outcomes {
+            if let Some(since) = self.shared.waiters.answer(id, outcome) {
+                let took = now.saturating_duration_since(since);
+                self.shared.metrics.server.requested(apply_meter::op(kind), true, took);
+            }
+        }
+    }
+}
+
+/// Measures and archives one turn, and ends it when it has grown large or slow.
+struct Observer<'a> {
+    shared: &'a Shared,
+    machine: &'a Machine,
+    archived: Option<Batch<'a>>,
+    meter: ApplyMeter<'a>,
+    /// The store's count of put bytes at which the turn ends.
+    full_at: u64,
+    has_changed_members: bool,
+}
+
+impl TurnObserver for Observer<'_> {
+    fn entry(&mut self, at: Applied, data: &Bytes, id: u64, outcome: &Outcome, effects: &Effects) {
+        if let Some(batch) = &mut self.archived {
+            batch.entry(at, data, id, outcome, effects);
+        }
+        self.meter.note(data, outcome, effects);
+    }
+
+    fn change(&mut self, at: Applied, change: &DecidedChange) {
+        if let Some(batch) = &mut self.archived {
+            batch.conf_change(at, change.verdict.as_ref().ok(), &change.conf_state);
+        }
+        self.has_changed_members = true;
+    }
+
+    fn is_full(&self) -> bool {
+        self.machine.store().put_bytes() >= self.full_at || self.meter.took > TURN_ENTRY_TIME
+    }
+
+    fn finish(self) {
+        if self.has_changed_members {
+            self.shared.update_role();
+        }
+        if let Some(batch) = self.archived {
+            batch.finish();
+        }
     }
 }

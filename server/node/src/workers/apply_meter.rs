@@ -46,12 +46,11 @@ impl<'a> ApplyMeter<'a> {
         }
     }
 
-    /// Records the entry that was just applied, given its encoded request and its outcome. Returns its metrics label.
-    pub(crate) fn note(&mut self, data: &Bytes, outcome: &Outcome, effects: &Effects) -> Op {
-        let op = op(effects.kind);
+    /// Records the entry that was just applied, given its encoded request and its outcome.
+    pub(crate) fn note(&mut self, data: &Bytes, outcome: &Outcome, effects: &Effects) {
         // A leader's empty first entry.
         if data.is_empty() {
-            return op;
+            return;
         }
         let now = Instant::now();
         let took = now - std::mem::replace(&mut self.last, now);
@@ -64,7 +63,7 @@ impl<'a> ApplyMeter<'a> {
                 false
             }
         };
-        self.metrics.server.applied(op, success, took);
+        self.metrics.server.applied(op(effects.kind), success, took);
         if let (Some(prefixes), Some(batch)) = (self.metrics.prefixes.get(), &effects.events) {
             prefixes.changed(&batch.events);
         }
@@ -77,7 +76,6 @@ impl<'a> ApplyMeter<'a> {
         if let Ok(response) = outcome {
             self.count(response, effects);
         }
-        op
     }
 
     fn count(&mut self, response: &Response, effects: &Effects) {
@@ -138,7 +136,7 @@ impl Counted {
     }
 }
 
-const fn op(kind: Kind) -> Op {
+pub(super) const fn op(kind: Kind) -> Op {
     match kind {
         Kind::Put => Op::Put,
         Kind::Txn => Op::Txn,

@@ -1,6 +1,6 @@
 //! The simulated clients' requests, and their shared knowledge of the store.
 
-use crate::{leases::Promises, model::Model};
+use crate::{model::Model, promises::Promises};
 use oxetcd_api::{
     authpb::UserAddOptions,
     etcdserverpb::{
@@ -18,11 +18,12 @@ const KEYS: [&str; 4] = ["a", "b", "c", "d"];
 /// A user who does not exist.
 const STRANGER: &str = "stranger";
 
-/// A deliberate fault outside the replica.
+/// A deliberate fault outside the replica. Most deceive the server's cores, so that one of their rules has no effect.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Flaw {
     EngineSkipsSync,
     ExpireEarly,
+    RenewBeforeClearing,
     RenewWithoutQuorum,
     ResumeAtCurrentRevision,
     TrustAllCheckpoints,
@@ -67,7 +68,7 @@ impl Clients {
     /// Advances the model when the first member applies an entry. Returns the expected revision and success.
     pub(crate) fn expect(
         &mut self,
-        index: u64,
+        (index, term): (u64, u64),
         data: &[u8],
         auth_enabled: bool,
         now_ms: u64,
@@ -83,6 +84,10 @@ impl Clients {
                 }
                 Some(_) => Rc::make_mut(&mut model).apply(&request, &mut self.events),
             };
+            if let Some(logged) = &request.lease_checkpoint {
+                self.promises.note_checkpoints(term, &logged.checkpoints, now_ms);
+                self.see("checkpoints");
+            }
             if let (Some(revoke), Some(true)) = (request.lease_revoke, succeeds)
                 && self.promises.end(revoke.id, now_ms)
             {

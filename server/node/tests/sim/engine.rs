@@ -27,6 +27,17 @@ impl Lossy {
         Ok(engine)
     }
 
+    pub(crate) fn is_synced(&self) -> bool {
+        self.commits.lock().last().is_none_or(|(_, how)| *how == Durability::Synced)
+    }
+
+    /// Makes the last sync a lie.
+    pub(crate) fn forget_sync(&self) {
+        if let Some((_, how)) = self.commits.lock().last_mut() {
+            *how = Durability::Buffered;
+        }
+    }
+
     /// The engine of an [`export`].
     pub(crate) fn import(mut data: Bytes) -> Result<Lossy> {
         let (engine, mut batch) = (Lossy::default(), Batch::new());

@@ -1,13 +1,18 @@
-//! Whole members in the simulator: the replica, the state machine, the write buffer and the watch hub that the server runs,
-//! over an engine that loses what was not synced. Clients write, read, watch, and hold leases and a lock.
+//! Whole members in the simulator: the replica, the state machine, the write buffer, the watch hub and the cores of
+//! `oxetcd_node::protocol` that the server runs, over an engine that loses what was not synced.
+//! Clients write, read, watch, and hold leases and a lock.
 //!
 //! `SIM_FIRST=<seed> SIM_SEEDS=1 SIM_TRACE=1` repeats a failed seed and prints every event.
 
 mod clients;
 mod engine;
+mod lease_host;
 mod leases;
 mod member;
 mod model;
+mod order;
+mod promises;
+mod scripted;
 mod watchers;
 
 use clients::{Clients, Flaw};
@@ -57,7 +62,9 @@ fn seeds() {
         failures[..failures.len().min(20)].join("\n")
     );
     assert!(counts.least() >= count / 50, "too few faults");
-    for what in ["ranges", "events", "renewals", "expiries", "locks", "denials", "v2 writes", "hashes"] {
+    for what in
+        ["ranges", "events", "renewals", "checkpoints", "expiries", "locks", "denials", "v2 writes", "hashes"]
+    {
         assert!(seen.get(what).copied().unwrap_or(0) >= count / 50, "too few {what}");
     }
 }
@@ -96,13 +103,18 @@ fn a_renewal_without_a_quorum_is_caught() {
 }
 
 #[test]
+fn a_renewal_before_its_checkpoint_is_cleared_is_caught() {
+    is_caught(|| cluster(Some(Flaw::RenewBeforeClearing)).0.steps(LONG), "beyond its checkpoint");
+}
+
+#[test]
 fn a_lease_that_expires_early_is_caught() {
     is_caught(|| cluster(Some(Flaw::ExpireEarly)).0.steps(LONG), "ended early");
 }
 
 #[test]
 fn a_checkpoint_from_before_an_official_leader_is_caught() {
-    is_caught(|| cluster(Some(Flaw::TrustAllCheckpoints)).0.steps(LONG), "shortened lease");
+    is_caught(|| cluster(Some(Flaw::TrustAllCheckpoints)).0.steps(LONG), "trusts checkpoints");
 }
 
 #[test]

@@ -3,40 +3,39 @@
 use crate::{
     clients::{Clients, Flaw, Purpose},
     engine::{Lossy, export},
-    leases::Lessor,
+    lease_host::{Host, is_official},
+    leases::Leases,
+    order::{Published, Saving},
     watchers::Watcher,
 };
-use arc_swap::ArcSwap;
 use bytes::Bytes;
 use oxetcd_api::etcdserverpb::RangeRequest;
 use oxetcd_consensus::raftpb::{ConfChange, ConfChangeType, ConfState, Entry};
 use oxetcd_lease::LeaseConfig;
-use oxetcd_machine::{Machine, MemberChange, Response, meta::Applied};
-use oxetcd_mvcc::{Compaction, Progress};
-use oxetcd_node::StoreHistory;
+use oxetcd_machine::{Machine, MemberChange, Response};
+use oxetcd_mvcc::Progress;
+use oxetcd_node::protocol::{self, DecidedChange, Payload, apply, snapshots::Snapshots};
 use oxetcd_sim::{Check, Command, Context, Random, mix, mix_bytes};
-use oxetcd_storage::{Batch, Buffer, Durability, Engine, Table};
-use oxetcd_watch::{CatchUp, Hub};
-use std::{
-    cell::RefCell,
-    collections::{BTreeMap, VecDeque},
-    rc::Rc,
-    sync::Arc,
-};
+use oxetcd_storage::{Buffer, Durability, Table};
+use oxetcd_watch::CatchUp;
+use std::{cell::RefCell, collections::BTreeMap, rc::Rc, sync::Arc};
 
 const LEASES: LeaseConfig =
-    LeaseConfig { min_ttl_s: 1, revokes_per_s: 10_000, retry_ms: 500, checkpoint_ms: 1500 };
+    LeaseConfig { min_ttl_s: 1, revokes_per_s: 10_000, retry_ms: 500, checkpoint_ms: 700 };
 /// Entries between two comparisons of the whole state.
 const HASH_EVERY: u64 = 32;
+
+pub(crate) fn open_machine(engine: &Arc<Lossy>) -> Check<(Machine, Option<oxetcd_mvcc::Compaction>)> {
+    Ok(Machine::open(Arc::new(Buffer::new(engine.clone())), LEASES)?)
+}
 
 pub(crate) struct Member {
     clients: Rc<RefCell<Clients>>,
     engine: Arc<Lossy>,
-    machine: Arc<ArcSwap<Machine>>,
-    compactions: VecDeque<Compaction>,
-    hub: Arc<Hub>,
+    shared: Published,
+    snapshots: Snapshots,
     watcher: Option<Watcher>,
-    lessor: Lessor,
+    leases: Leases,
     purposes: BTreeMap<u64, Purpose>,
 }
 
@@ -46,28 +45,22 @@ impl Member {
     }
 
     fn open(clients: Rc<RefCell<Clients>>, engine: Arc<Lossy>) -> Check<Member> {
-        let (machine, compaction) = Machine::open(Arc::new(Buffer::new(engine.clone())), LEASES)?;
-        let machine = Arc::new(ArcSwap::from_pointee(machine));
-        let current = machine.clone();
-        let history = StoreHistory {
-            machine: Box::new(move || current.load_full()),
-            fail: Box::new(|error| panic!("{error}")),
-        };
-        let (hub, compactions) = (Hub::new(Arc::new(history), || {}), compaction.into_iter().collect());
-        Ok(Member {
-            clients,
-            engine,
-            machine,
-            compactions,
-            hub,
-            watcher: None,
-            lessor: Lessor::default(),
-            purposes: BTreeMap::new(),
-        })
+        let shared = Published::new(open_machine(&engine)?);
+        let leases = Leases::new(Host::new(shared.machine.clone(), clients.borrow().flaw));
+        let snapshots = Snapshots { index: 0, interval: 1, is_outdated: false, is_engine_volatile: false };
+        Ok(Member { clients, engine, shared, snapshots, watcher: None, leases, purposes: BTreeMap::new() })
+    }
+
+    fn turn(&self, mut entry: protocol::Entry, flaw: Option<Flaw>) -> Check {
+        if flaw == Some(Flaw::TrustAllCheckpoints) && is_official(entry.term) {
+            // The machine does not learn that there was such a leader.
+            entry.term -= 1;
+        }
+        Ok(apply::turn(&self.shared, &self.shared.machine.load(), &mut [entry].into_iter(), || ())?)
     }
 
     fn check_keys(&self) -> Check {
-        let (machine, mut clients) = (self.machine.load(), self.clients.borrow_mut());
+        let (machine, mut clients) = (self.shared.machine.load(), self.clients.borrow_mut());
         let found = machine.store().range(&RangeRequest::prefix(""))?.to_message()?.kvs;
         clients.see("ranges");
         match clients.model_at(machine.applied()?.index).keys.values().eq(&found) {
@@ -78,7 +71,7 @@ impl Member {
 
     /// Compares HashKV, the v2 tree, and the tables that no compaction in the background touches.
     fn check_hash(&self) -> Check {
-        let (machine, mut clients) = (self.machine.load(), self.clients.borrow_mut());
+        let (machine, mut clients) = (self.shared.machine.load(), self.clients.borrow_mut());
         let tables = export(machine.buffer(), |table| !matches!(table, Table::Key | Table::Meta))?;
         let hash = mix_bytes(machine.store().hash_kv(0)?.0.hash.into(), &tables);
         let tree = machine.v2().lock().get("/1", true, 0).map(|event| event.node).ok();
@@ -93,13 +86,13 @@ impl Member {
 
 impl oxetcd_sim::Machine for Member {
     fn request(&mut self, context: &mut Context<'_>) -> Check {
-        let (machine, clients) = (self.machine.load(), &mut *self.clients.borrow_mut());
+        let (machine, clients) = (self.shared.machine.load(), &mut *self.clients.borrow_mut());
         if context.random.chance(300) {
-            self.lessor.keep_alive(&mut machine.leases().lock(), clients, context);
+            self.leases.keep_alive(clients, context)?;
         }
         match context.random.below(16) {
             0 => {
-                let gone = self.watcher.replace(Watcher::open(&self.hub, clients));
+                let gone = self.watcher.replace(Watcher::open(&self.shared.hub, clients));
                 clients.resuming.extend(gone.map(|watcher| watcher.next));
             }
             1..=4 => drop(context.read()),
@@ -113,12 +106,12 @@ impl oxetcd_sim::Machine for Member {
     }
 
     fn apply(&mut self, Command { index, term, data, awaited }: Command, context: &mut Context<'_>) -> Check {
-        let (machine, mut clients) = (self.machine.load(), self.clients.borrow_mut());
-        let (revision, succeeds) = clients.expect(index, &data, machine.auth().is_enabled(), context.true_ms);
-        let (_, outcome, effects) =
-            machine.begin(context.clock_ms).apply(Applied { index, term }, data, &|_| awaited.is_some())?;
-        self.hub.publish(effects.events);
-        self.compactions.extend(effects.compaction);
+        let (machine, mut clients) = (self.shared.machine.load(), self.clients.borrow_mut());
+        let (revision, succeeds) =
+            clients.expect((index, term), &data, machine.auth().is_enabled(), context.true_ms);
+        (self.shared.now_ms, self.shared.is_awaited) = (context.clock_ms, awaited.is_some());
+        self.turn(protocol::Entry { index, term, payload: Payload::Data(data) }, clients.flaw)?;
+        let outcome = self.shared.responses.get_mut().pop().unwrap_or(Ok(Response::Done));
         let succeeded = match &outcome {
             Ok(Response::Txn(response)) => response.succeeded,
             Ok(Response::V2(_)) => {
@@ -134,7 +127,7 @@ impl oxetcd_sim::Machine for Member {
             .into());
         }
         if let Some(id) = awaited {
-            self.lessor.resume(id, &machine, &mut clients, context);
+            self.leases.resume(id, &mut clients, context)?;
             match self.purposes.remove(&id).filter(|_| succeeded) {
                 Some(Purpose::Grant { lease, ttl_s, began_ms }) => {
                     clients.promises.promise(lease, ttl_s, began_ms, context)
@@ -152,34 +145,35 @@ impl oxetcd_sim::Machine for Member {
     }
 
     fn read(&mut self, id: u64, context: &mut Context<'_>) -> Check {
-        self.lessor.resume(id, &self.machine.load(), &mut self.clients.borrow_mut(), context);
+        self.leases.resume(id, &mut self.clients.borrow_mut(), context)?;
         self.check_keys()
     }
 
     fn tick(&mut self, context: &mut Context<'_>) -> Check {
-        let machine = self.machine.load();
-        self.lessor.tick(&mut machine.leases().lock(), self.clients.borrow().flaw, context);
+        let machine = self.shared.machine.load();
+        self.leases.tick(&mut self.clients.borrow_mut(), context)?;
         if context.random.chance(600) {
             // A renewal that another member has forwarded.
-            self.lessor.keep_alive(&mut machine.leases().lock(), &mut self.clients.borrow_mut(), context);
+            self.leases.keep_alive(&mut self.clients.borrow_mut(), context)?;
         }
-        if self.compactions.front_mut().map(|compaction| compaction.run_batch(4)).transpose()?
+        let compactions = self.shared.compactions.get_mut();
+        if compactions.front_mut().map(|compaction| compaction.run_batch(4)).transpose()?
             == Some(Progress::Done)
         {
-            self.compactions.pop_front();
+            compactions.pop_front();
         }
         if context.random.chance(300) {
             machine.buffer().commit(Durability::Buffered)?;
         }
         if let Some(watcher) = self.watcher.as_mut().filter(|_| context.random.chance(400)) {
-            self.hub.catch_up(1);
+            self.shared.hub.catch_up(1);
             watcher.receive(&mut self.clients.borrow_mut())?;
         }
         Ok(())
     }
 
     fn change_members(&mut self, entry: &Entry, change: Option<&ConfChange>, members: &ConfState) -> Check {
-        let machine = self.machine.load();
+        let machine = self.shared.machine.load();
         let change = change.map(|change| match (change.r#type(), change.node_id()) {
             (ConfChangeType::ConfChangeRemoveNode, id) => MemberChange::Remove(id),
             (_, id) if machine.members().get(id).is_some() => MemberChange::Promote(id),
@@ -192,13 +186,17 @@ impl oxetcd_sim::Machine for Member {
         if let Some(change) = &change {
             machine.members().roster().check(change, usize::MAX)?;
         }
-        let at = Applied { index: entry.index(), term: entry.term() };
-        machine.begin(0).apply_conf_change(at, change, oxetcd_datadir::encode_state(members));
-        Ok(())
+        let verdict = change.ok_or(oxetcd_machine::MemberRefusal::NotFound);
+        let change = DecidedChange { id: 0, verdict, conf_state: oxetcd_datadir::encode_state(members) };
+        let payload = Payload::Change(Box::new(change));
+        self.turn(
+            protocol::Entry { index: entry.index(), term: entry.term(), payload },
+            self.clients.borrow().flaw,
+        )
     }
 
     fn digest(&self) -> Check<u64> {
-        let machine = self.machine.load();
+        let machine = self.shared.machine.load();
         let (store, leases) = (machine.store(), machine.leases().lock());
         let keys = [
             store.revision(),
@@ -212,25 +210,31 @@ impl oxetcd_sim::Machine for Member {
     }
 
     fn snapshot(&self) -> Check<Bytes> {
-        Ok(export(self.machine.load().buffer(), |_| true)?)
+        Ok(export(self.shared.machine.load().buffer(), |_| true)?)
     }
 
     fn restore(&mut self, snapshot: Bytes) -> Check {
         if snapshot.is_empty() {
             return Err("the engine has lost entries that the log has let go".into());
         }
-        let new = Member::open(self.clients.clone(), Arc::new(Lossy::import(snapshot)?))?;
-        self.machine.store(new.machine.load_full());
-        (self.engine, self.compactions) = (new.engine, new.compactions);
-        self.hub.reset();
+        self.engine = Arc::new(Lossy::import(snapshot)?);
+        let (machine, compaction) = open_machine(&self.engine)?;
+        self.shared.machine.store(Arc::new(machine));
+        self.shared.compactions.take();
+        apply::publish_snapshot(&self.shared, &self.shared.machine.load(), compaction)?;
         self.check_keys()
     }
 
     /// As in the server, the engine is the snapshot's content.
     fn checkpoint(&mut self) -> Check<Bytes> {
-        self.machine.load().buffer().commit(Durability::Buffered)?;
-        if self.clients.borrow().flaw != Some(Flaw::EngineSkipsSync) {
-            self.engine.commit(&Batch::new(), Durability::Synced)?;
+        let machine = self.shared.machine.load();
+        let mut saving = Saving::new(&machine, &self.engine);
+        self.snapshots.save(&mut saving)?;
+        if saving.released != Some(machine.applied()?.index) {
+            return Err(format!("a snapshot has released the log up to {:?}", saving.released).into());
+        }
+        if self.clients.borrow().flaw == Some(Flaw::EngineSkipsSync) {
+            self.engine.forget_sync();
         }
         Ok(Bytes::new())
     }
@@ -239,14 +243,15 @@ impl oxetcd_sim::Machine for Member {
         self.clients.borrow_mut().resuming.extend(self.watcher.take().map(|watcher| watcher.next));
         *self = Member::open(self.clients.clone(), Arc::new(self.engine.after_crash(power_cut, random)?))?;
         self.check_keys()?;
-        Ok(Some(self.machine.load().applied()?.index))
+        Ok(Some(self.shared.machine.load().applied()?.index))
     }
 
     fn finish(&mut self) -> Check {
         if let Some(watcher) = &mut self.watcher {
-            while (self.hub.catch_up(1) == CatchUp::More) | watcher.receive(&mut self.clients.borrow_mut())? {
-            }
-            if watcher.next != self.machine.load().store().revision() + 1 {
+            while (self.shared.hub.catch_up(1) == CatchUp::More)
+                | watcher.receive(&mut self.clients.borrow_mut())?
+            {}
+            if watcher.next != self.shared.machine.load().store().revision() + 1 {
                 return Err(format!("a watcher is left waiting for revision {}", watcher.next).into());
             }
         }

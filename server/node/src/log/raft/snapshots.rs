@@ -1,11 +1,18 @@
 //! Raft's snapshots, made on the commit loop's thread. The engine itself is a snapshot's content, so its file is small.
 
 use super::inbox::{Inbox, Input};
-use crate::{FatalError, log::Sink};
+use crate::{
+    FatalError,
+    log::{Sink, View},
+    protocol::snapshots::{SnapshotHost, Snapshots},
+};
 use bytes::Bytes;
-use oxetcd_consensus::{SnapStore, driver::snapshot_record};
+use oxetcd_consensus::{SnapStore, driver::snapshot_record, raftpb::Snapshot};
+use oxetcd_datadir::Export;
+use oxetcd_limits::{CodePath, Limit};
 use oxetcd_metrics::Metrics;
-use oxetcd_storage::{Batch, Durability};
+use oxetcd_storage::Buffer;
+use parking_lot::Mutex;
 use std::{
     sync::{
         Arc,
@@ -20,18 +27,11 @@ const INTERVAL_BYTES: u64 = 128 << 20;
 /// Saves snapshots so that the write-ahead log can be truncated, and offers them to raft for lagging members.
 pub(crate) struct Snapshotter {
     pub(crate) store: Arc<SnapStore>,
-    /// The index of the newest snapshot.
-    pub(crate) index: AtomicU64,
+    pub(crate) snapshots: Mutex<Snapshots>,
     /// Set by the raft loop when a member needs entries that were discarded.
     pub(crate) is_wanted: Arc<AtomicBool>,
-    /// Entries between two snapshots (`--snapshot-count`).
-    pub(crate) interval: u64,
     /// The bytes appended to the WAL since the last snapshot that was saved here.
     pub(crate) logged_bytes: Arc<AtomicU64>,
-    /// Whether the newest snapshot is unreadable or names the wrong members, so that etcd could not start from it.
-    pub(crate) is_outdated: AtomicBool,
-    /// A volatile engine is rebuilt from the whole log at each start, so no snapshot is saved.
-    pub(crate) is_engine_volatile: bool,
     pub(crate) metrics: Arc<Metrics>,
 }
 
@@ -43,38 +43,52 @@ impl Snapshotter {
             snapshot.data = Some(Bytes::new());
             inbox.send(Input::OfferSnapshot(Box::new(snapshot)));
         }
-        let is_log_large = self.logged_bytes.load(Ordering::Relaxed) >= INTERVAL_BYTES;
-        let interval =
-            if is_log_large || self.is_outdated.load(Ordering::Relaxed) { 1 } else { self.interval };
-        let is_due = sink.applied() >= self.index.load(Ordering::Relaxed).saturating_add(interval);
-        if (force || is_due) && !self.is_engine_volatile {
-            self.save(sink, inbox)?;
+        let is_log_large = CodePath::SnapshotByBytes.taken_if(
+            self.logged_bytes.load(Ordering::Relaxed) >= Limit::SnapshotIntervalBytes.cap(INTERVAL_BYTES),
+        );
+        let mut snapshots = self.snapshots.lock();
+        if force || snapshots.is_due(sink.applied(), is_log_large) {
+            snapshots.save(&mut Saving { snapshotter: self, sink, inbox, saved: Snapshot::default() })?;
         }
         Ok(())
     }
+}
 
-    /// Writes a snapshot file for the engine's current state, and releases the log before it.
-    fn save(&self, sink: &dyn Sink, inbox: &Inbox) -> Result<(), FatalError> {
-        let view = sink.view(false)?;
-        // Entries may be discarded only once the engine has synced them.
-        sink.state().buffer().engine().commit(&Batch::new(), Durability::Synced)?;
-        let snapshot = view.raft_snapshot()?;
-        let record = snapshot_record(&snapshot);
-        let index = record.index();
-        if index <= self.index.load(Ordering::Relaxed) {
-            return Ok(());
-        }
-        self.logged_bytes.store(0, Ordering::Relaxed);
+/// The host of one call of [`Snapshots::save`].
+struct Saving<'a> {
+    snapshotter: &'a Snapshotter,
+    sink: &'a dyn Sink,
+    inbox: &'a Inbox,
+    saved: Snapshot,
+}
+
+impl SnapshotHost for Saving<'_> {
+    fn buffer(&self) -> Arc<Buffer> {
+        self.sink.state().buffer().clone()
+    }
+
+    fn view(&self) -> Result<View, FatalError> {
+        self.sink.view(false)
+    }
+
+    fn save_file(&mut self, view: &Export) -> Result<(), FatalError> {
+        let Snapshotter { store, logged_bytes, metrics, .. } = self.snapshotter;
+        self.saved = view.raft_snapshot()?;
+        logged_bytes.store(0, Ordering::Relaxed);
         let began = Instant::now();
-        self.store.save(&snapshot)?;
-        self.metrics.disk.snap_save.observe(began.elapsed().as_secs_f64());
-        self.is_outdated.store(false, Ordering::Relaxed);
-        tracing::info!(index, "saved snapshot");
-        self.store.release_databases(index)?;
-        self.index.store(index, Ordering::Relaxed);
-        inbox.send(Input::SnapshotSaved(record));
+        store.save(&self.saved)?;
+        metrics.disk.snap_save.observe(began.elapsed().as_secs_f64());
+        tracing::info!(index = view.applied().index, "saved snapshot");
+        Ok(())
+    }
+
+    fn release_log(&mut self) -> Result<(), FatalError> {
+        let record = snapshot_record(&self.saved);
+        let index = record.index();
+        self.snapshotter.store.release_databases(index)?;
+        self.inbox.send(Input::SnapshotSaved(record));
         // As in etcd, a small `--snapshot-count` also trims the log in memory more often.
-        inbox.send(Input::Applied(index));
+        self.inbox.send(Input::Applied(index));
         Ok(())
     }
 }
