@@ -71,10 +71,13 @@ pub(crate) fn reduced_builds() -> Result<()> {
     command::run(&mut command::cargo(&["check", "--quiet", "-p", "oxetcd-client", "--no-default-features"]))
 }
 
-/// Runs the simulations of replicas and of whole members at full length.
+/// Runs the simulations on more seeds than the test suite does. Whole members are slow, and get 10,000 only in the weekly job.
 pub(crate) fn simulation() -> Result<()> {
-    let test = ["test", "--workspace", "--test", "sim", "--test", "replica", "seeds", "--", "--nocapture"];
-    command::run(command::cargo(&test).env("SIM_SEEDS", "10000"))
+    for (program, seeds) in [("replica", "10000"), ("sim", "2000")] {
+        let test = ["test", "--workspace", "--test", program, "seeds", "--", "--nocapture"];
+        command::run(command::cargo(&test).env("SIM_SEEDS", seeds))?;
+    }
+    Ok(())
 }
 
 /// Runs every benchmark once, without measuring, on the libraries of the test build.
