@@ -118,8 +118,8 @@ fn a_proposal_bound_to_an_earlier_term_fails() {
 #[test]
 fn a_forwarded_proposal_is_not_failed_by_a_leader_change() {
     let (mut replica, _) = start(&[1, 2, 3], &[]);
-    round(&mut replica, 0, [heartbeat(2, 1), propose(7, "old", None)]);
-    round(&mut replica, 200, [heartbeat(3, 2), propose(8, "new", None)]);
+    assert!(failed(&round(&mut replica, 0, [heartbeat(2, 1), propose(7, "old", None)])).is_empty());
+    assert!(failed(&round(&mut replica, 200, [heartbeat(3, 2), propose(8, "new", None)])).is_empty());
     assert!(failed(&round(&mut replica, 1000, [])).is_empty(), "it may be committed yet");
     let entries = vec![Entry { index: Some(1), term: Some(2), ..Default::default() }];
     let append = Message { term: Some(2), commit: Some(1), entries, ..message(MessageType::MsgApp, 3) };

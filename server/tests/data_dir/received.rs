@@ -85,6 +85,7 @@ async fn a_missing_or_damaged_snapshot_is_named() {
         }
         let refusal = Server::try_start(dir.path(), &[]).err().expect(case);
         assert!(refusal.output.contains(&name), "{case}: {}", refusal.output);
+        assert!(!refusal.output.contains("installed database"), "{case}: {}", refusal.output);
         assert!(!refusal.output.contains("panicked"), "{case}: {}", refusal.output);
     }
     // The failed starts left nothing that prevents installing the intact file.

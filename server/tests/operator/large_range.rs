@@ -78,7 +78,9 @@ async fn large_range_uses_little_memory_and_does_not_block_compaction() {
         .header
         .unwrap()
         .revision;
-    kv.compact(CompactionRequest { revision, physical: true }).await.unwrap();
+    let compaction = kv.compact(CompactionRequest { revision, physical: true });
+    let limit = std::time::Duration::from_secs(300);
+    tokio::time::timeout(limit, compaction).await.expect("the reader holds back no compaction").unwrap();
     check(stalled, 2001).await;
 }
 

@@ -3,7 +3,7 @@
 use std::io::ErrorKind;
 use std::sync::Arc;
 
-use oxetcd_consensus::disk::{Fault, MemDisk};
+use oxetcd_consensus::disk::{Fault, MemDisk, Open};
 use oxetcd_consensus::raftpb::{Entry, HardState};
 use oxetcd_consensus::{Disk, Replay, Wal};
 use proptest::prelude::*;
@@ -220,4 +220,24 @@ proptest! {
             Wal::create(shared, &dir(), METADATA, options(SEGMENT_BYTES)).unwrap();
         }
     }
+}
+
+/// The process dies after a failed sync, before it can cut off the record that only the page cache holds.
+#[test]
+fn a_record_that_only_the_page_cache_holds_is_not_replayed() {
+    let [disk, ahead] = [1, 2].map(|last| {
+        let disk = MemDisk::new();
+        let mut wal = create(&disk, SEGMENT_BYTES);
+        (1..=last).for_each(|index| wal.append(&[entry(1, index, 1500)], Some(&state(1, 1)), true).unwrap());
+        disk
+    });
+    let path = &segments(&disk)[0];
+    let mut file = disk.open(path, Open::Write).unwrap();
+    file.write_at(&ahead.contents(path).unwrap(), 0).unwrap();
+    disk.fail_after(0, Fault::Error(ErrorKind::Other));
+    file.sync_data().unwrap_err();
+    file.sync_data().unwrap();
+    drop(file);
+    assert_eq!(Wal::read_newest(&disk, &dir()).unwrap().entries.len(), 2, "a second sync changes nothing");
+    assert_eq!(open(&disk, SEGMENT_BYTES).unwrap().1.entries.len(), 1);
 }

@@ -140,6 +140,21 @@ fn a_renewal_is_answered_after_it_has_cleared_a_checkpoint_in_flight() {
 }
 
 #[test]
+fn a_slow_clearing_does_not_cover_a_later_checkpoint() {
+    let primary = Primary::new();
+    primary.host.now_ms.set(5000);
+    assert_eq!(primary.remaining_s().unwrap(), 5);
+    primary.host.lessor.checkpoint_due(&primary.host);
+    let mut slow = pin!(primary.host.lessor.renew(&primary.host, LEASE));
+    assert!((&mut slow).now_or_never().is_none());
+    primary.host.now_ms.set(10_000);
+    primary.host.lessor.checkpoint_due(&primary.host);
+    primary.run(slow, || ()).0.unwrap();
+    assert_eq!(primary.host.calls.take().len(), 1, "the later checkpoint is still in flight");
+    assert!(matches!(primary.renew(|| ()).1[..], [Call::Confirm, Call::Propose(..)]));
+}
+
+#[test]
 fn a_primary_that_has_resigned_renews_nothing() {
     let primary = Primary::new();
     primary.host.now_ms.set(4000);

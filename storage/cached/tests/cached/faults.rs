@@ -270,7 +270,8 @@ fn record_deletion_waits_for_starting_member() {
     let ((paused, has_paused), (resume, resumed)) = (mpsc::channel(), mpsc::channel::<()>());
     let resumed = parking_lot::Mutex::new(resumed);
     store.set_faults(move |call| {
-        if call == "list" && lists.fetch_add(1, SeqCst) == 1 {
+        // The audit lists first.
+        if call == "list" && lists.fetch_add(1, SeqCst) == 2 {
             let _ = (paused.send(()), resumed.lock().recv());
         }
         None
@@ -279,6 +280,7 @@ fn record_deletion_waits_for_starting_member() {
     has_paused.recv().expect("the second page");
     leader.store.set_unreachable(false);
     leader.await_heartbeats(20);
+    assert_eq!(database.with_tables(|tables| tables.records.len()), 12_001, "nothing is deleted yet");
     drop(resume);
     let mut member = starting.join().expect("started");
     assert_eq!(member.machine.store().live_keys(), 1);
