@@ -10,6 +10,7 @@ mod dependencies;
 mod deprecated;
 mod manifests;
 mod outline;
+mod safety_rules;
 mod sources;
 mod style;
 mod tables;
@@ -40,6 +41,7 @@ fn check(root: &Path) -> Result<Vec<String>> {
         cycles::check(&folders, &sources),
         boundaries::check(&folders, &sources),
         deprecated::check(&sources),
+        safety_rules::check(root, &sources)?,
     ]
     .concat())
 }
