@@ -11,6 +11,7 @@ pub(crate) mod methods;
 mod range;
 pub(crate) mod range_stream;
 mod reflection;
+mod renewals;
 pub(crate) mod snapshot;
 mod stream;
 mod watch;
