@@ -183,7 +183,7 @@ impl RangeRemainder {
                 spool.write(&part.map_err(|error| shared.read_failed(error))?).map_err(spool_failed)?;
             }
             CodePath::ResponseSpooled.taken();
-cursor.source = Source::Spool(spool);
+            cursor.source = Source::Spool(spool);
             Ok(())
         });
         Ok(spooled.await?.1)

@@ -127,9 +127,9 @@ impl Users<'_> {
                 tracing::warn!("user-name" = name, "invalid authentication was requested");
                 return Err(AuthError::Failed.into());
             }
-            // The password stays out of the log.
             #[cfg(feature = "failpoints")]
             crate::overload::background::failpoint("afterPasswordCheck").await;
+            // The password stays out of the log.
             let login = InternalAuthenticateRequest {
                 name: name.to_owned(),
                 simple_token: logins.letters(),
