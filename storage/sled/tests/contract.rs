@@ -77,6 +77,18 @@ fn a_torn_end_of_the_journal_is_cut_off_and_damage_before_it_is_an_error() {
 }
 
 #[test]
+fn a_journal_that_ends_within_its_last_synced_commit_is_damaged() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let path = dir.path().join("db.1/journal");
+    let model = commit(dir.path(), 7, 100);
+    let whole = fs::read(&path).expect("a journal");
+    fs::write(&path, &whole[..whole.len() - 1]).expect("written");
+    assert!(matches!(open_after_crash(dir.path()), Err(Error::Corrupt(text)) if text.contains("journal")));
+    fs::write(&path, whole).expect("written");
+    assert_eq!(open_after_crash(dir.path()).expect("it is repaired"), model);
+}
+
+#[test]
 fn after_a_clean_close_a_damaged_file_is_rebuilt() {
     for name in ["db", "journal"] {
         let dir = tempfile::tempdir().expect("a folder");
