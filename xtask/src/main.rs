@@ -26,6 +26,7 @@ mod paths;
 mod pauses;
 mod postgres;
 mod process;
+mod protos;
 mod relay;
 mod release;
 mod scrape;
@@ -55,6 +56,8 @@ enum Task {
     Fix,
     /// Check the project's rules: dependencies, import cycles, error types, deprecations, headers and sizes.
     Tidy,
+    /// Generate `api/generated` from the `.proto` files.
+    Protos,
     /// Verify random certificate chains, and compare the results with Go's crypto/x509.
     Chains(chains::Options),
     /// Check the schemas of Kubernetes' kinds against their Go sources, and decode Kubernetes' own samples.
@@ -116,6 +119,7 @@ fn main() -> ExitCode {
         Task::Verify => ci::verify(),
         Task::Fix => checks::fix(),
         Task::Tidy => tidy::run(),
+        Task::Protos => protos::run(),
         Task::Chains(options) => chains::run(&options),
         Task::Kube(options) => kube::run(&options),
         Task::Contend { postgres, seconds } => checks::contend(postgres, seconds),

@@ -7,30 +7,30 @@ mod operation;
 
 /// Records and events of the key-value store.
 pub mod mvccpb {
-    include!(concat!(env!("OUT_DIR"), "/mvccpb.rs"));
+    include!("../../generated/mvccpb.rs");
 }
 /// Users, roles, permissions.
 pub mod authpb {
-    include!(concat!(env!("OUT_DIR"), "/authpb.rs"));
+    include!("../../generated/authpb.rs");
 }
 /// The client API and the replicated request.
 pub mod etcdserverpb {
-    include!(concat!(env!("OUT_DIR"), "/etcdserverpb.rs"));
+    include!("../../generated/etcdserverpb.rs");
     pub use super::operation::{RequestOp, ResponseOp, request_op, response_op};
 }
 /// Leases as stored.
 pub mod leasepb {
-    include!(concat!(env!("OUT_DIR"), "/leasepb.rs"));
+    include!("../../generated/leasepb.rs");
 }
 /// Membership as replicated.
 pub mod membershippb {
-    include!(concat!(env!("OUT_DIR"), "/membershippb.rs"));
+    include!("../../generated/membershippb.rs");
 }
 /// The lock service's messages.
 pub mod v3lockpb {
-    include!(concat!(env!("OUT_DIR"), "/v3lockpb.rs"));
+    include!("../../generated/v3lockpb.rs");
 }
 /// The election service's messages.
 pub mod v3electionpb {
-    include!(concat!(env!("OUT_DIR"), "/v3electionpb.rs"));
+    include!("../../generated/v3electionpb.rs");
 }

@@ -26,14 +26,15 @@ pub(super) type Sources = BTreeMap<String, Source>;
 /// A module's path within its crate, and its file if there is one.
 type Module<'a> = (Vec<&'a str>, Option<(&'a String, &'a Source)>);
 
-/// Rust files that are tracked or not ignored, relative to the root.
+/// Hand-written Rust files that are tracked or not ignored, relative to the root.
 fn files(root: &Path) -> Result<Vec<String>> {
     let arguments = ["ls-files", "--cached", "--others", "--exclude-standard", "--deduplicate", "--", "*.rs"];
     let output = Command::new("git").args(arguments).current_dir(root).output().context("cannot run git")?;
     ensure!(output.status.success(), "git ls-files: {}", String::from_utf8_lossy(&output.stderr));
     let text = String::from_utf8_lossy(&output.stdout).into_owned();
+    let written = text.lines().filter(|file| !is_below(file, crate::protos::FOLDER));
     // A file that was deleted but not yet committed is still listed.
-    Ok(text.lines().filter(|file| root.join(file).exists()).map(str::to_owned).collect())
+    Ok(written.filter(|file| root.join(file).exists()).map(str::to_owned).collect())
 }
 
 /// Reads and parses all [`files`].
