@@ -1,5 +1,10 @@
 //! Consensus: the raft algorithm with its files, but without network, clock or threads.
 //!
+//! * [`Member`]: you have a state, and want it replicated. It owns the files, snapshots and membership. Start here.
+//! * [`Driver`]: you bring your own log store, or a state that is durable by itself, and handle snapshots and restarts.
+//! * [`Replica`]: you write a server with its own threads, or stream large snapshots. It orders the work, and you do it.
+//! * [`Node`]: you want only the algorithm, and keep its rules for saving and sending yourself.
+//!
 //! ```
 //! use oxetcd_consensus::{Member, MemberConfig, Replicated, Reply};
 //! use std::{io, time::Duration};
@@ -35,12 +40,8 @@
 //! }
 //! ```
 //!
-//! * [`member`]: your state on raft in one call, with a fixed membership. Start here.
-//! * [`node`]: one member of a raft group, as a state machine. Input goes in, work comes out as data.
-//! * [`wal`]: the write-ahead log. [`snap`]: the snapshot files. Both in etcd's format, byte for byte.
-//! * [`replica`]: a node with everything that a server needs around it, still as a state machine.
-//! * [`driver`]: a minimal way to run a node over your own log, transport and state machine.
-//! * [`disk`]: the file system as a trait, so that tests can inject faults.
+//! [`member`] says how to replace a member that has lost its disk. [`wal`] and [`snap`] are the write-ahead log and the snapshot
+//! files, in etcd's format byte for byte. [`disk`] is the file system as a trait, so that tests can inject faults.
 //!
 //! Time is the caller's: it counts ticks. The same input gives the same output, provided that election
 //! timeouts are pinned ([`NodeConfig::fixed_election_ticks`]), which makes whole clusters repeatable in one
@@ -58,7 +59,7 @@ pub mod wal;
 
 pub use disk::{Disk, OsDisk};
 pub use driver::{Driver, LogStore, StateMachine, Transport, decode_message, encode_message};
-pub use member::{Member, MemberConfig, MemberError, Replicated, Reply, RequestId};
+pub use member::{ChangeError, Member, MemberConfig, MemberError, Membership, Replicated, Reply, RequestId};
 pub use node::{Node, NodeConfig, NodeError, Ready, RestoredLog};
 pub use pb::{raftpb, snappb, walpb};
 pub use replica::Replica;

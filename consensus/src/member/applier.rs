@@ -1,6 +1,6 @@
 //! Applies entries to the state, and matches them with the requests that wait.
 //!
-//! An entry is the proposer's run, the request's number in that run, and the command. A run is one opening of one member. Its
+//! A command's entry is the proposer's run, the request's number in that run, and the command. A run is one opening of one member. Its
 //! id is random, so that no entry of another member or from before a restart completes a request.
 
 use std::collections::BTreeMap;
@@ -8,17 +8,19 @@ use std::time::Duration;
 
 use bytes::{Buf, Bytes};
 
-use super::files::Position;
+use super::founding::Assembly;
+use super::membership::{Change, Membership};
+use super::snapshot::{self, FIRST, Position};
 use super::{MemberError, Replicated};
 use crate::pb::raftpb::{Entry, Snapshot};
 use crate::replica::Host;
 use crate::replica::order::snapshot_record;
 
-/// Names a proposal or a read until its member is dropped.
+/// Names a proposal, a read or a membership change until its member is dropped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RequestId(pub(super) u64);
 
-/// The result of a request. Each gets exactly one, unless the member stops.
+/// The result of a proposal or a read. Each gets exactly one, unless the member stops.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Reply<T> {
     /// The command is durable on a majority, and was applied with this output.
@@ -37,6 +39,12 @@ pub(super) struct Applier<S: Replicated> {
     pub(super) applied: Position,
     /// The size of the entries applied since the last snapshot.
     pub(super) applied_bytes: usize,
+    pub(super) members: Membership,
+    /// The index of the last membership change that this run has applied.
+    pub(super) last_change: u64,
+    /// Whether the state is the cluster's, and no longer just the one that this member was opened with.
+    pub(super) is_founded: bool,
+    initial_state: Assembly,
     run: u64,
     /// By request. Later requests have later deadlines.
     deadlines: BTreeMap<u64, Duration>,
@@ -46,10 +54,14 @@ pub(super) struct Applier<S: Replicated> {
 }
 
 impl<S: Replicated> Applier<S> {
-    pub(super) fn new(state: S, applied: Position, run: u64) -> Self {
+    pub(super) fn new(state: S, run: u64) -> Self {
         Applier {
             state,
-            applied,
+            applied: Position::default(),
+            members: Membership::default(),
+            last_change: 0,
+            is_founded: false,
+            initial_state: Assembly::default(),
             applied_bytes: 0,
             run,
             deadlines: BTreeMap::new(),
@@ -62,8 +74,9 @@ impl<S: Replicated> Applier<S> {
         [&self.run.to_be_bytes(), &id.to_be_bytes(), command].concat().into()
     }
 
+    /// A request that was held keeps its first deadline.
     pub(super) fn wait_for(&mut self, id: u64, deadline: Duration) {
-        self.deadlines.insert(id, deadline);
+        self.deadlines.entry(id).or_insert(deadline);
     }
 
     pub(super) fn confirm_reads(&mut self, reads: Vec<u64>, index: u64) {
@@ -73,25 +86,50 @@ impl<S: Replicated> Applier<S> {
     pub(super) fn apply(&mut self, entry: &Entry) -> Result<(), MemberError> {
         let mut data = entry.data();
         self.applied_bytes += data.len();
-        // A new leader's first entry is empty.
-        if !data.is_empty() {
+        if !self.initial_state.take_entry(data) {
             let (Ok(run), Ok(id)) = (data.try_get_u64(), data.try_get_u64()) else {
                 return Err(MemberError::ForeignEntry(entry.index()));
             };
+            // Earlier releases log no initial state, and one that came later would erase their commands.
+            self.is_founded = true;
             let output = self.state.apply(data).map_err(MemberError::Machine)?;
             if run == self.run {
                 self.reply(id, Reply::Applied(output));
             }
+        } else if let Some(state) = self.initial_state.finish().filter(|_| !self.is_founded) {
+            self.state.restore(&state).map_err(MemberError::Machine)?;
+            self.is_founded = true;
         }
         self.applied = Position { term: entry.term(), index: entry.index() };
         Ok(())
     }
 
+    /// Applies a membership change, and returns it if it has an effect.
+    pub(super) fn apply_change(&mut self, entry: &Entry) -> Result<Option<Change>, MemberError> {
+        let change = Change::decode(entry.data()).ok_or(MemberError::ForeignEntry(entry.index()))?;
+        self.applied = Position { term: entry.term(), index: entry.index() };
+        let Ok(Some(members)) = self.members.after(change) else { return Ok(None) };
+        self.members = members;
+        self.last_change = entry.index();
+        self.is_founded = true;
+        Ok(Some(change))
+    }
+
+    /// A snapshot counts as founded, and cannot hold a part of an initial state.
+    pub(super) fn can_snapshot(&self) -> bool {
+        self.is_founded && !self.initial_state.has_begun()
+    }
+
     pub(super) fn restore(&mut self, snapshot: &Snapshot) -> Result<(), MemberError> {
-        self.state.restore(snapshot.data()).map_err(MemberError::Machine)?;
-        let record = snapshot_record(snapshot);
-        self.applied = Position { term: record.term(), index: record.index() };
+        let contents = snapshot::decode(snapshot)
+            .ok_or_else(|| MemberError::ForeignEntry(snapshot_record(snapshot).index()))?;
+        self.state.restore(contents.state).map_err(MemberError::Machine)?;
+        self.applied = contents.at;
         self.applied_bytes = 0;
+        self.members = contents.members;
+        // A sole founder has nobody to agree with.
+        self.is_founded = self.applied.index > FIRST.index || self.members.voters.len() == 1;
+        self.initial_state = Assembly::default();
         Ok(())
     }
 
@@ -136,6 +174,7 @@ impl<S: Replicated> Host<u64> for Applier<S> {
         true
     }
 
+    /// Always false: a removed `Member` stops as a whole.
     fn is_removed(&self) -> bool {
         false
     }

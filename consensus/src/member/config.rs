@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::MemberError;
+use crate::node::NodeConfig;
 use crate::wal::WalOptions;
 
 /// Settings of a [`Member`](super::Member). All but `id` and `members` may change between starts.
@@ -12,16 +13,20 @@ use crate::wal::WalOptions;
 pub struct MemberConfig {
     /// This member.
     pub id: u64,
-    /// All members, this one included. No id is 0.
+    /// The founders: the members with which the cluster began, whoever has joined or left since. No id is 0.
+    /// Members that differ in this setting ignore each other.
     pub members: BTreeSet<u64>,
     /// The heartbeat interval; 100 ms. An election begins after 10 to 20 of them without a leader.
     pub heartbeat: Duration,
-    /// How long a request waits for its result, and a leader for a snapshot to arrive; 5 s.
+    /// How long a request waits for its result, and a leader before it first asks whether a snapshot has arrived; 5 s.
     pub timeout: Duration,
     /// A snapshot is taken after so many entries; 10,000.
     pub snapshot_entries: u64,
     /// A snapshot is also taken after entries of this total size; 64 MiB.
     pub snapshot_bytes: usize,
+    /// While a member catches up from a snapshot, the leader's log may take this much memory, plus the snapshot's size; 256 MiB.
+    /// It should hold twice `snapshot_bytes`, and all commands that arrive during a transfer. Beyond it, the member starts over.
+    pub catch_up_bytes: usize,
     /// Settings of the log's files.
     pub wal: WalOptions,
     /// Makes elections repeatable in tests. Each member needs its own seed.
@@ -29,7 +34,7 @@ pub struct MemberConfig {
 }
 
 impl MemberConfig {
-    /// The default settings for member `id` of `members`.
+    /// The default settings for member `id` of the cluster that `members` have founded.
     pub fn new(id: u64, members: impl IntoIterator<Item = u64>) -> MemberConfig {
         MemberConfig {
             id,
@@ -38,16 +43,25 @@ impl MemberConfig {
             timeout: Duration::from_secs(5),
             snapshot_entries: 10_000,
             snapshot_bytes: 64 << 20,
+            catch_up_bytes: 256 << 20,
             wal: WalOptions::default(),
             election_seed: None,
         }
     }
 
+    pub(super) fn is_founder(&self) -> bool {
+        self.members.contains(&self.id)
+    }
+
+    pub(super) fn election_timeout(&self) -> Duration {
+        self.heartbeat * NodeConfig::new(self.id).election_ticks as u32
+    }
+
     pub(super) fn validate(&self) -> Result<(), MemberError> {
         let heartbeats = Duration::from_millis(1)..=Duration::from_secs(3600);
         let rules = [
-            (self.members.contains(&self.id), "id must be one of members"),
-            (!self.members.contains(&0), "no member may have the id 0"),
+            (!self.members.is_empty(), "members must name the founders"),
+            (self.id != 0 && !self.members.contains(&0), "no member may have the id 0"),
             (heartbeats.contains(&self.heartbeat), "heartbeat must be between 1 ms and 1 hour"),
             (!self.timeout.is_zero(), "timeout must not be 0"),
             (self.snapshot_entries > 0, "snapshot_entries must not be 0"),

@@ -14,7 +14,7 @@ pub enum MemberError {
     /// A setting is out of range.
     #[error("invalid settings: {0}")]
     InvalidConfig(&'static str),
-    /// The directory was made with another id, other members or another format.
+    /// The directory was made with another id, other founders or another format.
     #[error("{} belongs to {found:?}, not to {expected:?}", dir.display())]
     WrongDirectory {
         /// The directory.
@@ -48,4 +48,38 @@ pub enum MemberError {
     /// A command of so many bytes was refused. The member remains usable.
     #[error("a command of {0} bytes exceeds the limit of 8 MiB")]
     TooLarge(usize),
+    /// The cluster has removed this id. Drop the member; its directory can be deleted.
+    #[error("this member was removed from the cluster")]
+    Removed,
+}
+
+/// Why a membership change has failed. The last four reasons are given when the timeout ends: the change may still take effect
+/// then, and can be repeated.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum ChangeError {
+    /// The id of a new learner is 0, or a voter's.
+    #[error("a learner needs an unused id other than 0")]
+    InvalidId,
+    /// The id is that of a former member.
+    #[error("the id was removed, and cannot be used again")]
+    RemovedId,
+    /// The id was never added.
+    #[error("no member has this id")]
+    NotAMember,
+    /// The cluster would have no voter.
+    #[error("the last voter cannot be removed")]
+    LastVoter,
+    /// The learner is down, or more than an election timeout behind.
+    #[error("the learner has not caught up")]
+    Lagging,
+    /// The cluster would stop. Remove the voters that are down first.
+    #[error("no majority of the resulting voters responds")]
+    NoQuorum,
+    /// A member's release has a fixed membership. Upgrade or remove it first.
+    #[error("a member runs an earlier release")]
+    EarlierRelease,
+    /// There was no result in time.
+    #[error("timed out")]
+    TimedOut,
 }

@@ -1,96 +1,113 @@
 //! A member's directory: the log in `wal/`, and the snapshot that it continues in `snap/`.
 //!
-//! **Every start is from a snapshot.** A new directory gets one of the initial state, at index 1. So a state that has
-//! survived the process by its own means is replaced too, and no command is applied to it twice.
+//! **Every start is from a snapshot.** A founder's new directory gets one of its initial state, and a member that joins applies
+//! nothing before the leader's. So a state that has survived the process by its own means is replaced too, and no command
+//! is applied to it twice.
 //!
-//! **Creation can be repeated.** The log comes first, because its lock keeps other processes out. It counts as new until it
-//! has the record of the first snapshot; before that the member has sent nothing.
+//! **Creation can be repeated.** The log comes first, because its lock keeps other processes out. A founder's counts as new
+//! until it has the record of the first snapshot; before that the member has sent nothing.
+//!
+//! **A directory of format 1 stays so until the membership changes.** After that, an earlier release must not open it, as it
+//! would take the founders for the voters. The log's header cannot be changed, but that release stops at the change's entry, and
+//! does not find the later snapshots, which are in `snap2/`.
 
 use std::io::ErrorKind;
 use std::path::Path;
 use std::sync::Arc;
 
-use super::{MemberConfig, MemberError, Replicated};
+use super::snapshot::{self, FIRST, Position};
+use super::{MemberConfig, MemberError, Membership, Replicated};
 use crate::disk::Disk;
 use crate::node::RestoredLog;
-use crate::pb::raftpb::{ConfState, Snapshot, SnapshotMetadata};
+use crate::pb::raftpb::Snapshot;
 use crate::replica::order::snapshot_record;
 use crate::snap::{SnapError, SnapStore};
 use crate::wal::Wal;
 
-/// The format version of the directory layout and of the entry header.
-const FORMAT: u32 = 1;
-const FIRST: Position = Position { term: 1, index: 1 };
-
-/// An entry's place in the log.
-#[derive(Clone, Copy)]
-pub(super) struct Position {
-    pub(super) term: u64,
-    pub(super) index: u64,
-}
+/// The format version of new directories, and of their entries and snapshots.
+const FORMAT: u32 = 2;
 
 pub(super) struct Files {
     pub(super) wal: Wal,
-    pub(super) snaps: SnapStore,
+    snaps: SnapStore,
+    /// `snap2/`, in a directory that began in format 1.
+    extended_snaps: Option<SnapStore>,
 }
 
 impl Files {
-    /// Opens or creates the directory, and sets `state` to the snapshot that the returned log continues.
+    /// Opens or creates the directory. The returned log continues a snapshot, unless the member has yet to join.
     pub(super) fn open(
         disk: Arc<dyn Disk>,
         dir: &Path,
         config: &MemberConfig,
-        state: &mut impl Replicated,
+        state: &impl Replicated,
     ) -> Result<(Files, RestoredLog), MemberError> {
         let members: Vec<_> = config.members.iter().map(u64::to_string).collect();
-        let expected = format!("member {} of {} in format {FORMAT}", config.id, members.join(","));
+        let owner = |format| format!("member {} of {} in format {format}", config.id, members.join(","));
+        let expected = owner(FORMAT);
         let wal_dir = dir.join("wal");
+        let extended_dir = dir.join("snap2");
         let snaps = SnapStore::new(disk.clone(), &dir.join("snap"));
         if !Wal::exists(&*disk, &wal_dir) {
             create_durably(&*disk, &dir.join("snap"))?;
-            if !snaps.positions()?.is_empty() {
+            if !snaps.positions()?.is_empty() || disk.list(&extended_dir).is_ok_and(|names| !names.is_empty())
+            {
                 return Err(MemberError::MissingLog(dir.to_owned()));
             }
             Wal::create(disk.clone(), &wal_dir, expected.as_bytes(), config.wal)?.close()?;
         }
         let (mut wal, mut replay) = Wal::open_newest(disk.clone(), &wal_dir, config.wal)?;
-        if replay.metadata != expected {
+        let mut extended_snaps = None;
+        if replay.metadata == owner(1) {
+            create_durably(&*disk, &extended_dir)?;
+            extended_snaps = Some(SnapStore::new(disk.clone(), &extended_dir));
+        } else if replay.metadata != expected {
             let found = replay.metadata.escape_ascii().to_string();
             return Err(MemberError::WrongDirectory { dir: dir.to_owned(), found, expected });
         }
-        if replay.start.index() == 0 {
-            if snaps.positions()?.iter().any(|(_, index)| *index > FIRST.index) {
-                return Err(MemberError::MissingLog(dir.to_owned()));
+        if replay.start.index() == 0 && config.is_founder() {
+            for store in extended_snaps.iter().chain([&snaps]) {
+                if store.positions()?.iter().any(|(_, index)| *index > FIRST.index) {
+                    return Err(MemberError::MissingLog(dir.to_owned()));
+                }
             }
-            let first = snapshot_of(state, FIRST, config)?;
+            let first =
+                snapshot::encode(state, FIRST, &Membership::of_founders(&config.members), &config.members)?;
             snaps.save(&first)?;
             wal.save_snapshot(&snapshot_record(&first))?;
             wal.close()?;
             (wal, replay) = Wal::open_newest(disk, &wal_dir, config.wal)?;
         }
-        let snapshot = snaps.load(replay.start.term(), replay.start.index())?;
-        state.restore(snapshot.data()).map_err(MemberError::Machine)?;
-        Ok((Files { wal, snaps }, replay.into()))
+        Ok((Files { wal, snaps, extended_snaps }, replay.into()))
+    }
+
+    pub(super) fn began_in_format_1(&self) -> bool {
+        self.extended_snaps.is_some()
+    }
+
+    pub(super) fn save(&self, snapshot: &Snapshot) -> Result<(), SnapError> {
+        match &self.extended_snaps {
+            Some(store) if snapshot::is_extended(snapshot) => store.save(snapshot),
+            _ => self.snaps.save(snapshot),
+        }
+    }
+
+    pub(super) fn load(&self, Position { term, index }: Position) -> Result<Snapshot, SnapError> {
+        match &self.extended_snaps {
+            Some(store) if store.positions()?.contains(&(term, index)) => store.load(term, index),
+            _ => self.snaps.load(term, index),
+        }
     }
 
     /// Removes the WAL segments and snapshot files that the recorded snapshot at `index` has made obsolete.
     pub(super) fn release(&mut self, index: u64) -> Result<(), MemberError> {
         self.wal.release_to(index);
         self.wal.purge(1)?;
-        self.snaps.purge_before(index, 1)?;
+        for store in self.extended_snaps.iter().chain([&self.snaps]) {
+            store.purge_before(index, 0)?;
+        }
         Ok(())
     }
-}
-
-pub(super) fn snapshot_of(
-    state: &impl Replicated,
-    at: Position,
-    config: &MemberConfig,
-) -> Result<Snapshot, MemberError> {
-    let members = ConfState { voters: config.members.iter().copied().collect(), ..ConfState::default() };
-    let metadata = SnapshotMetadata { conf_state: Some(members), index: Some(at.index), term: Some(at.term) };
-    let data = state.snapshot().map_err(MemberError::Machine)?;
-    Ok(Snapshot { data: Some(data.into()), metadata: Some(metadata) })
 }
 
 /// Creates `dir`, and syncs all its parents, any of which may be new.

@@ -4,35 +4,65 @@
 //! Queue input with [`Member::propose`], [`Member::read`] and [`Member::step`]. Call [`Member::turn`] after each batch of it,
 //! which then shares one sync, and at the latest at [`Member::deadline`]. The [crate's front page](crate) has an example.
 //!
-//! The membership is fixed, and a snapshot is one message that is built in memory. For more, host a [`Replica`] yourself, as
-//! this module does. Never give an empty directory to a member that has run: it would forget its votes and acknowledgements.
+//! A snapshot is built in memory during a turn, and travels as one message. For more, host a [`Replica`] yourself, as this
+//! module does.
+//!
+//! # Replacing a member
+//! **Never give an empty directory, or an old copy of one, to an id that has run.** The member would forget its votes and
+//! acknowledgements. It could then elect a second leader, or one that lacks acknowledged commands. It stops if the leader that
+//! got those acknowledgements reaches it first, but otherwise a wiped founder cannot be told from a new one. Replace it instead:
+//!
+//! 1. Call [`Member::add_learner`] with an id that was never used, on any member, and tell all transports its address.
+//! 2. Start it with [`Member::join`], in an empty directory.
+//! 3. [`Member::promote`] it, again while that fails with [`ChangeError::Lagging`].
+//! 4. [`Member::remove`] the old id. If that member is lost for good, this step can come first.
+//!
+//! [`Member::take_change_results`] has the result of each step. All need a majority of the voters, and can be repeated.
 
+mod admission;
 mod applier;
+mod changes;
 mod config;
 mod error;
 mod files;
+mod founding;
+mod membership;
+mod messages;
+mod note;
+mod releases;
 mod replicated;
+mod round;
+mod snapshot;
+mod transfers;
 
 use std::collections::BTreeMap;
 use std::fmt;
 use std::hash::{BuildHasher, RandomState};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use admission::Admission;
 use applier::Applier;
 pub use applier::{Replies, Reply, RequestId};
+pub use changes::ChangeResults;
+use changes::Changes;
 pub use config::MemberConfig;
-pub use error::MemberError;
-use files::{Files, Position, snapshot_of};
+pub use error::{ChangeError, MemberError};
+use files::Files;
+use membership::Change;
+pub use membership::Membership;
+use note::Note;
+use releases::Releases;
 pub use replicated::Replicated;
+use snapshot::Position;
+use transfers::Transfers;
 
 use crate::disk::{Disk, OsDisk};
 use crate::driver::Transport;
 use crate::node::{Node, NodeConfig, Status};
-use crate::pb::raftpb::{Message, MessageType};
-use crate::replica::order::snapshot_record;
-use crate::replica::{Event, Input, Replica, ReplicaConfig, ReplicaError, Start, Work};
+use crate::pb::raftpb::Message;
+use crate::replica::{Input, Replica, ReplicaConfig, ReplicaError, Start};
 
 const MAX_COMMAND_BYTES: usize = 8 << 20;
 
@@ -46,21 +76,32 @@ pub struct Member<S: Replicated> {
     last_request: u64,
     /// The newest snapshot on disk.
     snapshot: Position,
-    /// When a snapshot was sent, by recipient.
-    transfers: BTreeMap<u64, Duration>,
+    /// The requests that wait for the cluster's initial state, by id.
+    held: BTreeMap<u64, Input<u64>>,
+    transfers: Transfers,
+    releases: Releases,
+    changes: Changes,
+    admission: Admission,
+    /// The notes to send in this round, each with its recipient.
+    notes: Vec<(u64, Note)>,
+    /// When a member that does not vote next asks whether it was removed.
+    ping_at: Duration,
+    /// Whether a voter has said that this member was removed.
+    is_removed: bool,
     is_stopped: bool,
 }
 
 impl<S: Replicated> Member<S> {
-    /// Opens or creates `dir`, and applies what its log knows to be committed. `state` is the initial state, the same on all
-    /// members; in an existing directory, the stored one replaces it.
+    /// Opens or creates a founder's `dir`, and applies what its log knows to be committed. A founder that has lost its directory
+    /// [must not be opened again](self#replacing-a-member).
+    ///
+    /// In a new cluster, all members adopt the `state` of the first leader that replicates its own, which can be any founder. To
+    /// begin with data that only one member has, make it the only founder. In an existing directory, the stored state replaces `state`.
     ///
     /// # Errors
     /// If the settings are invalid, or the directory is in use, damaged or another member's.
     pub fn open(dir: impl AsRef<Path>, config: MemberConfig, state: S) -> Result<Self, MemberError> {
-        // Later snapshots and segments are created by path, maybe after the working directory has changed.
-        let dir = std::path::absolute(&dir).unwrap_or_else(|_| dir.as_ref().to_owned());
-        Member::open_on(Arc::new(OsDisk), dir, config, state)
+        Member::open_on(Arc::new(OsDisk), absolute(dir.as_ref()), config, state)
     }
 
     /// As [`Member::open`], on another disk, such as a [`MemDisk`](crate::disk::MemDisk).
@@ -71,12 +112,52 @@ impl<S: Replicated> Member<S> {
         disk: Arc<dyn Disk>,
         dir: impl AsRef<Path>,
         config: MemberConfig,
-        mut state: S,
+        state: S,
     ) -> Result<Self, MemberError> {
+        if !config.is_founder() {
+            return Err(MemberError::InvalidConfig(
+                "id must be one of members; others start with Member::join",
+            ));
+        }
+        Member::start(disk, dir.as_ref(), config, state)
+    }
+
+    /// As [`Member::open`], for every start of a member that is not a founder. `config.members` are still the founders, even if
+    /// all have left. In a new directory it waits for [`Member::add_learner`], and the leader's snapshot then replaces `state`.
+    ///
+    /// # Errors
+    /// As [`Member::open`].
+    pub fn join(dir: impl AsRef<Path>, config: MemberConfig, state: S) -> Result<Self, MemberError> {
+        Member::join_on(Arc::new(OsDisk), absolute(dir.as_ref()), config, state)
+    }
+
+    /// As [`Member::join`], on another disk.
+    ///
+    /// # Errors
+    /// As [`Member::open`].
+    pub fn join_on(
+        disk: Arc<dyn Disk>,
+        dir: impl AsRef<Path>,
+        config: MemberConfig,
+        state: S,
+    ) -> Result<Self, MemberError> {
+        if config.is_founder() {
+            return Err(MemberError::InvalidConfig(
+                "a member joins under a new id, and members are only the founders",
+            ));
+        }
+        Member::start(disk, dir.as_ref(), config, state)
+    }
+
+    fn start(disk: Arc<dyn Disk>, dir: &Path, config: MemberConfig, state: S) -> Result<Self, MemberError> {
         config.validate()?;
-        let (files, log) = Files::open(disk, dir.as_ref(), &config, &mut state)?;
+        let (files, log) = Files::open(disk, dir, &config, &state)?;
         let snapshot = Position { term: log.snapshot_term, index: log.snapshot_index };
         let run = RandomState::new().hash_one(config.id);
+        let mut applier = Applier::new(state, run);
+        if snapshot.index > 0 {
+            applier.restore(&files.load(snapshot)?)?;
+        }
         let node = NodeConfig { election_seed: config.election_seed, ..NodeConfig::new(config.id) };
         let replica = ReplicaConfig {
             tick: config.heartbeat,
@@ -86,21 +167,28 @@ impl<S: Replicated> Member<S> {
             read_timeout: config.timeout,
             // Halved, so that the ids cannot overflow.
             first_read_id: run / 2,
-            // `take_snapshot` decides which entries stay.
+            // `snapshot_if_due` decides which entries stay.
             catchup_entries: 0,
         };
         let mut member = Member {
             replica: Replica::new(Node::new(&node, log).map_err(ReplicaError::from)?, replica),
-            applier: Applier::new(state, snapshot, run),
+            applier,
             inbox: Vec::new(),
             last_request: 0,
-            transfers: BTreeMap::new(),
+            held: BTreeMap::new(),
+            transfers: Transfers::default(),
+            releases: Releases::new(&config.members, !files.began_in_format_1()),
+            changes: Changes::default(),
+            admission: Admission::default(),
+            notes: Vec::new(),
+            ping_at: config.heartbeat,
+            is_removed: false,
             is_stopped: false,
             config,
             files,
             snapshot,
         };
-        // Before its first tick a member has nothing to send.
+        // Only a sole voter sends anything before its first tick, and raft repeats that.
         member.turn(Duration::ZERO, &mut ())?;
         Ok(member)
     }
@@ -127,36 +215,65 @@ impl<S: Replicated> Member<S> {
         RequestId(self.last_request)
     }
 
+    /// Queues the addition of a member that gets the log, but does not vote. `id` must never have been used in this cluster.
+    pub fn add_learner(&mut self, id: u64) -> RequestId {
+        self.change(Change::AddLearner(id))
+    }
+
+    /// Queues the promotion of a learner to a voter. It waits, up to the timeout, until the learner has caught up.
+    pub fn promote(&mut self, id: u64) -> RequestId {
+        self.change(Change::Promote(id))
+    }
+
+    /// Queues the removal of a voter or a learner, which may be this member or the leader. If the removed member is running,
+    /// leave it so until its turn fails with [`MemberError::Removed`]: its vote may be needed until then.
+    pub fn remove(&mut self, id: u64) -> RequestId {
+        self.change(Change::Remove(id))
+    }
+
+    fn change(&mut self, change: Change) -> RequestId {
+        let id = self.read();
+        self.changes.add(id, change);
+        id
+    }
+
+    /// Takes the results of [`Member::add_learner`], [`Member::promote`] and [`Member::remove`], which get no [`Reply`]. Call it
+    /// after a turn. Changes are tried in order, each gets one result, and one that is already in effect succeeds.
+    pub fn take_change_results(&mut self) -> ChangeResults {
+        std::mem::take(&mut self.changes.results)
+    }
+
     /// Queues a peer's message. An invalid one is logged and ignored. Deliver each at most once: a forwarded command that
     /// arrives twice is applied twice.
     pub fn step(&mut self, message: Message) {
-        if self.config.members.contains(&message.from()) {
-            self.inbox.push(Input::Step(Box::new(message)));
-        } else {
-            tracing::warn!(from = message.from(), "ignored a message from an unknown member");
-        }
+        self.inbox.push(Input::Step(Box::new(message)));
     }
 
     /// Performs all pending work, and blocks on the disk for it. `now` is the time since the opening, by a monotonic clock.
     ///
     /// # Errors
-    /// When the disk or the state fails, or the log contradicts the leader's. All later turns fail too.
+    /// When the disk or the state fails, the log contradicts the leader's, or this member was removed. All later turns fail too.
     pub fn turn(
         &mut self,
         now: Duration,
         transport: &mut dyn Transport,
     ) -> Result<Replies<S::Output>, MemberError> {
+        if self.is_removed {
+            return Err(MemberError::Removed);
+        }
         // The flag stays set after an error or a panic, which leave work half done.
         if std::mem::replace(&mut self.is_stopped, true) {
             return Err(MemberError::Stopped);
         }
-        self.expire_transfers(now);
-        self.round(now, transport)?;
-        while !self.inbox.is_empty() {
-            self.round(now, transport)?;
+        let mut replies = self.round(now, transport)?;
+        while !self.inbox.is_empty() || self.replica.node().has_ready() {
+            replies.extend(self.round(now, transport)?);
+        }
+        if self.is_removed {
+            self.changes.end_by_removal(self.config.id);
         }
         self.is_stopped = false;
-        Ok(self.applier.take_replies(now))
+        Ok(replies)
     }
 
     /// When the next turn is due even without input, as a time since the opening.
@@ -174,86 +291,15 @@ impl<S: Replicated> Member<S> {
         self.replica.node().status()
     }
 
-    /// One round of the replica. It may queue input for another.
-    fn round(&mut self, now: Duration, transport: &mut dyn Transport) -> Result<(), MemberError> {
-        for input in self.inbox.drain(..) {
-            if let Input::Propose { id, .. } | Input::Read(id) = input {
-                self.applier.wait_for(id, now.saturating_add(self.config.timeout));
-            }
-            self.replica.input(input, now, &self.applier)?;
-        }
-        while let Some(work) = self.replica.work(now, &self.applier)? {
-            self.carry_out(work, now, transport)?;
-        }
-        let entries = self.applier.applied.index - self.snapshot.index;
-        if entries >= self.config.snapshot_entries || self.applier.applied_bytes >= self.config.snapshot_bytes
-        {
-            self.take_snapshot()?;
-        }
-        Ok(())
+    /// The membership as applied here. Without a [`Member::read`] it may be stale, and before a member has joined it is empty.
+    pub fn membership(&self) -> &Membership {
+        &self.applier.members
     }
+}
 
-    fn carry_out(
-        &mut self,
-        work: Work<u64>,
-        now: Duration,
-        transport: &mut dyn Transport,
-    ) -> Result<(), MemberError> {
-        match work {
-            Work::Send(messages) => {
-                let snapshots = messages.iter().filter(|message| message.r#type() == MessageType::MsgSnap);
-                self.transfers.extend(snapshots.map(|message| (message.to(), now)));
-                transport.send(messages);
-            }
-            Work::SaveSnapshot(snapshot) => self.files.snaps.save(&snapshot)?,
-            Work::RecordSnapshot(record) => self.files.wal.save_snapshot(&record)?,
-            Work::Append { entries, hard_state, sync } => {
-                self.files.wal.append(&entries, hard_state.as_ref(), sync)?;
-            }
-            Work::ReleaseLog(index) => self.files.release(index)?,
-            Work::Restore(snapshot) => {
-                self.applier.restore(&snapshot)?;
-                self.snapshot = self.applier.applied;
-            }
-            Work::Apply(entries) => entries.iter().try_for_each(|entry| self.applier.apply(entry))?,
-            Work::ChangeMembers(entry) => return Err(MemberError::ForeignEntry(entry.index())),
-            Work::OfferSnapshot => {
-                let snapshot = self.files.snaps.load(self.snapshot.term, self.snapshot.index)?;
-                self.inbox.push(Input::OfferSnapshot(Box::new(snapshot)));
-            }
-            Work::ServeReads { index, reads } => self.applier.confirm_reads(reads, index),
-            Work::Report(Event::Ignored(kind, error)) => tracing::warn!(?kind, %error, "ignored a message"),
-            // Applying is synchronous, and requests fail by their own deadlines.
-            Work::AwaitApplied(_) | Work::FailReads(_) | Work::FailProposal(_) | Work::Report(_) => {}
-        }
-        Ok(())
-    }
-
-    /// Saves a snapshot of the state. The entries since the previous snapshot stay in memory, so that a slightly
-    /// lagging follower needs no snapshot transfer. The snapshot is offered to raft at once: under load, one offered
-    /// only on request could be outdated by the next heartbeat, every time.
-    fn take_snapshot(&mut self) -> Result<(), MemberError> {
-        let snapshot = snapshot_of(&self.applier.state, self.applier.applied, &self.config)?;
-        self.files.snaps.save(&snapshot)?;
-        let previous = std::mem::replace(&mut self.snapshot, self.applier.applied);
-        self.applier.applied_bytes = 0;
-        self.inbox.extend([
-            Input::SnapshotSaved(snapshot_record(&snapshot)),
-            Input::Applied(previous.index),
-            Input::OfferSnapshot(Box::new(snapshot)),
-        ]);
-        Ok(())
-    }
-
-    /// Ends overdue transfers: a transport reports no loss, and raft would wait forever. Each counts as arrived, so that
-    /// raft probes the follower before it sends another snapshot.
-    fn expire_transfers(&mut self, now: Duration) {
-        self.transfers.retain(|&id, sent| {
-            let is_overdue = now.saturating_sub(*sent) >= self.config.timeout;
-            self.inbox.extend(is_overdue.then_some(Input::SnapshotSent { id, arrived: true }));
-            !is_overdue
-        });
-    }
+/// Later snapshots and segments are created by path, maybe after the working directory has changed.
+fn absolute(dir: &Path) -> PathBuf {
+    std::path::absolute(dir).unwrap_or_else(|_| dir.to_owned())
 }
 
 impl<S: Replicated> fmt::Debug for Member<S> {

@@ -16,7 +16,7 @@ pub trait Replicated {
     /// Local I/O errors.
     fn apply(&mut self, command: &[u8]) -> io::Result<Self::Output>;
 
-    /// The whole state. The simulator compares members by it, so there equal states must give equal bytes.
+    /// The whole state. A `Member` never compares snapshots. The simulator does, so there equal states must give equal bytes.
     ///
     /// # Errors
     /// Local I/O errors.

@@ -148,6 +148,11 @@ impl<R> Replica<R> {
         &self.node
     }
 
+    /// The raft state, for changes between rounds. If one leaves work, a round must follow.
+    pub(crate) fn node_mut(&mut self) -> &mut Node {
+        &mut self.node
+    }
+
     /// When the next round is due, even without input.
     pub fn deadline(&self) -> Duration {
         let pre_vote = self.succession.as_ref().map(|succession| succession.next_pre_vote);

@@ -1,10 +1,17 @@
 //! `Member` on disks that fail and lose power, and on a network that loses messages.
 
+mod chaos;
+mod cluster;
+mod founding;
+mod membership;
+mod transfers;
+mod upgrade;
+
 use std::{io, path::Path, sync::Arc, time::Duration};
 
+use cluster::Cluster;
 use oxetcd_consensus::disk::{Fault, MemDisk};
-use oxetcd_consensus::raftpb::{Message, MessageType};
-use oxetcd_consensus::{Disk, Member, MemberConfig, MemberError, Replicated, Reply, RequestId, WalError};
+use oxetcd_consensus::{Disk, Member, MemberConfig, MemberError, Replicated, Reply, WalError};
 
 /// The first byte of each command; 0 for an empty one.
 #[derive(Default)]
@@ -109,6 +116,10 @@ fn the_largest_command_is_read_back() {
 fn wrong_settings_and_incomplete_directories_are_refused() {
     let disk = MemDisk::new();
     assert!(matches!(open(&disk, config(4, 3)), Err(MemberError::InvalidConfig(_))));
+    for wrong in [config(1, 3), config(0, 3), config(4, 0)] {
+        let joined = Member::join_on(Arc::new(disk.clone()), "/var/data", wrong, Journal::default());
+        assert!(matches!(joined, Err(MemberError::InvalidConfig(_))));
+    }
     let member = open(&disk, config(1, 3)).unwrap();
     assert!(matches!(open(&disk, config(1, 3)), Err(MemberError::Wal(WalError::Locked(_)))));
     drop(member);
@@ -121,83 +132,11 @@ fn wrong_settings_and_incomplete_directories_are_refused() {
     assert!(matches!(open(&disk, config(1, 3)), Err(MemberError::MissingLog(_))));
 }
 
-struct Cluster {
-    disks: [MemDisk; 3],
-    members: Vec<Member<Journal>>,
-    cut_off: Option<u64>,
-    snapshots_to_lose: usize,
-}
-
-impl Cluster {
-    /// Cuts the power of all disks, and starts a member on each.
-    fn start(disks: [MemDisk; 3]) -> Cluster {
-        disks.iter().for_each(|disk| disk.crash(1));
-        let members = (1..).zip(&disks).map(|(id, disk)| open(disk, config(id, 3)).unwrap()).collect();
-        Cluster { disks, members, cut_off: None, snapshots_to_lose: 0 }
-    }
-
-    /// Runs until the request of the member at position `asked` has a reply.
-    fn reply(&mut self, asked: usize, request: RequestId) -> Reply<u8> {
-        for _ in 0..100 {
-            let mut sent = Vec::new();
-            let turn = |member: &mut Member<_>| member.turn(member.deadline(), &mut sent).unwrap();
-            let mut replies: Vec<_> = self.members.iter_mut().map(turn).collect();
-            sent.into_iter().for_each(|message| self.deliver(message));
-            if let Some((id, reply)) = replies[asked].pop() {
-                assert_eq!(id, request);
-                return reply;
-            }
-        }
-        panic!("no reply, not even a timeout");
-    }
-
-    fn deliver(&mut self, message: Message) {
-        if self.cut_off.is_some_and(|id| id == message.from() || id == message.to()) {
-            return;
-        }
-        if message.r#type() == MessageType::MsgSnap && self.snapshots_to_lose > 0 {
-            self.snapshots_to_lose -= 1;
-        } else {
-            self.members[message.to() as usize - 1].step(message);
-        }
-    }
-
-    fn write(&mut self, at: usize, number: u8) -> Reply<u8> {
-        let request = self.members[at].propose([number]).unwrap();
-        self.reply(at, request)
-    }
-
-    fn read(&mut self, at: usize) -> Option<Vec<u8>> {
-        let request = self.members[at].read();
-        (self.reply(at, request) == Reply::Readable).then(|| self.members[at].state().0.clone())
-    }
-}
-
-#[test]
-fn a_follower_catches_up_although_a_snapshot_is_lost() {
-    for restarts in [false, true] {
-        let mut cluster = Cluster { cut_off: Some(3), ..Cluster::start(Default::default()) };
-        for number in 0..30 {
-            assert_eq!(cluster.write(usize::from(number % 2), number), Reply::Applied(number));
-        }
-        assert_eq!(cluster.write(2, 99), Reply::TimedOut);
-        assert_eq!(cluster.read(2), None);
-        if restarts {
-            cluster = Cluster::start(cluster.disks);
-        }
-        cluster = Cluster { cut_off: None, snapshots_to_lose: 1, ..cluster };
-        assert_eq!((0..3).find_map(|_| cluster.read(2)), Some(Vec::from_iter(0..30)));
-        assert_eq!(cluster.snapshots_to_lose, 0);
-        assert_eq!(Cluster::start(cluster.disks).read(2), Some(Vec::from_iter(0..30)));
-    }
-}
-
 #[test]
 fn an_entry_from_before_a_restart_completes_no_request() {
-    let mut disks: [MemDisk; 3] = Default::default();
+    let mut cluster = Cluster::of(3);
     for number in 0..6 {
-        let mut cluster = Cluster::start(disks);
-        assert_eq!(cluster.write(0, number), Reply::Applied(number));
-        disks = cluster.disks;
+        assert_eq!(cluster.write(1, number), Reply::Applied(number));
+        cluster.restart_all();
     }
 }

@@ -1,0 +1,145 @@
+//! Hosts a member's replica: gives it input, carries out its work, and takes snapshots.
+
+use std::time::Duration;
+
+use super::{Member, MemberError, Replicated, Replies, founding, snapshot};
+use crate::driver::Transport;
+use crate::pb::raftpb::Entry;
+use crate::replica::order::snapshot_record;
+use crate::replica::{Event, Host, Input, ReplicaError, Work};
+
+impl<S: Replicated> Member<S> {
+    /// One round of the replica. It may leave input or work for another.
+    pub(super) fn round(
+        &mut self,
+        now: Duration,
+        transport: &mut dyn Transport,
+    ) -> Result<Replies<S::Output>, MemberError> {
+        for input in std::mem::take(&mut self.inbox) {
+            self.take_input(input, now)?;
+        }
+        while let Some(work) = self.replica.work(now, &self.applier)? {
+            self.carry_out(work, now, transport)?;
+        }
+        self.transfers.end_waits(self.replica.node_mut(), now);
+        self.snapshot_if_due()?;
+        let mut replies = self.applier.take_replies(now);
+        replies.retain(|(id, reply)| !self.changes.take_reply(*id, reply));
+        self.exchange_notes(now, transport);
+        self.held.retain(|id, _| self.applier.is_awaited(*id));
+        if self.awaits_initial_state() {
+            self.propose_initial_state()?;
+        } else {
+            self.inbox.extend(std::mem::take(&mut self.held).into_values());
+        }
+        Ok(replies)
+    }
+
+    fn take_input(&mut self, input: Input<u64>, now: Duration) -> Result<(), MemberError> {
+        match input {
+            Input::Step(message) => return self.receive(message, now),
+            Input::Propose { id, .. } | Input::Read(id) => {
+                self.applier.wait_for(id, now.saturating_add(self.config.timeout));
+                // No request overtakes one that is held.
+                if self.awaits_initial_state() || !self.held.is_empty() {
+                    self.held.insert(id, input);
+                    return Ok(());
+                }
+            }
+            _ => {}
+        }
+        Ok(self.replica.input(input, now, &self.applier)?)
+    }
+
+    fn awaits_initial_state(&self) -> bool {
+        let is_joining = self.applier.applied.index == 0;
+        is_joining || !self.applier.is_founded && self.releases.shares_initial_state
+    }
+
+    /// Proposes this member's state if it leads and has applied its whole log, which therefore holds no initial state.
+    fn propose_initial_state(&mut self) -> Result<(), MemberError> {
+        let node = self.replica.node_mut();
+        if node.leads_in(node.term())
+            && node.takes_proposals()
+            && node.status().last_index == self.applier.applied.index
+        {
+            let state = self.applier.state.snapshot().map_err(MemberError::Machine)?;
+            node.propose(founding::entries(&state)).map_err(ReplicaError::from)?;
+        }
+        Ok(())
+    }
+
+    fn carry_out(
+        &mut self,
+        work: Work<u64>,
+        now: Duration,
+        transport: &mut dyn Transport,
+    ) -> Result<(), MemberError> {
+        match work {
+            Work::Send(messages) => self.send(messages, now, transport),
+            Work::SaveSnapshot(snapshot) => self.files.save(&snapshot)?,
+            Work::RecordSnapshot(record) => self.files.wal.save_snapshot(&record)?,
+            Work::Append { entries, hard_state, sync } => {
+                self.files.wal.append(&entries, hard_state.as_ref(), sync)?;
+            }
+            Work::ReleaseLog(index) => self.files.release(index)?,
+            Work::Restore(snapshot) => {
+                self.applier.restore(&snapshot)?;
+                self.snapshot = self.applier.applied;
+            }
+            Work::Apply(entries) => entries.iter().try_for_each(|entry| self.applier.apply(entry))?,
+            Work::ChangeMembers(entry) => self.change_members(&entry)?,
+            // A new member accepts only a snapshot that lists it.
+            Work::OfferSnapshot if self.applier.last_change > self.snapshot.index => self.take_snapshot()?,
+            Work::OfferSnapshot => {
+                self.inbox.push(Input::OfferSnapshot(Box::new(self.files.load(self.snapshot)?)))
+            }
+            Work::ServeReads { index, reads } => self.applier.confirm_reads(reads, index),
+            Work::Report(Event::Ignored(kind, error)) => tracing::warn!(?kind, %error, "ignored a message"),
+            // Applying is synchronous, and requests fail by their own deadlines.
+            Work::AwaitApplied(_) | Work::FailReads(_) | Work::FailProposal(_) | Work::Report(_) => {}
+        }
+        Ok(())
+    }
+
+    fn change_members(&mut self, entry: &Entry) -> Result<(), MemberError> {
+        // Makes the commit index durable. After a power cut, this member might otherwise wait for the vote of a removed member
+        // that it has told to stop.
+        self.files.wal.sync()?;
+        if let Some(change) = self.applier.apply_change(entry)? {
+            self.replica.change_members(&change.to_raft()).map_err(ReplicaError::from)?;
+        }
+        Ok(())
+    }
+
+    /// Takes a snapshot after enough entries, and compacts the log. The entries since the previous snapshot stay in memory, so
+    /// that a slightly lagging follower needs no snapshot transfer.
+    fn snapshot_if_due(&mut self) -> Result<(), MemberError> {
+        let previous = self.snapshot.index;
+        let is_due = self.applier.applied.index - previous >= self.config.snapshot_entries
+            || self.applier.applied_bytes >= self.config.snapshot_bytes;
+        if is_due && self.applier.can_snapshot() {
+            self.take_snapshot()?;
+            let node = self.replica.node_mut();
+            let index = self.transfers.compactable(node, previous, self.config.catch_up_bytes);
+            node.compact(index);
+        }
+        Ok(())
+    }
+
+    /// Saves a snapshot, and offers it to raft at once: under load, one offered only on request could be outdated by the next
+    /// heartbeat, every time.
+    fn take_snapshot(&mut self) -> Result<(), MemberError> {
+        let applier = &mut self.applier;
+        let snapshot =
+            snapshot::encode(&applier.state, applier.applied, &applier.members, &self.config.members)?;
+        self.files.save(&snapshot)?;
+        self.snapshot = applier.applied;
+        applier.applied_bytes = 0;
+        self.inbox.extend([
+            Input::SnapshotSaved(snapshot_record(&snapshot)),
+            Input::OfferSnapshot(Box::new(snapshot)),
+        ]);
+        Ok(())
+    }
+}

@@ -1,0 +1,76 @@
+//! The contents of a member's snapshot: the state and the membership.
+//!
+//! Raft's metadata has no place for removed ids. So once the membership has changed, the data are *extended*: [`MAGIC`], the
+//! number of removed ids and the ids, in eight bytes each, precede the state. Until then, earlier releases can read them.
+
+use std::collections::BTreeSet;
+
+use bytes::{Buf, BufMut};
+
+use super::{MemberError, Membership, Replicated};
+use crate::pb::raftpb::{Snapshot, SnapshotMetadata};
+use crate::replica::order::snapshot_record;
+
+const MAGIC: &[u8] = b"\xffoxetcd member snapshot 2\x00\x9c\x51\xe7\x0b\xd4\x36";
+
+/// An entry's place in the log.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Position {
+    pub(super) term: u64,
+    pub(super) index: u64,
+}
+
+/// The position of the snapshot that each founder takes of its own initial state.
+pub(super) const FIRST: Position = Position { term: 1, index: 1 };
+
+pub(super) struct Contents<'a> {
+    pub(super) at: Position,
+    pub(super) members: Membership,
+    pub(super) state: &'a [u8],
+}
+
+pub(super) fn is_extended(snapshot: &Snapshot) -> bool {
+    snapshot.data().starts_with(MAGIC)
+}
+
+pub(super) fn encode(
+    state: &impl Replicated,
+    at: Position,
+    members: &Membership,
+    founders: &BTreeSet<u64>,
+) -> Result<Snapshot, MemberError> {
+    let mut data = state.snapshot().map_err(MemberError::Machine)?;
+    if *members != Membership::of_founders(founders) || data.starts_with(MAGIC) {
+        let mut header = MAGIC.to_vec();
+        header.put_u64(members.removed.len() as u64);
+        members.removed.iter().for_each(|id| header.put_u64(*id));
+        data = [header, data].concat();
+    }
+    let metadata = SnapshotMetadata {
+        conf_state: Some(members.conf_state()),
+        index: Some(at.index),
+        term: Some(at.term),
+    };
+    Ok(Snapshot { data: Some(data.into()), metadata: Some(metadata) })
+}
+
+/// Returns `None` if the header is cut short.
+pub(super) fn decode(snapshot: &Snapshot) -> Option<Contents<'_>> {
+    let mut state = snapshot.data();
+    let mut removed = BTreeSet::new();
+    if is_extended(snapshot) {
+        state.advance(MAGIC.len());
+        for _ in 0..state.try_get_u64().ok()? {
+            removed.insert(state.try_get_u64().ok()?);
+        }
+    }
+    let record = snapshot_record(snapshot);
+    let at = Position { term: record.term(), index: record.index() };
+    let ids = record.conf_state.unwrap_or_default();
+    let members = Membership {
+        voters: BTreeSet::from_iter(ids.voters),
+        learners: BTreeSet::from_iter(ids.learners),
+        removed,
+    };
+    Some(Contents { at, members, state })
+}

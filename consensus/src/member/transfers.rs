@@ -1,0 +1,81 @@
+//! Follows the snapshots that a leader has sent, until their recipients have caught up.
+//!
+//! A recipient needs all entries after its snapshot. If they were compacted during a slow transfer, it would need another
+//! snapshot, and so on forever. A slow recipient is as silent as a dead one, so the entries are kept up to a size, not for a time.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use crate::node::Node;
+use crate::pb::raftpb::Snapshot;
+use crate::replica::order::snapshot_record;
+
+/// The wait for a snapshot doubles with each repetition, up to this multiple of the timeout.
+const MAX_BACKOFF: u32 = 16;
+/// About the memory of an entry without its payload.
+const ENTRY_OVERHEAD_BYTES: usize = 128;
+
+struct Transfer {
+    /// The index of the first snapshot that was sent. It may arrive even after it was taken for lost.
+    index: u64,
+    size_bytes: usize,
+    backoff: u32,
+    /// When raft stops waiting for the last snapshot; `None` once it has.
+    deadline: Option<Duration>,
+}
+
+/// By recipient.
+#[derive(Default)]
+pub(super) struct Transfers(BTreeMap<u64, Transfer>);
+
+impl Transfers {
+    pub(super) fn sent(&mut self, to: u64, snapshot: &Snapshot, now: Duration, timeout: Duration) {
+        let index = snapshot_record(snapshot).index();
+        let first = Transfer { index, size_bytes: snapshot.data().len(), backoff: 1, deadline: None };
+        let transfer = self.0.entry(to).or_insert(first);
+        transfer.deadline = Some(now.saturating_add(timeout.saturating_mul(transfer.backoff)));
+        transfer.backoff = MAX_BACKOFF.min(2 * transfer.backoff);
+    }
+
+    /// Ends raft's wait for snapshots that are overdue or no longer needed. A transport reports no loss, so it would wait forever.
+    pub(super) fn end_waits(&mut self, node: &mut Node, now: Duration) {
+        self.0.retain(|&id, transfer| {
+            let Some(matched) = matched(node, id) else { return false };
+            let has_arrived = matched >= transfer.index;
+            if transfer.deadline.take_if(|deadline| has_arrived || now >= *deadline).is_some() {
+                // Reporting a success makes raft probe the recipient before it sends another snapshot. Reporting a failure
+                // makes it continue from what the recipient has acknowledged.
+                node.report_snapshot(id, !has_arrived);
+            }
+            true
+        });
+    }
+
+    /// The index up to which the log can be compacted, at most `wanted`. Gives up on recipients that cost too much memory.
+    pub(super) fn compactable(&mut self, node: &mut Node, wanted: u64, limit_bytes: usize) -> u64 {
+        let entries = (node.commit() + 1).saturating_sub(node.first_index()) as usize;
+        let log_bytes = node.log_bytes() + entries * ENTRY_OVERHEAD_BYTES;
+        let mut index = wanted;
+        self.0.retain(|&id, transfer| {
+            let Some(matched) = matched(node, id) else { return false };
+            let needs_after = matched.max(transfer.index);
+            if needs_after < wanted && log_bytes > limit_bytes.saturating_add(transfer.size_bytes) {
+                tracing::warn!(
+                    peer = id,
+                    log_bytes,
+                    "a peer has not caught up within catch_up_bytes, and needs another snapshot"
+                );
+                node.report_snapshot(id, true);
+                return false;
+            }
+            index = index.min(needs_after);
+            transfer.deadline.is_some() || matched < wanted.max(transfer.index)
+        });
+        index
+    }
+}
+
+/// The last index that `id` has acknowledged; `None` if it was removed, or `node` no longer leads.
+fn matched(node: &Node, id: u64) -> Option<u64> {
+    node.status().progress.iter().find(|peer| peer.id == id).map(|peer| peer.matched)
+}
