@@ -33,7 +33,7 @@ fn main() -> Check {
         [4, 4, 20].map(|bound| random.below(bound) as u8).to_vec()
     };
     for seed in 0..100 {
-        println!("{}", Simulation::replicated(|| Bank([50; 4]), transfer).run(seed)?.counts);
+        println!("{}", Simulation::replicated_with_outputs(|| Bank([50; 4]), transfer).run(seed)?.counts);
     }
     Ok(())
 }

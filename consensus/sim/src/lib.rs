@@ -1,7 +1,7 @@
 //! Whole clusters of [`Replica`](oxetcd_consensus::Replica)s in one thread, driven by one seed.
 //!
-//! Pass your [`Replicated`] state to [`Simulation::replicated`], or implement [`Machine`] for one with storage, timers or
-//! clients of its own, and [run](Simulation::run) it. The seed decides everything, so a failed run
+//! Pass your [`Replicated`] state to [`Simulation::replicated_with_outputs`], or implement [`Machine`] for one with storage,
+//! timers or clients of its own, and [run](Simulation::run) it. The seed decides everything, so a failed run
 //! repeats step for step:
 //!
 //! * **Network:** messages are lost, duplicated, delayed and reordered; links are cut one way or both, or break after delivery.
@@ -26,6 +26,7 @@ mod random;
 mod release;
 mod replicated;
 mod simulation;
+mod twins;
 mod world;
 
 pub use counts::{Counts, Seen};

@@ -2,16 +2,18 @@
 
 use crate::machine::{Check, Command, Context, Machine};
 use crate::random::Random;
+use crate::twins::Twins;
 use bytes::Bytes;
 use oxetcd_consensus::Replicated;
-use std::rc::Rc;
+use std::{cell::RefCell, rc::Rc};
 
 /// Precedes each command, to tell an empty one from the empty entries of leaders and of the simulator.
 const MARK: &[u8] = b"c";
 
-pub(crate) struct Adapter<S, P> {
+pub(crate) struct Adapter<S: Replicated, P> {
     pub(crate) state: S,
     pub(crate) propose: Rc<P>,
+    pub(crate) twins: Rc<RefCell<Twins<S>>>,
 }
 
 impl<S: Replicated, P: Fn(&S, &mut Random) -> Vec<u8>> Machine for Adapter<S, P> {
@@ -23,8 +25,8 @@ impl<S: Replicated, P: Fn(&S, &mut Random) -> Vec<u8>> Machine for Adapter<S, P>
     }
 
     fn apply(&mut self, command: Command, _: &mut Context<'_>) -> Check {
-        if let Some(command) = command.data.strip_prefix(MARK) {
-            self.state.apply(command)?;
+        if let Some(data) = command.data.strip_prefix(MARK) {
+            self.twins.borrow_mut().apply(&mut self.state, command.index, data)?;
         }
         Ok(())
     }

@@ -5,8 +5,10 @@ use crate::machine::{Check, Machine};
 use crate::member::Build;
 use crate::random::Random;
 use crate::replicated::Adapter;
+use crate::twins::Twins;
 use crate::world::World;
 use oxetcd_consensus::{Replica, Replicated};
+use std::cell::RefCell;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::rc::Rc;
 
@@ -16,6 +18,7 @@ pub struct Simulation {
     steps: u64,
     verbose: bool,
     is_drill: bool,
+    replaces_member: bool,
 }
 
 /// A run without a violation.
@@ -41,17 +44,42 @@ impl Simulation {
     /// A cluster whose members each begin with the empty state that `machine` makes.
     pub fn new<M: Machine + 'static>(machine: impl Fn() -> M + 'static) -> Self {
         let build = Build { machine: Box::new(move || Box::new(machine())), prepare: Box::new(|_| {}) };
-        Simulation { build, steps: 1000, verbose: false, is_drill: false }
+        Simulation { build, steps: 1000, verbose: false, is_drill: false, replaces_member: false }
     }
 
     /// A cluster of the state that a [`Member`](oxetcd_consensus::Member) runs. `propose` makes each command. It sees the
     /// state of the proposing member, and may assert invariants of it.
+    ///
+    /// Each command must give the same output and the same snapshot on all members, and on further states that have just
+    /// restored a snapshot. Every run ends with the replacement of a member by an empty one.
+    pub fn replicated_with_outputs<S: Replicated<Output: PartialEq> + 'static>(
+        state: impl Fn() -> S + 'static,
+        propose: impl Fn(&S, &mut Random) -> Vec<u8> + 'static,
+    ) -> Self {
+        Simulation::with_twins(Twins::new(Box::new(state), PartialEq::eq), propose)
+    }
+
+    /// As [`Simulation::replicated_with_outputs`], for outputs that cannot be compared. It misses a field that `snapshot` forgets,
+    /// if only outputs depend on that field.
     pub fn replicated<S: Replicated + 'static>(
         state: impl Fn() -> S + 'static,
         propose: impl Fn(&S, &mut Random) -> Vec<u8> + 'static,
     ) -> Self {
+        Simulation::with_twins(Twins::new(Box::new(state), |_, _| true), propose)
+    }
+
+    fn with_twins<S: Replicated + 'static>(
+        twins: Twins<S>,
+        propose: impl Fn(&S, &mut Random) -> Vec<u8> + 'static,
+    ) -> Self {
         let propose = Rc::new(propose);
-        Simulation::new(move || Adapter { state: state(), propose: propose.clone() })
+        let twins = Rc::new(RefCell::new(twins));
+        let machine = move || Adapter {
+            state: (twins.borrow().new_state)(),
+            propose: propose.clone(),
+            twins: twins.clone(),
+        };
+        Simulation { replaces_member: true, ..Simulation::new(machine) }
     }
 
     /// Events before the faults end; 1,000 by default.
@@ -104,6 +132,9 @@ impl Simulation {
             true => world.drill(),
             false => (0..self.steps).try_for_each(|_| world.step()).and_then(|()| world.finish()),
         };
+        let done = done.and_then(|()| {
+            if self.replaces_member && !self.is_drill { world.replace_member() } else { Ok(()) }
+        });
         done.map_err(|what| format!("step {}: {what}", world.steps))?;
         Ok(Outcome { trace: world.trace, counts: world.oracle.counts })
     }

@@ -4,8 +4,8 @@
 
 use bytes::Bytes;
 use oxetcd_consensus::replica::{Sabotage, Shortcut};
-use oxetcd_sim::{Check, Command, Context, Counts, Machine, Replicated, Seen, Simulation, mix_bytes};
-use std::{env, io};
+use oxetcd_sim::{Check, Command, Context, Counts, Machine, Random, Replicated, Seen, Simulation, mix_bytes};
+use std::{collections::BTreeSet, env, io};
 
 /// A digest of everything that was applied.
 struct Chain(u64);
@@ -126,39 +126,72 @@ fn every_shortcut_is_caught() {
     }
 }
 
-/// Counts its commands.
-struct Tally {
-    count: u64,
-    ignores_snapshots: bool,
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Mistake {
+    IgnoresSnapshots,
+    MergesSnapshots,
+    ForgetsTicket,
 }
 
-impl Replicated for Tally {
-    type Output = ();
+/// A command takes or frees a seat, unless it is empty, and gets the next ticket.
+#[derive(Default)]
+struct Seats {
+    taken: BTreeSet<u8>,
+    ticket: u8,
+    mistake: Option<Mistake>,
+}
 
-    fn apply(&mut self, command: &[u8]) -> io::Result<()> {
-        assert!(command.is_empty());
-        self.count += 1;
-        Ok(())
+impl Replicated for Seats {
+    type Output = u8;
+
+    fn apply(&mut self, command: &[u8]) -> io::Result<u8> {
+        assert!(command.iter().all(|seat| *seat < 8));
+        self.taken = &self.taken ^ &command.iter().copied().collect();
+        self.ticket = self.ticket.wrapping_add(1);
+        Ok(self.ticket)
     }
 
     fn snapshot(&self) -> io::Result<Vec<u8>> {
-        Ok(self.count.to_be_bytes().to_vec())
+        let ticket = if self.mistake == Some(Mistake::ForgetsTicket) { 0 } else { self.ticket };
+        Ok([ticket].iter().chain(&self.taken).copied().collect())
     }
 
     fn restore(&mut self, snapshot: &[u8]) -> io::Result<()> {
-        if !self.ignores_snapshots {
-            self.count = u64::from_be_bytes(snapshot.try_into().unwrap());
+        match self.mistake {
+            Some(Mistake::IgnoresSnapshots) => return Ok(()),
+            Some(Mistake::MergesSnapshots) => {}
+            _ => self.taken.clear(),
         }
+        self.ticket = snapshot[0];
+        self.taken.extend(&snapshot[1..]);
         Ok(())
+    }
+}
+
+fn any_seat(_: &Seats, random: &mut Random) -> Vec<u8> {
+    vec![random.below(8) as u8]
+}
+
+#[test]
+fn a_sound_state_passes_and_has_a_member_replaced_in_every_run() {
+    let first = number("SIM_FIRST", 0);
+    for seed in first..first + number("SIM_SEEDS", 1000).div_ceil(20) {
+        let outcome = Simulation::replicated_with_outputs(Seats::default, any_seat).run(seed).unwrap();
+        assert!(outcome.counts.of(Seen::MemberChange) >= 3, "seed {seed}");
     }
 }
 
 #[test]
-fn a_replicated_state_passes_unless_it_ignores_snapshots() {
-    let run = |ignores_snapshots| {
-        let state = move || Tally { count: 0, ignores_snapshots };
-        (0..30).try_for_each(|seed| Simulation::replicated(state, |_, _| Vec::new()).run(seed).map(drop))
-    };
-    run(false).unwrap();
-    run(true).unwrap_err();
+fn mistakes_in_snapshots_are_caught_in_every_run() {
+    let seats = |mistake| move || Seats { mistake: Some(mistake), ..Seats::default() };
+    for seed in 0..50 {
+        for (simulation, advice) in [
+            (Simulation::replicated(seats(Mistake::IgnoresSnapshots), |_, _| Vec::new()), "must replace"),
+            (Simulation::replicated(seats(Mistake::MergesSnapshots), any_seat), "must replace"),
+            (Simulation::replicated_with_outputs(seats(Mistake::ForgetsTicket), any_seat), "omits a field"),
+        ] {
+            let violation = simulation.run(seed).unwrap_err();
+            assert!(violation.what.contains(advice), "{violation}");
+        }
+    }
 }

@@ -3,7 +3,7 @@
 use super::{Event, World};
 use crate::counts::Seen;
 use crate::machine::{Check, Context};
-use crate::member::Member;
+use crate::member::{Around, Member, Process};
 use crate::plan::TICK;
 
 /// The retry interval in simulated time, and the number of attempts.
@@ -30,21 +30,18 @@ impl World {
             .into_iter()
             .for_each(|id| self.after(1, Event::Start { id }));
         let before = self.oracle.last_applied();
-        self.until(|context| context.propose(""), |world| world.oracle.known > before)?;
+        self.until(client(|context| context.propose("")), |world| world.oracle.known > before)?;
         let (reads, first_id) = (self.oracle.counts.of(Seen::Read), self.last_id + 1);
         let ids = first_id..first_id + self.current().len() as u64;
-        self.until(
-            |context| context.read(),
-            |world| {
-                let settled = |id: &u64| {
-                    world.process(*id).is_some_and(|process| {
-                        let has_served = process.view.waiting.range(ids.clone()).next().is_none();
-                        has_served && process.view.applied == world.oracle.last_applied()
-                    })
-                };
-                world.oracle.counts.of(Seen::Read) > reads && world.current().iter().all(settled)
-            },
-        )?;
+        self.until(client(|context| context.read()), |world| {
+            let settled = |id: &u64| {
+                world.process(*id).is_some_and(|process| {
+                    let has_served = process.view.waiting.range(ids.clone()).next().is_none();
+                    has_served && process.view.applied == world.oracle.last_applied()
+                })
+            };
+            world.oracle.counts.of(Seen::Read) > reads && world.current().iter().all(settled)
+        })?;
         self.current().into_iter().try_for_each(|id| {
             self.with_member(id, |member, _, _| {
                 member.process.as_mut().map_or(Ok(()), |process| process.machine.finish())
@@ -55,19 +52,18 @@ impl World {
     /// Sends `request` to every member, and retries until `done`. An attempt does not count against `TRIES` if members
     /// made progress on the entries that they lacked at the start: with one entry in flight and slow syncs, catching up
     /// can take very long.
-    fn until(&mut self, request: fn(&mut Context<'_>) -> u64, done: impl Fn(&World) -> bool) -> Check {
+    pub(super) fn until(
+        &mut self,
+        request: impl Fn(&mut Process, &mut Around<'_>) -> Check,
+        done: impl Fn(&World) -> bool,
+    ) -> Check {
         let backlog_end = self.last_indexes().max().unwrap_or(0);
         let backlog =
             |world: &World| world.last_indexes().map(|last| backlog_end.saturating_sub(last)).sum::<u64>();
         let (mut least_backlog, mut tries) = (backlog(self), 0);
         while tries < TRIES {
             for id in self.current() {
-                self.run(id, |process, around| {
-                    process.call(around, |_, context| {
-                        request(context);
-                        Ok(())
-                    })
-                })?;
+                self.run(id, &request)?;
             }
             let (end, last_step) = (self.now + RETRY_AFTER, self.steps + MAX_STEPS);
             while self.now < end && self.steps < last_step {
@@ -95,6 +91,16 @@ impl World {
             Some((members, _)) => [members.voters, members.learners].concat(),
             None => self.up(),
         }
+    }
+}
+
+/// A request of the simulator's own, which bypasses the machine's clients.
+fn client(request: fn(&mut Context<'_>) -> u64) -> impl Fn(&mut Process, &mut Around<'_>) -> Check {
+    move |process, around| {
+        process.call(around, |_, context| {
+            request(context);
+            Ok(())
+        })
     }
 }
 

@@ -7,6 +7,7 @@ mod drill;
 mod faults;
 mod finish;
 mod network;
+mod replacement;
 
 use crate::counts::Seen;
 use crate::machine::Check;
