@@ -5,17 +5,27 @@
 //! ```
 //!
 //! Each command gets a line in reply. The program ends with its input.
+//!
+//! To replace member 1, start a member with a new id. Every command line keeps the founders' addresses, and from now on adds that
+//! of the new member:
+//!
+//! ```sh
+//! counter 4 data4 127.0.0.1:7001 127.0.0.1:7002 127.0.0.1:7003 4=127.0.0.1:7004
+//! ```
+//!
+//! Type `peer 4 127.0.0.1:7004` into the other members, and then `learner 4`, `promote 4` and `remove 1` into one of them.
 
 mod state;
 mod tcp;
 
-use oxetcd_consensus::{Member, MemberConfig, Reply, raftpb::Message};
+use oxetcd_consensus::{Member, MemberConfig, Membership, Reply, raftpb::Message};
 use state::Counter;
 use std::{env, io, net::TcpListener, process::ExitCode, sync::mpsc, thread, time::Instant};
 use tcp::Peers;
 
-const USAGE: &str = "usage: counter ID DIRECTORY ADDRESS_OF_1 ADDRESS_OF_2 ...";
-const COMMANDS: &str = "the commands are: add AMOUNT, get, leader, restores, peer ID NEW_ADDRESS";
+const USAGE: &str = "usage: counter ID DIRECTORY ADDRESS_OF_1 ADDRESS_OF_2 ... [LATER_ID=ADDRESS ...]";
+const COMMANDS: &str = "the commands are: add AMOUNT, get, leader, restores, peer ID NEW_ADDRESS, \
+                        members, learner ID, promote ID, remove ID";
 /// The most events in one turn.
 const BATCH: usize = 1024;
 
@@ -37,17 +47,35 @@ fn start() -> Outcome {
     let arguments: Vec<_> = env::args().skip(1).collect();
     let [id, dir, addresses @ ..] = &arguments[..] else { return Err(USAGE.into()) };
     let id: u64 = id.parse().map_err(|_| USAGE)?;
+    let mut config = MemberConfig::new(id, []);
     let mut peers = Peers::default();
-    for (peer, address) in (1..).zip(addresses).filter(|(peer, _)| *peer != id) {
-        peers.set_address(peer, address.parse()?);
+    let mut own_address = None;
+    for argument in addresses {
+        let (peer, address) = match argument.split_once('=') {
+            Some((peer, address)) => (peer.parse()?, address),
+            None => {
+                let founder = config.members.len() as u64 + 1;
+                config.members.insert(founder);
+                (founder, argument.as_str())
+            }
+        };
+        if peer == id {
+            own_address = Some(address);
+        } else {
+            peers.set_address(peer, address.parse()?);
+        }
     }
-    let mut config = MemberConfig::new(id, 1..=addresses.len() as u64);
+    let own_address = own_address.ok_or(USAGE)?;
     // Far below the defaults, so that a few commands show snapshots.
     config.snapshot_entries = 10;
     config.wal.segment_bytes = 1 << 20;
-    let member = Member::open(dir, config, Counter::default())?;
+    let member = if config.members.contains(&id) {
+        Member::open(dir, config, Counter::default())?
+    } else {
+        Member::join(dir, config, Counter::default())?
+    };
 
-    let listener = TcpListener::bind(&addresses[id as usize - 1])?;
+    let listener = TcpListener::bind(own_address)?;
     println!("listening on {}", listener.local_addr()?);
     let (commands, events) = mpsc::sync_channel(BATCH);
     let messages = commands.clone();
@@ -88,6 +116,13 @@ fn run(mut member: Member<Counter>, mut peers: Peers, events: &mpsc::Receiver<Ev
                 Reply::TimedOut => println!("timed out"),
             }
         }
+        for (_request, result) in member.take_change_results() {
+            pending -= 1;
+            match result {
+                Ok(()) => println!("ok"),
+                Err(error) => println!("error: {error}"),
+            }
+        }
     }
     Ok(())
 }
@@ -97,6 +132,16 @@ fn execute(line: &str, member: &mut Member<Counter>, peers: &mut Peers) -> Outco
     match line.split_whitespace().collect::<Vec<_>>()[..] {
         ["add", amount] => member.propose(amount.parse::<u64>()?.to_be_bytes())?,
         ["get"] => member.read(),
+        ["learner", id] => member.add_learner(id.parse()?),
+        ["promote", id] => member.promote(id.parse()?),
+        ["remove", id] => member.remove(id.parse()?),
+        ["members"] => {
+            let Membership { voters, learners, .. } = member.membership();
+            return Ok(Some(format!(
+                "voters {voters:?}, learners {learners:?}, leader {}",
+                member.status().leader
+            )));
+        }
         ["leader"] => return Ok(Some(member.status().leader.to_string())),
         ["restores"] => return Ok(Some(member.state().restores.to_string())),
         ["peer", id, address] => {

@@ -8,7 +8,7 @@ use std::io;
 pub(crate) struct Counter {
     /// The replicated state.
     pub(crate) total: u64,
-    /// How many snapshots this process has restored, that of its start included. Not replicated.
+    /// How many snapshots this process has restored, those of its start included. Not replicated.
     pub(crate) restores: u64,
 }
 
