@@ -336,9 +336,6 @@ impl Work<'_> {
         if request.keys_only {
             for kv in &mut kvs {
                 kv.value.clear();
-                if request.sort_target() != SortTarget::Value {
-                    kv.lease = 0;
-                }
             }
         }
         Ok(pb::RangeResponse { header: header(self.revision()), kvs, more, count })

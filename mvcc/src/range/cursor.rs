@@ -2,6 +2,7 @@
 
 use super::options::{self, Filters, Shape};
 use crate::{
+    Result,
     index::{
         Index, Walk,
         history::{At, KeyVersion},
@@ -10,8 +11,10 @@ use crate::{
     },
     record::{
         gather::Location,
+        keys_only,
         part::{self, Part},
     },
+    store::shared::Shared,
     work::Work,
 };
 use bytes::Bytes;
@@ -118,16 +121,33 @@ impl Cursor {
         });
     }
 
-    /// Passes the encoded length of each remaining record to `add`, and returns whether the limit truncates them. Reads only the index.
-    pub(crate) fn measure(&self, index: &Index, work: &Work<'_>, mut add: impl FnMut(usize)) -> bool {
+    /// Passes the encoded length of each remaining record to `add`, in any order, and returns whether the limit truncates
+    /// them. Reads only the index, except for the leases of a keys-only range.
+    pub(crate) fn measure(
+        &self,
+        shared: &Shared,
+        work: &Work<'_>,
+        mut add: impl FnMut(usize),
+    ) -> Result<bool> {
         let mut ahead = self.clone();
-        ahead.advance(index, work, |key, key_version| {
-            add(match self.keys_only {
-                true => part::meta_framed_len(key, key_version),
-                false => Location::of(key_version).framed_len(),
+        while ahead.more.is_none() {
+            let mut leased = Vec::new();
+            ahead.advance(&shared.index, work, |key, key_version| {
+                let location = Location::of(key_version);
+                if !self.keys_only {
+                    add(location.framed_len());
+                } else if !key_version.leased {
+                    add(keys_only::framed_len_bound(key, key_version));
+                } else if leased.len() < part::records_max(part::SMALL_BYTES) {
+                    work.charge_record(location.len);
+                    leased.push((location, keys_only::meta_len(key, key_version)));
+                } else {
+                    return false;
+                }
+                true
             });
-            true
-        });
-        ahead.more == Some(true)
+            keys_only::measure_leased(&shared.buffer, leased, work, &mut add)?;
+        }
+        Ok(ahead.more == Some(true))
     }
 }

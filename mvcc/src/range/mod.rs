@@ -128,21 +128,26 @@ impl Selection {
             (SortTarget::Value, Shape::Whole) => sorted(sort.locations_by_value()?),
             (SortTarget::Value, _) => encoded(sort.keys_by_value()?),
             (_, Shape::Whole) => sorted(sort.locations()),
-            _ => encoded(sort.keys()),
+            _ => encoded(sort.keys()?),
         })
     }
 
     /// As [`Cursor::measure`]. Records that are already encoded are reported as one total length.
-    pub(crate) fn measure(&self, shared: &Shared, work: &Work<'_>, mut add: impl FnMut(usize)) -> bool {
+    pub(crate) fn measure(
+        &self,
+        shared: &Shared,
+        work: &Work<'_>,
+        mut add: impl FnMut(usize),
+    ) -> Result<bool> {
         match self {
-            Selection::InKeyOrder(cursor) => cursor.measure(&shared.index, work, add),
+            Selection::InKeyOrder(cursor) => cursor.measure(shared, work, add),
             Selection::Sorted { locations, more } => {
                 locations.as_slice().iter().for_each(|location| add(location.framed_len()));
-                *more
+                Ok(*more)
             }
             Selection::Encoded { kvs, more } => {
                 add(kvs.encoded_len());
-                *more
+                Ok(*more)
             }
         }
     }

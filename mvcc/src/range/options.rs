@@ -41,26 +41,20 @@ impl Filters {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Shape {
     Whole,
-    /// All but the value: `keys_only` sorted by value.
-    WithoutValue,
-    /// The index's fields, which exclude the lease: any other `keys_only`.
+    /// All but the value, for `keys_only`.
     Meta,
 }
 
 impl Shape {
     pub(crate) fn of(request: &RangeRequest) -> Self {
-        match (request.keys_only, request.sort_target()) {
-            (false, _) => Shape::Whole,
-            (true, SortTarget::Value) => Shape::WithoutValue,
-            (true, _) => Shape::Meta,
-        }
+        if request.keys_only { Shape::Meta } else { Shape::Whole }
     }
 
     /// Appends a fetched record.
     pub(crate) fn push(self, encoder: &mut Encoder, record: &[u8]) -> Result<()> {
         match self {
-            Shape::WithoutValue => encoder.push_without_value(record),
-            Shape::Whole | Shape::Meta => {
+            Shape::Meta => encoder.push_without_value(record),
+            Shape::Whole => {
                 encoder.push(record);
                 Ok(())
             }

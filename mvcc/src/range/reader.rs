@@ -63,7 +63,7 @@ impl Store {
         let more = selection.measure(shared, work, |len| {
             remaining_len += len;
             longest_len = longest_len.max(len);
-        });
+        })?;
         let totals = PageEnd { revision: current, count: range::count(shared, request, at, work), more };
         Ok(RangeReader { store: self.clone(), pin, selection, totals, remaining_len, longest_len })
     }

@@ -176,11 +176,11 @@ impl RangeStream {
         let sorted_now = self.is_to_be_sorted().then(|| self.sort(work)).transpose()?;
         if let Some(Sorted { pieces, unread, end }) = self.sorted.as_ref().or(sorted_now.as_ref()) {
             let mut bytes = pieces.iter().map(EncodedKvs::encoded_len).sum();
-            unread.measure(shared, work, |len| bytes += len);
+            unread.measure(shared, work, |len| bytes += len)?;
             return Ok(Some((bytes, *end)));
         }
         let mut bytes = 0;
-        let more = !self.request.count_only && self.cursor.measure(&shared.index, work, |len| bytes += len);
+        let more = !self.request.count_only && self.cursor.measure(shared, work, |len| bytes += len)?;
         Ok(Some((bytes, self.end(more, work))))
     }
 
@@ -230,7 +230,7 @@ impl RangeStream {
     /// Sorts the whole range. The stream's revision must be pinned.
     fn sort(&self, work: &Work<'_>) -> Result<Sorted> {
         let unread = Selection::new(&self.store.shared, &self.request, self.at.into(), work)?;
-        let more = unread.measure(&self.store.shared, work, |_| {});
+        let more = unread.measure(&self.store.shared, work, |_| {})?;
         Ok(Sorted { pieces: VecDeque::new(), unread, end: self.end(more, work) })
     }
 }

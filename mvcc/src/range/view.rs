@@ -80,7 +80,7 @@ impl<'a> View<'a> {
         }
         let mut encoder = Encoder::default();
         match Shape::of(request) {
-            Shape::Meta => encoder.push_meta(key.into(), &key_version),
+            Shape::Meta if !key_version.leased => encoder.push_meta(key.into(), &key_version),
             _ if !self.work.charge_record(key_version.len) => {}
             shape => {
                 self.work.pause();

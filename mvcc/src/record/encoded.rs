@@ -10,7 +10,7 @@ use crate::{
     record,
 };
 use bytes::{BufMut, Bytes};
-use oxetcd_api::mvccpb::KeyValue;
+use oxetcd_api::{LeaseId, mvccpb::KeyValue};
 use prost::encoding::{decode_varint, encode_varint, encoded_len_varint};
 
 /// Tag of `RangeResponse.kvs`.
@@ -155,6 +155,14 @@ impl Encoder {
         let main = key_version.revision.main;
         let len = record::meta_len(key, key_version.created, main, key_version.version);
         self.push_with(len, |out| record::put_meta(out, key, key_version.created, main, key_version.version));
+    }
+
+    /// Appends a record that [`Encoder::push_meta`] has made, with a lease.
+    pub(crate) fn push_with_lease(&mut self, meta: &[u8], lease: LeaseId) {
+        self.push_with(meta.len() + record::number_len(lease), |out| {
+            out.extend_from_slice(meta);
+            record::put_number(out, record::LEASE, lease);
+        });
     }
 
     /// Closes the open chunk and opens one with capacity for `whole` bytes.

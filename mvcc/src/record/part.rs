@@ -5,13 +5,12 @@
 //! part.
 
 use super::{
-    encoded::{Encoder, framed_len},
     gather::{self, Location},
+    keys_only::{self, KeysOnly},
 };
 use crate::{
     EncodedKvs, Result,
     index::{history::KeyVersion, leaf::KeyRef},
-    record,
     work::{self, Work},
 };
 use oxetcd_storage::Buffer;
@@ -32,7 +31,7 @@ pub(crate) struct Part {
     /// The exact number of records wanted, as far as memory allows.
     records: Option<usize>,
     locations: Vec<Location>,
-    metas: Encoder,
+    metas: KeysOnly,
     len: usize,
     bytes: usize,
     seeks: usize,
@@ -86,12 +85,10 @@ impl Part {
         }
     }
 
-    /// Adds a record with only the fields that the index holds.
+    /// Adds a record without its value.
     pub(crate) fn push_meta(&mut self, key: KeyRef<'_>, key_version: &KeyVersion, work: &Work<'_>) {
-        let bytes = meta_framed_len(key, key_version);
-        // Chunks double in size, up to their limit.
-        self.metas.expect(self.len.max(64));
-        self.metas.push_meta(key, key_version);
+        let bytes = keys_only::framed_len_bound(key, key_version);
+        self.metas.push(key, key_version, work);
         self.len += 1;
         self.bytes += bytes;
         work.charge(2 + work::copy_steps(bytes));
@@ -100,14 +97,9 @@ impl Part {
     /// Reads the records.
     pub(crate) fn read(self, buffer: &Buffer, work: &Work<'_>) -> Result<EncodedKvs> {
         if self.locations.is_empty() {
-            Ok(self.metas.finish())
+            self.metas.read(buffer, work)
         } else {
             gather::encode(buffer, &self.locations, work)
         }
     }
-}
-
-/// Bytes that a record without value and lease takes in a response.
-pub(crate) fn meta_framed_len(key: KeyRef<'_>, key_version: &KeyVersion) -> usize {
-    framed_len(record::meta_len(key, key_version.created, key_version.revision.main, key_version.version))
 }

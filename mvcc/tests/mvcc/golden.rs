@@ -1,4 +1,5 @@
 //! The scripts of `scripts/`, whose answers the official etcd 3.7.1 gave, run against this store.
+//! Only the leases in keys-only ranges are added, which that release omits.
 
 use crate::common::{World, script};
 use std::{env, fs, path::Path};

@@ -152,12 +152,31 @@ fn only_the_records_of_the_response_are_read() -> Result<()> {
     for target in [SortTarget::Key, SortTarget::Mod, SortTarget::Create, SortTarget::Version] {
         filled.store.range(&sorted(target, 10))?;
         assert_eq!(filled.records_read(), 10, "{target:?}");
-        filled.store.range(&RangeRequest { keys_only: true, ..sorted(target, 0) })?;
-        assert_eq!(filled.records_read(), 0, "{target:?}");
     }
     let differs = comparing(CompareTarget::Value, CompareResult::Equal, TargetUnion::Value("other".into()));
     assert!(!filled.store.read_txn(&differs)?.succeeded);
     assert!(filled.records_read() <= 16);
+    Ok(())
+}
+
+#[test]
+fn a_keys_only_range_shows_leases_and_reads_only_leased_records() -> Result<()> {
+    let mut filled = Filled::new(KEYS, 10)?;
+    for key in (0..KEYS).step_by(10) {
+        let put = PutRequest::new(format!("k/{key:06}"), "no lease");
+        filled.store.apply_put(&filled.store.buffer().begin(), &put, &mut filled.leases)?;
+    }
+    filled.store.buffer().commit(Durability::Buffered)?;
+    for target in [SortTarget::Key, SortTarget::Mod, SortTarget::Create, SortTarget::Version] {
+        let mut expected = filled.store.range(&sorted(target, 0))?.kvs.decode()?;
+        expected.iter_mut().for_each(|kv| kv.value.clear());
+        filled.lookups();
+        let request = RangeRequest { keys_only: true, ..sorted(target, 0) };
+        let kvs = filled.store.range(&request)?.kvs;
+        assert_eq!(filled.records_read(), KEYS - KEYS / 10, "{target:?}");
+        assert!(kvs.decode()? == expected, "{target:?}");
+        assert_eq!(filled.store.open_range(&request, &|| {})?.remaining_len(), kvs.encoded_len());
+    }
     Ok(())
 }
 

@@ -76,6 +76,7 @@ impl Call {
             Ok(answer) => {
                 let mut message = DynamicMessage::decode(self.method.output(), answer.into_inner())?;
                 level(&mut message);
+                level_keys_only(&self.request, &mut message);
                 Ok(Answer::Message(message))
             }
             Err(status) => Ok(Answer::Refused(status.code(), status.message().to_owned())),
@@ -122,6 +123,33 @@ fn level(message: &mut DynamicMessage) {
             Value::List(list) => list.iter_mut().filter_map(Value::as_message_mut).for_each(level),
             _ => {}
         }
+    }
+}
+
+/// Removes the leases from the responses to keys-only ranges, also within transactions. etcd 3.7.1 omits most of them: see
+/// docs/differences.md.
+fn level_keys_only(request: &DynamicMessage, response: &mut DynamicMessage) {
+    let (asked, answered) = match response.descriptor().name() {
+        "RangeResponse" if request.has_field_by_name("keys_only") && response.has_field_by_name("kvs") => {
+            let kvs =
+                response.get_field_by_name_mut("kvs").and_then(Value::as_list_mut).into_iter().flatten();
+            return kvs.filter_map(Value::as_message_mut).for_each(|kv| kv.clear_field_by_name("lease"));
+        }
+        "TxnResponse" if response.has_field_by_name("succeeded") => ("success", "responses"),
+        "TxnResponse" => ("failure", "responses"),
+        "ResponseOp" if response.has_field_by_name("response_range") => ("request_range", "response_range"),
+        "ResponseOp" if response.has_field_by_name("response_txn") => ("request_txn", "response_txn"),
+        _ => return,
+    };
+    match (request.get_field_by_name(asked).as_deref(), response.get_field_by_name_mut(answered)) {
+        (Some(Value::Message(request)), Some(Value::Message(response))) => level_keys_only(request, response),
+        (Some(Value::List(requests)), Some(Value::List(responses))) => {
+            let responses = responses.iter_mut().filter_map(Value::as_message_mut);
+            for (request, response) in requests.iter().filter_map(Value::as_message).zip(responses) {
+                level_keys_only(request, response);
+            }
+        }
+        _ => {}
     }
 }
 

@@ -20,6 +20,7 @@ use crate::{
         self,
         encoded::Encoder,
         gather::{self, Location},
+        keys_only::KeysOnly,
         part::{self, Part},
     },
     store::shared::Shared,
@@ -174,21 +175,25 @@ impl<'a> Sort<'a> {
     }
 
     /// As [`Sort::locations`], for a response of keys only.
-    pub(crate) fn keys(mut self) -> (EncodedKvs, bool) {
+    pub(crate) fn keys(mut self) -> Result<(EncodedKvs, bool)> {
         let work = self.work;
         let (keys, more) = self.by_field(|key, key_version| {
             work.charge(CANDIDATE_STEPS + work::copy_steps(key.len()));
             Box::new((key.to_vec(), *key_version))
         });
-        let mut encoder = Encoder::default();
-        encoder.expect(keys.len());
-        for (done, kept) in keys.into_iter().enumerate() {
-            encoder.push_meta(kept.0[..].into(), &kept.1);
-            if done % ENCODE_RECORDS == 0 {
-                work.pause();
+        let mut kvs = EncodedKvs::default();
+        let mut keys = keys.into_iter();
+        while keys.len() > 0 {
+            let mut batch = KeysOnly::default();
+            for (done, kept) in keys.by_ref().take(part::records_max(part::SMALL_BYTES)).enumerate() {
+                batch.push(kept.0[..].into(), &kept.1, work);
+                if done % ENCODE_RECORDS == 0 {
+                    work.pause();
+                }
             }
+            kvs.append(batch.read(&self.shared.buffer, work)?);
         }
-        (encoder.finish(), more)
+        Ok((kvs, more))
     }
 
     fn by_field<P>(&mut self, payload: impl Fn(KeyRef<'_>, &KeyVersion) -> P) -> (Vec<P>, bool) {
@@ -221,8 +226,8 @@ impl<'a> Sort<'a> {
         Ok((by_value::sort(self.shared, locations, self.descending, self.limit, self.work)?, more))
     }
 
-    /// As [`Sort::locations_by_value`], for a response of keys only. That response includes lease ids, which the index
-    /// lacks, so the records are read again.
+    /// As [`Sort::locations_by_value`], for a response of keys only. The sort has kept no keys, so the records are
+    /// read again.
     pub(crate) fn keys_by_value(self) -> Result<(EncodedKvs, bool)> {
         let Sort { shared, work, .. } = self;
         let (locations, more) = self.locations_by_value()?;

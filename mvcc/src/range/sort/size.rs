@@ -4,7 +4,7 @@ use super::{Sort, by_value};
 use crate::{
     Budget, Store,
     range::options::Shape,
-    record::{gather::Location, part},
+    record::{gather::Location, keys_only},
     work::Work,
 };
 use oxetcd_api::etcdserverpb::{RangeRequest, range_request::SortTarget};
@@ -16,8 +16,6 @@ const KEPT_VALUES_BYTES: usize = 8 << 20;
 const CANDIDATE_BYTES: usize = 48;
 /// Extra memory per candidate of a keys-only sort: its `KeyVersion`, and the allocation of its key.
 const KEY_BYTES: usize = 64;
-/// The longest encoding of the field `lease`.
-const LEASE_BYTES: usize = 11;
 
 /// An estimate of the memory of a sort.
 #[derive(Clone, Copy, Debug, Default)]
@@ -93,7 +91,7 @@ impl Sort<'_> {
         let (mut records, mut keys) = (Lengths::default(), Lengths::default());
         self.candidates.clone().advance(&self.shared.index, self.work, |key, key_version| {
             records.add(Location::of(key_version).framed_len());
-            keys.add(part::meta_framed_len(key, key_version) + LEASE_BYTES);
+            keys.add(keys_only::framed_len_bound(key, key_version));
             // A sort by an indexed field keeps only `limit` candidates, so the first `limit` serve as a sample. That
             // keeps the estimate cheap for clients' locks, which run such a sort for every acquisition.
             self.target == SortTarget::Value || keys.count < self.limit
