@@ -20,6 +20,9 @@ pub struct ServerMetrics {
     /// 1 when the member list and raft's configuration disagree.
     #[doc(hidden)]
     pub membership_mismatch: IntGauge,
+    /// 1 once a client has written through the v2 API.
+    #[doc(hidden)]
+    pub v2_written: IntGauge,
     /// 1 from when a corruption check is given up until a later one completes.
     #[doc(hidden)]
     pub corruption_check_abandoned: IntGauge,
@@ -158,6 +161,8 @@ impl ServerMetrics {
                 "oxetcd_membership_mismatch",
                 "1 when the member list and raft's configuration disagree, else 0.",
             ),
+            v2_written: to
+                .gauge("oxetcd_v2_written", "1 once a client has written through the v2 API, else 0."),
             corruption_check_abandoned: to.gauge(
                 "oxetcd_corruption_check_abandoned",
                 "1 from when this member gives up a corruption check until a later one completes, else 0.",

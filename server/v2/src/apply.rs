@@ -5,6 +5,20 @@ use oxetcd_api::etcdserverpb::Request;
 use std::sync::Arc;
 
 impl Tree {
+    /// Tries `request` without storing anything, if no client has ever written. A failure is counted as [`Tree::apply`]
+    /// would count it.
+    ///
+    /// # Errors
+    /// When the tree is not in use, and the request would fail.
+    #[doc(hidden)]
+    pub fn check_first_write(&mut self, request: &Request) -> Result<(), V2Error> {
+        if self.in_use {
+            return Ok(());
+        }
+        let mut trial = Tree { index: self.index, stats: self.stats, ..Tree::default() };
+        trial.apply(request).map(drop).inspect_err(|_| self.stats = trial.stats)
+    }
+
     /// Applies a request from the Raft log, at the request's own timestamp. A request without one, as etcd's servers
     /// send, uses the latest timestamp seen. Returns `None` for requests without a response.
     ///

@@ -71,10 +71,34 @@ impl V2<'_> {
             // The history on disk keeps both the new and the previous value.
             quota::check(self.0, 2 * added_bytes).await?;
         }
-        match self.with_timeout(self.0.submit_v2(request, None)?).await? {
+        let is_first = self.check_first_write(&request).await?;
+        let proposal = self.0.submit_v2(request, None)?;
+        // Before the response: the entry may commit although the client has gone, or its request times out.
+        if is_first {
+            tracing::warn!(
+                "proposed the cluster's first v2 write; etcd 3.6 and later crash on a log that holds one, so they can no \
+                 longer run on these data directories; --enable-v2=false refuses such writes"
+            );
+        }
+        match self.with_timeout(proposal).await? {
             Response::V2(Some(event)) => Ok(event),
             _ => Err(Error::UnexpectedResponse),
         }
+    }
+
+    /// Returns whether `request` would be the first v2 write in the raft log, and fails in its place if it would fail then.
+    ///
+    /// etcd 3.6 and later crash on any v2 entry, also one that changed nothing. A failed write is only a read, so a read
+    /// barrier makes its answer linearizable.
+    async fn check_first_write(self, request: &Request) -> Result<bool, Error> {
+        if self.0.has_datastore() || self.0.machine().v2().lock().is_in_use() {
+            return Ok(false);
+        }
+        self.sync().await?;
+        let machine = self.0.machine();
+        let mut tree = machine.v2().lock();
+        tree.check_first_write(request).map_err(Error::V2)?;
+        Ok(!tree.is_in_use())
     }
 
     /// Sends the events that `request` waits for to `sink`.

@@ -110,6 +110,7 @@ fn look_at_v2(metrics: &Metrics, member: &Shared) {
     let (store, machine) = (&metrics.store, member.machine.load());
     // Held to the end, so that two scrapes do not add the same difference.
     let tree = machine.v2().lock();
+    metrics.server.v2_written.set(i64::from(tree.is_in_use()));
     let stats = tree.stats();
     store.watchers.set(stats.watchers as i64);
     store.expires.inc_by(stats.expire_count.saturating_sub(store.expires.get()));

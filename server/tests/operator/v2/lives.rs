@@ -33,12 +33,28 @@ fn v2_stores_nothing_until_first_write() {
     let before = raft_index(&server);
     assert_eq!(json(&server, "GET", "/v2/keys/foo?quorum=true", "").0, 404);
     assert_eq!(ask(&server, "HEAD", "/v2/keys", "").status, 200);
-    assert_eq!(raft_index(&server), before, "reads are no entries");
+    for (method, path, form, status) in [
+        ("DELETE", "/v2/keys/foo", "", 404),
+        ("DELETE", "/v2/keys/foo?prevValue=v", "", 404),
+        ("DELETE", "/v2/keys/?recursive=true", "", 400),
+        ("PUT", "/v2/keys/foo?prevExist=true", "value=v", 404),
+        ("PUT", "/v2/keys/foo?prevIndex=2", "value=v", 404),
+        ("PUT", "/v2/keys/foo", "refresh=true&ttl=5", 404),
+        ("DELETE", "/v2/auth/users/absent", "", 404),
+        ("DELETE", "/v2/auth/roles/absent", "", 404),
+        ("PUT", "/v2/auth/enable", "", 409),
+        ("DELETE", "/v2/auth/enable", "", 409),
+    ] {
+        assert_eq!(ask(&server, method, path, form).status, status, "{method} {path}");
+    }
+    assert_eq!(json(&server, "GET", "/v2/stats/store", "").1["updateFail"], 1);
+    assert_eq!(raft_index(&server), before, "reads and failed writes are no entries");
     assert!(server.terminate().success());
     assert!(!occurs(dir.path(), RECORD) && !occurs(&dir.path().join("member/wal"), IN_LOG));
     // Control: after a v2 write, the same search finds these bytes.
     let server = Server::start(dir.path(), &[]);
     assert_eq!(json(&server, "PUT", "/v2/keys/foo", "value=v").0, 201);
+    server.wait_for_log("first v2 write; etcd 3.6 and later");
     assert!(server.terminate().success());
     assert!(occurs(dir.path(), RECORD) && occurs(&dir.path().join("member/wal"), IN_LOG));
 }
