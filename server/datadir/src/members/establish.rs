@@ -259,6 +259,7 @@ fn store_tree(
     warnings: &mut Vec<String>,
 ) -> Result<(), EstablishError> {
     let stored = V2Records::in_buffer(buffer)?.to_tree();
+    warnings.extend(stored.as_ref().ok().and_then(|stored| lost_tree(stored, tree)));
     let is_ours = stored.is_ok_and(|stored| stored.is_in_use() && stored.index() == tree.index());
     if release != Release::V35 && !is_ours && !tree.has_visible_content() {
         if tree.holds_anything() {
@@ -270,6 +271,18 @@ fn store_tree(
         *tree = Tree::untouched(tree.index());
     }
     Ok(V2Records::replace(buffer, tree)?)
+}
+
+/// A warning if the database has v2 data, and etcd's files know of no v2 write. The official `etcdutl` restores a backup of
+/// oxetcd like that. The data cannot be kept: official members restored from the same backup have an empty tree.
+fn lost_tree(stored: &Tree, replayed: &Tree) -> Option<String> {
+    (stored.holds_anything() && !replayed.is_in_use()).then(|| {
+        let keys = stored.files("/1").iter().filter(|file| file.value.is_some()).count();
+        format!(
+            "dropped the database's v2 keys ({keys}) and any v2 users, because etcd's .snap file and log lack them; if the \
+             official etcdutl has restored a backup of oxetcd here, restore it again with oxetcd's etcdutl to keep them"
+        )
+    })
 }
 
 /// The first user or role whose name is not UTF-8.

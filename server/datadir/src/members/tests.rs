@@ -328,6 +328,25 @@ fn v2_data_ignored_by_3_6_is_dropped_only_if_3_6_ran() {
 }
 
 #[test]
+fn v2_keys_that_only_the_database_has_are_dropped_with_a_warning() {
+    for (version, is_in_snapshot) in [("3.5.0", false), ("3.7.0", false), ("3.7.0", true)] {
+        let mut tree = Tree::default();
+        for path in ["/1/a", "/1/dir/b"] {
+            tree.set(path, Some("value"), Expiry::default(), 0).unwrap();
+        }
+        let mut dir = Dir::of(&[1]);
+        if is_in_snapshot {
+            dir.snapshot(voters(&[1]), &roles(&[1], &[]), &tree);
+        }
+        V2Records::replace(&dir.database, &mut tree).unwrap();
+        dir.tables(voters(&[1]), &[], &roles(&[1], &[])).written_by_etcd(version);
+        let warnings = dir.establish(Occasion::Start(1)).unwrap().warnings.concat();
+        let has_warned = warnings.contains("v2 keys (2)") && warnings.contains("oxetcd's etcdutl");
+        assert_eq!(has_warned, !is_in_snapshot, "{warnings}");
+    }
+}
+
+#[test]
 fn non_utf8_role_name_is_refused() {
     let mut dir = Dir::of(&[1]);
     dir.tables(voters(&[1]), &[], &Roles::default()).written_by_etcd("3.5.0");
