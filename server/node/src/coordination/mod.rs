@@ -7,6 +7,7 @@ pub(crate) mod discover;
 pub(crate) mod downgrade;
 pub(crate) mod enrol;
 pub(crate) mod join;
+pub(crate) mod lenient_peers;
 pub(crate) mod lists;
 pub(crate) mod membership;
 pub(crate) mod publish;

@@ -9,7 +9,7 @@ use crate::{
         corruption::{StartCheck, restore_bump_marker},
         downgrade,
         enrol::enrol,
-        hand_over_before_stopping,
+        hand_over_before_stopping, lenient_peers,
         publish::publish,
         version_monitor,
     },
@@ -101,6 +101,7 @@ impl RunningNode {
         tokio::spawn(version_monitor::watch(shared.clone(), raise));
         if !shared.has_datastore() {
             tokio::spawn(restore_bump_marker(shared.clone()));
+            tokio::spawn(lenient_peers::watch(shared.clone()));
         }
         tokio::spawn(contact::watch(shared.clone()));
         tokio::spawn(downgrade::watch(shared.clone(), config.cluster.downgrade_check_time));

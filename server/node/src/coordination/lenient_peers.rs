@@ -1,0 +1,65 @@
+//! Warns of peers whose release of etcd checks fewer permissions than this member.
+//!
+//! Each member checks a transaction's permissions when it applies the entry. An old release applies some that oxetcd and
+//! later releases refuse, and the data then diverge. `docs/moving.md` lists the rules.
+
+use super::versions::Versions;
+use crate::shared::Shared;
+use std::{collections::HashSet, sync::Arc, time::Duration};
+
+/// For each minor version, the first patch release that gives every entry our verdict.
+const STRICT_SINCE: [(&str, u64); 2] = [("3.5.", 30), ("3.6.", 11)];
+/// Interval between looks at whether authentication is on.
+const IDLE_INTERVAL: Duration = Duration::from_secs(2);
+/// Interval between questions to the peers, any of which may restart with another release.
+const ASK_INTERVAL: Duration = Duration::from_secs(30);
+const ASK_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Until shutdown, warns once of each such peer and release that it finds while authentication is on.
+pub(crate) async fn watch(shared: Arc<Shared>) {
+    let mut reported = HashSet::new();
+    let rounds = async {
+        loop {
+            let is_enabled = shared.machine().auth().is_enabled();
+            if is_enabled {
+                report(&shared, &mut reported).await;
+            }
+            tokio::time::sleep(if is_enabled { ASK_INTERVAL } else { IDLE_INTERVAL }).await;
+        }
+    };
+    shared.shutdown.token().run_until_cancelled(rounds).await;
+}
+
+async fn report(shared: &Shared, reported: &mut HashSet<(u64, String)>) {
+    let members = shared.machine().members().list();
+    for peer in members.iter().filter(|member| member.id != shared.member_id) {
+        let Ok(reply) = shared.ask(peer.id, Versions::question(ASK_TIMEOUT)).await else { continue };
+        let Ok(Versions { server, .. }) = serde_json::from_slice(&reply.body) else { continue };
+        if is_lenient(&server) && reported.insert((peer.id, server.clone())) {
+            tracing::warn!(
+                member = format!("{:x}", peer.id),
+                server,
+                "a peer checks fewer permissions, and may apply a transaction that this member refuses, so their data can \
+                 diverge; upgrade it to etcd 3.5.30 or 3.6.11 or finish the move, and compare hashes with etcdctl doctor --move"
+            );
+        }
+    }
+}
+
+fn is_lenient(version: &str) -> bool {
+    STRICT_SINCE.iter().any(|(minor, since)| {
+        let patch = version.strip_prefix(minor).and_then(|rest| rest.split(['-', '+']).next()?.parse().ok());
+        patch.is_some_and(|patch: u64| patch < *since)
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn releases_before_the_stricter_rules_are_lenient() {
+        assert_eq!(["3.5.4", "3.5.29", "3.6.0-rc.1", "3.6.10"].map(is_lenient), [true; 4]);
+        assert_eq!(["3.5.30", "3.6.11", "3.7.0", ""].map(is_lenient), [false; 4]);
+    }
+}
