@@ -49,6 +49,12 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} gave up a corruption check that held back a compaction; run etcdctl doctor."
+      - alert: OxetcdMembershipMismatch
+        expr: oxetcd_membership_mismatch == 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} counts quorums by other members than it lists; run etcdctl doctor."
       - alert: OxetcdArchiveBehind
         expr: oxetcd_archive_age_seconds > 300
         for: 5m

@@ -1,11 +1,12 @@
 //! `etcdctl doctor`: each finding is provoked on real members, and ended by its remedy.
 //!
-//! covers: etcdctl doctor --sample-time --archive-age --cert-expiry --learner-age
+//! covers: etcdctl doctor --sample-time --archive-age --cert-expiry --learner-age --move
 
 mod access;
 mod data;
 pub(crate) mod lookout;
 mod members;
+mod moving;
 mod speed;
 mod split;
 
@@ -148,8 +149,10 @@ impl Doctor {
 struct Report(Vec<Value>);
 
 impl Report {
+    /// The names of the problems, without the findings that only inform.
     fn checks(&self) -> impl Iterator<Item = &str> {
-        self.0.iter().map(|finding| finding["check"].as_str().expect("a name"))
+        let problems = self.0.iter().filter(|finding| finding["severity"] != "ok");
+        problems.map(|finding| finding["check"].as_str().expect("a name"))
     }
 
     fn finding(&self, check: &str) -> &Value {

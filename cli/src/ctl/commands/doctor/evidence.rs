@@ -1,12 +1,13 @@
 //! The samples read from each URL, grouped by member.
 
-use super::{metrics::Metrics, views::View};
+use super::{metrics::Metrics, release::Release, survey::Survey, views::View};
 use crate::print::one_line;
 use oxetcd_api::etcdserverpb::{Member, StatusResponse};
 use oxetcd_client::Code;
 use oxetcd_gotext::url::Parts;
 use oxetcd_tls::Expiry;
 use std::{collections::BTreeSet, io};
+use tokio::time::{Instant, timeout_at};
 
 /// Why there is no usable response.
 #[derive(Clone, Debug, thiserror::Error)]
@@ -23,6 +24,8 @@ pub(super) enum ReadError {
     NoMetrics,
     #[error("a learner does not list members")]
     Learner,
+    #[error("{0}")]
+    NotAsked(&'static str),
 }
 
 impl ReadError {
@@ -39,6 +42,14 @@ impl From<io::Error> for ReadError {
 }
 
 pub(super) type Reading<T> = Result<T, ReadError>;
+
+/// The result of `call`, if it comes before `deadline`.
+pub(super) async fn until<T, E: Into<ReadError>>(
+    deadline: Instant,
+    call: impl Future<Output = Result<T, E>>,
+) -> Reading<T> {
+    timeout_at(deadline, call).await.map_err(|_| ReadError::Timeout)?.map_err(Into::into)
+}
 
 /// The responses of one URL at one time.
 pub(super) struct Sample {
@@ -127,6 +138,8 @@ pub(super) struct Evidence {
     pub(super) probes: Vec<Probe>,
     /// In the order of time.
     pub(super) views: Vec<View>,
+    /// Only with `--move`.
+    pub(super) survey: Option<Survey>,
     pub(super) login_error: Option<ReadError>,
     /// The path and the contents of `--cert`.
     pub(super) client_file: Option<(String, Vec<Expiry>)>,
@@ -290,6 +303,10 @@ impl Node<'_> {
     pub(super) fn version(&self) -> Option<String> {
         let from_metrics = || self.metrics?[1].info("etcd_server_version", "server_version");
         self.status.map(|[_, last]| last.version.clone()).or_else(from_metrics)
+    }
+
+    pub(super) fn release(&self) -> Option<Release> {
+        Release::parse(&self.version()?)
     }
 
     /// Its storage engine, which only oxetcd reports.

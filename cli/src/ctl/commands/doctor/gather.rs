@@ -4,8 +4,9 @@
 
 use super::{
     super::bad_args,
-    evidence::{Evidence, Probe, ReadError, Reading, Sample, is_same_address, main_cluster},
+    evidence::{Evidence, Probe, ReadError, Reading, Sample, is_same_address, main_cluster, until},
     metrics::Metrics,
+    survey,
     views::{self, View},
 };
 use crate::{args::Failure, connectivity, ctl::Session};
@@ -24,12 +25,12 @@ use std::{
     sync::{Arc, OnceLock},
     time::Duration,
 };
-use tokio::time::{Instant, sleep, timeout, timeout_at};
+use tokio::time::{Instant, sleep, timeout};
 
 /// How long the port of a silent endpoint has to accept a connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Samples the cluster twice, `window` apart.
+/// Samples the cluster twice, `window` apart. With `is_for_move`, it then surveys the members.
 ///
 /// # Errors
 /// When there is no endpoint, or a TLS file is unusable.
@@ -37,6 +38,7 @@ pub(super) async fn gather(
     session: &Session,
     tls: TlsOptions,
     window: Duration,
+    is_for_move: bool,
 ) -> Result<Evidence, Failure> {
     let read =
         |path: &Path| Expiry::of_file(path).map(|all| (path.display().to_string(), all)).map_err(bad_args);
@@ -80,7 +82,8 @@ pub(super) async fn gather(
     let probes = urls.into_iter().zip(first.into_iter().zip(last)).enumerate();
     let probes: Vec<_> =
         probes.map(|(at, (url, (first, last)))| Probe { url, is_given: at < given, first, last }).collect();
-    Ok(Evidence {
+    let mut evidence = Evidence {
+        survey: None,
         views: sampler.views(&probes, cluster_id).await,
         probes,
         login_error,
@@ -88,7 +91,12 @@ pub(super) async fn gather(
         ca_file,
         window_s: window.as_secs_f64(),
         now_s: jiff::Timestamp::now().as_duration().as_secs_f64(),
-    })
+    };
+    if is_for_move {
+        let limit = session.deadline() - Instant::now();
+        evidence.survey = Some(survey::read(&evidence.nodes(), &|url| sampler.config(url), limit).await);
+    }
+    Ok(evidence)
 }
 
 /// Appends the addresses that `urls` lacks, without their userinfo: it is never used, and may hold a password.
@@ -222,13 +230,6 @@ impl Sampler<'_> {
         let _ = until(self.session.deadline(), client.http_get(url, "/")).await;
         recorder.chain.get().cloned()
     }
-}
-
-async fn until<T, E: Into<ReadError>>(
-    deadline: Instant,
-    call: impl Future<Output = Result<T, E>>,
-) -> Reading<T> {
-    timeout_at(deadline, call).await.map_err(|_| ReadError::Timeout)?.map_err(Into::into)
 }
 
 /// A TLS connector that keeps the first chain.

@@ -1,13 +1,15 @@
 //! `doctor`: diagnoses a cluster, and suggests commands that repair it.
 //!
-//! [`gather`] and [`views`] do all I/O, and yield [`evidence`]; [`checks`] turns that into a [`report`] without any. It uses only
+//! [`gather`], [`views`] and [`survey`] do all I/O, and yield [`evidence`]; [`checks`] turns that into a [`report`] without any. It uses only
 //! what etcd has served since 3.5.
 
 mod checks;
 mod evidence;
 mod gather;
 mod metrics;
+mod release;
 mod report;
+mod survey;
 mod views;
 
 use super::bad_args;
@@ -39,13 +41,15 @@ static LEARNER_AGE: Flag = Flag::new(
     "5m",
     "report a learner that is caught up and has run for this time",
 );
+static MOVE: Flag =
+    Flag::switch("move", "check for a move from etcd: also compare releases, member lists and hashes");
 
 pub(super) static DOCTOR: Command = Command {
     group: Some(MAINTENANCE),
     long: "Examines all members of the cluster, also those of the official etcd from 3.5 on, and changes nothing. Findings \
            come worst first, each with its evidence and remedy. Exits with 0 (ok), 1 (warning), 2 (critical) or 3 \
            (unknown). The official etcdctl has no such command.",
-    flags: &[&SAMPLE_TIME, &ARCHIVE_AGE, &CERT_EXPIRY, &LEARNER_AGE],
+    flags: &[&SAMPLE_TIME, &ARCHIVE_AGE, &CERT_EXPIRY, &LEARNER_AGE, &MOVE],
     run: Some(|invocation| Box::pin(run(invocation))),
     ..Command::new("doctor", "Finds problems of the cluster, and suggests remedies")
 };
@@ -78,7 +82,8 @@ async fn examine(invocation: &mut Invocation) -> Result<Severity, Failure> {
         cert_expiry_s: time(&CERT_EXPIRY).as_secs_f64(),
         learner_age_s: time(&LEARNER_AGE).as_secs_f64(),
     };
-    let evidence = gather::gather(&session, tls_options(&invocation.matches), time(&SAMPLE_TIME)).await?;
+    let tls = tls_options(&invocation.matches);
+    let evidence = gather::gather(&session, tls, time(&SAMPLE_TIME), invocation.matches.bool(&MOVE)).await?;
     let report = checks::diagnose(&evidence, &limits, &etcdctl);
     match session.style.format {
         Format::Json => session.out.line(report.to_json()),

@@ -114,7 +114,8 @@ impl Report {
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         // Monitoring systems show only the first line.
-        let mut checks: Vec<&str> = self.findings.iter().map(|finding| finding.check).collect();
+        let problems = self.findings.iter().filter(|finding| finding.severity != Severity::Ok);
+        let mut checks: Vec<&str> = problems.map(|finding| finding.check).collect();
         checks.dedup();
         let checks = if checks.is_empty() { "no findings".to_owned() } else { checks.join(", ") };
         writeln!(f, "{}: {checks} ({})", self.status(), counted(self.members as u64, "member"))?;

@@ -3,12 +3,13 @@
 use super::{
     super::{
         evidence::Node,
+        release::Release,
         report::{
             Report,
             Severity::{Critical, Warning},
         },
     },
-    Cluster, is_active,
+    Cluster, is_active, removal,
 };
 
 /// Warns that a member started with `--force-new-cluster` tells the others that they were removed, and they exit. Any
@@ -19,6 +20,7 @@ const FORCED: &str = "If a member was started with --force-new-cluster, first co
 pub(super) fn check(cluster: &Cluster, report: &mut Report) {
     cluster_ids(cluster, report);
     for node in &cluster.nodes {
+        mismatch(node, report);
         leader(cluster, node, report);
         down(cluster, node, report);
         progress(cluster, node, report);
@@ -100,7 +102,8 @@ fn down(cluster: &Cluster, node: &Node, report: &mut Report) {
         finding.saw(probe.problem());
     }
     if cluster.nodes.iter().any(Node::is_leader) || !cluster.nodes.iter().any(Node::is_leaderless) {
-        finding.note(format!("Only if {name} is gone for good:")).note(cluster.removal(node));
+        finding.note(format!("Only if {name} is gone for good:"));
+        removal::advise(cluster, node, finding);
     }
 }
 
@@ -188,25 +191,42 @@ fn learner(cluster: &Cluster, node: &Node, report: &mut Report) {
                 "Promote {} if you then add or remove another voter, or else remove it:",
                 node.name()
             ))
-            .note(promotion)
-            .note(cluster.removal(node));
+            .note(promotion);
+        removal::advise(cluster, node, finding);
+    }
+}
+
+/// Whether the member is known not to help a quorum.
+pub(super) fn is_lost(cluster: &Cluster, node: &Node) -> bool {
+    cluster.is_down(node) || node.is_leaderless() || stuck(cluster, node).is_some()
+}
+
+fn mismatch(node: &Node, report: &mut Report) {
+    if node.values("oxetcd_membership_mismatch") == Some([1.0; 2]) {
+        report
+            .finding(Critical, "membership-mismatch", "Members count quorums by other voters than they list.")
+            .saw(format!("{} reports it, and has logged both sets", node.name()))
+            .note("Change no membership yet, whatever other findings advise. Save a snapshot at each member, compare their")
+            .note("hashes with etcdctl doctor --move, and follow \"A membership mismatch\" in docs/moving.md.");
     }
 }
 
 fn voters(cluster: &Cluster, report: &mut Report) {
     let Some([_, list]) = cluster.evidence.lists() else { return };
     let count = list.iter().filter(|member| !member.is_learner).count();
-    let is_lost =
-        |node: &&Node| cluster.is_down(node) || node.is_leaderless() || stuck(cluster, node).is_some();
-    let lost: Vec<_> = cluster.voters().filter(is_lost).map(Node::name).collect();
+    let lost: Vec<_> = cluster.voters().filter(|node| is_lost(cluster, node)).map(Node::name).collect();
     let quorum = count / 2 + 1;
     if !lost.is_empty() && count - lost.len() == quorum {
-        report
+        let finding = report
             .finding(Critical, "fragile-quorum", "One more failure stops the cluster.")
             .saw(format!("{quorum} of {count} voters work, and a quorum needs {quorum}"))
             .note(format!("Bring back or replace {} before you restart any other member.", lost.join(", ")));
+        if cluster.voters().any(|node| removal::may_be_former(cluster, node)) {
+            finding.note("A member from before a restore does not count. Read the caution under member-down before you remove any.");
+        }
     }
-    let spare = cluster.voters().min_by_key(|node| (!is_lost(node), node.answers(), node.is_leader()));
+    let spare =
+        cluster.voters().min_by_key(|node| (!is_lost(cluster, node), node.answers(), node.is_leader()));
     let Some(spare) = spare.filter(|_| count % 2 == 0) else { return };
     let finding = report
         .finding(
@@ -224,8 +244,8 @@ fn voters(cluster: &Cluster, report: &mut Report) {
         finding
             .note("Add a learner, start it, and promote it. With --autopilot, only start it.")
             .note(cluster.command("member add NAME --learner --peer-urls=URL"))
-            .note(format!("Or remove a voter, such as {}:", spare.name()))
-            .note(cluster.removal(spare));
+            .note(format!("Or remove a voter, such as {}:", spare.name()));
+        removal::advise(cluster, spare, finding);
     }
 }
 
@@ -237,7 +257,10 @@ fn versions(cluster: &Cluster, report: &mut Report) {
     let finding = report.finding(Warning, "mixed-versions", "Members run different versions.");
     finding
         .note("Save a snapshot, and finish the upgrade: restart one member at a time with the target version, while all others work.")
-        .note("An older minor version cannot read the data until etcdctl downgrade enable has completed.");
+        .note(match cluster.version().filter(|version| *version >= Release::OLDEST) {
+Some(version) => format!("The cluster version is {version}, so members can return to etcd {version} in the same way."),
+None => "Members can return in the same way to the cluster version, which /version shows.".to_owned(),
+});
     for (node, version) in versions {
         let program = if node.engine().is_some() { "oxetcd" } else { "etcd" };
         finding.saw(format!("{} runs {program} {version}", node.name()));

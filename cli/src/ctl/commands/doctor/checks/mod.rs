@@ -6,15 +6,22 @@
 mod certificates;
 mod load;
 mod members;
+#[cfg(test)]
+mod move_tests;
+mod moving;
+mod permissions;
+mod removal;
 mod space;
 mod split;
 #[cfg(test)]
 mod tests;
 mod unknown;
+mod way_back;
 
 use super::{
     evidence::{Evidence, Node},
     metrics::Metrics,
+    release::Release,
     report::{Report, shell_word},
 };
 use std::fmt::Display;
@@ -44,8 +51,13 @@ pub(super) fn diagnose(evidence: &Evidence, limits: &Limits, etcdctl: &str) -> R
     let mut report = Report { members: cluster.nodes.len(), ..Report::default() };
     // First, so that it precedes all other critical findings.
     let is_split = split::check(&cluster, &mut report);
-    for check in [members::check, space::check, load::check, certificates::check, unknown::check] {
+    for check in
+        [members::check, space::check, load::check, certificates::check, unknown::check, way_back::check]
+    {
         check(&cluster, &mut report);
+    }
+    if let Some(survey) = &evidence.survey {
+        moving::check(&cluster, survey, &mut report);
     }
     if is_split {
         // Any restart, repaired link or change of the membership may join the sides, and a compaction destroys evidence.
@@ -84,8 +96,15 @@ impl Cluster<'_> {
         self.command(format_args!("snapshot save etcd-{:.0}.db", self.evidence.now_s))
     }
 
-    fn removal(&self, node: &Node) -> String {
-        self.command_without(node.id, format_args!("member remove {:x}", node.id))
+    /// The highest cluster version that a member reports.
+    fn version(&self) -> Option<Release> {
+        let exported =
+            |node: &Node| Release::parse(&node.metrics?[1].info("etcd_cluster_version", "cluster_version")?);
+        let pages = self.evidence.survey.iter().flat_map(|survey| survey.pages.iter().flatten());
+        pages
+            .filter_map(|pages| pages.cluster_version)
+            .max()
+            .or_else(|| self.nodes.iter().filter_map(exported).max())
     }
 
     /// Whether the members share an external database, and so do not vote.

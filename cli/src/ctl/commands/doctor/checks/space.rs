@@ -8,7 +8,7 @@ use super::{
             Severity::{Critical, Warning},
         },
     },
-    Cluster,
+    Cluster, removal,
 };
 use crate::{go::size::human_bytes, print::counted};
 use std::collections::BTreeSet;
@@ -74,7 +74,8 @@ fn corrupt(cluster: &Cluster, id: u64, kind: &str, report: &mut Report) {
         .run(cluster.command("endpoint hashkv --cluster"))
         .note("The majority can be the wrong side, as after a restore. Save a snapshot of each side before you remove any.");
     if let Some(node) = cluster.nodes.iter().find(|node| node.id == id) {
-        finding.note(format!("If that is {}:", node.name())).note(cluster.removal(node));
+        finding.note(format!("If that is {}:", node.name()));
+        removal::advise(cluster, node, finding);
     }
     finding
         .note("Once it is removed, clear the alarm. Keep its data directory, and add it again with an empty one.")

@@ -12,7 +12,7 @@ use oxetcd_api::etcdserverpb::{Member, ResponseHeader, StatusResponse};
 
 const NOW_S: f64 = 1e9;
 const DAY_S: f64 = 86_400.0;
-const HEALTHY: &str = "etcd_server_quota_backend_bytes 1000
+pub(super) const HEALTHY: &str = "etcd_server_quota_backend_bytes 1000
 etcd_mvcc_db_total_size_in_bytes 10
 etcd_mvcc_db_total_size_in_use_in_bytes 10
 etcd_debugging_mvcc_current_revision 1
@@ -23,7 +23,7 @@ etcd_server_leader_changes_seen_total 1
 etcd_debugging_mvcc_slow_watcher_total 0";
 
 /// A sample of member 1, which leads, or of the learner 2. The first of two series with one name counts.
-fn sample(id: u64, applied: u64, uptime_s: f64, metrics: &str) -> Sample {
+pub(super) fn sample(id: u64, applied: u64, uptime_s: f64, metrics: &str) -> Sample {
     let member =
         |id| Member { id, is_learner: id == 2, client_ur_ls: vec![format!("m{id}")], ..Member::default() };
     let status = StatusResponse {
@@ -70,7 +70,7 @@ fn leader_report(uptime_s: f64, metrics: [&str; 2]) -> Report {
     report(leader, [0; 2].map(|_| sample(2, 100, 1.0, HEALTHY)))
 }
 
-fn names(report: &Report) -> String {
+pub(super) fn names(report: &Report) -> String {
     report
         .findings
         .iter()

@@ -1,0 +1,41 @@
+//! Says which releases of etcd can run on the data of oxetcd's members. That is information, and never a warning.
+
+use super::{
+    super::{
+        release::Release,
+        report::{Report, Severity},
+    },
+    Cluster,
+};
+
+pub(super) fn check(cluster: &Cluster, report: &mut Report) {
+    // Only oxetcd has this metric.
+    let written = cluster.nodes.iter().filter_map(|node| node.value("oxetcd_v2_written")).reduce(f64::max);
+    let version = cluster.version().filter(|version| *version >= Release::OLDEST);
+    let Some((written, version)) = written.zip(version).filter(|_| !cluster.has_datastore()) else { return };
+    let has_v2 = written > 0.0;
+    let has_moved = version < Release::NEWEST || cluster.nodes.iter().any(|node| node.is_official());
+    if !has_v2 && !has_moved && cluster.evidence.survey.is_none() {
+        return;
+    }
+    let is_closed = has_v2 && version > Release::OLDEST;
+    let summary = match is_closed {
+        true => "The way back to etcd is closed for these data directories.",
+        false => "The way back to etcd is open.",
+    };
+    let finding = report.finding(Severity::Ok, "way-back", summary);
+    finding.saw(format!("the cluster version is {version}, which excludes older releases"));
+    if has_v2 {
+        finding.saw("a client has written through the v2 API, and etcd 3.6 and later crash on a log that still holds such an entry");
+    }
+    if is_closed {
+        finding.note("To go back, copy the v2 keys with etcdutl migrate-v2, save a snapshot, and restore it with the official etcdutl.");
+        return;
+    }
+    finding.note(format!(
+        "To go back, stop one member at a time cleanly, and start etcd {version} on its data."
+    ));
+    if version > Release::OLDEST {
+        finding.note("A v2 write would close the way. --enable-v2=false on all members prevents that.");
+    }
+}
