@@ -7,6 +7,8 @@
 //! 1. One walk through the index samples the superseded revisions, which tells where the groups end.
 //! 2. For each group, another walk moves its versions out of the index. They are sorted, and their records deleted.
 //!
+//! The walks skip leaves that have nothing to remove, so a small compaction of a large store is cheap.
+//!
 //! A crash is harmless at any point, because a tombstone is deleted after its key's older puts.
 
 use super::STEP_RECORDS;
@@ -100,14 +102,16 @@ impl IndexWalk {
 
     /// Samples the superseded versions of one leaf, and after the last leaf cuts the groups. Returns the work.
     fn sample_leaf(&mut self, shared: &Shared, mut samples: Vec<Revision>) -> usize {
-        let mut work = 1;
-        let next_key = shared.index.histories(&self.next_key, |_, history| {
-            work += 1;
-            for entry in history.superseded(self.revision) {
+        let mut work = 0;
+        let mut skipped = 0;
+        let next_key =
+            shared.index.compactable_histories(&self.next_key, self.revision, &mut skipped, |_, history| {
                 work += 1;
-                samples.extend(is_sampled(entry).then(|| entry.revision()));
-            }
-        });
+                for entry in history.superseded(self.revision) {
+                    work += 1;
+                    samples.extend(is_sampled(entry).then(|| entry.revision()));
+                }
+            });
         if next_key.is_some() {
             self.samples = Some(samples);
         } else {
@@ -116,20 +120,27 @@ impl IndexWalk {
             CodePath::CompactionInGroups.taken_if(self.group_ends.len() > 1);
         }
         self.next_key = next_key.unwrap_or_default();
-        work
+        skipped + work
     }
 
     /// Moves one leaf's superseded versions up to `group_end` from the index to `collected`. Returns the work.
     fn collect_leaf(&mut self, shared: &Shared, group_end: Revision) -> usize {
         let mut keys = Vec::new();
-        let mut visited = 1;
-        let next_key = shared.index.histories(&self.next_key, |key, history| {
-            let before = self.collected.len();
-            self.collected
-                .extend(history.superseded(self.revision).take_while(|entry| entry.revision() <= group_end));
-            keys.extend((self.collected.len() > before).then(|| key.to_vec()));
-            visited += 1;
-        });
+        let mut visited = 0;
+        let mut skipped = 0;
+        let next_key = shared.index.compactable_histories(
+            &self.next_key,
+            self.revision,
+            &mut skipped,
+            |key, history| {
+                let before = self.collected.len();
+                self.collected.extend(
+                    history.superseded(self.revision).take_while(|entry| entry.revision() <= group_end),
+                );
+                keys.extend((self.collected.len() > before).then(|| key.to_vec()));
+                visited += 1;
+            },
+        );
         for chunk in keys.chunks(STEP_RECORDS) {
             shared.index.compact_up_to(chunk.iter().map(Vec::as_slice), self.revision, group_end);
         }
@@ -141,7 +152,7 @@ impl IndexWalk {
             self.sorted.sort_unstable_by_key(|entry| Reverse(entry.revision()));
         }
         self.next_key = next_key.unwrap_or_default();
-        visited + keys.len() * PRUNING_WORK
+        skipped + visited + keys.len() * PRUNING_WORK
     }
 
     /// Deletes up to `count` records of `sorted` in one step. Returns how many.

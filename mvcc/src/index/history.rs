@@ -254,6 +254,15 @@ impl History {
         log.into_iter().flat_map(|(log, count)| (0..count).map(|at| log.get(at)))
     }
 
+    /// A revision below which no compaction removes any of these versions.
+    pub(crate) fn compactable_from(&self) -> i64 {
+        match self {
+            History::Many(log) if log.get(0).is_tombstone() => log.get(0).main,
+            History::Many(log) if log.len() > 1 => log.get(1).main,
+            _ => i64::MAX,
+        }
+    }
+
     /// Drops the versions up to `last` that a compaction at `main` removes. `false` if none is left, and the key must be removed.
     pub(crate) fn compact(&mut self, main: i64, last: Revision, garbage: &mut Garbage) -> bool {
         let History::Many(log) = self else { return true };

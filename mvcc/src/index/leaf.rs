@@ -10,7 +10,10 @@ use super::{
     version_log::{Garbage, RecordInfo},
 };
 use oxetcd_api::Revision;
-use std::sync::OnceLock;
+use std::sync::{
+    OnceLock,
+    atomic::{AtomicI64, Ordering::Relaxed},
+};
 
 /// Keys of a full leaf.
 pub(crate) const LEAF_KEYS: usize = 128;
@@ -56,6 +59,9 @@ pub(crate) struct Leaf {
     histories: Vec<History>,
     /// An upper bound of the revisions of all changes in this leaf.
     newest: i64,
+    /// A lower bound of [`History::compactable_from`] over all keys. Every change lowers it as needed, and only
+    /// [`Leaf::is_compactable`] raises it. It is atomic because that runs under the index's read lock.
+    compactable_from: AtomicI64,
     live: u32,
     /// Computed on demand, and dropped when a live key changes.
     summary: OnceLock<Option<Box<Summary>>>,
@@ -112,6 +118,28 @@ impl Leaf {
             Summary::of(self.histories.iter().filter_map(History::newest)).map(Box::new)
         };
         self.summary.get_or_init(summarize).as_deref()
+    }
+
+    /// Whether a compaction at `main` may remove a version from this leaf. Adds the keys that it visits in vain to `visited`.
+    pub(crate) fn is_compactable(&self, main: i64, visited: &mut usize) -> bool {
+        if self.compactable_from.load(Relaxed) > main {
+            return false;
+        }
+        let mut lowest = i64::MAX;
+        for history in &self.histories {
+            lowest = lowest.min(history.compactable_from());
+            if lowest <= main {
+                return true;
+            }
+        }
+        *visited += self.len();
+        self.compactable_from.store(lowest, Relaxed);
+        false
+    }
+
+    fn note_compactable_from(&mut self, main: i64) {
+        let bound = self.compactable_from.get_mut();
+        *bound = main.min(*bound);
     }
 
     pub(crate) fn key(&self, at: usize) -> KeyRef<'_> {
@@ -171,6 +199,7 @@ impl Leaf {
         self.summary.take();
         self.live += u32::from(history.newest().is_some());
         self.newest = self.newest.max(history.modified().main);
+        self.note_compactable_from(history.compactable_from());
         let start = self.start(at);
         grow(&mut self.heads, GROWTH_KEYS);
         grow(&mut self.ends, GROWTH_KEYS);
@@ -228,6 +257,7 @@ impl Leaf {
             suffixes: self.suffixes.split_off(cut),
             histories: self.histories.split_off(middle),
             newest: self.newest,
+            compactable_from: self.compactable_from.load(Relaxed).into(),
             live: 0,
             summary: OnceLock::new(),
         };
@@ -287,6 +317,7 @@ impl Leaf {
         self.summary.take();
         self.live += u32::from(before.is_none());
         self.newest = self.newest.max(main);
+        self.note_compactable_from(main);
         (before, key_version)
     }
 
@@ -297,6 +328,7 @@ impl Leaf {
         self.summary.take();
         self.live -= 1;
         self.newest = self.newest.max(main);
+        self.note_compactable_from(main);
         Some(before)
     }
 
@@ -307,6 +339,8 @@ impl Leaf {
         change(history);
         self.live += u32::from(history.newest().is_some());
         self.newest = self.newest.max(history.modified().main);
+        // The versions may be out of order, so the bound is unknown.
+        self.note_compactable_from(0);
         self.summary.take();
     }
 

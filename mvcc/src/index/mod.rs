@@ -32,7 +32,7 @@ use std::{
     sync::atomic::{AtomicI64, Ordering},
 };
 
-/// The most leaves without live keys that a deletion skips under one hold of the lock.
+/// The most leaves that a deletion or a compaction skips under one hold of the lock.
 const SKIPPED_LEAVES: usize = 64;
 
 /// All keys that are live or have versions that are not compacted away.
@@ -220,6 +220,33 @@ impl Index {
         let leaf = tree.leaf(from);
         (leaf.count_below(from)..leaf.len()).for_each(|at| visit(leaf.key(at), leaf.history(at)));
         tree.leaves_after(from).next().map(|(bound, _)| bound.as_slice().to_vec())
+    }
+
+    /// As [`Index::histories`], but skips leaves from which a compaction at `main` removes nothing, and may therefore
+    /// visit no key. Adds the cost of skipping to `work`: one for each leaf, and for each key that it had to check.
+    pub(crate) fn compactable_histories(
+        &self,
+        from: &[u8],
+        main: i64,
+        work: &mut usize,
+        mut visit: impl FnMut(KeyRef<'_>, &History),
+    ) -> Option<Vec<u8>> {
+        let tree = self.tree.read();
+        let work_max = *work + SKIPPED_LEAVES;
+        let mut later = tree.leaves_after(from);
+        let mut leaf = tree.leaf(from);
+        loop {
+            *work += 1;
+            let is_compactable = leaf.is_compactable(main, work);
+            if is_compactable {
+                (leaf.count_below(from)..leaf.len()).for_each(|at| visit(leaf.key(at), leaf.history(at)));
+            }
+            let (bound, next) = later.next()?;
+            if is_compactable || *work >= work_max {
+                return Some(bound.as_slice().to_vec());
+            }
+            leaf = next;
+        }
     }
 
     /// Passes all keys to `visit`, deleted ones too.

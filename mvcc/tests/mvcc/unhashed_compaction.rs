@@ -5,7 +5,7 @@ use oxetcd_api::{
     Revision,
     etcdserverpb::{DeleteRangeRequest, PutRequest, RangeRequest},
 };
-use oxetcd_mvcc::Compaction;
+use oxetcd_mvcc::{Compaction, Progress};
 use oxetcd_storage::Table;
 use proptest::prelude::*;
 
@@ -84,4 +84,22 @@ fn unhashed_compaction_does_not_read_kept_records() {
     finish_unhashed(schedule(&world, 4));
     assert_eq!(world.store.buffer().get(Table::Key, &Revision::new(3, 0).to_bytes()).unwrap(), None);
     assert!(schedule(&world, 5).run_batch(100).is_err(), "a scan meets the damaged record");
+}
+
+/// Visiting all keys twice would take 300 batches.
+#[test]
+fn unhashed_compaction_skips_keys_with_nothing_to_remove() {
+    let mut world = World::default();
+    let put =
+        |world: &mut World, key: usize| drop(world.put(&PutRequest::new(format!("k{key:05}"), "v")).unwrap());
+    (0..10_000).for_each(|key| put(&mut world, key));
+    finish_unhashed(schedule(&world, world.store.revision()));
+    let unchanged = world.store.revision();
+    (0..10_000).step_by(100).for_each(|key| put(&mut world, key));
+    for revision in unchanged + 1..=world.store.revision() {
+        let mut compaction = schedule(&world, revision);
+        compaction.skip_hash();
+        assert!((0..15).any(|_| compaction.run_batch(1).unwrap() == Progress::Done));
+        assert_eq!(compaction.removed(), 1);
+    }
 }
