@@ -47,7 +47,7 @@
 //!
 //! The index lives in memory and is rebuilt from the records when a store is opened. Of each version it knows
 //! the revision, `create_revision`, `version`, the record's length and whether there is a lease; so counts, filters,
-//! most orders, conditions, keys-only ranges and the size of a response need no record at all.
+//! most orders, conditions and the size of a response need no record at all, and a keys-only range only those with a lease.
 //!
 //! *Compaction* at a revision removes what is no longer visible at that revision: superseded puts, tombstones and
 //! deleted keys. The revision itself and all later ones stay readable.
@@ -118,6 +118,8 @@ pub use range::reader::RangeReader;
 #[doc(hidden)]
 pub use range::sort::size::SortSize;
 pub use range::stream::{PageEnd, RangePage, RangeStream};
+#[doc(hidden)]
+pub use range::unpinned::UnpinnedRange;
 pub use record::encoded::EncodedKvs;
 pub use store::Store;
 pub use store::pins::Pin;

@@ -8,6 +8,7 @@ pub(crate) mod options;
 pub(crate) mod reader;
 pub(crate) mod sort;
 pub(crate) mod stream;
+pub(crate) mod unpinned;
 pub(crate) mod view;
 
 use self::{
