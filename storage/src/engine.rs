@@ -98,6 +98,17 @@ pub trait Engine: Send + Sync + 'static {
     /// As [`Engine::get`].
     fn checkpoint(&self) -> Result<Box<dyn Checkpoint>>;
 
+    /// Whether the engine refuses every commit. `oxetcd-db` then attempts none.
+    fn is_read_only(&self) -> bool {
+        false
+    }
+
+    /// Whether the engine's file is a backup, whose checksum the first commit would destroy. `oxetcd-db` then commits
+    /// nothing before its program writes.
+    fn is_backup(&self) -> bool {
+        false
+    }
+
     /// `Some` if the engine keeps its records on another machine.
     fn remote(&self) -> Option<&dyn Remote> {
         None

@@ -24,7 +24,7 @@
 //!   the whole tree, so the records are read twice: the first pass computes the layout, the second emits the pages in
 //!   order. A snapshot of any size thus streams into a socket with its length known in advance, without a temporary
 //!   file, in a few pages of memory.
-//! * [`Bolt`] is the storage engine: it commits in place while readers keep their views.
+//! * [`Bolt`] is the storage engine: it commits in place while readers keep their views. [`ReadOnlyBolt`] only reads.
 //!
 //! Files written here have full pages, no unused pages and, like etcd's, no stored free list.
 
@@ -47,7 +47,7 @@ mod walk;
 mod writer;
 
 pub use check::Report;
-pub use engine::Bolt;
+pub use engine::{Bolt, ReadOnlyBolt};
 pub use error::{Error, ExportError, Result};
 pub use export::{Visit, plan, write};
 pub use format::{MAX_KEY_BYTES, MAX_VALUE_BYTES, TRAILER_BYTES, has_trailer};

@@ -16,6 +16,7 @@ mod free;
 mod lookup;
 mod name;
 mod node;
+mod read_only;
 mod reclaim;
 mod resume;
 mod saved_free;
@@ -24,7 +25,9 @@ mod store;
 mod sweep;
 mod view;
 
-use crate::{Error, LockedFile, MAX_KEY_BYTES, MAX_VALUE_BYTES, ReadAt, Reader, format::precedes};
+pub use read_only::ReadOnlyBolt;
+
+use crate::{Error, LockedFile, MAX_KEY_BYTES, MAX_VALUE_BYTES, ReadAt, Reader, meta::Meta};
 use bytes::Bytes;
 use error::{NAME, failed};
 use name::Name;
@@ -38,7 +41,6 @@ use parking_lot::{Condvar, Mutex, RwLock};
 use std::{
     cell::RefCell,
     fs,
-    ops::ControlFlow,
     path::{Path, PathBuf},
     sync::{
         Arc,
@@ -86,7 +88,8 @@ impl AsMut<Option<DefragBacklog>> for Writer {
 }
 
 impl Bolt {
-    /// Opens or creates the database at `path`, taking bbolt's exclusive lock.
+    /// Opens or creates the database at `path`, taking bbolt's exclusive lock. A snapshot loses its checksum at the first
+    /// commit or defragmentation.
     ///
     /// # Errors
     /// [`oxetcd_storage::Error::Locked`] while another program has it open; [`oxetcd_storage::Error::Corrupt`] when it
@@ -246,12 +249,7 @@ impl Engine for Bolt {
     }
 
     fn get(&self, table: Table, key: &[u8]) -> Result<Option<Bytes>> {
-        let mut found = None;
-        self.get_many(table, &[key], &mut |_, value| {
-            found = value.map(Bytes::copy_from_slice);
-            ControlFlow::Continue(())
-        })?;
-        Ok(found)
+        self.view().get(table, key).map_err(failed)
     }
 
     fn get_many(&self, table: Table, keys: &[&[u8]], visit: &mut VisitFound<'_>) -> Result<()> {
@@ -259,10 +257,7 @@ impl Engine for Bolt {
     }
 
     fn scan(&self, table: Table, from: &[u8], to: Option<&[u8]>, visit: &mut Visit<'_>) -> Result<()> {
-        let visit = &mut |key: &[u8], value: &[u8]| {
-            if to.is_some_and(|to| !precedes(key, to)) { ControlFlow::Break(()) } else { visit(key, value) }
-        };
-        self.view().visit(table, from, visit).map_err(failed)
+        self.view().visit_until(table, from, to, visit).map_err(failed)
     }
 
     fn commit(&self, batch: &Batch, durability: Durability) -> Result<()> {
@@ -298,9 +293,7 @@ impl Engine for Bolt {
 
     fn size(&self) -> Result<Size> {
         let writer = self.writer.lock();
-        let meta = writer.store.meta();
-        let used = meta.high_water.saturating_sub(writer.store.unused_pages());
-        Ok(Size { total_bytes: meta.high_water * meta.page_bytes, in_use_bytes: used * meta.page_bytes })
+        Ok(size(writer.store.meta(), writer.store.unused_pages()))
     }
 
     fn defragment(&self) -> Result<()> {
@@ -324,6 +317,10 @@ impl Engine for Bolt {
         Ok(Box::new(self.view()))
     }
 
+    fn is_backup(&self) -> bool {
+        self.writer.lock().store.has_checksum()
+    }
+
     fn resumable(&self) -> Option<&dyn Resumable> {
         Some(self)
     }
@@ -331,7 +328,10 @@ impl Engine for Bolt {
 
 impl Drop for Bolt {
     fn drop(&mut self) {
-        self.restore_if_unlinked();
+        // A backup that was only read holds nothing new, and a newer backup may have taken its name.
+        if !self.is_backup() {
+            self.restore_if_unlinked();
+        }
         let store = &mut self.writer.get_mut().store;
         if self.name.is_superseded() {
             store.file.locked.set_retired();
@@ -344,6 +344,11 @@ impl Drop for Bolt {
 #[cfg(feature = "failpoints")]
 fn fail_at(point: &str) -> std::io::Result<()> {
     oxetcd_failpoints::returned(point).map_or(Ok(()), |text| Err(std::io::Error::other(text)))
+}
+
+fn size(meta: Meta, unused_pages: u64) -> Size {
+    let used = meta.high_water.saturating_sub(unused_pages);
+    Size { total_bytes: meta.high_water * meta.page_bytes, in_use_bytes: used * meta.page_bytes }
 }
 
 fn bytes(batch: &Batch) -> usize {

@@ -1,7 +1,7 @@
 //! Preallocation of disk space. It detects a full disk before anything is written, and keeps a reserve for deletions,
 //! which need a few new pages before they free any.
 
-use crate::Result;
+use crate::{Result, has_trailer};
 use oxetcd_storage::fs::reserve_space;
 use std::fs::File;
 
@@ -24,11 +24,20 @@ impl Space {
         Space { reserved_bytes: file_bytes, file_bytes }
     }
 
+    /// Whether the file ends with a snapshot's checksum.
+    pub(super) fn has_checksum(&self) -> bool {
+        has_trailer(self.file_bytes)
+    }
+
     /// Extends the file up to `end`, and allocates at least `spare_bytes` beyond that.
     ///
     /// # Errors
     /// When the disk is full.
     pub(super) fn take(&mut self, file: &File, end: u64, spare_bytes: u64) -> Result<()> {
+        // A commit makes a snapshot's checksum wrong. Even if it fits into free pages, the file must stop looking like a
+        // snapshot, which may be replaced by the next one.
+        let end =
+            if self.has_checksum() { end.max(self.file_bytes.next_multiple_of(ALIGN_BYTES)) } else { end };
         // A growing file gets the whole reserve while the disk has room: scattered free pages cannot hold a long value.
         let wanted = end + if end > self.file_bytes { SPARE_BYTES } else { spare_bytes };
         if wanted > self.reserved_bytes {

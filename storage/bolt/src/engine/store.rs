@@ -166,6 +166,11 @@ impl Store {
         self.find_free_pages()
     }
 
+    /// Whether the file is a snapshot that no commit has changed.
+    pub(super) fn has_checksum(&self) -> bool {
+        self.space.has_checksum()
+    }
+
     pub(super) fn token(&self) -> Option<u128> {
         self.token
     }
@@ -314,7 +319,7 @@ fn change_buckets(
 
 /// The pages of all trees. Each level is read in the file's order, and announced ahead; of leaves only
 /// the headers are read.
-fn used_pages(reader: &Reader<&LockedFile>) -> Result<PageSet> {
+pub(super) fn used_pages(reader: &Reader<&LockedFile>) -> Result<PageSet> {
     let (source, bounds) = (reader.source(), reader.bounds());
     let mut level = vec![reader.meta().root];
     reader.each_bucket(|name, root| {

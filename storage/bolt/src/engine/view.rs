@@ -9,12 +9,14 @@ use super::{
 };
 use crate::{
     Error, LockedFile, Reader, Result,
+    format::precedes,
     meta::Meta,
     reader::{bucket_root, plain_record},
 };
+use bytes::Bytes;
 use oxetcd_storage::{Checkpoint, FileCopy, Table, Visit, VisitFound};
 use parking_lot::Mutex;
-use std::{collections::BTreeMap, sync::Arc};
+use std::{collections::BTreeMap, ops::ControlFlow, sync::Arc};
 
 /// A file, its newest commit, and the open views.
 pub(super) struct Published {
@@ -31,8 +33,12 @@ struct State {
 
 impl Published {
     pub(super) fn new(store: &Store) -> Arc<Self> {
-        let state = State { meta: store.meta(), unused_pages: store.unused_pages(), views: BTreeMap::new() };
-        Arc::new(Published { file: store.file.clone(), state: Mutex::new(state) })
+        Published::at(store.file.clone(), store.meta(), store.unused_pages())
+    }
+
+    pub(super) fn at(file: Arc<DbFile>, meta: Meta, unused_pages: u64) -> Arc<Self> {
+        let state = State { meta, unused_pages, views: BTreeMap::new() };
+        Arc::new(Published { file, state: Mutex::new(state) })
     }
 
     /// Makes a newer commit visible.
@@ -75,6 +81,28 @@ impl View {
             Err(Error::NoBucket(_)) => Ok(()),
             done => done,
         }
+    }
+
+    /// As [`View::visit`], for the records before `to`.
+    pub(super) fn visit_until(
+        &self,
+        table: Table,
+        from: &[u8],
+        to: Option<&[u8]>,
+        visit: &mut Visit<'_>,
+    ) -> Result<()> {
+        self.visit(table, from, &mut |key, value| {
+            if to.is_some_and(|to| !precedes(key, to)) { ControlFlow::Break(()) } else { visit(key, value) }
+        })
+    }
+
+    pub(super) fn get(&self, table: Table, key: &[u8]) -> Result<Option<Bytes>> {
+        let mut found = None;
+        self.get_many(table, &[key], &mut |_, value| {
+            found = value.map(Bytes::copy_from_slice);
+            ControlFlow::Continue(())
+        })?;
+        Ok(found)
     }
 
     /// Looks `keys` up in a table.
