@@ -52,6 +52,10 @@ impl Kv for Client {
         async move { Client::range(&client, request).await }.boxed()
     }
 
+    fn is_compacted_error(&self, error: &Error) -> bool {
+        error.kind() == Some(crate::ErrorKind::Compacted)
+    }
+
     fn txn(&self, request: TxnRequest) -> BoxFuture<'static, Result<TxnResponse, Error>> {
         let client = self.clone();
         async move { Client::txn(&client, request).await }.boxed()

@@ -24,6 +24,26 @@ pub trait Kv: Clone + Send + Sync + 'static {
 
     /// Runs a detached task to completion, such as deleting the key of a dropped waiter.
     fn spawn(&self, work: BoxFuture<'static, ()>);
+
+    /// Reads a waiter's key at its turn. A store with users can require the permission to write it, which a holder needs
+    /// to release it.
+    #[doc(hidden)]
+    fn read_claim(&self, request: RangeRequest) -> BoxFuture<'static, Result<RangeResponse, Self::Error>> {
+        self.range(request)
+    }
+
+    /// Runs the transaction that deletes the key of a failed or dropped call. That call has written the key, so a store
+    /// with users can allow this to one who has lost the permission since.
+    #[doc(hidden)]
+    fn withdraw_claim(&self, request: TxnRequest) -> BoxFuture<'static, Result<TxnResponse, Self::Error>> {
+        self.txn(request)
+    }
+
+    /// Whether a range has failed with `error` because its revision was compacted. [`transact`](crate::transact) then
+    /// runs its function again. By default, no error counts as such.
+    fn is_compacted_error(&self, _error: &Self::Error) -> bool {
+        false
+    }
 }
 
 /// A store that can grant, renew and revoke leases.

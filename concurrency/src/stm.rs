@@ -18,6 +18,9 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
+/// Runs in a row that a compaction may overtake. The limit ends a function that always takes longer than history is kept.
+const OVERTAKEN_RUNS_MAX: usize = 10;
+
 /// The isolation level of a transaction.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum Isolation {
@@ -68,6 +71,8 @@ struct Attempt {
     base: i64,
     /// Lowest revision at which anything was read.
     first: Option<i64>,
+    /// A read has failed, because `base` was compacted.
+    is_overtaken: bool,
 }
 
 enum Write {
@@ -76,6 +81,9 @@ enum Write {
 }
 
 /// Runs `body` until what it read and wrote can be committed together.
+///
+/// If a compaction removes the snapshot that `body` reads, that read fails, and `body` runs again at a newer revision,
+/// whatever it has returned. The tenth such run in a row is the last.
 ///
 /// ```
 /// # use oxetcd_concurrency::{Error, Isolation, Kv, transact};
@@ -102,6 +110,7 @@ where
     Fut: Future<Output = Result<T, E>>,
 {
     let mut attempt = Attempt::default();
+    let mut overtaken_runs = 0;
     loop {
         let stm = Stm {
             kv: kv.clone(),
@@ -109,7 +118,15 @@ where
             attempt: Arc::new(Mutex::new(attempt)),
             reading: Arc::default(),
         };
-        let value = body(stm.handle()).await?;
+        let value = {
+            let outcome = body(stm.handle()).await;
+            overtaken_runs = if stm.attempt().is_overtaken { overtaken_runs + 1 } else { 0 };
+            if (1..OVERTAKEN_RUNS_MAX).contains(&overtaken_runs) {
+                attempt = Attempt::default();
+                continue;
+            }
+            outcome?
+        };
         match stm.commit().await? {
             Outcome::Committed(response) => return Ok(Committed { value, response }),
             Outcome::Again(next) => attempt = next,
@@ -190,7 +207,9 @@ impl<K: Kv> Stm<K> {
         let snapshot = self.isolation.reads_snapshot();
         let revision = if snapshot { base } else { 0 };
         let request = RangeRequest { revision, serializable: !snapshot, ..ops::get(key.clone()) };
-        let response = self.kv.range(request).await?;
+        let response = self.kv.range(request).await.inspect_err(|error| {
+            self.attempt().is_overtaken |= self.kv.is_compacted_error(error);
+        })?;
         let now = response.header.map_or(0, |header| header.revision);
         let found = response.kvs.into_iter().next();
         self.attempt().note(key, found.clone(), if revision == 0 { now } else { revision });

@@ -17,6 +17,10 @@ impl Kv for Namespace {
         async move { Namespace::range(&namespace, request).await }.boxed()
     }
 
+    fn is_compacted_error(&self, error: &Error) -> bool {
+        error.kind() == Some(crate::ErrorKind::Compacted)
+    }
+
     fn txn(&self, request: TxnRequest) -> BoxFuture<'static, Result<TxnResponse, Error>> {
         let namespace = self.clone();
         async move { Namespace::txn(&namespace, request).await }.boxed()
