@@ -98,6 +98,17 @@ impl Committed {
     }
 
     pub(crate) fn range(&self, request: &RangeRequest) -> Result<RangeResponse> {
+        self.read(request, |store, request, current| {
+            Ok(RangeResponse { header: header(current), ..store.range(request)?.to_message()? })
+        })
+    }
+
+    /// Calls `read` with a copy of `request` that names a committed revision, and with the current revision.
+    pub(crate) fn read<T>(
+        &self,
+        request: &RangeRequest,
+        read: impl Fn(&Store, &RangeRequest, i64) -> Result<T>,
+    ) -> Result<T> {
         oxetcd_mvcc::check::range(request)?;
         self.with(|store| {
             loop {
@@ -106,10 +117,10 @@ impl Committed {
                     return Err(Error::FutureRevision);
                 }
                 let revision = if request.revision > 0 { request.revision } else { current };
-                match store.range(&RangeRequest { revision, ..request.clone() }) {
+                match read(store, &RangeRequest { revision, ..request.clone() }, current) {
                     // A write and a compaction have overtaken this read.
-                    Err(oxetcd_mvcc::Error::Compacted) if request.revision <= 0 => {}
-                    found => return Ok(RangeResponse { header: header(current), ..found?.to_message()? }),
+                    Err(Error::Compacted) if request.revision <= 0 => {}
+                    found => return found,
                 }
             }
         })

@@ -2,7 +2,7 @@
 
 #[cfg(doc)]
 use crate::Error;
-use crate::{DbKv, Result, Retention, Watch, running::Running, snapshot, watch, writer::check_txn};
+use crate::{DbKv, Iter, Result, Retention, Watch, running::Running, snapshot, watch, writer::check_txn};
 use bytes::Bytes;
 use oxetcd_api::{
     LeaseId,
@@ -18,7 +18,7 @@ use std::{fmt, path::Path, sync::Arc};
 
 /// An open database. Clones are handles to the same one.
 ///
-/// Dropping the last clone closes the engine, and ends its watches and sessions. Any call can fail with [`Error::Storage`], and a read
+/// [`Db::close`], or dropping the last clone, closes the engine, and ends its watches and sessions. Any call can fail with [`Error::Storage`], and a read
 /// or write with an empty key fails with [`Error::Invalid`].
 #[derive(Clone)]
 pub struct Db(Arc<Running>);
@@ -67,6 +67,10 @@ impl Db {
     /// Opens the database in `engine`, reading all of it once. Leases continue with the time that they had left at
     /// a clean close, and with their full TTL after a crash.
     ///
+    /// A snapshot that is opened with [`Bolt::open`](crate::Bolt::open) stays untouched until the program's first write,
+    /// which turns it into a database without a checksum. Until then leases keep their full TTL, and the retention
+    /// waits. With [`Bolt::open_read_only`](crate::Bolt::open_read_only) that lasts, and writes fail with [`Error::ReadOnly`].
+    ///
     /// # Errors
     /// When the engine cannot be read or is damaged; [`Error::IncompleteRestore`].
     pub fn open(engine: impl Engine) -> Result<Db> {
@@ -104,8 +108,11 @@ impl Db {
     /// # Errors
     /// [`Error::Snapshot`], also if `path` holds other data.
     pub fn save_snapshot(&self, path: impl AsRef<Path>) -> Result<i64> {
-        let (checkpoint, revision) =
-            self.0.shared.queue.write_alone(|_| Ok((self.0.engine.checkpoint()?, self.revision())))?;
+        let (checkpoint, revision) = self
+            .0
+            .shared
+            .queue
+            .write_alone(|write| Ok((write.store.buffer().engine().checkpoint()?, self.revision())))?;
         snapshot::save(&*checkpoint, path.as_ref()).map(|()| revision)
     }
 
@@ -176,6 +183,23 @@ impl Db {
         self.0.shared.committed.range(request)
     }
 
+    /// As [`Db::range`], but reads page by page, so that the range need not fit into memory. All pages are of one
+    /// revision: the request's, or else the current one. An order other than by key is sorted in memory first.
+    ///
+    /// ```
+    /// # let db = oxetcd_db::Db::open(oxetcd_db::Memory::new())?;
+    /// for job in db.iter(&oxetcd_db::RangeRequest::prefix("jobs/"))? {
+    ///     println!("{:?}", job?.value);
+    /// }
+    /// # Ok::<(), oxetcd_db::Error>(())
+    /// ```
+    ///
+    /// # Errors
+    /// As [`Db::get_at`]; [`Iter`] names those of later pages.
+    pub fn iter(&self, request: &RangeRequest) -> Result<Iter> {
+        Iter::new(&self.0.shared.committed, request)
+    }
+
     /// Compares keys, and then runs one of two lists of operations, atomically and in one revision.
     ///
     /// # Errors
@@ -243,6 +267,16 @@ impl Db {
         DbKv(self.0.shared.clone())
     }
 
+    /// Closes the database and releases the engine, even if there are other clones: their calls fail with
+    /// [`Error::Closed`], and their `close` returns the same outcome. Dropping the last clone discards that outcome.
+    ///
+    /// # Errors
+    /// [`Error::Storage`] if the engine has failed, earlier or while the leases' remaining times were stored. The
+    /// database is closed all the same, and no acknowledged write is lost; leases start again with their full TTL.
+    pub fn close(self) -> Result<()> {
+        self.0.close()
+    }
+
     fn write(&self, request: TxnRequest) -> Result<TxnResponse> {
         check_txn(&request)?;
         self.0.shared.queue.write(move |write| write.txn(&request))
@@ -252,7 +286,7 @@ impl Db {
 impl fmt::Debug for Db {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Db")
-            .field("engine", &self.0.engine.name())
+            .field("engine", &self.0.engine_name)
             .field("revision", &self.revision())
             .field("compacted_revision", &self.compacted_revision())
             .finish_non_exhaustive()

@@ -3,7 +3,7 @@
 //! This book is separate from the writer's. So a renewal waits for no write, nobody sees a grant or a revocation that a
 //! crash would lose, and a slow commit does not use up the TTL that it grants.
 
-use crate::{Error, Result, committed::Committed, wait::Signal};
+use crate::{Error, Result, access::Access, committed::Committed, wait::Signal};
 use futures::channel::mpsc::{self, Receiver, Sender};
 use oxetcd_api::LeaseId;
 use oxetcd_concurrency::Renewal;
@@ -31,13 +31,14 @@ pub(crate) struct Deadlines {
     sessions: Mutex<Vec<(LeaseId, Sender<Renewal>)>>,
     /// Wakes the lease thread.
     pub(crate) changed: Signal,
-    opened: Instant,
+    access: Arc<Access>,
 }
 
 impl Deadlines {
-    /// Starts the clock. Leases that are not in `remaining_ms` get their full TTL.
+    /// Leases that are not in `remaining_ms` get their full TTL.
     pub(crate) fn new(
         committed: Arc<Committed>,
+        access: Arc<Access>,
         mut book: LeaseBook,
         remaining_ms: &[(LeaseId, u64)],
     ) -> Self {
@@ -50,13 +51,13 @@ impl Deadlines {
             book: Mutex::new(book),
             sessions: Mutex::default(),
             changed: Signal::default(),
-            opened: Instant::now(),
+            access,
         }
     }
 
     /// The book's time, rounded down.
     fn now_ms(&self) -> u64 {
-        u64::try_from(self.opened.elapsed().as_millis()).unwrap_or(u64::MAX)
+        u64::try_from(self.access.active_time().as_millis()).unwrap_or(u64::MAX)
     }
 
     /// Locks the book, or fails if the database has stopped. Checking under the lock ensures that no lease is renewed
@@ -88,6 +89,7 @@ impl Deadlines {
     }
 
     pub(crate) fn renew(&self, id: LeaseId) -> Result<Renewal> {
+        self.access.check_writable()?;
         // Read this clock before the book's, so that `valid_until` is never later than the lease's deadline.
         let began = Instant::now();
         let renewal = self.running()?.renew(self.now_ms() + 1, id).map_err(|_| Error::LeaseNotFound)?;

@@ -44,7 +44,7 @@ pub enum Error {
     /// A background thread cannot be started.
     #[error("cannot start a thread: {0}")]
     Thread(#[source] Arc<io::Error>),
-    /// The last clone of the [`Db`](crate::Db) was dropped.
+    /// The [`Db`](crate::Db) was closed, or its last clone was dropped.
     #[error("the database is closed")]
     Closed,
     /// A snapshot cannot be written or read, or is damaged. A running database continues.
@@ -61,6 +61,9 @@ pub enum Error {
     /// A restore into this engine has failed or was interrupted.
     #[error("the engine holds only part of a snapshot; remove its files, and restore again")]
     IncompleteRestore,
+    /// The call may write, and the engine is read-only. Reads continue.
+    #[error("the database is open for reading only")]
+    ReadOnly,
 }
 
 impl From<oxetcd_mvcc::Error> for Error {

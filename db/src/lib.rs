@@ -48,6 +48,8 @@
 //! let db = Db::builder().retention(Retention::Revisions(10_000)).open(Bolt::open("data.db")?)?;
 //! let revision = db.save_snapshot("backup.db")?;
 //! assert_eq!(Db::restore("backup.db", Memory::new())?.revision(), revision);
+//! assert_eq!(Db::open(Bolt::open_read_only("backup.db")?)?.revision(), revision);
+//! db.close()?;
 //! # Ok::<(), oxetcd_db::Error>(())
 //! ```
 //!
@@ -56,16 +58,19 @@
 //! * Writes apply one at a time, and those that wait together share one sync. Reads and renewals do not wait for them.
 //! * Every revision is kept until [`Db::compact`] or the [`Retention`] removes it. The index of all keys is in memory.
 //! * A lease ages only while the database is open. A crash, or closing a full engine, gives it its full TTL again.
-//! * After the engine has failed, every call returns [`Error::Storage`]. Drop all clones of the database, and open it
+//! * After the engine has failed, every call returns [`Error::Storage`]. [Close](Db::close) the database, and open it
 //!   again. If the engine was full, compact before you write.
 //!
 //! The calls of [`Db`] block. Three background threads commit, keep the leases, and serve watchers that are behind; with a
 //! retention, a fourth compacts.
 
+mod access;
 mod committed;
+mod compactor;
 mod db;
 mod deadlines;
 mod error;
+mod iter;
 mod kv;
 mod meta;
 mod queue;
@@ -83,6 +88,7 @@ pub use bytes::Bytes;
 pub use db::{Db, DbBuilder};
 pub use error::{Error, Result};
 pub use futures;
+pub use iter::Iter;
 pub use kv::DbKv;
 #[doc(no_inline)]
 pub use oxetcd_api::{
@@ -104,7 +110,7 @@ pub use oxetcd_storage as storage;
 #[doc(no_inline)]
 pub use oxetcd_storage::{Engine, Memory};
 #[doc(no_inline)]
-pub use oxetcd_storage_bolt::Bolt;
+pub use oxetcd_storage_bolt::{Bolt, ReadOnlyBolt};
 pub use retention::Retention;
 pub use wait::block_on;
 pub use watch::Watch;

@@ -5,7 +5,7 @@ use oxetcd_api::LeaseId;
 use oxetcd_storage::{Batch, Durability, Engine, Error, Result, Table};
 
 /// The revision at the last clean close, and then pairs of lease and remaining milliseconds.
-const LEASE_TIMES: &[u8] = b"dbLeaseTimes";
+pub(crate) const LEASE_TIMES: &[u8] = b"dbLeaseTimes";
 /// Pairs of revision and Unix time in milliseconds, for retention by age.
 pub(crate) const REVISION_TIMES: &[u8] = b"dbRevisionTimes";
 /// Exists while a snapshot is copied into the engine.

@@ -115,11 +115,12 @@ impl Queue {
         }
     }
 
-    /// Stops the database between two commits, so that a write which fails as closed has changed nothing. Returns
-    /// whether it was running.
-    pub(crate) fn close(&self) -> bool {
-        let _writer = self.writer.lock();
-        let was_running = self.committed.check().is_ok();
+    /// Stops the database between two commits, so that a write which fails as closed has changed nothing. Fails
+    /// if it had stopped before.
+    pub(crate) fn close(&self) -> Result<()> {
+        let mut writer = self.writer.lock();
+        writer.compactor.abandon();
+        let was_running = self.committed.check();
         self.committed.stop(Error::Closed);
         let _waiting = self.waiting.lock();
         self.arrived.notify_one();

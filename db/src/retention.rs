@@ -1,18 +1,23 @@
-//! Automatic compaction.
+//! Decides when to compact. Its thread serves a database with few writes; busy writers do the work in their own
+//! commits, as [`compactor`](crate::compactor) describes.
 
 use crate::{Error, Result, meta, reserve, shared::Shared, wait::wait};
 use oxetcd_storage::{Batch, Table};
 use oxetcd_watch::History;
 use std::time::{Duration, Instant, SystemTime};
 
-/// History may exceed its limit by `1 / PARTS` before it is compacted, because each compaction reads all older records.
+/// History may exceed its limit by `1 / PARTS` before it is compacted, because each compaction has a fixed cost.
 const PARTS: u64 = 10;
 /// Bounds of the pause between two checks. Within them, compacting takes a tenth of the time.
 const PAUSE_MIN: Duration = Duration::from_millis(100);
-const PAUSE_MAX: Duration = Duration::from_secs(60);
+const PAUSE_MAX: Duration = Duration::from_secs(1);
 
-/// How much history a database keeps at least. The rest is compacted at the open and then in the background, in steps of
-/// a tenth of the limit. The current value of a key always stays.
+/// How much history a database keeps at least. The rest is compacted at the open and then in steps of a tenth of the
+/// limit. The current value of a key always stays.
+///
+/// Writers cannot outrun it, because each commit does a share of the compaction. With `Revisions(n)` and a steady load,
+/// the engine holds at most the live keys, the records of 1.2 × `n` revisions and of four commits, and 2,000 more.
+/// Only a read that is in progress delays the removal.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Retention {
@@ -22,37 +27,50 @@ pub enum Retention {
     /// So many revisions before the current one.
     Revisions(u64),
     /// Every revision that was current within this time. Ages go by the system's clock, and continue across runs; older
-    /// history counts from the first open with this option.
+    /// history counts from the first open with this option. The age is checked at most every 100 ms.
     Age(Duration),
 }
 
 impl Retention {
     /// The compaction thread.
     pub(crate) fn run(self, shared: &Shared) -> Result<()> {
+        let pause_max = match self {
+            // Only this thread samples the clock, so a longer pause would lengthen the history.
+            Retention::Age(age) => (age / PARTS as u32).clamp(PAUSE_MIN, PAUSE_MAX),
+            Retention::All | Retention::Revisions(_) => PAUSE_MAX,
+        };
         let mut pause = PAUSE_MIN;
         while wait(shared.committed.stopped(), Some(Instant::now() + pause)).is_none() {
             let began = Instant::now();
             self.enforce(shared)?;
-            pause = (began.elapsed() * 9).clamp(PAUSE_MIN, PAUSE_MAX);
+            pause = (began.elapsed() * 9).clamp(PAUSE_MIN, pause_max);
         }
         Ok(())
     }
 
-    /// Compacts if that is due, or was interrupted.
+    /// The revision to compact at, if the history has more revisions than the limit and its margin.
+    pub(crate) fn due_by_count(self, current: i64, compacted: i64) -> Option<i64> {
+        let Retention::Revisions(count) = self else { return None };
+        let oldest_kept = current.saturating_sub_unsigned(count);
+        (oldest_kept > compacted.max(1).saturating_add_unsigned(count / PARTS)).then_some(oldest_kept)
+    }
+
+    /// Compacts if that is due, or a compaction is unfinished.
     pub(crate) fn enforce(self, shared: &Shared) -> Result<()> {
-        let (oldest_kept, slack) = match self {
-            Retention::All => return Ok(()),
-            Retention::Revisions(count) => (shared.revision().saturating_sub_unsigned(count), count / PARTS),
-            Retention::Age(age) => (revision_at_age(shared, age)?.unwrap_or(0), 0),
+        if !shared.access.is_active() {
+            return Ok(());
+        }
+        let compacted = shared.committed.compacted_revision();
+        let due = match self {
+            Retention::All | Retention::Revisions(_) => self.due_by_count(shared.revision(), compacted),
+            Retention::Age(age) => revision_at_age(shared, age)?.filter(|aged| *aged > compacted.max(1)),
         };
-        let compacted = shared.committed.compacted_revision().max(1);
-        let is_due =
-            oldest_kept > compacted.saturating_add_unsigned(slack) || shared.compacting.lock().is_some();
+        let is_due = due.is_some() || !shared.queue.write_alone(|write| Ok(write.compactor.is_idle()))?;
         // The empty commit is a probe: without any space, a compaction would stop a database that can still be read.
         if !is_due || !commit_unless_full(shared, &mut Batch::new())? {
             return Ok(());
         }
-        match shared.compact(oldest_kept) {
+        match shared.compact(due.unwrap_or(compacted)) {
             Err(Error::Compacted) => Ok(()),
             outcome => outcome,
         }

@@ -1,10 +1,11 @@
-//! Starts a database's threads, and closes it when its last clone is dropped.
+//! Starts a database's threads, and closes it on request or when its last clone is dropped.
 
 use crate::{Error, Result, Retention, meta, shared::Shared};
 use oxetcd_storage::Engine;
 use oxetcd_watch::CatchUp;
+use parking_lot::Mutex;
 use std::{
-    sync::Arc,
+    sync::{Arc, OnceLock},
     thread::{self, JoinHandle},
 };
 
@@ -13,13 +14,22 @@ const CATCH_UP_ROUNDS: usize = 16;
 
 pub(crate) struct Running {
     pub(crate) shared: Arc<Shared>,
-    pub(crate) engine: Arc<dyn Engine>,
-    threads: Vec<JoinHandle<()>>,
+    pub(crate) engine_name: &'static str,
+    /// Taken by the close.
+    engine: Mutex<Option<Arc<dyn Engine>>>,
+    threads: Mutex<Vec<JoinHandle<()>>>,
+    closed: OnceLock<Result<()>>,
 }
 
 impl Running {
     pub(crate) fn start(engine: Arc<dyn Engine>, retention: Retention) -> Result<Self> {
-        let mut running = Running { shared: Arc::new(Shared::open(&engine)?), engine, threads: Vec::new() };
+        let mut running = Running {
+            shared: Arc::new(Shared::open(&engine, retention)?),
+            engine_name: engine.name(),
+            engine: Mutex::new(Some(engine)),
+            threads: Mutex::default(),
+            closed: OnceLock::new(),
+        };
         running.spawn("commit", |shared| {
             shared.queue.run();
             Ok(())
@@ -42,8 +52,46 @@ impl Running {
         let shared = self.shared.clone();
         let run = move || drop(shared.committed.stop_on_panic(|| work(&shared)));
         let thread = thread::Builder::new().name(format!("oxetcd-{name}")).spawn(run);
-        self.threads.push(thread.map_err(|error| Error::Thread(error.into()))?);
+        self.threads.get_mut().push(thread.map_err(|error| Error::Thread(error.into()))?);
         Ok(())
+    }
+
+    /// Closes the database. Further calls wait for the first, and return its outcome.
+    pub(crate) fn close(&self) -> Result<()> {
+        let close = || {
+            let outcome = self.stop_writing();
+            self.shared.deadlines.changed.raise();
+            self.shared.lagging.raise();
+            // Do not join the current thread. A background thread gets here if it drops a waker whose task owned the last
+            // clone of the `Db`.
+            for other in
+                self.threads.lock().drain(..).filter(|other| other.thread().id() != thread::current().id())
+            {
+                _ = other.join();
+            }
+            // Release the engine explicitly, because handles may outlive the `Db`.
+            self.shared.committed.close();
+            outcome
+        };
+        self.closed.get_or_init(close).clone()
+    }
+
+    /// Refuses further calls, and stores the state of the leases. After an error they get their full TTL, as after a crash.
+    fn stop_writing(&self) -> Result<()> {
+        let Shared { access, committed, deadlines, queue, .. } = &*self.shared;
+        let engine = self.engine.lock().take().ok_or(Error::Closed)?;
+        // A short run can end before the lease thread has had a turn.
+        let expiry = queue.write_alone(|write| {
+            let expired = deadlines.remaining_ms().into_iter().filter(|(_, remaining_ms)| *remaining_ms == 0);
+            write.expire(&expired.map(|(id, _)| id).collect::<Vec<_>>())
+        });
+        queue.close().and(expiry)?;
+        if !access.is_active() {
+            return Ok(());
+        }
+        committed.stop_on_panic(|| {
+            Ok(meta::store_lease_times(&*engine, self.shared.revision(), &deadlines.remaining_ms())?)
+        })
     }
 }
 
@@ -56,29 +104,8 @@ fn serve_lagging_watchers(shared: &Shared) -> Result<()> {
     }
 }
 
-/// Closes the database. Errors cannot be reported here; after one, leases get their full TTL, as after a crash.
 impl Drop for Running {
     fn drop(&mut self) {
-        let Shared { committed, deadlines, queue, lagging, compacting, .. } = &*self.shared;
-        // A short run can end before the lease thread has had a turn.
-        _ = queue.write_alone(|write| {
-            let expired = deadlines.remaining_ms().into_iter().filter(|(_, remaining_ms)| *remaining_ms == 0);
-            write.expire(&expired.map(|(id, _)| id).collect::<Vec<_>>())
-        });
-        if queue.close() {
-            let store =
-                || meta::store_lease_times(&*self.engine, self.shared.revision(), &deadlines.remaining_ms());
-            _ = committed.stop_on_panic(|| Ok(store()?));
-        }
-        deadlines.changed.raise();
-        lagging.raise();
-        // Do not join the current thread. A background thread gets here if it drops a waker whose task owned the last
-        // clone of the `Db`.
-        for other in self.threads.drain(..).filter(|other| other.thread().id() != thread::current().id()) {
-            _ = other.join();
-        }
-        // Release the engine explicitly: the compaction and the store both hold it, and handles may outlive the `Db`.
-        compacting.lock().take();
-        committed.close();
+        _ = self.close();
     }
 }

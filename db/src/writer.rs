@@ -2,9 +2,12 @@
 
 use crate::{
     Error, Result,
+    access::Access,
     committed::Committed,
+    compactor::Compactor,
     deadlines::{Deadlines, LeaseChange},
     error::MAX_REQUEST_BYTES,
+    meta,
 };
 use oxetcd_api::{
     EventBatch, LeaseId,
@@ -12,8 +15,8 @@ use oxetcd_api::{
 };
 use oxetcd_lease::{LeaseBook, MAX_TTL_S};
 use oxetcd_mvcc::{LeaseBinding, Ranges, Store, check};
-use oxetcd_storage::{Durability, Step};
-use oxetcd_watch::Hub;
+use oxetcd_storage::{Durability, Step, Table};
+use oxetcd_watch::{History, Hub};
 use prost::Message;
 use std::sync::Arc;
 
@@ -21,6 +24,8 @@ use std::sync::Arc;
 pub(crate) struct Writer {
     /// The leases and their keys, with uncommitted changes. It has no deadlines.
     pub(crate) book: LeaseBook,
+    pub(crate) compactor: Compactor,
+    pub(crate) access: Arc<Access>,
     pub(crate) committed: Arc<Committed>,
     pub(crate) deadlines: Arc<Deadlines>,
     pub(crate) hub: Arc<Hub>,
@@ -30,9 +35,25 @@ impl Writer {
     /// Runs `change` as one commit. A failure of the engine or a panic stops the database.
     pub(crate) fn commit<T>(&mut self, change: impl FnOnce(&mut Write<'_>) -> Result<T>) -> Result<T> {
         let commit = |store: &Store| {
-            let mut write = Write { store, book: &mut self.book, events: Vec::new(), leases: Vec::new() };
+            let mut write = Write {
+                store,
+                compactor: &mut self.compactor,
+                access: &self.access,
+                book: &mut self.book,
+                events: Vec::new(),
+                leases: Vec::new(),
+            };
             let outcome = change(&mut write)?;
+            let is_first_write = !self.access.is_active() && store.buffer().pending().ops > 0;
+            if is_first_write {
+                // An active database has deleted these at its open: see `take_lease_times`.
+                write.step().delete(Table::Meta, meta::LEASE_TIMES);
+            }
+            write.compactor.keep_pace(store, &write.events, self.committed.current_revision())?;
             store.buffer().commit(Durability::Synced)?;
+            if is_first_write {
+                self.access.activate();
+            }
             self.deadlines.apply(write.leases, || self.committed.advance(store));
             self.hub.publish(write.events);
             Ok(outcome)
@@ -44,6 +65,8 @@ impl Writer {
 /// One commit in progress. A method that fails has changed nothing, unless with [`Error::Storage`].
 pub(crate) struct Write<'a> {
     pub(crate) store: &'a Store,
+    pub(crate) compactor: &'a mut Compactor,
+    access: &'a Access,
     book: &'a mut LeaseBook,
     events: Vec<EventBatch>,
     leases: Vec<LeaseChange>,
@@ -59,12 +82,15 @@ pub(crate) fn check_txn(request: &TxnRequest) -> Result<()> {
 }
 
 impl<'a> Write<'a> {
-    pub(crate) fn step(&self) -> Step<'a> {
+    fn step(&self) -> Step<'a> {
         self.store.buffer().begin()
     }
 
     /// Applies a transaction that has passed [`check_txn`].
     pub(crate) fn txn(&mut self, request: &TxnRequest) -> Result<TxnResponse> {
+        if !check::is_read_only(request) {
+            self.access.check_writable()?;
+        }
         let (response, events) =
             self.store.apply_txn(&self.step(), request, &mut Bindings(self.book), Ranges::Execute)?;
         self.events.extend(events);
@@ -72,6 +98,7 @@ impl<'a> Write<'a> {
     }
 
     pub(crate) fn grant(&mut self, ttl_s: i64) -> Result<LeaseId> {
+        self.access.check_writable()?;
         if !(1..=MAX_TTL_S).contains(&ttl_s) {
             return Err(Error::InvalidTtl(ttl_s));
         }
@@ -87,6 +114,7 @@ impl<'a> Write<'a> {
 
     /// Deletes a lease, and its keys in one revision.
     pub(crate) fn revoke(&mut self, id: LeaseId) -> Result<()> {
+        self.access.check_writable()?;
         let step = self.step();
         let keys = self.book.revoke(&step, id).map_err(|_| Error::LeaseNotFound)?;
         let mut bindings = Bindings(self.book);

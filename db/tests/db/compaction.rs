@@ -1,9 +1,11 @@
-//! How much a compaction reads.
+//! How much a compaction reads, and transactions that it overtakes.
 
-use crate::{Outcome, hooked::Hooked};
-use oxetcd_db::{Db, Engine};
-use oxetcd_storage::Table;
-use std::{ops::ControlFlow, sync::Arc};
+use crate::{Outcome, hooked::Hooked, records};
+use oxetcd_db::{
+    Db, Error, Memory, block_on,
+    concurrency::{self, Isolation, transact},
+};
+use std::{cell::Cell, sync::Arc};
 
 #[test]
 fn a_compaction_removes_superseded_records_without_a_scan() -> Outcome {
@@ -15,11 +17,32 @@ fn a_compaction_removes_superseded_records_without_a_scan() -> Outcome {
     let before = engine.key_scans();
     db.compact(db.revision())?;
     assert_eq!(engine.key_scans(), before);
-    let mut records = 0;
-    engine.scan(Table::Key, b"", None, &mut |_, _| {
-        records += 1;
-        ControlFlow::Continue(())
-    })?;
-    assert_eq!(records, 2);
+    assert_eq!(records(&*engine), 2);
+    Ok(())
+}
+
+#[test]
+fn an_overtaken_transaction_runs_up_to_ten_times() -> Outcome {
+    for (overtaken_runs, ignores_error) in [(1, true), (9, false), (10, false)] {
+        let db = &Db::open(Memory::new())?;
+        db.put("from", "value")?;
+        let runs = &Cell::new(0);
+        let outcome = block_on(transact(&db.kv(), Isolation::default(), |stm| async move {
+            stm.get("first").await?;
+            if runs.replace(runs.get() + 1) < overtaken_runs {
+                stm.put("discarded", "");
+                db.compact(db.put("other", "")?)?;
+            }
+            let read = stm.get("from").await;
+            let value = if ignores_error { read.unwrap_or_default() } else { read? };
+            stm.put("to", value.unwrap_or_default());
+            Ok::<_, concurrency::Error<Error>>(())
+        }));
+        let gives_up = overtaken_runs == 10;
+        assert_eq!(runs.get(), 10.min(overtaken_runs + 1));
+        assert_eq!(matches!(outcome, Err(concurrency::Error::Store(Error::Compacted))), gives_up);
+        assert_eq!(db.value("to")?, (!gives_up).then(|| "value".into()));
+        assert_eq!(db.get("discarded")?, None);
+    }
     Ok(())
 }

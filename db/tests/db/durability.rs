@@ -95,3 +95,22 @@ fn an_interrupted_compaction_does_not_prevent_opening_and_is_finished_before_the
     assert!(engine.size()?.in_use_bytes < 100_000);
     Ok(())
 }
+
+#[test]
+fn close_ends_all_clones_and_returns_the_engines_error() -> Result<(), Error> {
+    let engine = Arc::new(Hooked::default());
+    let db = Db::open_dyn(engine.clone())?;
+    db.grant(3600)?;
+    db.clone().close()?;
+    assert!(matches!(db.get("key"), Err(Error::Closed)) && matches!(db.put("key", ""), Err(Error::Closed)));
+    for fails_earlier in [false, true] {
+        let db = Db::open_dyn(engine.clone())?;
+        let mut failure = Some(full());
+        *engine.1.lock() = Some(Box::new(move || failure.take().map_or(Ok(()), Err)));
+        assert!(!fails_earlier || db.put("key", "").is_err());
+        assert!(matches!(db.clone().close(), Err(Error::Storage(_))));
+        assert_eq!(Arc::strong_count(&engine), 1);
+        assert!(matches!(db.close(), Err(Error::Storage(_))));
+    }
+    Ok(())
+}

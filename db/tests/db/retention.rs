@@ -3,8 +3,9 @@
 use crate::{
     Outcome, eventually,
     hooked::{Hooked, full},
+    records,
 };
-use oxetcd_db::{Db, Error, Memory, Retention};
+use oxetcd_db::{Db, DeleteRangeRequest, Error, Memory, PutRequest, Retention, TxnRequest};
 use std::{sync::Arc, time::Duration};
 
 #[test]
@@ -44,6 +45,29 @@ fn an_engine_without_any_space_stays_readable() -> Outcome {
     *engine.1.lock() = Some(Box::new(|| Err(full())));
     for retention in [Retention::Revisions(0), Retention::Age(Duration::ZERO)] {
         assert!(Db::builder().retention(retention).open_dyn(engine.clone())?.get("key")?.is_some());
+    }
+    Ok(())
+}
+
+/// Each transaction replaces all keys with new ones, so a tombstone that was removed too early would revive a key.
+#[test]
+fn a_failure_at_any_commit_loses_no_write_and_leaves_no_garbage() -> Outcome {
+    let engine = Arc::new(Hooked::default());
+    let mut round = 0;
+    for commits in 1..12 {
+        let db = Db::builder().retention(Retention::Revisions(0)).open_dyn(engine.clone())?;
+        let live = db.list("")?;
+        assert!(round == 0 || live.len() == 300 && live == db.list(format!("{round}/"))?);
+        assert!(records(&*engine) <= 600);
+        let mut allowed = 0..commits;
+        *engine.1.lock() = Some(Box::new(move || allowed.next().map(drop).ok_or_else(full)));
+        loop {
+            let clear = TxnRequest::default().and_then(DeleteRangeRequest::prefix(format!("{round}/")));
+            let puts = (0..300).map(|key| PutRequest::new(format!("{}/{key}", round + 1), ""));
+            let Ok(_) = db.txn(&puts.fold(clear, TxnRequest::and_then)) else { break };
+            round += 1;
+        }
+        *engine.1.lock() = None;
     }
     Ok(())
 }

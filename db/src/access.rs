@@ -1,0 +1,39 @@
+//! Whether the database may write to its engine.
+
+use crate::{Error, Result};
+use oxetcd_storage::Engine;
+use std::{
+    sync::OnceLock,
+    time::{Duration, Instant},
+};
+
+/// An *active* database writes of its own accord: it expires leases, enforces its retention, and stores the leases' times
+/// when it closes. One on a backup becomes active with the program's first write, and one on a read-only engine never.
+pub(crate) struct Access {
+    is_read_only: bool,
+    active_since: OnceLock<Instant>,
+}
+
+impl Access {
+    /// A database that is not active yet.
+    pub(crate) fn new(engine: &dyn Engine) -> Self {
+        Access { is_read_only: engine.is_read_only(), active_since: OnceLock::new() }
+    }
+
+    pub(crate) fn check_writable(&self) -> Result<()> {
+        if self.is_read_only { Err(Error::ReadOnly) } else { Ok(()) }
+    }
+
+    pub(crate) fn activate(&self) {
+        self.active_since.get_or_init(Instant::now);
+    }
+
+    pub(crate) fn is_active(&self) -> bool {
+        self.active_since.get().is_some()
+    }
+
+    /// How long the database has been active, which is the time by which leases age.
+    pub(crate) fn active_time(&self) -> Duration {
+        self.active_since.get().map(Instant::elapsed).unwrap_or_default()
+    }
+}

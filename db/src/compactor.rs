@@ -1,0 +1,108 @@
+//! The compactions in progress, and the share of them that each commit does.
+//!
+//! A thread that compacts beside the writers gets one turn among many, and falls behind without limit. So a commit that
+//! adds records also removes some, in proportion and under the same sync. The history then stays bounded however the
+//! threads are scheduled, and no write waits for a whole compaction.
+
+use crate::{Result, Retention};
+use oxetcd_api::EventBatch;
+use oxetcd_mvcc::{Compaction, Progress, Store};
+use std::collections::VecDeque;
+
+/// The work, counted in deletions, that a commit does for each record that it adds. One would keep pace with the engine;
+/// finding a record in the index costs up to six more, if no neighbouring key has changed.
+const WORK_PER_RECORD: usize = 8;
+/// A record counts once more for every so many bytes, so that large values are removed sooner.
+const RECORD_BYTES: usize = 4 << 10;
+/// Commits start a compaction only after this many records, since each has a fixed cost. Fewer are left to the
+/// retention's thread.
+const START_RECORDS: usize = 1000;
+/// Records that a caller who waits for a compaction processes in one commit.
+const BATCH_RECORDS: usize = 1000;
+
+pub(crate) struct Compactor {
+    retention: Retention,
+    /// The unfinished compactions, oldest first.
+    scheduled: VecDeque<Compaction>,
+    /// Records added since the last compaction was scheduled.
+    added_records: usize,
+}
+
+impl Compactor {
+    /// The `interrupted` compaction is not run at once, so that a full disk does not prevent opening.
+    pub(crate) fn new(retention: Retention, interrupted: Option<Compaction>) -> Self {
+        let mut compactor = Compactor { retention, scheduled: VecDeque::new(), added_records: 0 };
+        interrupted.into_iter().for_each(|compaction| compactor.push(compaction));
+        compactor
+    }
+
+    fn push(&mut self, mut compaction: Compaction) {
+        // There are no peers to compare a hash with, and computing it would read the whole store.
+        compaction.skip_hash();
+        self.scheduled.push_back(compaction);
+        self.added_records = 0;
+    }
+
+    pub(crate) fn is_idle(&self) -> bool {
+        self.scheduled.is_empty()
+    }
+
+    /// Schedules a compaction. There are two conditions:
+    ///
+    /// * `revision` is committed. Otherwise the compaction would remove the revision that readers still see.
+    /// * This is the last change of its commit. A full engine gets deletions ahead of the rest of their batch, which is
+    ///   safe only if the compaction's marker is durable already.
+    pub(crate) fn schedule(&mut self, store: &Store, revision: i64) -> Result<()> {
+        self.push(store.compact(&store.buffer().begin(), revision)?);
+        Ok(())
+    }
+
+    /// Runs a batch of the compactions up to `revision`. Returns [`Progress::Done`] if none of those is left.
+    pub(crate) fn run_up_to(&mut self, revision: i64) -> Result<Progress> {
+        if self.has_work_up_to(revision) && self.run_oldest(BATCH_RECORDS)? == Progress::Waiting {
+            return Ok(Progress::Waiting);
+        }
+        Ok(if self.has_work_up_to(revision) { Progress::More } else { Progress::Done })
+    }
+
+    fn has_work_up_to(&self, revision: i64) -> bool {
+        self.scheduled.front().is_some_and(|oldest| oldest.revision() <= revision)
+    }
+
+    fn run_oldest(&mut self, records: usize) -> Result<Progress> {
+        let Some(oldest) = self.scheduled.front_mut() else { return Ok(Progress::Done) };
+        let progress = oldest.run_batch(records)?;
+        if progress == Progress::Done {
+            self.scheduled.pop_front();
+        }
+        Ok(progress)
+    }
+
+    /// Does the share of a commit that adds the records of `events`, as its last change.
+    pub(crate) fn keep_pace(
+        &mut self,
+        store: &Store,
+        events: &[EventBatch],
+        committed_revision: i64,
+    ) -> Result<()> {
+        let events = events.iter().flat_map(|batch| &batch.events);
+        let records: usize = events.map(|event| 1 + event.kv.len() / RECORD_BYTES).sum();
+        if records == 0 {
+            return Ok(());
+        }
+        self.added_records = self.added_records.saturating_add(records);
+        self.run_oldest(records * WORK_PER_RECORD)?;
+        if self.is_idle()
+            && self.added_records >= START_RECORDS
+            && let Some(revision) = self.retention.due_by_count(committed_revision, store.compacted())
+        {
+            self.schedule(store, revision)?;
+        }
+        Ok(())
+    }
+
+    /// Drops the unfinished compactions, which hold the engine. The next open resumes them.
+    pub(crate) fn abandon(&mut self) {
+        self.scheduled.clear();
+    }
+}

@@ -1,0 +1,61 @@
+//! An iterator over a range at one revision.
+
+use crate::{Result, committed::Committed};
+use oxetcd_api::{etcdserverpb::RangeRequest, mvccpb::KeyValue};
+use oxetcd_mvcc::UnpinnedRange;
+use std::{fmt, iter::FusedIterator, sync::Arc, vec};
+
+/// The keys of a range at one revision; see [`Db::iter`](crate::Db::iter).
+///
+/// It reads pages of about 1 MiB, and between them delays no write, no compaction and no close. An error is the last
+/// item: [`Error::Compacted`](crate::Error::Compacted) if a compaction has passed its revision before the last page was
+/// read, [`Error::Closed`](crate::Error::Closed), or [`Error::Storage`](crate::Error::Storage).
+pub struct Iter {
+    committed: Arc<Committed>,
+    revision: i64,
+    page: vec::IntoIter<KeyValue>,
+    /// `None` after the last item.
+    rest: Option<UnpinnedRange>,
+}
+
+impl Iter {
+    /// Reads the first page at once, so that no compaction overtakes a short range.
+    pub(crate) fn new(committed: &Arc<Committed>, request: &RangeRequest) -> Result<Self> {
+        committed.read(request, |store, request, _| {
+            let mut rest = UnpinnedRange::new(store, request)?;
+            let page = rest.next_part(store)?.decode()?.into_iter();
+            Ok(Iter { committed: committed.clone(), revision: request.revision, page, rest: Some(rest) })
+        })
+    }
+
+    /// The revision that is read. A watch from the next one gets all later changes.
+    pub fn revision(&self) -> i64 {
+        self.revision
+    }
+}
+
+impl Iterator for Iter {
+    type Item = Result<KeyValue>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        loop {
+            if let Some(kv) = self.page.next() {
+                return Some(Ok(kv));
+            }
+            let mut rest = self.rest.take().filter(|rest| !rest.is_finished())?;
+            match self.committed.with(|store| Ok(rest.next_part(store)?.decode()?)) {
+                Ok(page) => self.page = page.into_iter(),
+                Err(error) => return Some(Err(error)),
+            }
+            self.rest = Some(rest);
+        }
+    }
+}
+
+impl FusedIterator for Iter {}
+
+impl fmt::Debug for Iter {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Iter").field("revision", &self.revision).finish_non_exhaustive()
+    }
+}
