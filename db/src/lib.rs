@@ -76,6 +76,7 @@ mod meta;
 mod queue;
 mod reserve;
 mod retention;
+mod retention_thread;
 mod running;
 mod shared;
 mod snapshot;

@@ -1,6 +1,6 @@
 //! Starts a database's threads, and closes it on request or when its last clone is dropped.
 
-use crate::{Error, Result, Retention, meta, shared::Shared};
+use crate::{Error, Result, Retention, meta, retention_thread, shared::Shared};
 use oxetcd_storage::Engine;
 use oxetcd_watch::CatchUp;
 use parking_lot::Mutex;
@@ -41,8 +41,8 @@ impl Running {
         if retention != Retention::All {
             // Compact now: the first write may need the space, and a short-lived program may exit right after that
             // write.
-            retention.enforce(&running.shared)?;
-            running.spawn("compact", move |shared| retention.run(shared))?;
+            retention_thread::enforce(retention, &running.shared)?;
+            running.spawn("compact", move |shared| retention_thread::run(retention, shared))?;
         }
         Ok(running)
     }
