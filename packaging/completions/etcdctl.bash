@@ -1,13 +1,16 @@
 # bash completion for etcdctl
 _etcdctl_words() {
-    local IFS=$'\n' typed=() before='' at
+    local IFS=$'\n' typed=() line=${COMP_LINE:0:COMP_POINT} blanks word at
+    line=${line#*"${COMP_WORDS[0]}"}
     for ((at = 1; at <= COMP_CWORD; at++)); do
-        if [[ ${COMP_WORDS[at]} == '=' || $before == '=' ]] && ((${#typed[@]})); then
-            typed[-1]+=${COMP_WORDS[at]}
+        blanks=${line%%[![:space:]]*}
+        word=${line:${#blanks}:${#COMP_WORDS[at]}}
+        line=${line:${#blanks}+${#word}}
+        if [[ -z $blanks ]] && ((at > 1)); then
+            typed[-1]+=$word
         else
-            typed+=("${COMP_WORDS[at]}")
+            typed+=("$word")
         fi
-        before=${COMP_WORDS[at]}
     done
     COMPREPLY=($(etcdctl __complete "${typed[@]}" 2>/dev/null | sed '/^:/d' | cut -f1))
     if [[ ${typed[-1]} == --*=* ]]; then

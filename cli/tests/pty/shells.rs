@@ -61,6 +61,11 @@ fn bash_completes() {
     completes(&mut terminal, "etcdctl get key --keys-o", "nly ");
     completes(&mut terminal, "etcdctl get key --order=D", "ESCEND ");
     completes(&mut terminal, "etcdctl --write-out js", "on ");
+    for flags in
+        ["--endpoints=127.0.0.1:2379", "--endpoints http://[::1]:1,b:2", "--user a@b:", "--password="]
+    {
+        completes(&mut terminal, &format!("etcdctl {flags} mem"), "ber ");
+    }
     // A completed command runs.
     terminal.press("etcdctl vers\t\n");
     terminal.expect("etcdctl version: 3");
