@@ -95,13 +95,30 @@ fn next_candidate_leads_when_leader_is_interrupted() {
 }
 
 #[test]
-fn successful_command_exits_zero_despite_lost_lock() {
+fn successful_command_fails_if_its_last_act_loses_the_lock() {
     let server = Server::start();
     let script = "\"$0\" --endpoints \"$1\" lease revoke \"${ETCD_LOCK_KEY#m/}\"";
     let line = ["lock", "m", "--", "sh", "-c", script, ETCDCTL, server.endpoint()];
     let (code, out, problem) = server.ctl(&line);
-    assert_eq!(code, Some(0), "{problem}");
+    assert_eq!(code, Some(1), "{problem}");
+    assert!(problem.ends_with("Error: the lock was lost while the command ran\n"), "{problem}");
     assert!(out.ends_with("revoked\n"), "{out}");
+}
+
+#[test]
+fn lost_lock_is_reported_at_once_and_the_command_finishes() {
+    let server = Server::start();
+    let script = "echo $ETCD_LOCK_KEY; read code </dev/tty; exit $code";
+    for (revokes, own_code, code) in [(true, "0", 1), (false, "7", 7)] {
+        // No renewal falls within the test.
+        let mut holder = Terminal::open(&server, &["lock", "--ttl=3600", "m", "--", "sh", "-c", script]);
+        let key = holder.line();
+        let breaking = if revokes { vec!["lease", "revoke", &key[2..]] } else { vec!["del", &key] };
+        assert_eq!(server.ctl(&breaking).0, Some(0));
+        holder.expect("Warning: the lock is lost");
+        holder.type_line(own_code);
+        assert_eq!(holder.wait().code(), Some(code));
+    }
 }
 
 #[test]

@@ -10,14 +10,23 @@ use crate::{
     exit,
     interrupt::Interrupt,
 };
-use oxetcd_api::etcdserverpb::RangeRequest;
+use futures::StreamExt as _;
+use oxetcd_api::{
+    etcdserverpb::{RangeRequest, WatchCreateRequest},
+    mvccpb::event::EventType,
+};
 use oxetcd_client::Client;
 use oxetcd_concurrency as concurrency;
 use std::{
     ffi::{OsStr, OsString},
+    io::{self, Write as _},
     os::unix::ffi::{OsStrExt as _, OsStringExt as _},
     process::Stdio,
+    time::Duration,
 };
+
+/// The pause before the lock's key is read again, after a read or its watch has failed.
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 static TTL: Flag =
     Flag::new("ttl", Kind::Int, "10", "seconds until the lock expires if its holder stops responding");
@@ -27,7 +36,8 @@ pub(super) static LOCK: Command = Command {
     group: Some(CONCURRENCY),
     long: "Acquires a named lock and holds it until interrupted.
 Given a command, runs it while holding the lock, and releases the lock when it exits. The command gets the lock's
-key in ETCD_LOCK_KEY, and in ETCD_LOCK_REV a fencing token that is higher for every later holder.",
+key in ETCD_LOCK_KEY, and in ETCD_LOCK_REV a fencing token that is higher for every later holder. If the lock is
+lost meanwhile, etcdctl warns, lets the command finish, and exits with its code, or with 1 if that is 0.",
     flags: &[&TTL],
     run: Some(|invocation| Box::pin(run(invocation))),
     ..Command::new("lock", "Holds a named lock")
@@ -53,7 +63,7 @@ async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
     };
     let result = match locked {
         Ok(()) if command.is_empty() => hold(&session, &client, &mutex, &mut interrupt).await,
-        Ok(()) => run_command(&mutex, &command).await,
+        Ok(()) => run_guarded(&session, &mutex, &command).await,
         Err(failure) => Err(failure),
     };
     close_session(&session, lease_session).await;
@@ -77,6 +87,62 @@ async fn hold(
     tokio::select! {
         () = interrupt.received() => Ok(()),
         () = mutex.session().done() => Err(failed("session expired")),
+    }
+}
+
+/// Runs the command, and fails if the lock did not last as long. The command is not stopped, as that could do more harm.
+async fn run_guarded(session: &Session, mutex: &Mutex, command: &[Vec<u8>]) -> Result<(), Failure> {
+    let mut running = std::pin::pin!(run_command(mutex, command));
+    let finished = tokio::select! {
+        result = &mut running => Some(result),
+        () = mutex.session().done() => None,
+        () = key_deleted(mutex) => None,
+    };
+    if let Some(result) = &finished {
+        // The news of a loss may still be on its way. If the cluster does not answer, the last renewal decides.
+        let has_lease = mutex.is_held();
+        let is_held = match tokio::time::timeout_at(session.deadline(), held_at(mutex)).await {
+            Ok(Ok(revision)) => revision.is_some(),
+            _ => has_lease,
+        };
+        if is_held {
+            return result.clone();
+        }
+    }
+    let _ = writeln!(io::stderr(), "Warning: the lock is lost; another holder may run beside the command");
+    match finished {
+        Some(result) => result?,
+        None => running.await?,
+    }
+    Err(failed("the lock was lost while the command ran"))
+}
+
+/// The store's current revision if the lock's key still exists, and `None` if it was deleted.
+async fn held_at(mutex: &Mutex) -> Result<Option<i64>, oxetcd_client::Error> {
+    let key = mutex.key().cloned().unwrap_or_default();
+    let found = mutex.session().kv().range(RangeRequest { key, ..RangeRequest::default() }).await?;
+    let is_ours = found.kvs.first().map(|kv| kv.create_revision) == mutex.revision();
+    Ok(is_ours.then(|| found.header.map_or(0, |header| header.revision)))
+}
+
+/// Resolves when the lock's key is gone. Renewals would notice a revoked lease late, and a deleted key never.
+async fn key_deleted(mutex: &Mutex) {
+    loop {
+        match held_at(mutex).await {
+            Ok(None) => return,
+            Ok(Some(revision)) => {
+                let key = mutex.key().cloned().unwrap_or_default();
+                let request = WatchCreateRequest { key, start_revision: revision + 1, ..Default::default() };
+                let mut changes = concurrency::Kv::watch(mutex.session().kv(), request);
+                while let Some(Ok(change)) = changes.next().await {
+                    if change.events.iter().any(|event| event.r#type() == EventType::Delete) {
+                        return;
+                    }
+                }
+            }
+            Err(_) => {}
+        }
+        tokio::time::sleep(RETRY_DELAY).await;
     }
 }
 

@@ -105,6 +105,9 @@ async fn close_session(session: &Session, lease_session: concurrency::Session<Cl
     let lease = lease_session.lease();
     let problem = match tokio::time::timeout_at(session.deadline(), lease_session.close()).await {
         Ok(Ok(())) => return,
+        Ok(Err(concurrency::Error::Store(error))) if error.code() == oxetcd_client::Code::NotFound => {
+            return;
+        }
         Ok(Err(error)) => error.to_string(),
         Err(_) => "timed out".to_owned(),
     };
