@@ -104,7 +104,7 @@ impl Apis {
             return self.decode.answer(request).await.into_response();
         }
         if self.console
-            && let Some(file) = oxetcd_console::respond(request.method(), path)
+            && let Some(file) = oxetcd_console::respond(request.method(), browser::console_path(&request))
         {
             return file.map(|text| Body::new(http_body_util::Full::<Bytes>::from(text)));
         }

@@ -7,7 +7,7 @@
 //! Invariant: such a call grants no additional access. It has the same path, checks and credentials as the
 //! call in protobuf.
 
-use http::{HeaderName, HeaderValue, Request, Response, StatusCode, Version, header};
+use http::{HeaderName, HeaderValue, Method, Request, Response, StatusCode, Version, header};
 use oxetcd_tls::Identity;
 use std::sync::Arc;
 
@@ -20,6 +20,16 @@ const CERTIFICATE_USER: HeaderName = HeaderName::from_static("oxetcd-certificate
 
 fn certificate_user<B>(request: &Request<B>) -> Option<&str> {
     request.extensions().get::<Arc<Identity>>()?.common_name.as_deref()
+}
+
+/// The request's path, except that a browser which opens `/` is sent to the console. Other clients get etcd's 404 there.
+pub(super) fn console_path<B>(request: &Request<B>) -> &str {
+    let is_html = |value: &HeaderValue| value.to_str().is_ok_and(|types| types.contains("text/html"));
+    let is_read = matches!(*request.method(), Method::GET | Method::HEAD);
+    match request.uri().path() {
+        "/" if is_read && request.headers().get_all(header::ACCEPT).iter().any(is_html) => "/console",
+        path => path,
+    }
 }
 
 /// Whether a gRPC request is the console's, from a browser whose certificate names a user.

@@ -195,3 +195,14 @@ async fn browser_back_restores_previous_view() -> Outcome {
     page.client.forward().await?;
     page.sees("[aria-selected=true]", "a").await
 }
+
+#[tokio::test]
+async fn root_leads_to_the_console_where_outer_spaces_are_visible() -> Outcome {
+    let Some(page) = Browser::start().await? else { return Ok(()) };
+    let member = Member::start(&[]).await?;
+    member.put(" a b  ", "padded").await?;
+    page.client.goto(&member.url).await?;
+    page.click(r"\x20a b\x20\x20").await?;
+    page.sees(".detail h1", r"\x20a b\x20\x20").await?;
+    page.sees(".value", "padded").await
+}

@@ -50,6 +50,9 @@ export function escaped(bytes) {
 export const unescaped = (text) =>
   encode(text).replace(/\\x([\da-fA-F]{2})/g, (_, hex) => String.fromCharCode(parseInt(hex, 16)));
 
-/** `escaped`, cut to a length that is cheap to lay out. @param {Bytes} bytes */
+/** Escapes the spaces at both ends, which cannot be seen there. @param {string} text */
+export const withVisibleEnds = (text) => text.replace(/^ +|(?<! ) +$/g, escapeAll);
+
+/** `escaped` with visible ends, cut to a length that is cheap to lay out. @param {Bytes} bytes */
 export const brief = (bytes, limit = 300) =>
-  escaped(bytes.slice(0, limit)) + (bytes.length > limit ? "…" : "");
+  withVisibleEnds(escaped(bytes.slice(0, limit)) + (bytes.length > limit ? "…" : ""));
