@@ -101,7 +101,8 @@ impl Findings {
         self.note(oxetcd_datadir::validate_engine(&config.member.backend));
         self.note(check_tls(config));
         self.note(check_listeners(config));
-        self.note(crate::member::read_root_password(config).map(drop));
+        let password = crate::member::read_root_password(config, |text| self.warnings.push(text.to_owned()));
+        self.note(password.map(drop));
         if let Some(path) = &config.observe.audit_log {
             self.note(check_file("--audit-log", path));
         }

@@ -117,7 +117,7 @@ impl Member {
         factory: Option<Arc<dyn EngineFactory>>,
     ) -> Result<Member, Error> {
         announce(&config);
-        let root_password = read_root_password(&config)?;
+        let root_password = read_root_password(&config, |warning| tracing::warn!("{warning}"))?;
         let mut prepared = PreparedNode::new(config).await?;
         prepared.metrics().server.identify_build(env!("CARGO_PKG_VERSION"), env!("OXETCD_GIT_SHA"));
         waiting::wait_for_cluster(&mut prepared, &runtime, factory.is_some()).await?;

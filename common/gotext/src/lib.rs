@@ -10,8 +10,12 @@
 
 mod deprecated;
 pub mod duration;
+#[doc(hidden)]
+pub mod hint;
 pub mod number;
 pub mod os;
+#[doc(hidden)]
+pub mod password;
 pub mod quote;
 pub mod url;
 #[doc(hidden)]

@@ -6,6 +6,7 @@ use oxetcd_api::etcdserverpb::{
     AuthUserDeleteRequest, AuthUserGrantRoleRequest,
 };
 use oxetcd_config::Config;
+use oxetcd_gotext::password::{decode, only_line};
 use oxetcd_node::{Context, Node};
 use std::{fs, io, time::Duration};
 
@@ -15,19 +16,32 @@ const ROOT: &str = "root";
 const MAX_PASSWORD_BYTES: usize = 72;
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 
-/// The password in the file, without a final line break; `None` without the flag.
-pub(crate) fn read_password(config: &Config) -> Result<Option<String>, Error> {
+/// The password in the file; `None` without the flag. `warn` is told of characters that are probably not meant to be in it.
+pub(crate) fn read_password(config: &Config, warn: impl FnOnce(&str)) -> Result<Option<String>, Error> {
     let Some(path) = config.features.root_password_file() else { return Ok(None) };
-    let check = |text: String| match text.trim_end_matches(['\r', '\n']) {
-        "" => Err(io::Error::other("the file is empty")),
-        long if long.len() > MAX_PASSWORD_BYTES => {
+    let password = fs::read(path)
+        .and_then(|bytes| password_in(&bytes))
+        .map_err(|source| Error::RootPassword { path: path.to_owned(), source })?;
+    let is_invisible =
+        |c: char| c.is_whitespace() || c.is_control() || matches!(c, '\u{200b}'..='\u{200f}' | '\u{feff}');
+    if password.starts_with(is_invisible) || password.ends_with(is_invisible) {
+        warn(
+            "--root-password-file: the password begins or ends with a space or an invisible character, which is part of it",
+        );
+    }
+    Ok(Some(password))
+}
+
+fn password_in(bytes: &[u8]) -> io::Result<String> {
+    let text = decode(bytes).ok_or_else(|| io::Error::other("the file is not text; save it as UTF-8"))?;
+    match only_line(&text) {
+        None if text.trim().is_empty() => Err(io::Error::other("the file is empty")),
+        None => Err(io::Error::other("the file must hold the password as one line of text")),
+        Some(long) if long.len() > MAX_PASSWORD_BYTES => {
             Err(io::Error::other(format!("the password is longer than {MAX_PASSWORD_BYTES} bytes")))
         }
-        password => Ok(Some(password.to_owned())),
-    };
-    fs::read_to_string(path)
-        .and_then(check)
-        .map_err(|source| Error::RootPassword { path: path.to_owned(), source })
+        Some(password) => Ok(password.to_owned()),
+    }
 }
 
 /// Resolves when auth is enabled. All members may try at once: after one has succeeded, the others' requests

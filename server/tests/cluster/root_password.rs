@@ -38,7 +38,7 @@ async fn auth_is_enabled_before_serving_and_password_is_set_once() {
         return;
     }
     let file = tempfile::NamedTempFile::new().expect("a file");
-    fs::write(&file, "secret\n").expect("written");
+    fs::write(&file, "\u{feff}secret\r\n  \r\n").expect("written");
     let mut cluster = Cluster::start_with(&program(), 3, &["--bcrypt-cost=4", &flag(file.path())]).await;
     for url in cluster.running_urls() {
         assert_protected(&url, "secret").await;

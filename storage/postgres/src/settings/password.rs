@@ -1,6 +1,7 @@
 //! Sources of the password. Files are read for every connection, so a password can be rotated without a restart.
 
 use super::SettingsError;
+use oxetcd_gotext::password::{decode, only_line};
 use std::{
     fs,
     os::unix::fs::PermissionsExt,
@@ -25,14 +26,10 @@ impl Password {
         match self {
             Password::None => Ok(None),
             Password::Given(password) => Ok(Some(password.clone())),
-            Password::File(path) => {
-                let text = read_text(path)?;
-                let mut lines = text.split(['\r', '\n']).filter(|line| !line.trim().is_empty());
-                match (lines.next(), lines.next()) {
-                    (Some(password), None) => Ok(Some(password.to_owned())),
-                    _ => Err(SettingsError::MalformedPassword { path: path.clone() }),
-                }
-            }
+            Password::File(path) => match only_line(&read_text(path)?) {
+                Some(password) => Ok(Some(password.to_owned())),
+                None => Err(SettingsError::MalformedPassword { path: path.clone() }),
+            },
             Password::Passfile(path) => {
                 if fs::metadata(path).is_ok_and(|file| file.permissions().mode() & 0o077 != 0) {
                     let path = path.display().to_string();
@@ -48,17 +45,7 @@ impl Password {
 /// Decodes a file by its byte order mark, or as UTF-8 without one.
 fn read_text(path: &Path) -> Result<String, SettingsError> {
     let bytes = fs::read(path).map_err(|source| SettingsError::ReadPassword { path: path.into(), source })?;
-    let utf16 = |bytes: &[u8], unit: fn([u8; 2]) -> u16| {
-        let units: Vec<u16> = bytes.chunks_exact(2).map(|pair| unit([pair[0], pair[1]])).collect();
-        String::from_utf16(&units).ok()
-    };
-    let text = match bytes.as_slice() {
-        [0xff, 0xfe, text @ ..] => utf16(text, u16::from_le_bytes),
-        [0xfe, 0xff, text @ ..] => utf16(text, u16::from_be_bytes),
-        [0xef, 0xbb, 0xbf, text @ ..] | text => String::from_utf8(text.to_vec()).ok(),
-    };
-    text.filter(|text| !text.contains('\0'))
-        .ok_or_else(|| SettingsError::MalformedPassword { path: path.into() })
+    decode(&bytes).ok_or_else(|| SettingsError::MalformedPassword { path: path.into() })
 }
 
 /// The password of a line `host:port:database:user:password`, if its fields match or are `*`.
