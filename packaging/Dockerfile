@@ -21,6 +21,6 @@ USER 999:999
 WORKDIR /var/lib/etcd
 VOLUME /var/lib/etcd
 EXPOSE 2379 2380
-# For remote clients, override these flags to advertise the address of the host or the container.
+# For remote clients, set ETCD_ADVERTISE_CLIENT_URLS to the address of the host or the container.
 ENTRYPOINT ["etcd"]
-CMD ["--data-dir=/var/lib/etcd", "--listen-client-urls=http://0.0.0.0:2379", "--advertise-client-urls=http://localhost:2379"]
+CMD ["--container-defaults"]

@@ -1,5 +1,6 @@
 //! The `etcd` program: reads its configuration, and runs a member, a gateway or a proxy until it receives a signal.
 
+use oxetcd_gotext::hint;
 use oxetcd_server::{
     Member, check_config,
     config::{self, Config, Program, Run},
@@ -39,6 +40,7 @@ fn main() -> ExitCode {
     let _ = rustix::thread::disable_transparent_huge_pages(true);
     let args: Vec<String> = std::env::args_os().map(|arg| arg.to_string_lossy().into_owned()).collect();
     raise_limit();
+    hint::enable_on_terminal();
     let outcome = match Run::load(&args) {
         Some(run) => run.map(|run| {
             log_and_run(
@@ -96,6 +98,13 @@ fn log_and_run(
         tracing::error!(target: logging::EXIT, error = %error, "etcd stopped");
     }
     drop(logging);
+    if hint::is_enabled()
+        && outcome.as_ref().is_err_and(|error| error.to_string().ends_with("address already in use"))
+    {
+        eprintln!(
+            "Hint: another etcd may be running; stop it, or choose other ports with the --listen-* flags"
+        );
+    }
     if outcome.is_ok() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 

@@ -66,7 +66,7 @@ grep "sha256:$(sha256sum layer.tar | cut -d' ' -f1)" config.json
 mkdir image
 tar -xf layer.tar -C image
 runtime image
-serves image /usr/local $(python3 -c '
+ETCD_ADVERTISE_CLIENT_URLS=http://127.0.0.2:2379 serves image /usr/local $(python3 -c '
 import json
 config = json.load(open("config.json"))["config"]
 print(config["User"], *config["Entrypoint"], *config["Cmd"])')

@@ -214,4 +214,10 @@ pub enum ConfigError {
     /// `--autopilot-remove-after` is too short or negative.
     #[error("--autopilot-remove-after must be 0 or at least 1s; write it with a unit, as in 10m")]
     AutopilotRemoveAfter,
+    /// No data directory is set, the default one has no log, and a directory beside it has one.
+    #[error(
+        "data-dir is not set, and {found} holds a member's data: set data-dir to {found} to serve them, or to {default} \
+         to start empty"
+    )]
+    EmptyBesideData { default: PathBuf, found: PathBuf },
 }

@@ -2,7 +2,7 @@
 
 use crate::{
     error::{ConfigError, SHADOWED},
-    help,
+    help, hints,
 };
 use oxetcd_logging::{Level, Notice, for_stderr};
 use std::{
@@ -24,7 +24,8 @@ impl ConfigError {
             | ConfigError::InvalidBool { .. }
             | ConfigError::InvalidValue { .. }
             | ConfigError::V2StageNotYet => {
-                Some(Exit { code: 2, stdout: String::new(), stderr: format!("{self}\n{}", help::usage()) })
+                let advice = hints::line(self).unwrap_or_else(help::usage);
+                Some(Exit { code: 2, stdout: String::new(), stderr: format!("{self}\n{advice}") })
             }
             _ => None,
         }
@@ -82,7 +83,7 @@ impl Exit {
         Exit {
             code: 1,
             stdout: String::new(),
-            stderr: notices.iter().chain(&last).map(Notice::to_line).collect(),
+            stderr: notices.iter().chain(&last).map(Notice::to_line).chain(hints::line(error)).collect(),
         }
     }
 

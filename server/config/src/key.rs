@@ -53,16 +53,7 @@ fn suggestion(key: &str) -> Option<String> {
     near.or_else(elsewhere).map(|(_, known)| known.to_owned())
 }
 
-/// The Levenshtein distance.
+/// The edit distance, in characters.
 fn distance(a: &str, b: &str) -> usize {
-    let mut row: Vec<usize> = (0..=b.chars().count()).collect();
-    for (line, x) in a.chars().enumerate() {
-        let mut before = std::mem::replace(&mut row[0], line + 1);
-        for (column, y) in b.chars().enumerate() {
-            let replaced = before + usize::from(x != y);
-            before = row[column + 1];
-            row[column + 1] = replaced.min(before + 1).min(row[column] + 1);
-        }
-    }
-    row[row.len() - 1]
+    oxetcd_gotext::hint::distance(&Vec::from_iter(a.chars()), &Vec::from_iter(b.chars()))
 }

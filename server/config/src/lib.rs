@@ -19,6 +19,7 @@ mod cluster;
 mod cluster_error;
 mod datastore;
 mod datastore_flags;
+mod defaults;
 #[doc(hidden)]
 mod deprecated;
 mod duration;
@@ -33,6 +34,7 @@ mod file_value;
 mod flag;
 mod gates;
 mod help;
+mod hints;
 mod key;
 mod legacy;
 mod limits;
@@ -182,7 +184,7 @@ impl Config {
     ) -> Result<(Config, LogStyle), ConfigError> {
         let mut settings = flag_settings(args.get(1..).unwrap_or_default())?;
         let file = file_path(&settings, env);
-        let settings = match &file {
+        let mut settings = match &file {
             Some(path) => file::load(Path::new(path), notices)?,
             None => {
                 let on_command_line = settings.clone();
@@ -193,7 +195,12 @@ impl Config {
                 settings
             }
         };
+        let is_dir_chosen = settings.path("data-dir").is_some();
+        defaults::apply_container(&mut settings);
         let (mut config, style) = Config::of(&settings, file.is_some(), notices)?;
+        if config.datastore().endpoint.is_none() {
+            defaults::check_data_dir(&config.member, is_dir_chosen, notices)?;
+        }
         if let Some(path) = &file {
             notices.push(loaded(path));
         }
@@ -212,6 +219,7 @@ impl Config {
         environment::apply(env, &mut settings, &mut Vec::new())?;
         let source = Source::Flags { on_command_line: &on_command_line };
         legacy::migrate(&mut settings, source, &mut Vec::new())?;
+        defaults::apply_container(&mut settings);
         Config::check(&settings, false)
     }
 

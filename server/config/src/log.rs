@@ -25,6 +25,7 @@ pub(super) fn options(settings: &Settings) -> Result<(LogOptions, LogStyle), Con
     let is_chosen = settings.is_given("log-format") && !settings.text("log-format").is_empty();
     let mut style = LogStyle::default();
     style.text_on_terminal = !is_chosen;
+    style.brief_start = !settings.is_given("log-level");
     let rotation = match settings.bool("enable-log-rotation") {
         true => Some(rotation(settings.text("log-rotation-config-json"), &outputs, &mut style)?),
         false => None,

@@ -1,7 +1,7 @@
 //! A member's identity and data location.
 
 use crate::settings::Settings;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 /// A member's name, directories and storage engine.
 #[derive(Clone, Debug)]
@@ -21,9 +21,7 @@ pub struct MemberConfig {
 impl MemberConfig {
     /// Whether the member has run before, so that it will not bootstrap.
     pub(super) fn has_wal(&self) -> bool {
-        let dir = self.wal_dir.clone().unwrap_or_else(|| self.data_dir.join("member").join("wal"));
-        let mut files = std::fs::read_dir(dir).into_iter().flatten().flatten();
-        files.any(|file| file.path().extension().is_some_and(|extension| extension == "wal"))
+        holds_wal(&self.wal_dir.clone().unwrap_or_else(|| self.data_dir.join("member").join("wal")))
     }
 
     pub(super) fn of(settings: &Settings) -> Self {
@@ -36,4 +34,10 @@ impl MemberConfig {
             name,
         }
     }
+}
+
+/// Whether `dir` holds a segment of a WAL.
+pub(super) fn holds_wal(dir: &Path) -> bool {
+    let mut files = std::fs::read_dir(dir).into_iter().flatten().flatten();
+    files.any(|file| file.path().extension().is_some_and(|extension| extension == "wal"))
 }

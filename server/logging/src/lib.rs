@@ -18,6 +18,7 @@ mod notice;
 mod options;
 mod output;
 mod rotate;
+mod routine;
 mod sampler;
 mod sink;
 mod target;

@@ -4,7 +4,7 @@ use crate::{
     LogError, LogStyle, Output, Rotation,
     rotate::RotatingFile,
     target::Target,
-    terminal::{TextFormatter, has_window},
+    terminal::{TextFormatter, wants_text},
 };
 use std::{
     fs::{File, OpenOptions},
@@ -21,7 +21,9 @@ pub(super) fn open(
 ) -> Result<Box<dyn Target>, LogError> {
     let failed = |source| LogError::Open { output: output.clone(), source };
     Ok(match (output, rotation) {
-        (Output::Stderr, _) if style.text_on_terminal && has_window() => Box::new(TextFormatter::new()),
+        (Output::Stderr, _) if style.text_on_terminal && wants_text() => {
+            Box::new(TextFormatter::new(style.brief_start))
+        }
         (Output::Stderr, _) => Box::new(Stderr),
         (Output::Stdout, _) => Box::new(Stdout),
         (Output::Journal, _) => Box::new(Journal::open().map_err(failed)?),

@@ -30,6 +30,7 @@ mod metrics;
 mod mistakes;
 mod mutations;
 mod overload;
+mod packaged;
 mod peers;
 mod priority;
 mod probes;

@@ -81,11 +81,7 @@ fn config(architecture: &str, layer_digest: &str) -> Value {
             "Volumes": {format!("/{DATA}"): {}},
             "ExposedPorts": {"2379/tcp": {}, "2380/tcp": {}},
             "Entrypoint": ["etcd"],
-            "Cmd": [
-                format!("--data-dir=/{DATA}"),
-                "--listen-client-urls=http://0.0.0.0:2379",
-                "--advertise-client-urls=http://localhost:2379",
-            ],
+            "Cmd": ["--container-defaults"],
         },
     })
 }
@@ -95,11 +91,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn both_images_advertise_an_address_that_can_be_called() {
+    fn both_images_set_nothing_that_conflicts_with_a_variable() {
         let dockerfile = std::fs::read_to_string(crate::paths::root().join("packaging/Dockerfile")).unwrap();
         let command = dockerfile.lines().find_map(|line| line.strip_prefix("CMD ")).unwrap();
         for command in [command, &config("", "")["config"]["Cmd"].to_string()] {
-            assert!(command.contains("\"--advertise-client-urls=http://localhost:2379\""), "{command}");
+            assert_eq!(command, r#"["--container-defaults"]"#);
         }
     }
 }

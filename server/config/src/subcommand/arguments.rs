@@ -3,9 +3,11 @@
 use super::Subcommand;
 use crate::{
     flag::{Flag, Kind},
+    hints,
     settings::Settings,
     value::{Value, ValueError},
 };
+use oxetcd_gotext::hint;
 
 /// Why a subcommand's command line is invalid. The messages are those of Go's pflag and cobra.
 #[derive(Debug, thiserror::Error)]
@@ -20,6 +22,28 @@ pub(super) enum UsageError {
     MissingValue(&'static str),
     #[error("invalid argument {value:?} for \"--{flag}\" flag: {}", pflag_text(.source))]
     InvalidValue { flag: &'static str, value: String, source: Box<ValueError> },
+}
+
+impl UsageError {
+    /// The `Error:` line, with a hint if a person reads it.
+    pub(super) fn report(&self, command: &Subcommand) -> String {
+        let advice = match self {
+            _ if !hint::is_enabled() => None,
+            UsageError::UnknownFlag(typed)
+            | UsageError::UnknownShorthand(typed)
+            | UsageError::UnknownCommand { argument: typed, .. } => {
+                let names = command.flags.iter().map(|flag| flag.name);
+                Some(hint::unknown_flag(&format!("etcd {}", command.name), typed, names))
+            }
+            UsageError::MissingValue(name) | UsageError::InvalidValue { flag: name, .. } => {
+                command.flags.iter().find(|flag| flag.name == *name).map(hints::expected_value)
+            }
+        };
+        match advice {
+            Some(advice) => format!("Error: {self}\nHint: {advice}"),
+            None => format!("Error: {self}"),
+        }
+    }
 }
 
 /// pflag prints the parser's error, where Go's `flag` package prints only "parse error".

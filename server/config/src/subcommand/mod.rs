@@ -61,7 +61,7 @@ impl Run {
         }
         let settings = match arguments::parse(command, &rest) {
             Ok(settings) => settings,
-            Err(error) => return Some(Err(Exit::plain(1, &format!("Error: {error}")))),
+            Err(error) => return Some(Err(Exit::plain(1, &error.report(command)))),
         };
         Some(Run::of(command, &settings, args).map_err(|error| Exit::plain(1, &error.to_string())))
     }

@@ -13,6 +13,14 @@ pub(super) const MEMBER: &[Flag] = &[
         "Storage engine: bolt, lmdb, sled, rocksdb or memory; auto detects it from existing data, and \
          otherwise uses bolt. Not a flag of etcd.",
     ),
+    flag(
+        "container-defaults",
+        Bool,
+        "false",
+        "Default to the data directory /var/lib/etcd and to clients at http://0.0.0.0:2379, as the \
+         images do. Not a flag of etcd.",
+    )
+    .no_key(),
     flag("snapshot-count", Uint, "10000", "Number of committed entries between snapshots."),
     flag("heartbeat-interval", Uint, "100", "Heartbeat interval, in milliseconds."),
     flag("election-timeout", Uint, "1000", "Time without a heartbeat before an election, in milliseconds."),

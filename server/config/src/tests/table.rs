@@ -114,6 +114,7 @@ fn flags_beyond_etcd_match_the_expected_list() {
         extra,
         [
             "backend",
+            "container-defaults",
             "enable-console",
             "enable-v2",
             "autopilot",

@@ -1,0 +1,71 @@
+//! What a person at a terminal should do about an error in the settings.
+
+use crate::{
+    error::ConfigError,
+    flag::{Flag, Kind},
+    table,
+};
+use oxetcd_gotext::hint;
+
+const COMMANDS: [&str; 4] = ["check-config", "check-move", "gateway", "grpc-proxy"];
+
+/// The `Hint:` line for `error`. `None` if no person reads it, or the message says enough.
+pub(super) fn line(error: &ConfigError) -> Option<String> {
+    let text = match error {
+        _ if !hint::is_enabled() => return None,
+        ConfigError::UnknownFlag(name) if matches!(&**name, "port" | "host" | "bind" | "listen" | "addr") => {
+            "give --listen-client-urls and --advertise-client-urls, such as http://127.0.0.1:2379".to_owned()
+        }
+        ConfigError::UnknownFlag(name) => {
+            let working = table::flags().filter(|flag| flag.kind != Kind::Ignored);
+            hint::unknown_flag("etcd", name, working.map(|flag| flag.name))
+        }
+        ConfigError::MissingValue(flag)
+        | ConfigError::InvalidBool { flag, .. }
+        | ConfigError::InvalidValue { flag, .. } => expected_value(table::find(flag)?),
+        ConfigError::InvalidVariable { variable, .. } => {
+            expected_value(table::accepted().find(|flag| flag.env() == *variable)?)
+        }
+        ConfigError::UnexpectedArgument(word) => unexpected_argument(word),
+        ConfigError::ShadowedVariable(variable) => format!("leave the flag out, or run `unset {variable}`"),
+        ConfigError::MissingAdvertiseClientUrls => {
+            "add --advertise-client-urls with the URL at which clients reach this member".to_owned()
+        }
+        ConfigError::ListenUrlWithoutIp(_) => {
+            "listen on an IP address of this host, and put its name into the advertised URL".to_owned()
+        }
+        ConfigError::UnknownLogLevel(_) => {
+            "the levels are debug, info, warn, error, panic and fatal".to_owned()
+        }
+        ConfigError::UnknownCompactionMode(_) => "the modes are periodic and revision".to_owned(),
+        ConfigError::InvalidCompactionRetention(_) => format!("a period is {}", hint::DURATION),
+        _ => return None,
+    };
+    Some(format!("Hint: {text}\n"))
+}
+
+/// Says what `flag` takes, followed by its help, which names the unit.
+pub(super) fn expected_value(flag: &Flag) -> String {
+    let value = match flag.kind {
+        Kind::Bool => hint::BOOLEAN,
+        Kind::Int => hint::INTEGER,
+        Kind::Uint | Kind::Uint32 => hint::UNSIGNED,
+        Kind::Duration => hint::DURATION,
+        Kind::Urls => "URLs of the form http://HOST:PORT, separated by commas",
+        Kind::Text | Kind::Ignored => "a value",
+        other => &other.noun(),
+    };
+    format!("--{} takes {value}. {}", flag.name, flag.help)
+}
+
+fn unexpected_argument(word: &str) -> String {
+    match word {
+        "help" | "version" => format!("did you mean `etcd --{word}`?"),
+        "true" | "false" => format!("a switch takes its value after an equals sign: --flag={word}"),
+        _ if word.ends_with(".yml") || word.ends_with(".yaml") => "name a file with --config-file".to_owned(),
+        _ => match hint::closest(word, COMMANDS) {
+            Some(command) => format!("did you mean `etcd {command}`?"),
+            None => "`etcd` starts a member, and takes only flags; commands such as get and put belong to `etcdctl`".to_owned(),
+        },
+    }
+}

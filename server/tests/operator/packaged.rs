@@ -1,0 +1,103 @@
+//! What the packages and images rely on: their defaults, password files, and the removal script.
+
+use oxetcd_server::{check_config, config::Config};
+use oxetcd_testkit::{Process, server_program};
+use std::{fs, path::Path, process::Command};
+
+type Outcome = Result<(), Box<dyn std::error::Error>>;
+
+fn add_log(data_dir: &Path) -> std::io::Result<()> {
+    fs::create_dir_all(data_dir.join("member/wal"))?;
+    fs::write(data_dir.join("member/wal/0000000000000000-0000000000000000.wal"), "")
+}
+
+#[test]
+fn default_data_dir_is_refused_beside_existing_data() -> Outcome {
+    for layout in [".", "default"] {
+        let dir = tempfile::tempdir()?;
+        add_log(&dir.path().join(layout))?;
+        let run = |args: &[&str]| {
+            let mut command = Command::new(server_program());
+            command.current_dir(&dir).args(args).arg("--listen-peer-urls=http://127.0.0.1:0");
+            let process = Process::spawn(command);
+            (process.wait().code(), process.log())
+        };
+        let advice = format!("set data-dir to {} ", dir.path().join(layout).canonicalize()?.display());
+        for args in [&["check-config"][..], &[]] {
+            let (code, said) = run(args);
+            assert!(code == Some(1) && said.contains(&advice) && !said.contains("fatal"), "{said}");
+        }
+        assert!(!dir.path().join("default.etcd").exists());
+        assert_eq!(run(&["check-config", "--data-dir=default.etcd"]).0, Some(0));
+        assert_eq!(run(&["check-config", "--data-dir=."]).1.contains("beside existing data"), layout != ".");
+        add_log(&dir.path().join("default.etcd"))?;
+        assert!(!run(&["check-config"]).1.contains(&advice));
+    }
+    Ok(())
+}
+
+#[test]
+fn variables_and_flags_override_container_defaults() -> Outcome {
+    let plain = Config::parse_flags(["--container-defaults"])?;
+    assert_eq!(plain.member.data_dir, Path::new("/var/lib/etcd"));
+    assert_ne!(plain.cluster.advertise_client[0].host(), "0.0.0.0");
+    let args = ["etcd", "--container-defaults", "--data-dir=elsewhere"].map(String::from);
+    let env = [("ETCD_ADVERTISE_CLIENT_URLS".to_owned(), "http://member:1".to_owned())];
+    let (config, _) = Config::parse(&args, &env, &mut Vec::new())?;
+    assert_eq!(config.member.data_dir, Path::new("elsewhere"));
+    assert_eq!(config.cluster.advertise_client[0].to_string(), "http://member:1");
+    assert_eq!(config.listen.client[0].to_string(), "http://0.0.0.0:2379");
+    Ok(())
+}
+
+#[test]
+fn doubtful_root_password_is_reported() -> Outcome {
+    let dir = tempfile::tempdir()?;
+    let file = dir.path().join("password");
+    let args =
+        [format!("--root-password-file={}", file.display()), format!("--data-dir={}", dir.path().display())];
+    for (bytes, code, is_reported) in [
+        (&b"\xef\xbb\xbftwo words\r\n  \r\n"[..], 0, false),
+        (b"\xff\xfea\0\r\0\n\0", 0, false),
+        (b"secret \n", 0, true),
+        (b"\tsecret", 0, true),
+        (b"two\nlines\n", 1, true),
+        (b"a\0b\0", 1, true),
+    ] {
+        fs::write(&file, bytes)?;
+        let exit = check_config::run(&args, &[]);
+        let said = exit.stdout + &exit.stderr;
+        assert_eq!(
+            (exit.code, said.contains("--root-password-file")),
+            (code, is_reported),
+            "{bytes:?}: {said}"
+        );
+    }
+    Ok(())
+}
+
+#[test]
+fn removal_stops_only_our_unit_running_our_program() -> Outcome {
+    const SYSTEMCTL: &str = r#"systemctl() {
+        case $* in
+            *FragmentPath*) echo "$UNITS/systemd/system/etcd.service" ;;
+            *ExecStart*) echo "{ path=$PROGRAM ; argv[]=$PROGRAM ; ignore_errors=no }" ;;
+            *) echo "$*" ;;
+        esac
+    }"#;
+    let prerm = fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("../packaging/prerm"))?;
+    let script = format!("{SYSTEMCTL}\n{}", prerm.replace("/run/systemd/system", "/"));
+    for (action, units, program, calls) in [
+        ("remove", "/usr/lib", "/usr/bin/etcd", "disable --now etcd.service\n"),
+        ("remove", "/lib", "/usr/bin/etcd", "disable --now etcd.service\n"),
+        ("upgrade", "/usr/lib", "/usr/bin/etcd", ""),
+        ("remove", "/etc", "/usr/bin/etcd", ""),
+        ("remove", "/usr/lib", "/opt/usr/bin/etcd", ""),
+    ] {
+        let variables = [("UNITS", units), ("PROGRAM", program)];
+        let output = Command::new("sh").args(["-c", &script, "prerm", action]).envs(variables).output()?;
+        assert!(output.status.success(), "{output:?}");
+        assert_eq!(String::from_utf8(output.stdout)?, calls, "{action} {variables:?}");
+    }
+    Ok(())
+}
