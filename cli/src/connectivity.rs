@@ -71,7 +71,8 @@ pub(crate) fn with_cause(message: String) -> String {
     }
 }
 
-fn failures() -> Option<String> {
+/// The members that cannot be reached, each with the cause.
+pub(crate) fn failures() -> Option<String> {
     let all: Vec<String> = clients().values().filter_map(Client::unreachable).collect();
     let causes: Vec<String> = all.iter().flat_map(|failures| failures.split("; ")).map(cause).collect();
     (!causes.is_empty()).then(|| causes.join("; "))

@@ -23,6 +23,7 @@ pub mod log;
 mod offline;
 pub mod print;
 pub mod progress;
+mod remedy;
 mod transfer;
 pub mod utl;
 pub mod v2ctl;

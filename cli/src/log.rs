@@ -1,8 +1,10 @@
 //! Logging to stderr, one line per event, in the format of etcd's tools.
 //!
 //! The client warns of every failed call, also of one that is retried or that the command expects. Those warnings are held
-//! back, and shown only if the command fails and is one of etcd's.
+//! back, and shown only if the command fails and is one of etcd's. A person at a terminal gets them only with `--debug`, and
+//! gets the other events as plain text.
 
+use oxetcd_gotext::hint;
 use std::{
     collections::VecDeque,
     fmt,
@@ -21,6 +23,8 @@ use tracing_subscriber::{
 
 /// The module whose warnings are held back.
 const CALLS: &str = "oxetcd_client::call";
+/// The module that logs each step of a download. A person has the progress bar instead.
+const DOWNLOAD: &str = "oxetcd_cli::ctl::commands::snapshot";
 /// Only this many of the newest are kept.
 const HELD_LINES_MAX: usize = 100;
 
@@ -39,15 +43,21 @@ pub fn text_to_stderr() {
 
 fn start(encoding: Encoding) {
     tracing_subscriber::fmt()
-        .event_format(encoding)
+        .event_format(if hint::is_enabled() { Encoding::Plain } else { encoding })
         .with_max_level(Level::INFO)
         .with_writer(Destination)
         .init();
 }
 
-/// Drops the warnings of failed calls, for a command that etcd lacks: its error says all.
+/// Drops the warnings of failed calls, for a person or for a command that etcd lacks: the error says all.
 pub(crate) fn hide_failed_calls() {
     HIDES_CALLS.store(true, Ordering::Relaxed);
+}
+
+/// The newest warning of a failed call, or nothing.
+pub(crate) fn last_failed_call() -> String {
+    let held = HELD.lock().unwrap_or_else(PoisonError::into_inner);
+    held.back().map(|line| String::from_utf8_lossy(line).into_owned()).unwrap_or_default()
 }
 
 /// Prints the warnings of failed calls.
@@ -71,7 +81,11 @@ impl MakeWriter<'_> for Destination {
     }
 
     fn make_writer_for(&self, metadata: &Metadata<'_>) -> Self::Writer {
-        if metadata.target() == CALLS { Box::new(Hold) } else { self.make_writer() }
+        match metadata.target() {
+            CALLS => Box::new(Hold),
+            DOWNLOAD if hint::is_enabled() && *metadata.level() == Level::INFO => Box::new(io::sink()),
+            _ => self.make_writer(),
+        }
     }
 }
 
@@ -93,10 +107,11 @@ impl Write for Hold {
     }
 }
 
-/// The encodings of zap, Go's logger.
+/// The encodings of zap, Go's logger, and plain text for a person.
 enum Encoding {
     Json,
     Console,
+    Plain,
 }
 
 impl<S, N> FormatEvent<S, N> for Encoding
@@ -117,6 +132,18 @@ where
         let caller = format!("{}:{}", file.to_string_lossy(), metadata.line().unwrap_or(0));
         let mut fields = Fields::default();
         event.record(&mut fields);
+        if let Encoding::Plain = self {
+            let label = match *metadata.level() {
+                Level::ERROR => "Error: ",
+                Level::WARN => "Warning: ",
+                _ => "",
+            };
+            write!(writer, "{label}{}", fields.message)?;
+            for (name, json) in &fields.others {
+                write!(writer, "  {name}={json}")?;
+            }
+            return writeln!(writer);
+        }
         if let Encoding::Console = self {
             write!(writer, "{time:.0}\t{level}\t{caller}\t{}", fields.message)?;
             let others: Vec<_> =

@@ -1,6 +1,7 @@
 //! Resolves an argument list to a command.
 
 use super::{Command, Flag, UsageError};
+use oxetcd_gotext::hint::distance;
 
 /// A resolved command and its remaining arguments.
 #[derive(Debug)]
@@ -93,30 +94,4 @@ fn suggestions(command: &Command, word: &[u8]) -> Vec<&'static str> {
     let near =
         |c: &&&Command| c.name.as_bytes().starts_with(&typed) || distance(&typed, c.name.as_bytes()) <= 2;
     command.commands.iter().filter(near).map(|c| c.name).collect()
-}
-
-/// Levenshtein's distance.
-fn distance(a: &[u8], b: &[u8]) -> usize {
-    let mut row: Vec<usize> = (0..=b.len()).collect();
-    for (i, x) in a.iter().enumerate() {
-        let mut diagonal = row[0];
-        row[0] = i + 1;
-        for (j, y) in b.iter().enumerate() {
-            let best = if x == y { diagonal } else { 1 + diagonal.min(row[j]).min(row[j + 1]) };
-            diagonal = row[j + 1];
-            row[j + 1] = best;
-        }
-    }
-    row[b.len()]
-}
-
-#[cfg(test)]
-mod tests {
-    use super::distance;
-
-    #[test]
-    fn computes_edit_distance() {
-        assert_eq!((distance(b"gett", b"get"), distance(b"e", b"del"), distance(b"", b"abc")), (1, 2, 3));
-        assert_eq!(distance(b"kitten", b"sitting"), 3);
-    }
 }

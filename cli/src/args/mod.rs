@@ -17,6 +17,7 @@ mod flag;
 mod help;
 mod matches;
 mod parse;
+mod report;
 mod run;
 #[cfg(test)]
 mod tests;
@@ -33,5 +34,6 @@ pub use flag::{Flag, Kind, Value};
 pub use help::{flag_lines, help_text, usage_text};
 pub use matches::Matches;
 pub use parse::parse_flags;
+pub(crate) use report::with_usage;
 pub(crate) use run::show_help;
 pub use run::{Invocation, run};

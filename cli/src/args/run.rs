@@ -5,9 +5,9 @@ use super::{
     find::{Found, find_command, flags_of, full_name},
     help::{help_text, usage_text},
     parse::{HELP, parse_flags},
+    report,
 };
-use crate::{connectivity, failure::Failure, go::quote::quote, log, print::Output};
-use std::io::Write as _;
+use crate::{failure::Failure, go::quote::quote, print::Output};
 
 /// The first argument of a shell's completion request.
 const COMPLETE: &[u8] = b"__complete";
@@ -58,8 +58,8 @@ pub async fn run(root: &'static Command, args: Vec<Vec<u8>>, out: Output) -> u8 
     }
     let found = match find_command(root, &args) {
         Ok(found) => found,
-        Err(message) => {
-            eprint!("Error: {message}\nRun '{} --help' for usage.\n", root.name);
+        Err(error) => {
+            report::usage_error(&[root], &error);
             return 1;
         }
     };
@@ -67,19 +67,23 @@ pub async fn run(root: &'static Command, args: Vec<Vec<u8>>, out: Output) -> u8 
     let matches = match parse_flags(&flags, &found.args) {
         Ok(matches) => matches,
         Err(error) => {
-            eprint!("Error: {error}\n{}\n", usage_text(&found.path));
+            report::usage_error(&found.path, &error);
             return 1;
         }
     };
-    if let Err(message) =
+    if let Err(error) =
         check_choice(&found, &matches).or_else(|error| if matches.bool(&HELP) { Ok(()) } else { Err(error) })
     {
-        eprint!("Error: {message}\n{}\n", usage_text(&found.path));
+        report::usage_error(&found.path, &error);
         return 1;
     }
     let handler = found.command().run.filter(|_| !matches.bool(&HELP));
     let Some(handler) = handler else {
         out.write(help_text(&found.path).as_bytes());
+        if let Some(word) = matches.args.first().filter(|_| !matches.bool(&HELP)) {
+            out.flush();
+            report::unknown_subcommand(&found.path, &String::from_utf8_lossy(word));
+        }
         return out.finish(0);
     };
     let mut invocation = Invocation { path: found.path, matches, raw: args, out };
@@ -89,11 +93,9 @@ pub async fn run(root: &'static Command, args: Vec<Vec<u8>>, out: Output) -> u8 
         Err(failure) => {
             // Flush first, so that the output precedes the error message.
             invocation.out.flush();
-            log::show_failed_calls();
-            if let Some(message) = failure.message {
-                let _ = writeln!(std::io::stderr(), "Error: {}", connectivity::with_cause(message));
-            }
-            failure.code
+            let code = failure.code;
+            report::failure(&invocation.path, failure);
+            code
         }
     };
     invocation.out.finish(code)

@@ -34,6 +34,7 @@ pub(super) fn apply(
                 let message = "conflicting environment variable is shadowed by corresponding command-line flag \
                                (either unset environment variable or disable flag))";
                 tracing::error!(environment_variable = name, "{message}");
+                crate::remedy::show(&format!("leave --{} out, or run `unset {name}`", flag.name));
                 return Err(Failure::silent(exit::ERROR));
             }
             Some(flag) if !value.is_empty() => {

@@ -82,6 +82,8 @@ impl Session {
             for flag in global::ALL {
                 eprintln!("{}={}", environment::variable(flag.name), matches.value(flag));
             }
+        } else if oxetcd_gotext::hint::is_enabled() {
+            log::hide_failed_calls();
         }
         let endpoints = discovery::endpoints(matches)?;
         let mut config = Config::new(endpoints.clone());

@@ -32,6 +32,7 @@ impl Answer for HealthList {
             if error.is_empty() {
                 line!(page, "{endpoint} is healthy: successfully committed proposal: took = {took}");
             } else {
+                let error = crate::remedy::readable(error);
                 page.complaint(&format!("{endpoint} is unhealthy: failed to commit proposal: {error}"));
             }
         }

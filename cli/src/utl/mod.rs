@@ -52,6 +52,6 @@ fn require(invocation: &Invocation, flags: &[&'static Flag]) -> Result<(), Failu
 /// Prints a usage error and the command's usage.
 fn usage(invocation: &Invocation, message: &str) -> Failure {
     invocation.out.flush();
-    eprint!("Error: {message}\n{}\n", crate::args::usage_text(&invocation.path));
+    crate::args::with_usage(&invocation.path, message, None);
     Failure::silent(exit::ERROR)
 }

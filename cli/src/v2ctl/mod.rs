@@ -47,6 +47,13 @@ pub async fn run(args: Vec<Vec<u8>>, out: Output) -> u8 {
             out.flush();
             if let Some(message) = failure.message {
                 eprintln!("{message}");
+                if message.starts_with("No help topic")
+                    || message.starts_with("flag provided but not defined")
+                {
+                    crate::remedy::show(
+                        "ETCDCTL_API=2 selects the commands and flags of the v2 API; unset it for v3",
+                    );
+                }
             }
             failure.code
         }

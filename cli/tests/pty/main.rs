@@ -15,6 +15,7 @@ mod elsewhere;
 mod export;
 mod files;
 mod hidden;
+mod hints;
 mod import;
 mod messages;
 mod operations;

@@ -37,7 +37,7 @@ impl Terminal {
         Terminal::run(ETCDCTL, &args, server.dir.path(), environment)
     }
 
-    /// Any program, in this folder and with these variables added to its environment.
+    /// Any program, in this folder and with these variables added to its environment. `TERM` is not inherited.
     pub(crate) fn run(program: &str, args: &[&str], folder: &Path, environment: &[(&str, &str)]) -> Self {
         super::signals::restore_interrupt();
         let (pty, pts) = open().expect("a pseudo-terminal can be had");
@@ -46,6 +46,7 @@ impl Terminal {
             .args(args)
             .current_dir(folder)
             .env_remove("NO_COLOR")
+            .env_remove("TERM")
             .envs(environment.iter().copied())
             .spawn(pts)
             .unwrap_or_else(|error| panic!("{program} cannot be started: {error}"));

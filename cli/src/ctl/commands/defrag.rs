@@ -45,7 +45,10 @@ async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
                 session.out.line(format_args!("Finished defragmenting etcd member[{endpoint}]. took {took}"));
             }
             Err(error) => {
-                eprintln!("Failed to defragment etcd member[{endpoint}]. took {took}. ({error})");
+                eprintln!(
+                    "Failed to defragment etcd member[{endpoint}]. took {took}. ({})",
+                    crate::remedy::readable(&error)
+                );
                 failed = true;
             }
         }

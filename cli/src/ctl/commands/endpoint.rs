@@ -6,6 +6,7 @@ use crate::{
     exit,
     go::duration::GoDuration,
     print::{HashList, Health, HealthList, StatusList},
+    remedy::readable,
 };
 use oxetcd_api::etcdserverpb::{AlarmRequest, AlarmType, HashKvRequest, RangeRequest, StatusRequest};
 use oxetcd_client::{Client, Code, Error};
@@ -96,7 +97,7 @@ async fn status(invocation: &mut Invocation) -> Result<(), Failure> {
         match client.status(StatusRequest {}).await {
             Ok(status) => list.0.push((endpoint, status)),
             Err(error) => {
-                eprintln!("Failed to get the status of endpoint {endpoint} ({error})");
+                eprintln!("Failed to get the status of endpoint {endpoint} ({})", readable(&error));
                 failed = true;
             }
         }
@@ -114,7 +115,7 @@ async fn hash_kv(invocation: &mut Invocation) -> Result<(), Failure> {
         match client.hash_kv(HashKvRequest { revision }).await {
             Ok(hash) => list.0.push((endpoint, hash)),
             Err(error) => {
-                eprintln!("Failed to get the hash of endpoint {endpoint} ({error})");
+                eprintln!("Failed to get the hash of endpoint {endpoint} ({})", readable(&error));
                 last_error = Some(error);
             }
         }

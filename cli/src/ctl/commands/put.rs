@@ -4,6 +4,7 @@ use super::{bad_args, failed, parse_lease_id};
 use crate::{
     args::{Command, Failure, Flag, Invocation, Matches},
     ctl::{KEY_VALUE, Session},
+    remedy,
 };
 use oxetcd_api::etcdserverpb::PutRequest;
 use std::io::{self, Read as _};
@@ -36,9 +37,15 @@ $ cat file | put <key>
 
 async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
     let request = put_request(&invocation.matches, || {
+        if io::IsTerminal::is_terminal(&io::stdin()) {
+            remedy::show("no value was given, so it is read from the terminal; end it with Ctrl+D");
+        }
         let mut value = Vec::new();
         io::stdin().lock().read_to_end(&mut value).map(|_| value)
     })?;
+    if invocation.matches.args.len() > 2 {
+        remedy::show("only the first word after the key is stored; put quotes around a value with spaces");
+    }
     let session = Session::begin(invocation)?;
     let client = session.connect_briefly().await?;
     session.show(&client.put(request).await.map_err(failed)?)

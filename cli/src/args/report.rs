@@ -1,0 +1,123 @@
+//! Prints errors: for scripts as etcd's tools do, and for a person with a hint instead of log lines and the list of flags.
+
+use super::{
+    Command, Kind, UsageError,
+    find::{flags_of, full_name},
+    help::usage_text,
+};
+use crate::{connectivity, exit, failure::Failure, log, remedy};
+use oxetcd_gotext::hint;
+use std::io::{self, Write as _};
+
+/// Commands of the v2 API, of other stores and of our other program, and what to type instead.
+const ELSEWHERE: [(&[&str], &str); 7] = [
+    (&["etcdctl set", "etcdctl mk", "etcdctl update", "etcdutl put"], "etcdctl put"),
+    (&["etcdctl rm", "etcdctl rmdir", "etcdctl delete", "etcdctl remove"], "etcdctl del"),
+    (&["etcdctl list", "etcdctl keys"], "etcdctl ls"),
+    (&["etcdutl get"], "etcdctl get"),
+    (&["etcdctl status", "etcdctl health"], "etcdctl endpoint status"),
+    (&["etcdctl backup", "etcdutl backup", "etcdutl snapshot save"], "etcdctl snapshot save"),
+    (&["etcdctl restore", "etcdutl restore"], "etcdutl snapshot restore"),
+];
+
+/// Prints an error in the command line of the command at the end of `path`.
+pub(super) fn usage_error(path: &[&'static Command], error: &UsageError) {
+    if let UsageError::UnknownCommand { name, program, .. } = error {
+        eprint!("Error: {error}\nRun '{program} --help' for usage.\n");
+        if let Some(other) = elsewhere(path, &String::from_utf8_lossy(name)) {
+            remedy::show(&format!("did you mean `{other}`?"));
+        }
+    } else {
+        with_usage(path, &error.to_string(), flag_hint(path, error));
+    }
+}
+
+/// Prints `message` and the command's usage. A person gets `advice` instead, or else the usage in one line.
+pub(crate) fn with_usage(path: &[&'static Command], message: &str, advice: Option<String>) {
+    if hint::is_enabled() {
+        eprintln!("Error: {message}");
+        remedy::show(&advice.unwrap_or_else(|| synopsis(path)));
+    } else {
+        eprint!("Error: {message}\n{}\n", usage_text(path));
+    }
+}
+
+/// Tells a person why a group of commands has only printed its help, which cobra does for an unknown subcommand.
+pub(super) fn unknown_subcommand(path: &[&'static Command], word: &str) {
+    let group = full_name(path);
+    let names = path[path.len() - 1].commands.iter().map(|command| command.name);
+    let similar = || hint::closest(word, names).map(|name| format!("{group} {name}"));
+    let other = elsewhere(path, word).map(str::to_owned).or_else(similar);
+    let question = other.map(|other| format!("; did you mean `{other}`?")).unwrap_or_default();
+    remedy::show(&format!("`{group}` has no command {word:?}{question}"));
+}
+
+/// Prints the failure of a command that has run.
+pub(super) fn failure(path: &[&'static Command], failure: Failure) {
+    let last_call = log::last_failed_call();
+    log::show_failed_calls();
+    let message = failure.message.map(connectivity::with_cause);
+    if let Some(message) = &message {
+        let _ = writeln!(io::stderr(), "Error: {}", remedy::readable(message));
+    }
+    let message = message.unwrap_or_default();
+    if !hint::is_enabled() || message.contains("\nHint: ") {
+        return;
+    }
+    // Commands that ask each member report only a timeout, whose cause was in the log lines that a person does not get.
+    let unreachable =
+        connectivity::failures().filter(|causes| !last_call.is_empty() && !message.contains(causes));
+    if let Some(causes) = unreachable {
+        remedy::show(&format!("cannot reach {causes}"));
+    } else if let Some(advice) = remedy::wrong_port(&last_call).or_else(|| remedy::of(&message)) {
+        remedy::show(advice);
+    } else if failure.code == exit::BAD_ARGS {
+        remedy::show(&synopsis(path));
+    }
+}
+
+fn elsewhere(path: &[&'static Command], word: &str) -> Option<&'static str> {
+    let typed = format!("{} {word}", full_name(path));
+    ELSEWHERE.iter().find(|(wrong, _)| wrong.contains(&&*typed)).map(|(_, right)| *right)
+}
+
+fn synopsis(path: &[&'static Command]) -> String {
+    match (full_name(path), path[path.len() - 1].usage) {
+        (name, "") => format!("see `{name} --help`"),
+        (name, usage) => format!("the usage is `{name} {usage}`; --help says more"),
+    }
+}
+
+fn flag_hint(path: &[&'static Command], error: &UsageError) -> Option<String> {
+    let names = || flags_of(path).map(|flag| flag.name);
+    let flag = match error {
+        UsageError::UnknownFlag(typed) if typed == "version" => {
+            return Some(format!("did you mean `{} version`?", path[0].name));
+        }
+        UsageError::UnknownFlag(typed) => return Some(hint::unknown_flag(&full_name(path), typed, names())),
+        UsageError::UnknownShorthand { group, .. } => {
+            return Some(match hint::closest(group.split('=').next()?, names()) {
+                Some(name) => format!("did you mean --{name}?"),
+                None => {
+                    "put `--` before arguments that begin with a hyphen; --help lists the flags".to_owned()
+                }
+            });
+        }
+        UsageError::MissingValue(name) => flags_of(path).find(|flag| flag.name == *name)?,
+        UsageError::MissingShorthandValue(letter) => {
+            flags_of(path).find(|flag| flag.short == Some(*letter))?
+        }
+        UsageError::InvalidValue { flag: shown, .. } => {
+            flags_of(path).find(|flag| shown.ends_with(&format!("--{}", flag.name)))?
+        }
+        _ => return None,
+    };
+    let value = match flag.kind {
+        Kind::Bool => hint::BOOLEAN,
+        Kind::Int => hint::INTEGER,
+        Kind::Uint => hint::UNSIGNED,
+        Kind::Duration => hint::DURATION,
+        Kind::Text | Kind::List => "a value",
+    };
+    Some(format!("--{} takes {value}: {}", flag.name, flag.help))
+}
