@@ -21,7 +21,7 @@
 //!
 //! * `model`: random histories against sorted maps, with reopenings, checkpoints and defragmenting.
 //! * `reads`, `sizes`: edge cases of single calls.
-//! * `views`: what readers see during concurrent commits.
+//! * `views`, `large`: what readers see during concurrent commits, in batches and scans of up to 33,000 records and 4 MiB.
 //! * `crashes`, `full`, `files` (durable engines only): killed processes, full disks, locked or damaged directories.
 //!   For a child process the test binary runs itself with only the test `child`.
 //! * `neighbours` (only with `durable, strict`): forked children, other readers of the files, owners and modes.
@@ -41,6 +41,7 @@ mod child;
 mod crashes;
 mod files;
 mod full;
+mod large;
 mod model;
 mod neighbours;
 mod reads;

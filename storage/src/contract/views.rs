@@ -1,6 +1,6 @@
 //! The isolation of readers from concurrent commits.
 
-use super::{Model, Subject, brief::same};
+use super::{Model, Subject, brief::same, large};
 use crate::{Batch, Durability, Engine, Table};
 use std::{
     collections::BTreeSet,
@@ -43,6 +43,12 @@ fn number_of(mut scan: impl FnMut(&mut crate::Visit<'_>) -> crate::Result<()>) -
 
 /// Readers see all of a batch or none of it, and never an older state than before.
 pub fn batches_are_seen_whole<S: Subject>(subject: &S) {
+    small_batches_are_seen_whole(subject);
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    large::are_isolated(&subject.open(dir.path()).expect("an empty directory"));
+}
+
+fn small_batches_are_seen_whole<S: Subject>(subject: &S) {
     const BATCHES: u64 = 150;
     let dir = tempfile::tempdir().expect("a temporary directory");
     let engine = subject.open(dir.path()).expect("an empty directory");

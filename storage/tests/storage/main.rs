@@ -3,4 +3,5 @@
 mod buffer;
 mod contract;
 mod defrag_backlog;
+mod isolation;
 mod memory;
