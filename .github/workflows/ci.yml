@@ -44,3 +44,16 @@ jobs:
           key: ci-${{ hashFiles('Cargo.lock', '.ci/run', '.github/workflows/ci.yml') }}
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: .ci/run
+
+  semver:
+    runs-on: ubuntu-latest
+    timeout-minutes: 150
+    # cargo-semver-checks reads rustdoc's JSON, whose format changes with the compiler.
+    container: rust:1.95.0-bookworm
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: cargo install --locked cargo-semver-checks@0.51.0
+      - run: .ci/semver
