@@ -12,6 +12,7 @@ mod key_files;
 mod keys;
 mod options;
 mod rsa;
+mod verified;
 
 pub use error::JwtError;
 pub use options::{JwtMethod, JwtOptions};
@@ -20,15 +21,17 @@ use crate::Caller;
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD as BASE64};
 use keys::Keys;
 use serde_json::{Value, json};
+use verified::{Claims, Verified};
 
 /// Signs and verifies tokens.
 pub struct Jwt {
     method: JwtMethod,
     keys: Keys,
     ttl_s: u64,
+    verified: Verified,
 }
 
-// Immutable after construction, so a panic cannot leave it inconsistent. The RSA keys hide that from the compiler.
+// The keys are immutable, and the cache may lose any entry, so a panic cannot leave it inconsistent.
 impl std::panic::UnwindSafe for Jwt {}
 impl std::panic::RefUnwindSafe for Jwt {}
 
@@ -38,7 +41,12 @@ impl Jwt {
     /// # Errors
     /// When they are missing, of the wrong type, or do not match.
     pub fn new(options: &JwtOptions) -> Result<Self, JwtError> {
-        Ok(Jwt { method: options.method, keys: Keys::read(options)?, ttl_s: options.ttl_s })
+        Ok(Jwt {
+            method: options.method,
+            keys: Keys::read(options)?,
+            ttl_s: options.ttl_s,
+            verified: Verified::default(),
+        })
     }
 
     /// The token of a login at `now_s` (seconds since 1970).
@@ -56,6 +64,15 @@ impl Jwt {
 
     /// The caller that `token` identifies at `now_s`; `None` if it is forged, expired or uses another algorithm.
     pub fn verify(&self, token: &str, now_s: u64) -> Option<Caller> {
+        let Claims { caller, begins_s, expires_s } = self.verified.get_or(token, || self.claims(token))?;
+        let now_s = now_s as f64;
+        let has_begun = begins_s.is_none_or(|begins_s| begins_s <= now_s);
+        let has_expired = expires_s.is_some_and(|expires_s| expires_s <= now_s);
+        (has_begun && !has_expired).then_some(caller)
+    }
+
+    /// The claims of `token`, if it is well-formed and has our signature.
+    fn claims(&self, token: &str) -> Option<Claims> {
         let (signed, signature) = token.rsplit_once('.')?;
         let (header, claims) = signed.split_once('.')?;
         if !self.keys.verify(signed.as_bytes(), &BASE64.decode(signature).ok()?) {
@@ -63,14 +80,11 @@ impl Jwt {
         }
         let json = |part: &str| serde_json::from_slice::<Value>(&BASE64.decode(part).ok()?).ok();
         let (header, claims) = (json(header)?, json(claims)?);
-        let (expires_s, begins_s, now_s) = (time(&claims, "exp")?, time(&claims, "nbf")?, now_s as f64);
-        if header["alg"] != self.method.name
-            || expires_s.is_some_and(|expires_s| expires_s <= now_s)
-            || begins_s.is_some_and(|begins_s| begins_s > now_s)
-        {
+        if header["alg"] != self.method.name {
             return None;
         }
-        Some(Caller::new(claims["username"].as_str()?, claims["revision"].as_f64()? as u64))
+        let caller = Caller::new(claims["username"].as_str()?, claims["revision"].as_f64()? as u64);
+        Some(Claims { caller, begins_s: time(&claims, "nbf")?, expires_s: time(&claims, "exp")? })
     }
 }
 
