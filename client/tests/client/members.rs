@@ -3,7 +3,8 @@
 //! The proxies keep their addresses across restarts of the members, and can be cut.
 
 use crate::proxy::Proxy;
-use oxetcd_client::{Client, Config};
+use oxetcd_api::etcdserverpb as pb;
+use oxetcd_client::{Client, Config, Credentials};
 use oxetcd_testkit::{Process, Server, Signal, free_address};
 use std::{path::PathBuf, time::Duration};
 use tempfile::TempDir;
@@ -16,6 +17,25 @@ pub(crate) async fn client(endpoints: Vec<String>) -> Client {
     let mut config = Config::new(endpoints);
     config.first_connection_timeout = Some(PATIENCE);
     Client::connect(config).await.expect("there are no credentials to refuse")
+}
+
+/// Adds a user whose password and only role have the same name.
+pub(crate) async fn add_user(client: &Client, name: &str) {
+    let user = pb::AuthUserAddRequest { name: name.into(), password: name.into(), ..Default::default() };
+    client.user_add(user).await.expect("added");
+    client.role_add(pb::AuthRoleAddRequest { name: name.into() }).await.expect("added");
+    client
+        .user_grant_role(pb::AuthUserGrantRoleRequest { user: name.into(), role: name.into() })
+        .await
+        .expect("granted");
+}
+
+/// A client of the user root, as [`add_user`] makes it.
+pub(crate) async fn root(endpoints: Vec<String>) -> Client {
+    let mut config = Config::new(endpoints);
+    config.first_connection_timeout = Some(PATIENCE);
+    config.credentials = Some(Credentials::Password { user: "root".into(), password: "root".into() });
+    Client::connect(config).await.expect("logged in")
 }
 
 /// Awaits `work` with a timeout.

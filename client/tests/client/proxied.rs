@@ -1,11 +1,13 @@
 //! `etcd grpc-proxy`: the order of its confirmations, what its watches cost, and its metrics.
 
 use crate::{
-    members::{Members, client, soon},
+    members::{Members, add_user, client, root, soon},
     relay::Relay,
 };
 use futures::{StreamExt as _, stream};
-use oxetcd_api::etcdserverpb::{PutRequest, WatchCreateRequest, WatchRequest, watch_request::RequestUnion};
+use oxetcd_api::etcdserverpb::{
+    AuthUserChangePasswordRequest, PutRequest, WatchCreateRequest, WatchRequest, watch_request::RequestUnion,
+};
 use oxetcd_client::Client;
 use oxetcd_grpc::etcdserverpb::watch_client::WatchClient;
 use tonic::transport::Channel;
@@ -36,6 +38,37 @@ async fn calls_are_counted_by_method_and_code() {
             1.0,
             "{method} {code}"
         );
+    }
+}
+
+#[tokio::test]
+async fn a_watch_outlives_its_token_and_the_connection_to_the_member() {
+    let secret = tempfile::NamedTempFile::new().expect("a file");
+    std::fs::write(&secret, "a secret").expect("written");
+    for tokens in ["simple", &format!("jwt,priv-key={},sign-method=HS256", secret.path().display())] {
+        let members = Members::start_with(1, &["--bcrypt-cost=4", "--auth-token", tokens]).await;
+        let admin = root(members.endpoints()).await;
+        add_user(&admin, "root").await;
+        admin.auth_enable(Default::default()).await.expect("enabled");
+        let relay = Relay::start("grpc-proxy", &members.endpoints(), &[]).await;
+        let watcher = root(relay.endpoints()).await;
+        let mut watch = watcher.watch(WatchCreateRequest::key("k"));
+        for value in ["first", "second", "third"] {
+            soon(watch.created()).await.expect("created");
+            // Setting the same password again ends the tokens.
+            let same = AuthUserChangePasswordRequest {
+                name: "root".into(),
+                password: "root".into(),
+                ..Default::default()
+            };
+            root(members.endpoints()).await.user_change_password(same).await.expect("changed");
+            members.front(0).cut();
+            root(members.endpoints()).await.put(PutRequest::new("k", value)).await.expect("a write");
+            let update = soon(watch.next()).await.expect("the watch goes on");
+            let values: Vec<_> =
+                update.response.events.into_iter().filter_map(|event| event.kv).map(|kv| kv.value).collect();
+            assert_eq!(values, [value], "{:?}", update.error);
+        }
     }
 }
 

@@ -256,7 +256,13 @@ impl Watcher {
         if error.code() == Code::Unavailable && error.kind() == Some(ErrorKind::NoLeader) {
             return self.sink.responses.fail(crate::grpc::upstream::status(error));
         }
-        if self.drops_reasons && response.compact_revision == 0 {
+        // The upstream watch was reopened with a token that no longer serves. Only the client can log in again, and it does
+        // so when its stream breaks, as it would have at the member.
+        let needs_login = matches!(
+            error.kind(),
+            Some(ErrorKind::InvalidAuthToken | ErrorKind::AuthOldRevision | ErrorKind::UserEmpty)
+        );
+        if needs_login || self.drops_reasons && response.compact_revision == 0 {
             return self.sink.responses.fail(Status::unavailable(reason(error)));
         }
         response.canceled = true;
