@@ -7,10 +7,10 @@ use crate::{
 use oxetcd_api::etcdserverpb as pb;
 use tonic::Status;
 
-const AFTER_CHECK: &str = "afterReadPermissionCheck";
+pub const AFTER_CHECK: &str = "afterReadPermissionCheck";
 
 /// Runs `call` up to `point`, then all of `change`, and then the rest of `call`.
-async fn race<T>(
+pub async fn race<T>(
     world: &World,
     point: &str,
     call: impl Future<Output = T>,
@@ -108,6 +108,21 @@ async fn an_anonymous_read_sees_no_write_from_after_auth_enable() {
             Err("etcdserver: user name is empty"),
             "{read:?}"
         );
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_lease_names_no_forbidden_key_that_was_attached_after_the_check() {
+    let world = World::new(&[]).await;
+    let (root, token) = (world.log_in("root").await, world.log_in("part").await);
+    world.lease().lease_grant(by(Some(&root), pb::LeaseGrantRequest { id: 7, ttl: 3600 })).await.unwrap();
+    for (key, expected) in [("b", Ok(())), ("secret", Err("etcdserver: permission denied"))] {
+        let attach = async {
+            world.kv().put(by(Some(&root), pb::PutRequest::new(key, "").with_lease(7))).await.unwrap();
+        };
+        let read = Read::LeaseKeys;
+        let outcome = race(&world, read.point(), read.run(&world, Some(&token)), attach).await;
+        assert_eq!(outcome.as_ref().copied().map_err(Status::message), expected);
     }
 }
 

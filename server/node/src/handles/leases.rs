@@ -110,6 +110,15 @@ impl Leases<'_> {
             }
             found => self.with_keys(found?, &client).await?,
         };
+        if request.keys {
+            // Since the first check, keys may have been attached, and auth enabled. The leader may also be ahead of us.
+            let reader = if caller.is_some() { caller.clone() } else { context.require_user(self.0).await? };
+            let machine = self.0.machine();
+            let permissions = authz::permissions(&machine, reader);
+            if permissions.admin().is_err() {
+                run_checks(&mut response.keys.iter().map(|key| permissions.read(key, &[]))).await?;
+            }
+        }
         let caller = caller.filter(|_| request.keys).map(|caller| Caller { revision: checked_at, ..caller });
         authz::check_unchanged(&self.0.machine(), caller.as_ref())?;
         Ok(LeaseTimeToLiveResponse { header, ..response })
@@ -203,18 +212,24 @@ impl Leases<'_> {
             return Ok(());
         }
         let Some(keys) = machine.leases().lock().keys_of(id) else { return Ok(()) };
-        let checks: &mut (dyn Iterator<Item = Result<(), AuthError>> + Send) = match access {
-            Access::Read => &mut permissions.read_checks(&keys),
-            Access::Write => &mut permissions.write_checks(&keys),
-        };
-        for (done, check) in (1..).zip(checks) {
-            check?;
-            if done % CHECKS_PER_TURN == 0 {
-                tokio::task::yield_now().await;
-            }
+        match access {
+            Access::Read => run_checks(&mut permissions.read_checks(&keys)).await,
+            Access::Write => run_checks(&mut permissions.write_checks(&keys)).await,
         }
-        Ok(())
     }
+}
+
+/// Stops at the first denial, and yields the worker between batches.
+async fn run_checks(
+    checks: &mut (dyn Iterator<Item = Result<(), AuthError>> + Send),
+) -> Result<(), AuthError> {
+    for (done, check) in (1..).zip(checks) {
+        check?;
+        if done % CHECKS_PER_TURN == 0 {
+            tokio::task::yield_now().await;
+        }
+    }
+    Ok(())
 }
 
 fn zero_if_small(bytes: usize) -> usize {
