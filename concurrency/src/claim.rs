@@ -8,7 +8,7 @@
 use crate::{
     Error, Kv, ops,
     ownership::{Found, KeyRevision},
-    queue_key::QueueKey,
+    queue_key::{QueueKey, Removal},
 };
 use bytes::Bytes;
 use futures::{FutureExt, channel::oneshot};
@@ -83,7 +83,7 @@ impl<K: Kv> Claim<K> {
         if self.revision.is_none() {
             self.queue_key.mark_uncertain();
         }
-        unwanted.map(|at| self.queue_key.clear(at))
+        unwanted.map(|at| self.queue_key.clear(at, Removal::Withdrawal))
     }
 }
 

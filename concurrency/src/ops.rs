@@ -117,6 +117,19 @@ pub(crate) fn delete_as_of(key: Bytes, at: KeyRevision) -> TxnRequest {
     change_as_of(key.clone(), at, op_delete(key))
 }
 
+/// Deletes a queue's key if it is unmodified since `at`, and the queue has an older key.
+pub(crate) fn delete_waiting(key: Bytes, at: KeyRevision) -> TxnRequest {
+    let queue = key.slice(..key.iter().rposition(|byte| *byte == b'/').map_or(0, |slash| slash + 1));
+    // A comparison of a range holds if it does for every key.
+    let none_older = Compare {
+        result: CompareResult::Greater.into(),
+        range_end: end_of(&queue),
+        ..created_at(queue, at.created - 1)
+    };
+    let delete = RequestOp { request: Some(Request::RequestTxn(delete_as_of(key, at))) };
+    TxnRequest { compare: vec![none_older], success: Vec::new(), failure: vec![delete] }
+}
+
 /// The key before a put inside a transaction.
 pub(crate) fn previous_of(response: Option<&ResponseOp>) -> Option<&KeyValue> {
     match response?.response.as_ref()? {

@@ -29,6 +29,15 @@ const ATTEMPTS: usize = 10;
 /// Resolves when a session ends.
 pub(crate) type Done = Shared<oneshot::Receiver<()>>;
 
+/// Why a key is deleted.
+#[derive(Clone, Copy)]
+pub(crate) enum Removal {
+    /// Its holder unlocks or resigns.
+    Release,
+    /// The call that claimed it has failed, or was dropped.
+    Withdrawal,
+}
+
 /// A session's key in a queue, with the state needed to update or delete it.
 #[derive(Clone)]
 pub(crate) struct QueueKey<K> {
@@ -45,13 +54,20 @@ impl<K: Kv> QueueKey<K> {
     pub(crate) fn clear(
         &self,
         at: KeyRevision,
+        removal: Removal,
     ) -> oneshot::Receiver<Result<Option<ResponseHeader>, K::Error>> {
         let (sender, receiver) = oneshot::channel();
         let queue_key = self.clone();
         let work = async move {
             let mut sender = Some(sender);
-            for _ in 0..ATTEMPTS {
-                let cleared = queue_key.delete(at, sender.as_ref()).await;
+            for attempt in 0..ATTEMPTS {
+                let is_awaited = || sender.as_ref().is_some_and(|sender| !sender.is_canceled());
+                let cleared = match removal {
+                    Removal::Withdrawal if attempt > 0 && queue_key.done.is_none() => {
+                        queue_key.withdraw_late(at).await
+                    }
+                    _ => queue_key.delete(at, removal, is_awaited).await,
+                };
                 let failed = cleared.is_err();
                 // The caller may be gone.
                 let _ = sender.take().map(|sender| sender.send(cleared));
@@ -64,22 +80,38 @@ impl<K: Kv> QueueKey<K> {
         receiver
     }
 
+    /// Repeats a detached session's withdrawal, unless the key is first in its queue. By now the lease's owner may hold
+    /// it through an official member or Go's client, whose claims of an existing key do not write.
+    async fn withdraw_late(&self, at: KeyRevision) -> Result<Option<ResponseHeader>, K::Error> {
+        let response = self.kv.withdraw_claim(ops::delete_waiting(self.key.clone(), at)).await?;
+        if self.ownership.is_idle(&self.key) {
+            // If the key has stayed, later local calls must treat it as another client's.
+            self.ownership.gone(&self.key, at.created);
+        }
+        Ok(response.header)
+    }
+
     /// Deletes the key created at `at.created`. If the key was modified since `at`, the delete is retried only if no
-    /// local call wants the key. In a detached session other clients may have claimed it, so there the caller must also
-    /// still be waiting for the delete.
-    async fn delete<T>(
+    /// local call wants the key. In a detached session other clients may have claimed it, so there only a release is
+    /// retried, and only while its caller waits for it.
+    async fn delete(
         &self,
         mut at: KeyRevision,
-        caller: Option<&oneshot::Sender<T>>,
+        removal: Removal,
+        is_awaited: impl Fn() -> bool,
     ) -> Result<Option<ResponseHeader>, K::Error> {
         loop {
-            let response = self.kv.txn(ops::delete_as_of(self.key.clone(), at)).await?;
+            let request = ops::delete_as_of(self.key.clone(), at);
+            let response = match removal {
+                Removal::Release => self.kv.txn(request).await?,
+                Removal::Withdrawal => self.kv.withdraw_claim(request).await?,
+            };
             let found = ops::range_of(response.responses.first()).and_then(|range| range.kvs.first());
             let Some(found) = found.filter(|kv| kv.create_revision == at.created) else {
                 self.ownership.gone(&self.key, at.created);
                 return Ok(response.header);
             };
-            let unclaimed = self.done.is_some() || caller.is_some_and(|caller| !caller.is_canceled());
+            let unclaimed = self.done.is_some() || matches!(removal, Removal::Release) && is_awaited();
             if !unclaimed || !self.ownership.is_idle(&self.key) {
                 return Ok(response.header);
             }
@@ -87,13 +119,14 @@ impl<K: Kv> QueueKey<K> {
         }
     }
 
-    /// Whether the key created at `created` is still there.
+    /// Whether the key created at `created` is still there. Call it only after all older keys of the queue are gone.
     pub(crate) async fn still_exists(&self, created: i64) -> Result<Option<ResponseHeader>, K::Error> {
-        if self.done.is_some() {
-            // All other claimants of the key are local, and leave it alone.
-            let found = self.kv.range(ops::get(self.key.clone())).await?;
-            let still_exists = found.kvs.first().is_some_and(|kv| kv.create_revision == created);
-            return Ok(found.header.filter(|_| still_exists));
+        let found = self.kv.read_claim(ops::get(self.key.clone())).await?;
+        let Some(kv) = found.kvs.first().filter(|kv| kv.create_revision == created) else { return Ok(None) };
+        // Local claimants leave the key alone. Version 1 shows that there has been no other, since every claim writes.
+        // A later one finds the key first in its queue, and so never withdraws it: see `docs/design/locks.md`.
+        if self.done.is_some() || kv.version == 1 {
+            return Ok(Some(found.header.unwrap_or_default()));
         }
         // Another client with the same lease may have claimed the waiting key, and delete it when it gives up. Touching
         // the key makes that conditional delete fail.
@@ -174,8 +207,8 @@ impl<K: Kv> QueueKey<K> {
         if let Some(kv) = found.kvs.first()
             && self.ownership.is_idle(&self.key)
         {
-            self.delete(KeyRevision { created: kv.create_revision, changed: kv.mod_revision }, NO_CALLER)
-                .await?;
+            let at = KeyRevision { created: kv.create_revision, changed: kv.mod_revision };
+            self.delete(at, Removal::Withdrawal, || false).await?;
         }
         Ok(found.header.unwrap_or_default().revision)
     }
@@ -203,6 +236,3 @@ impl<K: Kv> QueueKey<K> {
         }
     }
 }
-
-/// No one waits for this deletion.
-const NO_CALLER: Option<&oneshot::Sender<()>> = None;

@@ -3,7 +3,7 @@
 use crate::{
     Error, Kv, Leases, ops,
     ownership::Ownership,
-    queue_key::{Done, QueueKey},
+    queue_key::{Done, QueueKey, Removal},
 };
 use bytes::Bytes;
 use futures::{
@@ -134,7 +134,7 @@ impl<K: Kv> Session<K> {
         if !self.ownership.release(key) {
             return Ok(None);
         }
-        let cleared = self.handle_of(key).clear(self.ownership.revision_of(key, revision));
+        let cleared = self.handle_of(key).clear(self.ownership.revision_of(key, revision), Removal::Release);
         Ok(cleared.await.unwrap_or_else(|_| Ok(None))?)
     }
 }

@@ -246,6 +246,30 @@ fn cancelled_call_keeps_key_claimed_by_another_call() {
     }
 }
 
+/// etcd's claim of an existing key only reads: its caller holds the lock as soon as the key is first.
+#[test]
+fn repeated_withdrawal_spares_a_holder_that_did_not_write() {
+    for is_handed_over in [false, true] {
+        let mut scheduler = Scheduler::default();
+        let memory = Memory::new(&scheduler.left);
+        let leases = [(); 3].map(|()| memory.lease());
+        let calls = leases.map(|lease| {
+            let mut mutex = Mutex::new(&Session::detached(memory.clone(), lease), "a/line");
+            let call = scheduler.add(async move { mutex.lock().await.unwrap() }.boxed());
+            (0..TURNS).for_each(|turn| scheduler.step(turn));
+            call
+        });
+        memory.doom(Fate::NeverSent);
+        scheduler.kill(calls[1]);
+        if is_handed_over {
+            memory.expire(leases[0]);
+        }
+        (0..TURNS).for_each(|turn| scheduler.step(turn));
+        assert_eq!(memory.keys().values().any(|kv| kv.lease == leases[1]), is_handed_over);
+        assert!(scheduler.is_running(calls[2]), "two holders");
+    }
+}
+
 proptest! {
     #![proptest_config(config())]
 

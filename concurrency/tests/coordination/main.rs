@@ -4,4 +4,5 @@ mod dropped;
 mod lines;
 mod memory;
 mod scheduler;
+mod shared_lease;
 mod transactions;
