@@ -2,12 +2,12 @@
 
 use crate::{
     AuthChange, AuthError, AuthStorage, AuthStore,
-    rights::{ROOT, has_root_role},
+    rights::{ROOT, allows, has_root_role},
     store::Result,
 };
 use base64::{Engine, engine::general_purpose::STANDARD};
 use oxetcd_api::{
-    authpb::{Permission, Role, User, UserAddOptions},
+    authpb::{Permission, Role, User, UserAddOptions, permission::Type},
     etcdserverpb::AuthUserAddRequest,
     limits,
 };
@@ -23,6 +23,9 @@ fn check_length(name: &str) -> Result {
     if name.len() > limits::AUTH_NAME_BYTES { Err(AuthError::InvalidManagement) } else { Ok(()) }
 }
 
+/// The most permissions that every release of etcd sorts stably. Those built with Go 1.19 or later do so for 12.
+const STABLY_SORTED: usize = 6;
+
 /// Changes an [`AuthStore`], and passes each change to an [`AuthStorage`]; see [`AuthStore::edit`].
 pub struct AuthEditor<'a> {
     auth: &'a AuthStore,
@@ -33,6 +36,22 @@ impl AuthStore {
     /// An editor whose changes go to `storage`. They take effect at once. Use one editor at a time.
     pub fn edit<'a>(&'a self, storage: &'a mut dyn AuthStorage) -> AuthEditor<'a> {
         AuthEditor { auth: self, storage }
+    }
+
+    /// Whether `role` would keep a right on the very range of `grant` that `grant` does not include.
+    ///
+    /// [`AuthEditor::grant_permission`] can replace only the first of the permissions with the same key, so the others stay.
+    /// In a large role, another of them may be the first at an official member, so any of them may stay.
+    #[doc(hidden)]
+    pub fn would_keep_right(&self, role: &str, grant: &Permission) -> bool {
+        let state = self.state.read();
+        let permissions = state.roles.get(role).into_iter().flat_map(|role| &role.key_permission);
+        let same_key = permissions.clone().filter(|has| has.key == grant.key);
+        let is_first_certain = permissions.count() <= STABLY_SORTED || same_key.clone().count() == 1;
+        let staying = same_key.skip(usize::from(is_first_certain));
+        staying.filter(|has| has.range_end == grant.range_end).any(|has| {
+            [Type::Read, Type::Write].into_iter().any(|right| allows(has, right) && !allows(grant, right))
+        })
     }
 }
 
@@ -210,7 +229,8 @@ impl AuthEditor<'_> {
         })
     }
 
-    /// Grants a permission to a role. Granting the same range again only changes its type.
+    /// Grants a permission to a role. Granting the same range again only changes its type, unless the role has an
+    /// earlier permission with the same key: then both types stay in force, as in etcd, until the range is revoked.
     ///
     /// # Errors
     /// When the permission is missing, its range is invalid, or there is no such role.

@@ -3,7 +3,7 @@
 //! A change only invalidates the users that it concerns. Their permissions are merged again at their next request.
 
 use crate::Intervals;
-use oxetcd_api::authpb::{Role, User, permission::Type};
+use oxetcd_api::authpb::{Permission, Role, User, permission::Type};
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
     sync::OnceLock,
@@ -13,6 +13,11 @@ pub(crate) const ROOT: &str = "root";
 
 pub(crate) fn has_root_role(user: &User) -> bool {
     user.roles.iter().any(|role| role == ROOT)
+}
+
+/// Whether `permission` includes the right `wanted`.
+pub(crate) fn allows(permission: &Permission, wanted: Type) -> bool {
+    permission.perm_type == Type::Readwrite as i32 || permission.perm_type == wanted as i32
 }
 
 /// One user's permissions.
@@ -111,9 +116,7 @@ fn merge(user: &User, roles: &BTreeMap<String, Role>) -> Rights {
     let granted = |wanted: Type| {
         let permissions = user.roles.iter().filter_map(|role| roles.get(role));
         let permissions = permissions.flat_map(|role| &role.key_permission);
-        let granted = permissions.filter(|permission| {
-            permission.perm_type == Type::Readwrite as i32 || permission.perm_type == wanted as i32
-        });
+        let granted = permissions.filter(|permission| allows(permission, wanted));
         Intervals::union(granted.map(|permission| (&permission.key[..], &permission.range_end[..])))
     };
     Rights { is_root: has_root_role(user), read: granted(Type::Read), write: granted(Type::Write) }

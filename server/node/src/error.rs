@@ -60,6 +60,10 @@ pub enum Error {
     /// A user or role name is too long to be stored.
     #[error("etcdserver: {0} name is longer than {limit} bytes", limit = limits::AUTH_NAME_BYTES)]
     NameTooLong(&'static str),
+    /// A grant would leave a right in force that it omits. The text says what to do. etcd reports success instead.
+    #[doc(hidden)]
+    #[error("etcdserver: the role would keep its earlier permission on this range; {0}")]
+    PermissionKept(String),
     /// The password cannot be hashed.
     #[error(transparent)]
     Password(#[from] PasswordError),
@@ -250,7 +254,9 @@ impl Error {
             TooManyLearners | CertificateNotForwarded | V2(_) | V2Unsupported(_) => {
                 ErrorKind::FailedPrecondition
             }
-            ClusterVersionUnavailable | DowngradeInProgress => ErrorKind::FailedPrecondition,
+            ClusterVersionUnavailable | DowngradeInProgress | PermissionKept(_) => {
+                ErrorKind::FailedPrecondition
+            }
             NoLeader | LeaderChanged | Stopped | Unhealthy | V2SupportUnknown(_) => ErrorKind::Unavailable,
             Timeout | TimeoutLeaderFailed | TimeoutDisconnected => ErrorKind::Unavailable,
             Storage(_) | Snapshot(_) | Spawn(_) | DatastoreUnavailable => ErrorKind::Unavailable,

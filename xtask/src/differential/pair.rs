@@ -114,7 +114,9 @@ impl<'a> Pair<'a> {
                     // HashKV at this revision changes its response once the background compaction has finished.
                     call.request.set_field_by_name("physical", Value::Bool(true));
                 }
-                let (official, ours) = tokio::try_join!(official.call(*user, call), ours.call(*user, call))?;
+                let Some((official, ours)) = call_both(official, ours, *user, call).await? else {
+                    return Ok(None);
+                };
                 if let Answer::Message(message) = &official {
                     *revision = revision_of(message).unwrap_or(0).max(*revision);
                 }
@@ -179,6 +181,22 @@ impl<'a> Pair<'a> {
                 |told: &[Told]| format!("watch {id}, notice {same} of {}: {:?}", told.len(), told.get(same));
             (show(official), show(ours))
         }))
+    }
+}
+
+/// Both answers; `None` for a grant that only ours refuses, which etcd then does not get: see `docs/differences.md`.
+async fn call_both(
+    official: &Side<'_>,
+    ours: &Side<'_>,
+    user: Option<&str>,
+    call: &Call,
+) -> Result<Option<(Answer, Answer)>> {
+    if call.method.name() != "RoleGrantPermission" {
+        return tokio::try_join!(official.call(user, call), ours.call(user, call)).map(Some);
+    }
+    match ours.call(user, call).await? {
+        Answer::Refused(_, text) if text.contains("would keep its earlier permission") => Ok(None),
+        ours => Ok(Some((official.call(user, call).await?, ours))),
     }
 }
 

@@ -16,6 +16,7 @@ mod previous_len;
 mod range;
 mod range_stream;
 mod read;
+mod regrant;
 mod segments;
 mod sender;
 mod snapshot;

@@ -3,7 +3,10 @@
 //! Every request goes through the log, reads too, and is authorized when it is applied. Passwords are hashed or verified
 //! here first, so that only hashes are proposed.
 
-use super::write::{entry, response, write};
+use super::{
+    regrant,
+    write::{entry, response, write},
+};
 use crate::{
     Error,
     authz::{self, Context},
@@ -11,6 +14,7 @@ use crate::{
 };
 use base64::{Engine, engine::general_purpose::STANDARD};
 use oxetcd_api::{
+    authpb::permission::Type,
     etcdserverpb::{self as pb, InternalAuthenticateRequest},
     limits,
 };
@@ -57,9 +61,6 @@ impl Users<'_> {
         role_list(AuthRoleListRequest) -> AuthRoleListResponse, auth_role_list, Names => roles;
         /// Deletes a role.
         role_delete(AuthRoleDeleteRequest) -> AuthRoleDeleteResponse, auth_role_delete;
-        /// Grants a permission to a role.
-        role_grant_permission(AuthRoleGrantPermissionRequest) -> AuthRoleGrantPermissionResponse,
-            auth_role_grant_permission;
         /// Revokes a permission from a role.
         role_revoke_permission(AuthRoleRevokePermissionRequest) -> AuthRoleRevokePermissionResponse,
             auth_role_revoke_permission;
@@ -87,6 +88,24 @@ impl Users<'_> {
         check_length("role", &request.name)?;
         write(self.0, context, 0, &mut None, entry!(auth_role_add: request)).await?;
         Ok(pb::AuthRoleAddResponse { header: self.0.complete_header(None) })
+    }
+
+    /// Grants a permission to a role. Fails if the role would keep a right on the same range that the grant omits.
+    pub async fn role_grant_permission(
+        self,
+        context: &Context,
+        request: pb::AuthRoleGrantPermissionRequest,
+    ) -> Result<pb::AuthRoleGrantPermissionResponse, Error> {
+        // Refused before it is proposed, because official members would apply the entry.
+        if let Some(grant) = request.perm.as_ref().filter(|grant| grant.perm_type != Type::Readwrite as i32) {
+            self.0.read_barrier().await?;
+            if self.0.machine().auth().would_keep_right(&request.name, grant) {
+                context.require_admin(self.0).await?;
+                return Err(Error::PermissionKept(regrant::advice(&request.name, grant)));
+            }
+        }
+        write(self.0, context, 0, &mut None, entry!(auth_role_grant_permission: request)).await?;
+        Ok(pb::AuthRoleGrantPermissionResponse { header: self.0.complete_header(None) })
     }
 
     /// Adds a user.
