@@ -6,6 +6,7 @@
 mod client;
 mod holes;
 mod late;
+mod lowering;
 mod matrix;
 mod pki;
 mod promotion;
@@ -16,4 +17,5 @@ mod support;
 mod talk;
 mod tls;
 mod tokens;
+mod waiters;
 mod watchers;

@@ -11,9 +11,13 @@ use crate::{
     },
     mixed::official,
 };
-use oxetcd_api::{authpb::Permission, etcdserverpb as pb};
-use oxetcd_grpc::etcdserverpb::{auth_client::AuthClient, kv_client::KvClient};
-use std::fmt::Debug;
+use oxetcd_api::{authpb::Permission, etcdserverpb as pb, v3lockpb::LockRequest};
+use oxetcd_grpc::{
+    etcdserverpb::{auth_client::AuthClient, kv_client::KvClient},
+    v3lockpb::lock_client::LockClient,
+};
+use oxetcd_testkit::poll;
+use std::{fmt::Debug, time::Duration};
 use tonic::{Request, Status, transport::Channel};
 
 const SIZE: usize = 3;
@@ -156,8 +160,35 @@ async fn with_auth_on(urls: &[String], asked_first: usize, passwords: &[(&str, S
         let verdicts = Caller { url, token: Some(&gone) }.verdicts().await;
         assert!(verdicts.iter().all(Result::is_err), "at {url}: {verdicts:?}");
     }
+    deleted_waiter_leaves_the_queue(urls, &root).await;
     let disable = other.by(pb::AuthDisableRequest {});
     within(ANSWER_LIMIT, other.auth().await.auth_disable(disable)).await.expect("disabled");
+}
+
+/// Our member, the first, withdraws the key of a deleted user, and the official ones apply that too.
+async fn deleted_waiter_leaves_the_queue(urls: &[String], root: &str) {
+    let root = Caller { url: &urls[1], token: Some(root) };
+    root.add_user("waiter", "waiter", "root").await;
+    let token = Caller { url: &urls[0], token: None }.log_in("waiter", "waiter").await.expect("logged in");
+    let waiter = Caller { url: &urls[0], token: Some(&token) };
+    let mut kv = KvClient::new(ask::connect(root.url).await.expect("it listens"));
+    within(ANSWER_LIMIT, kv.put(root.by(pb::PutRequest::new("line/holder", "")))).await.expect("put");
+    let mut reaches = async |count| {
+        let has_it = async || {
+            let queue = within(ANSWER_LIMIT, kv.range(root.by(pb::RangeRequest::prefix("line/")))).await;
+            queue.is_ok_and(|queue| queue.count == count)
+        };
+        // Less than the 60 seconds of the waiter's lease.
+        poll::until_async(Duration::from_secs(45), Duration::from_millis(20), has_it).await
+    };
+    let mut locks = LockClient::new(ask::connect(waiter.url).await.expect("it listens"));
+    let request = waiter.by(LockRequest { name: "line".into(), lease: 0 });
+    let call = tokio::spawn(async move { locks.lock(request).await });
+    assert!(reaches(2).await, "the waiter does not join");
+    let delete = root.by(pb::AuthUserDeleteRequest { name: "waiter".to_owned() });
+    within(ANSWER_LIMIT, root.auth().await.user_delete(delete)).await.expect("deleted");
+    assert!(reaches(1).await, "the waiter's key stays");
+    call.await.expect("no panic").expect_err("its user is gone");
 }
 
 async fn become_ours(cluster: &mut Cluster, index: Index) {

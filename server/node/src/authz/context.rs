@@ -1,6 +1,9 @@
 //! The request context: everything that a handle gets beside the message.
 
-use super::{Credentials, identify::root};
+use super::{
+    Credentials,
+    identify::{current, root},
+};
 use crate::{Error, shared::Shared};
 use oxetcd_admission::Account;
 use oxetcd_auth::{AuthError, Caller};
@@ -16,6 +19,8 @@ use std::sync::Arc;
 pub struct Context {
     /// `None` for a trusted caller.
     pub(crate) credentials: Option<Credentials>,
+    /// The user that the credentials have proved to be, if they are not resolved any more.
+    pub(crate) identified: Option<Arc<str>>,
     pub(crate) client: Remote,
     pub(crate) span: Option<ParentSpan>,
     /// The connection's memory account. It is given the user's name, for overload reports.
@@ -31,12 +36,12 @@ impl Default for Context {
 impl Context {
     /// A request with these credentials.
     pub fn new(credentials: Credentials) -> Self {
-        Context { credentials: Some(credentials), client: Remote::Unix, span: None, account: None }
+        Context { credentials: Some(credentials), ..Context::trusted() }
     }
 
     /// A request that its protocol has authorized by rules of its own. It runs as root.
     pub fn trusted() -> Self {
-        Context { credentials: None, client: Remote::Unix, span: None, account: None }
+        Context { credentials: None, identified: None, client: Remote::Unix, span: None, account: None }
     }
 
     /// Sets the client's address. The fair queues identify an anonymous client by it.
@@ -58,8 +63,19 @@ impl Context {
         Context { account, ..self }
     }
 
+    /// Continues as `user`, with the permissions that it has at each check, whatever becomes of the token. The
+    /// credentials must have passed a linearizable permission check as that user.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn identified_as(self, user: &str) -> Self {
+        Context { identified: Some(user.into()), ..self }
+    }
+
     /// The authenticated user; `None` for an anonymous caller, and while auth is disabled.
     pub(crate) async fn caller(&self, shared: &Shared) -> Result<Option<Caller>, Error> {
+        if let Some(user) = &self.identified {
+            return Ok(current(&shared.machine(), user));
+        }
         let Some(credentials) = &self.credentials else { return Ok(root(&shared.machine())) };
         let caller = super::identify(shared, credentials).await?;
         if let (Some(caller), Some(account)) = (&caller, &self.account) {

@@ -67,8 +67,13 @@ pub(crate) fn check_unchanged(machine: &Machine, caller: Option<&Caller>) -> Res
 
 /// The user as which the cluster itself acts.
 pub(super) fn root(machine: &Machine) -> Option<Caller> {
+    current(machine, "root")
+}
+
+/// `user` at the current auth revision; `None` while auth is disabled.
+pub(super) fn current(machine: &Machine, user: &str) -> Option<Caller> {
     let auth = machine.auth();
-    auth.is_enabled().then(|| Caller::new("root", auth.revision()))
+    auth.is_enabled().then(|| Caller::new(user, auth.revision()))
 }
 
 /// Requests that are proposed on behalf of a user.

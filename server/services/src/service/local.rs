@@ -1,7 +1,8 @@
 //! The member as the store of locks and elections.
 //!
 //! [`oxetcd_concurrency`] runs over any store. Here each of its requests calls a handle of this member with the context of
-//! the outer call, so locks are authorized like the keys that they consist of.
+//! the outer call, so locks are authorized like the keys that they consist of. A call may wait for longer than its token
+//! lives, so only its first request presents the token: see `docs/design/locks.md`.
 
 use futures::{
     FutureExt as _, StreamExt as _, TryFutureExt as _, TryStreamExt as _,
@@ -15,20 +16,29 @@ use oxetcd_api::{
         TxnResponse, WatchCreateRequest, WatchRequest, WatchResponse, watch_request::RequestUnion,
     },
 };
+use oxetcd_auth::{AuthError, Caller};
 use oxetcd_concurrency::{Kv, Session};
-use oxetcd_node::{Context, Node};
-use std::convert::Infallible;
+use oxetcd_node::{Context, Error, Node};
+use std::{
+    convert::Infallible,
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
 
 /// The TTL of the lease that is granted for a caller without one, in seconds.
 const TTL_S: i64 = 60;
+/// How often a request is repeated because users or roles have changed while it was under way.
+const REPETITIONS: usize = 100;
+/// The wait after a failed withdrawal, so that its attempts outlast an election or a short overload.
+const WITHDRAWAL_PAUSE: Duration = Duration::from_secs(1);
 
 /// Why a request of a lock or an election failed.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum LocalError {
     #[error(transparent)]
-    Member(#[from] oxetcd_node::Error),
+    Member(#[from] Error),
     /// The member cancelled a watcher, for example because its user lost a permission.
     #[error("{reason}")]
     WatchCanceled { reason: String },
@@ -40,11 +50,45 @@ pub(crate) struct LocalKv {
     node: Node,
     closing: CancellationToken,
     context: Context,
+    /// Replaces `context` once a request has succeeded with it.
+    identified: Arc<OnceLock<Context>>,
 }
 
 impl LocalKv {
     pub(super) fn new(node: Node, closing: CancellationToken, context: Context) -> Self {
-        LocalKv { node, closing, context }
+        LocalKv { node, closing, context, identified: Arc::default() }
+    }
+
+    fn context(&self) -> &Context {
+        self.identified.get().unwrap_or(&self.context)
+    }
+
+    /// Runs one linearizable request on keys. Its success proves that the token was valid in the cluster, which this
+    /// member's state alone does not: it may lack a password change.
+    async fn step<T, F: Future<Output = Result<T, Error>>>(
+        &self,
+        request: impl Fn() -> F,
+    ) -> Result<T, LocalError> {
+        let identify = || self.node.users().identify(self.context());
+        for _ in 0..REPETITIONS {
+            let caller = identify().await?;
+            match request().await {
+                Ok(response) => {
+                    if let Some(caller) = caller {
+                        self.identified.get_or_init(|| self.context.clone().identified_as(&caller.name));
+                    }
+                    return Ok(response);
+                }
+                // Such a request had no effect.
+                Err(Error::Auth(AuthError::OldRevision)) => {}
+                Err(error) => return Err(error.into()),
+            }
+            // A JWT carries its revision, and would be refused again.
+            if identify().await? == caller {
+                break;
+            }
+        }
+        Err(Error::from(AuthError::OldRevision).into())
     }
 
     /// A session over the caller's lease, or over a new one if it has none. The server does not keep it alive: that
@@ -69,17 +113,17 @@ impl Kv for LocalKv {
     type Error = LocalError;
 
     fn range(&self, request: RangeRequest) -> BoxFuture<'static, Result<RangeResponse, LocalError>> {
-        let (node, context) = (self.node.clone(), self.context.clone());
-        async move { Ok(node.keys().range(&context, &request).await?) }.boxed()
+        let kv = self.clone();
+        async move { kv.step(|| kv.node.keys().range(kv.context(), &request)).await }.boxed()
     }
 
     fn txn(&self, request: TxnRequest) -> BoxFuture<'static, Result<TxnResponse, LocalError>> {
-        let (node, context) = (self.node.clone(), self.context.clone());
-        async move { Ok(node.keys().txn(&context, request).await?) }.boxed()
+        let kv = self.clone();
+        async move { kv.step(|| kv.node.keys().txn(kv.context(), request.clone())).await }.boxed()
     }
 
     fn watch(&self, request: WatchCreateRequest) -> BoxStream<'static, Result<WatchResponse, LocalError>> {
-        let LocalKv { node, closing, context } = self.clone();
+        let (node, closing, context) = (self.node.clone(), self.closing.clone(), self.context().clone());
         let create = WatchRequest { request_union: Some(RequestUnion::CreateRequest(request)) };
         let requests = stream::iter([Ok::<_, Infallible>(create)]);
         let opened = async move { Ok(node.watches().open(context, requests, closing)?.decoded()) };
@@ -89,6 +133,34 @@ impl Kv for LocalKv {
 
     fn spawn(&self, work: BoxFuture<'static, ()>) {
         tokio::spawn(work);
+    }
+
+    fn read_claim(&self, request: RangeRequest) -> BoxFuture<'static, Result<RangeResponse, LocalError>> {
+        let kv = self.clone();
+        async move {
+            let found = kv.range(request.clone()).await?;
+            let users = kv.node.users();
+            // The highest revision, so that a concurrent change cannot make the check fail as outdated.
+            let caller = users.identify(kv.context()).await?.map(|caller| Caller::new(caller.name, u64::MAX));
+            match caller.is_none_or(|caller| users.may_write(&caller, &request.key)) {
+                true => Ok(found),
+                false => Err(Error::from(AuthError::PermissionDenied).into()),
+            }
+        }
+        .boxed()
+    }
+
+    /// Runs as root, or the key of a user who has lost the permission would block the queue.
+    fn withdraw_claim(&self, request: TxnRequest) -> BoxFuture<'static, Result<TxnResponse, LocalError>> {
+        let root = LocalKv::new(self.node.clone(), self.closing.clone(), Context::trusted());
+        async move {
+            let response = root.txn(request).await;
+            if response.is_err() {
+                root.closing.run_until_cancelled(tokio::time::sleep(WITHDRAWAL_PAUSE)).await;
+            }
+            response
+        }
+        .boxed()
     }
 }
 

@@ -74,7 +74,11 @@ impl Permissions {
         context: &Context,
         request: &WatchCreateRequest,
     ) -> Option<i64> {
-        let caller = context.caller(&self.shared).await;
+        let mut caller = context.caller(&self.shared).await;
+        if let (Ok(Some(caller)), Some(_)) = (&mut caller, &context.identified) {
+            // This caller depends on no token that a concurrent change could outdate.
+            caller.revision = u64::MAX;
+        }
         let machine = self.shared.machine();
         let (before, mut authorized) = (auth_state(&machine), None);
         // Held until the watcher is registered here, or the sending half could miss it.
