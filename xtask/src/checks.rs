@@ -86,13 +86,20 @@ pub(crate) fn benches() -> Result<()> {
 }
 
 /// Fifty clients contend for one lock and one election: a minute in which clients fail, and another in which connections
-/// and members fail too. `cargo test` runs the latter for a few seconds.
+/// and members fail too. `cargo test` runs the latter for a few seconds. Then users contend through the Lock and Election services.
 pub(crate) fn contend(postgres: bool, seconds: u64) -> Result<()> {
+    let with_users_s = seconds.div_ceil(4);
     let (test, seconds) =
         (if postgres { "contend::on_postgres" } else { "contend::contend" }, seconds.to_string());
     for faults in ["clients", "all"] {
         let settings = [("OXETCD_CONTEND_S", seconds.as_str()), ("OXETCD_CONTEND_FAULTS", faults)];
         command::run(build::test("client")?.args([test, "--nocapture"]).envs(settings))?;
+    }
+    if !postgres {
+        // An even seed selects simple tokens; `cargo test` uses JWTs.
+        let seed = env::var("OXETCD_SEED").unwrap_or_else(|_| "2".to_owned());
+        let settings = [("OXETCD_CONTEND_S", with_users_s.to_string()), ("OXETCD_SEED", seed)];
+        command::run(build::test("client")?.args(["contend::users", "--nocapture"]).envs(settings))?;
     }
     Ok(())
 }

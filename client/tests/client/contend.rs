@@ -7,6 +7,8 @@
 //! for certain: no two of these times may overlap. What each watch received must be a piece of the history without a gap. And
 //! when a holder is killed, its lease is followed until it is gone: only a new leader may extend it.
 //!
+//! [`users`] has the contest through the Lock and Election services, with authentication.
+//!
 //! | Variable | Sets |
 //! |---|---|
 //! | `OXETCD_CONTEND_S` | how many seconds it runs |
@@ -19,6 +21,8 @@
 
 mod board;
 mod contender;
+mod service_client;
+mod users;
 mod vigil;
 mod watcher;
 
@@ -162,7 +166,8 @@ async fn run(flags: &[&str], database: Option<FaultyPostgres>) {
     let routes = [direct, relays[0].endpoints(), relays[1].endpoints()];
     let route = |number: usize| routes[number % routes.len()].clone();
     let client = crate::members::client(members.endpoints()).await;
-    let board = Arc::new(Board::follow(&client));
+    let board = Arc::new(Board::new(&client));
+    board.follow();
     let clients = 0..setting("OXETCD_CONTEND_CLIENTS").unwrap_or(DEFAULT_CLIENTS);
     let contenders =
         clients.map(|number| Contender::start(number, route(number), board.clone(), seed)).collect();

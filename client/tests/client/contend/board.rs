@@ -76,17 +76,20 @@ struct State {
 }
 
 impl Board {
-    /// A board that follows the store.
-    pub(super) fn follow(client: &Client) -> Board {
-        let state = Arc::new(Mutex::new(State::default()));
+    pub(super) fn new(client: &Client) -> Board {
+        Board { state: Arc::default(), client: client.clone() }
+    }
+
+    /// Records the store's history, from its beginning.
+    pub(super) fn follow(&self) {
         let request = WatchCreateRequest {
             key: "contend".into(),
             range_end: "contene".into(),
             start_revision: 1,
             ..Default::default()
         };
-        let mut watch = client.watch(request);
-        let board = Board { state: state.clone(), client: client.clone() };
+        let mut watch = self.client.watch(request);
+        let board = Board { state: self.state.clone(), client: self.client.clone() };
         tokio::spawn(async move {
             while let Some(update) = watch.next().await {
                 if let Some(error) = update.error {
@@ -95,7 +98,6 @@ impl Board {
                 board.state().events.extend(update.response.events);
             }
         });
-        Board { state, client: client.clone() }
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
