@@ -63,7 +63,7 @@ impl Admission {
             let is_over = now >= trial.ends_at || obstacle.is_none() && trial.propose(change, node);
             if is_over {
                 let note = Note::Obstacle(change, obstacle.unwrap_or(ChangeError::TimedOut));
-                notes.extend(trial.requesters.iter().map(|id| (*id, note)));
+                notes.extend(trial.requesters.iter().map(|id| (*id, note.clone())));
             }
             !is_over
         });

@@ -42,8 +42,9 @@ pub(super) struct Applier<S: Replicated> {
     pub(super) members: Membership,
     /// The index of the last membership change that this run has applied.
     pub(super) last_change: u64,
-    /// Whether the state is the cluster's, and no longer just the one that this member was opened with.
-    pub(super) is_founded: bool,
+    /// The state in a founder's first snapshot, until the cluster has a common one. A leader proposes these bytes: a slow
+    /// [`Replicated::snapshot`] after each election would cost it the leadership every time.
+    pub(super) own_state: Option<Bytes>,
     initial_state: Assembly,
     run: u64,
     /// By request. Later requests have later deadlines.
@@ -60,7 +61,7 @@ impl<S: Replicated> Applier<S> {
             applied: Position::default(),
             members: Membership::default(),
             last_change: 0,
-            is_founded: false,
+            own_state: None,
             initial_state: Assembly::default(),
             applied_bytes: 0,
             run,
@@ -91,14 +92,16 @@ impl<S: Replicated> Applier<S> {
                 return Err(MemberError::ForeignEntry(entry.index()));
             };
             // Earlier releases log no initial state, and one that came later would erase their commands.
-            self.is_founded = true;
+            self.own_state = None;
             let output = self.state.apply(data).map_err(MemberError::Machine)?;
             if run == self.run {
                 self.reply(id, Reply::Applied(output));
             }
-        } else if let Some(state) = self.initial_state.finish().filter(|_| !self.is_founded) {
+        } else if let Some(state) = self.initial_state.finish()
+            && self.own_state.take().is_some_and(|own| own != state)
+        {
+            // Equal bytes were restored at the opening, and a slow restore can cause an election.
             self.state.restore(&state).map_err(MemberError::Machine)?;
-            self.is_founded = true;
         }
         self.applied = Position { term: entry.term(), index: entry.index() };
         Ok(())
@@ -111,13 +114,18 @@ impl<S: Replicated> Applier<S> {
         let Ok(Some(members)) = self.members.after(change) else { return Ok(None) };
         self.members = members;
         self.last_change = entry.index();
-        self.is_founded = true;
+        self.own_state = None;
         Ok(Some(change))
+    }
+
+    /// Whether the state is the cluster's, and no longer just the one that this member was opened with.
+    pub(super) fn is_founded(&self) -> bool {
+        self.applied.index > 0 && self.own_state.is_none()
     }
 
     /// A snapshot counts as founded, and cannot hold a part of an initial state.
     pub(super) fn can_snapshot(&self) -> bool {
-        self.is_founded && !self.initial_state.has_begun()
+        self.is_founded() && !self.initial_state.has_begun()
     }
 
     pub(super) fn restore(&mut self, snapshot: &Snapshot) -> Result<(), MemberError> {
@@ -128,7 +136,9 @@ impl<S: Replicated> Applier<S> {
         self.applied_bytes = 0;
         self.members = contents.members;
         // A sole founder has nobody to agree with.
-        self.is_founded = self.applied.index > FIRST.index || self.members.voters.len() == 1;
+        let is_founded = self.applied.index > FIRST.index || self.members.voters.len() == 1;
+        self.own_state =
+            snapshot.data.as_ref().filter(|_| !is_founded).map(|data| data.slice_ref(contents.state));
         self.initial_state = Assembly::default();
         Ok(())
     }

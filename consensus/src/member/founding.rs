@@ -12,9 +12,10 @@ use bytes::Bytes;
 const CHUNK_BYTES: usize = 256 << 10;
 
 /// The entries for a state's snapshot. They must be proposed as one batch.
-pub(super) fn entries(state: &[u8]) -> Vec<Bytes> {
+pub(super) fn entries(state: &Bytes) -> Vec<Bytes> {
     let length = (state.len() as u64).to_be_bytes();
-    [&length[..]].into_iter().chain(state.chunks(CHUNK_BYTES)).map(Bytes::copy_from_slice).collect()
+    let chunks = state.chunks(CHUNK_BYTES).map(|chunk| state.slice_ref(chunk));
+    [Bytes::copy_from_slice(&length)].into_iter().chain(chunks).collect()
 }
 
 /// Puts an initial state together from applied entries.

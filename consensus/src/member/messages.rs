@@ -15,9 +15,8 @@ impl<S: Replicated> Member<S> {
         let note = Note::decode(&message).filter(|_| is_marked(&message) && message.to() == self.config.id);
         // A removed leader is followed until it has handed over.
         if self.membership().removed.contains(&from) && from != self.status().leader {
-            // The removed member's vote may be needed until a voter knows of the removal.
-            if self.is_voter() && !matches!(note, Some(Note::Removed)) {
-                self.notes.push((from, Note::Removed));
+            if self.is_voter() && !matches!(note, Some(Note::Removed(_))) {
+                self.notes.push((from, Note::Removed(self.membership().voters.clone())));
             }
             return Ok(());
         }
@@ -68,7 +67,7 @@ impl<S: Replicated> Member<S> {
             }
             Note::Obstacle(change, obstacle) => self.changes.set_obstacle(change, obstacle),
             Note::Ping => {}
-            Note::Removed => self.is_removed = true,
+            Note::Removed(voters) => self.removal.confirm(from, voters),
         }
     }
 
@@ -106,10 +105,10 @@ impl<S: Replicated> Member<S> {
         let members = &self.applier.members;
         self.notes.extend(self.admission.advance(self.replica.node_mut(), members, &self.releases, now));
         // A voter that has missed its removal campaigns, and is told then. Any other member has to ask.
-        if !self.is_voter() && now >= self.ping_at {
+        if (!self.is_voter() || self.removal.is_committed()) && now >= self.ping_at {
             self.ping_at = now + self.config.election_timeout();
             let voters = if members.voters.is_empty() { &self.config.members } else { &members.voters };
-            self.notes.extend(voters.iter().map(|id| (*id, Note::Ping)));
+            self.notes.extend(voters.union(&self.removal.voters).map(|id| (*id, Note::Ping)));
         }
         for (to, note) in self.notes.drain(..) {
             let mut message = note.encode(self.config.id, to);

@@ -14,7 +14,7 @@
 //!
 //! 1. Call [`Member::add_learner`] with an id that was never used, on any member, and tell all transports its address.
 //! 2. Start it with [`Member::join`], in an empty directory.
-//! 3. [`Member::promote`] it, again while that fails with [`ChangeError::Lagging`].
+//! 3. [`Member::promote`] it, again while that fails with [`ChangeError::Lagging`] or [`ChangeError::TimedOut`].
 //! 4. [`Member::remove`] the old id. If that member is lost for good, this step can come first.
 //!
 //! [`Member::take_change_results`] has the result of each step. All need a majority of the voters, and can be repeated.
@@ -30,6 +30,7 @@ mod membership;
 mod messages;
 mod note;
 mod releases;
+mod removal;
 mod replicated;
 mod round;
 mod snapshot;
@@ -54,6 +55,7 @@ use membership::Change;
 pub use membership::Membership;
 use note::Note;
 use releases::Releases;
+use removal::Removal;
 pub use replicated::Replicated;
 use snapshot::Position;
 use transfers::Transfers;
@@ -86,8 +88,7 @@ pub struct Member<S: Replicated> {
     notes: Vec<(u64, Note)>,
     /// When a member that does not vote next asks whether it was removed.
     ping_at: Duration,
-    /// Whether a voter has said that this member was removed.
-    is_removed: bool,
+    removal: Removal,
     is_stopped: bool,
 }
 
@@ -182,7 +183,7 @@ impl<S: Replicated> Member<S> {
             admission: Admission::default(),
             notes: Vec::new(),
             ping_at: config.heartbeat,
-            is_removed: false,
+            removal: Removal::default(),
             is_stopped: false,
             config,
             files,
@@ -221,12 +222,14 @@ impl<S: Replicated> Member<S> {
     }
 
     /// Queues the promotion of a learner to a voter. It waits, up to the timeout, until the learner has caught up.
+    /// Repeat it after [`ChangeError::Lagging`], and after [`ChangeError::TimedOut`]: the leader takes ten heartbeats to report a lag.
     pub fn promote(&mut self, id: u64) -> RequestId {
         self.change(Change::Promote(id))
     }
 
     /// Queues the removal of a voter or a learner, which may be this member or the leader. If the removed member is running,
-    /// leave it so until its turn fails with [`MemberError::Removed`]: its vote may be needed until then.
+    /// leave it so until its turn fails with [`MemberError::Removed`]: its vote may be needed until then. That takes a
+    /// confirmation from every remaining voter, so one that is down must first return or be removed too.
     pub fn remove(&mut self, id: u64) -> RequestId {
         self.change(Change::Remove(id))
     }
@@ -258,7 +261,7 @@ impl<S: Replicated> Member<S> {
         now: Duration,
         transport: &mut dyn Transport,
     ) -> Result<Replies<S::Output>, MemberError> {
-        if self.is_removed {
+        if self.removal.is_known_to_all() {
             return Err(MemberError::Removed);
         }
         // The flag stays set after an error or a panic, which leave work half done.
@@ -269,7 +272,7 @@ impl<S: Replicated> Member<S> {
         while !self.inbox.is_empty() || self.replica.node().has_ready() {
             replies.extend(self.round(now, transport)?);
         }
-        if self.is_removed {
+        if self.removal.is_committed() {
             self.changes.end_by_removal(self.config.id);
         }
         self.is_stopped = false;

@@ -53,7 +53,7 @@ impl<S: Replicated> Member<S> {
 
     fn awaits_initial_state(&self) -> bool {
         let is_joining = self.applier.applied.index == 0;
-        is_joining || !self.applier.is_founded && self.releases.shares_initial_state
+        is_joining || !self.applier.is_founded() && self.releases.shares_initial_state
     }
 
     /// Proposes this member's state if it leads and has applied its whole log, which therefore holds no initial state.
@@ -62,9 +62,9 @@ impl<S: Replicated> Member<S> {
         if node.leads_in(node.term())
             && node.takes_proposals()
             && node.status().last_index == self.applier.applied.index
+            && let Some(state) = &self.applier.own_state
         {
-            let state = self.applier.state.snapshot().map_err(MemberError::Machine)?;
-            node.propose(founding::entries(&state)).map_err(ReplicaError::from)?;
+            node.propose(founding::entries(state)).map_err(ReplicaError::from)?;
         }
         Ok(())
     }

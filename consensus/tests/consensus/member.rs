@@ -7,11 +7,17 @@ mod membership;
 mod transfers;
 mod upgrade;
 
-use std::{io, path::Path, sync::Arc, time::Duration};
+use std::{cell::Cell, io, path::Path, sync::Arc, time::Duration};
 
 use cluster::Cluster;
 use oxetcd_consensus::disk::{Fault, MemDisk};
 use oxetcd_consensus::{Disk, Member, MemberConfig, MemberError, Replicated, Reply, WalError};
+
+thread_local! {
+    /// How often this test's journals have been saved, and restored.
+    static SNAPSHOTS: Cell<u32> = const { Cell::new(0) };
+    static RESTORES: Cell<u32> = const { Cell::new(0) };
+}
 
 /// The first byte of each command; 0 for an empty one.
 #[derive(Default)]
@@ -27,10 +33,12 @@ impl Replicated for Journal {
     }
 
     fn snapshot(&self) -> io::Result<Vec<u8>> {
+        SNAPSHOTS.set(SNAPSHOTS.get() + 1);
         Ok(self.0.clone())
     }
 
     fn restore(&mut self, snapshot: &[u8]) -> io::Result<()> {
+        RESTORES.set(RESTORES.get() + 1);
         self.0 = snapshot.to_vec();
         Ok(())
     }

@@ -3,6 +3,7 @@
 use oxetcd_consensus::Reply;
 
 use super::cluster::Cluster;
+use super::{RESTORES, SNAPSHOTS};
 
 fn founded_with(length: usize) -> Cluster {
     let mut cluster = Cluster::unstarted(3);
@@ -48,4 +49,14 @@ fn a_partly_replicated_state_gives_way_to_the_next_leaders() {
     let expected = Some(vec![cluster.leader() as u8; LENGTH]);
     cluster.start(first);
     (1..=3).for_each(|id| assert!(cluster.read(id) == expected));
+}
+
+/// Either call may take longer than an election timeout.
+#[test]
+fn founding_takes_no_snapshot_and_restores_only_a_different_state() {
+    let mut cluster = founded_with(1);
+    SNAPSHOTS.set(0);
+    RESTORES.set(0);
+    (1..=3).for_each(|id| assert!(cluster.read(id).is_some()));
+    assert_eq!((SNAPSHOTS.get(), RESTORES.get()), (0, 2));
 }

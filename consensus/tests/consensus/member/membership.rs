@@ -44,6 +44,48 @@ fn a_removed_member_stops_with_or_without_its_directory() {
 }
 
 #[test]
+fn a_removed_member_votes_until_every_voter_knows_of_the_removal() {
+    for majority_knows in [false, true] {
+        let mut cluster = Cluster::unstarted(4);
+        cluster.config.snapshot_entries = 1000;
+        (1..=4).for_each(|id| cluster.start(id));
+        let leader = cluster.leader();
+        let [removed, short, long] = [0, 1, 2].map(|offset| (leader + offset) % 4 + 1);
+        cluster.write_all(leader, 0..1);
+        let index = cluster.member(leader).status().last_index + 1;
+        // Only `long` gets the entry after the removal, so only it can be elected. It never learns of the commit.
+        cluster.network = Box::new(move |message, now| {
+            if message.to() != long {
+                message.entries.retain(|entry| entry.index() <= index);
+            }
+            let may_know = message.to() == removed || message.to() == short && majority_knows;
+            (message.from() != leader || message.commit() < index || may_know).then_some(now)
+        });
+        cluster.member(leader).remove(removed);
+        cluster.until(|cluster| (cluster.member(leader).status().last_index == index).then_some(()));
+        cluster.member(leader).propose([1]).unwrap();
+        (0..SECOND / 2).for_each(|_| cluster.step());
+        let knows = [leader, short, long].map(|id| !cluster.member(id).membership().contains(removed));
+        assert_eq!(knows, [true, majority_knows, false]);
+        cluster.up.remove(&leader);
+        cluster.heal();
+        assert_eq!(cluster.leader(), long);
+        cluster.change(long, Member::remove, leader).unwrap();
+        cluster.await_removal(removed);
+    }
+}
+
+#[test]
+fn a_removed_member_asks_voters_that_it_has_never_heard_of() {
+    let mut cluster = Cluster::of(3);
+    cluster.cut_off = Some(3);
+    cluster.change(1, Member::remove, 3).unwrap();
+    cluster.add_voter(1, 4);
+    cluster.heal();
+    cluster.await_removal(3);
+}
+
+#[test]
 fn invalid_changes_fail_and_repeated_ones_succeed() {
     let mut cluster = Cluster::of(1);
     assert_eq!(cluster.change(1, Member::add_learner, 0), Err(ChangeError::InvalidId));
@@ -114,11 +156,11 @@ fn a_member_that_was_away_follows_a_leader_it_has_never_heard_of() {
     for (old, new) in [(1, 4), (2, 5)] {
         cluster.add_voter(old, new);
         cluster.change(new, Member::remove, old).unwrap();
-        cluster.await_removal(old);
     }
     cluster.write_all(4, 1..20);
     cluster.heal();
     assert_eq!(cluster.read(3), Some(Vec::from_iter(0..20)));
+    (1..=2).for_each(|id| cluster.await_removal(id));
 }
 
 #[test]
