@@ -1,15 +1,19 @@
-//! The compactions in progress, and the share of them that each commit does.
+//! The compactions in progress, and the share of them that writers do.
 //!
 //! A thread that compacts beside the writers gets one turn among many, and falls behind without limit. So a commit that
-//! adds records also removes some, in proportion and under the same sync. The history then stays bounded however the
+//! adds records owes work in proportion, which is done ahead of a later one. The history then stays bounded however the
 //! threads are scheduled, and no write waits for a whole compaction.
+//!
+//! **A compaction's deletions never share a commit with writes.** Engines give their reserve to any small batch that
+//! deletes. Puts would use it up, and a full disk could then not be compacted.
 
 use crate::{Result, Retention};
 use oxetcd_api::EventBatch;
 use oxetcd_mvcc::{Compaction, Progress, Store};
+use oxetcd_storage::Durability;
 use std::collections::VecDeque;
 
-/// The work, counted in deletions, that a commit does for each record that it adds. One would keep pace with the engine;
+/// The work, counted in deletions, that a commit owes for each record that it adds. One would keep pace with the engine;
 /// finding a record in the index costs up to six more, if no neighbouring key has changed.
 const WORK_PER_RECORD: usize = 8;
 /// A record counts once more for every so many bytes, so that large values are removed sooner.
@@ -17,7 +21,8 @@ const RECORD_BYTES: usize = 4 << 10;
 /// Commits start a compaction only after this many records, since each has a fixed cost. Fewer are left to the
 /// retention's thread.
 const START_RECORDS: usize = 1000;
-/// Records that a caller who waits for a compaction processes in one commit.
+/// Records that a caller who waits for a compaction processes in one commit. Writers put off less work than this, since
+/// it costs a sync.
 const BATCH_RECORDS: usize = 1000;
 
 pub(crate) struct Compactor {
@@ -26,12 +31,15 @@ pub(crate) struct Compactor {
     scheduled: VecDeque<Compaction>,
     /// Records added since the last compaction was scheduled.
     added_records: usize,
+    /// The writers' share that is not done yet.
+    owed_work: usize,
 }
 
 impl Compactor {
     /// The `interrupted` compaction is not run at once, so that a full disk does not prevent opening.
     pub(crate) fn new(retention: Retention, interrupted: Option<Compaction>) -> Self {
-        let mut compactor = Compactor { retention, scheduled: VecDeque::new(), added_records: 0 };
+        let mut compactor =
+            Compactor { retention, scheduled: VecDeque::new(), added_records: 0, owed_work: 0 };
         interrupted.into_iter().for_each(|compaction| compactor.push(compaction));
         compactor
     }
@@ -78,7 +86,7 @@ impl Compactor {
         Ok(progress)
     }
 
-    /// Does the share of a commit that adds the records of `events`, as its last change.
+    /// Counts the records of `events`, and may schedule a compaction, as the last change of their commit.
     pub(crate) fn keep_pace(
         &mut self,
         store: &Store,
@@ -91,12 +99,22 @@ impl Compactor {
             return Ok(());
         }
         self.added_records = self.added_records.saturating_add(records);
-        self.run_oldest(records * WORK_PER_RECORD)?;
         if self.is_idle()
             && self.added_records >= START_RECORDS
             && let Some(revision) = self.retention.due_by_count(committed_revision, store.compacted())
         {
             self.schedule(store, revision)?;
+        }
+        self.owed_work = if self.is_idle() { 0 } else { self.owed_work + records * WORK_PER_RECORD };
+        Ok(())
+    }
+
+    /// Does the writers' share as a commit of its own, once it is large enough. The buffer must be empty.
+    pub(crate) fn commit_share(&mut self, store: &Store) -> Result<()> {
+        if self.owed_work >= BATCH_RECORDS {
+            let work = std::mem::take(&mut self.owed_work);
+            self.run_oldest(work)?;
+            store.buffer().commit(Durability::Synced)?;
         }
         Ok(())
     }

@@ -106,8 +106,9 @@ impl Db {
     /// revision. Other calls continue. An earlier snapshot at `path` is replaced atomically.
     ///
     /// # Errors
-    /// [`Error::Snapshot`], also if `path` holds other data.
+    /// [`Error::Snapshot`], also if `path` holds other data, or is open for writing.
     pub fn save_snapshot(&self, path: impl AsRef<Path>) -> Result<i64> {
+        let _saving = self.0.saves.read();
         let (checkpoint, revision) = self
             .0
             .shared
@@ -269,6 +270,7 @@ impl Db {
 
     /// Closes the database and releases the engine, even if there are other clones: their calls fail with
     /// [`Error::Closed`], and their `close` returns the same outcome. Dropping the last clone discards that outcome.
+    /// It waits for a [`Db::save_snapshot`] in progress.
     ///
     /// # Errors
     /// [`Error::Storage`] if the engine has failed, earlier or while the leases' remaining times were stored. The

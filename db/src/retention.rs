@@ -8,7 +8,7 @@ pub(crate) const PARTS: u64 = 10;
 /// How much history a database keeps at least. The rest is compacted at the open and then in steps of a tenth of the
 /// limit. The current value of a key always stays.
 ///
-/// Writers cannot outrun it, because each commit does a share of the compaction. With `Revisions(n)` and a steady load,
+/// Writers cannot outrun it, because they do a share of the compaction. With `Revisions(n)` and a steady load,
 /// the engine holds at most the live keys, the records of 1.2 × `n` revisions and of four commits, and 2,000 more.
 /// Only a read that is in progress delays the removal.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

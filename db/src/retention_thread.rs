@@ -1,4 +1,4 @@
-//! Enforces the retention at the open, and while there are few writes. Busy writers do the work in their own commits,
+//! Enforces the retention at the open, and while there are few writes. Busy writers do the work themselves,
 //! as [`compactor`](crate::compactor) describes.
 
 use crate::{Error, Result, Retention, meta, reserve, retention::PARTS, shared::Shared, wait::wait};

@@ -72,7 +72,7 @@ impl Shared {
     /// Runs the compactions up to `revision` to their end. Writers may schedule later ones meanwhile.
     fn finish_compactions(&self, revision: i64) -> Result<()> {
         loop {
-            match self.queue.write(move |write| write.compactor.run_up_to(revision))? {
+            match self.queue.write_alone(|write| write.compactor.run_up_to(revision))? {
                 Progress::More => {}
                 Progress::Waiting => thread::sleep(COMPACTION_RETRY),
                 Progress::Done => return Ok(()),

@@ -35,6 +35,7 @@ impl Writer {
     /// Runs `change` as one commit. A failure of the engine or a panic stops the database.
     pub(crate) fn commit<T>(&mut self, change: impl FnOnce(&mut Write<'_>) -> Result<T>) -> Result<T> {
         let commit = |store: &Store| {
+            self.compactor.commit_share(store)?;
             let mut write = Write {
                 store,
                 compactor: &mut self.compactor,
@@ -45,8 +46,9 @@ impl Writer {
             };
             let outcome = change(&mut write)?;
             let is_first_write = !self.access.is_active() && store.buffer().pending().ops > 0;
-            if is_first_write {
-                // An active database has deleted these at its open: see `take_lease_times`.
+            // An active database has deleted these at its open: see `take_lease_times`. A needless deletion would give
+            // this write the engine's reserve.
+            if is_first_write && store.buffer().engine().get(Table::Meta, meta::LEASE_TIMES)?.is_some() {
                 write.step().delete(Table::Meta, meta::LEASE_TIMES);
             }
             write.compactor.keep_pace(store, &write.events, self.committed.current_revision())?;

@@ -29,8 +29,17 @@ pub(crate) fn save(checkpoint: &dyn Checkpoint, path: &Path) -> Result<()> {
 /// file.
 fn check_replaceable(path: &Path) -> io::Result<()> {
     let Ok(found) = path.metadata() else { return Ok(()) };
-    if found.is_file() && (found.len() == 0 || has_trailer(found.len()) && Reader::open(path).is_ok()) {
+    if found.is_file() && found.len() == 0 {
         return Ok(());
+    }
+    if found.is_file() && has_trailer(found.len()) {
+        match Reader::open(path) {
+            Ok(_) => return Ok(()),
+            Err(oxetcd_storage_bolt::Error::InUse) => {
+                return Err(io::Error::new(ErrorKind::ResourceBusy, "it is in use as a database"));
+            }
+            Err(_) => {}
+        }
     }
     Err(io::Error::new(ErrorKind::AlreadyExists, "it exists, and is not an earlier snapshot"))
 }

@@ -1,11 +1,11 @@
-//! How much a compaction reads, and transactions that it overtakes.
+//! How much a compaction reads, what it commits, and transactions that it overtakes.
 
 use crate::{Outcome, hooked::Hooked, records};
 use oxetcd_db::{
-    Db, Error, Memory, block_on,
+    Db, Error, Memory, PutRequest, Retention, TxnRequest, block_on,
     concurrency::{self, Isolation, transact},
 };
-use std::{cell::Cell, sync::Arc};
+use std::{cell::Cell, sync::Arc, thread};
 
 #[test]
 fn a_compaction_removes_superseded_records_without_a_scan() -> Outcome {
@@ -43,6 +43,25 @@ fn an_overtaken_transaction_runs_up_to_ten_times() -> Outcome {
         assert_eq!(matches!(outcome, Err(concurrency::Error::Store(Error::Compacted))), gives_up);
         assert_eq!(db.value("to")?, (!gives_up).then(|| "value".into()));
         assert_eq!(db.get("discarded")?, None);
+    }
+    Ok(())
+}
+
+/// `Hooked` checks every batch.
+#[test]
+fn puts_share_no_commit_with_a_compactions_deletions() -> Outcome {
+    let txn = (0..100)
+        .map(|key| PutRequest::new(key.to_string(), ""))
+        .fold(TxnRequest::default(), TxnRequest::and_then);
+    for retention in [Retention::Revisions(1), Retention::All] {
+        let db = Db::builder().retention(retention).open(Hooked::default())?;
+        let write = || (0..40).for_each(|_| drop(db.txn(&txn).unwrap()));
+        write();
+        thread::scope(|scope| {
+            (0..2).for_each(|_| drop(scope.spawn(write)));
+            if retention == Retention::All { db.compact(db.revision()) } else { Ok(()) }
+        })?;
+        assert!(db.compacted_revision() > 0);
     }
     Ok(())
 }

@@ -1,7 +1,7 @@
 //! An engine whose commits a test can hold up or fail.
 
 use oxetcd_db::{Bytes, Engine, Memory};
-use oxetcd_storage::{Batch, Checkpoint, Durability, Size, Table, Visit};
+use oxetcd_storage::{Batch, Checkpoint, Durability, Size, Table, Visit, pieces::is_compacted};
 use parking_lot::Mutex;
 use std::sync::{
     atomic::{AtomicUsize, Ordering::Relaxed},
@@ -48,6 +48,8 @@ impl Engine for Hooked {
 
     fn commit(&self, batch: &Batch, durability: Durability) -> Stored<()> {
         assert_eq!(durability, Durability::Synced);
+        let puts_keys = batch.ops().iter().any(|op| op.table == Table::Key && op.value.is_some());
+        assert!(!(puts_keys && batch.ops().iter().any(is_compacted)), "puts would get the reserve");
         self.1.lock().as_mut().map_or(Ok(()), |hook| hook())?;
         self.0.commit(batch, durability)
     }

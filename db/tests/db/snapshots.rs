@@ -1,7 +1,7 @@
 //! Saving and restoring snapshots.
 
 use crate::{
-    Outcome,
+    Outcome, eventually,
     hooked::{Hooked, full},
 };
 use oxetcd_db::{
@@ -86,4 +86,36 @@ fn an_interrupted_restore_does_not_open() -> Outcome {
     assert!(matches!(Db::builder().restore_dyn(&file, engine.clone()), Err(Error::Storage(_))));
     assert!(matches!(Db::open_dyn(engine), Err(Error::IncompleteRestore)));
     Ok(())
+}
+
+#[test]
+fn an_open_backup_is_reported_as_in_use() -> Outcome {
+    let file = tempfile::NamedTempFile::new()?;
+    let db = Db::open(Memory::new())?;
+    db.save_snapshot(&file)?;
+    let backup = Db::open(Bolt::open(file.path())?)?;
+    let error = db.save_snapshot(&file).unwrap_err();
+    assert!(
+        matches!(&error, Error::Snapshot { source, .. } if source.to_string().contains("in use")),
+        "{error}"
+    );
+    backup.close()?;
+    db.save_snapshot(&file)?;
+    Ok(())
+}
+
+#[test]
+fn close_waits_for_a_snapshot_in_progress() -> Outcome {
+    let dir = tempfile::tempdir()?;
+    let [live, path] = ["live", "snapshot"].map(|name| dir.path().join(name));
+    let db = Db::open(Bolt::open(&live)?)?;
+    db.put("large", vec![1; 5 << 20])?;
+    thread::scope(|scope| {
+        scope.spawn(|| db.save_snapshot(&path).unwrap());
+        eventually(|| fs::read_dir(&dir).unwrap().count() > 1);
+        db.clone().close()?;
+        assert!(path.exists());
+        Bolt::open(&live)?;
+        Ok(())
+    })
 }
