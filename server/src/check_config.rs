@@ -1,14 +1,19 @@
 //! `etcd check-config`: whether a member could start with these settings. Not a command of etcd's.
 //!
 //! The settings are parsed as at startup; then the listeners, certificates, keys, directories, log files, storage engine
-//! and initial cluster are checked. Only the archive's store and the external database are contacted, so a running member is not disturbed. With
+//! and initial cluster are checked, and a stopped member's data.
+//! Only the archive's store and the external database are contacted, so a running member is not disturbed. With
 //! `--offline` not even that, so that a systemd unit can run it before each start.
 
-use oxetcd_config::{Config, Exit, UNKNOWN_KEY};
+mod permissions;
+
+use crate::member::{RootPassword, read_root_password};
+use oxetcd_config::{ClusterState, Config, Exit, UNKNOWN_KEY};
 use oxetcd_datadir::{EngineHome, EngineOptions};
 use oxetcd_logging::{Level, Notice, Output};
 use oxetcd_node::{
-    check_archive, check_auth_tokens, check_datastore, check_initial_cluster, check_tls, probe_archive,
+    DataCheck, DataError, FatalError, check_archive, check_auth_tokens, check_data, check_datastore,
+    check_initial_cluster, check_tls, probe_archive,
 };
 use oxetcd_transport::server::BindError;
 use rustix::{
@@ -28,59 +33,52 @@ Usage:
     Checks whether a member could start with these settings (flags, ETCD_* variables or a file), and reports
     every problem. Reads files and directories, and changes none. It tries the --archive-url and the
     --datastore-endpoint, unless --offline is given. Exits with 1 if a member could not start or archive, or if the file
-    has unknown keys.
+    has unknown keys. It tries the data of a stopped member; for a running one, see `etcd check-move`.
 ";
 
 /// The results of the checks.
 #[derive(Default)]
-struct Findings {
-    errors: Vec<String>,
-    warnings: Vec<String>,
-    /// How many of the errors are unknown keys, which do not stop a start.
-    unknown_keys: usize,
+pub(crate) struct Findings {
+    pub(crate) errors: Vec<String>,
+    pub(crate) warnings: Vec<String>,
+    /// Errors for a check, although a start ignores them.
+    pub(crate) unknown_keys: Vec<String>,
+    /// Missing permissions with which a member may still start.
+    pub(crate) denied: Vec<String>,
     /// Whether one of the errors is the archive's store, which does not stop a start either.
     cannot_archive: bool,
+    /// Why valid settings do not promise a start.
+    doubt: Option<&'static str>,
+    is_takeover: bool,
 }
 
 /// Checks the configuration given by `args` (those after `check-config`) and the environment.
 pub fn run(args: &[String], env: &[(String, String)]) -> Exit {
-    if args.iter().any(|arg| matches!(arg.trim_start_matches('-'), "h" | "help") && arg.starts_with('-')) {
+    if asks_for_help(args) {
         return Exit { code: 0, stdout: USAGE.to_owned(), stderr: String::new() };
     }
     let (offline, args): (Vec<_>, Vec<_>) = args.iter().cloned().partition(|arg| arg == "--offline");
-    let mut command = vec!["etcd".to_owned()];
-    let (file, flags) = match args.split_first() {
-        Some((file, flags)) if !file.starts_with('-') => (Some(file), flags),
-        _ => (None, &args[..]),
+    let (config, mut findings) = match Findings::of_settings(&command_line(&args), env, offline.is_empty()) {
+        Ok(checked) => checked,
+        Err(exit) => return exit,
     };
-    command.extend(file.map(|file| format!("--config-file={file}")));
-    command.extend(flags.iter().cloned());
-    let (mut findings, mut notices) = (Findings::default(), Vec::new());
-    match Config::parse(&command, env, &mut notices).map(|(config, _)| config) {
-        Ok(config) => {
-            findings.look(&config);
-            findings.try_archive(&config, offline.is_empty());
-            let checked = check_datastore(&config, offline.is_empty());
-            findings.warnings.extend(checked.iter().flatten().map(ToString::to_string));
-            findings.note(checked.map(drop));
-        }
-        Err(error) => match error.usage_exit() {
-            Some(exit) => return exit,
-            None => findings.errors.push(error.to_string()),
-        },
-    }
-    for notice in notices.iter().filter(|notice| notice.level >= Level::Warn) {
-        let problem = notice.fields.iter().find(|(name, _)| *name == "problem").map(|(_, problem)| problem);
-        match problem.and_then(|problem| problem.as_str()).filter(|_| notice.message == UNKNOWN_KEY) {
-            // Startup ignores an unknown key, but a check reports it as an error.
-            Some(problem) => {
-                findings.errors.push(problem.to_owned());
-                findings.unknown_keys += 1;
-            }
-            None => findings.warnings.push(words(notice)),
-        }
+    if let Some(config) = config.filter(|config| config.datastore().endpoint.is_none()) {
+        findings.try_data(&config, offline.is_empty());
     }
     findings.report()
+}
+
+pub(crate) fn asks_for_help(args: &[String]) -> bool {
+    args.iter().any(|arg| matches!(arg.trim_start_matches('-'), "h" | "help") && arg.starts_with('-'))
+}
+
+/// The command line of a member, from the arguments of a check. A first one that is no flag names the configuration file.
+pub(crate) fn command_line(args: &[String]) -> Vec<String> {
+    let mut command = [&["etcd".to_owned()], args].concat();
+    if let Some(file) = command.get_mut(1).filter(|first| !first.starts_with('-')) {
+        file.insert_str(0, "--config-file=");
+    }
+    command
 }
 
 /// Formats a notice as one line.
@@ -97,12 +95,67 @@ fn words(notice: &Notice) -> String {
 }
 
 impl Findings {
+    /// Checks all but the member's data. Also returns the configuration, if it parses. Fails on a malformed command line.
+    pub(crate) fn of_settings(
+        command: &[String],
+        env: &[(String, String)],
+        is_online: bool,
+    ) -> Result<(Option<Config>, Self), Exit> {
+        let (mut findings, mut notices) = (Findings::default(), Vec::new());
+        let parsed = Config::parse(command, env, &mut notices).map(|(config, _)| config);
+        match &parsed {
+            Ok(config) => {
+                findings.look(config);
+                findings.try_archive(config, is_online);
+                let checked = check_datastore(config, is_online);
+                findings.warnings.extend(checked.iter().flatten().map(ToString::to_string));
+                findings.note(checked.map(drop));
+            }
+            Err(error) => match error.usage_exit() {
+                Some(exit) => return Err(exit),
+                None => findings.errors.push(error.to_string()),
+            },
+        }
+        for notice in notices.iter().filter(|notice| notice.level >= Level::Warn) {
+            let problem =
+                notice.fields.iter().find(|(name, _)| *name == "problem").map(|(_, problem)| problem);
+            match problem.and_then(|problem| problem.as_str()).filter(|_| notice.message == UNKNOWN_KEY) {
+                Some(problem) => findings.unknown_keys.push(problem.to_owned()),
+                None => findings.warnings.push(words(notice)),
+            }
+        }
+        Ok((parsed.ok(), findings))
+    }
+
+    fn try_data(&mut self, config: &Config, is_online: bool) {
+        match check_data(config, is_online) {
+            Ok(DataCheck::NoTakeover) => {}
+            Ok(DataCheck::Takeover) => self.is_takeover = true,
+            Ok(DataCheck::UntriedTakeover) => {
+                self.doubt = Some("only `etcd check-move` can try these data of etcd")
+            }
+            Ok(DataCheck::InUse) => {
+                self.doubt = Some(
+                    "the data are in use and were not tried; before a move from etcd, run `etcd check-move`",
+                );
+            }
+            Err(refusal @ FatalError::Data(DataError::NotTakenOver(_))) => {
+                self.errors.push(refusal.to_string())
+            }
+            // A unit's check must not prevent the start, which has the last word on damage. With autopilot, it replaces the data.
+            Err(error) if !is_online || config.features.autopilot().is_some() => {
+                self.warnings.push(error.to_string());
+                self.doubt = Some("a start would refuse the data");
+            }
+            Err(error) => self.errors.push(error.to_string()),
+        }
+    }
+
     fn look(&mut self, config: &Config) {
         self.note(oxetcd_datadir::validate_engine(&config.member.backend));
         self.note(check_tls(config));
         self.note(check_listeners(config));
-        let password = crate::member::read_root_password(config, |text| self.warnings.push(text.to_owned()));
-        self.note(password.map(drop));
+        self.try_root_password(config);
         if let Some(path) = &config.observe.audit_log {
             self.note(check_file("--audit-log", path));
         }
@@ -124,11 +177,42 @@ impl Findings {
         let snap_dir = config.member.data_dir.join("member").join("snap");
         let home =
             EngineHome::for_engine(&config.member.backend, &snap_dir, EngineOptions { max_bytes: None });
+        if config.datastore().endpoint.is_none() {
+            let is_in_place = home.as_ref().is_ok_and(EngineHome::is_in_place);
+            self.try_permissions(config, is_in_place && EngineHome::found_in(&snap_dir).is_none());
+        }
         // An unknown engine was already reported.
         if oxetcd_datadir::validate_engine(&config.member.backend).is_ok() {
             self.note(home.map(drop));
         }
         self.note(check_initial_cluster(config));
+    }
+
+    fn try_root_password(&mut self, config: &Config) {
+        let may_have_users = config.member.data_dir.join("member").exists()
+            || config.datastore().endpoint.is_some()
+            || config.features.autopilot().is_some()
+            || matches!(config.cluster.state, ClusterState::Existing);
+        match read_root_password(config, |text| self.warnings.push(text.to_owned())) {
+            Ok(Some(RootPassword::Malformed(error))) if may_have_users => {
+                self.warnings
+                    .push(format!("{error}; a start fails unless authentication is already enabled"));
+            }
+            Ok(Some(RootPassword::Malformed(error))) | Err(error) => self.errors.push(error.to_string()),
+            Ok(_) => {}
+        }
+    }
+
+    fn try_permissions(&mut self, config: &Config, is_in_place: bool) {
+        for denied in permissions::denied(config, is_in_place) {
+            // Autopilot may set the data aside, and start without them.
+            if denied.prevents_start && config.features.autopilot().is_none() {
+                self.errors.push(denied.message);
+            } else {
+                self.denied.push(denied.message);
+                self.doubt = Some("the member may fail for lack of permissions");
+            }
+        }
     }
 
     fn try_archive(&mut self, config: &Config, is_online: bool) {
@@ -147,22 +231,34 @@ impl Findings {
 
     fn report(self) -> Exit {
         let mut stdout = String::new();
-        let lines = self.errors.iter().map(|text| ("error", text));
-        for (kind, text) in lines.chain(self.warnings.iter().map(|text| ("warning", text))) {
+        let lines = self.errors.iter().chain(&self.unknown_keys).map(|text| ("error", text));
+        for (kind, text) in
+            lines.chain(self.denied.iter().chain(&self.warnings).map(|text| ("warning", text)))
+        {
             let _ = writeln!(stdout, "{kind}: {text}");
         }
-        stdout.push_str(match (self.errors.len(), self.warnings.len()) {
-            (0, 0) => "a member can start with this configuration\n",
-            (0, _) => "a member can start with this configuration; see the warnings\n",
-            (errors, _) if errors == self.unknown_keys => {
-                "a member can start, but would ignore the unknown keys\n"
+        if self.is_takeover {
+            stdout
+                .push_str("note: etcd wrote these data last; `etcd check-move` also checks their cluster\n");
+        }
+        let _ = match self.doubt {
+            _ if self.errors.len() > usize::from(self.cannot_archive) => {
+                writeln!(stdout, "a member cannot start with this configuration")
             }
-            (errors, _) if self.cannot_archive && errors == self.unknown_keys + 1 => {
-                "a member can start, but could not upload to its archive\n"
+            Some(doubt) => writeln!(stdout, "the settings allow a start, but {doubt}"),
+            None if self.cannot_archive => {
+                writeln!(stdout, "a member can start, but could not upload to its archive")
             }
-            _ => "a member cannot start with this configuration\n",
-        });
-        Exit { code: u8::from(!self.errors.is_empty()), stdout, stderr: String::new() }
+            None if !self.unknown_keys.is_empty() => {
+                writeln!(stdout, "a member can start, but would ignore the unknown keys")
+            }
+            None if self.warnings.is_empty() => {
+                writeln!(stdout, "a member can start with this configuration")
+            }
+            None => writeln!(stdout, "a member can start with this configuration; see the warnings"),
+        };
+        let has_passed = self.errors.is_empty() && self.unknown_keys.is_empty();
+        Exit { code: u8::from(!has_passed), stdout, stderr: String::new() }
     }
 }
 

@@ -8,6 +8,8 @@ mod announce;
 mod apis;
 mod audit;
 pub mod check_config;
+#[doc(hidden)]
+pub mod check_move;
 mod deprecated;
 mod error;
 mod http;

@@ -2,7 +2,7 @@
 
 use oxetcd_gotext::hint;
 use oxetcd_server::{
-    Member, check_config,
+    Member, check_config, check_move,
     config::{self, Config, Program, Run},
     logging, notify, raise_limit,
 };
@@ -53,6 +53,9 @@ fn main() -> ExitCode {
         }),
         None if args.get(1).is_some_and(|arg| arg == "check-config") => {
             Err(check_config::run(&args[2..], &config::environment()))
+        }
+        None if args.get(1).is_some_and(|arg| arg == "check-move") => {
+            Err(check_move::run(&args[2..], &config::environment()))
         }
         None => Config::load_styled(&args, &config::environment()).map(|(config, style)| {
             let (log, notices) = (config.log.clone(), config.notices.clone());

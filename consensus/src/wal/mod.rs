@@ -35,6 +35,7 @@ mod encode;
 mod entries;
 mod error;
 mod index;
+mod live;
 mod name;
 mod open;
 mod options;

@@ -28,6 +28,10 @@ pub(super) fn usage() -> String {
   etcd check-config [flags]
     Validate the settings without starting a member.
 
+  etcd check-move FILE
+  etcd check-move [flags]
+    Rehearse the move of a member from etcd, on a copy of its data.
+
   etcd gateway
     Forward TCP connections to a cluster.
 

@@ -57,6 +57,8 @@ pub use lifecycle::{
     Closer, OpenedNode, PreparedNode, RunningNode, check_archive, check_auth_tokens, check_datastore,
     check_initial_cluster, check_tls, probe_archive,
 };
+#[doc(hidden)]
+pub use lifecycle::{DataCheck, Served, check_data, open_copy};
 pub use log::{MemberProgress, Replication};
 pub use observe::describe::request as describe_request;
 pub use observe::names::RequestNames;
@@ -64,7 +66,7 @@ pub use observe::names::RequestNames;
 pub use overload::background::failpoint;
 pub use overload::background::{offload, offload_unless_small};
 #[doc(hidden)]
-pub use overload::{async_workers, datastore_cache_bytes};
+pub use overload::{async_workers, datastore_cache_bytes, free_memory_bytes};
 pub use peer::routes as peer_routes;
 pub use shared::{Progress, RequestLimits, unix_nanos};
 pub use workers::StoreHistory;

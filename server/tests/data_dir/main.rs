@@ -14,4 +14,5 @@ mod old_export;
 mod older;
 mod past;
 mod received;
+mod rehearsal;
 mod state;

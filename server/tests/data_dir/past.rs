@@ -12,9 +12,9 @@ use oxetcd_storage_bolt::Bolt;
 use std::{path::Path, sync::Arc};
 
 const MISMATCH: &str = "\noxetcd_membership_mismatch 1";
-const SURPLUS: &str = r#"{"id":171,"peerURLs":["http://127.0.0.1:1"],"isLearner":true}"#;
+pub(crate) const SURPLUS: &str = r#"{"id":171,"peerURLs":["http://127.0.0.1:1"],"isLearner":true}"#;
 
-fn alter(dir: &Path, records: &[(Table, &'static str, &[u8])]) {
+pub(crate) fn alter(dir: &Path, records: &[(Table, &'static str, &[u8])]) {
     let mut batch = Batch::new();
     for (table, key, value) in records {
         batch.put(*table, *key, value.to_vec());
@@ -23,7 +23,7 @@ fn alter(dir: &Path, records: &[(Table, &'static str, &[u8])]) {
 }
 
 /// Erases our signature from both meta pages, as etcd does when it commits.
-fn mark_as_etcds(dir: &Path) {
+pub(crate) fn mark_as_etcds(dir: &Path) {
     let path = snap(dir).join("db");
     let mut file = std::fs::read(&path).unwrap();
     while let Some(at) = file[..8192].windows(6).position(|bytes| bytes == b"oxetcd") {

@@ -94,12 +94,8 @@ pub(super) fn reopen(
     wal: WalOptions,
     options: &BootOptions,
 ) -> Result<Log, FatalError> {
-    let (mut wal, replay, entries) =
-        Wal::open_indexed(disk.clone(), dir, wal).map_err(|error| match error {
-            WalError::Locked(locked) => DataError::InUse { dir: options.data_dir.clone(), locked },
-            source @ WalError::Io { .. } => DataError::OpenWal { dir: dir.to_owned(), source },
-            source => DataError::WalDamaged { dir: dir.to_owned(), source },
-        })?;
+    let (mut wal, replay, entries) = Wal::open_indexed(disk.clone(), dir, wal)
+        .map_err(|error| open_error(error, dir, &options.data_dir))?;
     if replay.repaired {
         tracing::warn!(dir = %dir.display(), "repaired a torn tail of the write-ahead log");
     }
@@ -111,6 +107,15 @@ pub(super) fn reopen(
         restored = write_first_entries(&mut wal, &members)?;
     }
     Ok(Log { member_id: metadata.node_id(), cluster_id: metadata.cluster_id(), wal, restored, entries })
+}
+
+/// Classifies a failure to open the WAL in `dir`.
+pub(super) fn open_error(error: WalError, dir: &Path, data_dir: &Path) -> DataError {
+    match error {
+        WalError::Locked(locked) => DataError::InUse { dir: data_dir.to_owned(), locked },
+        source @ WalError::Io { .. } => DataError::OpenWal { dir: dir.to_owned(), source },
+        source => DataError::WalDamaged { dir: dir.to_owned(), source },
+    }
 }
 
 /// The founders that the settings name, if they are those of the cluster `logged_cluster_id`.

@@ -1,45 +1,25 @@
 //! Establishes the membership of a starting member, or of one that has received a snapshot; see [`oxetcd_datadir::members`].
 //!
-//! A *takeover* is a start on a data directory that etcd wrote last; see `docs/design/takeover.md`. It is first tried on
+//! A *takeover* is a start on a data directory that etcd wrote last; see `docs/design/takeover.md`. It is first [tried](super::trial) on
 //! read-only files, so that a refused directory stays as etcd left it.
 
-use super::{BootOptions, install};
+use super::BootOptions;
 use crate::{DataError, FatalError};
-use oxetcd_api::etcdserverpb::Metadata;
 use oxetcd_config::{ClusterState, Config};
-use oxetcd_consensus::{OsDisk, RestoredLog, Wal, raftpb::SnapshotMetadata, wal::WalEntries};
-use oxetcd_datadir::{
-    Database, EngineHome, Offline,
-    members::{Established, Occasion, RaftFiles, establish},
-};
-use oxetcd_machine::{Member, Members, meta};
-use oxetcd_storage::{Buffer, Table};
-use prost::Message;
-use std::{
-    path::{Path, PathBuf},
-    sync::Arc,
-    time::Duration,
-};
-
-/// How long the trial of a takeover waits for the database's lock, which an exiting etcd may still hold.
-const LOCK_WAIT: Duration = Duration::from_secs(1);
+use oxetcd_consensus::{RestoredLog, raftpb::SnapshotMetadata, wal::WalEntries};
+use oxetcd_datadir::members::{Established, Occasion, RaftFiles, establish};
+use oxetcd_machine::{Members, meta};
+use oxetcd_storage::Buffer;
+use std::path::{Path, PathBuf};
 
 /// The settings of a start that concern the membership.
 pub(crate) struct MemberStart {
-    snap_dir: PathBuf,
-    wal_dir: PathBuf,
+    pub(super) snap_dir: PathBuf,
+    pub(super) wal_dir: PathBuf,
     /// Whether the member list may lack this member. A joining member is listed only once it has applied the entry that added it.
     may_be_joining: bool,
     /// `--force-new-cluster`.
     is_forced: bool,
-}
-
-/// The files of a member that etcd ran last, open only for reading.
-struct EtcdFiles {
-    buffer: Buffer,
-    log: RestoredLog,
-    entries: WalEntries,
-    member_id: u64,
 }
 
 impl MemberStart {
@@ -105,41 +85,6 @@ impl MemberStart {
             return Err(DataError::OtherCluster { id, wal_dir: self.wal_dir.clone() }.into());
         }
         Ok(())
-    }
-
-    /// Tries the takeover of a directory that etcd wrote last, with its files open only for reading, so that a refusal comes before
-    /// the first write. Returns the members; none if there is nothing to take over.
-    ///
-    /// # Errors
-    /// Only [`DataError::NotTakenOver`]. The real start meets any other failure again, and reports it with advice.
-    pub(crate) fn try_takeover(&self) -> Result<Vec<Member>, FatalError> {
-        let Some(EtcdFiles { buffer, log, entries, member_id }) = self.open_etcd_files() else {
-            return Ok(Vec::new());
-        };
-        // The mark makes `establish` treat the data as etcd's. The buffer is never committed.
-        buffer.begin().put(Table::Meta, meta::V2_STALE, "");
-        match self.establish(&buffer, &log, &entries, member_id) {
-            Ok(established) => Ok(established.membership.members.into_values().collect()),
-            Err(refusal @ FatalError::Data(DataError::NotTakenOver(_))) => Err(refusal),
-            Err(_) => Ok(Vec::new()),
-        }
-    }
-
-    /// Opens the database and the WAL, if etcd wrote them last and the WAL continues the database.
-    fn open_etcd_files(&self) -> Option<EtcdFiles> {
-        let file = install::etcd_db_path(&self.snap_dir);
-        let is_written_by_etcd =
-            file.exists() && EngineHome::found_in(&self.snap_dir).is_none() && !Database::is_ours(&file);
-        if !is_written_by_etcd {
-            return None;
-        }
-        let buffer = Buffer::new(Offline::File(file).open_engine(LOCK_WAIT).ok()?);
-        let (replay, entries) = Wal::read_indexed(Arc::new(OsDisk), &self.wal_dir).ok()?;
-        let member_id = Metadata::decode(replay.metadata.clone()).ok()?.node_id();
-        let log = RestoredLog::from(replay);
-        let logged = log.snapshot_index..=entries.last_index().unwrap_or(log.snapshot_index);
-        let applied = meta::applied(&buffer).ok()?.index;
-        logged.contains(&applied).then_some(EtcdFiles { buffer, log, entries, member_id })
     }
 }
 

@@ -23,6 +23,7 @@ mod metered_disk;
 mod open;
 mod rollback;
 mod stop_export;
+pub(crate) mod trial;
 
 pub(crate) use held_dir::HeldDir;
 use metered_disk::{DiskTimes, MeteredDisk};

@@ -286,7 +286,11 @@ fn defragment_if_worth_it(buffer: &Buffer, threshold_mb: u64) -> Result<(), Fata
 }
 
 /// Refuses an engine that has applied entries but has no WAL. A new WAL would forget the member's votes and later entries.
-fn check_wal_is_not_lost(buffer: &Buffer, has_wal: bool, wal_dir: &Path) -> Result<(), FatalError> {
+pub(super) fn check_wal_is_not_lost(
+    buffer: &Buffer,
+    has_wal: bool,
+    wal_dir: &Path,
+) -> Result<(), FatalError> {
     let applied = meta::applied(buffer)?.index;
     if !has_wal && applied > 0 {
         return Err(DataError::WalMissing { dir: wal_dir.to_owned() }.into());
@@ -295,7 +299,7 @@ fn check_wal_is_not_lost(buffer: &Buffer, has_wal: bool, wal_dir: &Path) -> Resu
 }
 
 /// Refuses data of a newer or unknown storage version, which this program would misread.
-fn check_storage_version(buffer: &Buffer) -> Result<(), FatalError> {
+pub(super) fn check_storage_version(buffer: &Buffer) -> Result<(), FatalError> {
     let Some(version) = meta::storage_version(buffer)? else { return Ok(()) };
     match meta::version_parts(&version) {
         Some(parts) if parts <= NEWEST_STORAGE_VERSION => Ok(()),
@@ -305,7 +309,7 @@ fn check_storage_version(buffer: &Buffer) -> Result<(), FatalError> {
 
 /// Refuses a WAL that ends before the applied index. It may be a stale copy or another member's, while the right WAL holds
 /// later writes. Starting from it would lose those writes silently.
-fn check_wal_reaches_applied(last: u64, applied: u64, wal_dir: &Path) -> Result<(), FatalError> {
+pub(super) fn check_wal_reaches_applied(last: u64, applied: u64, wal_dir: &Path) -> Result<(), FatalError> {
     if last < applied {
         return Err(DataError::WalBehindEngine { dir: wal_dir.to_owned(), applied, last }.into());
     }

@@ -13,7 +13,7 @@ use super::{
 };
 use crate::{
     FatalError, MembershipError,
-    bootstrap::{Joining, members::MemberStart},
+    bootstrap::{Joining, trial::Trial},
     peer::PeerClient,
 };
 use oxetcd_config::{ClusterState, Config, Url};
@@ -34,8 +34,8 @@ const LIST_PAUSE: Duration = Duration::from_millis(100);
 pub(crate) async fn prepare(config: &Config, client: &PeerClient) -> Result<Option<Joining>, FatalError> {
     if has_log(config) {
         // Before the first write to a data dir that etcd wrote last.
-        let start = MemberStart::of_config(config);
-        let members = tokio::task::spawn_blocking(move || start.try_takeover()).await??;
+        let trial = Trial::of(config);
+        let members = tokio::task::spawn_blocking(move || trial.refuse_early()).await??.unwrap_or_default();
         return refuse_older(client, &members).await.map(|()| None);
     }
     match config.cluster.state {

@@ -1,10 +1,16 @@
 //! Startup checks for `etcd check-config`. Only [`probe_archive`] writes, and only it and [`check_datastore`] open a socket.
 
 use crate::{
-    DatastoreError, FatalError, SettingError, authn::Logins, coordination::join::has_log, tls::Secure,
+    DatastoreError, FatalError, SettingError,
+    authn::Logins,
+    bootstrap::trial::{Trial, Tried},
+    coordination::join::has_log,
+    startup::lease_config,
+    tls::Secure,
     workers::archiving,
 };
 use oxetcd_config::{ClusterState, Config};
+use oxetcd_machine::Machine;
 
 /// Loads the certificates and keys, except those that auto TLS would generate.
 ///
@@ -91,6 +97,43 @@ pub fn check_initial_cluster(config: &Config) -> Result<(), FatalError> {
         ClusterState::Existing => config.cluster.members_for_join(&config.member.name)?,
     };
     Ok(())
+}
+
+/// What [`check_data`] has found, if it found no fault.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DataCheck {
+    /// Nothing, or nothing that etcd wrote last.
+    NoTakeover,
+    /// Data of etcd that a start would accept.
+    Takeover,
+    /// Data of etcd that cannot be tried without writing.
+    UntriedTakeover,
+    /// A member runs on the data, so they were not read.
+    InUse,
+}
+
+/// Tries a start on the member's files, and only reads them. Unless `is_thorough`, it reads only what etcd wrote last, and no keys.
+///
+/// # Errors
+/// When a start would fail on them.
+pub fn check_data(config: &Config, is_thorough: bool) -> Result<DataCheck, FatalError> {
+    oxetcd_datadir::ensure_complete(&config.member.data_dir)?;
+    let trial = Trial::of(config);
+    if trial.is_in_use() {
+        return Ok(DataCheck::InUse);
+    }
+    if !trial.is_takeover() {
+        is_thorough.then(|| trial.run()).transpose()?;
+        return Ok(DataCheck::NoTakeover);
+    }
+    match trial.run()? {
+        Tried::Passed { buffer, .. } => {
+            is_thorough.then(|| Machine::open(buffer, lease_config(config))).transpose()?;
+            Ok(DataCheck::Takeover)
+        }
+        Tried::Empty => Ok(DataCheck::NoTakeover),
+        Tried::NeedsWrites => Ok(DataCheck::UntriedTakeover),
+    }
 }
 
 /// Refuses a data directory whose raft data would be ignored on an external database.

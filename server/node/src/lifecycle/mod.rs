@@ -12,12 +12,15 @@
 
 mod checks;
 mod closer;
+mod rehearsal;
 mod running;
 mod starting;
 
 pub use checks::{
-    check_archive, check_auth_tokens, check_datastore, check_initial_cluster, check_tls, probe_archive,
+    DataCheck, check_archive, check_auth_tokens, check_data, check_datastore, check_initial_cluster,
+    check_tls, probe_archive,
 };
 pub use closer::Closer;
+pub use rehearsal::{Served, open_copy};
 pub use running::RunningNode;
 pub use starting::{OpenedNode, PreparedNode};

@@ -125,13 +125,44 @@ impl MemoryBudget {
 /// The least of physical memory and the limits of this process's cgroup and its ancestors.
 fn available_bytes(read: &dyn Fn(&Path) -> Option<String>) -> Option<u64> {
     let text = |path: &str| read(Path::new(path)).unwrap_or_default();
-    let physical = text("/proc/meminfo").lines().find_map(|line| {
-        let kib: u64 = line.strip_prefix("MemTotal:")?.split_whitespace().next()?.parse().ok()?;
-        kib.checked_mul(1024)
-    });
+    let physical = kib_field(&text("/proc/meminfo"), "MemTotal:");
     let files = limit_files(&text("/proc/self/cgroup"), &text("/proc/self/mountinfo"));
     // An unlimited cgroup shows `max` in cgroup v2, and a huge number in v1.
     files.iter().filter_map(|file| read(file)?.trim().parse().ok()).chain(physical).min()
+}
+
+/// The memory that this process can still take before the kernel kills it or a neighbour; `None` where that is unknown.
+pub fn free_memory_bytes() -> Option<u64> {
+    free_bytes(&|path| std::fs::read_to_string(path).ok())
+}
+
+fn free_bytes(read: &dyn Fn(&Path) -> Option<String>) -> Option<u64> {
+    let text = |path: &str| read(Path::new(path)).unwrap_or_default();
+    let in_cgroup = |file: &PathBuf| {
+        let limit: u64 = read(file)?.trim().parse().ok()?;
+        let stat = read(&file.with_file_name("memory.stat")).unwrap_or_default();
+        // The page cache can be reclaimed, so it does not count. The first names are those of cgroup v1.
+        let used = [["total_rss", "anon"], ["total_shmem", "shmem"]]
+            .map(|names| names.iter().find_map(|name| field(&stat, name)).unwrap_or(0));
+        Some(used.into_iter().fold(limit, u64::saturating_sub))
+    };
+    let files = limit_files(&text("/proc/self/cgroup"), &text("/proc/self/mountinfo"));
+    files.iter().filter_map(in_cgroup).chain(kib_field(&text("/proc/meminfo"), "MemAvailable:")).min()
+}
+
+/// The most resident memory that this process has had.
+pub(crate) fn peak_memory_bytes() -> Option<u64> {
+    kib_field(&std::fs::read_to_string("/proc/self/status").ok()?, "VmHWM:")
+}
+
+/// The number after the word `name` in one of the kernel's tables.
+fn field(table: &str, name: &str) -> Option<u64> {
+    table.split_whitespace().skip_while(|word| *word != name).nth(1)?.parse().ok()
+}
+
+/// A [`field`] in KiB, as bytes.
+fn kib_field(table: &str, name: &str) -> Option<u64> {
+    field(table, name)?.checked_mul(1024)
 }
 
 /// The files that may hold a limit, from the process's cgroup up to each mount point.
@@ -178,6 +209,20 @@ mod tests {
                 .find(|(name, _)| Path::new(name) == path)
                 .map(|(_, text)| (*text).to_owned())
         })
+    }
+
+    #[test]
+    fn free_memory_is_the_limit_less_what_cannot_be_reclaimed() {
+        let files = [
+            ("/proc/meminfo", "MemTotal: 90 kB\nMemAvailable: 8 kB\n"),
+            ("/proc/self/mountinfo", "1 2 0:3 / /cg rw - cgroup2 cgroup2 rw"),
+            ("/cg/memory.max", "5000\n"),
+            ("/cg/memory.stat", "anon 1000\nfile 3000\nshmem 200\n"),
+        ];
+        for (count, expected) in [(0, None), (1, Some(8192)), (4, Some(3800))] {
+            let find = |path: &Path| files[..count].iter().find(|(name, _)| Path::new(name) == path);
+            assert_eq!(free_bytes(&|path| find(path).map(|(_, text)| (*text).to_owned())), expected);
+        }
     }
 
     #[test]

@@ -5,8 +5,8 @@ mod client;
 mod memory;
 
 pub(crate) use client::Client;
-pub(crate) use memory::MemoryBudget;
-pub use memory::{async_workers, datastore_cache_bytes};
+pub(crate) use memory::{MemoryBudget, peak_memory_bytes};
+pub use memory::{async_workers, datastore_cache_bytes, free_memory_bytes};
 pub(crate) use oxetcd_admission::ClientId;
 
 use client::Reporter;

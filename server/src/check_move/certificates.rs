@@ -1,0 +1,82 @@
+//! Verifies the member's own certificates, by handshakes with itself in memory.
+//!
+//! Connections outlive their certificates, so a healthy member may be unable to connect again after a restart. Peers are assumed to
+//! have this member's TLS settings.
+
+use super::report::{Kind, Report};
+use oxetcd_config::{Config, Url};
+use oxetcd_tls::{ClientTls, NameCheck, Protocol, ServerTls, TlsOptions};
+
+const PIPE_BYTES: usize = 1 << 20;
+/// The verifier's words for faults that do not depend on whom the other side trusts. A handshake reports only text.
+const CERTAIN_FAULTS: [&str; 2] = ["has expired", "insecure or unsupported"];
+const UNKNOWN_ISSUER: &str = "signed by unknown authority";
+const STEP: &str =
+    "Renew the certificate or its CA before any restart, unless the other side is known to accept it.";
+
+/// The side of a handshake that presents the certificate.
+#[derive(Clone, Copy)]
+enum Role {
+    Server,
+    Client,
+}
+
+/// Adds a finding for each certificate that would be rejected. The members are those of `report`'s takeover.
+pub(super) async fn examine(config: &Config, report: &mut Report) {
+    let (listen, peer) = (&config.listen, &config.security.peer.options);
+    let has_peers = report.served.as_ref().map(|served| served.members.len() > 1);
+    let uses_tls = listen.peer.iter().any(Url::is_tls);
+    for (role, is_verified) in
+        [(Role::Server, !peer.insecure_skip_verify), (Role::Client, peer.asks_callers())]
+    {
+        if uses_tls
+            && is_verified
+            && let Some(fault) = fault(peer, role).await
+        {
+            let kind = match has_peers {
+                Some(false) => Kind::Note,
+                Some(true) if CERTAIN_FAULTS.iter().any(|words| fault.contains(words)) => Kind::Refusal,
+                _ => Kind::Risk,
+            };
+            report
+                .add(kind, "certificates", format!("peers with these settings would reject {fault}"))
+                .step(STEP);
+        }
+    }
+    // The trusted CA is that of the clients' certificates, and need not have issued the listener's.
+    if listen.client.iter().chain(&listen.client_http).any(Url::is_tls)
+        && let Some(fault) = fault(&config.security.client.options, Role::Server).await
+        && !fault.ends_with(UNKNOWN_ISSUER)
+    {
+        report.add(Kind::Risk, "certificates", format!("clients may reject {fault}")).step(STEP);
+    }
+}
+
+/// The file that `options` present in `role`, and why their own CA rejects it. `None` also with auto TLS, which nobody verifies, and
+/// for unusable files, which the check of the settings reports.
+async fn fault(options: &TlsOptions, role: Role) -> Option<String> {
+    let (cert_file, key_file) = match role {
+        Role::Client if options.client_cert_file.is_some() => {
+            (&options.client_cert_file, &options.client_key_file)
+        }
+        _ => (&options.cert_file, &options.key_file),
+    };
+    let file = options.cert_file.as_ref().and(cert_file.as_ref())?.display();
+    let pair =
+        TlsOptions { cert_file: cert_file.clone(), key_file: key_file.clone(), ..TlsOptions::default() };
+    let presenter = TlsOptions { insecure_skip_verify: true, ..pair.clone() };
+    let verifier =
+        TlsOptions { trusted_ca_file: options.trusted_ca_file.clone(), client_cert_auth: true, ..pair };
+    let (server, client) = match role {
+        Role::Server => (presenter, verifier),
+        Role::Client => (verifier, presenter),
+    };
+    let server = ServerTls::new(server).ok()?;
+    let client = ClientTls::new(client, Protocol::Http1).ok()?.with_name_check(NameCheck::Skip);
+    let (near, far) = tokio::io::duplex(PIPE_BYTES);
+    let (accepted, connected) = tokio::join!(server.accept(near, None), client.connect(far, "member"));
+    Some(match role {
+        Role::Server => format!("the server certificate {file}: {}", connected.err()?),
+        Role::Client => format!("the client certificate {file}: {}", accepted.err()?.error),
+    })
+}

@@ -1,0 +1,81 @@
+//! The checks across the cluster, which `etcdctl doctor --move` makes.
+
+use super::{
+    options::Options,
+    report::{Kind, Report, progress},
+};
+use serde::Deserialize;
+use std::{io, process::Stdio};
+use tokio::process::Command;
+
+/// The checks after which some member would refuse to start. One whose data differ from the majority's does.
+const REFUSALS: [&str; 2] = ["move-refused", "hash-mismatch"];
+
+#[derive(Deserialize)]
+struct Diagnosis {
+    findings: Vec<Finding>,
+}
+
+#[derive(Deserialize)]
+struct Finding {
+    severity: String,
+    check: String,
+    summary: String,
+    evidence: Vec<String>,
+    remedy: Vec<String>,
+}
+
+/// Adds doctor's findings about the cluster at `endpoints` to `report`.
+pub(super) async fn examine(endpoints: &[String], options: &Options, report: &mut Report) {
+    let findings = match diagnose(endpoints, options).await {
+        Ok(diagnosis) => diagnosis.findings,
+        Err(error) => {
+            let summary = "the cluster's releases, member lists, hashes and permissions were not checked";
+            let finding = report.add(Kind::Unchecked, "cluster", summary);
+            finding.evidence.push(error.to_string());
+            return finding.step("Run oxetcd's `etcdctl doctor --move` on the running cluster.");
+        }
+    };
+    for Finding { severity, check, summary, evidence, remedy } in findings {
+        let kind = match &*severity {
+            "critical" if REFUSALS.contains(&&*check) => Kind::Refusal,
+            "critical" | "warning" => Kind::Risk,
+            "ok" => Kind::Note,
+            _ => Kind::Unchecked,
+        };
+        let finding = report.add(kind, &check, summary);
+        finding.evidence = evidence;
+        if kind != Kind::Note {
+            finding.steps = remedy;
+        }
+    }
+}
+
+async fn diagnose(endpoints: &[String], options: &Options) -> io::Result<Diagnosis> {
+    if endpoints.is_empty() {
+        return Err(io::Error::other("the member does not answer, and --endpoints names no other"));
+    }
+    progress("checking the cluster");
+    // Before a move, the one in the PATH is the official program.
+    let program = std::env::current_exe()?.with_file_name("etcdctl");
+    let failed = |cause: &str| io::Error::other(format!("{}: {cause}", program.display()));
+    let mut etcdctl = Command::new(&program);
+    etcdctl.args([
+        "doctor",
+        "--move",
+        "--sample-time=1s",
+        "--write-out=json",
+        "--endpoints",
+        &endpoints.join(","),
+    ]);
+    options.pass_to(&mut etcdctl);
+    let output = etcdctl
+        .stdin(Stdio::null())
+        .kill_on_drop(true)
+        .output()
+        .await
+        .map_err(|error| failed(&error.to_string()))?;
+    serde_json::from_slice(&output.stdout).map_err(|_| {
+        failed(String::from_utf8_lossy(&output.stderr).lines().next().unwrap_or("it gave no report"))
+    })
+}

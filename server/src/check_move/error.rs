@@ -1,0 +1,96 @@
+//! Why a rehearsal could not try the takeover, or compare its hash. None of these says anything against the move.
+
+use rustix::io::Errno;
+use std::{
+    io,
+    path::{Path, PathBuf},
+};
+
+#[derive(Debug, thiserror::Error)]
+pub(super) enum Obstacle {
+    #[error(transparent)]
+    Wal(#[from] oxetcd_consensus::WalError),
+    #[error("cannot read {}: {source}", path.display())]
+    Read { path: PathBuf, source: io::Error },
+    #[error("cannot write {}: {source}", path.display())]
+    Write { path: PathBuf, source: io::Error },
+    #[error("the scratch directory {} is within the member's own directories", .0.display())]
+    ScratchInside(PathBuf),
+    #[error("the copy needs {} MiB of disk space, and {} MiB are free", needed_bytes >> 20, free_bytes >> 20)]
+    Space { needed_bytes: u64, free_bytes: u64 },
+    #[error("the copy needs about {} MiB of memory, and {} MiB are free", needed_bytes >> 20, free_bytes >> 20)]
+    Memory { needed_bytes: u64, free_bytes: u64 },
+    #[error("the rehearsal has stopped, because the member's {0} was running out")]
+    RunningOut(&'static str),
+    #[error("the member's database has {} of its quota of {} MiB, and grows faster while it is read", size_bytes >> 20, quota_bytes >> 20)]
+    Quota { size_bytes: u64, quota_bytes: u64 },
+    #[error("the member has compacted the copy's revision")]
+    Compacted,
+    #[error("a learner gives no hash")]
+    Learner,
+    #[error("member {id:x} runs, but was not reached: {}", attempts.join("; "))]
+    NotReached { id: u64, attempts: Vec<String> },
+    #[error(transparent)]
+    Tls(#[from] oxetcd_tls::TlsError),
+    #[error(transparent)]
+    Call(#[from] oxetcd_client::Error),
+    #[error("the member has stopped answering")]
+    Stalled(#[from] tokio::time::error::Elapsed),
+    #[error("the member's database arrived damaged")]
+    Checksum,
+    #[error("in {0} attempts, the member's log never continued the database that it had sent")]
+    NotContinued(usize),
+    #[error("the member started while its files were copied")]
+    Started,
+    #[error("the data are already in oxetcd's engine {0}")]
+    OtherEngine(&'static str),
+    #[error("the process that opens the copy failed: {0}")]
+    Opener(String),
+    #[error(transparent)]
+    System(#[from] io::Error),
+}
+
+impl Obstacle {
+    pub(super) fn reading(path: &Path) -> impl Fn(io::Error) -> Self {
+        move |source| Obstacle::Read { path: path.to_owned(), source }
+    }
+
+    pub(super) fn writing(path: &Path) -> impl Fn(io::Error) -> Self {
+        move |source| Obstacle::Write { path: path.to_owned(), source }
+    }
+
+    /// What the operator can do about it.
+    pub(super) fn step(&self) -> &'static str {
+        use Obstacle::*;
+        match self {
+            Wal(_) | Read { .. } => {
+                "Rehearse on the member's machine, as its user, in its working directory and with all its settings."
+            }
+            Write { .. } | Opener(_) if mentions(&self.to_string(), &[Errno::FBIG]) => {
+                "Rehearse with a higher `ulimit -f`."
+            }
+            Quota { .. } => {
+                "Compact and defragment, or raise --quota-backend-bytes. Or rehearse under fewer writes, or while the member is stopped."
+            }
+            Learner => "Rehearse at the voters too.",
+            Write { .. } | ScratchInside(_) | Space { .. } => "Name another directory with --scratch-dir.",
+            Memory { .. } | RunningOut(_) | Opener(_) => {
+                "Rehearse with more memory, such as outside the member's container, and with a --scratch-dir on a disk with room."
+            }
+            NotReached { .. } | Tls(_) | Call(_) => {
+                "Give this member's --endpoints, and the --cacert, --cert, --key or --user with which `etcdctl snapshot save` works."
+            }
+            NotContinued(_) => {
+                "If the cluster is idle, write a key. If it is busy, raise the member's --max-snapshots and --max-wals. Then rehearse again."
+            }
+            OtherEngine(_) => "Rehearse at a member that still runs etcd.",
+            Stalled(_) | Checksum | Compacted | Started | System(_) => "Rehearse again.",
+        }
+    }
+}
+
+/// Whether `message` reports one of these errors of the system. Engines and TLS pass them on only as text.
+pub(super) fn mentions(message: &str, errors: &[Errno]) -> bool {
+    let message = message.to_lowercase();
+    errors.iter().any(|errno| message.contains(&oxetcd_logging::system_text(&(*errno).into()).to_lowercase()))
+}

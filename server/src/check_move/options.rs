@@ -1,0 +1,219 @@
+//! The rehearsal's command line: its own flags, those that it shares with etcdctl, and the member's.
+
+use crate::check_config::command_line;
+use oxetcd_client::{Config, Credentials, Endpoint, FileTls, TlsError, TlsOptions};
+use oxetcd_config::parse_duration;
+use oxetcd_gotext::number::parse_bool;
+use rustix::termios::{LocalModes, OptionalActions, tcgetattr, tcsetattr};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    io::{self, Write as _},
+    path::PathBuf,
+    sync::Arc,
+    time::Duration,
+};
+use tokio::process::Command;
+
+pub(super) const USAGE: &str = "\
+Usage:
+  etcd check-move FILE [options]
+  etcd check-move [the member's flags] [options]
+    Rehearses the move of a member from etcd, given its flags, ETCD_* variables or file. The member may run or be
+    stopped, and is not changed: the takeover runs on a copy. The etcdctl beside this program checks the cluster.
+    Exits with 0 (ready), 1 (refused), 2 (bad usage) or 3 (movable with risks or unchecked points).
+
+Options:
+  --scratch-dir DIR       where to keep the copy meanwhile (default: $TMPDIR, or /tmp)
+  -w, --write-out FORMAT  simple or json
+  --endpoints URLS        where to look for the member (default: its own client URLs)
+  --cacert, --cert, --key, --user, --password, --auth-jwt-token, --insecure-transport,
+  --insecure-skip-tls-verify, --dial-timeout, --command-timeout
+                          as for etcdctl; these and --endpoints are also read from ETCDCTL_* variables
+";
+
+const OWN: [&str; 2] = ["scratch-dir", "write-out"];
+// etcdctl's flags, by kind. No member has a flag of these names.
+const TEXTS: [&str; 5] = ["endpoints", "cacert", "cert", "key", "user"];
+const SECRETS: [&str; 2] = ["password", "auth-jwt-token"];
+const SWITCHES: [&str; 2] = ["insecure-transport", "insecure-skip-tls-verify"];
+const TIMEOUTS: [&str; 2] = ["dial-timeout", "command-timeout"];
+/// Longer than etcdctl's, because an unchecked point costs another rehearsal.
+const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
+const MAX_TIMEOUT: Duration = Duration::from_secs(86_400);
+
+#[derive(Debug, thiserror::Error)]
+pub(super) enum UsageError {
+    #[error("flag needs an argument: --{0}")]
+    MissingValue(&'static str),
+    #[error("invalid value {1:?} for --{0}")]
+    InvalidValue(&'static str, String),
+    #[error("cannot read the password: {0}")]
+    Prompt(#[from] io::Error),
+}
+
+pub(super) struct Options {
+    pub(super) member_args: Vec<String>,
+    pub(super) config_file: Option<String>,
+    pub(super) scratch_dir: PathBuf,
+    pub(super) is_json: bool,
+    /// etcdctl's settings, by the name of their flag.
+    client: BTreeMap<&'static str, String>,
+    on_command_line: BTreeSet<&'static str>,
+}
+
+impl Options {
+    /// Takes the rehearsal's flags out of `args`; they override variables. Asks for the password of a user who has none.
+    pub(super) fn parse(args: &[String], env: &[(String, String)]) -> Result<Self, UsageError> {
+        let shared = || TEXTS.into_iter().chain(SECRETS).chain(SWITCHES).chain(TIMEOUTS);
+        let mut given = BTreeMap::new();
+        let mut member_args = Vec::new();
+        let mut args = args.iter();
+        while let Some(arg) = args.next() {
+            let (flag, value) =
+                arg.split_once('=').map_or((&**arg, None), |(flag, value)| (flag, Some(value)));
+            let name = if flag == "-w" { "write-out" } else { flag.trim_start_matches('-') };
+            let Some(name) = shared().chain(OWN).find(|known| *known == name && flag.starts_with('-')) else {
+                member_args.push(arg.clone());
+                continue;
+            };
+            let value = value
+                .or(SWITCHES.contains(&name).then_some("true"))
+                .or_else(|| args.next().map(String::as_str));
+            given.insert(name, value.ok_or(UsageError::MissingValue(name))?.to_owned());
+        }
+        let on_command_line: BTreeSet<&str> = given.keys().copied().collect();
+        for name in shared() {
+            // A password in the environment is not that of `--user=NAME:PASSWORD`.
+            let is_overridden = name == "password"
+                && given.get("user").is_some_and(|user| user.contains(':'))
+                && on_command_line.contains("user");
+            if let Some((_, value)) = env.iter().find(|(key, _)| *key == variable(name) && !is_overridden) {
+                given.entry(name).or_insert_with(|| value.clone());
+            }
+        }
+        given.retain(|_, value| !value.is_empty());
+        if let Some((name, value)) = given.iter().find(|(name, value)| !is_valid(name, value)) {
+            return Err(UsageError::InvalidValue(name, value.clone()));
+        }
+        let has_secret = SECRETS.iter().any(|name| given.contains_key(name));
+        if let Some(user) = given.get("user").filter(|_| !has_secret) {
+            let (user, password) = match user.split_once(':') {
+                Some((user, password)) => (user.to_owned(), password.to_owned()),
+                None => (user.clone(), ask_password()?),
+            };
+            given.extend([("user", user), ("password", password)]);
+        }
+        Ok(Options {
+            config_file: config_file(&command_line(&member_args), env),
+            member_args,
+            scratch_dir: given.remove("scratch-dir").map_or_else(std::env::temp_dir, PathBuf::from),
+            is_json: given.remove("write-out").is_some_and(|format| format == "json"),
+            client: given,
+            on_command_line,
+        })
+    }
+
+    pub(super) fn endpoints(&self) -> Vec<String> {
+        let list = self.client.get("endpoints").into_iter().flat_map(|list| list.split(','));
+        list.map(|endpoint| endpoint.trim().to_owned()).collect()
+    }
+
+    pub(super) fn has_endpoints_flag(&self) -> bool {
+        self.on_command_line.contains("endpoints")
+    }
+
+    /// The value of one of the [`TIMEOUTS`].
+    pub(super) fn timeout(&self, name: &str) -> Duration {
+        let given = self.client.get(name).and_then(|text| parse_duration(text));
+        given.filter(|time| !time.is_zero()).unwrap_or(DEFAULT_TIMEOUT).min(MAX_TIMEOUT)
+    }
+
+    /// The settings of a client of `endpoint`, by etcdctl's rules.
+    pub(super) fn client_config(&self, endpoint: &str) -> Result<Config, TlsError> {
+        let text = |name: &str| self.client.get(name).cloned();
+        let switch = |name: &str| parse_bool(text(name)?.as_bytes()).ok();
+        let tls = TlsOptions {
+            cert_file: text("cert").map(PathBuf::from),
+            key_file: text("key").map(PathBuf::from),
+            trusted_ca_file: text("cacert").map(PathBuf::from),
+            insecure_skip_verify: switch("insecure-skip-tls-verify") == Some(true),
+            ..TlsOptions::default()
+        };
+        let mut config = Config::new([endpoint]);
+        let has_tls_flags = !tls.is_empty() || tls.trusted_ca_file.is_some() || tls.insecure_skip_verify;
+        if has_tls_flags
+            || switch("insecure-transport") == Some(false)
+            || Endpoint::parse(endpoint).needs_tls()
+        {
+            config.tls = Some(Arc::new(FileTls::new(tls)?));
+        }
+        config.dial_timeout = Some(self.timeout("dial-timeout"));
+        let login = text("user")
+            .zip(text("password"))
+            .map(|(user, password)| Credentials::Password { user, password });
+        config.credentials = text("auth-jwt-token").map(Credentials::Token).or(login);
+        Ok(config)
+    }
+
+    /// Gives `etcdctl` these settings without the endpoints, and no others. Flags stay flags, so that doctor's remedies repeat them. But
+    /// secrets go into the environment, which other users cannot read.
+    pub(super) fn pass_to(&self, etcdctl: &mut Command) {
+        for (name, _) in
+            std::env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with("ETCDCTL_"))
+        {
+            etcdctl.env_remove(name);
+        }
+        for (name, value) in
+            self.client.iter().filter(|(name, _)| **name != "endpoints" && !TIMEOUTS.contains(name))
+        {
+            let is_secret = SECRETS.contains(name) || *name == "user" && value.contains(':');
+            match self.on_command_line.contains(name) && !is_secret {
+                true => etcdctl.arg(format!("--{name}={value}")),
+                false => etcdctl.env(variable(name), value),
+            };
+        }
+        etcdctl.args(TIMEOUTS.map(|name| format!("--{name}={}ms", self.timeout(name).as_millis())));
+    }
+}
+
+/// The file from which a member with this command line takes its settings.
+fn config_file(command: &[String], env: &[(String, String)]) -> Option<String> {
+    let flag = command.iter().enumerate().rev().find_map(|(at, arg)| {
+        match arg.strip_prefix('-')?.trim_start_matches('-').strip_prefix("config-file")? {
+            "" => command.get(at + 1).map(String::as_str),
+            rest => rest.strip_prefix('='),
+        }
+    });
+    let variable = env.iter().find(|(name, _)| name == "ETCD_CONFIG_FILE").map(|(_, path)| path.as_str());
+    flag.into_iter().chain(variable).find(|path| !path.is_empty()).map(str::to_owned)
+}
+
+fn variable(flag: &str) -> String {
+    format!("ETCDCTL_{}", flag.replace('-', "_").to_uppercase())
+}
+
+fn is_valid(flag: &str, value: &str) -> bool {
+    match flag {
+        "write-out" => matches!(value, "simple" | "json"),
+        _ if SWITCHES.contains(&flag) => parse_bool(value.as_bytes()).is_ok(),
+        _ if TIMEOUTS.contains(&flag) => parse_duration(value).is_some(),
+        _ => true,
+    }
+}
+
+/// Reads a line of standard input, without echo if that is a terminal.
+fn ask_password() -> io::Result<String> {
+    let input = io::stdin();
+    let terminal = tcgetattr(&input).ok();
+    if let Some(mut quiet) = terminal.clone() {
+        quiet.local_modes.remove(LocalModes::ECHO);
+        tcsetattr(&input, OptionalActions::Flush, &quiet)?;
+    }
+    let mut line = String::new();
+    let read = write!(io::stderr(), "Password: ").and_then(|()| input.read_line(&mut line));
+    if let Some(before) = terminal {
+        tcsetattr(&input, OptionalActions::Flush, &before)?;
+    }
+    read.and_then(|_| writeln!(io::stderr()))?;
+    Ok(line.trim_end_matches(['\r', '\n']).to_owned())
+}

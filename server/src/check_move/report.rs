@@ -1,0 +1,162 @@
+//! The rehearsal's findings and verdict, as text and JSON.
+
+use super::error::Obstacle;
+use oxetcd_config::Exit;
+use oxetcd_node::Served;
+use serde::Serialize;
+use serde_json::json;
+use std::{
+    fmt,
+    io::{self, Write as _},
+};
+
+/// Worst first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum Kind {
+    Refusal,
+    Risk,
+    Unchecked,
+    /// It has no effect on the verdict.
+    Note,
+}
+
+/// The values are exit codes.
+#[derive(Clone, Copy, Serialize)]
+#[serde(rename_all = "lowercase")]
+enum Verdict {
+    Ready = 0,
+    Refused = 1,
+    Risks = 3,
+}
+
+#[derive(Serialize)]
+pub(super) struct Finding {
+    kind: Kind,
+    check: String,
+    summary: String,
+    pub(super) evidence: Vec<String>,
+    pub(super) steps: Vec<String>,
+}
+
+impl Finding {
+    pub(super) fn step(&mut self, step: &str) {
+        self.steps.push(step.to_owned());
+    }
+}
+
+#[derive(Default)]
+pub(super) struct Report {
+    /// Present only if the takeover was tried, and succeeded.
+    pub(super) served: Option<Served>,
+    /// The running member's hash at the revision of `served`.
+    pub(super) member_hash: Option<u32>,
+    /// Worst first.
+    findings: Vec<Finding>,
+}
+
+impl Report {
+    pub(super) fn add(&mut self, kind: Kind, check: &str, summary: impl Into<String>) -> &mut Finding {
+        let at = self.findings.partition_point(|found| found.kind <= kind);
+        let finding = Finding {
+            kind,
+            check: check.to_owned(),
+            summary: summary.into(),
+            evidence: Vec::new(),
+            steps: Vec::new(),
+        };
+        self.findings.insert(at, finding);
+        &mut self.findings[at]
+    }
+
+    pub(super) fn not_tried(&mut self, obstacle: &Obstacle) {
+        self.add(Kind::Unchecked, "takeover", format!("the takeover was not tried: {obstacle}"))
+            .step(obstacle.step());
+    }
+
+    /// Adds the error of a start, whose first sentence is the cause, and whose others are the way out.
+    pub(super) fn refused(&mut self, message: &str) {
+        let (cause, way_out) = message.split_once(". ").unwrap_or((message, "See docs/recovery.md"));
+        // The way out is worded for a member that has been stopped for its move.
+        let way_out = way_out.replace("Start etcd on this data dir again, and", "Under etcd,");
+        let way_out = way_out.replace("Start etcd on this data dir again,", "Under etcd,");
+        self.add(Kind::Refusal, "takeover", cause).step(&format!("{}.", way_out.trim_end_matches('.')));
+    }
+
+    fn verdict(&self) -> Verdict {
+        match self.findings.first().map(|worst| worst.kind) {
+            Some(Kind::Refusal) => Verdict::Refused,
+            Some(Kind::Note) | None if self.served.is_some() => Verdict::Ready,
+            _ => Verdict::Risks,
+        }
+    }
+
+    pub(super) fn into_exit(self, is_json: bool) -> Exit {
+        let stdout = if is_json { format!("{}\n", self.to_json()) } else { self.to_string() };
+        // Names come from the cluster, and must not steer the terminal.
+        let stdout = stdout.replace(|c: char| c.is_control() && c != '\n', "?");
+        Exit { code: self.verdict() as u8, stdout, stderr: String::new() }
+    }
+
+    fn to_json(&self) -> serde_json::Value {
+        json!({ "verdict": self.verdict(), "takeover": self.served, "member_hash": self.member_hash, "findings": self.findings })
+    }
+
+    fn write_served(&self, served: &Served, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        writeln!(f, "From a copy at revision {}, oxetcd would serve:", served.revision)?;
+        writeln!(f, "  keys     {}\n  leases   {}", served.keys, served.leases)?;
+        writeln!(
+            f,
+            "  users    {}, authentication {}",
+            served.users,
+            if served.auth_enabled { "on" } else { "off" }
+        )?;
+        writeln!(f, "  members  {}", served.members.len())?;
+        for member in &served.members {
+            let role = if member.is_learner { "learner" } else { "voter" };
+            writeln!(f, "           {:x} {} {} {role}", member.id, member.name, member.peer_urls.join(","))?;
+        }
+        let comparison = match self.member_hash {
+            Some(hash) if hash == served.hash => "equal to",
+            Some(_) => "different from",
+            None => "not compared with",
+        };
+        writeln!(f, "  hash     {}, {comparison} the member's", served.hash)?;
+        let memory = served.peak_memory_bytes.map(|bytes| format!(" and {} MiB of memory", bytes >> 20));
+        writeln!(f, "Opening took {:.2} s{}.\n", served.open_seconds, memory.unwrap_or_default())
+    }
+}
+
+impl fmt::Display for Report {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some(served) = &self.served {
+            self.write_served(served, f)?;
+        }
+        let mut remedies = Vec::new();
+        for Finding { kind, check, summary, evidence, steps } in &self.findings {
+            writeln!(f, "{} {check}: {summary}", format!("{kind:?}").to_uppercase())?;
+            evidence.iter().try_for_each(|line| writeln!(f, "  {line}"))?;
+            if !steps.is_empty() && !remedies.contains(&steps) {
+                remedies.push(steps);
+            }
+        }
+        if !remedies.is_empty() {
+            writeln!(f, "\nSteps to take first:")?;
+        }
+        for (number, steps) in (1..).zip(remedies) {
+            writeln!(f, "{number:3}. {}", steps.join("\n     "))?;
+        }
+        let verdict = match self.verdict() {
+            Verdict::Ready => "ready, for this member only; rehearse at all members before you move any",
+            Verdict::Refused => "refused",
+            Verdict::Risks if self.served.is_none() => "unchecked, since the takeover was not tried",
+            Verdict::Risks => "movable, with risks or unchecked points",
+        };
+        writeln!(f, "\nVerdict: {verdict}")
+    }
+}
+
+/// Says on standard error what the rehearsal is doing.
+pub(super) fn progress(text: impl fmt::Display) {
+    let _ = writeln!(io::stderr(), "{text}");
+}
