@@ -26,7 +26,7 @@ pub(crate) struct Options {
     #[arg(long)]
     server: Option<PathBuf>,
     /// Run only the tests whose name contains this (`snapshots` and `v2-keys` are quick; `moves` is the part of `past` that
-    /// moves old clusters over and back).
+    /// moves old clusters over and back, and `rehearsals` stops each after `etcd check-move` and its first member).
     #[arg(long, default_value = "mixed")]
     only: String,
     /// Number of kills while the official server and ours alternate on one data directory.
@@ -44,7 +44,7 @@ pub(crate) struct Options {
     /// Folder of `etcd` and `etcdctl` 3.4, such as those of Debian 12's packages, for pasts that begin with that release.
     #[arg(long)]
     oldest: Option<PathBuf>,
-    /// A late release of 3.5 for pasts to be upgraded or downgraded to; built with Go.
+    /// A late release of 3.5 for pasts to be upgraded or downgraded to; built with Go. Empty for none.
     #[arg(long, default_value = "3.5.33")]
     late_3_5: Option<String>,
     /// Start new clusters (`--only founding`) in two orders instead of twelve.
@@ -97,10 +97,11 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     for (_, test) in own {
         test(&official, &build::debug()?)?;
     }
-    if options.only == "moves" || "mixed_past".contains(&options.only) {
+    let is_only_pasts = matches!(&*options.only, "moves" | "rehearsals");
+    if is_only_pasts || "mixed_past".contains(&options.only) {
         move_pasts(options, &official)?;
     }
-    if options.only == "moves" || OWN.iter().any(|(name, _)| *name == options.only) {
+    if is_only_pasts || OWN.iter().any(|(name, _)| *name == options.only) {
         return Ok(());
     }
     ["cluster", "data_dir"].into_iter().try_for_each(|name| run_ignored(name, options, &official))
@@ -109,11 +110,13 @@ pub(crate) fn run(options: &Options) -> Result<()> {
 /// Moves clusters with a past under the official releases over and back: at least one for each job.
 fn move_pasts(options: &Options, early_3_5: &Path) -> Result<()> {
     let ours = options.server.clone().map_or_else(|| build::debug().map(|dir| dir.join("etcd")), Ok)?;
-    let built = |version: &Option<String>| version.as_deref().map(official::release).transpose();
+    let built = |version: &Option<String>| {
+        version.as_deref().filter(|version| !version.is_empty()).map(official::release).transpose()
+    };
     let others = [options.oldest.clone(), built(&options.late_3_5)?, built(&options.previous)?];
     let releases = past::Releases::new(early_3_5, &official::release(official::CURRENT)?, ours).with(others);
     let (first, count) = (u64::from(options.seed), u64::from(options.pasts).max(options.jobs as u64));
-    past::run(&releases, first..first + count, options.jobs)
+    past::run(&releases, first..first + count, options.jobs, options.only == "rehearsals")
 }
 
 /// Runs the selected ignored tests of the integration test `name`.

@@ -21,7 +21,7 @@ pub(super) fn all(cluster: &Cluster<'_>) -> Result<Vec<Listed>> {
     Ok(list)
 }
 
-fn items(array: &Value) -> &[Value] {
+pub(super) fn items(array: &Value) -> &[Value] {
     array.as_array().map_or(&[], Vec::as_slice)
 }
 
@@ -127,10 +127,7 @@ pub(super) fn quorum(cluster: &Cluster<'_>, at: usize) -> Result<()> {
 
 /// Every user can log in at every voter.
 pub(super) fn logins(cluster: &Cluster<'_>) -> Result<()> {
-    let log_in = |member: &Member, name: &str| {
-        member.call("auth/authenticate", &json!({ "name": name, "password": name }))
-    };
-    until(|| log_in(cluster.first(), "root").or_else(|_| cluster.first().call("auth/enable", &json!({}))))?;
+    enable_users(cluster)?;
     for at in cluster.voters() {
         cluster
             .model
@@ -138,6 +135,20 @@ pub(super) fn logins(cluster: &Cluster<'_>) -> Result<()> {
             .iter()
             .try_for_each(|name| until(|| log_in(&cluster.members[at], name)).map(drop))?;
     }
+    disable_users(cluster)
+}
+
+fn log_in(member: &Member, name: &str) -> Result<Value> {
+    member.call("auth/authenticate", &json!({ "name": name, "password": name }))
+}
+
+/// Turns authentication on, and returns a token of root.
+pub(super) fn enable_users(cluster: &Cluster<'_>) -> Result<String> {
+    until(|| log_in(cluster.first(), "root").or_else(|_| cluster.first().call("auth/enable", &json!({}))))?;
+    Ok(until(|| log_in(cluster.first(), "root"))?["token"].as_str().context("no token")?.to_owned())
+}
+
+pub(super) fn disable_users(cluster: &Cluster<'_>) -> Result<()> {
     until(|| match log_in(cluster.first(), "root") {
         Ok(login) => cluster.first().call_as(login["token"].as_str(), "auth/disable", &json!({})).map(drop),
         refused => or_already(refused, "not enabled"),

@@ -4,7 +4,7 @@ use super::{
     member::{Listed, Member, or_already, until},
     releases::{Release, Releases},
 };
-use crate::command::output_of;
+use crate::{certs, command::output_of};
 use anyhow::{Context, Result, ensure};
 use base64::{Engine, engine::general_purpose::STANDARD};
 use fastrand::Rng;
@@ -36,7 +36,10 @@ pub(super) struct Model {
 
 pub(super) struct Cluster<'a> {
     pub(super) releases: &'a Releases,
+    pub(super) seed: u64,
     pub(super) rng: Rng,
+    /// The folder of its certificates, if members also listen with TLS.
+    pub(super) certificates: Option<PathBuf>,
     /// The official release that it runs, or ran before the move.
     pub(super) release: Release,
     pub(super) members: Vec<Member>,
@@ -55,7 +58,20 @@ impl<'a> Cluster<'a> {
     pub(super) fn new(releases: &'a Releases, seed: u64) -> Result<Self> {
         let (rng, dir) = (Rng::with_seed(seed), TempDir::with_prefix(format!("past-{seed}-"))?);
         let (members, model, story) = (Vec::new(), Model::default(), Vec::new());
-        Ok(Cluster { releases, rng, release: Release::Early35, members, model, story, serial: 0, dir })
+        let certificates = (seed % 2 == 1).then(|| dir.path().join("certificates"));
+        certificates.iter().try_for_each(|dir| certs::run(&certs::Options::usual(dir)))?;
+        Ok(Cluster {
+            releases,
+            seed,
+            rng,
+            certificates,
+            release: Release::Early35,
+            members,
+            model,
+            story,
+            serial: 0,
+            dir,
+        })
     }
 
     pub(super) fn tell(&mut self, event: impl Into<String>) {
@@ -134,6 +150,15 @@ impl<'a> Cluster<'a> {
             )
             .args(&member.initial)
             .args(flags);
+        if let Some(dir) = &self.certificates {
+            command.arg(format!("--listen-client-urls={client},https://{}", member.secure));
+            for (flag, file) in
+                [("--cert-file", "server.crt"), ("--key-file", "server.key"), ("--trusted-ca-file", "ca.crt")]
+            {
+                command.arg(flag).arg(dir.join(file));
+            }
+        }
+        member.flags = command.get_args().map(Into::into).collect();
         member.process = Some(Process::spawn_with_log(command, &self.dir.path().join(log))?);
         Ok(())
     }

@@ -5,6 +5,7 @@ use oxetcd_testkit::{Process, free_address, http::try_http};
 use serde::Deserialize;
 use serde_json::Value;
 use std::{
+    ffi::OsString,
     net::SocketAddr,
     path::PathBuf,
     thread,
@@ -59,17 +60,31 @@ pub(super) struct Member {
     pub(super) name: String,
     pub(super) data_dir: PathBuf,
     pub(super) client: SocketAddr,
+    /// A further client address, for a cluster with certificates.
+    pub(super) secure: SocketAddr,
     pub(super) peer: SocketAddr,
     pub(super) is_learner: bool,
     /// `--initial-cluster` and the flags that go with it.
     pub(super) initial: Vec<String>,
+    /// All flags of its last start.
+    pub(super) flags: Vec<OsString>,
     pub(super) process: Option<Process>,
 }
 
 impl Member {
     pub(super) fn new(name: String, data_dir: PathBuf) -> Self {
         let (client, peer) = (free_address(), free_address());
-        Member { name, data_dir, client, peer, is_learner: false, initial: Vec::new(), process: None }
+        Member {
+            name,
+            data_dir,
+            client,
+            secure: free_address(),
+            peer,
+            flags: Vec::new(),
+            is_learner: false,
+            initial: Vec::new(),
+            process: None,
+        }
     }
 
     pub(super) fn peer_url(&self) -> String {

@@ -2,13 +2,14 @@
 //!
 //! A seed draws the release of the cluster's birth and a series of ordinary [`events`]. If etcd itself does not survive them, the past
 //! is discarded. Otherwise the cluster must pass all [`checks`] after each step of the move. The first member may refuse to move, if
-//! the way out that it names works.
+//! its [`rehearsal`] said so, and the way out that it names works.
 
 mod checks;
 mod cluster;
 mod events;
 mod member;
 mod moving;
+mod rehearsal;
 mod releases;
 
 pub(super) use releases::Releases;
@@ -23,15 +24,15 @@ enum Verdict {
     Failed,
 }
 
-/// Runs the `seeds`, `jobs` at a time.
-pub(super) fn run(releases: &Releases, seeds: Range<u64>, jobs: usize) -> Result<()> {
+/// Runs the `seeds`, `jobs` at a time. With `is_first_only`, each ends once its first member has moved.
+pub(super) fn run(releases: &Releases, seeds: Range<u64>, jobs: usize, is_first_only: bool) -> Result<()> {
     let (seeds, verdicts) = (Mutex::new(seeds), Mutex::new(Vec::new()));
     let next = || seeds.lock().ok()?.next();
     thread::scope(|scope| {
         for _ in 0..jobs.max(1) {
             scope.spawn(|| {
                 while let Some(seed) = next() {
-                    let verdict = run_seed(releases, seed);
+                    let verdict = run_seed(releases, seed, is_first_only);
                     verdicts.lock().expect("no job panics while it holds the lock").push((seed, verdict));
                 }
             });
@@ -50,7 +51,7 @@ pub(super) fn run(releases: &Releases, seeds: Range<u64>, jobs: usize) -> Result
     Ok(())
 }
 
-fn run_seed(releases: &Releases, seed: u64) -> Verdict {
+fn run_seed(releases: &Releases, seed: u64, is_first_only: bool) -> Verdict {
     let mut cluster = match Cluster::new(releases, seed) {
         Ok(cluster) => cluster,
         Err(error) => {
@@ -62,7 +63,12 @@ fn run_seed(releases: &Releases, seed: u64) -> Verdict {
         println!("seed {seed} discarded: {}: {error:#}", cluster.story());
         return Verdict::Discarded;
     }
-    match moving::over_and_back(&mut cluster) {
+    let moved = if is_first_only {
+        moving::move_first(&mut cluster).map(drop)
+    } else {
+        moving::over_and_back(&mut cluster)
+    };
+    match moved {
         Ok(()) => {
             println!("seed {seed} passed: {}", cluster.story());
             Verdict::Passed

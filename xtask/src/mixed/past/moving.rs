@@ -5,6 +5,7 @@ use super::{
     cluster::{Cluster, SNAPSHOT_NEVER},
     events,
     member::{Ended, Listed},
+    rehearsal::{self, Prediction},
     releases::Release,
 };
 use anyhow::{Context, Result, bail, ensure};
@@ -12,6 +13,7 @@ use regex::Regex;
 
 pub(super) fn over_and_back(cluster: &mut Cluster<'_>) -> Result<()> {
     let mut list = move_first(cluster)?;
+    check_moved(cluster, 0, &list)?;
     // A new member gets the past from the log, or in a snapshot from a leader of either kind.
     let (size, added_after) = (cluster.members.len(), cluster.rng.usize(..=cluster.members.len()));
     for at in 0..size {
@@ -34,14 +36,19 @@ pub(super) fn over_and_back(cluster: &mut Cluster<'_>) -> Result<()> {
     checks::logins(cluster)
 }
 
-/// Moves the first member to our server, and returns the member list. Retries, because the remedy for one
+/// Moves the first member to our server, each time after a rehearsal, and returns the member list. Retries, because the remedy for one
 /// refusal may uncover another.
-fn move_first(cluster: &mut Cluster<'_>) -> Result<Vec<Listed>> {
-    for _ in 0..3 {
+pub(super) fn move_first(cluster: &mut Cluster<'_>) -> Result<Vec<Listed>> {
+    rehearsal::provoke_refusal(cluster)?;
+    for _ in 0..4 {
         let list = checks::all(cluster)?;
-        let Err(error) = move_member(cluster, 0, Release::Ours, &list) else { return Ok(list) };
+        let prediction = Prediction::of_first(cluster)?;
+        let Err(error) = restart_with(cluster, 0, Release::Ours) else {
+            return prediction.expect_move(cluster, &list).map(|()| list);
+        };
         let refusal = error.downcast_ref::<Ended>().filter(|ended| ended.0.contains("refusing to take over"));
         let Some(Ended(refusal)) = refusal else { return Err(error) };
+        prediction.expect_refusal(refusal)?;
         take_way_out(cluster, refusal).context("the way out of a refusal")?;
     }
     bail!("the first member keeps refusing")
@@ -49,9 +56,17 @@ fn move_first(cluster: &mut Cluster<'_>) -> Result<Vec<Listed>> {
 
 /// Restarts a member with `release`, and checks the cluster. Its `list` must stay as it is.
 fn move_member(cluster: &mut Cluster<'_>, at: usize, release: Release, list: &[Listed]) -> Result<()> {
+    restart_with(cluster, at, release)?;
+    check_moved(cluster, at, list)
+}
+
+fn restart_with(cluster: &mut Cluster<'_>, at: usize, release: Release) -> Result<()> {
     cluster.tell(format!("{} to {release:?}", cluster.members[at].name));
     let count = cluster.any_snapshot_count();
-    cluster.restart(at, release, count)?;
+    cluster.restart(at, release, count)
+}
+
+fn check_moved(cluster: &mut Cluster<'_>, at: usize, list: &[Listed]) -> Result<()> {
     cluster.write()?;
     checks::quorum(cluster, at)?;
     let found = checks::all(cluster)?;
@@ -79,6 +94,8 @@ fn take_way_out(cluster: &mut Cluster<'_>, refusal: &str) -> Result<()> {
             cluster.remove(id)?;
         }
         Ok(())
+    } else if refusal.contains("is not UTF-8") {
+        rehearsal::delete_invalid_role(cluster)
     } else if needs_snapshots {
         Ok(())
     } else if refusal.contains("etcdutl snapshot restore") {
