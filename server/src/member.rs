@@ -5,7 +5,7 @@ mod runtime;
 mod sockets;
 mod waiting;
 
-pub(crate) use root_user::read_password as read_root_password;
+pub(crate) use root_user::{RootPassword, read_password as read_root_password};
 pub(crate) use runtime::MemberRuntime;
 pub use sockets::Addresses;
 
@@ -138,11 +138,16 @@ impl Member {
         member.running.join_cluster().await?;
         // A member that is removed or has failed is about to exit.
         let mut may_serve = !member.running.is_removed();
-        if let Some(password) = root_password.filter(|_| may_serve) {
-            tokio::select! {
+        match root_password.filter(|_| may_serve) {
+            Some(RootPassword::Usable(password)) => tokio::select! {
                 () = root_user::enable_users(&member.node, &password) => {}
                 () = member.failed() => may_serve = false,
+            },
+            Some(RootPassword::Malformed(error)) if member.node.users().is_enabled() => {
+                tracing::warn!(%error, "ignored a malformed password file, because authentication is enabled");
             }
+            Some(RootPassword::Malformed(error)) => return Err(error),
+            None => {}
         }
         check_all(&member.node).await;
         if may_serve && !member.running.is_removed() {

@@ -16,12 +16,23 @@ const ROOT: &str = "root";
 const MAX_PASSWORD_BYTES: usize = 72;
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 
+/// What the file holds.
+pub(crate) enum RootPassword {
+    Usable(String),
+    /// Earlier releases accepted the file, so the error is fatal only if auth is off.
+    Malformed(Error),
+}
+
 /// The password in the file; `None` without the flag. `warn` is told of characters that are probably not meant to be in it.
-pub(crate) fn read_password(config: &Config, warn: impl FnOnce(&str)) -> Result<Option<String>, Error> {
+pub(crate) fn read_password(config: &Config, warn: impl FnOnce(&str)) -> Result<Option<RootPassword>, Error> {
     let Some(path) = config.features.root_password_file() else { return Ok(None) };
-    let password = fs::read(path)
-        .and_then(|bytes| password_in(&bytes))
-        .map_err(|source| Error::RootPassword { path: path.to_owned(), source })?;
+    let error = |source| Error::RootPassword { path: path.to_owned(), source };
+    let bytes = fs::read(path).map_err(error)?;
+    let password = match password_in(&bytes) {
+        Ok(password) => password,
+        Err(source) if was_accepted(&bytes) => return Ok(Some(RootPassword::Malformed(error(source)))),
+        Err(source) => return Err(error(source)),
+    };
     let is_invisible =
         |c: char| c.is_whitespace() || c.is_control() || matches!(c, '\u{200b}'..='\u{200f}' | '\u{feff}');
     if password.starts_with(is_invisible) || password.ends_with(is_invisible) {
@@ -29,7 +40,13 @@ pub(crate) fn read_password(config: &Config, warn: impl FnOnce(&str)) -> Result<
             "--root-password-file: the password begins or ends with a space or an invisible character, which is part of it",
         );
     }
-    Ok(Some(password))
+    Ok(Some(RootPassword::Usable(password)))
+}
+
+/// Whether earlier releases, which took all but the final line breaks as the password, started with this file.
+fn was_accepted(bytes: &[u8]) -> bool {
+    str::from_utf8(bytes)
+        .is_ok_and(|text| (1..=MAX_PASSWORD_BYTES).contains(&text.trim_end_matches(['\r', '\n']).len()))
 }
 
 fn password_in(bytes: &[u8]) -> io::Result<String> {

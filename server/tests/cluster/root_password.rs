@@ -43,10 +43,13 @@ async fn auth_is_enabled_before_serving_and_password_is_set_once() {
     for url in cluster.running_urls() {
         assert_protected(&url, "secret").await;
     }
-    fs::write(&file, "later").expect("written");
-    cluster.kill(0);
-    cluster.restart(0).await;
-    assert_protected(&cluster.member(0).url(), "secret").await;
+    for text in ["later", "two\nlines"] {
+        fs::write(&file, text).expect("written");
+        cluster.kill(0);
+        cluster.restart(0).await;
+        assert_protected(&cluster.member(0).url(), "secret").await;
+    }
+    assert!(cluster.member(0).log().contains("ignored a malformed password file"));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -61,9 +64,12 @@ async fn bad_file_is_reported_and_existing_root_gets_the_password() {
     cluster.kill(0);
     let member = cluster.member(0);
     member.flags.push(flag(&file));
-    for (words, next) in
-        [("No such file", "\n"), ("is empty", &*"x".repeat(73)), ("longer than 72 bytes", "secret")]
-    {
+    for (words, next) in [
+        ("No such file", "\n"),
+        ("is empty", &*"x".repeat(73)),
+        ("longer than 72 bytes", "two\nlines"),
+        ("one line", "secret"),
+    ] {
         member.launch();
         assert!(!member.end().await.success());
         assert!(member.log().contains("--root-password-file") && member.log().contains(words), "{words}");

@@ -73,6 +73,13 @@ fn doubtful_root_password_is_reported() -> Outcome {
             "{bytes:?}: {said}"
         );
     }
+    // An existing member may not need the password.
+    fs::create_dir(dir.path().join("member"))?;
+    for text in ["two\nlines\n", "  \n"] {
+        fs::write(&file, text)?;
+        let exit = check_config::run(&[&args[..], &["--offline".to_owned()]].concat(), &[]);
+        assert!(exit.code == 0 && exit.stdout.contains("warning: --root-password-file"), "{}", exit.stdout);
+    }
     Ok(())
 }
 
