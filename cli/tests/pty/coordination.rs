@@ -106,6 +106,17 @@ fn successful_command_fails_if_its_last_act_loses_the_lock() {
 }
 
 #[test]
+fn holder_and_leader_fail_when_their_key_is_deleted() {
+    let server = Server::start();
+    for line in [&["lock", "m"][..], &["elect", "e", "proposal"]] {
+        let mut holder = Terminal::open(&server, line);
+        assert_eq!(server.ctl(&["del", &holder.line()]).0, Some(0));
+        holder.expect("session expired");
+        assert_eq!(holder.wait().code(), Some(1));
+    }
+}
+
+#[test]
 fn lost_lock_is_reported_at_once_and_the_command_finishes() {
     let server = Server::start();
     let script = "echo $ETCD_LOCK_KEY; read code </dev/tty; exit $code";

@@ -1,6 +1,6 @@
 //! `elect`: campaigns until ^C, or observes the leaders' proclamations.
 
-use super::{bad_args, close_session, failed};
+use super::{bad_args, close_session, failed, held_key::HeldKey};
 use crate::{
     args::{Command, Failure, Flag, Invocation},
     ctl::{CONCURRENCY, Session},
@@ -79,7 +79,7 @@ async fn campaign(invocation: &mut Invocation, name: &[u8], proposal: Vec<u8>) -
     result
 }
 
-/// Prints the leader's key, and leads until interrupted or the session expires.
+/// Prints the leader's key, and leads until interrupted or the leadership is lost.
 async fn lead(
     session: &Session,
     client: &Client,
@@ -87,12 +87,14 @@ async fn lead(
     lease_session: &concurrency::Session<Client>,
     interrupt: &mut Interrupt,
 ) -> Result<(), Failure> {
-    let key = election.leader_key().map(|leader| leader.key.clone()).unwrap_or_default();
+    let (key, create_revision) =
+        election.leader_key().map(|leader| (leader.key.clone(), leader.rev)).unwrap_or_default();
+    let held = HeldKey { session: lease_session, key: key.clone(), create_revision };
     let found = client.range(RangeRequest { key, ..RangeRequest::default() }).await.map_err(failed)?;
     session.show(&found)?;
     session.out.flush();
     tokio::select! {
         () = interrupt.received() => Ok(()),
-        () = lease_session.done() => Err(failed("elect: session expired")),
+        () = held.lost() => Err(failed("elect: session expired")),
     }
 }

@@ -3,18 +3,14 @@
 //! However the command ends, the session's lease is revoked, so that the next waiter gets the lock at once; only a
 //! killed process leaves its lock to expire with the lease's TTL.
 
-use super::{bad_args, close_session, exec, failed};
+use super::{bad_args, close_session, exec, failed, held_key::HeldKey};
 use crate::{
     args::{Command, Failure, Flag, Invocation, Kind},
     ctl::{CONCURRENCY, Session},
     exit,
     interrupt::Interrupt,
 };
-use futures::StreamExt as _;
-use oxetcd_api::{
-    etcdserverpb::{RangeRequest, WatchCreateRequest},
-    mvccpb::event::EventType,
-};
+use oxetcd_api::etcdserverpb::RangeRequest;
 use oxetcd_client::Client;
 use oxetcd_concurrency as concurrency;
 use std::{
@@ -25,8 +21,8 @@ use std::{
     time::Duration,
 };
 
-/// The pause before the lock's key is read again, after a read or its watch has failed.
-const RETRY_DELAY: Duration = Duration::from_secs(1);
+/// How long the read of the lock's key may take after the command has finished.
+const LAST_READ_TIMEOUT: Duration = Duration::from_secs(2);
 
 static TTL: Flag =
     Flag::new("ttl", Kind::Int, "10", "seconds until the lock expires if its holder stops responding");
@@ -70,14 +66,15 @@ async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
     result
 }
 
-/// Prints the lock's key, and holds the lock until interrupted or the session expires.
+/// Prints the lock's key, and holds the lock until interrupted or the lock is lost.
 async fn hold(
     session: &Session,
     client: &Client,
     mutex: &Mutex,
     interrupt: &mut Interrupt,
 ) -> Result<(), Failure> {
-    let key = mutex.key().cloned().unwrap_or_default();
+    let held = held_key(mutex);
+    let key = held.key.clone();
     let found = client.range(RangeRequest { key, ..RangeRequest::default() }).await.map_err(failed)?;
     if found.kvs.is_empty() {
         return Err(failed("lock lost on init"));
@@ -86,22 +83,23 @@ async fn hold(
     session.out.flush();
     tokio::select! {
         () = interrupt.received() => Ok(()),
-        () = mutex.session().done() => Err(failed("session expired")),
+        () = held.lost() => Err(failed("session expired")),
     }
 }
 
 /// Runs the command, and fails if the lock did not last as long. The command is not stopped, as that could do more harm.
 async fn run_guarded(session: &Session, mutex: &Mutex, command: &[Vec<u8>]) -> Result<(), Failure> {
+    let held = held_key(mutex);
     let mut running = std::pin::pin!(run_command(mutex, command));
     let finished = tokio::select! {
         result = &mut running => Some(result),
-        () = mutex.session().done() => None,
-        () = key_deleted(mutex) => None,
+        () = held.lost() => None,
     };
     if let Some(result) = &finished {
         // The news of a loss may still be on its way. If the cluster does not answer, the last renewal decides.
         let has_lease = mutex.is_held();
-        let is_held = match tokio::time::timeout_at(session.deadline(), held_at(mutex)).await {
+        let deadline = session.deadline().min(tokio::time::Instant::now() + LAST_READ_TIMEOUT);
+        let is_held = match tokio::time::timeout_at(deadline, held.held_at()).await {
             Ok(Ok(revision)) => revision.is_some(),
             _ => has_lease,
         };
@@ -117,33 +115,9 @@ async fn run_guarded(session: &Session, mutex: &Mutex, command: &[Vec<u8>]) -> R
     Err(failed("the lock was lost while the command ran"))
 }
 
-/// The store's current revision if the lock's key still exists, and `None` if it was deleted.
-async fn held_at(mutex: &Mutex) -> Result<Option<i64>, oxetcd_client::Error> {
+fn held_key(mutex: &Mutex) -> HeldKey<'_> {
     let key = mutex.key().cloned().unwrap_or_default();
-    let found = mutex.session().kv().range(RangeRequest { key, ..RangeRequest::default() }).await?;
-    let is_ours = found.kvs.first().map(|kv| kv.create_revision) == mutex.revision();
-    Ok(is_ours.then(|| found.header.map_or(0, |header| header.revision)))
-}
-
-/// Resolves when the lock's key is gone. Renewals would notice a revoked lease late, and a deleted key never.
-async fn key_deleted(mutex: &Mutex) {
-    loop {
-        match held_at(mutex).await {
-            Ok(None) => return,
-            Ok(Some(revision)) => {
-                let key = mutex.key().cloned().unwrap_or_default();
-                let request = WatchCreateRequest { key, start_revision: revision + 1, ..Default::default() };
-                let mut changes = concurrency::Kv::watch(mutex.session().kv(), request);
-                while let Some(Ok(change)) = changes.next().await {
-                    if change.events.iter().any(|event| event.r#type() == EventType::Delete) {
-                        return;
-                    }
-                }
-            }
-            Err(_) => {}
-        }
-        tokio::time::sleep(RETRY_DELAY).await;
-    }
+    HeldKey { session: mutex.session(), key, create_revision: mutex.revision().unwrap_or_default() }
 }
 
 /// Runs the command to completion. A ^C on the terminal reaches it directly.

@@ -15,6 +15,7 @@ mod endpoint;
 mod exec;
 mod export;
 mod get;
+mod held_key;
 mod help;
 mod import;
 mod lease;
