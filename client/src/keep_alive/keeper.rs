@@ -84,7 +84,11 @@ impl Keeper {
         };
         self.requests = None;
         if let Some(error) = error {
-            tracing::warn!(%error, "error occurred during lease keep alive loop");
+            if client.is_token_error(&error) {
+                tracing::debug!(%error, "renewing the auth token for lease keep-alive");
+            } else {
+                tracing::warn!(%error, "error occurred during lease keep alive loop");
+            }
             if client.options.require_leader && error.is_kind(ErrorKind::NoLeader) {
                 self.leases.clear();
                 self.timers.clear();
