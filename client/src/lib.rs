@@ -1,5 +1,18 @@
 //! An async etcd client.
 //!
+//! ```no_run
+//! # async fn example() -> Result<(), oxetcd_client::Error> {
+//! let etcd = oxetcd_client::Etcd::connect(["127.0.0.1:2379"]).await?;
+//! let first = etcd.put("greeting", "hello").await?;
+//! etcd.put("greeting", "goodbye").await?;
+//! assert_eq!(etcd.value("greeting").await?, Some("goodbye".into()));
+//! assert_eq!(etcd.get_at("greeting", first).await?.map(|old| old.value), Some("hello".into()));
+//! # Ok(())
+//! # }
+//! ```
+//!
+//! [`Etcd`] has the common calls for keys, leases and watches. It wraps a [`Client`], which has all the others.
+//!
 //! A [`Client`] is a handle to a cluster. Given the endpoints of some members, it keeps one HTTP/2 connection to each
 //! reachable one, and balances calls round-robin. It is cheap to clone; clones share the connections. Requests and
 //! responses are the protobuf messages of [`oxetcd_api`], so the whole API is available.
@@ -35,7 +48,7 @@
 //! * **Leases are kept alive** in the background, over whichever member is up: see [`Client::keep_alive`].
 //! * **An expired token is renewed**, and the rejected call is retried.
 //!
-//! # Getting started
+//! # Using a `Client`
 //! ```no_run
 //! # async fn example() -> Result<(), oxetcd_client::Error> {
 //! use oxetcd_client::{Client, Config, api::etcdserverpb::{PutRequest, RangeRequest}};
@@ -73,8 +86,8 @@
 //! | `etcd-client` | This crate |
 //! |---|---|
 //! | `Client::connect(endpoints, options)` | [`Client::connect`] with a [`Config`] |
-//! | `put(key, value, options)`, `get(key, options)` | [`Client::put`], [`Client::range`] with the messages of [`api`] |
-//! | `watch(key, options).await`, `stream.message()` | [`Client::watch`], and [`Watch::created`] to wait for the confirmation; [`Watch::next`] |
+//! | `put(key, value, options)`, `get(key, options)` | [`Etcd::put`], [`Etcd::get`]; or [`Client::put`], [`Client::range`] with the messages of [`api`] |
+//! | `watch(key, options).await`, `stream.message()` | [`Etcd::watch`], [`Events::recv`]; or [`Client::watch`] for whole responses |
 //! | resuming a watch by hand | nothing to do |
 //! | `lease_keep_alive(id)`, `keeper.keep_alive()` in a loop | [`Client::keep_alive`], once |
 //! | `lock(name, options)`, `campaign(name, value, lease)` | [`concurrency::Mutex`], [`concurrency::Election`], which end with their session |
@@ -90,6 +103,8 @@ mod connect;
 mod coordination;
 mod encoded;
 mod error;
+mod etcd;
+mod events;
 mod forward;
 mod http;
 mod keep_alive;
@@ -118,6 +133,8 @@ pub use self::http::http_exchange;
 pub use client::Client;
 pub use config::{Config, Credentials};
 pub use error::{Code, Error, ErrorKind};
+pub use etcd::Etcd;
+pub use events::Events;
 pub use keep_alive::KeepAlive;
 pub use kv::RangeStream;
 pub use maintenance::SnapshotStream;
