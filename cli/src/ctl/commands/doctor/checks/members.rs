@@ -81,12 +81,17 @@ fn down(cluster: &Cluster, node: &Node, report: &mut Report) {
     let Some(member) = node.listed.filter(|_| cluster.is_down(node)) else { return };
     let (name, peer_urls) = (node.name(), member.peer_ur_ls.join(","));
     let finding = report.finding(Warning, "member-down", "Members are down.");
+    removal::caution(cluster, finding);
+    let start = match removal::may_be_former(cluster, node) {
+        true => format!("Unless {name} predates the last restore, start it"),
+        false => format!("Start {name}"),
+    };
     if member.client_ur_ls.is_empty() {
         let role = if member.is_learner { "learner" } else { "voter" };
         finding
             .saw(format!("{name} was added as a {role} at {peer_urls}, and has never started"))
             .note(format!(
-                "Start {name} with --initial-cluster-state=existing. If it has run since it was added, it may"
+                "{start} with --initial-cluster-state=existing. If it has run since it was added, it may"
             ))
             .note("have voted, so keep its data directory. Otherwise give it a new one.");
     } else {
@@ -95,7 +100,7 @@ fn down(cluster: &Cluster, node: &Node, report: &mut Report) {
             finding.note(FORCED);
         }
         finding.note(format!(
-            "Start {name}, or restart it if it hangs. If it runs, check that peers reach {peer_urls}."
+            "{start}, or restart it if it hangs. If it runs, check that peers reach {peer_urls}."
         ));
     }
     for probe in &node.probes {

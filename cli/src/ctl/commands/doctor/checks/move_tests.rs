@@ -117,6 +117,24 @@ fn a_removal_under_3_6_has_a_precaution_that_keeps_the_quorum() {
 }
 
 #[test]
+fn steps_for_a_possibly_former_member_follow_the_caution_and_are_conditional() {
+    let text = report(&cluster(&["3.6.14"; 2], 3, "")).to_string();
+    let steps = [
+        "Caution",
+        "predates the last restore, start it",
+        "listed for now",
+        "Run this command only if",
+        "member remove",
+    ];
+    assert!(
+        steps.map(|words| text.find(words).expect(&text)).is_sorted() && !text.contains("# Start"),
+        "{text}"
+    );
+    let text = report(&cluster(&["3.5.1"; 2], 3, "")).to_string();
+    assert!(text.contains("# Start") && !text.contains("Caution"), "{text}");
+}
+
+#[test]
 fn a_membership_mismatch_is_critical() {
     assert_eq!(
         names(&report(&cluster(&["3.7.1"], 1, "oxetcd_membership_mismatch 1"))),
@@ -133,6 +151,9 @@ fn the_way_back_depends_on_the_cluster_version_and_on_v2_writes() {
             format!("etcd_cluster_version{{cluster_version=\"{version}\"}} 1\noxetcd_v2_written {written}");
         let text = report(&cluster(&["3.7.1", "3.7.1", version], 3, &metrics)).to_string();
         assert!(text.starts_with("WARNING: mixed-versions (") && text.contains(expected), "{text}");
+        for form in ["--enable-v2=false", "`enable-v2: false`"] {
+            assert_eq!(text.contains(form), written == 0, "{text}");
+        }
         assert!(!text.contains("downgrade"), "{text}");
     }
 }

@@ -11,7 +11,8 @@ use super::{
 /// Adds the command that removes `node`, commented out.
 pub(super) fn advise(cluster: &Cluster, node: &Node, finding: &mut Finding) {
     if may_be_former(cluster, node) {
-        precaution(cluster, finding);
+        caution(cluster, finding);
+        precaution(cluster, node, finding);
     }
     finding.note(cluster.command_without(node.id, format_args!("member remove {:x}", node.id)));
 }
@@ -29,18 +30,29 @@ pub(super) fn may_be_former(cluster: &Cluster, node: &Node) -> bool {
     !node.answers() && cluster.nodes.iter().any(runs_3_6) && !cluster.nodes.iter().any(has_sent)
 }
 
-fn precaution(cluster: &Cluster, finding: &mut Finding) {
+/// Names the members that may date from before a restore, if there are any. A finding shows it once, where it is first added.
+pub(super) fn caution(cluster: &Cluster, finding: &mut Finding) {
     let former = cluster.nodes.iter().filter(|node| may_be_former(cluster, node));
     let ids: Vec<_> = former.map(|node| format!("{:x}", node.id)).collect();
+    if ids.is_empty() {
+        return;
+    }
     finding
         .note("Caution: etcd 3.6 crashes, and again at every start, on the removal of a member from before a restore.")
         .note(format!("These may be such members: {}. One that has run since the last restore is safe to remove.", ids.join(", ")));
+}
+
+fn precaution(cluster: &Cluster, removed: &Node, finding: &mut Finding) {
     let working = cluster.voters().filter(|node| node.answers() && !members::is_lost(cluster, node)).count();
     let survives_restart = |voters: usize| working > voters / 2 + 1;
     if !survives_restart(cluster.voters().filter(|node| !may_be_former(cluster, node)).count()) {
         finding.note(
-            "Leave an older one listed for now: the precaution in docs/moving.md would cost the quorum.",
+            "Leave a member from before the restore listed for now: the precaution in docs/moving.md would cost the quorum.",
         );
+        finding.note(format!(
+            "Run this command only if {} was added or has run since the last restore:",
+            removed.name()
+        ));
         return;
     }
     if !survives_restart(cluster.voters().count()) {

@@ -37,5 +37,6 @@ pub(super) fn check(cluster: &Cluster, report: &mut Report) {
     ));
     if version > Release::OLDEST {
         finding.note("A v2 write would close the way. --enable-v2=false on all members prevents that.");
+        finding.note("A member with a configuration file ignores flags: add `enable-v2: false` to its file.");
     }
 }
