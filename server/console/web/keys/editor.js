@@ -1,5 +1,5 @@
 // The fields for a key's name and value. What the user does not change keeps its bytes.
-import { encode, escaped, fromArray, textOf, unescaped, withVisibleEnds } from "../text/bytes.js";
+import { encode, escaped, fromArray, textOf, unescaped } from "../text/bytes.js";
 import { isJson, prettyJson } from "../text/formats.js";
 import { withLineEnds } from "../text/lines.js";
 import { size } from "../text/units.js";
@@ -13,7 +13,7 @@ const MAX_FILE_BYTES = 16 << 20;
 
 /** A name, in which `\xNN` is a byte; it says so when that is typed. @param {string} label @param {Bytes} key */
 export function nameField(label, key, attributes = {}) {
-  const name = input(label, { class: "mono", value: withVisibleEnds(escaped(key)), ...attributes });
+  const name = input(label, { class: "mono", value: escaped(key), ...attributes });
   const [element, hint] = [field(name), h("small", {})];
   name.oninput = () => {
     const [escape] = name.value.match(/\\x(?!5c)[\da-fA-F]{2}/) ?? [];

@@ -1,4 +1,4 @@
-// Bytes as text and back, without loss. What is invisible or not UTF-8 is written as \xNN.
+// Bytes as text and back, without loss. What is invisible, like outer spaces, or not UTF-8 is written as \xNN.
 
 const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
@@ -39,7 +39,7 @@ const escapeAll = (bytes) => bytes.replace(/./gs, (byte) => `\\x${hexByte(byte)}
 /** One line that `unescaped` turns back into the same bytes. @param {Bytes} bytes */
 export function escaped(bytes) {
   return bytes
-    .replace(/\\(?=x[\da-fA-F]{2})/g, escapeAll)
+    .replace(/\\(?=x[\da-fA-F]{2})|^ +|(?<! ) +$/g, escapeAll)
     .replace(/[\xc2-\xf4][\x80-\xbf]{1,3}|[^ -~]/g, (part) => {
       const text = part.length > 1 && decode(part);
       return text && !/[\p{C}\p{Z}]/u.test(text) ? text : escapeAll(part);
@@ -50,9 +50,6 @@ export function escaped(bytes) {
 export const unescaped = (text) =>
   encode(text).replace(/\\x([\da-fA-F]{2})/g, (_, hex) => String.fromCharCode(parseInt(hex, 16)));
 
-/** Escapes the spaces at both ends, which cannot be seen there. @param {string} text */
-export const withVisibleEnds = (text) => text.replace(/^ +|(?<! ) +$/g, escapeAll);
-
-/** `escaped` with visible ends, cut to a length that is cheap to lay out. @param {Bytes} bytes */
+/** `escaped`, cut to a length that is cheap to lay out. @param {Bytes} bytes */
 export const brief = (bytes, limit = 300) =>
-  withVisibleEnds(escaped(bytes.slice(0, limit)) + (bytes.length > limit ? "…" : ""));
+  escaped(bytes.slice(0, limit)) + (bytes.length > limit ? "…" : "");
