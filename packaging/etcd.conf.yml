@@ -185,7 +185,7 @@
 # Comma-separated key prefixes that each get their own metrics. Not a flag of etcd.
 #metrics-prefixes: []
 
-# Additional URLs to listen on for /metrics and /health only.
+# Additional URLs that serve only /metrics and health checks.
 #listen-metrics-urls: ''
 
 # Logger to use; only zap is supported.

@@ -88,7 +88,7 @@ pub const GATES: &[Gate] = &[
     },
     gate("CompactHashCheck", Stage::Alpha, "Compare hashes of compacted data between the members.").on(),
     gate("FastLeaseKeepAlive", Stage::Beta, "Renew leases without waiting for entries to be applied.")
-        .without_effect("a renewal only resets a deadline on the leader, and never waits"),
+        .without_effect("a renewal waits for applying only if its own lease requires that"),
     gate("InitialCorruptCheck", Stage::Alpha, "Compare data with the other members before serving.").on(),
     gate(
         "LeaseCheckpoint",

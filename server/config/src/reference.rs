@@ -27,8 +27,8 @@ duplicate keys the last wins, and a merge key (`<<`) overrides the keys before i
 integer of nanoseconds (600000000000), and a number is accepted where a string is expected. In the tables, `a.b` is the key `b` in the
 section `a`.
 
-`etcd check-config FILE` or `etcd check-config FLAGS` validates the settings and the files and directories that they name, changes
-nothing, and exits with 1 if a member could not start. It also [tries a stopped member's data](moving.md#what-check-config-sees).
+`etcd check-config FILE` or `etcd check-config FLAGS` validates the settings and the files and directories that they name, and exits
+with 1 if a member could not start. It writes only a probe to the archive's store, which it deletes again. It also [tries a stopped member's data](moving.md#what-check-config-sees).
 `packaging/etcd.conf.yml` is a sample with every key at its default.
 ";
 

@@ -13,7 +13,7 @@ pub(super) const MONITORING: &[Flag] = &[
         "Comma-separated key prefixes that each get their own metrics. Not a flag of etcd.",
     )
     .listed(),
-    flag("listen-metrics-urls", Urls, "", "Additional URLs to listen on for /metrics and /health only."),
+    flag("listen-metrics-urls", Urls, "", "Additional URLs that serve only /metrics and health checks."),
 ];
 
 pub(super) const LOGGING: &[Flag] = &[
