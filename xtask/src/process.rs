@@ -3,7 +3,7 @@
 use anyhow::{Context, Result};
 use oxetcd_testkit::{
     Process, Signal, free_address,
-    http::{has_decided_versions, is_healthy},
+    http::{has_decided_versions, is_serving},
     usage,
 };
 use std::{
@@ -70,7 +70,7 @@ impl Server {
         self.wait_healthy()
     }
 
-    /// Waits until it reports itself healthy.
+    /// Waits until it reports itself healthy, apart from alarms.
     pub(crate) fn wait_healthy(&mut self) -> Result<()> {
         self.process.wait_until(|| self.healthy().then_some(())).context("the server is not healthy")
     }
@@ -106,9 +106,9 @@ impl Server {
         Ok(Server { process, addresses })
     }
 
-    /// Whether it reports itself healthy.
+    /// Whether it reports itself healthy, apart from alarms.
     pub(crate) fn healthy(&self) -> bool {
-        is_healthy(self.client(), "/health")
+        is_serving(self.client())
     }
 
     /// Where clients connect.
@@ -171,4 +171,38 @@ pub(crate) fn peak_rss_kib(pid: u32) -> Result<u64> {
 /// Resets the peak resident memory, if the kernel permits.
 pub(crate) fn reset_peak(pid: u32) {
     let _ = usage::reset_peak(pid);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::{
+        io::{BufRead, BufReader, Write},
+        net::TcpListener,
+        thread,
+    };
+
+    /// Answers one `/health` as a member with this alarm does.
+    fn answer_with_alarm(listener: &TcpListener, alarm: &str) {
+        let (mut socket, _) = listener.accept().unwrap();
+        let lines = BufReader::new(&socket).lines().map_while(Result::ok);
+        let head: String = lines.take_while(|line| !line.is_empty()).collect();
+        let is_excluded = head.contains(&format!("exclude={alarm}"));
+        let status = if is_excluded { "200 OK" } else { "503 Service Unavailable" };
+        write!(socket, "HTTP/1.1 {status}\r\n\r\n{{\"health\":\"{is_excluded}\"}}").unwrap();
+    }
+
+    #[test]
+    fn alarm_does_not_delay_a_start() {
+        let dir = tempfile::tempdir().unwrap();
+        for alarm in ["NOSPACE", "CORRUPT"] {
+            let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+            let client = listener.local_addr().unwrap();
+            thread::spawn(move || answer_with_alarm(&listener, alarm));
+            // The process exits at once, so a wait that does not accept the first answer fails quickly.
+            let addresses = Addresses { client, peer: client };
+            let mut server = Server::run(Command::new("true"), addresses, dir.path().join(alarm)).unwrap();
+            server.wait_healthy().expect(alarm);
+        }
+    }
 }

@@ -134,6 +134,14 @@ pub fn is_healthy(address: SocketAddr, path: &str) -> bool {
     probe(address, path).is_ok_and(|response| response.contains(r#""health":"true""#))
 }
 
+/// Whether the member has a leader and serves reads, whatever its alarms.
+///
+/// Wait for this after a start or a fault. An alarm survives a restart, and fails a plain `/health` until it is disarmed.
+#[doc(hidden)]
+pub fn is_serving(address: SocketAddr) -> bool {
+    is_healthy(address, "/health?exclude=NOSPACE&exclude=CORRUPT")
+}
+
 /// Whether the member at this client or peer address has its cluster version, and the storage version that follows it.
 ///
 /// A healthy etcd may have neither. It sets them in the background: usually at once, but four seconds later if its monitor

@@ -2,7 +2,7 @@
 
 use crate::process::Server;
 use anyhow::Result;
-use oxetcd_testkit::{FaultyPostgres, Postgres, Signal, http::is_healthy};
+use oxetcd_testkit::{FaultyPostgres, Postgres, Signal};
 use std::{cell::RefCell, collections::BTreeMap, thread::sleep, time::Duration};
 
 /// Steps between two faults.
@@ -59,7 +59,7 @@ impl Database {
         *counts.entry(kind).or_default() += 1;
         let probe = |_| {
             sleep(PROBE_INTERVAL);
-            is_healthy(server.client(), "/health?exclude=NOSPACE&exclude=CORRUPT")
+            server.healthy()
         };
         Ok(server.process().wait_until(|| (0..PROBES).all(probe).then_some(()))?)
     }

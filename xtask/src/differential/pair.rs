@@ -8,9 +8,10 @@ use super::{
     step::Step,
     watches::Told,
 };
-use anyhow::Result;
+use anyhow::{Context, Result};
 use prost_reflect::{DynamicMessage, Value};
-use std::path::Path;
+use std::{path::Path, time::Duration};
+use tokio::time::timeout;
 
 /// Where the two servers diverged.
 pub(super) struct Difference {
@@ -31,6 +32,8 @@ pub(super) struct Programs<'a> {
 
 /// The furthest ahead of the current revision that a watch may start.
 const FARTHEST_START: usize = 2;
+/// Ends a step in which a server does not answer. The waits for watches are shorter, because their errors say more.
+const STEP_LIMIT: Duration = Duration::from_secs(300);
 
 pub(super) struct Pair<'a> {
     official: Side<'a>,
@@ -67,7 +70,9 @@ impl<'a> Pair<'a> {
                 database.before_step(number, server)?;
             }
             let mut step = step.clone();
-            let parted = self.take(&mut step).await?;
+            let taken = timeout(STEP_LIMIT, self.take(&mut step)).await;
+            let parted =
+                taken.with_context(|| format!("a server does not answer step {number}: {step}"))??;
             sent.push(step);
             if let Some((official, ours)) = parted {
                 return Ok(Some(Difference { sent, official, ours }));

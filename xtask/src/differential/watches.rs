@@ -53,7 +53,8 @@ impl Watches {
         if let Some(token) = token {
             stream.metadata_mut().insert("token", token.parse()?);
         }
-        let answers = client.watch(stream).await?.into_inner();
+        let opened = timeout(LIMIT, client.watch(stream)).await.context("the watch stream does not open")?;
+        let answers = opened?.into_inner();
         let mut watches = Watches { requests, answers, told: BTreeMap::new(), ended: BTreeSet::new() };
         watches.created().await?;
         Ok(watches)

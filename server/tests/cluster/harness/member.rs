@@ -6,7 +6,7 @@ use super::{
 };
 use oxetcd_testkit::{
     Process, READY, Signal, WaitError, free_address,
-    http::{is_healthy, probe},
+    http::{is_serving, probe},
 };
 use std::{
     fs,
@@ -140,7 +140,7 @@ impl Member {
         self.proxy.set_target(self.peer);
     }
 
-    /// Waits until it serves clients and is healthy.
+    /// Waits until it serves clients, whatever its alarms.
     pub(crate) async fn ready(&mut self) {
         if let Err(status) = self.ready_or_ended().await {
             panic!("{} exited instead of serving ({status})", self.name);
@@ -149,8 +149,7 @@ impl Member {
 
     /// [`Member::ready`] for a member that may refuse to start.
     pub(crate) async fn ready_or_ended(&mut self) -> Result<(), ExitStatus> {
-        // A member still serves if a corruption alarm is raised right after its start.
-        let is_ready = || self.log().contains(READY) && is_healthy(self.probed(), "/health?exclude=CORRUPT");
+        let is_ready = || self.log().contains(READY) && is_serving(self.probed());
         match self.process().wait_until_async(|| is_ready().then_some(())).await {
             Ok(()) => Ok(()),
             Err(WaitError::Exited(exited)) => Err(exited.status),
