@@ -14,6 +14,7 @@ mod dial;
 mod differential;
 mod dist;
 mod failover;
+mod help;
 mod judge;
 mod kube;
 mod life;
@@ -36,11 +37,16 @@ mod target;
 mod tidy;
 mod venv;
 
-use clap::{Parser, Subcommand};
+use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use std::process::ExitCode;
 
 #[derive(Parser)]
-#[command(name = "cargo xtask", about = "Development tasks of oxetcd", disable_version_flag = true)]
+#[command(
+    name = "cargo xtask",
+    bin_name = "cargo xtask",
+    about = "Development tasks of oxetcd",
+    disable_version_flag = true
+)]
 struct Arguments {
     #[command(subcommand)]
     task: Task,
@@ -81,6 +87,8 @@ enum Task {
     BenchEngines(bench::engines::Options),
     /// Time starts, a compaction and a new member on a large store, beside the official etcd.
     BenchLarge(bench::large::Options),
+    /// Draw the chart of docs/performance.md from that page's first table.
+    BenchChart,
     /// Run members of the official etcd and ours in one cluster, under load.
     Mixed(mixed::Options),
     /// Generate valid and invalid certificates for testing TLS.
@@ -114,7 +122,9 @@ enum Task {
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
-    let done = match Arguments::parse().task {
+    let matches = help::grouped(Arguments::command()).get_matches();
+    let arguments = Arguments::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
+    let done = match arguments.task {
         Task::Ci(options) => ci::run(&options),
         Task::Verify => ci::verify(),
         Task::Fix => checks::fix(),
@@ -128,6 +138,7 @@ fn main() -> ExitCode {
         Task::BenchArchive(options) => bench::archive::run(&options),
         Task::BenchEngines(options) => bench::engines::run(&options),
         Task::BenchLarge(options) => bench::large::run(&options),
+        Task::BenchChart => bench::chart::run(),
         Task::Mixed(options) => mixed::run(&options),
         Task::Certs(options) => certs::run(&options),
         Task::Dist(options) => dist::run(&options),
@@ -148,5 +159,22 @@ fn main() -> ExitCode {
             eprintln!("error: {error:#}");
             ExitCode::FAILURE
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn help_lists_every_task_once() {
+        let command = Arguments::command();
+        let mut tasks: Vec<&str> = command.get_subcommands().map(|task| task.get_name()).collect();
+        let text = help::grouped(Arguments::command()).term_width(0).render_help().to_string();
+        let mut listed: Vec<&str> =
+            text.lines().filter_map(|line| line.strip_prefix("  ")?.split(' ').next()).collect();
+        tasks.sort_unstable();
+        listed.sort_unstable();
+        assert_eq!(listed, tasks, "each task belongs to one of the groups in help.rs");
     }
 }

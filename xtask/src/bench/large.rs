@@ -21,9 +21,12 @@ use std::{
     path::{Path, PathBuf},
     time::{Duration, Instant},
 };
+use tokio::time::timeout;
 use tonic::transport::Channel;
 
 const POLL: Duration = Duration::from_millis(20);
+/// Ends a wait for a server to start, become idle or stop.
+const LIMIT: Duration = Duration::from_secs(30 * 60);
 const PUTS_IN_FLIGHT: usize = 128;
 
 #[derive(Args)]
@@ -50,7 +53,8 @@ struct Store<'a> {
 pub(crate) fn run(options: &Options) -> Result<()> {
     let ours = options.ours.clone().map_or_else(|| build::release().map(|dir| dir.join("etcd")), Ok)?;
     let theirs = official::release(official::CURRENT)?.join("etcd");
-    let mut table = Table::new(vec![format!("etcd {}", official::CURRENT), "oxetcd".to_owned()]);
+    let mut table =
+        Table::new("Store and event", vec![format!("etcd {}", official::CURRENT), "oxetcd".to_owned()]);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     for (shape, gigabytes, value_bytes, rounds) in
         [("Fresh", options.fresh, 20_000, 0), ("Aged", options.aged, 2_000, 3)]
@@ -86,13 +90,12 @@ impl Store<'_> {
             self.put((0..keys / 3).map(|_| random.usize(..keys))).await?;
             self.compact().await?;
         }
-        stop(server).await;
-        Ok(())
+        stop(server).await
     }
 
     async fn live(&self, keys: usize, record: &mut dyn FnMut(&str, Instant)) -> Result<()> {
         // Taking over from the other program is not measured.
-        stop(self.start(None).await?).await;
+        stop(self.start(None).await?).await?;
         let began = cold(self.dir)?;
         let mut first = self.start(None).await?;
         record("start", began);
@@ -101,8 +104,8 @@ impl Store<'_> {
         let began = cold(self.dir)?;
         let first = self.start(None).await?;
         record("start after kill -9", began);
-        wait_until_idle(&first).await?;
-        record("the same, until it is idle", began);
+        timeout(LIMIT, wait_until_idle(&first)).await.context("the member does not become idle")??;
+        record("start after kill -9, until idle", began);
         let began = Instant::now();
         self.compact().await?;
         record("compaction of 1,000 records", began);
@@ -114,14 +117,14 @@ impl Store<'_> {
         let began = Instant::now();
         let second = self.start(Some(at)).await?;
         record("new member", began);
-        stop(second).await;
+        stop(second).await?;
         let began = cold(&self.dir.join("second"))?;
         let mut second = self.start(Some(at)).await?;
-        record("its restart", began);
+        record("restart of a new member", began);
         second.kill();
         cluster.member_remove(MemberRemoveRequest { id }).await?;
         drop(cluster);
-        stop(first).await;
+        stop(first).await?;
         Ok(fs::remove_dir_all(self.dir.join("second"))?)
     }
 
@@ -140,10 +143,14 @@ impl Store<'_> {
         let request =
             RangeRequest { key: "any".into(), serializable: second.is_some(), ..Default::default() };
         let read = async || anyhow::Ok(KvClient::new(channel(at).await?).range(request.clone()).await?);
-        while read().await.is_err() {
-            ensure!(server.ended().is_none(), "the {name} member has ended: {}", server.log_tail());
-            tokio::time::sleep(POLL).await;
-        }
+        let serving = async {
+            while read().await.is_err() && server.ended().is_none() {
+                tokio::time::sleep(POLL).await;
+            }
+        };
+        let waited = timeout(LIMIT, serving).await;
+        ensure!(waited.is_ok(), "the {name} member does not serve: {}", server.log_tail());
+        ensure!(server.ended().is_none(), "the {name} member has ended: {}", server.log_tail());
         Ok(server)
     }
 
@@ -177,11 +184,14 @@ async fn channel(at: Addresses) -> Result<Channel> {
     connect(&format!("http://{}", at.client)).await
 }
 
-async fn stop(mut server: Server) {
+async fn stop(mut server: Server) -> Result<()> {
     server.terminate();
+    let began = Instant::now();
     while server.ended().is_none() {
+        ensure!(began.elapsed() < LIMIT, "the member does not stop: {}", server.log_tail());
         tokio::time::sleep(POLL).await;
     }
+    Ok(())
 }
 
 /// Waits for a second in which the server uses less than 3% of a core.

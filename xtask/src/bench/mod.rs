@@ -5,6 +5,7 @@
 //! and exclude the preparation.
 
 pub(crate) mod archive;
+pub(crate) mod chart;
 mod drive;
 pub(crate) mod engines;
 pub(crate) mod large;
@@ -65,7 +66,7 @@ pub(crate) struct Options {
     /// Also writes the results to this file, tab-separated.
     #[arg(long)]
     out: Option<PathBuf>,
-    /// Measures the current official release and ours, and rewrites the tables of this page.
+    /// Measures the current official release and ours, and rewrites the tables and the chart of this page.
     #[arg(long, value_name = "FILE", num_args = 0..=1, default_missing_value = "docs/performance.md")]
     #[arg(conflicts_with_all = ["endpoint", "scenario", "out"])]
     page: Option<PathBuf>,
@@ -97,7 +98,9 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         bail!("--scale must be a positive number");
     }
     if let Some(path) = &options.page {
-        return page::write(&paths::root().join(path), &sources, options);
+        let path = paths::root().join(path);
+        page::write(&path, &sources, options)?;
+        return chart::write(&path);
     }
     let mut report = Report::new(sources.iter().map(|source| source.name.clone()).collect());
     for round in 1..=options.rounds.max(1) {

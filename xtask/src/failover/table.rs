@@ -14,7 +14,7 @@ use tokio::{runtime::Runtime, time::timeout};
 /// Ends a measurement that hangs.
 const LIMIT: Duration = Duration::from_secs(120);
 
-/// The name of each row, and its figure.
+/// The first cells of each row, as `situation|measurement|unit`, and its figure.
 type Rows = Vec<(String, String)>;
 
 pub(super) fn column(program: &Path, rounds: usize) -> Result<Rows> {
@@ -35,10 +35,10 @@ async fn after_signal(program: &Path, rounds: usize, fate: &str, signal: Signal)
         |wait: fn(&Outage) -> Duration| median_in(Duration::from_secs(1), outages.iter().map(wait).collect());
     let failed_calls: usize = outages.iter().map(|outage| outage.failed_calls).sum();
     Ok(vec![
-        (format!("Leader {fate}: the first new put, s"), seconds(|outage| outage.first_put)),
-        (format!("Leader {fate}: busy writers, s"), seconds(|outage| outage.writers)),
-        (format!("Leader {fate}: renewals, s"), seconds(|outage| outage.renewals)),
-        (format!("Leader {fate}: their failed calls in {rounds} rounds"), failed_calls.to_string()),
+        (format!("Leader {fate}|the first new put|seconds"), seconds(|outage| outage.first_put)),
+        (format!("Leader {fate}|busy writers|seconds"), seconds(|outage| outage.writers)),
+        (format!("Leader {fate}|renewals|seconds"), seconds(|outage| outage.renewals)),
+        (format!("Leader {fate}|failures in {rounds} rounds|calls"), failed_calls.to_string()),
     ])
 }
 
@@ -46,7 +46,7 @@ async fn with_slow_disk(program: &Path, rounds: usize) -> Result<Rows> {
     let members = Members::start(program, None).await?;
     let _tracer = slow_disk::delay_syncs(&members)?;
     let waits = repeat(rounds, async || slow_disk::first_of_two_writes(&members.at_leader).await).await?;
-    Ok(vec![("Slow disk: the first of two writes, syncs".to_owned(), median_in(slow_disk::SYNC, waits))])
+    Ok(vec![("Slow disk|the first of two writes|syncs".to_owned(), median_in(slow_disk::SYNC, waits))])
 }
 
 async fn far_apart(program: &Path, rounds: usize) -> Result<Rows> {
@@ -56,11 +56,11 @@ async fn far_apart(program: &Path, rounds: usize) -> Result<Rows> {
     let renewals = repeat(rounds, async || far::renewals(&members.at_follower).await).await?;
     let rtt_ms = far::LINK.rtt_ms as u64;
     let row = |name: &str, waits| {
-        (format!("{rtt_ms} ms apart: {name}, round trips"), median_in(Duration::from_millis(rtt_ms), waits))
+        (format!("{rtt_ms} ms apart|{name}|round trips"), median_in(Duration::from_millis(rtt_ms), waits))
     };
     Ok(vec![
         row("a get among many at the leader", at_leader.concat()),
-        row("the same at a follower", at_follower.concat()),
+        row("a get among many at a follower", at_follower.concat()),
         row(&format!("{} renewals on one stream at a follower", far::LEASES), renewals),
     ])
 }

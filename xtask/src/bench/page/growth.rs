@@ -32,8 +32,10 @@ pub(crate) fn print(sources: &[Source], options: &Options) -> Result<()> {
     let maximum = getrlimit(Resource::Nofile).maximum;
     setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum })?;
     let columns: Vec<_> = sources.iter().flat_map(|source| FACTORS.map(|factor| (source, factor))).collect();
-    let mut table =
-        Table::new(columns.iter().map(|(source, factor)| format!("{} {factor}x", source.name)).collect());
+    let mut table = Table::new(
+        "Load",
+        columns.iter().map(|(source, factor)| format!("{} {factor}x", source.name)).collect(),
+    );
     for (size, usual) in USUAL {
         for (column, (source, factor)) in columns.iter().enumerate() {
             let load = format!("{size:?} (1x: {})", number(usual as f64));

@@ -15,7 +15,7 @@ pub(super) const AGED: Loads = &[
     (Scenario::AgedSort, "Aged: newest 10, 2 clients"),
     (Scenario::KubeUpdate, "Aged: Kubernetes update, 200 clients"),
 ];
-pub(super) const WITH_TLS: Loads = &[(Scenario::KubeUpdate, "The same over TLS")];
+pub(super) const WITH_TLS: Loads = &[(Scenario::KubeUpdate, "Aged: Kubernetes update over TLS")];
 pub(super) const THREE_MEMBERS: Loads = &[
     (Scenario::Put1, "Put, 1 client"),
     (Scenario::Put1000, "Put, 1,000 clients"),

@@ -36,14 +36,14 @@ pub(super) fn write(path: &Path, sources: &[Source], options: &Options) -> Resul
     let (sources, mut worse): (Vec<&Source>, _) = (sources.iter().collect(), String::new());
     let with_previous = [&[&previous], &sources[..]].concat();
     replace(path, "conditions", &conditions(options)?)?;
-    let parts: [(&str, &[&Source], Measure); 4] = [
-        ("One member", &sources, one_member),
-        ("Three members", &with_previous, three_members),
-        ("Beside a greedy client", &sources, beside),
-        ("Maintenance", &sources, maintenance),
+    let parts: [(&str, &str, &[&Source], Measure); 4] = [
+        ("One member", "Load", &sources, one_member),
+        ("Three members", "Load", &with_previous, three_members),
+        ("Beside a greedy client", "Greedy load", &sources, beside),
+        ("Maintenance", "Work", &sources, maintenance),
     ];
-    for (part, sources, measure) in parts {
-        let mut table = Table::new(sources.iter().map(|source| source.name.clone()).collect());
+    for (part, first_head, sources, measure) in parts {
+        let mut table = Table::new(first_head, sources.iter().map(|source| source.name.clone()).collect());
         for _ in 0..options.rounds.max(1) {
             for (column, source) in sources.iter().enumerate() {
                 measure(source, options, &mut |load, figure, value| table.add(load, figure, column, value))?;
@@ -141,7 +141,7 @@ fn maintenance(source: &Source, options: &Options, record: Record<'_>) -> Result
     let peak_mib = |target: &Target| -> Result<f64> {
         Ok(target.peak_rss_kib()?.context("no process to measure")? as f64 / 1024.0)
     };
-    record("all of these", Figure::Memory, peak_mib(&target)?);
+    record("the whole run under puts", Figure::Memory, peak_mib(&target)?);
     let load = "restart after kill -9";
     record(load, Figure::Seconds, target.restart()?.as_secs_f64());
     record(load, Figure::Memory, peak_mib(&target)?);

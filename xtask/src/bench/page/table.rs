@@ -2,6 +2,9 @@
 
 use std::fmt;
 
+/// The most figures that fit side by side. More are printed as several tables, of two figures each.
+const MAX_FIGURES: usize = 3;
+
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(in crate::bench) enum Figure {
     Rate,
@@ -18,16 +21,20 @@ pub(in crate::bench) enum Figure {
 impl Figure {
     fn label(self) -> &'static str {
         match self {
-            Figure::Rate => "requests/s",
-            Figure::GreedyRate => "greedy requests/s",
-            Figure::P99 => "p99, ms",
-            Figure::Longest => "longest, ms",
-            Figure::Cpu => "CPU, µs/request",
-            Figure::Memory => "peak memory, MiB",
-            Figure::Failed => "failed requests",
-            Figure::Seconds => "time, s",
-            Figure::UntilHealthy => "until healthy, s",
+            Figure::Rate => "Requests/s",
+            Figure::GreedyRate => "Greedy requests/s",
+            Figure::P99 => "p99 latency (ms)",
+            Figure::Longest => "Longest put (ms)",
+            Figure::Cpu => "CPU per request (µs)",
+            Figure::Memory => "Peak memory (MiB)",
+            Figure::Failed => "Failed requests",
+            Figure::Seconds => "Time (s)",
+            Figure::UntilHealthy => "Restart (s)",
         }
+    }
+
+    fn format(self, value: f64) -> String {
+        if self == Figure::Failed { format!("{value:.0}") } else { number(value) }
     }
 }
 
@@ -46,13 +53,15 @@ impl Cells {
 }
 
 pub(in crate::bench) struct Table {
+    /// The head of the column that names the rows.
+    first_head: &'static str,
     servers: Vec<String>,
     cells: Vec<Cells>,
 }
 
 impl Table {
-    pub(in crate::bench) fn new(servers: Vec<String>) -> Table {
-        Table { servers, cells: Vec::new() }
+    pub(in crate::bench) fn new(first_head: &'static str, servers: Vec<String>) -> Table {
+        Table { first_head, servers, cells: Vec::new() }
     }
 
     pub(in crate::bench) fn add(&mut self, load: &str, figure: Figure, column: usize, value: f64) {
@@ -81,7 +90,8 @@ impl Table {
             let (own, best) =
                 (values.pop()?, values.into_iter().min_by(|a, b| (sign * a).total_cmp(&(sign * b)))?);
             let text = || {
-                format!("{} ({}), {} against {}", cells.load, cells.figure.label(), number(own), number(best))
+                let [own, best] = [own, best].map(|value| cells.figure.format(value));
+                format!("{}. {}: {own} against {best}.", cells.load, cells.figure.label())
             };
             (sign * own > sign * best).then(text)
         })
@@ -94,19 +104,37 @@ impl Table {
             all
         })
     }
+
+    /// Writes one Markdown table of `figures`, without the rows that have none of them.
+    fn write(&self, figures: &[Figure], out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut heads = Vec::new();
+        for figure in figures {
+            heads.extend(self.servers.iter().map(|server| format!("{}, {server}", figure.label())));
+        }
+        writeln!(out, "|{}|{}|\n|---|{}", self.first_head, heads.join("|"), "--:|".repeat(heads.len()))?;
+        for load in self.distinct(|cells| &cells.load) {
+            let cells = figures.iter().flat_map(|figure| match self.position(load, *figure) {
+                Some(at) => self.cells[at].medians().into_iter().map(|value| figure.format(value)).collect(),
+                None => vec![String::new(); self.servers.len()],
+            });
+            let cells: Vec<String> = cells.collect();
+            if cells.iter().any(|cell| !cell.is_empty()) {
+                writeln!(out, "|{load}|{}|", cells.join("|"))?;
+            }
+        }
+        Ok(())
+    }
 }
 
 impl fmt::Display for Table {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (figures, servers) = (self.distinct(|cells| cells.figure), self.servers.join("|"));
-        let heads: Vec<_> = figures.iter().map(|figure| format!("{}: {servers}", figure.label())).collect();
-        writeln!(out, "| |{}|\n|---|{}", heads.join("|"), "--:|".repeat(figures.len() * self.servers.len()))?;
-        for load in self.distinct(|cells| &cells.load) {
-            let cells = figures.iter().flat_map(|figure| match self.position(load, *figure) {
-                Some(at) => self.cells[at].medians().into_iter().map(number).collect(),
-                None => vec![String::new(); self.servers.len()],
-            });
-            writeln!(out, "|{load}|{}|", cells.collect::<Vec<_>>().join("|"))?;
+        let figures = self.distinct(|cells| cells.figure);
+        let per_table = if figures.len() > MAX_FIGURES { 2 } else { MAX_FIGURES };
+        for (index, figures) in figures.chunks(per_table).enumerate() {
+            if index > 0 {
+                writeln!(out)?;
+            }
+            self.write(figures, out)?;
         }
         Ok(())
     }
@@ -133,7 +161,7 @@ mod tests {
 
     #[test]
     fn cells_are_medians_by_server() {
-        let mut table = Table::new(vec!["a".into(), "b".into()]);
+        let mut table = Table::new("Load", vec!["a".into(), "b".into()]);
         for (a, b) in [(1_234_567.0, 0.1), (9e6, 9.0), (5.0, 0.25)] {
             table.add("put", Figure::Rate, 0, a);
             table.add("put", Figure::Rate, 1, b);
@@ -141,6 +169,18 @@ mod tests {
         assert_eq!(table.to_string().lines().last(), Some("|put|1,234,567|0.25|"));
         table.add("put", Figure::Cpu, 0, 3.0);
         table.add("put", Figure::Cpu, 1, 2.0);
-        assert!(table.where_last_is_worse().eq(["put (requests/s), 0.25 against 1,234,567"]));
+        assert!(table.where_last_is_worse().eq(["put. Requests/s: 0.25 against 1,234,567."]));
+    }
+
+    #[test]
+    fn wide_table_is_split_and_heads_name_figure_and_server() {
+        let mut table = Table::new("Work", vec!["a".into()]);
+        table.add("put", Figure::Rate, 0, 1.0);
+        table.add("put", Figure::Failed, 0, 2.0);
+        table.add("start", Figure::Seconds, 0, 3.0);
+        table.add("start", Figure::Memory, 0, 4.0);
+        let first = "|Work|Requests/s, a|Failed requests, a|\n|---|--:|--:|\n|put|1.00|2|\n";
+        let second = "|Work|Time (s), a|Peak memory (MiB), a|\n|---|--:|--:|\n|start|3.00|4.00|\n";
+        assert_eq!(table.to_string(), format!("{first}\n{second}"));
     }
 }
