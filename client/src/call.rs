@@ -12,7 +12,6 @@ use crate::{
     options::{CallOptions, Limit, StreamKind},
     transport::{Excluded, Picked},
 };
-use prost::Message;
 use std::{error::Error as _, future::Future, time::Duration};
 use tokio::time::Instant;
 use tonic::{Code, Request, Response, Status, metadata::MetadataValue, transport::Channel};
@@ -57,13 +56,10 @@ impl Client {
         send: F,
     ) -> Result<A, Error>
     where
-        Q: Message + Clone,
+        Q: Clone,
         F: Fn(Channel, Request<Q>) -> Fut,
         Fut: Future<Output = Result<Response<A>, Status>>,
     {
-        self.check_size(request.encoded_len()).inspect_err(
-            |error| tracing::warn!(method, attempt = 0, %error, "retrying of unary invoker failed"),
-        )?;
         let deadline = self.options.deadline();
         let attempts = self.attempts(method, retry, request, deadline, send);
         let result = match deadline {
@@ -86,7 +82,7 @@ impl Client {
         send: F,
     ) -> Result<A, Error>
     where
-        Q: Message + Clone,
+        Q: Clone,
         F: Fn(Channel, Request<Q>) -> Fut,
         Fut: Future<Output = Result<Response<A>, Status>>,
     {
@@ -127,7 +123,7 @@ impl Client {
         add_metadata: impl Fn(&mut Request<Q>),
     ) -> Result<A, Error>
     where
-        Q: Message + Clone,
+        Q: Clone,
         F: Fn(Channel, Request<Q>) -> Fut,
         Fut: Future<Output = Result<Response<A>, Status>>,
     {
@@ -256,13 +252,16 @@ impl Client {
         }
     }
 
-    fn check_size(&self, size: usize) -> Result<(), Error> {
+    /// Refuses a request beyond the limit for sending.
+    pub(crate) fn check_size(&self, method: &str, size: usize) -> Result<(), Error> {
         let limit = self.inner.config.max_send_bytes;
         if size <= limit {
             return Ok(());
         }
         let message = format!("trying to send message larger than max ({size} vs. {limit})");
-        Err(Error::Rpc { code: Code::ResourceExhausted, message })
+        let error = Error::Rpc { code: Code::ResourceExhausted, message };
+        tracing::warn!(method, attempt = 0, %error, "retrying of unary invoker failed");
+        Err(error)
     }
 }
 
@@ -297,9 +296,9 @@ fn is_unprocessed(error: &h2::Error) -> bool {
 
 /// Defines methods of [`Client`] for unary calls.
 ///
-/// `[pub] name(Request) -> Answer = stub_method, "/path", Safe|Never;`
+/// `[pub] name(Request) -> Answer = "/path", Safe|Never;`
 macro_rules! unary_calls {
-    ($stub:ident; $($(#[$doc:meta])* $vis:vis $name:ident($request:ty) -> $response:ty = $method:ident, $path:literal, $retry:ident;)*) => {
+    ($($(#[$doc:meta])* $vis:vis $name:ident($request:ty) -> $response:ty = $path:literal, $retry:ident;)*) => {
         impl crate::Client {
             $(
                 $(#[$doc])*
@@ -309,15 +308,7 @@ macro_rules! unary_calls {
                 /// # Errors
                 /// Any error of the call: see [`Error`](crate::Error).
                 $vis async fn $name(&self, request: $request) -> Result<$response, crate::Error> {
-                    let limit = self.inner.config.max_receive_bytes;
-                    self.unary($path, crate::call::Retry::$retry, request, |channel, request| async move {
-                        $stub::new(channel)
-                            .max_decoding_message_size(limit)
-                            .max_encoding_message_size(usize::MAX)
-                            .$method(request)
-                            .await
-                    })
-                    .await
+                    self.call($path, crate::call::Retry::$retry, request).await
                 }
             )*
         }

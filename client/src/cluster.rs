@@ -6,17 +6,16 @@ use oxetcd_api::etcdserverpb::{
     MemberPromoteResponse, MemberRemoveRequest, MemberRemoveResponse, MemberUpdateRequest,
     MemberUpdateResponse,
 };
-use oxetcd_grpc::etcdserverpb::cluster_client::ClusterClient;
 
-unary_calls! { ClusterClient;
+unary_calls! {
     /// Lists the members.
-    pub member_list(MemberListRequest) -> MemberListResponse = member_list, "/etcdserverpb.Cluster/MemberList", Safe;
+    pub member_list(MemberListRequest) -> MemberListResponse = "/etcdserverpb.Cluster/MemberList", Safe;
     /// Adds a member with the given peer URLs.
-    pub member_add(MemberAddRequest) -> MemberAddResponse = member_add, "/etcdserverpb.Cluster/MemberAdd", Never;
+    pub member_add(MemberAddRequest) -> MemberAddResponse = "/etcdserverpb.Cluster/MemberAdd", Never;
     /// Removes a member.
-    pub member_remove(MemberRemoveRequest) -> MemberRemoveResponse = member_remove, "/etcdserverpb.Cluster/MemberRemove", Never;
+    pub member_remove(MemberRemoveRequest) -> MemberRemoveResponse = "/etcdserverpb.Cluster/MemberRemove", Never;
     /// Changes a member's peer URLs.
-    pub member_update(MemberUpdateRequest) -> MemberUpdateResponse = member_update, "/etcdserverpb.Cluster/MemberUpdate", Never;
+    pub member_update(MemberUpdateRequest) -> MemberUpdateResponse = "/etcdserverpb.Cluster/MemberUpdate", Never;
     /// Promotes a learner to a voter.
-    pub member_promote(MemberPromoteRequest) -> MemberPromoteResponse = member_promote, "/etcdserverpb.Cluster/MemberPromote", Never;
+    pub member_promote(MemberPromoteRequest) -> MemberPromoteResponse = "/etcdserverpb.Cluster/MemberPromote", Never;
 }

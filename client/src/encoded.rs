@@ -1,10 +1,13 @@
-//! Unary calls whose response stays encoded, for proxies: decoding a large one takes several times its size.
+//! Unary calls with their message types erased, so that the retries and tonic's call path compile once, not per method.
+//!
+//! Proxies keep the response encoded: decoding a large one takes several times its size.
 
 use crate::{Client, Error, call::Retry};
 use bytes::{Buf, Bytes};
+use futures::future::BoxFuture;
 use http::uri::PathAndQuery;
-use prost::Message;
-use std::marker::PhantomData;
+use prost::{EncodeError, Message};
+use std::sync::Arc;
 use tonic::{
     Status,
     client::Grpc,
@@ -23,47 +26,94 @@ impl Client {
         request: Q,
         is_idempotent: bool,
     ) -> Result<Bytes, Error> {
-        let uri =
-            PathAndQuery::try_from(path).map_err(|error| Status::invalid_argument(error.to_string()))?;
-        let (uri, limit) = (&uri, self.inner.config.max_receive_bytes);
         let retry = if is_idempotent { Retry::Safe } else { Retry::Never };
-        self.unary(path, retry, request, |channel, request| async move {
-            let mut grpc = Grpc::new(channel).max_decoding_message_size(limit);
-            grpc.ready().await.map_err(|error| Status::unknown(format!("Service was not ready: {error}")))?;
-            grpc.unary(request, uri.clone(), EncodeOnly(PhantomData)).await
+        self.call_erased(path, retry, Arc::new(request)).await
+    }
+
+    /// Calls the unary method at `path`.
+    pub(crate) async fn call<A: Message + Default>(
+        &self,
+        path: &'static str,
+        retry: Retry,
+        request: impl Message + 'static,
+    ) -> Result<A, Error> {
+        let response = self.call_erased(path, retry, Arc::new(request)).await?;
+        A::decode(response).map_err(|error| Status::internal(error.to_string()).into())
+    }
+
+    /// Boxed, because the body of an `async fn` is compiled again in every crate that awaits it.
+    fn call_erased(
+        &self,
+        path: &'static str,
+        retry: Retry,
+        request: Arc<dyn AnyMessage>,
+    ) -> BoxFuture<'_, Result<Bytes, Error>> {
+        let request = AnyRequest(request);
+        Box::pin(async move {
+            let uri =
+                PathAndQuery::try_from(path).map_err(|error| Status::invalid_argument(error.to_string()))?;
+            self.check_size(path, request.0.wire_bytes())?;
+            let (uri, limit) = (&uri, self.inner.config.max_receive_bytes);
+            self.unary(path, retry, request, |channel, request| async move {
+                let mut grpc = Grpc::new(channel).max_decoding_message_size(limit);
+                grpc.ready()
+                    .await
+                    .map_err(|error| Status::unknown(format!("Service was not ready: {error}")))?;
+                grpc.unary(request, uri.clone(), EncodeOnly).await
+            })
+            .await
         })
-        .await
     }
 }
 
-/// Encodes requests of type `Q`, and leaves responses as they are.
-struct EncodeOnly<Q>(PhantomData<Q>);
+/// What a call needs of [`Message`], in a form that works as a trait object.
+trait AnyMessage: Send + Sync {
+    fn wire_bytes(&self) -> usize;
+    fn encode_into(&self, out: &mut EncodeBuf<'_>) -> Result<(), EncodeError>;
+}
 
-impl<Q: Message + 'static> Codec for EncodeOnly<Q> {
-    type Encode = Q;
+impl<M: Message> AnyMessage for M {
+    fn wire_bytes(&self) -> usize {
+        self.encoded_len()
+    }
+
+    fn encode_into(&self, out: &mut EncodeBuf<'_>) -> Result<(), EncodeError> {
+        self.encode(out)
+    }
+}
+
+/// A request, shared by the attempts of its call.
+#[derive(Clone)]
+struct AnyRequest(Arc<dyn AnyMessage>);
+
+/// Encodes requests, and leaves responses as they are.
+struct EncodeOnly;
+
+impl Codec for EncodeOnly {
+    type Encode = AnyRequest;
     type Decode = Bytes;
     type Encoder = Self;
     type Decoder = Self;
 
     fn encoder(&mut self) -> Self {
-        EncodeOnly(PhantomData)
+        EncodeOnly
     }
 
     fn decoder(&mut self) -> Self {
-        EncodeOnly(PhantomData)
+        EncodeOnly
     }
 }
 
-impl<Q: Message> Encoder for EncodeOnly<Q> {
-    type Item = Q;
+impl Encoder for EncodeOnly {
+    type Item = AnyRequest;
     type Error = Status;
 
-    fn encode(&mut self, request: Q, out: &mut EncodeBuf<'_>) -> Result<(), Status> {
-        request.encode(out).map_err(|error| Status::internal(error.to_string()))
+    fn encode(&mut self, request: AnyRequest, out: &mut EncodeBuf<'_>) -> Result<(), Status> {
+        request.0.encode_into(out).map_err(|error| Status::internal(error.to_string()))
     }
 }
 
-impl<Q> Decoder for EncodeOnly<Q> {
+impl Decoder for EncodeOnly {
     type Item = Bytes;
     type Error = Status;
 

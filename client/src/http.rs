@@ -8,6 +8,7 @@ use crate::{
     transport::{Address, TlsNeed, connect},
 };
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use http::{
     Request, Response, Uri,
     header::{HOST, HeaderValue},
@@ -61,7 +62,17 @@ fn is_encrypted(endpoint: &Endpoint, tls: Option<&Arc<dyn TlsConnector>>) -> boo
     }
 }
 
-async fn exchange(
+/// Boxed, so that other crates do not compile hyper's client again.
+fn exchange<'a>(
+    endpoint: &'a Endpoint,
+    tls: Option<&'a Arc<dyn TlsConnector>>,
+    request: Request<Bytes>,
+    uses_http2: bool,
+) -> BoxFuture<'a, io::Result<Response<Bytes>>> {
+    Box::pin(connect_and_send(endpoint, tls, request, uses_http2))
+}
+
+async fn connect_and_send(
     endpoint: &Endpoint,
     tls: Option<&Arc<dyn TlsConnector>>,
     mut request: Request<Bytes>,

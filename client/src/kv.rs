@@ -19,17 +19,17 @@ use std::{
 };
 use tonic::Code;
 
-unary_calls! { KvClient;
+unary_calls! {
     /// One Range call.
-    range_once(RangeRequest) -> RangeResponse = range, "/etcdserverpb.KV/Range", Safe;
+    range_once(RangeRequest) -> RangeResponse = "/etcdserverpb.KV/Range", Safe;
     /// One Put call.
-    put_once(PutRequest) -> PutResponse = put, "/etcdserverpb.KV/Put", Never;
+    put_once(PutRequest) -> PutResponse = "/etcdserverpb.KV/Put", Never;
     /// One DeleteRange call.
-    delete_once(DeleteRangeRequest) -> DeleteRangeResponse = delete_range, "/etcdserverpb.KV/DeleteRange", Never;
+    delete_once(DeleteRangeRequest) -> DeleteRangeResponse = "/etcdserverpb.KV/DeleteRange", Never;
     /// One Txn call.
-    txn_once(TxnRequest) -> TxnResponse = txn, "/etcdserverpb.KV/Txn", Never;
+    txn_once(TxnRequest) -> TxnResponse = "/etcdserverpb.KV/Txn", Never;
     /// Compacts the history before a revision.
-    pub compact(CompactionRequest) -> CompactionResponse = compact, "/etcdserverpb.KV/Compact", Never;
+    pub compact(CompactionRequest) -> CompactionResponse = "/etcdserverpb.KV/Compact", Never;
 }
 
 impl Client {
@@ -111,8 +111,10 @@ impl Client {
         let limit = self.inner.config.max_receive_bytes;
         // Opening and reading share one deadline.
         let client = self.with_fixed_deadline();
+        let path = "/etcdserverpb.KV/RangeStream";
+        client.check_size(path, prost::Message::encoded_len(&request))?;
         let stream = client
-            .unary("/etcdserverpb.KV/RangeStream", Retry::Safe, request, |channel, request| async move {
+            .unary(path, Retry::Safe, request, |channel, request| async move {
                 KvClient::new(channel).max_decoding_message_size(limit).range_stream(request).await
             })
             .await?;

@@ -18,15 +18,15 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::UnboundedReceiverStream;
 use tonic::{Request, Response, Status, Streaming, transport::Channel};
 
-unary_calls! { LeaseClient;
+unary_calls! {
     /// Grants a lease; TTLs are in seconds.
-    pub lease_grant(LeaseGrantRequest) -> LeaseGrantResponse = lease_grant, "/etcdserverpb.Lease/LeaseGrant", Never;
+    pub lease_grant(LeaseGrantRequest) -> LeaseGrantResponse = "/etcdserverpb.Lease/LeaseGrant", Never;
     /// Revokes a lease, and deletes its attached keys.
-    pub lease_revoke(LeaseRevokeRequest) -> LeaseRevokeResponse = lease_revoke, "/etcdserverpb.Lease/LeaseRevoke", Never;
+    pub lease_revoke(LeaseRevokeRequest) -> LeaseRevokeResponse = "/etcdserverpb.Lease/LeaseRevoke", Never;
     /// Returns a lease's remaining TTL; -1 means that it does not exist.
-    pub lease_time_to_live(LeaseTimeToLiveRequest) -> LeaseTimeToLiveResponse = lease_time_to_live, "/etcdserverpb.Lease/LeaseTimeToLive", Safe;
+    pub lease_time_to_live(LeaseTimeToLiveRequest) -> LeaseTimeToLiveResponse = "/etcdserverpb.Lease/LeaseTimeToLive", Safe;
     /// Lists the leases.
-    pub lease_leases(LeaseLeasesRequest) -> LeaseLeasesResponse = lease_leases, "/etcdserverpb.Lease/LeaseLeases", Safe;
+    pub lease_leases(LeaseLeasesRequest) -> LeaseLeasesResponse = "/etcdserverpb.Lease/LeaseLeases", Safe;
 }
 
 impl Client {

@@ -19,21 +19,21 @@ use std::{
     task::{Context, Poll},
 };
 
-unary_calls! { MaintenanceClient;
+unary_calls! {
     /// Lists, raises or clears alarms.
-    pub alarm(AlarmRequest) -> AlarmResponse = alarm, "/etcdserverpb.Maintenance/Alarm", Safe;
+    pub alarm(AlarmRequest) -> AlarmResponse = "/etcdserverpb.Maintenance/Alarm", Safe;
     /// Returns the member's status.
-    pub status(StatusRequest) -> StatusResponse = status, "/etcdserverpb.Maintenance/Status", Safe;
+    pub status(StatusRequest) -> StatusResponse = "/etcdserverpb.Maintenance/Status", Safe;
     /// Returns unused database space to the file system.
-    pub defragment(DefragmentRequest) -> DefragmentResponse = defragment, "/etcdserverpb.Maintenance/Defragment", Never;
+    pub defragment(DefragmentRequest) -> DefragmentResponse = "/etcdserverpb.Maintenance/Defragment", Never;
     /// Hashes the member's whole store.
-    pub hash(HashRequest) -> HashResponse = hash, "/etcdserverpb.Maintenance/Hash", Safe;
+    pub hash(HashRequest) -> HashResponse = "/etcdserverpb.Maintenance/Hash", Safe;
     /// Hashes the history of keys up to a revision.
-    pub hash_kv(HashKvRequest) -> HashKvResponse = hash_kv, "/etcdserverpb.Maintenance/HashKV", Safe;
+    pub hash_kv(HashKvRequest) -> HashKvResponse = "/etcdserverpb.Maintenance/HashKV", Safe;
     /// Transfers leadership to another member. Must be sent to the leader.
-    pub move_leader(MoveLeaderRequest) -> MoveLeaderResponse = move_leader, "/etcdserverpb.Maintenance/MoveLeader", Never;
+    pub move_leader(MoveLeaderRequest) -> MoveLeaderResponse = "/etcdserverpb.Maintenance/MoveLeader", Never;
     /// Validates, enables or cancels a downgrade.
-    pub downgrade(DowngradeRequest) -> DowngradeResponse = downgrade, "/etcdserverpb.Maintenance/Downgrade", Never;
+    pub downgrade(DowngradeRequest) -> DowngradeResponse = "/etcdserverpb.Maintenance/Downgrade", Never;
 }
 
 impl Client {

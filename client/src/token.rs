@@ -1,6 +1,7 @@
 //! Login and token renewal.
 
 use crate::{Client, Credentials, Error, ErrorKind, call::Retry};
+use futures::future::BoxFuture;
 use oxetcd_api::etcdserverpb::{AuthenticateRequest, AuthenticateResponse};
 use oxetcd_grpc::etcdserverpb::auth_client::AuthClient;
 use std::time::Duration;
@@ -11,8 +12,12 @@ use tonic::{Request, Response, Status, transport::Channel};
 const LOGIN_LIMIT: Duration = Duration::from_secs(5);
 
 impl Client {
-    /// Gets a token for our credentials, when we have any.
-    pub(crate) async fn log_in(&self) -> Result<(), Error> {
+    /// Gets a token for our credentials, when we have any. Boxed, so that other crates do not compile it again.
+    pub(crate) fn log_in(&self) -> BoxFuture<'_, Result<(), Error>> {
+        Box::pin(self.fetch_token())
+    }
+
+    async fn fetch_token(&self) -> Result<(), Error> {
         let (user, password) = match &self.inner.config.credentials {
             None => return Ok(()),
             Some(Credentials::Token(token)) => {
