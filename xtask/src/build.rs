@@ -47,7 +47,7 @@ pub(crate) fn cross(triple: &str) -> Result<PathBuf> {
 /// `--workspace` keeps the features of `cargo test --workspace`, so nothing is compiled twice.
 pub(crate) fn debug() -> Result<PathBuf> {
     if env::var_os(PREBUILT).is_none() {
-        let tests = ["test", "--workspace", "--quiet", "--no-run", "--test", "kill", "--test", "pty"];
+        let tests = ["test", "--workspace", "--quiet", "--no-run", "--test", "data_dir", "--test", "cli"];
         command::run(&mut command::cargo(&tests))?;
     }
     Ok(paths::target().join("debug"))

@@ -66,7 +66,7 @@ pub(crate) fn fix() -> Result<()> {
 /// The server without its APIs, and the client without its features.
 pub(crate) fn reduced_builds() -> Result<()> {
     // Selecting a test enables the dev-dependencies' features, so what `clippy` has checked is reused.
-    let mut server = command::cargo(&["clippy", "--workspace", "--lib", "--test", "kill", "--"]);
+    let mut server = command::cargo(&["clippy", "--workspace", "--lib", "--test", "data_dir", "--"]);
     command::run(server.args(["--cfg=without_grpc", "--cfg=without_v2", "--deny=warnings"]))?;
     command::run(&mut command::cargo(&["check", "--quiet", "-p", "oxetcd-client", "--no-default-features"]))
 }
@@ -112,7 +112,7 @@ pub(crate) fn rocksdb() -> Result<()> {
     };
     for tests in [
         &["--test", "rocksdb", "--bench", "rocksdb"][..],
-        &["--test", "data_dir", "--test", "cluster", "engine"],
+        &["--test", "data_dir", "--test", "server", "engine", "--", "--skip", "operator::"],
     ] {
         let mut test =
             command::cargo(&["test", "--workspace", "--features=oxetcd-server/rocksdb", "--no-fail-fast"]);

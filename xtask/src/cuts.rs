@@ -20,7 +20,7 @@ pub(crate) struct Options {
 /// Fails if strace is missing. With `--cuts`, the test reports missing loop devices.
 pub(crate) fn run(options: &Options) -> Result<()> {
     let engine = options.engine.as_deref().unwrap_or_default();
-    let mut test = command::cargo(&["test", "--workspace", "--test", "power"]);
+    let mut test = command::cargo(&["test", "--workspace", "--test", "server"]);
     if engine == "rocksdb" {
         ensure!(options.cuts.is_some(), "RocksDB is tested only on loop devices: add --cuts");
         test.args(["--features", "oxetcd-server/rocksdb"]);

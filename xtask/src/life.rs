@@ -40,7 +40,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
 }
 
 fn test(more: &[&str]) -> Result<Command> {
-    let mut test = build::test("cluster")?;
+    let mut test = build::test("server")?;
     test.arg("life::").args(more);
     Ok(test)
 }

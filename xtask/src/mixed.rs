@@ -89,7 +89,7 @@ pub(crate) fn share_data_dir(official: &Path) -> Result<()> {
 
 pub(crate) fn run(options: &Options) -> Result<()> {
     if let Some(release) = &options.upgrade_from {
-        let test = ["test", "--workspace", "--test", "cluster", "--", "--ignored", "rolling_upgrade"];
+        let test = ["test", "--workspace", "--test", "server", "--", "--ignored", "rolling_upgrade"];
         return command::run(command::cargo(&test).env("OXETCD_RELEASE", std::path::absolute(release)?));
     }
     let official = options.official.clone().map_or_else(compat::official, Ok)?;
@@ -104,7 +104,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     if is_only_pasts || OWN.iter().any(|(name, _)| *name == options.only) {
         return Ok(());
     }
-    ["cluster", "data_dir"].into_iter().try_for_each(|name| run_ignored(name, options, &official))
+    ["server", "data_dir"].into_iter().try_for_each(|name| run_ignored(name, options, &official))
 }
 
 /// Moves clusters with a past under the official releases over and back: at least one for each job.
@@ -122,7 +122,7 @@ fn move_pasts(options: &Options, early_3_5: &Path) -> Result<()> {
 /// Runs the selected ignored tests of the integration test `name`.
 fn run_ignored(name: &str, options: &Options, official: &Path) -> Result<()> {
     let mut test = build::test(name)?;
-    test.args(["--ignored", &options.only]);
+    test.args(["--ignored", &options.only, "--skip", "console::"]);
     test.env("OXETCD_OFFICIAL", official).env("OXETCD_TURNS", options.turns.to_string());
     if "mixed_past".contains(&options.only) {
         build::debug()?;

@@ -1,6 +1,6 @@
 //! Three members with their own certificate files, and TLS on all connections.
 
-use crate::PATIENCE;
+use crate::rotation::PATIENCE;
 use oxetcd_testkit::{
     Process, Server, free_address, poll,
     relay::{Connection, Relay},

@@ -1,6 +1,6 @@
 //! Clients that read and write all the time, and write down what failed.
 
-use crate::{PATIENCE, client};
+use crate::rotation::{PATIENCE, client};
 use oxetcd_api::etcdserverpb::{PutRequest, RangeRequest};
 use oxetcd_client::{Client, Error, TlsConnector};
 use std::{

@@ -5,6 +5,7 @@ mod db;
 mod db_to_member;
 mod embedded;
 mod faults;
+mod from_docs;
 mod lease;
 mod locks;
 mod mvcc;

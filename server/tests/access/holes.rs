@@ -1,7 +1,7 @@
 //! Regression tests for etcd's past vulnerabilities, named by advisory.
 
 use crate::{
-    client::{PASSWORD, World, by},
+    access::client::{PASSWORD, World, by},
     support::http_with,
 };
 use oxetcd_api::etcdserverpb::{self as pb, request_op::Request, watch_request::RequestUnion};

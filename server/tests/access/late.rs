@@ -1,6 +1,6 @@
 //! A call that is opened before `auth enable` and completed after it has no more rights than any other.
 
-use crate::{client::World, support::raw::Raw};
+use crate::{access::client::World, support::raw::Raw};
 use bytes::Bytes;
 use oxetcd_api::etcdserverpb as pb;
 use prost::Message;

@@ -1,6 +1,6 @@
 //! Grants that omit a right which the role has.
 
-use crate::client::{World, by};
+use crate::access::client::{World, by};
 use bytes::Bytes;
 use oxetcd_api::{
     authpb::{Permission, permission::Type},

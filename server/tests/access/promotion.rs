@@ -1,10 +1,12 @@
 //! With auth on, an administrator promotes a learner through a follower, by token or by certificate.
 
 use crate::{
-    client::{PASSWORD, by},
-    pki::{Pki, strs, subject},
+    access::{
+        client::{PASSWORD, by},
+        pki::{Pki, strs, subject},
+        talk::{LIMIT, channel},
+    },
     support::Server,
-    talk::{LIMIT, channel},
 };
 use oxetcd_api::etcdserverpb as pb;
 use oxetcd_grpc::etcdserverpb::{auth_client::AuthClient, cluster_client::ClusterClient};

@@ -1,6 +1,6 @@
 //! Users and permissions change while a call is stopped between its check and its work.
 
-use crate::{
+use crate::access::{
     client::{PASSWORD, World, by},
     holes::{next, take_away, watch},
 };

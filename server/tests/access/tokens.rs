@@ -1,6 +1,6 @@
 //! Logins: passwords, and tokens that are forged, expired or old.
 
-use crate::client::{PASSWORD, World, by};
+use crate::access::client::{PASSWORD, World, by};
 use oxetcd_api::etcdserverpb as pb;
 use std::{path::Path, time::Duration};
 use tonic::{Code, Status};

@@ -1,6 +1,6 @@
 //! Locks, campaigns and observers that wait while tokens expire and permissions change.
 
-use crate::{
+use crate::access::{
     client::{World, by},
     holes::take_away,
     races::{AFTER_CHECK, race},

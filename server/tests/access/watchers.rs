@@ -1,6 +1,6 @@
 //! Many watchers on one stream while authentication is on.
 
-use crate::client::{World, by};
+use crate::access::client::{World, by};
 use oxetcd_api::etcdserverpb::{self as pb, watch_request::RequestUnion};
 use std::time::Duration;
 use tokio::sync::mpsc;

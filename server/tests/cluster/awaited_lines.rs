@@ -1,6 +1,6 @@
 //! The log lines that entry points and test libraries wait for: see docs/logs.md.
 
-use crate::harness::cluster::{Cluster, is_ours};
+use crate::cluster::harness::cluster::{Cluster, is_ours};
 
 const CONNECTED: &str = "established TCP streaming connection with remote peer";
 const OTHER_CLUSTER: &str = r#""error":"cluster ID mismatch""#;

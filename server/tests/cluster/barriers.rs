@@ -1,6 +1,6 @@
 //! Every linearizable call waits at a follower whose apply loop is stopped, and then sees what was written before it.
 
-use crate::harness::{
+use crate::cluster::harness::{
     ask,
     cluster::{Cluster, LONG_ELECTION_TIMEOUT, require_ours},
     failpoints::Failpoints,

@@ -1,6 +1,6 @@
 //! Clusters once restored with `--bump-revision`, in which an earlier release compacts the bump marker away.
 
-use crate::harness::{
+use crate::cluster::harness::{
     ask,
     cluster::{Cluster, program, require_ours},
     recovery::BUMP,

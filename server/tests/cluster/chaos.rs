@@ -3,7 +3,7 @@
 //! `OXETCD_SEED` selects the limits, the faults and their order, though not their timing.
 //! `OXETCD_STEPS` says how many.
 
-use crate::harness::{
+use crate::cluster::harness::{
     cluster::Cluster,
     load::Load,
     network::{Fault, Index},

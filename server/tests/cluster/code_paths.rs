@@ -2,7 +2,7 @@
 //!
 //! Some paths depend on timing, so each step repeats its work until the members have reported its paths.
 
-use crate::harness::{
+use crate::cluster::harness::{
     ask::{self, connect},
     cluster::{Cluster, LONG_ELECTION_TIMEOUT, require_ours},
     member::LIMIT,
@@ -140,7 +140,7 @@ async fn members_on_raft_take_every_path() {
 #[cfg(feature = "postgres")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn members_on_a_database_take_every_path() {
-    let Some(database) = crate::postgres::any_database() else { return };
+    let Some(database) = crate::cluster::postgres::any_database() else { return };
     let (mut cluster, _route) = Cluster::planned_on(&database.url(), &["--datastore-cache-bytes=4096"]).await;
     let reports = Reports::of(&mut cluster);
     // On a busy machine, a call has no time for a round trip per few records.

@@ -1,6 +1,6 @@
 //! Detection of a member with corrupt data.
 
-use crate::harness::{
+use crate::cluster::harness::{
     ask::{self, ANSWER_LIMIT, alarms, compact, connect, within},
     cluster::{Cluster, LONG_ELECTION_TIMEOUT, require_ours},
     member::Member,

@@ -1,6 +1,6 @@
 //! A running member whose database loses a page stops at the first read that finds it.
 
-use crate::harness::{
+use crate::cluster::harness::{
     ask,
     cluster::{Cluster, program, require_ours},
     network::Index,

@@ -1,6 +1,6 @@
 //! Failure points that take a cluster.
 
-use crate::harness::{
+use crate::cluster::harness::{
     ask,
     cluster::{Cluster, LONG_ELECTION_TIMEOUT, program, require_ours},
     member::LIMIT,

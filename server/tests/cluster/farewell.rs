@@ -1,6 +1,6 @@
 //! Graceful shutdown of a leader. Its clients are sent elsewhere; none gets an error.
 
-use crate::harness::{
+use crate::cluster::harness::{
     ask::{ANSWER_LIMIT, connect, within},
     cluster::{Cluster, require_ours},
 };

@@ -1,6 +1,6 @@
 //! Members that have lost acknowledged entries must not vote. Each exits, and logs the cause and the remedy.
 
-use crate::harness::{
+use crate::cluster::harness::{
     ask,
     cluster::{Cluster, copy_dir, program, require_ours},
     member::LIMIT,

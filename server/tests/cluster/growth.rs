@@ -1,6 +1,6 @@
 //! Clusters that grow and shrink under load, learners, and members that are replaced.
 
-use crate::harness::{
+use crate::cluster::harness::{
     ask,
     cluster::{Cluster, program},
     network::Fault,

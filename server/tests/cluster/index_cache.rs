@@ -1,7 +1,7 @@
 //! A member with a large store starts from its index cache, and checks its database afterwards. Its snapshots are copies of its file.
 
-use crate::corruption::assert_never_serves;
-use crate::harness::{
+use crate::cluster::corruption::assert_never_serves;
+use crate::cluster::harness::{
     ask::{self, ANSWER_LIMIT, connect, within},
     cluster::{Cluster, require_ours},
     verdict::ask_until,

@@ -1,6 +1,6 @@
 //! Leadership that is handed on.
 
-use crate::harness::cluster::Cluster;
+use crate::cluster::harness::cluster::Cluster;
 
 const CALLS: u64 = 60;
 

@@ -1,6 +1,6 @@
 //! Leases in a cluster: renewed through any member, expired only by the current leader.
 
-use crate::harness::{
+use crate::cluster::harness::{
     ask::{ANSWER_LIMIT, connect, get, status, within},
     cluster::Cluster,
 };

@@ -7,7 +7,7 @@
 //! * `OXETCD_MINUTES`: lives follow each other for this long, and `etcdctl doctor` runs beside them.
 //! * `OXETCD_BESIDE`: servers that share the cluster with ours, one per life, separated as in `PATH`.
 
-use crate::{
+use crate::cluster::{
     doctor::lookout::Lookout,
     forgotten::WAY_OUT,
     harness::{

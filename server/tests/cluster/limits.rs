@@ -1,7 +1,7 @@
 //! For every limit: a size within it reaches all members by the log, by a snapshot and across a crash. A
 //! larger size is refused with a clear error, and changes nothing.
 
-use crate::{
+use crate::cluster::{
     harness::{
         ask::{self, ANSWER_LIMIT, within},
         cluster::{Cluster, program, require_ours},

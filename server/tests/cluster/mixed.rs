@@ -3,13 +3,13 @@
 //!
 //! `cargo xtask mixed` runs this: it fetches the official release and says in `OXETCD_OFFICIAL` in which folder it is.
 
-use crate::harness::{
+use crate::cluster::harness::{
     cluster::{Cluster, program},
     load::Load,
     member::SNAPSHOTS_RECEIVED,
     network::Index,
 };
-use crate::v2::{answered, assert_same};
+use crate::cluster::v2::{answered, assert_same};
 use oxetcd_tls::{Authority, Subject};
 use std::path::{Path, PathBuf};
 

@@ -3,7 +3,7 @@
 //!
 //! `cargo xtask mixed` runs this, like [`super::mixed`].
 
-use crate::{
+use crate::cluster::{
     harness::{
         ask::{self, ANSWER_LIMIT, within},
         cluster::{Cluster, program},

@@ -1,6 +1,6 @@
 //! New clusters of official members and ours. Until the last founder has started, the cluster version is absent or provisional.
 
-use crate::harness::{
+use crate::cluster::harness::{
     ask,
     cluster::{Cluster, program},
 };

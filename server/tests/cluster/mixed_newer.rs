@@ -3,7 +3,7 @@
 //! Such a member would crash on the first v2 entry. `cargo xtask mixed --official FOLDER --only newer` runs
 //! this test with such a release. Older releases read v2 entries, so the test does not apply to them.
 
-use crate::{
+use crate::cluster::{
     harness::{
         cluster::{Cluster, program},
         v2,

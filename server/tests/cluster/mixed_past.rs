@@ -4,7 +4,7 @@
 //! `cargo xtask mixed --only past` sets `OXETCD_CURRENT` (the folder of etcd 3.7), `OXETCD_PREVIOUS` (3.6, which then
 //! completes downgrades), `OXETCD_SEED` and `OXETCD_PASTS`.
 
-use crate::{
+use crate::cluster::{
     bumped::CHECKS,
     harness::{
         ask::{self, ANSWER_LIMIT, within},

@@ -2,7 +2,7 @@
 //!
 //! Clients can still reach every member, so an isolated member must not serve stale data.
 
-use crate::harness::{
+use crate::cluster::harness::{
     ask,
     cluster::{Cluster, require_ours},
     load::Load,

@@ -5,7 +5,7 @@
     reason = "the database's programs block, and proxies share the runtime"
 )]
 
-use crate::harness::{
+use crate::cluster::harness::{
     ask,
     cluster::{Cluster, require_ours},
     network::Index,
@@ -229,7 +229,7 @@ fn raft_data_are_not_ignored() {
 
 /// Whether `etcd check-config` passes, and its report.
 fn check(url: &str, flags: &[&str]) -> (bool, String) {
-    let mut command = std::process::Command::new(crate::harness::cluster::program());
+    let mut command = std::process::Command::new(crate::cluster::harness::cluster::program());
     let output = command.args(["check-config", "--datastore-endpoint", url]).args(flags).output().unwrap();
     (output.status.success(), String::from_utf8_lossy(&output.stdout).into_owned())
 }

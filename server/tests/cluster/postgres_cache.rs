@@ -5,7 +5,7 @@
     reason = "the database's programs block, and proxies share the runtime"
 )]
 
-use crate::harness::{
+use crate::cluster::harness::{
     ask,
     cluster::{Cluster, require_ours},
     verdict::ask_until,

@@ -10,7 +10,7 @@
     reason = "the database's programs block, and proxies share the runtime"
 )]
 
-use crate::harness::{
+use crate::cluster::harness::{
     cluster::{Cluster, require_ours},
     database::DATABASE,
     network::{Fault, Index},

@@ -5,7 +5,7 @@
     reason = "the database's programs block, and proxies share the runtime"
 )]
 
-use crate::{
+use crate::cluster::{
     harness::{
         ask,
         cluster::Cluster,

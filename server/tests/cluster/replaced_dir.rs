@@ -1,6 +1,6 @@
 //! A backup is restored in the place of a data dir whose member still runs.
 
-use crate::harness::{
+use crate::cluster::harness::{
     ask,
     cluster::{Cluster, program, require_ours},
     network::{Fault, Index},

@@ -1,6 +1,6 @@
 //! Members that die, stop and hang, and come back.
 
-use crate::harness::{
+use crate::cluster::harness::{
     cluster::{Cluster, program, require_ours},
     load::Load,
 };

@@ -1,6 +1,6 @@
 //! Disks rolled back to different moments: the member that kept more history than the majority must not serve.
 
-use crate::harness::{
+use crate::cluster::harness::{
     ask,
     cluster::{Cluster, copy_dir, program, require_ours},
     network::{Fault, Index},
@@ -73,7 +73,7 @@ async fn corruption_check_without_peers_is_repeated_before_serving() {
     cluster.put_everywhere("key", "value").await;
     cluster.member(AHEAD).terminate().await;
     // Only a hash shows this: the log is intact.
-    crate::corruption::damage(&cluster.member(AHEAD).data_dir());
+    crate::cluster::corruption::damage(&cluster.member(AHEAD).data_dir());
     cluster.isolate(AHEAD, Fault::Refused);
     cluster.member(AHEAD).launch();
     cluster.member(AHEAD).logs("initial corruption checking passed", 1).await;

@@ -1,6 +1,6 @@
 //! `--root-password-file`.
 
-use crate::harness::{
+use crate::cluster::harness::{
     ask::{self, ANSWER_LIMIT, connect, within},
     cluster::{Cluster, program, require_ours},
     verdict::ask_until,

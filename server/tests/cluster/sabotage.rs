@@ -1,6 +1,6 @@
 //! The server runs the replica that the simulator runs: a fault built into it shows here as it does there.
 
-use crate::harness::{
+use crate::cluster::harness::{
     ask,
     cluster::{Cluster, is_ours},
     network::Fault,

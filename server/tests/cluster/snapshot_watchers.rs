@@ -1,6 +1,6 @@
 //! Watchers on a member that installs a snapshot get every event, or a compaction error. Revoked tokens stay revoked.
 
-use crate::harness::{
+use crate::cluster::harness::{
     ask,
     cluster::{Cluster, require_ours},
     member::LIMIT,

@@ -1,6 +1,6 @@
 //! Members too far behind for the log: they get a snapshot.
 
-use crate::harness::{
+use crate::cluster::harness::{
     ask,
     cluster::{Cluster, is_ours, program},
     member::SNAPSHOTS_RECEIVED,

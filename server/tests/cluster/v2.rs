@@ -1,6 +1,6 @@
 //! The v2 tree in a cluster: the same on every member, whichever was killed, cut off, or given a snapshot.
 
-use crate::harness::{
+use crate::cluster::harness::{
     cluster::{Cluster, program},
     member::{LIMIT, SNAPSHOTS_RECEIVED},
     network::Fault,

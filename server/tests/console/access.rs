@@ -1,6 +1,6 @@
 //! Users and roles, login, and refusal.
 
-use crate::{Outcome, browser::Browser, member::Member};
+use crate::console::{Outcome, browser::Browser, member::Member};
 use etcd_client::{Client, ConnectOptions, Permission};
 
 #[tokio::test]

@@ -1,6 +1,6 @@
 //! A browser, driven as a user would: by labels and visible text. Every step waits until it can be done.
 
-use crate::Outcome;
+use crate::console::Outcome;
 use fantoccini::{Client, ClientBuilder, Locator, elements::Element};
 use hyper_util::client::legacy::connect::HttpConnector;
 use oxetcd_testkit::{Process, poll, require_program};

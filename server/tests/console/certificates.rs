@@ -1,6 +1,6 @@
 //! Client certificates that name a user, as those of the manual and of kubeadm do.
 
-use crate::{
+use crate::console::{
     Outcome,
     browser::Browser,
     member::{Member, free_url},

@@ -1,9 +1,11 @@
 //! Members, maintenance, leases and locks.
 
 use crate::{
-    Outcome,
-    browser::{Browser, eventually},
-    member::{Member, free_url},
+    console::{
+        Outcome,
+        browser::{Browser, eventually},
+        member::{Member, free_url},
+    },
     support::{Server, http},
 };
 use etcd_client::{LockOptions, PutOptions};

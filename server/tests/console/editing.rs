@@ -1,6 +1,6 @@
 //! The console never spoils data: leases, binary values, line ends, and slips of the finger.
 
-use crate::{Outcome, browser::Browser, member::Member};
+use crate::console::{Outcome, browser::Browser, member::Member};
 use fantoccini::key::Key;
 
 #[tokio::test]

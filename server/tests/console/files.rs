@@ -1,6 +1,6 @@
 //! The console's parser and etcdctl's read one set of files alike, however those are saved.
 
-use crate::{
+use crate::console::{
     Outcome,
     browser::Browser,
     member::Member,

@@ -1,6 +1,6 @@
 //! Folders: sizes, export and import, copy, rename, delete, and undoing a deletion.
 
-use crate::{Outcome, browser::Browser, member::Member};
+use crate::console::{Outcome, browser::Browser, member::Member};
 
 /// Opens the preview of a file.
 async fn preview_import(page: &Browser, file: &[u8]) -> Outcome {

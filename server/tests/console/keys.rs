@@ -1,9 +1,11 @@
 //! Browsing, editing, history and live changes.
 
 use crate::{
-    Outcome,
-    browser::{Browser, eventually},
-    member::{Member, free_url},
+    console::{
+        Outcome,
+        browser::{Browser, eventually},
+        member::{Member, free_url},
+    },
     support::{Server, http},
 };
 use fantoccini::key::Key;

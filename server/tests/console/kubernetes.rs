@@ -1,6 +1,6 @@
 //! Kubernetes objects in the value, history and live views.
 
-use crate::{Outcome, browser::Browser, member::Member};
+use crate::console::{Outcome, browser::Browser, member::Member};
 
 /// A length-delimited field of protobuf, of less than 128 bytes.
 fn field(number: u8, parts: &[&[u8]]) -> Vec<u8> {

@@ -1,6 +1,6 @@
 //! A member, and a gRPC client that sets the scene and checks what the page did.
 
-use crate::{Outcome, support::Server};
+use crate::{console::Outcome, support::Server};
 use etcd_client::{Client, GetOptions, LeaseGrantOptions, PutOptions};
 use tempfile::TempDir;
 

@@ -1,9 +1,11 @@
 //! The console behind nginx.
 
 use crate::{
-    Outcome,
-    browser::{Browser, eventually},
-    member::Member,
+    console::{
+        Outcome,
+        browser::{Browser, eventually},
+        member::Member,
+    },
     support::http,
 };
 use oxetcd_testkit::{Process, free_address, require_program};

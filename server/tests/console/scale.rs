@@ -1,9 +1,11 @@
 //! Many keys: what the page asks for, and what that costs other clients.
 
 use crate::{
-    Outcome,
-    browser::Browser,
-    member::{Member, free_url},
+    console::{
+        Outcome,
+        browser::Browser,
+        member::{Member, free_url},
+    },
     support::Server,
 };
 use etcd_client::{Txn, TxnOp};

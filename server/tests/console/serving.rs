@@ -1,9 +1,7 @@
 //! Where the console is served, and to whom.
 
 use crate::{
-    Outcome,
-    browser::Browser,
-    member::Member,
+    console::{Outcome, browser::Browser, member::Member},
     support::{Server, http, http_with},
 };
 use oxetcd_tls::{Authority, Subject};

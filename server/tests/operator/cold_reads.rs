@@ -1,7 +1,7 @@
 //! Reads of a database that is not in the page cache leave the async workers, and return the same records.
 
 use crate::{
-    memory::{PATIENCE, connect},
+    operator::memory::{PATIENCE, connect},
     support::Server,
 };
 use oxetcd_api::etcdserverpb::{PutRequest, RangeRequest, TxnRequest, response_op::Response};
@@ -48,7 +48,7 @@ async fn cold_reads_move_to_the_background(backend: &str) {
         (RangeRequest::prefix("k"), false, 0..KEYS),
         (RangeRequest::prefix("k"), true, 0..KEYS),
     ] {
-        crate::memory::until("the end of idle threads", || !has_background_thread(&server)).await;
+        crate::operator::memory::until("the end of idle threads", || !has_background_thread(&server)).await;
         let deadline = Instant::now() + PATIENCE;
         // A fast disk can answer within the attempt, and the thread can end before it is seen.
         while !has_background_thread(&server) {

@@ -1,6 +1,6 @@
 //! Sorts reserve their memory first, and are refused only if they cannot fit.
 
-use crate::memory::{CHARGED, DELAYED, MIB, connect, metric, start, unread, until};
+use crate::operator::memory::{CHARGED, DELAYED, MIB, connect, metric, start, unread, until};
 use http_body_util::BodyExt;
 use oxetcd_api::etcdserverpb::{
     LeaseTimeToLiveRequest, PutRequest, RangeRequest, TxnRequest, range_request::SortTarget,

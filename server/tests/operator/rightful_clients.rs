@@ -1,7 +1,7 @@
 //! Guarantees to clients under memory pressure, and the accounting of held memory.
 
 use crate::{
-    memory::{
+    operator::memory::{
         CHARGED, DELAYED, JSON_RANGE, MIB, PATIENCE, STALLED, beside, connect, metric, send, start, unread,
         until,
     },

@@ -1,7 +1,7 @@
 //! Watchers whose previous values exceed the memory budget.
 
 use crate::{
-    memory::{CHARGED, DELAYED, MIB, STALLED, connect, metric, send, start, until},
+    operator::memory::{CHARGED, DELAYED, MIB, STALLED, connect, metric, send, start, until},
     support::Server,
 };
 use futures::{SinkExt, StreamExt, stream};

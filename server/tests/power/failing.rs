@@ -1,10 +1,12 @@
 //! Disks that do not lose power, but fail: full ones, ones that hang, ones that do not write for a while.
 
 use crate::{
-    FLAGS,
-    disk::{BYTES, Disk},
-    load::connect,
-    number,
+    power::{
+        FLAGS,
+        disk::{BYTES, Disk},
+        load::connect,
+        number,
+    },
     support::{Exited, Server},
 };
 use oxetcd_api::{

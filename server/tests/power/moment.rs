@@ -1,7 +1,7 @@
 //! The activities during which a member's power is cut.
 
 use crate::{
-    load::{Load, connect, put},
+    power::load::{Load, connect, put},
     support::{Server, files},
 };
 use fastrand::Rng;

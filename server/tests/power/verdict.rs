@@ -1,6 +1,9 @@
 //! Checks a member after a power cut, by comparing it with the member that kept running.
 
-use crate::{disk::Disk, load::connect, support::Server};
+use crate::{
+    power::{disk::Disk, load::connect},
+    support::Server,
+};
 use oxetcd_api::etcdserverpb::{CompactionRequest, HashKvRequest, RangeRequest};
 use oxetcd_grpc::etcdserverpb::{kv_client::KvClient, maintenance_client::MaintenanceClient};
 use tonic::transport::Channel;

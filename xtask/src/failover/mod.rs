@@ -53,7 +53,7 @@ enum Check {
 
 pub(crate) fn run(options: &Options) -> Result<()> {
     let Some(check) = &options.check else { return print_table(options) };
-    let mut test = build::test("cluster")?;
+    let mut test = build::test("server")?;
     if let Some(ours) = &options.ours {
         test.env("OXETCD_CLUSTER_PROGRAM", absolute(ours)?);
     }
@@ -80,7 +80,7 @@ fn print_table(options: &Options) -> Result<()> {
     };
     let theirs = table::column(&official.join("etcd"), options.rounds.get())?;
     let ours = table::column(&ours, options.rounds.get())?;
-    println!("| |{name}|oxetcd|\n|---|--:|--:|");
+    println!("|Situation|Measurement|Unit|{name}|oxetcd|\n|---|---|---|--:|--:|");
     for ((row, theirs), (_, ours)) in theirs.iter().zip(&ours) {
         println!("|{row}|{theirs}|{ours}|");
     }

@@ -26,7 +26,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     let data_mib = options.data_mib.unwrap_or(10 * options.container_mib);
     for backend in &options.backends {
         command::run(
-            build::test("cluster")?
+            build::test("server")?
                 .args(["container::", "--nocapture"])
                 .env("OXETCD_CONTAINER_MIB", options.container_mib.to_string())
                 .env("OXETCD_DATA_MIB", data_mib.to_string())

@@ -14,6 +14,8 @@ pub(crate) struct Crate {
     pub(crate) ours: Vec<String>,
     /// Third-party dependencies, without dev-dependencies.
     pub(crate) others: Vec<String>,
+    /// Root files of its libraries and programs that have `test = false`.
+    pub(crate) untested: Vec<String>,
 }
 
 /// Asks cargo for the workspace's crates.
@@ -35,7 +37,14 @@ pub(crate) fn read(root: &Path) -> Result<Vec<Crate>> {
                 None => {}
             }
         }
-        Some(Crate { folder: folder(Path::new(&manifest).parent()?)?, ours, others })
+        let untested = list(&package["targets"])
+            .iter()
+            .filter(|target| {
+                target["test"] == false && matches!(target["kind"][0].as_str(), Some("lib" | "bin"))
+            })
+            .filter_map(|target| folder(Path::new(target["src_path"].as_str()?)))
+            .collect();
+        Some(Crate { folder: folder(Path::new(&manifest).parent()?)?, ours, others, untested })
     };
     Ok(list(&metadata["packages"]).iter().filter_map(read_crate).collect())
 }

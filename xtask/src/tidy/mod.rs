@@ -14,6 +14,7 @@ mod safety_rules;
 mod sources;
 mod style;
 mod tables;
+mod unit_tests;
 
 use crate::paths;
 use anyhow::{Context, Result, bail};
@@ -41,6 +42,7 @@ fn check(root: &Path) -> Result<Vec<String>> {
         cycles::check(&folders, &sources),
         boundaries::check(&folders, &sources),
         deprecated::check(&sources),
+        unit_tests::check(crates.iter().flat_map(|one| &one.untested), &sources),
         safety_rules::check(root, &sources)?,
     ]
     .concat())

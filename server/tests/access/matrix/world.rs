@@ -5,7 +5,7 @@ use super::{
     model::{ROOT, User, one, users},
 };
 use crate::{
-    client::{PASSWORD, by},
+    access::client::{PASSWORD, by},
     support::Server,
 };
 use hyper_util::rt::TokioIo;

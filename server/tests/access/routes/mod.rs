@@ -9,7 +9,7 @@ mod table;
 mod wire;
 
 use crate::{
-    pki::{Pki, data_dir, subject},
+    access::pki::{Pki, data_dir, subject},
     support::Server,
 };
 use table::{Port, Protocol, Row, Verdict};

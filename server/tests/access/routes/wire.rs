@@ -2,8 +2,8 @@
 
 use super::table::Protocol;
 use crate::{
+    access::talk::{LIMIT, Socket, channel, connect},
     support::raw::Raw,
-    talk::{LIMIT, Socket, channel, connect},
 };
 use bytes::Bytes;
 use futures::{SinkExt, StreamExt};

@@ -1,9 +1,11 @@
 //! Certificate settings in a configuration file or in deprecated flags are enforced.
 
 use crate::{
-    pki::{Pki, data_dir, strs},
+    access::{
+        pki::{Pki, data_dir, strs},
+        talk::{get, refusal},
+    },
     support::Server,
-    talk::{get, refusal},
 };
 
 #[tokio::test]

@@ -1,9 +1,11 @@
 //! Bytes that are almost TLS, and frames that are almost HTTP/2: ten thousand connections, and the server is as before.
 
 use crate::{
-    pki::{Pki, data_dir, strs},
+    access::{
+        pki::{Pki, data_dir, strs},
+        talk::{LIMIT, channel, connect, get, put},
+    },
     support::Server,
-    talk::{LIMIT, channel, connect, get, put},
 };
 use fastrand::Rng;
 use oxetcd_tls::{ClientTls, Protocol, TlsOptions};

@@ -1,9 +1,11 @@
 //! Listeners of all kinds, and what they agree on with their callers.
 
 use crate::{
-    pki::{Pki, data_dir, strs},
+    access::{
+        pki::{Pki, data_dir, strs},
+        talk::{channel, connect, get, put, refusal},
+    },
     support::{Server, http_get, run},
-    talk::{channel, connect, get, put, refusal},
 };
 use oxetcd_tls::{Protocol, TlsOptions, TlsVersion};
 

@@ -2,9 +2,11 @@
 //! operators search for.
 
 use crate::{
-    pki::{Pki, data_dir, strs},
+    access::{
+        pki::{Pki, data_dir, strs},
+        talk::{get, refusal},
+    },
     support::Server,
-    talk::{get, refusal},
 };
 use oxetcd_testkit::Process;
 use oxetcd_tls::TlsOptions;

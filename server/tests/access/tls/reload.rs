@@ -1,9 +1,11 @@
 //! Reloading TLS files: new connections use the new files, and existing connections stay open.
 
 use crate::{
-    pki::{Pki, data_dir, strs, subject},
+    access::{
+        pki::{Pki, data_dir, strs, subject},
+        talk::{channel, get, put, refusal},
+    },
     support::Server,
-    talk::{channel, get, put, refusal},
 };
 use oxetcd_tls::{Authority, TlsOptions};
 
@@ -70,7 +72,7 @@ async fn certificates_authorities_and_revocations_are_replaced() {
     put(&standing, "a").await.expect("not revoked yet");
 
     // A revocation affects only new connections.
-    pki.write("crl.pem", &pki.ca.revoke(&[crate::pki::REVOKED]).expect("a list"));
+    pki.write("crl.pem", &pki.ca.revoke(&[crate::access::pki::REVOKED]).expect("a list"));
     assert_eq!(refusal(to, &victim).await, "remote error: tls: bad certificate");
     put(&standing, "b").await.expect("the connection stands");
 
@@ -112,7 +114,7 @@ async fn no_damaged_file_lets_a_revoked_certificate_in() {
     let (to, victim, other) = (server.endpoint(), pki.caller("revoked"), pki.caller("client"));
     assert_eq!(get(to, &victim, "/health").await.expect("not revoked yet").0, 200);
 
-    let list = pki.ca.revoke(&[crate::pki::REVOKED]).expect("a list");
+    let list = pki.ca.revoke(&[crate::access::pki::REVOKED]).expect("a list");
     pki.write("crl.pem", &list[..list.len() - 40]);
     for caller in [&victim, &other] {
         assert_eq!(refusal(to, caller).await, "remote error: tls: bad certificate");

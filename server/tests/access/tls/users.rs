@@ -1,9 +1,11 @@
 //! A certificate's common name as a user.
 
 use crate::{
-    pki::{Pki, data_dir, strs, subject},
+    access::{
+        pki::{Pki, data_dir, strs, subject},
+        talk::{HOST, channel, http, put},
+    },
     support::Server,
-    talk::{HOST, channel, http, put},
 };
 use oxetcd_api::{authpb::Permission, etcdserverpb as pb};
 use oxetcd_grpc::etcdserverpb::{

@@ -1,7 +1,7 @@
 //! How much a restore reads.
 
 use super::{Archive, put, stop};
-use crate::harness::{ask, verdict::ask_until};
+use crate::cluster::harness::{ask, verdict::ask_until};
 use oxetcd_testkit::{Server, beside, skip};
 use std::{path::Path, process::Command};
 

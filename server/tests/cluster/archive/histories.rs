@@ -1,7 +1,7 @@
 //! Restarts, restored clusters and strangers at one URL, all with the same cluster id.
 
 use super::{AGE, Archive, FAILURES, metric, put, stop, until};
-use crate::harness::{ask, cluster::copy_dir, recovery::etcdutl};
+use crate::cluster::harness::{ask, cluster::copy_dir, recovery::etcdutl};
 use oxetcd_testkit::server_program;
 use std::{fs, process::Command};
 

@@ -6,7 +6,7 @@
 )]
 
 use super::{AGE, Archive, put, until};
-use crate::harness::{
+use crate::cluster::harness::{
     cluster::{Cluster, program},
     network::Fault,
 };

@@ -14,7 +14,7 @@ mod secrets;
 mod state;
 mod stores;
 
-use crate::harness::member::LIMIT;
+use crate::cluster::harness::member::LIMIT;
 use oxetcd_api::etcdserverpb::RangeRequest;
 use oxetcd_api::mvccpb::KeyValue;
 use oxetcd_datadir::FileEngine;
@@ -154,7 +154,7 @@ fn everything() -> RangeRequest {
 
 /// Sets the key `k`, and returns the revision.
 async fn put(url: &str, value: &str) -> i64 {
-    use crate::harness::{ask, verdict::ask_until};
+    use crate::cluster::harness::{ask, verdict::ask_until};
     ask_until(|| ask::put(url, "k", value)).await;
     ask_until(|| ask::get(url, "k")).await.header.expect("a header").revision
 }

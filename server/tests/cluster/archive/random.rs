@@ -4,7 +4,7 @@
 //! `OXETCD_SEED` selects the requests and faults, though not their timing. `OXETCD_RESTORES=200` is the long form.
 
 use super::{Archive, everything, members::words, put};
-use crate::harness::{
+use crate::cluster::harness::{
     ask::{self, ANSWER_LIMIT},
     cluster::{Cluster, program},
 };

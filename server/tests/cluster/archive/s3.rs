@@ -1,7 +1,7 @@
 //! A real S3 server: SeaweedFS on loopback. Credentials and endpoint are always explicit, so no metadata service is asked.
 
 use super::{AGE, Archive, FAILURES, histories::check_config, metric, put, stop, until};
-use crate::harness::ask;
+use crate::cluster::harness::ask;
 use oxetcd_testkit::{Process, Signal, free_address, free_port, require_program};
 use std::{fs, process::Command, time::Duration};
 

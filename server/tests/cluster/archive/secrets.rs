@@ -57,7 +57,7 @@ async fn segments_hold_no_tokens() -> Result<(), Box<dyn std::error::Error>> {
     client.user_grant_role("root", "root").await?;
     client.auth_enable().await?;
     let login = AuthenticateRequest { name: "root".into(), password: "password".into() };
-    let mut auth = AuthClient::new(crate::harness::ask::connect(&server.url()).await?);
+    let mut auth = AuthClient::new(crate::cluster::harness::ask::connect(&server.url()).await?);
     let token = auth.authenticate(login).await?.into_inner().token;
     let options = etcd_client::ConnectOptions::new().with_user("root", "password");
     etcd_client::Client::connect([server.url()], Some(options)).await?.put("k", "after", None).await?;

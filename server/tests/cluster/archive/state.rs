@@ -1,7 +1,7 @@
 //! What a restore contains, and where it stops.
 
 use super::{AGE, Archive, metric, put, stop, until};
-use crate::harness::{ask, recovery::etcdutl, v2};
+use crate::cluster::harness::{ask, recovery::etcdutl, v2};
 use etcd_client::{Client, MemberAddOptions, Permission, PutOptions};
 use jiff::Timestamp;
 use oxetcd_storage::Table;

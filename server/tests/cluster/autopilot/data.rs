@@ -1,6 +1,6 @@
 //! Damage to a member's files, and where those files are afterwards.
 
-use crate::harness::{cluster::Cluster, network::Index};
+use crate::cluster::harness::{cluster::Cluster, network::Index};
 use sha2::{Digest, Sha256};
 use std::{
     collections::BTreeMap,

@@ -1,6 +1,6 @@
 //! Mistakes in autopilot's flags.
 
-use crate::harness::cluster::{Cluster, require_ours};
+use crate::cluster::harness::cluster::{Cluster, require_ours};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn invalid_flags_fail_before_any_write() {

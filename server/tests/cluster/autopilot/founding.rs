@@ -1,7 +1,7 @@
 //! When a cluster is founded, and when it is not.
 
 use super::data::member_dir;
-use crate::harness::{
+use crate::cluster::harness::{
     cluster::{Cluster, copy_dir, require_ours},
     recovery::etcdutl,
 };

@@ -1,6 +1,6 @@
 //! Which member leads, and when it acts.
 
-use crate::harness::{
+use crate::cluster::harness::{
     ask,
     cluster::{Cluster, program, require_ours},
     failpoints::Failpoints,

@@ -1,6 +1,6 @@
 //! What clients, probes and `doctor` see of learners.
 
-use crate::harness::{
+use crate::cluster::harness::{
     ask,
     autopilot::until,
     cluster::{Cluster, program, require_ours},

@@ -4,7 +4,7 @@ use super::{
     data::{assert_in_place, assert_set_aside, damage, member_dir},
     users::enable_auth,
 };
-use crate::harness::{
+use crate::cluster::harness::{
     ask,
     autopilot::until,
     cluster::{Cluster, require_ours},

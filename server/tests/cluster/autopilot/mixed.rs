@@ -1,6 +1,6 @@
-//! Autopilot beside official members. `cargo xtask mixed` runs this, like [`crate::mixed`].
+//! Autopilot beside official members. `cargo xtask mixed` runs this, like [`crate::cluster::mixed`].
 
-use crate::{harness::cluster::Cluster, mixed::official};
+use crate::cluster::{harness::cluster::Cluster, mixed::official};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the official etcd: cargo xtask mixed"]

@@ -1,7 +1,7 @@
 //! Which members with unusable data are replaced, and which wait or stop.
 
 use super::data::{assert_in_place, assert_set_aside, copies, damage, digests, member_dir};
-use crate::{
+use crate::cluster::{
     damage::{KEY, lose_page},
     harness::{
         ask,

@@ -1,7 +1,7 @@
 //! Another cluster at reused or mistyped addresses.
 
 use super::data::member_dir;
-use crate::harness::cluster::{Cluster, require_ours};
+use crate::cluster::harness::cluster::{Cluster, require_ours};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn founders_do_not_join_a_foreign_cluster_on_reused_addresses() {

@@ -8,7 +8,7 @@ use super::{
     data::{assert_set_aside, copies, damage, member_dir},
     users::enable_auth,
 };
-use crate::harness::{
+use crate::cluster::harness::{
     ask::{self, connect, within},
     autopilot::until,
     cluster::{Cluster, require_ours},

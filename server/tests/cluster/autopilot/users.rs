@@ -1,6 +1,6 @@
 //! Turns authentication on.
 
-use crate::harness::{
+use crate::cluster::harness::{
     ask::{ANSWER_LIMIT, connect, within},
     verdict::ask_until,
 };

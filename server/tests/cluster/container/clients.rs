@@ -1,6 +1,6 @@
 //! The requests of the life. Those whose time follows the size of the store have no time limit.
 
-use crate::harness::{ask, verdict::ask_until};
+use crate::cluster::harness::{ask, verdict::ask_until};
 use bytes::Bytes;
 use futures::{StreamExt, stream};
 use oxetcd_api::etcdserverpb::{

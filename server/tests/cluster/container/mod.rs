@@ -5,7 +5,7 @@
 mod clients;
 mod gauge;
 
-use crate::harness::{
+use crate::cluster::harness::{
     cluster::{Cluster, program, require_ours},
     member::SNAPSHOTS_RECEIVED,
     network::Index,

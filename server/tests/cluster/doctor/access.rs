@@ -1,7 +1,7 @@
 //! Certificates, users, and what cannot be read.
 
 use super::{Doctor, output, restart_with, shell};
-use crate::harness::cluster::{Cluster, program, require_ours};
+use crate::cluster::harness::cluster::{Cluster, program, require_ours};
 use oxetcd_testkit::{free_address, require_program};
 use oxetcd_tls::{Authority, Subject};
 use std::{fs, process::Command};

@@ -1,7 +1,7 @@
 //! Findings about the stored data.
 
 use super::{Doctor, restart_with, shell};
-use crate::{
+use crate::cluster::{
     corruption::damage,
     harness::{
         ask,

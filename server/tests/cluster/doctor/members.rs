@@ -1,7 +1,7 @@
 //! Findings about the membership.
 
 use super::{Doctor, NOISE, data};
-use crate::{
+use crate::cluster::{
     harness::{
         ask,
         cluster::{Cluster, program},
@@ -150,7 +150,7 @@ async fn endpoints_of_two_clusters() {
 #[cfg(feature = "postgres")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn members_on_a_database_do_not_vote() {
-    let Some(database) = crate::postgres::any_database() else { return };
+    let Some(database) = crate::cluster::postgres::any_database() else { return };
     let (mut cluster, _route) = Cluster::start_on(&database.url(), 2, &[]).await;
     let doctor = Doctor::at(&cluster.member(0).url());
     doctor.finds(&[]).await;

@@ -10,7 +10,7 @@ mod moving;
 mod speed;
 mod split;
 
-use crate::harness::{cluster::Cluster, member::LIMIT, network::Index};
+use crate::cluster::harness::{cluster::Cluster, member::LIMIT, network::Index};
 use oxetcd_testkit::beside;
 use serde_json::Value;
 use std::{

@@ -1,7 +1,7 @@
 //! `doctor --move`, and the way back.
 
 use super::{Doctor, shell};
-use crate::{
+use crate::cluster::{
     corruption::damage,
     harness::{
         ask,

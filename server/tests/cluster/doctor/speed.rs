@@ -1,7 +1,7 @@
 //! Findings about performance.
 
 use super::{Doctor, restart_with};
-use crate::harness::{
+use crate::cluster::harness::{
     ask,
     cluster::{Cluster, require_ours},
     verdict::ask_until,

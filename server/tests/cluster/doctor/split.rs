@@ -1,7 +1,7 @@
 //! Members that disagree, and members that wait for a quorum.
 
 use super::{Doctor, shell};
-use crate::harness::{
+use crate::cluster::harness::{
     ask,
     cluster::{Cluster, program, require_ours},
     network::Fault,

@@ -1,7 +1,7 @@
 //! Followers notice by their sockets that the leader's process has died.
 
 use super::{NO_TIMEOUTS, PEER_LOST, POLL, answered, leader_and_term, roles, start};
-use crate::harness::{ask, member::Member};
+use crate::cluster::harness::{ask, member::Member};
 use oxetcd_api::etcdserverpb::PutRequest;
 use oxetcd_grpc::etcdserverpb::kv_client::KvClient;
 use oxetcd_testkit::poll;

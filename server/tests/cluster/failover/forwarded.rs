@@ -1,7 +1,7 @@
 //! Calls that a follower has forwarded to a leader that it then cannot reach, and that is replaced.
 
 use super::{NO_TIMEOUTS, answered, roles, start, until};
-use crate::harness::{
+use crate::cluster::harness::{
     ask,
     cluster::Cluster,
     network::{Fault, Index},

@@ -9,7 +9,7 @@ mod overlap;
 mod repeated;
 mod witness;
 
-use crate::harness::{ask, cluster::Cluster, member::Member, network::Index, verdict::ask_until};
+use crate::cluster::harness::{ask, cluster::Cluster, member::Member, network::Index, verdict::ask_until};
 use oxetcd_testkit::poll;
 use std::time::Duration;
 

@@ -1,7 +1,7 @@
 //! Requests that overlap do not wait for each other. Failure points at the leader hold one of them.
 
 use super::{NO_TIMEOUTS, answered, roles, start, until};
-use crate::{
+use crate::cluster::{
     failpoints::hits,
     harness::{ask, cluster::Cluster},
 };

@@ -1,7 +1,7 @@
 //! Repeated failures of leaders and links, at random moments. `cargo xtask failover` runs the long forms.
 
 use super::{NO_TIMEOUTS, PEER_LOST, STREAM_OPENED, leader_and_term, roles, start, until, witness::Witness};
-use crate::harness::{
+use crate::cluster::harness::{
     cluster::{Cluster, program},
     member::Member,
     network::{Fault, Index},

@@ -5,7 +5,7 @@
 //! therefore cannot make a lease seem to end early.
 
 use super::until;
-use crate::harness::{
+use crate::cluster::harness::{
     ask::{self, ANSWER_LIMIT, within},
     network::Index,
     verdict::ask_until,

@@ -4,7 +4,7 @@
 //! Each key is used only for a while, so that its history stays short.
 
 use super::ask::{connect, within};
-use crate::history::{
+use crate::cluster::history::{
     History,
     register::{Answer, Op, Value},
 };

@@ -6,8 +6,6 @@ mod changes;
 pub(crate) mod cluster;
 #[cfg(feature = "postgres")]
 pub(crate) mod database;
-#[path = "../../support/failpoints.rs"]
-pub(crate) mod failpoints;
 pub(crate) mod load;
 pub(crate) mod member;
 pub(crate) mod network;
@@ -17,3 +15,5 @@ pub(crate) mod recovery;
 pub(crate) mod tls;
 pub(crate) mod v2;
 pub(crate) mod verdict;
+
+pub(crate) use crate::support::failpoints;

@@ -1,8 +1,8 @@
 //! `/v2/auth`: users, roles and rights.
 
 use crate::{
+    operator::v2::ask::{Answer, ask_as},
     support::Server,
-    v2::ask::{Answer, ask_as},
 };
 use serde_json::{Value, json};
 

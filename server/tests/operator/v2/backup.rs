@@ -1,8 +1,8 @@
 //! A copy of a member that does not run, started as a cluster of its own.
 
 use crate::{
+    operator::v2::ask::{ask, ask_as, json},
     support::Server,
-    v2::ask::{ask, ask_as, json},
 };
 use etcd_client::Client;
 use oxetcd_datadir::{Backup, Member, Restore};

@@ -1,8 +1,8 @@
 //! `/v2/keys`: what the notes of etcd's users say, line by line.
 
 use crate::{
+    operator::v2::ask::{ask, json},
     support::{Server, http_get},
-    v2::ask::{ask, json},
 };
 use serde_json::json;
 use std::path::Path;

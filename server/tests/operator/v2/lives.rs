@@ -1,8 +1,8 @@
 //! The v2 tree across restarts: nothing is stored before its first use, and all of it afterwards.
 
 use crate::{
+    operator::v2::ask::{ask, json},
     support::Server,
-    v2::ask::{ask, json},
 };
 use std::{fs, io::Read, path::Path};
 

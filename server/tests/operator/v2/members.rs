@@ -1,8 +1,8 @@
 //! Members and counters, and whether there is a v2 API at all.
 
 use crate::{
+    operator::v2::ask::{ask, ask_as, json},
     support::Server,
-    v2::ask::{ask, ask_as, json},
 };
 use oxetcd_testkit::http::{Answer, open};
 use serde_json::json;

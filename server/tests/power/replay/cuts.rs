@@ -5,7 +5,7 @@ use super::{
     image::{Image, Keep},
     state::DATABASE,
 };
-use crate::number;
+use crate::power::number;
 use std::{collections::HashMap, fmt::Write};
 use tempfile::TempDir;
 

@@ -12,8 +12,6 @@ mod pki;
 mod promotion;
 mod races;
 mod routes;
-#[path = "../support/mod.rs"]
-mod support;
 mod talk;
 mod tls;
 mod tokens;

@@ -8,7 +8,7 @@ use oxetcd_server::Member;
 use oxetcd_storage::{Batch, Checkpoint, Durability, Engine, EngineFactory, Result, Size, Table, Visit};
 use parking_lot::Mutex;
 
-use crate::member::{config, connect};
+use crate::from_docs::member::{config, connect};
 
 type Rows = BTreeMap<(Table, Bytes), Bytes>;
 

@@ -1,8 +1,7 @@
 //! SIGKILLs under concurrent writes: acknowledged writes survive, none is applied twice, revisions have no gaps, and
 //! the data hashes like a replay of its own history. Each start has other limits; `OXETCD_SEED` selects them and the times.
 
-mod support;
-
+use crate::support;
 use bytes::Bytes;
 use oxetcd_api::etcdserverpb::{
     HashKvRequest, PutRequest, RangeRequest, WatchCreateRequest, WatchRequest, watch_request::RequestUnion,

@@ -14,7 +14,5 @@ mod proxy;
 mod samples;
 mod scale;
 mod serving;
-#[path = "../support/mod.rs"]
-mod support;
 
 type Outcome<T = ()> = Result<T, Box<dyn std::error::Error>>;

@@ -1,4 +1,4 @@
-//! Power cuts and failing disks. [`replay`] cuts the power at chosen points of a recording, and needs only strace.
+//! Kills, power cuts and failing disks. [`replay`] cuts the power at chosen points of a recording, and needs only strace.
 //!
 //! The tests in this file add concurrent clients and a real file system, and serve engines that cannot be recorded.
 //! A member is suspended, and its block device is copied. A member started
@@ -9,13 +9,13 @@
 
 mod disk;
 mod failing;
+mod kill;
 mod load;
 mod moment;
 mod replay;
-#[path = "../support/mod.rs"]
-mod support;
 mod verdict;
 
+use crate::support;
 use disk::{BYTES, Disk};
 use fastrand::Rng;
 use load::Load;

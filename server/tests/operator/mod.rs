@@ -43,8 +43,6 @@ mod slow_dns;
 mod small_reads;
 mod sockets;
 mod stopping;
-#[path = "../support/mod.rs"]
-mod support;
 mod third_party_client;
 mod traces;
 mod upkeep;

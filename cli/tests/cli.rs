@@ -1,0 +1,4 @@
+//! The tests that run etcdctl and etcdutl.
+
+mod pty;
+mod rotation;

@@ -1,0 +1,4 @@
+//! Tests of whole data directories.
+
+mod index_cache;
+mod restore;
