@@ -1,14 +1,30 @@
-//! Generates what `api/generated` should hold, for `cargo xtask protos` to copy and for a test to compare.
+//! Generates what the `generated` folders should hold, for `cargo xtask protos` to copy and for a test to compare.
 //!
-//! This is a build script because `oxetcd-grpc`'s has the same dependencies, which are thus compiled only once.
-//!
-//! The descriptors are kept beside the messages, without comments: programs that handle messages whose types they
-//! learn at run time (the JSON gateway, reflection) read them.
+//! As dependencies of a build script, the generators compile without optimisation.
 
 use prost::Message;
+use std::{
+    env, fs,
+    path::{Path, PathBuf},
+};
 
-fn main() -> Result<(), Box<dyn std::error::Error>> {
+type Result<T = ()> = std::result::Result<T, Box<dyn std::error::Error>>;
+
+fn main() -> Result {
     println!("cargo:rerun-if-changed=../api/proto");
+    println!("cargo:rerun-if-changed=../consensus/proto");
+    let out = PathBuf::from(env::var("OUT_DIR")?);
+    // The file of a package that no longer exists must not survive from an earlier build.
+    fs::remove_dir_all(&out)?;
+    let create = |folder| fs::create_dir_all(out.join(folder)).map(|()| out.join(folder));
+    messages(&create("api/generated")?)?;
+    services(&create("api/grpc/generated")?)?;
+    raft_messages(&create("consensus/generated")?)
+}
+
+/// The descriptors are kept beside the messages, without comments: programs that handle messages whose types they
+/// learn at run time (the JSON gateway, reflection) read them.
+fn messages(out: &Path) -> Result {
     let files = [
         "rpc.proto",
         "kv.proto",
@@ -24,17 +40,27 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     for file in &mut descriptors.file {
         file.source_code_info = None;
     }
-    let out = std::path::PathBuf::from(std::env::var("OUT_DIR")?);
-    // The file of a package that no longer exists must not survive from an earlier build.
-    std::fs::remove_dir_all(&out)?;
-    std::fs::create_dir(&out)?;
-    std::fs::write(out.join("descriptors.bin"), descriptors.encode_to_vec())?;
+    fs::write(out.join("descriptors.bin"), descriptors.encode_to_vec())?;
     let mut config = prost_build::Config::new();
     config.bytes(["."]);
     config.enable_type_names();
     for message in ["RequestOp", "ResponseOp"] {
         config.extern_path(format!(".etcdserverpb.{message}"), format!("crate::pb::operation::{message}"));
     }
-    config.compile_fds(descriptors)?;
-    Ok(())
+    Ok(config.out_dir(out).compile_fds(descriptors)?)
+}
+
+/// Client and server stubs over `oxetcd-api`'s messages.
+fn services(out: &Path) -> Result {
+    let descriptors = protox::compile(["rpc.proto", "v3lock.proto", "v3election.proto"], ["../api/proto"])?;
+    let mut builder = tonic_prost_build::configure().out_dir(out);
+    for package in ["mvccpb", "authpb", "etcdserverpb", "v3lockpb", "v3electionpb"] {
+        builder = builder.extern_path(format!(".{package}"), format!("::oxetcd_api::{package}"));
+    }
+    Ok(builder.compile_fds(descriptors)?)
+}
+
+fn raft_messages(out: &Path) -> Result {
+    let descriptors = protox::compile(["raft.proto", "record.proto", "snap.proto"], ["../consensus/proto"])?;
+    Ok(prost_build::Config::new().bytes(["."]).out_dir(out).compile_fds(descriptors)?)
 }

@@ -7,17 +7,17 @@
 /// Messages between members, and the parts of them that are logged.
 #[allow(missing_docs, clippy::all)]
 pub mod raftpb {
-    include!(concat!(env!("OUT_DIR"), "/raftpb.rs"));
+    include!("../generated/raftpb.rs");
 }
 
 /// Records of the write-ahead log.
 #[allow(missing_docs, clippy::all)]
 pub mod walpb {
-    include!(concat!(env!("OUT_DIR"), "/walpb.rs"));
+    include!("../generated/walpb.rs");
 }
 
 /// The wrapper of a snapshot file.
 #[allow(missing_docs, clippy::all)]
 pub mod snappb {
-    include!(concat!(env!("OUT_DIR"), "/snappb.rs"));
+    include!("../generated/snappb.rs");
 }

@@ -62,7 +62,7 @@ enum Task {
     Fix,
     /// Check the project's rules: dependencies, import cycles, error types, deprecations, headers and sizes.
     Tidy,
-    /// Generate `api/generated` from the `.proto` files.
+    /// Generate the committed code of the `.proto` files.
     Protos,
     /// Verify random certificate chains, and compare the results with Go's crypto/x509.
     Chains(chains::Options),

@@ -32,7 +32,8 @@ fn files(root: &Path) -> Result<Vec<String>> {
     let output = Command::new("git").args(arguments).current_dir(root).output().context("cannot run git")?;
     ensure!(output.status.success(), "git ls-files: {}", String::from_utf8_lossy(&output.stderr));
     let text = String::from_utf8_lossy(&output.stdout).into_owned();
-    let written = text.lines().filter(|file| !is_below(file, crate::protos::FOLDER));
+    let written =
+        text.lines().filter(|file| !crate::protos::FOLDERS.iter().any(|folder| is_below(file, folder)));
     // A file that was deleted but not yet committed is still listed.
     Ok(written.filter(|file| root.join(file).exists()).map(str::to_owned).collect())
 }
