@@ -51,13 +51,26 @@ pub(crate) fn read(root: &Path) -> Result<Vec<Crate>> {
 
 /// Versions belong in the root manifest only, and every crate inherits the workspace's lints.
 pub(crate) fn check(root: &Path, crates: &[Crate]) -> Result<Vec<String>> {
-    let mut violations = Vec::new();
+    let workspace = fs::read_to_string(root.join("Cargo.toml")).context("cannot read Cargo.toml")?;
+    let mut violations = check_dist_profile(&workspace);
     for one in crates {
         let path = format!("{}/Cargo.toml", one.folder);
         let manifest = fs::read_to_string(root.join(&path)).with_context(|| format!("cannot read {path}"))?;
         violations.extend(check_manifest(&path, &manifest));
     }
     Ok(violations)
+}
+
+/// Packages optimise every crate fully, so `dist` must undo each exception that it inherits from `release`.
+fn check_dist_profile(manifest: &str) -> Vec<String> {
+    let levels = |section: &'static str| {
+        let lines = manifest.lines().skip_while(move |line| *line != section).skip(1);
+        lines.take_while(|line| !line.starts_with('[')).filter_map(|line| line.split_once(".opt-level = "))
+    };
+    levels("[profile.release.package]")
+        .filter(|(name, _)| !levels("[profile.dist.package]").any(|level| level == (*name, "3")))
+        .map(|(name, _)| format!("Cargo.toml: [profile.dist.package] lacks `{name}.opt-level = 3`"))
+        .collect()
 }
 
 fn check_manifest(path: &str, manifest: &str) -> Vec<String> {
@@ -83,7 +96,16 @@ fn check_manifest(path: &str, manifest: &str) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use super::check_manifest;
+    use super::*;
+
+    #[test]
+    fn an_exception_that_dist_inherits_is_found() {
+        let manifest = "[profile.release.package]\na.opt-level = 1\nb.opt-level = 1\n[profile.dist.package]\na.opt-level = 3\n";
+        assert_eq!(
+            check_dist_profile(manifest),
+            ["Cargo.toml: [profile.dist.package] lacks `b.opt-level = 3`"]
+        );
+    }
 
     #[test]
     fn versions_in_a_crate_are_found() {
