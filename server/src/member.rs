@@ -17,6 +17,7 @@ use crate::{
     http::{Http, PeerHttp, Role, check_all},
     port::{Port, Speaks},
 };
+use futures::future::BoxFuture;
 use oxetcd_config::Config;
 use oxetcd_node::{FatalError, Node, PreparedNode, RunningNode};
 use oxetcd_storage::EngineFactory;
@@ -103,12 +104,17 @@ impl Member {
         &self.addresses
     }
 
-    pub(crate) async fn launch_in(
+    ///
+    /// Boxed, so that a program which embeds a member does not compile the whole start again.
+    pub(crate) fn launch_in(
         runtime: MemberRuntime,
         config: Config,
         factory: Option<Arc<dyn EngineFactory>>,
-    ) -> Result<Member, Error> {
-        runtime::within(runtime.handle.clone(), Box::pin(Member::run_phases(runtime, config, factory))).await
+    ) -> BoxFuture<'static, Result<Member, Error>> {
+        Box::pin(runtime::within(
+            runtime.handle.clone(),
+            Box::pin(Member::run_phases(runtime, config, factory)),
+        ))
     }
 
     async fn run_phases(

@@ -26,7 +26,7 @@ pub use meter::{Meter, OnAnswer};
 pub use options::Options;
 
 use crate::StartError;
-use futures::future::OptionFuture;
+use futures::future::{BoxFuture, OptionFuture};
 use metrics::Metrics;
 use oxetcd_client::leasing::Leasing;
 use oxetcd_gotext::url::Parts;
@@ -115,6 +115,15 @@ impl Proxy {
 
     /// Serves clients until the future is dropped.
     pub async fn run(self) {
+        self.serve_boxed().await;
+    }
+
+    /// Boxed, so that the calling crate does not compile the server and its client again.
+    fn serve_boxed(self) -> BoxFuture<'static, ()> {
+        Box::pin(self.serve())
+    }
+
+    async fn serve(self) {
         let Proxy { listener, metrics_listener, upstream, leasing, meter, options } = self;
         tracing::info!(address = options.listen, "started gRPC proxy");
         let routes =
