@@ -104,7 +104,6 @@ impl Member {
         &self.addresses
     }
 
-    ///
     /// Boxed, so that a program which embeds a member does not compile the whole start again.
     pub(crate) fn launch_in(
         runtime: MemberRuntime,
