@@ -7,6 +7,9 @@ use super::{
 use oxetcd_testkit::skip;
 use std::{fs, time::Instant};
 
+/// Resizes a tmpfs. `mount` would repeat its options, which name a user id that the namespace lacks unless that is root's.
+const RESIZE: &str = "mount --options-mode ignore -o remount,size=";
+
 /// A stopped member with 3 MB in values of 2 KB, which take a page each on LMDB.
 fn filled_member(engine: &str) -> Server {
     let mut server = Server::start_with("http", &["--backend", engine]);
@@ -98,7 +101,7 @@ fn a_swap_without_space_leaves_the_member_on_its_engine() {
         for (free_kib, line, message) in attempts {
             let script = format!(
                 "mount -t tmpfs none small && cp -a data/member/snap/. small && \
-                 mount -o remount,size=$(($(du -sk small | cut -f1) + {free_kib}))k small && \
+                 {RESIZE}$(($(du -sk small | cut -f1) + {free_kib}))k small && \
                  mount --bind small data/member/snap && ! ({line}) 2>said && ls small"
             );
             assert_eq!(succeeds(dir, &format!("unshare -rm sh -c '{script}'")), before, "{source}: {line}");
@@ -119,7 +122,7 @@ fn the_leftovers_of_a_killed_conversion_do_not_block_the_next() {
         let script = format!(
             "mount -t tmpfs none small && cp -a data/member/snap/. small && mkdir small/lmdb.tmp && \
              head -c 20M /dev/zero | cat small/db - >small/{leftover} && \
-             mount -o remount,size=$(($(du -sk small | cut -f1) + 1000))k small && \
+             {RESIZE}$(($(du -sk small | cut -f1) + 1000))k small && \
              mount --bind small data/member/snap && $UTL convert --backend {target} --data-dir data"
         );
         succeeds(dir, &format!("unshare -rm sh -c '{script}'"));
