@@ -39,9 +39,12 @@ run_test() {
     fi
     scratch=$(mktemp -d /tmp/s.XXXX)
     cd "$REFERENCE/tests/$suite" || return
+    # Some tests use the default data directory, on which parallel ones would collide. Each gets its own, by a mount.
+    mkdir -p -m 700 default.etcd "$scratch/default.etcd"
     # The tests stop programs with SIGINT, which a shell's background jobs ignore.
     TMPDIR=$scratch env --default-signal=INT,QUIT unshare --net --pid --fork --kill-child --mount-proc \
-        sh -c 'ip link set lo up && "$@"; exit' - "$SUITES/$suite.test" -test.run "^$name\$" -test.v \
+        sh -c 'ip link set lo up && mount --bind "$TMPDIR/default.etcd" default.etcd && "$@"; exit' - \
+        "$SUITES/$suite.test" -test.run "^$name\$" -test.v \
         -test.timeout "${LIMIT_S:-900}s" --bin-dir="$programs" </dev/null >"$out/$1.log" 2>&1
     rm -rf "$scratch"
     # Not the exit code: after some tests the suite reports its own leaked goroutines, with etcd's programs too.
