@@ -34,6 +34,12 @@ pub trait PeerHost: Send + Sync + 'static {
         let _ = id;
     }
 
+    /// A peer that is no known member has asked for a stream, and has named this member's id and cluster.
+    #[doc(hidden)]
+    fn dialed_by_unknown(&self, id: u64) {
+        let _ = id;
+    }
+
     /// Reports a snapshot transfer's result: `arrived` if the peer has it on disk.
     fn snapshot_sent(&self, id: u64, arrived: bool);
 

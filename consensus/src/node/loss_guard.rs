@@ -35,6 +35,8 @@ pub struct LostEntries {
 pub(super) struct LossGuard {
     lost: Option<LostEntries>,
     diverged_at: Option<u64>,
+    /// See [`Node::unlisted_peer`].
+    pub(super) unlisted_peer: Option<u64>,
     listening_ticks: usize,
     /// The latest deferred request of each candidate.
     requests: Vec<Message>,
@@ -43,7 +45,7 @@ pub(super) struct LossGuard {
 impl LossGuard {
     /// Whether the log is known to be unfit for this cluster.
     pub(super) fn is_halted(&self) -> bool {
-        self.lost.is_some() || self.diverged_at.is_some()
+        self.lost.is_some() || self.diverged_at.is_some() || self.unlisted_peer.is_some()
     }
 
     /// Whether vote requests are still deferred after a start.
@@ -79,11 +81,9 @@ impl Node {
         if !current || message.commit <= last {
             return Ok(());
         }
-        // A heartbeat from a second leader in this leader's own term does not prove that entries were lost.
-        if raft.state != StateRole::Leader || message.term > raft.term {
-            self.loss_guard.lost =
-                Some(LostEntries { leader: message.from, confirmed: message.commit, last });
-        }
+        // This holds even if this member leads that term, which it then owes to the loss. The other leader is safe: it has
+        // acknowledged nothing to this one, so the heartbeats that it gets commit nothing.
+        self.loss_guard.lost = Some(LostEntries { leader: message.from, confirmed: message.commit, last });
         Err(NodeError::BadMessage("heartbeat commits entries that the local log has lost"))
     }
 

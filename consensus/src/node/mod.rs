@@ -32,6 +32,7 @@ mod logger;
 mod loss_guard;
 mod ready;
 mod restart;
+mod sole_voter;
 mod start;
 mod status;
 mod timeouts;
@@ -48,6 +49,8 @@ pub use error::NodeError;
 use loss_guard::LossGuard;
 pub use loss_guard::LostEntries;
 pub use ready::{ReadState, Ready, Role, SoftState};
+#[doc(hidden)]
+pub use sole_voter::Witness;
 pub use status::{PeerProgress, Status};
 use timeouts::Timeouts;
 
@@ -69,6 +72,7 @@ pub struct Node {
     /// The term in which this member, as the leader, accepted the proposal of its own removal.
     leaving_in: u64,
     loss_guard: LossGuard,
+    sole_listening: Option<sole_voter::Listening>,
     /// ReadIndex requests that wait for this leader's first commit.
     deferred_reads: Vec<eraftpb::Message>,
     changes: changes::Changes,
@@ -86,6 +90,7 @@ impl Node {
             // The candidate may have been removed since.
             let _ = self.raw.step(request);
         }
+        self.sole_listening = self.sole_listening.and_then(sole_voter::Listening::tick);
         if let Some(timeouts) = &mut self.timeouts {
             timeouts.pin(&mut self.raw.raft);
         }
@@ -173,6 +178,7 @@ impl Node {
             return Err(NodeError::BadMessage("the local log has lost entries or diverged"));
         }
         let message = inbound::accept(&self.raw, message)?;
+        self.check_sender(&message)?;
         self.check_heartbeat(&message)?;
         self.check_append(&message)?;
         if message.msg_type == eraftpb::MessageType::MsgTimeoutNow && !self.may_be_elected() {
@@ -377,7 +383,7 @@ impl Node {
         if self.loss_guard.is_halted() || raft.raft_log.applied < self.snapshot_index {
             return false;
         }
-        let settled = raft.raft_log.persisted == raft.raft_log.last_index();
+        let settled = raft.raft_log.persisted == raft.raft_log.last_index() && !self.listens_before_leading();
         settled || raft.state == StateRole::Leader || !raft.prs().is_singleton()
     }
 }

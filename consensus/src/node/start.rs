@@ -60,6 +60,7 @@ impl Node {
             snapshot_index: 0,
             leaving_in: 0,
             loss_guard: LossGuard::default(),
+            sole_listening: None,
             deferred_reads: Vec::new(),
             changes: Default::default(),
             catch_up_window_bytes: u64::MAX,

@@ -53,7 +53,12 @@ impl Timer {
             return;
         }
         self.next_tick = now + self.tick;
+        let has_listened = node.listens_before_leading();
         node.tick();
+        if node.listens_before_leading() {
+            return;
+        }
+        self.campaigns_first |= has_listened && node.conf_state().voters == [node.id()];
         self.settling_ticks = self.settling_ticks.saturating_sub(1);
         if self.campaigns_first || self.ticks_to_skip > 0 {
             self.hasten_first_election(node, is_connected);

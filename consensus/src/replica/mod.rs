@@ -215,6 +215,16 @@ impl<R> Replica<R> {
         }
     }
 
+    /// Takes, as an input of a round, the news that an unknown peer has tried to connect; see [`Node::dialed_by`].
+    ///
+    /// # Errors
+    /// When the member has to stop.
+    #[doc(hidden)]
+    pub fn dialed_by(&mut self, peer: u64) -> Result<(), ReplicaError> {
+        self.node.dialed_by(peer);
+        self.check_log_is_intact()
+    }
+
     /// The next piece of work; `None` ends the round. The previous one must be finished.
     ///
     /// # Errors
@@ -289,6 +299,10 @@ impl<R> Replica<R> {
     fn check_log_is_intact(&self) -> Result<(), ReplicaError> {
         if let Some(index) = self.node.diverged_at() {
             let cause = format!("committed entry {index} differs from the leader's");
+            return Err(NodeError::InvalidLog(cause).into());
+        }
+        if let Some(peer) = self.node.unlisted_peer() {
+            let cause = format!("it has no other voter, but the cluster has member {peer:x}");
             return Err(NodeError::InvalidLog(cause).into());
         }
         self.node.lost_entries().map_or(Ok(()), |lost| Err(ReplicaError::LostEntries(lost)))
@@ -391,7 +405,7 @@ impl<R> Replica<R> {
         if self.phase == Phase::Replaying {
             self.phase = Phase::Working;
             // The voters are known only now. A sole voter has no leader to wait for.
-            if self.is_sole_voter() {
+            if self.is_sole_voter() && !self.node.listens_before_leading() {
                 self.node.campaign()?;
             }
             return Ok(());

@@ -114,12 +114,16 @@ fn stream(inner: &Arc<Inner>, path: &str, headers: &HeaderMap) -> Answer {
         tracing::warn!(peer = %Id(from), "rejected a stream request from a removed member");
         return text(StatusCode::GONE, "removed member");
     }
+    let is_addressee = headers::parse_id(headers::text(headers, &RAFT_TO)) == Some(inner.common.id);
     let Some(peer) = inner.peer(from) else {
+        if is_addressee {
+            inner.common.host.dialed_by_unknown(from);
+        }
         track_sender(inner, Some(from), headers);
         tracing::debug!(peer = %Id(from), "rejected a stream request from an unknown peer");
         return text(StatusCode::NOT_FOUND, "error sender not found");
     };
-    if headers::parse_id(headers::text(headers, &RAFT_TO)) != Some(inner.common.id) {
+    if !is_addressee {
         tracing::warn!(
             "local-member-id" = %Id(inner.common.id),
             "remote-peer-id-header" = headers::text(headers, &RAFT_TO),

@@ -43,7 +43,12 @@ fn valid_or_stale_heartbeats_signal_no_data_loss() {
     node.step(heartbeat(3, 5)).unwrap();
     let _ = node.step(heartbeat(2, 9));
     assert_eq!(node.lost_entries(), None);
-    // A heartbeat from a second leader in this member's own term.
+}
+
+#[test]
+fn of_two_leaders_in_one_term_only_the_one_that_lost_entries_halts() {
+    let mut node = follower(5);
+    node.step(heartbeat(3, 5)).unwrap();
     node.campaign().unwrap();
     says(&mut node);
     for kind in [MessageType::MsgPreVoteResp, MessageType::MsgVoteResp] {
@@ -51,8 +56,10 @@ fn valid_or_stale_heartbeats_signal_no_data_loss() {
         says(&mut node);
     }
     assert_eq!(node.status().leader, 1);
-    assert!(node.step(heartbeat(4, 99)).is_err());
-    assert_eq!(node.lost_entries(), None);
+    node.step(heartbeat(4, 0)).unwrap();
+    assert!(node.leads_in(4) && node.lost_entries().is_none());
+    assert!(node.step(heartbeat(4, 7)).is_err());
+    assert_eq!(node.lost_entries(), Some(LostEntries { leader: 2, confirmed: 7, last: 6 }));
 }
 
 #[test]

@@ -3,5 +3,6 @@
 mod order;
 mod read_rounds;
 mod repeats;
+mod sole_voter;
 mod succession;
 mod support;

@@ -52,6 +52,10 @@ impl Member {
         let conf_state = ConfState { voters: vec![1, 2, 3], ..Default::default() };
         let config = NodeConfig { fixed_election_ticks: Some(19), ..config };
         let node = Node::new(&config, RestoredLog { conf_state, ..Default::default() }).unwrap();
+        Member::of(node, start)
+    }
+
+    pub(super) fn of(node: Node, start: Start) -> Member {
         let config = ReplicaConfig {
             tick: Duration::from_millis(100),
             start,
