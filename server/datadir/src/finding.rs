@@ -3,10 +3,9 @@
 //! A finding is an empty file in `member/snap`. It is outside the database, which cannot be trusted, but moves with it. Being empty, it
 //! can be made on a full disk, and cannot be torn.
 
-use crate::sync_name;
+use crate::marker::{clear_file, store_file};
 use std::{
-    fs::{self, File},
-    io::{self, ErrorKind},
+    io,
     path::{Path, PathBuf},
 };
 
@@ -46,9 +45,7 @@ impl Finding {
     /// # Errors
     /// File system errors.
     pub fn store(self, snap_dir: &Path) -> io::Result<()> {
-        let path = self.path(snap_dir);
-        File::options().append(true).create(true).open(&path)?.sync_all()?;
-        sync_name(&path)
+        store_file(&self.path(snap_dir))
     }
 
     /// Removes it durably, if it is stored.
@@ -56,10 +53,6 @@ impl Finding {
     /// # Errors
     /// File system errors.
     pub fn clear(self, snap_dir: &Path) -> io::Result<()> {
-        let path = self.path(snap_dir);
-        match fs::remove_file(&path) {
-            Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
-            removed => removed.and_then(|()| sync_name(&path)),
-        }
+        clear_file(&self.path(snap_dir))
     }
 }

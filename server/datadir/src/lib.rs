@@ -30,6 +30,7 @@ mod identity;
 mod import;
 #[doc(hidden)]
 pub mod index_cache;
+mod marker;
 #[doc(hidden)]
 pub mod members;
 pub mod membership_json;
@@ -72,6 +73,8 @@ pub use file_status::FileStatus;
 pub use finding::Finding;
 pub use identity::{cluster_id, member_id};
 pub use import::Database;
+#[doc(hidden)]
+pub use marker::Marker;
 pub use migrate::{Migrated, migrate_schema};
 pub use new_dir::ensure_complete;
 pub use offline::{Offline, open_reader, read_applied_index};

@@ -167,13 +167,14 @@ impl Drop for NewDir {
 }
 
 /// Whether `dir` is a directory with nothing but what mounting volumes leaves: `lost+found`, `wal_dir`, and a `member` that
-/// holds no more than those.
+/// holds no more than those. The marker of a member that was refused for having no data does not count either.
 pub(crate) fn is_vacant(dir: &Path, wal_dir: &Path) -> bool {
     let real_wal_dir = wal_dir.canonicalize().ok();
     let is_expected = |entry: fs::DirEntry| {
         let (name, path) = (entry.file_name(), entry.path());
         name == LOST_AND_FOUND && entry.file_type().is_ok_and(|kind| kind.is_dir())
             || real_wal_dir.is_some() && path.canonicalize().ok() == real_wal_dir
+            || path == crate::Marker::Wiped.path(&dir.join("snap"))
             || name == "member" && !dir.ends_with("member") && is_vacant(&path, wal_dir)
     };
     fs::read_dir(dir).is_ok_and(|mut entries| entries.all(|entry| entry.is_ok_and(is_expected)))

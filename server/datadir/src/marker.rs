@@ -1,0 +1,77 @@
+//! What a start must remember of earlier ones, because a supervisor restarts whatever exits.
+//!
+//! A refusal needs a witness, and some later start will find none: a peer is down, or the leader has changed. So the refusal leaves a
+//! marker. That is an empty file, as a [`Finding`](crate::Finding) is, but it does not say that the data are damaged.
+
+use crate::sync_name;
+use std::{
+    fs::{self, File},
+    io::{self, ErrorKind},
+    path::{Path, PathBuf},
+};
+
+/// A fact about an earlier start. All methods take the member's `member/snap`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Marker {
+    /// The directory was empty, but a peer knew that this member had served.
+    Wiped,
+    /// A leader has shown that the log lacks entries which this member had acknowledged.
+    LostEntries,
+    /// This member took itself for the sole voter, but another member of its cluster addressed it.
+    UnlistedPeer,
+    /// The majority has another history, so these data may hold writes that exist nowhere else.
+    Diverged,
+    /// The last start had `--force-new-cluster`.
+    Forced,
+}
+
+impl Marker {
+    /// The refusals that concern one log, and end with it.
+    pub const OF_LOG: [Marker; 3] = [Marker::LostEntries, Marker::UnlistedPeer, Marker::Diverged];
+
+    /// The path of its file. Those of a log are in `snap_dir`, and so move with the data. The others are beside it, because
+    /// any file in there counts as data.
+    pub fn path(self, snap_dir: &Path) -> PathBuf {
+        match self {
+            Marker::Wiped => snap_dir.with_file_name("refused.wiped"),
+            Marker::LostEntries => snap_dir.join("refused.lost-entries"),
+            Marker::UnlistedPeer => snap_dir.join("refused.unlisted-peer"),
+            Marker::Diverged => snap_dir.join("refused.diverged"),
+            Marker::Forced => snap_dir.with_file_name("forced-new-cluster"),
+        }
+    }
+
+    /// Whether it is stored.
+    pub fn exists(self, snap_dir: &Path) -> bool {
+        self.path(snap_dir).exists()
+    }
+
+    /// Stores it durably.
+    ///
+    /// # Errors
+    /// File system errors.
+    pub fn store(self, snap_dir: &Path) -> io::Result<()> {
+        store_file(&self.path(snap_dir))
+    }
+
+    /// Removes it durably, if it is stored.
+    ///
+    /// # Errors
+    /// File system errors.
+    pub fn clear(self, snap_dir: &Path) -> io::Result<()> {
+        clear_file(&self.path(snap_dir))
+    }
+}
+
+pub(crate) fn store_file(path: &Path) -> io::Result<()> {
+    File::options().append(true).create(true).open(path)?.sync_all()?;
+    sync_name(path)
+}
+
+pub(crate) fn clear_file(path: &Path) -> io::Result<()> {
+    match fs::remove_file(path) {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+        removed => removed.and_then(|()| sync_name(path)),
+    }
+}
