@@ -49,13 +49,25 @@ pub(crate) enum ReadError {
         "this member's data were found corrupt, so use another member's or a backup. To use them anyway, delete {}", .finding.display()
     )]
     Corrupt { finding: PathBuf },
+    #[error(
+        "a majority of the voters had other data: either this member's data were found corrupt, or it has writes that the others \
+         lack, because they were wiped, restored or rolled back. To use its data, delete {}", .finding.display()
+    )]
+    Outvoted { finding: PathBuf },
 }
 
 /// Refuses data that their member has found corrupt. They must not seed a new cluster, and a rewritten database could no longer be
 /// checked against its index cache.
 pub(crate) fn refuse_corrupt(snap_dir: &Path) -> Result<(), ReadError> {
-    let stored = Finding::ALL.into_iter().find(|finding| finding.exists(snap_dir));
-    stored.map_or(Ok(()), |finding| Err(ReadError::Corrupt { finding: finding.path(snap_dir) }))
+    refuse_cache_mismatch(snap_dir)?;
+    let finding = Finding::Outvoted.path(snap_dir);
+    if finding.exists() { Err(ReadError::Outvoted { finding }) } else { Ok(()) }
+}
+
+/// Refuses records that differ from their index cache. Unlike being outvoted, that proves damage.
+pub(crate) fn refuse_cache_mismatch(snap_dir: &Path) -> Result<(), ReadError> {
+    let finding = Finding::CacheMismatch.path(snap_dir);
+    if finding.exists() { Err(ReadError::Corrupt { finding }) } else { Ok(()) }
 }
 
 /// The metadata of `path`, with Go's error message.

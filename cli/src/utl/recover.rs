@@ -4,11 +4,13 @@ use super::{failed, usage, wait};
 use crate::{
     args::{Command, Failure, Flag, Invocation, Kind},
     go::quote::quote,
-    offline::{ReadError, refuse_corrupt},
+    offline::{ReadError, refuse_cache_mismatch},
     print::Output,
 };
 use jiff::Timestamp;
-use oxetcd_datadir::{Offline, Recovery, Survivor, Window, read_applied_index, short_log_end};
+use oxetcd_datadir::{
+    Finding, Loss, Marker, Offline, Recovery, Survivor, Window, read_applied_index, short_log_end,
+};
 use oxetcd_mvcc::Store;
 use std::{
     path::{Path, PathBuf},
@@ -40,6 +42,17 @@ struct MemberState {
     revision: i64,
 }
 
+impl MemberState {
+    fn snap_dir(&self) -> PathBuf {
+        self.survivor.data_dir.join("member/snap")
+    }
+
+    /// Whether it has stopped because a majority had other data.
+    fn is_outvoted(&self) -> bool {
+        Finding::Outvoted.exists(&self.snap_dir()) || Marker::Diverged.exists(&self.snap_dir())
+    }
+}
+
 async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
     let dirs: Vec<PathBuf> = invocation
         .matches
@@ -58,15 +71,65 @@ async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
     }
     let wait = wait(invocation);
     let members = dirs.iter().map(|dir| inspect(dir, wait)).collect::<Result<Vec<_>, _>>().map_err(failed)?;
+    let out = &invocation.out;
+    let recovery = assess(&members)?;
+    let cluster_id = members[0].survivor.cluster_id;
+    out.line(format_args!(
+        "cluster {cluster_id:x}: {} voters, {} members inspected",
+        recovery.voters,
+        members.len()
+    ));
+    if members.iter().any(MemberState::is_outvoted) {
+        return show_histories(out, members);
+    }
+    out.line(if recovery.is_complete {
+        "these logs contain every acknowledged write"
+    } else {
+        "WARNING: too few members were inspected to find every acknowledged write; entries that only the missing \
+         members had are not counted below"
+    });
+    for (at, (one, loss)) in members.iter().zip(&recovery.losses).enumerate() {
+        show(out, one, loss, if at == recovery.best { "   <- loses least" } else { "" });
+        if loss.lost.is_empty() && loss.in_doubt.is_empty() {
+            out.line("    nothing in these logs is lost");
+        }
+    }
+    Ok(())
+}
+
+fn assess(members: &[MemberState]) -> Result<Recovery, Failure> {
     let applied: Vec<u64> = members.iter().map(|one| one.applied).collect();
     let survivors: Vec<Survivor> = members.iter().map(|one| one.survivor.clone()).collect();
-    let recovery = Recovery::assess(&survivors, &applied).map_err(failed)?;
-    show(&invocation.out, &members, &recovery);
+    Recovery::assess(&survivors, &applied).map_err(failed)
+}
+
+/// Reports on outvoted members apart from the others, since equal indexes of two histories hold different entries.
+fn show_histories(out: &Output, members: Vec<MemberState>) -> Result<(), Failure> {
+    out.line(
+        "WARNING: a member was outvoted. It is either damaged, or has writes that the others lack, because they were wiped, \
+         restored or rolled back. Keep all data directories, and see \"An outvoted member\" in docs/recovery.md",
+    );
+    let (outvoted, others): (Vec<_>, Vec<_>) = members.into_iter().partition(MemberState::is_outvoted);
+    for (side, name, opposite) in
+        [(outvoted, "outvoted", "the majority"), (others, "not outvoted", "an outvoted member")]
+    {
+        if side.is_empty() {
+            continue;
+        }
+        for (one, loss) in side.iter().zip(&assess(&side)?.losses) {
+            show(out, one, loss, &format!("   <- {name}"));
+            out.line(format_args!("    lost: any writes that only {opposite} has"));
+            let finding = Finding::Outvoted.path(&one.snap_dir());
+            if finding.exists() {
+                out.line(format_args!("    first delete {}", finding.display()));
+            }
+        }
+    }
     Ok(())
 }
 
 fn inspect(dir: &Path, wait: Duration) -> Result<MemberState, ReadError> {
-    refuse_corrupt(&dir.join("member/snap"))?;
+    refuse_cache_mismatch(&dir.join("member/snap"))?;
     let survivor = Survivor::from_wal(dir, None)?;
     // A member that never applied an entry has no database.
     if !dir.join("member/snap").is_dir() {
@@ -82,39 +145,20 @@ fn inspect(dir: &Path, wait: Duration) -> Result<MemberState, ReadError> {
     Ok(MemberState { survivor, applied, revision: store.revision() })
 }
 
-fn show(out: &Output, members: &[MemberState], recovery: &Recovery) {
-    let first = &members[0].survivor;
+fn show(out: &Output, one: &MemberState, loss: &Loss, remark: &str) {
+    let survivor = &one.survivor;
+    let (last_term, last_index) = survivor.last();
+    out.line("");
+    out.line(format_args!("{}: member {:x}{remark}", survivor.data_dir.display(), survivor.member_id));
     out.line(format_args!(
-        "cluster {:x}: {} voters, {} members inspected",
-        first.cluster_id,
-        recovery.voters,
-        members.len()
+        "  log: last entry {last_index} of term {last_term}, known to be committed up to {}, last written {}",
+        loss.kept,
+        survivor.written.map_or_else(|| "at an unknown time".to_owned(), format_age)
     ));
-    out.line(if recovery.is_complete {
-        "these logs contain every acknowledged write"
-    } else {
-        "WARNING: too few members were inspected to find every acknowledged write; entries that only the missing \
-         members had are not counted below"
-    });
-    for (at, (one, loss)) in members.iter().zip(&recovery.losses).enumerate() {
-        let survivor = &one.survivor;
-        let (last_term, last_index) = survivor.last();
-        out.line("");
-        let advice = if at == recovery.best { "   <- loses least" } else { "" };
-        out.line(format_args!("{}: member {:x}{advice}", survivor.data_dir.display(), survivor.member_id));
-        out.line(format_args!(
-            "  log: last entry {last_index} of term {last_term}, known to be committed up to {}, last written {}",
-            loss.kept,
-            survivor.written.map_or_else(|| "at an unknown time".to_owned(), format_age)
-        ));
-        out.line(format_args!("  data: revision {}, applied up to entry {}", one.revision, one.applied));
-        out.line("  with --force-new-cluster:");
-        window(out, "lost, although acknowledged", &loss.lost);
-        window(out, "lost, possibly acknowledged", &loss.in_doubt);
-        if loss.lost.is_empty() && loss.in_doubt.is_empty() {
-            out.line("    nothing in these logs is lost");
-        }
-    }
+    out.line(format_args!("  data: revision {}, applied up to entry {}", one.revision, one.applied));
+    out.line("  with --force-new-cluster:");
+    window(out, "lost, although acknowledged", &loss.lost);
+    window(out, "lost, possibly acknowledged", &loss.in_doubt);
 }
 
 fn window(out: &Output, what: &str, window: &Window) {

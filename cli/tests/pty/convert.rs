@@ -161,6 +161,12 @@ fn data_that_were_found_corrupt_are_refused_until_the_finding_is_deleted() {
         "convert --backend lmdb --data-dir data",
     ] {
         for finding in ["data/member/snap/corrupt.outvoted", "data/member/snap/corrupt.cache-mismatch"] {
+            if command.starts_with("recover") && finding.ends_with("outvoted") {
+                let said = succeeds(dir, &format!("touch {finding} && $UTL {command} && rm {finding}"));
+                assert!(said.contains("either damaged, or has writes that the others lack"), "{said}");
+                assert!(said.contains("data: revision") && said.contains(finding), "{said}");
+                continue;
+            }
             let said = succeeds(dir, &format!("touch {finding} && ! $UTL {command} 2>&1 && rm {finding}"));
             assert!(said.contains("were found corrupt") && said.contains(finding), "{command}: {said}");
         }
