@@ -1,6 +1,6 @@
 //! Recovery instructions that end the error messages of a member whose data cannot be used.
 
-use oxetcd_datadir::{Finding, index_cache::IndexCache};
+use oxetcd_datadir::{Finding, Marker, index_cache::IndexCache};
 use std::path::Path;
 
 /// How to replace member `id`, with and without a quorum. docs/recovery.md has the same steps.
@@ -16,13 +16,18 @@ pub(crate) fn replace_member(id: u64) -> String {
 /// What follows from a stored `finding`, and how to overrule it. Deleting its file alone would only make the check find it again.
 pub(crate) fn overrule(finding: Finding, snap_dir: &Path) -> String {
     let skip_check = match finding {
-        Finding::Outvoted => "start it with --feature-gates=InitialCorruptCheck=false".to_owned(),
+        Finding::Outvoted => "start it once with --force-new-cluster, after stopping the others".to_owned(),
         Finding::CacheMismatch => IndexCache::path_beside(snap_dir).display().to_string(),
     };
     format!(
         "It serves nothing until its data are replaced, or the same check confirms them (to serve them anyway, delete {} and {skip_check})",
         finding.path(snap_dir).display()
     )
+}
+
+/// The file of `marker`, for messages that do not know the data directory.
+pub(crate) fn marker_path(marker: Marker) -> String {
+    marker.path("DATA_DIR/member/snap".as_ref()).display().to_string()
 }
 
 /// Recovery instructions for a damaged WAL.

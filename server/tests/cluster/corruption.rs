@@ -185,23 +185,23 @@ async fn outvoted() -> (Cluster, Index) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_outvoted_member_votes_but_serves_only_once_a_majority_confirms_it() {
+async fn an_outvoted_member_votes_and_serves_only_once_a_majority_confirms_it() {
     if !require_ours() {
         return;
     }
     let (mut cluster, victim) = outvoted().await;
     let others = cluster.others(&[victim]);
     cluster.stop_each(&others).await;
+    cluster.member(others[0]).flags.push("--election-timeout=1000".to_owned());
     let probed = free_address();
     cluster.member(victim).flags.push(format!("--listen-metrics-urls=http://{probed}"));
     cluster.member(victim).launch();
-    // The healthy member needs its vote, and is not disputed by its hash.
+    // The healthy member is not disputed by its hash, and gets no vote from it.
     cluster.member(others[0]).launch();
-    cluster.member(others[0]).ready().await;
-    cluster.member(victim).logs("found different hash values", 2).await;
-    let url = cluster.member(others[0]).url();
-    ask_until(|| put(&url)).await;
-    assert_eq!(alarms(&url).await, []);
+    cluster.member(others[0]).logs("initial corruption checking passed", 1).await;
+    cluster.member(victim).logs("found different hash values", 1).await;
+    cluster.member(others[0]).logs("failed to publish local member", 1).await;
+    assert!(!cluster.member(victim).log().contains("leader changed"));
     assert!(!cluster.member(victim).log().contains(READY));
     assert!(http::is_healthy(probed, "/health?serializable=true") && !http::is_healthy(probed, "/health"));
 

@@ -130,11 +130,7 @@ async fn a_snapshot_restored_into_one_member_of_a_running_cluster_does_not_start
     let member = cluster.member(victim);
     member.terminate().await;
     fs::remove_dir_all(member.data_dir()).expect("removed");
-    let (path, url) =
-        (file.to_string_lossy(), format!("--initial-advertise-peer-urls={}", member.peer_url()));
-    let restore =
-        ["snapshot", "restore", &path, "--name", &member.name, "--initial-cluster", &member.initial.0, &url];
-    etcdutl(&program(), &restore, &member.data_dir());
+    member.restore_as_configured(&file);
     // The start-up check stops the member before the leader's heartbeat would.
     member.launch();
     ends(&mut cluster, victim, "restore and start all of its members").await;

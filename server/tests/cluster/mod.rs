@@ -52,4 +52,5 @@ mod root_password;
 mod sabotage;
 mod snapshot_watchers;
 mod snapshots;
+mod supervised;
 mod v2;

@@ -1,41 +1,103 @@
 //! `--force-new-cluster`: one member's log is rewritten so that it forms a single-member cluster.
 //!
 //! For recovery from permanent quorum loss. Uncommitted entries are dropped; then entries that remove all other members
-//! are appended and marked committed. No peer is consulted, so it is safe only when the others are gone.
+//! are appended and marked committed. That is safe only when the others are gone.
+//!
+//! The first start with the flag is an operator's decision: it consults no peer, and lifts the stored refusals of the log. But the
+//! flag is easily forgotten in a unit or a manifest. So if the previous start had it too, it lifts nothing, and is ignored while the
+//! other voters have a leader.
 
-use super::log::Log;
-use crate::{FatalError, log::raft::conf_change};
+use super::{BootOptions, findings, log::Log};
+use crate::{Divergence, FatalError, MembershipError, log::raft::conf_change};
 use oxetcd_consensus::raftpb::{Entry, EntryType};
-use oxetcd_datadir::members::Membership;
+use oxetcd_datadir::{Marker, members::Membership};
 use oxetcd_machine::{Member, MemberChange};
 use prost::Message;
 
-/// Appends the entries that leave only this member. `membership` is as of `applied`, the last applied index.
+/// Asks these voters of the cluster with this id whether they have a leader. It may block.
+pub(crate) type HasLeader<'a> = &'a dyn Fn(u64, Vec<Member>) -> bool;
+
+/// Acts on the flag, or on its absence. Returns whether a new cluster was forced. `membership` is as of `applied`, the last applied
+/// index, and `None` for a new log.
 ///
 /// # Errors
-/// When the log cannot be read or written.
-pub(super) fn rewrite(
+/// When a stored refusal stands, or the log cannot be read or written.
+pub(super) fn run(
+    options: &BootOptions,
     log: &mut Log,
+    applied: u64,
+    membership: Option<Membership>,
+    has_leader: HasLeader<'_>,
+) -> Result<bool, FatalError> {
+    let snap_dir = &options.data_dir.join("member/snap");
+    let id = log.member_id;
+    if !options.force_new_cluster {
+        findings::clear(&[Marker::Forced], snap_dir)?;
+        return findings::check_log(snap_dir, id, log.restored.snapshot_index).map(|()| false);
+    }
+    let is_repeated = Marker::Forced.exists(snap_dir);
+    if is_repeated {
+        tracing::warn!(
+            "the previous start had --force-new-cluster too: remove the flag. To force another new cluster, delete {} first",
+            Marker::Forced.path(snap_dir).display()
+        );
+        findings::check_log(snap_dir, id, log.restored.snapshot_index)?;
+    }
+    if let Some(membership) = membership {
+        let membership = committed_membership(log, applied, membership, options.cluster.max_learners)?;
+        let voters = membership.members.values().filter(|member| member.id != id && !member.is_learner);
+        if is_repeated && has_leader(log.cluster_id, voters.cloned().collect()) {
+            tracing::warn!("ignored --force-new-cluster, because the other voters have a leader");
+            return Ok(false);
+        }
+        // Outvoted data may be damaged, and no majority could tell afterwards.
+        if let Some(evidence) = findings::stored_divergence(snap_dir)
+            && (is_repeated || evidence == Divergence::Outvoted)
+        {
+            return Err(MembershipError::Diverged { id, evidence }.into());
+        }
+        rewrite(log, applied, &membership)?;
+    }
+    if !is_repeated {
+        // In this order, so that a start which is killed in between is repeated as the first.
+        findings::clear(&Marker::OF_LOG, snap_dir)?;
+        if let Err(error) = Marker::Forced.store(snap_dir) {
+            tracing::warn!(%error, "cannot store that this start was forced; remove --force-new-cluster before the next one");
+        }
+    }
+    Ok(true)
+}
+
+/// The index of the last entry that is known to be committed.
+fn last_committed(log: &Log, applied: u64) -> u64 {
+    // The commit index is written lazily, but every applied entry was committed.
+    log.restored.hard_state.commit().max(applied).min(log.last_index())
+}
+
+/// `membership` after the committed entries that are not applied yet.
+fn committed_membership(
+    log: &Log,
     applied: u64,
     mut membership: Membership,
     max_learners: usize,
-) -> Result<(), FatalError> {
-    let logged = log.last_index();
-    // The commit index is written lazily, but every applied entry was committed.
-    let committed = log.restored.hard_state.commit().max(applied);
-    let kept = committed.min(logged);
-    log.entries.truncate_after(kept);
-
-    // The kept entries are applied before the new ones, and may still add or remove members.
+) -> Result<Membership, FatalError> {
     let first_unapplied = applied.max(log.restored.snapshot_index) + 1;
-    for entry in log.entries.read(first_unapplied..=kept) {
+    for entry in log.entries.read(first_unapplied..=last_committed(log, applied)) {
         let entry = entry?;
         if entry.r#type() == EntryType::EntryConfChange {
             membership.apply(&conf_change::decode(&entry)?.1, max_learners);
         }
     }
+    Ok(membership)
+}
 
-    let changes = changes_to_leave_only(log.member_id, &membership);
+/// Drops the uncommitted entries, and appends those that leave only this member of `membership`.
+fn rewrite(log: &mut Log, applied: u64, membership: &Membership) -> Result<(), FatalError> {
+    let logged = log.last_index();
+    let kept = last_committed(log, applied);
+    log.entries.truncate_after(kept);
+
+    let changes = changes_to_leave_only(log.member_id, membership);
     let hard_state = &mut log.restored.hard_state;
     let term = hard_state.term();
     let added: Vec<Entry> =

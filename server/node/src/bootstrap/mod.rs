@@ -12,7 +12,7 @@
 //! Begin with `open`, which has the order of a start and calls most other modules.
 
 pub(crate) mod datastore;
-mod findings;
+pub(crate) mod findings;
 mod force_new_cluster;
 mod held_dir;
 pub(crate) mod install;

@@ -13,7 +13,9 @@
 //! 6. It removes the files that the start has replaced. A failure before this step removes the new generations instead.
 
 use super::{
-    DiskTimes, HeldDir, MeteredDisk, StopExport, findings, force_new_cluster, install, leftovers,
+    DiskTimes, HeldDir, MeteredDisk, StopExport, findings,
+    force_new_cluster::{self, HasLeader},
+    install, leftovers,
     log::{Log, create, reopen},
     members::{self, MemberStart},
     rollback::Rollback,
@@ -92,6 +94,8 @@ pub struct Booted {
     pub(crate) member_id: u64,
     pub(crate) cluster_id: u64,
     pub(crate) start: Start,
+    /// Whether `--force-new-cluster` was given, and not ignored.
+    pub(crate) is_forced: bool,
     /// Peers to connect to before the log names them.
     pub(crate) remotes: Vec<Member>,
     pub(crate) node: Node,
@@ -129,7 +133,11 @@ fn disks(metrics: &Metrics) -> (Arc<dyn Disk>, Arc<dyn Disk>) {
 ///
 /// # Errors
 /// When it is in use, damaged, incomplete or another member's.
-pub(crate) fn boot(options: &BootOptions, cache_limit_bytes: usize) -> Result<Booted, FatalError> {
+pub(crate) fn boot(
+    options: &BootOptions,
+    cache_limit_bytes: usize,
+    has_leader: HasLeader<'_>,
+) -> Result<Booted, FatalError> {
     let member_dir = options.data_dir.join("member");
     let snap_dir = member_dir.join("snap");
     let wal_dir = options.wal_dir.clone().unwrap_or_else(|| member_dir.join("wal"));
@@ -156,20 +164,18 @@ pub(crate) fn boot(options: &BootOptions, cache_limit_bytes: usize) -> Result<Bo
     leftovers::remove(&snap_dir)?;
     check_wal_is_not_lost(&state.buffer, has_wal, &wal_dir).map_err(unreadable)?;
     check_storage_version(&state.buffer).map_err(unreadable)?;
-    log = match reopened {
-        Some(log) => log,
-        None => create(&disk, &wal_dir, wal_options, options)?,
-    };
+    log = reopened.map_or_else(|| create(&disk, &wal_dir, wal_options, options), Ok)?;
     let snapshots = SnapStore::new(snap_disk, &snap_dir);
     let state = install::catch_up(&home, state, &log.restored, &path)?;
     let applied = state.applied()?.index;
     check_wal_reaches_applied(log.last_index(), applied, &wal_dir)?;
+    // A volatile engine's records are in the WAL.
+    findings::clear_outdated(&snap_dir, applied > 0 || has_wal && home.is_volatile(), has_wal)?;
     let (established, machine, compaction) =
         load(state.buffer, &mut index_cache, &mut log, options).map_err(unreadable)?;
     defragment_if_worth_it(machine.buffer(), options.defrag_threshold_mb)?;
-    if has_wal && options.force_new_cluster {
-        force_new_cluster::rewrite(&mut log, applied, established.membership, options.cluster.max_learners)?;
-    }
+    let membership = has_wal.then_some(established.membership);
+    let is_forced = force_new_cluster::run(options, &mut log, applied, membership, has_leader)?;
     let snapshot_index = log.restored.snapshot_index;
     let node =
         Node::on_wal(&node_config(options, log.member_id, applied), log.restored, log.entries.clone())?;
@@ -185,6 +191,7 @@ pub(crate) fn boot(options: &BootOptions, cache_limit_bytes: usize) -> Result<Bo
         member_id: log.member_id,
         cluster_id: log.cluster_id,
         start: start_kind(options, has_wal),
+        is_forced,
         remotes: options.joining.as_ref().map(|joining| joining.members.clone()).unwrap_or_default(),
         node,
         wal: log.wal,
@@ -226,8 +233,6 @@ fn load(
     options: &BootOptions,
 ) -> Result<(Established, Machine, Option<Compaction>), FatalError> {
     let snap_dir = options.data_dir.join("member/snap");
-    let is_empty = meta::applied(&buffer)?.index == 0;
-    findings::review(&snap_dir, log.member_id, is_empty, options.force_new_cluster)?;
     let established =
         MemberStart::of_boot(options).establish(&buffer, &log.restored, &log.entries, log.member_id)?;
     members::log_warnings(&established);

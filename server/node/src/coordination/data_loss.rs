@@ -10,24 +10,26 @@
 //! * **An older copy of its own data**: the leader's first heartbeat refers to entries that it lacks
 //!   ([`oxetcd_consensus::node::LostEntries`]). A restarted member defers vote requests for three ticks, so
 //!   that this heartbeat can arrive first.
+//! * **A sole voter's data**, from before its cluster grew: an unlisted peer addresses it while it [listens](listen_if_alone).
 //!
-//! If the majority was rolled back instead and already serves, this member stays out too: it could win an election and
-//! contradict what they have committed since.
+//! If the majority has lost its data instead, [the comparison](super::corruption) keeps this member out.
 
 use super::{
-    corruption::has_lost_revision,
     join::other_urls,
     lists::{GRACE, ask_for_lists, has_served, of_cluster},
 };
 use crate::{
-    DataLoss, Divergence, FatalError, MembershipError,
+    DataLoss, FatalError, MembershipError,
     bootstrap::Booted,
     peer::{PeerClient, PeerRequest},
 };
 use futures::future::join_all;
 use http::{HeaderName, HeaderValue, StatusCode};
 use oxetcd_config::Config;
-use oxetcd_consensus::raftpb::{Message, MessageType};
+use oxetcd_consensus::{
+    node::Witness,
+    raftpb::{Message, MessageType},
+};
 use oxetcd_machine::Member;
 use prost::Message as _;
 use std::{
@@ -39,12 +41,31 @@ use std::{
 /// Timeout for probing a member that may be down.
 const ASK_TIMEOUT: Duration = Duration::from_millis(300);
 
+/// How long a sole voter listens before its first campaign: three heartbeats, and three of the peers' attempts to connect.
+const LISTEN_TICKS: u64 = 3;
+const MIN_LISTEN_MS: u64 = 300;
+
+/// Makes a sole voter listen for the rest of its cluster, if it has never led, or `has_met_unlisted_peer` at its last start.
+pub(crate) fn listen_if_alone(config: &Config, booted: &mut Booted, has_met_unlisted_peer: bool) {
+    let node = &mut booted.node;
+    let ticks = LISTEN_TICKS.max(MIN_LISTEN_MS.div_ceil(config.raft.heartbeat_ms)) as usize;
+    if has_met_unlisted_peer {
+        // The old members may be between two leaders, so all of them must have stopped.
+        return node.listen_before_leading(ticks.max(config.raft.election_ticks()), Witness::AnyPeer);
+    }
+    // No other machine reaches the default URL, so a trial or a test starts at once.
+    let is_local = config.cluster.advertise_peer.iter().all(|url| url.to_string() == "http://localhost:2380");
+    if node.term() <= 1 && node.conf_state().voters == [node.id()] && !is_local {
+        let is_restored = booted.snapshot_index > 0;
+        node.listen_before_leading(ticks, if is_restored { Witness::Leader } else { Witness::AnyPeer });
+    }
+}
+
 /// The identity and position of a restarting member, as stored in its data dir.
 pub struct Returning {
     id: u64,
     cluster_id: u64,
     term: u64,
-    revision: i64,
     members: Vec<Member>,
 }
 
@@ -55,7 +76,6 @@ impl Returning {
             id: booted.member_id,
             cluster_id: booted.cluster_id,
             term: booted.node.term(),
-            revision: booted.machine.store().revision(),
             members: booted.machine.members().list(),
         }
     }
@@ -88,27 +108,7 @@ impl Returning {
             // No other member depends on it.
             return Ok(());
         }
-        tokio::try_join!(self.check_duplicate(config, client), self.check_majority(config, client)).map(drop)
-    }
-
-    /// Fails if a majority that has a leader lacks revisions which this member has applied.
-    async fn check_majority(&self, config: &Config, client: &PeerClient) -> Result<(), FatalError> {
-        if !config.features.enabled("InitialCorruptCheck") {
-            return Ok(());
-        }
-        let voters = || self.members.iter().filter(|member| !member.is_learner);
-        let asked = voters().filter(|member| member.id != self.id).map(|member| {
-            tokio::time::timeout(
-                ASK_TIMEOUT,
-                has_lost_revision(client, member, self.cluster_id, self.revision),
-            )
-        });
-        let behind = join_all(asked).await.into_iter().filter(|lost| *lost == Ok(true)).count();
-        if behind <= voters().count() / 2 {
-            return Ok(());
-        }
-        let evidence = Divergence::AheadOfMajority { revision: self.revision };
-        Err(MembershipError::Diverged { id: self.id, evidence }.into())
+        self.check_duplicate(config, client).await
     }
 
     /// Fails if another process runs with this member's id.

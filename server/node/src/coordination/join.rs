@@ -12,12 +12,13 @@ use super::{
     versions::{check_versions, refuse_older},
 };
 use crate::{
-    FatalError, MembershipError,
+    DataLoss, FatalError, MembershipError,
     bootstrap::{Joining, trial::Trial},
     peer::PeerClient,
 };
 use oxetcd_config::{ClusterState, Config, Url};
 use oxetcd_consensus::{OsDisk, Wal};
+use oxetcd_datadir::{Marker, make_dir};
 use std::{collections::BTreeSet, time::Duration};
 
 /// Timeout for fetching the member lists.
@@ -100,10 +101,21 @@ async fn found(config: &Config, client: &PeerClient) -> Result<(), FatalError> {
     let mine: Vec<String> = mine.map(ToString::to_string).collect();
     let id = oxetcd_datadir::member_id(&mine, &config.cluster.token);
     // Peers may be starting too, with no list or no listener yet, so the timeout is short.
-    let lists = ask_for_lists(client, &other_urls(&initial, name), config.raft.election_timeout() / 2).await;
+    let others = other_urls(&initial, name);
+    let lists = ask_for_lists(client, &others, config.raft.election_timeout() / 2).await;
+    let member_dir = config.member.data_dir.join("member");
+    let snap_dir = member_dir.join("snap");
     // As in etcd, any cluster id counts: a wiped member derives a new one if `--initial-cluster` was edited.
     if has_served(id, &lists) {
+        if let Err(error) = make_dir(&member_dir).and_then(|()| Marker::Wiped.store(&snap_dir)) {
+            tracing::error!(%error, "cannot store this refusal; do not start this member again");
+        }
         return Err(MembershipError::AlreadyBootstrapped { id }.into());
+    }
+    // Silence lifts no refusal, or a wiped majority would found an empty cluster when the last witness restarts. An answer does,
+    // so that a cluster can be rebuilt one member at a time.
+    if Marker::Wiped.exists(&snap_dir) && lists.is_empty() && !others.is_empty() {
+        return Err(MembershipError::DataLoss { id, kind: DataLoss::WipedEarlier }.into());
     }
     Ok(())
 }

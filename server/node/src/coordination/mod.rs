@@ -11,6 +11,7 @@ pub(crate) mod lenient_peers;
 pub(crate) mod lists;
 pub(crate) mod membership;
 pub(crate) mod publish;
+pub(crate) mod quorum;
 mod transfer;
 pub(crate) mod version_monitor;
 pub(crate) mod versions;

@@ -1,7 +1,7 @@
 //! Errors in a member's relation to its cluster.
 
-use crate::advice::{overrule, replace_member};
-use oxetcd_datadir::Finding;
+use crate::advice::{marker_path, overrule, replace_member};
+use oxetcd_datadir::{Finding, Marker};
 use oxetcd_discovery::DiscoveryError;
 use oxetcd_dns::MembersError;
 
@@ -49,8 +49,8 @@ pub enum MembershipError {
     )]
     DataLoss { id: u64, kind: DataLoss },
     #[error(
-        "{id:x} found data inconsistency with peers: {evidence}. A disk is damaged, or disks were rolled back to \
-         different moments; this member may then hold acknowledged writes that the others lack. {}",
+        "{id:x} found data inconsistency with peers: {evidence}. Either its disk is damaged, or the others were wiped, \
+         restored or rolled back, and it holds acknowledged writes that they lack. {}",
         replace_member(*id)
     )]
     Diverged { id: u64, evidence: Divergence },
@@ -70,6 +70,15 @@ pub enum MembershipError {
     )]
     #[doc(hidden)]
     Replaced { id: u64 },
+    #[error(
+        "member {id:x} has lost acknowledged log entries, so it must not vote: its data dir lists no other voter, but another \
+         member of its cluster has addressed it. If you have restored it, stop all old members, and start it again. To found a \
+         new cluster instead, stop all old members and delete {}, or use a new data dir and another --initial-cluster-token. \
+         Otherwise replace it. {}",
+        marker_path(Marker::UnlistedPeer), replace_member(*id)
+    )]
+    #[doc(hidden)]
+    UnlistedPeer { id: u64 },
 }
 
 /// How a member lost entries that it had acknowledged.
@@ -90,6 +99,20 @@ pub enum DataLoss {
          wiped or rolled back"
     )]
     Truncated { last: u64, acknowledged: u64, leader: u64 },
+    #[error(
+        "an earlier start has learned that it has served clients before, and now no peer answers (to found a new, empty cluster, \
+         delete {})",
+        marker_path(Marker::Wiped)
+    )]
+    #[doc(hidden)]
+    WipedEarlier,
+    #[error(
+        "a leader has shown at an earlier start that its data dir was wiped or rolled back (if all members were rolled back on \
+         purpose, delete {})",
+        marker_path(Marker::LostEntries)
+    )]
+    #[doc(hidden)]
+    TruncatedEarlier,
 }
 
 /// The evidence that a member's history is not the cluster's.
@@ -108,4 +131,11 @@ pub enum Divergence {
     )]
     #[doc(hidden)]
     Outvoted,
+    #[error(
+        "a majority of the voters had another history. It stays out, and keeps its data, until a majority has the same (the \
+         file {} stores that)",
+        marker_path(Marker::Diverged)
+    )]
+    #[doc(hidden)]
+    OtherHistory,
 }

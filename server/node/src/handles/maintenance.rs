@@ -164,7 +164,7 @@ impl Maintenance<'_> {
     /// The hashes that members compare, up to `revision`, and the current revision.
     pub async fn peer_hash(self, revision: i64) -> Result<(HashPair, i64), Error> {
         // A hash that is known to be wrong must neither dispute a healthy member nor confirm a corrupt one.
-        if self.0.is_outvoted() {
+        if self.0.stored_divergence().is_some() {
             return Err(Error::Corrupt);
         }
         self.0.note_hash_request(revision);
@@ -185,10 +185,6 @@ impl Maintenance<'_> {
         let shared = self.0.clone();
         let read = tokio::task::spawn_blocking(move || {
             let _permit = permit;
-            // The member is not ready, but it is live: a restart would only make its check begin anew.
-            if linearizable && shared.is_outvoted() {
-                return Err(Error::Corrupt);
-            }
             let request =
                 RangeRequest { key: vec![0].into(), limit: 1, keys_only: true, ..Default::default() };
             Ok(shared.machine().store().range(&request).map(drop)?)

@@ -79,11 +79,9 @@ impl RunningNode {
         }
         // Members on a database share their records, so there is nothing to compare.
         let has_data = !shared.has_datastore() && shared.machine().store().revision() > 1;
-        let is_outvoted = shared.is_outvoted();
-        if is_outvoted {
-            tracing::warn!(finding = %shared.outvoted_error(), "an earlier run found this member's data corrupt");
-        }
-        let check = match has_data && !is_outvoted && config.features.enabled("InitialCorruptCheck") {
+        // A member that was refused gets no leader, and so cannot publish, until a majority has confirmed its data.
+        let was_refused = shared.stored_divergence().is_some();
+        let check = match has_data && !was_refused && config.features.enabled("InitialCorruptCheck") {
             true => {
                 Some(StartCheck::begin(shared, config.features.is_requested("InitialCorruptCheck")).await?)
             }
@@ -105,9 +103,7 @@ impl RunningNode {
         }
         tokio::spawn(contact::watch(shared.clone()));
         tokio::spawn(downgrade::watch(shared.clone(), config.cluster.downgrade_check_time));
-        if is_outvoted {
-            StartCheck::confirm_outvoted(shared).await?;
-        } else if let Some(check) = check {
+        if let Some(check) = check {
             check.confirm().await?;
         }
         archiving::start(shared).await

@@ -8,7 +8,7 @@ use crate::{
         BootOptions, Booted, Joining, boot,
         datastore::{self, Loaded},
     },
-    coordination::{data_loss::Returning, discover, join},
+    coordination::{data_loss::Returning, discover, join, quorum},
     observe::transport::{count_refusals, count_reloads},
     overload::MemoryBudget,
     peer::PeerClient,
@@ -134,8 +134,12 @@ impl PreparedNode {
             (options.joining, options.cluster.state) = (autopilot::joining(config)?, ClusterState::Existing);
         }
         let cache_limit_bytes = MemoryBudget::of(config).cache_bytes();
-        let booted = tokio::task::spawn_blocking(move || boot(&options, cache_limit_bytes)).await??;
-        if self.is_restart && !config.member.force_new_cluster {
+        let has_leader = quorum::blocking_probe(self.client.clone(), config.raft.request_timeout());
+        let booted =
+            tokio::task::spawn_blocking(move || boot(&options, cache_limit_bytes, &has_leader)).await??;
+        self.config.member.force_new_cluster = booted.is_forced;
+        let config = &self.config;
+        if self.is_restart && !booted.is_forced {
             Returning::new(&booted).verify(config, &self.client).await?;
         }
         MemberFiles::of(config).opened(config, &booted)?;

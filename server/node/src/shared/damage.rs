@@ -6,13 +6,13 @@
 //! The next start finds a damaged page again. Records that are well-formed but wrong it would serve, so proof of those is stored as a [`Finding`].
 
 use super::{Shared, Shutdown};
-use crate::{DataError, Divergence, Error, FatalError, MembershipError, advice::overrule};
+use crate::{DataError, Error, FatalError, advice::overrule};
 use oxetcd_datadir::{Finding, index_cache::IndexCache};
 use oxetcd_machine::Failure;
 use oxetcd_mvcc::Error as StoreError;
 use oxetcd_storage::Error as EngineError;
 use rustix::io::Errno;
-use std::{fmt::Display, io};
+use std::fmt::Display;
 
 impl Shared {
     /// Converts the error of a failed read. Stops the member if its database is damaged.
@@ -65,22 +65,8 @@ impl Shared {
             return None;
         }
         let advice = overrule(finding, dir.path());
-        tracing::error!("this member's data are corrupt. {advice}");
+        tracing::error!("this member's data have failed a check. {advice}");
         Some(advice)
-    }
-
-    /// Whether a majority has had other data than this member, and none has confirmed them since. The member then takes part in the log,
-    /// but passes its data to nobody.
-    pub(crate) fn is_outvoted(&self) -> bool {
-        self.snap_dir.as_ref().is_some_and(|dir| Finding::Outvoted.exists(dir.path()))
-    }
-
-    pub(crate) fn clear_outvoted(&self) -> io::Result<()> {
-        self.snap_dir.as_ref().map_or(Ok(()), |dir| Finding::Outvoted.clear(dir.path()))
-    }
-
-    pub(crate) fn outvoted_error(&self) -> FatalError {
-        MembershipError::Diverged { id: self.member_id, evidence: Divergence::Outvoted }.into()
     }
 
     /// Stops the member if a read of the engine failed because the database is damaged.

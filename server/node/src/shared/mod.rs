@@ -9,6 +9,7 @@ mod others;
 mod pilot;
 mod propose;
 mod read;
+mod refusals;
 mod request_ids;
 mod revocations;
 mod shutdown;

@@ -53,6 +53,8 @@ impl Sink for Shared {
                     false => tracing::warn!("this member cannot write to the database, and is not ready"),
                 }
             }
+            Event::Refused(marker) => self.store_marker(marker),
+            Event::Cleared(marker) => self.clear_marker(marker),
             Event::Removed => self.shutdown.remove(!self.has_datastore()),
         }
     }
@@ -99,10 +101,6 @@ impl Sink for Shared {
 
     fn view(&self, guarded: bool) -> Result<View, FatalError> {
         let view = if guarded {
-            // A snapshot would spread the corrupt data to another member.
-            if self.is_outvoted() {
-                return Err(self.outvoted_error());
-            }
             OpenView::guarded(self)
         } else {
             OpenView::of(self.machine().buffer(), &self.metrics)

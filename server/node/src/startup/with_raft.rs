@@ -3,10 +3,11 @@
 use super::{Parts, Running, Started, WrapHost, lease_config, start};
 use crate::{
     FatalError,
-    bootstrap::Booted,
+    bootstrap::{Booted, findings::stored_divergence},
+    coordination::{corruption::PeerAdmission, data_loss::listen_if_alone},
     log::{
         Read,
-        raft::{BacklogLimit, Inbox, MemberHost, RaftLog, RaftLoop, Snapshotter, WalSpace},
+        raft::{BacklogLimit, Inbox, MemberHost, PeerGate, RaftLog, RaftLoop, Snapshotter, WalSpace},
     },
     overload::MemoryBudget,
     peer::Dialer,
@@ -19,7 +20,7 @@ use oxetcd_consensus::{
     Node, Replica,
     replica::{ReplicaConfig, Start},
 };
-use oxetcd_datadir::OldExport;
+use oxetcd_datadir::{Marker, OldExport};
 use oxetcd_metrics::Metrics;
 use oxetcd_peer::{PeerConfig, Peers};
 use parking_lot::Mutex;
@@ -42,16 +43,18 @@ pub(crate) fn run(
     let old_export = OldExport::find(&booted.home, &**booted.machine.buffer().engine())?;
     booted.stop_export.access = old_export.as_ref().map(OldExport::access);
     let (inbox, inputs) = Inbox::new();
+    let snap_dir = booted.stop_export.snap_dir.clone();
+    let was_refused = stored_divergence(snap_dir.path()).is_some();
+    let (gate, senders) = PeerGate::new(inbox.clone(), PeerAdmission::silence(config), was_refused);
+    let host_gate = Some(gate.clone());
+    let has_met_unlisted_peer = Marker::UnlistedPeer.exists(snap_dir.path());
+    listen_if_alone(config, &mut booted, has_met_unlisted_peer);
+    let schedule = snapshot_schedule(config, &booted);
     let (snapshots, snapshot_wanted) = (Arc::new(booted.snapshots), Arc::new(AtomicBool::new(false)));
     let logged_bytes = Arc::new(AtomicU64::new(booted.entries.bytes_after(booted.snapshot_index)));
     let snapshotter = Snapshotter {
         store: snapshots.clone(),
-        snapshots: Mutex::new(Snapshots {
-            index: booted.snapshot_index,
-            interval: config.raft.snapshot_count,
-            is_outdated: booted.is_snapshot_outdated,
-            is_engine_volatile: booted.home.is_volatile(),
-        }),
+        snapshots: Mutex::new(schedule),
         is_wanted: snapshot_wanted.clone(),
         logged_bytes: logged_bytes.clone(),
         metrics: metrics.clone(),
@@ -66,9 +69,9 @@ pub(crate) fn run(
         index_cache: Some(booted.index_cache),
         log: Arc::new(RaftLog { inbox: inbox.clone(), snapshotter }),
         peer_inbox: inbox,
-        peer_host: Box::new(|host| Arc::new(host)),
+        peer_host: Box::new(|host| Arc::new(MemberHost { gate: host_gate, ..host })),
         install: Box::new(move |shared, snapshot| install.restore(shared, snapshot)),
-        snap_dir: Some(booted.stop_export.snap_dir.clone()),
+        snap_dir: Some(snap_dir),
         metrics,
         dialer,
     };
@@ -81,11 +84,14 @@ pub(crate) fn run(
         for member in &booted.remotes {
             shared.peers.add(member.id, &member.peer_urls);
         }
+        PeerAdmission::new(config, shared.clone(), gate.clone()).spawn(booted.node.commit(), senders);
         let raft = RaftLoop {
             replica: replica(config, booted.node, booted.start, shared),
             wal: booted.wal,
             snapshots,
             peers: shared.peers.clone(),
+            gate,
+            has_met_unlisted_peer,
             inbox: inputs,
             sink: shared.clone(),
             snapshot_wanted,
@@ -98,6 +104,15 @@ pub(crate) fn run(
         thread::Builder::new().name("raft".into()).spawn(move || raft.run())
     })?;
     Ok(Running { shared, threads, watching, stop_export: booted.stop_export })
+}
+
+fn snapshot_schedule(config: &Config, booted: &Booted) -> Snapshots {
+    Snapshots {
+        index: booted.snapshot_index,
+        interval: config.raft.snapshot_count,
+        is_outdated: booted.is_snapshot_outdated,
+        is_engine_volatile: booted.home.is_volatile(),
+    }
 }
 
 /// The peer transport, with no peers added yet.
@@ -116,6 +131,7 @@ pub(super) fn transport(
     let host = MemberHost {
         sink: Weak::<Shared>::clone(shared),
         inbox,
+        gate: None,
         id,
         snap_dir,
         metrics: metrics.clone(),

@@ -3,6 +3,7 @@
 use super::{
     ask,
     cluster::{Cluster, program},
+    member::Member,
     network::Index,
     verdict::ask_until,
 };
@@ -27,6 +28,21 @@ pub(crate) fn etcdutl(server: &Path, args: &[&str], data_dir: &Path) -> String {
         Command::new(tool).args(args).arg("--data-dir").arg(data_dir).output().expect("etcdutl starts");
     assert!(output.status.success(), "etcdutl {args:?}: {}", String::from_utf8_lossy(&output.stderr));
     String::from_utf8_lossy(&output.stdout).into_owned()
+}
+
+impl Member {
+    /// Restores `file` into its data dir, with its own `--initial-cluster`.
+    pub(crate) fn restore_as_configured(&self, file: &Path) {
+        self.restore(file, &self.initial.0, &[]);
+    }
+
+    fn restore(&self, file: &Path, initial_cluster: &str, options: &[&str]) {
+        let file = file.to_string_lossy();
+        let url = format!("--initial-advertise-peer-urls={}", self.peer_url());
+        let restore =
+            ["snapshot", "restore", &file, "--name", &self.name, "--initial-cluster", initial_cluster, &url];
+        etcdutl(&self.program, &[&restore[..], options].concat(), &self.data_dir());
+    }
 }
 
 impl Cluster {
@@ -74,17 +90,14 @@ impl Cluster {
     pub(crate) fn restore(&mut self, file: &Path, members: &[Index], options: &[&str]) {
         let listed = self.members.iter().filter(|member| members.contains(&member.index));
         let initial: Vec<_> = listed.map(|member| format!("{}={}", member.name, member.peer_url())).collect();
-        let (initial, file) = (initial.join(","), file.to_string_lossy());
+        let initial = initial.join(",");
         for index in members {
             let member = self.member(*index);
             if member.is_running() {
                 member.kill();
             }
             fs::remove_dir_all(member.data_dir()).expect("removed");
-            let url = format!("--initial-advertise-peer-urls={}", member.peer_url());
-            let restore =
-                ["snapshot", "restore", &file, "--name", &member.name, "--initial-cluster", &initial, &url];
-            etcdutl(&member.program, &[&restore[..], options].concat(), &member.data_dir());
+            member.restore(file, &initial, options);
         }
     }
 

@@ -37,7 +37,7 @@ impl CorruptionCheck {
                 () = at(next_compacted) => false,
             };
             let member = &self.member;
-            if member.leadership().seen().leader == member.header().member_id && !member.is_outvoted() {
+            if member.leadership().seen().leader == member.header().member_id {
                 tokio::select! {
                     () = &mut over => return,
                     () = async {

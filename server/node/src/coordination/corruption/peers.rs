@@ -147,27 +147,6 @@ async fn falls_silent(client: &PeerClient, peer: &Member) -> AskError {
     }
 }
 
-/// Whether `peer` completes a linearizable read, and so has applied every entry that was committed before this call.
-pub(super) async fn catches_up(client: &PeerClient, peer: &Member) -> bool {
-    // The only route of etcd's peer port that reads linearizably.
-    let reply = client.ask_any(&peer.peer_urls, &PeerRequest::get("/downgrade/enabled")).await;
-    reply.is_ok_and(|reply| reply.status == StatusCode::OK)
-}
-
-/// Whether `peer` is below `revision` even after a linearizable read. `false` if that cannot be found out.
-pub(crate) async fn has_lost_revision(
-    client: &PeerClient,
-    peer: &Member,
-    cluster_id: u64,
-    revision: i64,
-) -> bool {
-    let request = hash_request(cluster_id, NO_RECORDS);
-    let is_behind = |sample: Sample| sample.revision < revision;
-    sample(client, peer, &request).await.is_ok_and(is_behind)
-        && catches_up(client, peer).await
-        && sample(client, peer, &request).await.is_ok_and(is_behind)
-}
-
 /// Builds the request for a peer's hash at `revision`. It must carry no `User-Agent`: the header's absence
 /// tells an oxetcd peer to respond with [`HashPair::legacy`].
 fn hash_request(cluster_id: u64, revision: i64) -> PeerRequest {

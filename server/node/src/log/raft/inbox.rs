@@ -24,6 +24,8 @@ pub(crate) enum Mail {
     Input(Input),
     /// The streams of this peer have ended, and it refuses connections.
     Refused(u64),
+    /// This peer, which is no known member, has tried to connect.
+    DialedBy(u64),
     /// A request for raft's state.
     Status(Box<dyn FnOnce(Status) + Send>),
     /// Stop when everything before this has been handled.

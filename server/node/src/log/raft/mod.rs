@@ -7,6 +7,7 @@ pub(crate) mod conf_change;
 mod failpoints;
 mod host;
 mod inbox;
+mod peer_gate;
 mod peer_host;
 mod raft_loop;
 mod send_snapshot;
@@ -14,6 +15,7 @@ mod snapshots;
 mod wal_space;
 
 pub(crate) use inbox::Inbox;
+pub(crate) use peer_gate::PeerGate;
 pub(crate) use peer_host::{BacklogLimit, MemberHost};
 pub(crate) use raft_loop::RaftLoop;
 pub(crate) use snapshots::Snapshotter;

@@ -1,6 +1,7 @@
 //! Implements the peer transport's host interface for the member.
 
 use super::{
+    PeerGate,
     inbox::{Inbox, Input, Mail},
     send_snapshot::{Outgoing, open_snapshot},
 };
@@ -25,6 +26,8 @@ pub(crate) struct MemberHost {
     pub(crate) sink: Weak<dyn Sink>,
     /// The raft loop. It ends before the transport only when the member stops.
     pub(crate) inbox: Inbox,
+    /// The way of raft messages into the inbox; `None` with another log.
+    pub(crate) gate: Option<Arc<PeerGate>>,
     /// This member's id.
     pub(crate) id: u64,
     /// Where snapshots are kept.
@@ -80,7 +83,13 @@ impl PeerHost for MemberHost {
             MessageType::MsgAppResp => self.metrics.appends.confirmed(message.from()),
             _ => {}
         }
-        self.inbox.send(Input::Step(Box::new(message)));
+        if let Some(gate) = &self.gate {
+            gate.receive(message);
+        }
+    }
+
+    fn dialed_by_unknown(&self, id: u64) {
+        self.inbox.send(Mail::DialedBy(id));
     }
 
     fn unreachable(&self, id: u64) {

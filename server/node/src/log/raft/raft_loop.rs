@@ -4,7 +4,7 @@
 //! next batch, which is group commit without a timer.
 
 use super::{
-    conf_change,
+    PeerGate, conf_change,
     host::ReplicaHost,
     inbox::{Mail, Rounds},
     wal_space::WalSpace,
@@ -19,6 +19,7 @@ use oxetcd_consensus::{
     raftpb,
     replica::{self, Work},
 };
+use oxetcd_datadir::Marker;
 use oxetcd_metrics::Metrics;
 use oxetcd_peer::Peers;
 use std::{
@@ -35,6 +36,7 @@ pub(crate) struct RaftLoop {
     pub(crate) wal: Wal,
     pub(crate) snapshots: Arc<SnapStore>,
     pub(crate) peers: Peers,
+    pub(crate) gate: Arc<PeerGate>,
     pub(crate) inbox: Rounds,
     pub(crate) sink: Arc<dyn Sink>,
     /// Asks the [`Snapshotter`](super::Snapshotter) for a snapshot.
@@ -46,6 +48,8 @@ pub(crate) struct RaftLoop {
     /// `--max-snapshots`; 0 keeps all files.
     pub(crate) max_snapshots: usize,
     pub(crate) max_learners: usize,
+    /// Whether [`Marker::UnlistedPeer`] is stored. It is cleared when this member has listened, and has a leader.
+    pub(crate) has_met_unlisted_peer: bool,
 }
 
 impl RaftLoop {
@@ -54,6 +58,9 @@ impl RaftLoop {
         let sink = self.sink.clone();
         let _closing = Closing(&*sink);
         if let Err(error) = self.serve(&*sink) {
+            if let Some(marker) = marker(self.replica.node()) {
+                sink.report(Event::Refused(marker));
+            }
             sink.fail(explain(self.replica.node(), error));
         }
         sink.report(Event::LocalReads(false));
@@ -73,6 +80,10 @@ impl RaftLoop {
             while let Some(work) = self.replica.work(started.elapsed(), &host)? {
                 self.carry_out(work, sink)?;
             }
+            if self.has_met_unlisted_peer && self.replica.node().takes_proposals() {
+                self.has_met_unlisted_peer = false;
+                sink.report(Event::Cleared(Marker::UnlistedPeer));
+            }
             if stop {
                 return Ok(());
             }
@@ -87,6 +98,7 @@ impl RaftLoop {
                 match mail {
                     Mail::Input(input) => self.replica.input(input, now, &host)?,
                     Mail::Refused(id) => self.replica.peer_refused(id, now, &host),
+                    Mail::DialedBy(id) => self.replica.dialed_by(id)?,
                     Mail::Status(reply) => reply(self.replica.node().status()),
                     Mail::Stop => stop = true,
                 }
@@ -100,6 +112,7 @@ impl RaftLoop {
         let before_bytes = self.wal.written_bytes();
         work.persist::<FatalError>(&mut self.wal, &self.snapshots)?;
         match work {
+            Work::Send(_) if self.gate.is_closed() => {}
             Work::Send(messages) => Transport::send(&mut self.peers, messages),
             Work::SaveSnapshot(_) | Work::RecordSnapshot(_) => {}
             Work::Append { entries, .. } => {
@@ -186,9 +199,25 @@ fn data_entry(entry: raftpb::Entry) -> Entry {
     Entry { index: entry.index(), term: entry.term(), payload: Payload::Data(entry.data.unwrap_or_default()) }
 }
 
+/// What the next start must remember of the reason for which `node` has halted.
+fn marker(node: &Node) -> Option<Marker> {
+    // A restored member that has met no leader may start once the old cluster has stopped.
+    let is_freshly_restored = node.term() <= 1 && node.first_index() > 1;
+    let lost = node.lost_entries().filter(|_| !is_freshly_restored).map(|_| Marker::LostEntries);
+    lost.or(node.diverged_at().map(|_| Marker::Diverged))
+        .or(node.unlisted_peer().map(|_| Marker::UnlistedPeer))
+}
+
 /// Replaces `error` by its cause if the log is inconsistent with the leader's.
 fn explain(node: &Node, error: FatalError) -> FatalError {
     let id = node.id();
+    if let Some(peer) = node.unlisted_peer() {
+        tracing::warn!(
+            peer = format!("{peer:x}"),
+            "addressed by a member of this cluster that the data dir does not list"
+        );
+        return MembershipError::UnlistedPeer { id }.into();
+    }
     if let Some(LostEntries { leader, confirmed, last }) = node.lost_entries() {
         let kind = DataLoss::Truncated { last, acknowledged: confirmed, leader };
         return MembershipError::DataLoss { id, kind }.into();

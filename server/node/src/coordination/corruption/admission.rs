@@ -1,0 +1,134 @@
+//! Decides whose raft messages pass the [`PeerGate`], so that a majority with another history never overwrites this member's data.
+//!
+//! The burden of proof depends on the past. An ordinary member admits a peer unless they are shown to differ: after a compaction
+//! nothing can be compared, and it must still catch up. A member that was refused before admits nobody until a majority is shown
+//! to have the same data.
+
+use super::{
+    comparison::{Comparison, Outcome, PAUSE},
+    history::Patience,
+    peers::Wait,
+    verdict::AtStart,
+};
+use crate::{Divergence, FatalError, log::raft::PeerGate, protocol::quarantine::Sender, shared::Shared};
+use futures::{StreamExt, stream};
+use oxetcd_config::Config;
+use std::{sync::Arc, time::Duration};
+use tokio::{
+    sync::mpsc::UnboundedReceiver,
+    time::{sleep, timeout},
+};
+
+/// How long a lagging candidate or voter has to show that it has a leader after all. It delays the election.
+const LAGGING_TIMEOUT: Duration = Duration::from_millis(300);
+/// The longest pause between the rounds of a member that was refused.
+const MAX_PAUSE: Duration = Duration::from_secs(30);
+
+/// See the module's header.
+pub(crate) struct PeerAdmission {
+    member: Arc<Shared>,
+    gate: Arc<PeerGate>,
+    /// `InitialCorruptCheck`. A stored refusal holds without it.
+    is_enabled: bool,
+    /// The limit of each request to a peer.
+    limit: Duration,
+}
+
+impl PeerAdmission {
+    /// The time without a leader after which a member compares again. An ordinary election ends sooner.
+    pub(crate) fn silence(config: &Config) -> Duration {
+        config.raft.election_timeout() * 3
+    }
+
+    pub(crate) fn new(config: &Config, member: Arc<Shared>, gate: Arc<PeerGate>) -> Self {
+        let is_enabled = config.features.enabled("InitialCorruptCheck");
+        PeerAdmission { member, gate, is_enabled, limit: Self::silence(config) }
+    }
+
+    /// Decides on each of `senders` until the member stops. Its own log is `committed` up to that index.
+    pub(crate) fn spawn(self, committed: u64, senders: UnboundedReceiver<Sender>) {
+        tokio::spawn(self.member.shutdown.token().run_until_cancelled_owned(self.run(committed, senders)));
+    }
+
+    async fn run(self, committed: u64, mut senders: UnboundedReceiver<Sender>) {
+        // After a crash, the last writes are only in the log.
+        self.member.when_applied(committed).await;
+        if let Some(evidence) = self.member.stored_divergence()
+            && let Err(refusal) = self.wait_for_majority(evidence).await
+        {
+            return self.member.shutdown.fail(refusal);
+        }
+        self.gate.open();
+        let senders = stream::poll_fn(|context| senders.poll_recv(context));
+        senders.for_each_concurrent(None, |sender| self.decide(sender)).await;
+    }
+
+    async fn decide(&self, sender: Sender) {
+        match self.admits(sender).await {
+            Ok(is_admitted) => self.gate.decide(sender.id, is_admitted),
+            // Without a decision the gate holds all messages until the member has stopped.
+            Err(refusal) => self.member.shutdown.fail(refusal),
+        }
+    }
+
+    async fn admits(&self, sender: Sender) -> Result<bool, FatalError> {
+        let member = &self.member;
+        // New and restored data are in term 1, and hold no write of their own.
+        if !self.is_enabled || member.machine().applied().is_ok_and(|applied| applied.term <= 1) {
+            return Ok(true);
+        }
+        // A learner or a newcomer overwrites nothing. A peer that was added during the silence has no known URL.
+        let peer = member.machine().members().get(sender.id);
+        let Some(peer) =
+            peer.filter(|peer| sender.is_leader || !peer.is_learner && !peer.client_urls.is_empty())
+        else {
+            return Ok(true);
+        };
+        let wait = Wait::AtMost(self.limit);
+        let lagging = if sender.is_leader { self.limit } else { LAGGING_TIMEOUT };
+        // The sender comes first, and mostly settles it, so a voter that hangs delays nothing.
+        let first = self.comparison(member.has_small_store(), wait, lagging);
+        if !timeout(self.limit * 2, first.with(&peer)).await.is_ok_and(Outcome::differs) {
+            return Ok(true);
+        }
+        let all = self.comparison(member.has_small_store(), wait, self.limit);
+        let round = all.round().await;
+        match round.verdict {
+            AtStart::Outvoted => Err(all.store_refusal(&round)),
+            // The leader's records are damaged, which its own checks will find. The majority follows its log.
+            AtStart::Confirmed if sender.is_leader => Ok(true),
+            _ => {
+                tracing::warn!(peer = format!("{:x}", sender.id), "ignoring a peer that has other data");
+                Ok(false)
+            }
+        }
+    }
+
+    /// Returns once a majority has confirmed the data that were refused with `evidence`. Waits only for voters that do not answer.
+    async fn wait_for_majority(&self, evidence: Divergence) -> Result<(), FatalError> {
+        let comparison = self.comparison(true, Wait::WhileAlive, self.limit);
+        let mut pause = PAUSE;
+        loop {
+            let refusal = comparison.refusal(evidence);
+            tracing::warn!(finding = %refusal, "waiting for a majority to confirm this member's data");
+            let round = comparison.round().await;
+            // A sole voter cannot overturn a finding against itself.
+            if round.verdict == AtStart::Confirmed && !round.outcomes.is_empty() {
+                break;
+            }
+            if round.verdict == AtStart::Outvoted || !round.outcomes.contains(&Outcome::NoAnswer) {
+                return Err(refusal);
+            }
+            sleep(pause).await;
+            pause = MAX_PAUSE.min(pause * 2);
+        }
+        self.member.clear_divergence()?;
+        tracing::info!("a majority has confirmed this member's data");
+        Ok(())
+    }
+
+    fn comparison(&self, compares_hashes: bool, wait: Wait, lagging: Duration) -> Comparison {
+        let patience = Some(Patience { lagging, limit: self.limit });
+        Comparison { patience, ..Comparison::new(&self.member, compares_hashes, wait) }
+    }
+}

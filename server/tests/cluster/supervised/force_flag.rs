@@ -1,0 +1,71 @@
+//! A `--force-new-cluster` that stays in a member's settings.
+
+use super::{assert_refused, grow, grown};
+use crate::cluster::{
+    forgotten::WAY_OUT,
+    harness::{
+        ask,
+        cluster::{Cluster, program, require_ours},
+        recovery::NO_RECONFIG_CHECK,
+        verdict::ask_until,
+    },
+};
+
+const FLAG: &str = "--force-new-cluster";
+
+/// Restarts the first member, and counts the members that it lists.
+async fn members_after_restart(cluster: &mut Cluster) -> usize {
+    cluster.stop_each(&[0]).await;
+    cluster.restart(0).await;
+    let url = cluster.member(0).url();
+    ask_until(|| ask::members(&url, true)).await.len()
+}
+
+/// A cluster that has grown to three since its first member was forced.
+async fn recovered() -> Cluster {
+    let mut cluster = Cluster::start_with(&program(), 1, &[NO_RECONFIG_CHECK]).await;
+    cluster.member(0).flags.push(FLAG.to_owned());
+    assert_eq!(members_after_restart(&mut cluster).await, 1);
+    grow(&mut cluster).await;
+    cluster
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_forgotten_force_flag_is_ignored_while_the_others_have_a_leader() {
+    if !require_ours() {
+        return;
+    }
+    let mut cluster = recovered().await;
+    for _ in 0..2 {
+        // The others are still electing when it asks.
+        cluster.move_leader(0).await;
+        cluster.kill(0);
+        assert_eq!(members_after_restart(&mut cluster).await, 3);
+        assert!(cluster.member(0).log().contains("ignored --force-new-cluster"));
+    }
+    assert_eq!(cluster.running_urls().len(), 3);
+    cluster.stop_each(&[0, 1, 2]).await;
+    assert_eq!(members_after_restart(&mut cluster).await, 1);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_start_without_the_force_flag_makes_its_next_use_a_first_one() {
+    let mut cluster = recovered().await;
+    cluster.member(0).flags.pop();
+    assert_eq!(members_after_restart(&mut cluster).await, 3);
+    cluster.member(0).flags.push(FLAG.to_owned());
+    assert_eq!(members_after_restart(&mut cluster).await, 1);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_forgotten_force_flag_lifts_no_refusal() {
+    if !require_ours() {
+        return;
+    }
+    let mut cluster = grown(&[NO_RECONFIG_CHECK]).await;
+    cluster.wipe(0);
+    cluster.member(0).flags.push(FLAG.to_owned());
+    assert_refused(&mut cluster, 0, WAY_OUT).await;
+    [1, 2].into_iter().for_each(|index| cluster.kill(index));
+    assert_refused(&mut cluster, 0, WAY_OUT).await;
+}
