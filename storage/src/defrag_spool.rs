@@ -29,8 +29,7 @@ impl DefragSpool {
 
     /// Appends all of `batches`, which have about `bytes`, or none. After an error it must not be called again.
     pub(crate) fn append(&mut self, batches: &[Batch], bytes: usize) -> io::Result<()> {
-        let disk = rustix::fs::fstatvfs(&self.file)?;
-        if disk.f_bavail.saturating_mul(disk.f_frsize) < RESERVE_BYTES + bytes as u64 {
+        if oxetcd_space::free_bytes_of(&self.file).is_some_and(|free| free < RESERVE_BYTES + bytes as u64) {
             return Err(io::ErrorKind::StorageFull.into());
         }
         let mut writer = BufWriter::with_capacity(64 << 10, &self.file);

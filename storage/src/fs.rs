@@ -63,20 +63,13 @@ impl Drop for LockedDir {
     }
 }
 
-/// Allocates disk space for the bytes `from..end` of `file`, without changing its length.
+/// Allocates disk space for the bytes `from..end` of `file`, without changing its length. No other thread may change that
+/// length meanwhile.
 ///
 /// # Errors
-/// When there is not enough space. A file system without preallocation is not an error.
-#[cfg_attr(not(target_os = "linux"), allow(unused_variables))]
+/// When there is not enough space; a partial allocation is released. A file system without preallocation is not an error.
 pub fn reserve_space(file: &File, from: u64, end: u64) -> io::Result<()> {
-    #[cfg(target_os = "linux")]
-    if end > from {
-        let allocated = rustix::fs::fallocate(file, rustix::fs::FallocateFlags::KEEP_SIZE, from, end - from);
-        if let Some(error) = allocated.err().map(io::Error::from).filter(is_full) {
-            return Err(error);
-        }
-    }
-    Ok(())
+    oxetcd_space::reserve(file, from, end).or_else(|error| if is_full(&error) { Err(error) } else { Ok(()) })
 }
 
 /// Evicts a range of `file` from the page cache, so that the next read goes to the disk. A `length` of 0 reaches to the

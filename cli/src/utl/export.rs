@@ -26,9 +26,6 @@ use std::{
 
 /// Few, because each value may have megabytes.
 const PAGE_KEYS: usize = 16;
-/// A database is a multiple of this, and a snapshot is a database and its SHA-256.
-const SECTOR_BYTES: u64 = 512;
-const CHECKSUM_BYTES: u64 = 32;
 
 static REV: Flag = Flag::int("rev", "export the keys as they were at this revision (default: the latest)");
 static SKIP_HASH_CHECK: Flag =
@@ -85,16 +82,15 @@ async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
 /// Verifies a snapshot's checksum. Returns whether `path` is a file that has none.
 fn verify(path: &Path) -> Result<bool, Failure> {
     let metadata = stat(path).map_err(failed)?;
-    match metadata.len() % SECTOR_BYTES {
-        _ if metadata.is_dir() => Ok(false),
-        0 => Ok(true),
-        CHECKSUM_BYTES => oxetcd_datadir::verify_checksum(path).map(|()| false).map_err(failed),
-        _ => Err(failed(format!(
-            "{} is damaged, compressed or no snapshot: none has {} bytes, so its checksum cannot be verified; \
-             --skip-hash-check tries to read it anyway",
-            path.display(),
-            metadata.len()
-        ))),
+    if metadata.is_dir() {
+        return Ok(false);
+    }
+    match oxetcd_datadir::verify_checksum(path) {
+        Ok(()) => Ok(!oxetcd_storage_bolt::has_trailer(metadata.len())),
+        Err(error @ DatadirError::SnapshotLength { .. }) => {
+            Err(failed(format!("{error}; --skip-hash-check tries to read it anyway")))
+        }
+        Err(error) => Err(failed(error)),
     }
 }
 

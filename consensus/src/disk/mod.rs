@@ -130,6 +130,15 @@ pub trait DiskFile: Send {
     /// `StorageFull` if the disk is full.
     fn allocate(&mut self, len: u64) -> io::Result<()>;
 
+    /// Checks that preallocating this many bytes would leave room for other files.
+    ///
+    /// # Errors
+    /// `StorageFull` if it would not.
+    #[doc(hidden)]
+    fn check_spare(&self, _len: u64) -> io::Result<()> {
+        Ok(())
+    }
+
     /// The file's length in bytes.
     ///
     /// # Errors

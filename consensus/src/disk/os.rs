@@ -125,32 +125,12 @@ impl DiskFile for OsFile {
         self.file().set_len(len)
     }
 
-    #[cfg(any(target_os = "linux", target_os = "android", target_os = "freebsd"))]
     fn allocate(&mut self, len: u64) -> io::Result<()> {
-        let len = i64::try_from(len).map_err(|_| io::Error::from(io::ErrorKind::InvalidInput))?;
-        loop {
-            // Where a file system cannot allocate, glibc's `posix_fallocate` writes to every block, which takes seconds.
-            #[cfg(target_os = "linux")]
-            let allocated = nix::fcntl::fallocate(self.file(), nix::fcntl::FallocateFlags::empty(), 0, len);
-            #[cfg(not(target_os = "linux"))]
-            let allocated = nix::fcntl::posix_fallocate(self.file(), 0, len);
-            match allocated {
-                Err(nix::errno::Errno::EINTR) => {}
-                // Not every file system can; then the file grows as it is written.
-                Err(
-                    nix::errno::Errno::EOPNOTSUPP | nix::errno::Errno::ENOSYS | nix::errno::Errno::EINVAL,
-                ) => {
-                    let len = len.unsigned_abs();
-                    return if self.len()? < len { self.set_len(len) } else { Ok(()) };
-                }
-                other => return other.map_err(Into::into),
-            }
-        }
+        oxetcd_space::extend(self.file(), len)
     }
 
-    #[cfg(not(any(target_os = "linux", target_os = "android", target_os = "freebsd")))]
-    fn allocate(&mut self, len: u64) -> io::Result<()> {
-        if self.len()? < len { self.set_len(len) } else { Ok(()) }
+    fn check_spare(&self, len: u64) -> io::Result<()> {
+        oxetcd_space::check_spare(self.file(), 0, len)
     }
 
     fn len(&self) -> io::Result<u64> {

@@ -87,9 +87,13 @@ impl Segments {
         self.held.last_mut().ok_or_else(|| WalError::NotFound(self.dir.clone()))
     }
 
-    fn prepare(&self) -> Result<(PathBuf, Box<dyn DiskFile>), WalError> {
+    /// Creates the next segment's file. It takes the disk's last free space only if it `is_needed` now.
+    fn prepare(&self, is_needed: bool) -> Result<(PathBuf, Box<dyn DiskFile>), WalError> {
         let [path, _] = temporaries(self.disk.as_ref(), &self.dir);
         let mut file = self.disk.open(&path, Open::Create).map_err(io_error("create", &path))?;
+        if !is_needed {
+            file.check_spare(self.segment_bytes).map_err(io_error("allocate", &path))?;
+        }
         file.allocate(self.segment_bytes).map_err(io_error("allocate", &path))?;
         Ok((path, file))
     }
@@ -97,7 +101,7 @@ impl Segments {
     /// Preallocates the next segment. A failure is only logged: space may be freed before the segment is
     /// needed.
     fn prepare_or_warn(&mut self) {
-        match self.prepare() {
+        match self.prepare(false) {
             Ok(next) => self.next = Some(next),
             Err(error) => tracing::warn!(%error, "failed to preallocate the next WAL segment"),
         }
@@ -108,7 +112,7 @@ impl Segments {
     pub(super) fn take_next(&mut self) -> Result<(), WalError> {
         let (path, file) = match self.next.take() {
             Some(next) => next,
-            None => self.prepare()?,
+            None => self.prepare(true)?,
         };
         let sequence = self.held.last().map_or(0, |last| last.name.sequence + 1);
         self.held.push(Segment { name: SegmentName { sequence, first_index: 0 }, path, file });

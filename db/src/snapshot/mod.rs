@@ -10,13 +10,7 @@ use crate::{Error, meta};
 use oxetcd_api::leasepb::Lease;
 use oxetcd_storage::{Table, Visit};
 use prost::Message;
-use sha2::{Digest, Sha256};
-use std::{
-    io::{self, Write},
-    ops::ControlFlow,
-    path::Path,
-    sync::Arc,
-};
+use std::{io, ops::ControlFlow, path::Path, sync::Arc};
 
 /// Passes a record to `visit` in the form that a saved or restored copy needs, or skips it if the copy must not have
 /// it.
@@ -46,21 +40,5 @@ fn from_bolt(error: oxetcd_storage_bolt::Error) -> io::Error {
         oxetcd_storage_bolt::Error::Io(error) => error,
         error if error.is_damage() => io::Error::new(io::ErrorKind::InvalidData, error),
         error => io::Error::other(error),
-    }
-}
-
-/// Hashes what is written to `out`.
-struct Hashing<W> {
-    out: W,
-    hash: Sha256,
-}
-
-impl<W: Write> Write for Hashing<W> {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.out.write(bytes).inspect(|written| self.hash.update(&bytes[..*written]))
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        self.out.flush()
     }
 }

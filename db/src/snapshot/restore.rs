@@ -1,21 +1,20 @@
 //! Copies a snapshot file into an empty engine.
 
-use super::{Hashing, copy_record, failed, from_bolt};
+use super::{copy_record, failed, from_bolt};
 use crate::{Error, Result, meta};
 use oxetcd_storage::{Batch, Durability, Engine, Table};
-use oxetcd_storage_bolt::{Reader, TRAILER_BYTES, has_trailer};
-use sha2::{Digest, Sha256};
+use oxetcd_storage_bolt::{
+    Reader,
+    checksum::{self, Verdict},
+};
 use std::{
-    fs::File,
-    io::{self, ErrorKind, Read},
+    io::{self, ErrorKind},
     ops::ControlFlow,
     path::Path,
 };
 
 /// Bytes of records in one commit.
 const BATCH_BYTES: usize = 4 << 20;
-/// Divides the length of a database without a checksum.
-const SECTOR_BYTES: u64 = 512;
 
 /// The copy takes several commits. The first sets a marker and the last deletes it, so that a part never opens as the whole.
 pub(crate) fn restore(path: &Path, engine: &dyn Engine) -> Result<()> {
@@ -67,18 +66,10 @@ fn check_empty(engine: &dyn Engine) -> Result<()> {
 fn open_verified(path: &Path) -> io::Result<Reader> {
     let invalid = |reason| Err(io::Error::new(ErrorKind::InvalidData, reason));
     let reader = Reader::open(path).map_err(from_bolt)?;
-    let mut file = File::open(path)?;
-    let file_bytes = file.metadata()?.len();
-    if has_trailer(file_bytes) {
-        let mut hashing = Hashing { out: io::sink(), hash: Sha256::new() };
-        io::copy(&mut file.by_ref().take(file_bytes - TRAILER_BYTES), &mut hashing)?;
-        let mut stated = Vec::new();
-        file.read_to_end(&mut stated)?;
-        if hashing.hash.finalize()[..] != stated[..] {
-            return invalid("it differs from its checksum");
-        }
-    } else if !file_bytes.is_multiple_of(SECTOR_BYTES) {
-        return invalid("it is truncated");
+    match checksum::verify(path, &mut |_| {})? {
+        Verdict::Valid | Verdict::Absent => {}
+        Verdict::BadLength(_) => return invalid("it is truncated"),
+        Verdict::Mismatch { .. } => return invalid("it differs from its checksum"),
     }
     reader.check().map_err(from_bolt)?;
     if !reader.has_bucket(Table::Key.name().as_bytes()).map_err(from_bolt)? {

@@ -1,13 +1,12 @@
 //! Writes a checkpoint to a snapshot file.
 
-use super::{Hashing, copy_record, failed, from_bolt};
+use super::{copy_record, failed, from_bolt};
 use crate::Result;
 use oxetcd_storage::{Checkpoint, Table, Visit};
-use oxetcd_storage_bolt::{ExportError, Reader, has_trailer};
-use sha2::{Digest, Sha256};
+use oxetcd_storage_bolt::{ExportError, Reader, checksum::Appender, has_trailer};
 use std::{
     fs::File,
-    io::{self, BufWriter, ErrorKind, Write},
+    io::{self, BufWriter, ErrorKind},
     path::Path,
 };
 
@@ -50,14 +49,13 @@ fn write(checkpoint: &dyn Checkpoint, file: &File) -> io::Result<()> {
         let table = Table::ALL[bucket];
         checkpoint.scan(table, b"", &mut |key, value| copy_record(table, key, value, visit))
     };
-    let out = Hashing { out: BufWriter::new(file), hash: Sha256::new() };
+    let out = Appender::new(BufWriter::new(file));
     let layout = oxetcd_storage_bolt::plan(&buckets, scan);
     let written = layout.and_then(|layout| oxetcd_storage_bolt::write(&buckets, layout, out, scan));
-    let Hashing { mut out, hash } = written.map_err(|error| match error {
+    let out = written.map_err(|error| match error {
         ExportError::Scan(error) => io::Error::other(error),
         ExportError::Bolt(error) => from_bolt(error),
     })?;
-    out.write_all(&hash.finalize())?;
-    out.flush()?;
+    out.finish()?;
     file.sync_all()
 }

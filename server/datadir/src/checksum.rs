@@ -1,21 +1,19 @@
-//! The SHA-256 at the end of a saved snapshot.
+//! Reports a saved snapshot's wrong or missing checksum with etcdutl's errors.
 
 use crate::{DatadirError, altered::Progress};
-use oxetcd_storage_bolt::{TRAILER_BYTES, has_trailer};
-use sha2::{Digest, Sha256};
-use std::{fs::File, io::Read, path::Path};
-
-/// Read buffer size for hashing a snapshot.
-const HASHED_BYTES: usize = 1 << 20;
+use oxetcd_storage_bolt::checksum::{self, Verdict};
+use std::{fs::File, path::Path};
 
 /// Verifies a database file's checksum, if it has one: a saved snapshot does, a copy of a member's file does not.
 ///
 /// # Errors
-/// When the file cannot be read, or the checksum is wrong.
+/// When the file cannot be read, the checksum is wrong, or the file has the length of neither.
 pub fn verify_checksum(snapshot: &Path) -> Result<(), DatadirError> {
-    match check_hash(snapshot, false, &mut |_| {}) {
-        Err(DatadirError::MissingHash) => Ok(()),
-        checked => checked,
+    let failed = |source| DatadirError::OpenSnapshot { path: snapshot.to_owned(), source };
+    match checksum::verify(snapshot, &mut |_| {}).map_err(failed)? {
+        Verdict::Valid | Verdict::Absent => Ok(()),
+        Verdict::BadLength(bytes) => Err(DatadirError::SnapshotLength { path: snapshot.to_owned(), bytes }),
+        Verdict::Mismatch { expected, actual } => Err(DatadirError::HashMismatch { expected, actual }),
     }
 }
 
@@ -26,32 +24,13 @@ pub(crate) fn check_hash(
     progress: &mut Progress<'_>,
 ) -> Result<(), DatadirError> {
     let failed = |source| DatadirError::OpenSnapshot { path: snapshot.to_owned(), source };
-    let file = File::open(snapshot).map_err(failed)?;
-    let bytes = file.metadata().map_err(failed)?.len();
     if skip {
-        progress(bytes);
+        progress(File::open(snapshot).and_then(|file| file.metadata()).map_err(failed)?.len());
         return Ok(());
     }
-    if !has_trailer(bytes) {
-        return Err(DatadirError::MissingHash);
-    }
-    let mut sha = Sha256::new();
-    let mut content = file.take(bytes - TRAILER_BYTES);
-    let mut piece = vec![0; HASHED_BYTES];
-    loop {
-        let read = content.read(&mut piece).map_err(failed)?;
-        if read == 0 {
-            break;
-        }
-        sha.update(&piece[..read]);
-        progress(read as u64);
-    }
-    let mut stated = Vec::new();
-    content.into_inner().read_to_end(&mut stated).map_err(failed)?;
-    let found = sha.finalize();
-    if found[..] == stated[..] {
-        Ok(())
-    } else {
-        Err(DatadirError::HashMismatch { expected: stated, actual: found.to_vec() })
+    match checksum::verify(snapshot, progress).map_err(failed)? {
+        Verdict::Valid => Ok(()),
+        Verdict::Absent | Verdict::BadLength(_) => Err(DatadirError::MissingHash),
+        Verdict::Mismatch { expected, actual } => Err(DatadirError::HashMismatch { expected, actual }),
     }
 }

@@ -155,9 +155,8 @@ impl Conversion<'_> {
     }
 
     fn check_space(&self, needed_bytes: u64) -> Result<(), DatadirError> {
-        let device = rustix::fs::statvfs(self.snap_dir).map_err(io::Error::from)?;
-        let free_bytes = device.f_bavail.saturating_mul(device.f_frsize);
-        if free_bytes < needed_bytes {
+        if let Some(free_bytes) = oxetcd_space::free_bytes(self.snap_dir).filter(|free| *free < needed_bytes)
+        {
             return Err(DatadirError::NoSpace { path: self.snap_dir.to_owned(), needed_bytes, free_bytes });
         }
         Ok(())

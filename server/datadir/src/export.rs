@@ -11,7 +11,7 @@ use oxetcd_machine::{
     meta::{self, Notes},
 };
 use oxetcd_storage::{Batch, Buffer, Checkpoint, Durability, Engine, FileCopy, Memory, Table, Visit};
-use oxetcd_storage_bolt::{ExportError, Layout, plan, write};
+use oxetcd_storage_bolt::{ExportError, Layout, checksum::Appender, plan, write};
 use std::{io::Write, ops::ControlFlow, sync::Arc};
 
 /// Why an export failed.
@@ -170,6 +170,14 @@ impl SnapshotFile<'_> {
             }
             Source::Records(export, layout) => export.write(*layout, out),
         }
+    }
+
+    /// As [`SnapshotFile::write`], and appends the checksum of a saved snapshot.
+    ///
+    /// # Errors
+    /// As [`Export::write`].
+    pub fn write_with_checksum<W: Write>(&self, out: W) -> Result<W, ExportFailure> {
+        self.write(Appender::new(out))?.finish().map_err(|error| ExportError::Bolt(error.into()))
     }
 }
 

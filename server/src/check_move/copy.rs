@@ -9,7 +9,7 @@ use oxetcd_config::Config;
 use oxetcd_consensus::{OsDisk, SnapStore, Wal, WalError};
 use oxetcd_datadir::{EngineHome, Offline, read_applied_index};
 use oxetcd_pace::SyncPace;
-use sha2::{Digest as _, Sha256};
+use oxetcd_storage_bolt::checksum::{self, Verdict, Verifier};
 use std::{
     fs::File,
     io::{self, Read as _, Write as _},
@@ -22,7 +22,6 @@ use tokio::time::timeout;
 
 const ATTEMPTS: usize = 4;
 const PIECE_BYTES: usize = 256 << 10;
-const CHECKSUM_BYTES: usize = 32;
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The directories of a member, or of its copy.
@@ -152,15 +151,15 @@ fn files(dir: &Path, endings: &[&str]) -> Result<Vec<PathBuf>, Obstacle> {
 async fn download(live: &LiveMember, path: &Path) -> Result<(), Obstacle> {
     let mut chunks = timeout(live.long_timeout(), live.client.snapshot()).await??;
     let mut file = PacedFile::create(path, live.status.db_size.unsigned_abs())?;
-    let mut sha = Sha256::new();
-    let mut held_back = Vec::new();
+    let mut verifier = Verifier::default();
     while let Some(chunk) = timeout(live.long_timeout(), chunks.next()).await?? {
-        held_back.extend_from_slice(&chunk.blob);
-        let pages = held_back.drain(..held_back.len().saturating_sub(CHECKSUM_BYTES));
-        sha.update(pages.as_slice());
-        file.write(pages.as_slice()).await?;
+        verifier.update(&chunk.blob);
+        file.write(&chunk.blob).await?;
     }
-    if sha.finalize()[..] == held_back[..] { Ok(()) } else { Err(Obstacle::Checksum) }
+    if verifier.finish() != Verdict::Valid {
+        return Err(Obstacle::Checksum);
+    }
+    checksum::strip(&file.file).map_err(Obstacle::writing(path))
 }
 
 /// Copies up to `len` bytes of the file at `path` into the directory `to`.

@@ -2,6 +2,7 @@
 
 mod admission;
 mod audit;
+mod backups;
 mod bad_input;
 #[cfg(target_os = "linux")]
 mod build_info;

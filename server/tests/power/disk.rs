@@ -79,10 +79,10 @@ impl Disk {
                 return run(Command::new("mkfs.xfs").args(["-q", "-f", "-K", device])).map(drop);
             }
             // Initialise eagerly, or a kernel thread would keep writing to the device. Keep journal and inode
-            // table small.
+            // table small. Reserve nothing for root, so that tests can use just the space that is reported.
             let eager = "lazy_itable_init=0,lazy_journal_init=0,nodiscard";
             let mut make = Command::new("mkfs.ext4");
-            make.args(["-q", "-F", "-E", eager, "-J", "size=8", "-N", "4096"]);
+            make.args(["-q", "-F", "-E", eager, "-J", "size=8", "-N", "4096", "-m", "0"]);
             run(make.arg(device)).map(drop)
         })
     }

@@ -13,6 +13,7 @@ mod kill;
 mod load;
 mod moment;
 mod replay;
+mod space;
 mod verdict;
 
 use crate::support;

@@ -4,13 +4,6 @@
 pub const MAX_KEY_BYTES: usize = 32_768;
 /// Longest value that bbolt accepts.
 pub const MAX_VALUE_BYTES: usize = (1 << 31) - 2;
-/// Length of the checksum (SHA-256 of the preceding bytes) that ends a snapshot saved by etcdctl.
-pub const TRAILER_BYTES: u64 = 32;
-
-/// Whether a file of this length ends with a checksum: the pages before it fill whole disk sectors.
-pub fn has_trailer(file_bytes: u64) -> bool {
-    file_bytes % 512 == TRAILER_BYTES
-}
 
 /// Page size of the files written here.
 pub(crate) const PAGE_BYTES: usize = 4096;

@@ -29,6 +29,8 @@
 //! Files written here have full pages, no unused pages and, like etcd's, no stored free list.
 
 mod check;
+#[doc(hidden)]
+pub mod checksum;
 mod engine;
 mod error;
 mod export;
@@ -47,10 +49,12 @@ mod walk;
 mod writer;
 
 pub use check::Report;
+#[doc(inline)]
+pub use checksum::{TRAILER_BYTES, has_trailer};
 pub use engine::{Bolt, ReadOnlyBolt};
 pub use error::{Error, ExportError, Result};
 pub use export::{Visit, plan, write};
-pub use format::{MAX_KEY_BYTES, MAX_VALUE_BYTES, TRAILER_BYTES, has_trailer};
+pub use format::{MAX_KEY_BYTES, MAX_VALUE_BYTES};
 #[doc(hidden)]
 pub use meta::sign;
 pub use plan::{Layout, Plan};

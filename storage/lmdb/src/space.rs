@@ -15,6 +15,7 @@
 //! [limited](Space::limit) to the allocated space. A batch that does not fit is then refused before anything is written.
 
 use crate::{env::Env, error::from_io};
+use oxetcd_space::{check_spare, free_bytes_of};
 use oxetcd_storage::{Batch, Error, Result, fs::reserve_space};
 use std::{
     fs::{File, OpenOptions},
@@ -112,49 +113,50 @@ impl Space {
                 env.path().display()
             )));
         }
-        if end <= self.reserved_bytes {
+        if end <= self.reserved_bytes || self.reserve_ahead(total + demand.bytes + spare).is_ok() {
             return Ok(());
         }
-        match self.reserve(total + demand.bytes + spare, end) {
+        if leaves > 0 && fits_with(self.reserved_bytes.saturating_sub(total))? {
+            return Ok(());
+        }
+        match self.reserve(end) {
             // Deletions are attempted regardless.
-            Err(error) if leaves > 0 && !fits_with(self.reserved_bytes.saturating_sub(total))? => {
-                Err(from_io(&error, env.path()))
-            }
+            Err(error) if leaves > 0 => Err(from_io(&error, env.path())),
             _ => Ok(()),
         }
     }
 
     /// The size beyond which a batch must not grow the file; `None` if the disk has room for all that it may write.
-    pub(crate) fn limit(&mut self, env: &Env, demand: Demand) -> Result<Option<u64>> {
+    pub(crate) fn limit(&self, env: &Env, demand: Demand) -> Result<Option<u64>> {
         let page_bytes = env.page_bytes();
         let end =
             env.usage()?.total_bytes + demand.bytes + demand.deletions * PAGES_PER_DELETION * page_bytes;
         let missing = end.saturating_sub(self.reserved_bytes);
         let has_room = missing == 0
-            || rustix::fs::fstatvfs(&self.file).is_ok_and(|disk| disk.f_bavail.saturating_mul(disk.f_frsize) >= missing)
-            // Root may use more than is reported, and some file systems report nothing.
-            || self.reserve(end, end).is_ok();
+            || free_bytes_of(&self.file).is_none_or(|free| free >= missing)
+            // This also counts the blocks that are reserved for root, and those that an earlier process has allocated.
+            || check_spare(&self.file, self.reserved_bytes, end).is_ok();
         let kept_pages = if demand.deletions > 1 { LAST_PAGES } else { 0 };
         Ok((!has_room).then(|| (self.reserved_bytes / page_bytes).saturating_sub(kept_pages) * page_bytes))
     }
 
-    /// Allocates one increment beyond `wanted` if possible, else up to `wanted`, else up to `needed`.
-    fn reserve(&mut self, wanted: u64, needed: u64) -> std::io::Result<()> {
+    /// Allocates one increment beyond `wanted`, or else up to `wanted`, if that leaves room for other files.
+    fn reserve_ahead(&mut self, wanted: u64) -> std::io::Result<()> {
         let ahead = wanted + (wanted / 8).clamp(STEP_MIN_BYTES, STEP_MAX_BYTES);
-        let mut result = Ok(());
-        for end in [ahead, wanted, needed] {
-            result = reserve_space(&self.file, self.reserved_bytes, end);
-            if result.is_ok() {
-                self.reserved_bytes = end;
-                break;
-            }
-        }
-        result
+        let mut reserve =
+            |end| check_spare(&self.file, self.reserved_bytes, end).and_then(|()| self.reserve(end));
+        reserve(ahead).or_else(|_| reserve(wanted))
+    }
+
+    fn reserve(&mut self, end: u64) -> std::io::Result<()> {
+        reserve_space(&self.file, self.reserved_bytes, end)?;
+        self.reserved_bytes = end;
+        Ok(())
     }
 
     /// Allocates `bytes` for a copy in a new file, to fail early on a full disk.
     pub(crate) fn take_for_copy(&mut self, env: &Env, bytes: u64) -> Result<()> {
-        self.reserve(bytes, bytes).map_err(|error| from_io(&error, env.path()))
+        self.reserve_ahead(bytes).map_err(|error| from_io(&error, env.path()))
     }
 
     /// Releases unused preallocated space.

@@ -29,7 +29,9 @@ fn settings(path: &Path, options: &Options) -> Result<(rocksdb::Options, [Column
     table.set_block_size(BLOCK_BYTES);
     table.set_bloom_filter(10.0, false);
     // `track_and_verify_wals` stops the replay at a missing WAL file. The bindings have no setter for this option.
-    let config = rocksdb::Options::default().get_options_from_string("track_and_verify_wals=true");
+    // Preallocation is off: RocksDB ignores a failed one, whose blocks stay with the file while it is open.
+    let config = rocksdb::Options::default()
+        .get_options_from_string("track_and_verify_wals=true;allow_fallocate=false");
     let mut config = config.map_err(|error| from_rocksdb(&error, path))?;
     config.set_block_based_table_factory(&table);
     config.set_compression_type(DBCompressionType::Lz4);

@@ -1,12 +1,8 @@
 //! Checks for free disk space before a commit. The space must also cover RocksDB's later background writes, or RocksDB
 //! stops writing.
 
-use crate::error::from_io;
 use oxetcd_storage::{Batch, Error, Result};
-use rustix::{
-    fs::statvfs,
-    process::{Resource, getrlimit},
-};
+use rustix::process::{Resource, getrlimit};
 use std::path::Path;
 
 /// Space reserved for deletions.
@@ -45,7 +41,7 @@ impl Space<'_> {
         if self.left_in_files() < needs {
             return Err(Error::Full(format!("{display}: the file size limit is reached")));
         }
-        let left = self.left_on_device()?;
+        let left = self.left_on_device();
         // A compaction that runs out of space stops all writes until the database is reopened.
         let needs = needs + self.size_bytes.min(COMPACTION_BYTES);
         if left < needs {
@@ -58,7 +54,7 @@ impl Space<'_> {
 
     /// Checks that there is space to flush `memtable_bytes`, and to compact files that hold `in_use_bytes`.
     pub(crate) fn check_defragment(&self, in_use_bytes: u64, memtable_bytes: u64) -> Result<()> {
-        let (needs, left) = (in_use_bytes.min(COMPACTION_BYTES) + memtable_bytes, self.left_on_device()?);
+        let (needs, left) = (in_use_bytes.min(COMPACTION_BYTES) + memtable_bytes, self.left_on_device());
         if left < needs {
             let path = self.path.display();
             return Err(Error::Full(format!(
@@ -68,9 +64,8 @@ impl Space<'_> {
         Ok(())
     }
 
-    fn left_on_device(&self) -> Result<u64> {
-        let device = statvfs(self.path).map_err(|error| from_io(&error.into(), self.path))?;
-        Ok(device.f_bavail.saturating_mul(device.f_frsize))
+    fn left_on_device(&self) -> u64 {
+        oxetcd_space::free_bytes(self.path).unwrap_or(u64::MAX)
     }
 
     /// The space left under `RLIMIT_FSIZE`. A compaction may merge everything into one file.

@@ -1,12 +1,8 @@
 //! Checks for free disk space before a commit, because sled cannot recover from a failed write.
 
-use crate::{error::from_io, store::Store};
+use crate::store::Store;
 use oxetcd_storage::{Batch, Error, Result};
-use rustix::{
-    fs::statvfs,
-    process::{Resource, getrlimit},
-};
-use std::io;
+use rustix::process::{Resource, getrlimit};
 
 /// sled writes whole segments of this size, and rewrites pages around those that change.
 const SEGMENT_BYTES: u64 = 512 << 10;
@@ -36,7 +32,7 @@ pub(crate) fn check(store: &Store, batch: &Batch, max_bytes: Option<u64>) -> Res
         let limit = max_bytes.unwrap_or_default();
         return Err(Error::Full(format!("{}: the limit of {limit} bytes is reached", path.display())));
     }
-    let space = available(path).map_err(|error| from_io(&error, path))?;
+    let space = oxetcd_space::free_bytes(path).unwrap_or(u64::MAX);
     let space = match getrlimit(Resource::Fsize).current {
         Some(limit) => space.min(limit.saturating_sub(size)),
         None => space,
@@ -48,9 +44,4 @@ pub(crate) fn check(store: &Store, batch: &Batch, max_bytes: Option<u64>) -> Res
         )));
     }
     Ok(())
-}
-
-fn available(path: &std::path::Path) -> io::Result<u64> {
-    let device = statvfs(path)?;
-    Ok(device.f_bavail.saturating_mul(device.f_frsize))
 }

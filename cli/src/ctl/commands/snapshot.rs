@@ -15,6 +15,7 @@ use crate::{
 use oxetcd_client::{Client, Error as ClientError};
 use oxetcd_datadir::{ReplaceError, Replacement};
 use oxetcd_pace::SyncPace;
+use oxetcd_storage_bolt::checksum::{TRAILER_BYTES, Verdict, Verifier};
 use std::{
     ffi::OsString,
     fs::{self, File},
@@ -23,10 +24,6 @@ use std::{
     path::{Path, PathBuf},
 };
 use tokio::time::{Instant, timeout_at};
-
-/// A snapshot is whole pages followed by a SHA-256, so its size modulo the page size is the checksum's size.
-const PAGE_BYTES: u64 = 512;
-const CHECKSUM_BYTES: u64 = 32;
 
 const EXAMPLES: &str = "  # A snapshot of the member on this machine
   etcdctl snapshot save /backup/etcd-snapshot.db
@@ -94,6 +91,8 @@ enum SaveError {
     Sync(#[source] io::Error),
     #[error("sha256 checksum not found [bytes: {size}]")]
     MissingChecksum { size: u64 },
+    #[error("the received snapshot differs from its sha256 checksum")]
+    WrongChecksum,
     #[error(transparent)]
     Replace(#[from] ReplaceError),
 }
@@ -144,9 +143,6 @@ async fn fetch(session: &Session, limited: bool, path: &Path) -> Result<String, 
     let start = Instant::now();
     tracing::info!(endpoint, "fetching snapshot");
     let (size, version) = download(&client, &destination).await?;
-    if size % PAGE_BYTES != CHECKSUM_BYTES {
-        return Err(SaveError::MissingChecksum { size });
-    }
     let (size, took) = (human_bytes(size), GoDuration::from(start.elapsed()).to_string());
     tracing::info!(endpoint, size, took, etcd_version = version, "fetched snapshot");
     if let Destination::File(part) = destination {
@@ -161,6 +157,7 @@ async fn download(client: &Client, destination: &Destination) -> Result<(u64, St
     tracing::info!("opened snapshot stream; downloading");
     let (mut size, mut version) = (0, None);
     let (mut bar, mut file, mut pace) = (None, destination.file(), SyncPace::default());
+    let mut verifier = Verifier::default();
     loop {
         // As in etcdctl, any failure after the first chunk is reported as a write error.
         let chunk = chunks.next().await.map_err(|error| match version {
@@ -170,16 +167,21 @@ async fn download(client: &Client, destination: &Destination) -> Result<(u64, St
         let Some(chunk) = chunk else {
             drop(bar);
             tracing::info!("completed snapshot read; closing");
-            return Ok((size, version.unwrap_or_default()));
+            return match verifier.finish() {
+                Verdict::Valid => Ok((size, version.unwrap_or_default())),
+                Verdict::Absent | Verdict::BadLength(_) => Err(SaveError::MissingChecksum { size }),
+                Verdict::Mismatch { .. } => Err(SaveError::WrongChecksum),
+            };
         };
         let length = chunk.blob.len() as u64;
-        let total = chunk.remaining_bytes.saturating_add(length + CHECKSUM_BYTES);
+        let total = chunk.remaining_bytes.saturating_add(length + TRAILER_BYTES);
         bar.get_or_insert_with(|| progress::known_bytes(total)).inc(length);
         file.write_all(&chunk.blob).map_err(SaveError::Write)?;
         if let Destination::File(_) = destination {
             // The disk is often the member's own, so sync in small steps.
             pace.sync_if_due(chunk.blob.len(), || file.sync_data()).map_err(SaveError::Sync)?;
         }
+        verifier.update(&chunk.blob);
         size += length;
         version.get_or_insert(chunk.version);
     }

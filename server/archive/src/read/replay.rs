@@ -15,8 +15,10 @@ use oxetcd_lease::LeaseConfig;
 use oxetcd_machine::{Machine, meta::Applied};
 use oxetcd_mvcc::{Compaction, Progress};
 use oxetcd_storage::{Buffer, Durability, Pending};
-use oxetcd_storage_bolt::{Bolt, TRAILER_BYTES};
-use sha2::{Digest, Sha256};
+use oxetcd_storage_bolt::{
+    Bolt,
+    checksum::{self, Appender},
+};
 use std::{
     fs::{self, File},
     io::{self, BufWriter, Write},
@@ -63,17 +65,15 @@ pub(super) fn restore(
     };
     let mut file = create(&database).map_err(failed)?;
     read(&parts, &mut |_, plain| file.write_all(&plain).map_err(failed))?;
-    let trim = |file: File| file.set_len(file.metadata()?.len().saturating_sub(TRAILER_BYTES));
-    trim(file).map_err(failed)?;
+    checksum::strip(&file).map_err(failed)?;
     let mut replay = Replay::open(&database, plan)?;
     read(&segments, &mut |segment, plain| replay.apply(segment, plain))?;
     replay.commits.wait()?;
     let export = Export::new(replay.machine.buffer().checkpoint()?)?;
     let file = BufWriter::with_capacity(1 << 20, create(&snapshot).map_err(failed)?);
-    let written = export.write(export.plan()?, Hashing { file, sha: Sha256::new(), store });
+    let written = export.write(export.plan()?, Appender::new(Cancellable { file, store }));
     store.check_cancelled()?;
-    let Hashing { mut file, sha, .. } = written?;
-    file.write_all(&sha.finalize()).and_then(|()| file.flush()).map_err(failed)?;
+    let file = written?.finish().map_err(failed)?.file;
     file.get_ref().sync_all().and_then(|()| fs::rename(&snapshot, output)).map_err(failed)?;
     File::open(folder).and_then(|folder| folder.sync_all()).map_err(failed)?;
     Ok(replay.cursor)
@@ -178,17 +178,15 @@ impl Commits {
     }
 }
 
-/// Computes the checksum that ends a snapshot file.
-struct Hashing<'a> {
+/// A file whose writes fail once the store is cancelled.
+struct Cancellable<'a> {
     file: BufWriter<File>,
-    sha: Sha256,
     store: &'a Store,
 }
 
-impl Write for Hashing<'_> {
+impl Write for Cancellable<'_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.store.check_cancelled().map_err(io::Error::other)?;
-        self.sha.update(bytes);
         self.file.write_all(bytes).map(|()| bytes.len())
     }
 

@@ -9,7 +9,6 @@ use crate::{
     store::Store,
 };
 use oxetcd_storage_bolt::TRAILER_BYTES;
-use sha2::{Digest, Sha256};
 use std::io::{self, Write};
 
 const PART_BYTES: usize = 8 << 20;
@@ -27,22 +26,9 @@ pub(super) fn upload(
     let Segment { history, chain, .. } = head;
     let next =
         Part { history, chain, mark, upload: fastrand::u32(..), number: 1, count, sum: Sum::default() };
-    let mut parts = Parts {
-        store,
-        recipients,
-        next,
-        plain: Vec::new(),
-        sha: Sha256::new(),
-        names: Vec::new(),
-        error: None,
-    };
-    let written = file.write(&mut parts).map(drop);
-    let finished = written.map_err(Error::from).and_then(|()| {
-        let trailer = parts.sha.clone().finalize();
-        parts.write_all(&trailer)?;
-        parts.upload()
-    });
-    match finished {
+    let mut parts = Parts { store, recipients, next, plain: Vec::new(), names: Vec::new(), error: None };
+    let written = file.write_with_checksum(&mut parts).map(drop);
+    match written.map_err(Error::from).and_then(|()| parts.upload()) {
         Ok(()) => Ok(()),
         Err(error) => {
             // Deletes the parts of an incomplete base; if that fails too, retention does it. A failure at the
@@ -60,7 +46,6 @@ struct Parts<'a> {
     recipients: &'a Recipients,
     next: Part,
     plain: Vec<u8>,
-    sha: Sha256,
     /// The names of the parts that may be in the store.
     names: Vec<String>,
     /// The cause of a failed write.
@@ -88,7 +73,6 @@ impl Write for Parts<'_> {
             return Err(io::ErrorKind::Other.into());
         }
         let bytes = &bytes[..bytes.len().min(PART_BYTES - self.plain.len())];
-        self.sha.update(bytes);
         self.plain.extend_from_slice(bytes);
         Ok(bytes.len())
     }

@@ -268,6 +268,17 @@ pub enum DatadirError {
     /// The snapshot has no trailing checksum.
     #[error("snapshot missing hash but --skip-hash-check=false")]
     MissingHash,
+    /// The file has the length of neither a database nor a snapshot.
+    #[error(
+        "{path} is damaged, compressed or no snapshot: none has {bytes} bytes, so its checksum cannot be verified"
+    )]
+    #[doc(hidden)]
+    SnapshotLength {
+        /// The file.
+        path: PathBuf,
+        /// Its length.
+        bytes: u64,
+    },
     /// The snapshot does not match its checksum.
     #[error("expected sha256 [{}], got [{}]", decimal(.expected), decimal(.actual))]
     HashMismatch {

@@ -134,7 +134,7 @@ impl SegmentWriter {
     }
 
     pub(super) fn block(&mut self, block: &[u8]) -> io::Result<()> {
-        if free_bytes(&self.file)? < SPARE_BYTES {
+        if oxetcd_space::free_bytes_of(&self.file).is_some_and(|free| free < SPARE_BYTES) {
             return Err(io::Error::new(ErrorKind::StorageFull, "the disk has less than 256 MiB free"));
         }
         self.frame(BLOCK, block)
@@ -161,10 +161,4 @@ impl SegmentWriter {
         self.file.write_all_at(&frame, offset)?;
         self.pace.sync_if_due(frame.len(), || self.file.sync_data()).map(drop)
     }
-}
-
-/// The free space of the file system that holds `file`.
-pub(super) fn free_bytes(file: &File) -> io::Result<u64> {
-    let disk = rustix::fs::fstatvfs(file)?;
-    Ok(disk.f_bavail.saturating_mul(disk.f_frsize))
 }

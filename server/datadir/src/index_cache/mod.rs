@@ -7,7 +7,7 @@
 mod file;
 
 use crate::Finding;
-use file::{SPARE_BYTES, SegmentEnd, SegmentWriter, free_bytes};
+use file::{SPARE_BYTES, SegmentEnd, SegmentWriter};
 use oxetcd_api::LeaseId;
 use oxetcd_limits::CodePath;
 use oxetcd_mvcc::{
@@ -62,7 +62,10 @@ impl IndexCache {
     /// Whether a start may use the cache: the file exists, and the disk has room for `database` to grow until
     /// the background check has found its free pages.
     pub(crate) fn allows_resuming(&self, database: &Path) -> bool {
-        let has_room = |file: File| Ok(free_bytes(&file)? >= SPARE_BYTES + file.metadata()?.len() / 16);
+        let has_room = |file: File| {
+            let needed_bytes = SPARE_BYTES + file.metadata()?.len() / 16;
+            Ok(oxetcd_space::free_bytes_of(&file).is_none_or(|free| free >= needed_bytes))
+        };
         self.path.is_file()
             && (self.is_evidence() || File::open(database).and_then(has_room).unwrap_or(false))
     }

@@ -124,11 +124,12 @@ impl MemberFiles {
     }
 
     /// The free bytes on the database's volume. If the WAL's volume has no room for a new WAL, returns the
-    /// free bytes there instead.
+    /// free bytes there instead. Unknown space counts as unlimited.
     fn free_bytes(&self) -> u64 {
-        let free =
-            |dir| rustix::fs::statvfs(dir).ok().map(|disk| disk.f_bavail.saturating_mul(disk.f_frsize));
-        free(&self.wal_dir).filter(|bytes| *bytes < WAL_BYTES).or_else(|| free(&self.member_dir)).unwrap_or(0)
+        oxetcd_space::free_bytes(&self.wal_dir)
+            .filter(|bytes| *bytes < WAL_BYTES)
+            .or_else(|| oxetcd_space::free_bytes(&self.member_dir))
+            .unwrap_or(u64::MAX)
     }
 
     /// Whether the `snap` directory can be moved aside. A symbolic link or a mount point cannot.

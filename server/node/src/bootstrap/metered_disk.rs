@@ -5,7 +5,15 @@
 
 use oxetcd_consensus::disk::{Disk, DiskFile, Open};
 use prometheus::Histogram;
-use std::{io, path::Path, sync::Arc, time::Instant};
+use std::{
+    io,
+    path::Path,
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+/// Longer syncs are logged, as in etcd.
+const SLOW_SYNC: Duration = Duration::from_secs(1);
 
 /// Which files a disk holds, and the histograms of their latencies, in seconds.
 #[derive(Clone)]
@@ -97,7 +105,11 @@ impl DiskFile for MeteredFile {
         #[cfg(feature = "failpoints")]
         self.hit_if_wal("walAfterSync");
         let (DiskTimes::Wal { sync, .. } | DiskTimes::Snapshots { sync }) = &self.times;
-        sync.observe(began.elapsed().as_secs_f64());
+        let took = began.elapsed();
+        sync.observe(took.as_secs_f64());
+        if took > SLOW_SYNC {
+            tracing::warn!(?took, "expected-duration" = ?SLOW_SYNC, "slow fdatasync");
+        }
         synced
     }
 
@@ -111,6 +123,10 @@ impl DiskFile for MeteredFile {
 
     fn allocate(&mut self, len: u64) -> io::Result<()> {
         self.file.allocate(len)
+    }
+
+    fn check_spare(&self, len: u64) -> io::Result<()> {
+        self.file.check_spare(len)
     }
 
     fn len(&self) -> io::Result<u64> {

@@ -100,10 +100,8 @@ impl StopExport {
     /// Replaces the database at `path` by `export`, if the disk has room for both.
     fn write_file(&self, path: &Path, export: &Export, deadline: Instant) -> Result<(), FatalError> {
         let layout = export.plan()?;
-        let room = rustix::fs::statvfs(self.snap_dir.path()).map_err(std::io::Error::from)?;
         let needed = layout.bytes() + SPARE_BYTES;
-        let free = room.f_bavail * room.f_frsize;
-        if needed > free {
+        if let Some(free) = oxetcd_space::free_bytes(self.snap_dir.path()).filter(|free| *free < needed) {
             return Err(DataError::ExportNoSpace { path: path.to_owned(), needed, free }.into());
         }
         replace_file(path, |file| {

@@ -5,13 +5,11 @@
 
 use super::sender::UNREAD_TIMEOUT;
 use crate::{Error, overload::background, shared::OpenView};
-use bytes::Bytes;
 use futures::Stream;
 use oxetcd_api::etcdserverpb::SnapshotResponse;
 use oxetcd_datadir::ExportFailure;
 use oxetcd_transport::server::Burst;
 use parking_lot::Mutex;
-use sha2::{Digest, Sha256};
 use std::{
     io,
     pin::Pin,
@@ -104,23 +102,20 @@ fn send(export: &OpenView, client: &Client) -> Result<(), ExportFailure> {
     let file = export.snapshot_file()?;
     let (total, version) = (file.bytes(), export.storage_version());
     tracing::info!("total-bytes" = total, "sending database snapshot to client");
-    let sending =
-        Sending { client, version, left: total, sha: Sha256::new(), chunk: Vec::new(), block: Vec::new() };
-    let mut out = file.write(sending)?;
-    let sha = Bytes::copy_from_slice(&out.sha.finalize());
-    let last = SnapshotResponse { blob: sha, version: version.to_owned(), ..Default::default() };
-    out.block.push(last);
-    client.send(out.block).map_err(|error| ExportFailure::Bolt(error.into()))?;
+    let sending = Sending { client, version, left: total, chunk: Vec::new(), block: Vec::new() };
+    let out = file.write_with_checksum(sending)?;
+    if !out.block.is_empty() {
+        client.send(out.block).map_err(|error| ExportFailure::Bolt(error.into()))?;
+    }
     tracing::info!("total-bytes" = total, "successfully sent database snapshot to client");
     Ok(())
 }
 
-/// Cuts the file into messages.
+/// Cuts the file into messages. `left` does not count the checksum, which therefore gets a message of its own, as in etcd.
 struct Sending<'a> {
     client: &'a Client,
     version: &'a str,
     left: u64,
-    sha: Sha256,
     chunk: Vec<u8>,
     block: Vec<SnapshotResponse>,
 }
@@ -129,7 +124,6 @@ impl io::Write for Sending<'_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let room = CHUNK_BYTES - self.chunk.len();
         let taken = &bytes[..bytes.len().min(room)];
-        self.sha.update(taken);
         self.left = self.left.saturating_sub(taken.len() as u64);
         self.chunk.reserve_exact(room);
         self.chunk.extend_from_slice(taken);

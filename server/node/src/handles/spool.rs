@@ -30,11 +30,11 @@ impl Spool {
     /// When there is no room for it, or it cannot be created.
     pub(super) fn create(dir: &Path, len: usize, all_bytes: &Arc<AtomicU64>) -> io::Result<Self> {
         let file = tempfile::tempfile_in(dir)?;
-        let space = rustix::fs::fstatvfs(&file)?;
+        let free_bytes = oxetcd_space::free_bytes_of(&file);
         let others_bytes = all_bytes.fetch_add(len as u64, Ordering::Relaxed);
         let spool = Spool { file, len, read_len: 0, all_bytes: all_bytes.clone() };
         let needed_bytes = others_bytes + 2 * len as u64 + RESERVE_BYTES;
-        if space.f_bavail.saturating_mul(space.f_frsize) < needed_bytes {
+        if free_bytes.is_some_and(|free| free < needed_bytes) {
             return Err(io::ErrorKind::StorageFull.into());
         }
         Ok(spool)
@@ -69,8 +69,8 @@ mod tests {
     #[test]
     fn spools_leave_half_of_the_free_space() -> io::Result<()> {
         let (dir, all_bytes) = (tempfile::tempdir()?, Arc::default());
-        let space = rustix::fs::statvfs(dir.path())?;
-        let third = usize::try_from(space.f_bavail * space.f_frsize / 3).unwrap_or(usize::MAX);
+        let free_bytes = oxetcd_space::free_bytes(dir.path()).expect("a file system with a size");
+        let third = usize::try_from(free_bytes / 3).unwrap_or(usize::MAX);
         let create = |len| Spool::create(dir.path(), len, &all_bytes);
         assert!(create(2 * third).is_err_and(|error| error.kind() == io::ErrorKind::StorageFull));
         let mut spool = create(5)?;

@@ -42,10 +42,8 @@ pub(crate) fn if_still_full(shared: &Shared, data_dir: &Path) {
     {
         return;
     }
-    let free_bytes =
-        rustix::fs::statvfs(data_dir).map_or(0, |disk| disk.f_bavail.saturating_mul(disk.f_frsize));
     let needed_bytes = in_use_bytes + SPARE_BYTES;
-    if free_bytes < needed_bytes {
+    if let Some(free_bytes) = oxetcd_space::free_bytes(data_dir).filter(|free| *free < needed_bytes) {
         return tracing::warn!(
             free_bytes,
             needed_bytes,

@@ -238,7 +238,5 @@ fn must_wait_for_snapshots(shared: &Shared) -> bool {
     else {
         return false;
     };
-    // A file system without a size, such as ramfs, reports no blocks.
-    rustix::fs::statvfs(dir.path())
-        .is_ok_and(|disk| disk.f_blocks > 0 && disk.f_bavail.saturating_mul(disk.f_frsize) < ROOM_BYTES)
+    oxetcd_space::free_bytes(dir.path()).is_some_and(|free| free < ROOM_BYTES)
 }

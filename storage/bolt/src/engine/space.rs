@@ -2,6 +2,7 @@
 //! which need a few new pages before they free any.
 
 use crate::{Result, has_trailer};
+use oxetcd_space::check_spare;
 use oxetcd_storage::fs::reserve_space;
 use std::fs::File;
 
@@ -41,8 +42,8 @@ impl Space {
         // A growing file gets the whole reserve while the disk has room: scattered free pages cannot hold a long value.
         let wanted = end + if end > self.file_bytes { SPARE_BYTES } else { spare_bytes };
         if wanted > self.reserved_bytes {
-            self.reserve(file, end + SPARE_BYTES + STEP_BYTES)
-                .or_else(|_| self.reserve(file, wanted))
+            self.reserve_ahead(file, end + SPARE_BYTES + STEP_BYTES)
+                .or_else(|_| self.reserve_ahead(file, wanted))
                 .or_else(|_| self.reserve(file, end + spare_bytes))?;
         }
         if end > self.file_bytes {
@@ -53,6 +54,21 @@ impl Space {
             self.file_bytes = grow(stepped.max(end)).or_else(|_| grow(end))?;
         }
         Ok(())
+    }
+
+    /// Refuses a large batch of deletions that would take the disk's last free space to grow the file to `end`. A compaction then
+    /// commits it in pieces, which reuse each other's pages.
+    pub(super) fn check_deletions(&self, file: &File, end: u64) -> Result<()> {
+        if end > self.reserved_bytes + SPARE_BYTES {
+            check_spare(file, self.reserved_bytes, end)?;
+        }
+        Ok(())
+    }
+
+    /// Allocates up to `bytes` if that leaves room for other files.
+    fn reserve_ahead(&mut self, file: &File, bytes: u64) -> Result<()> {
+        check_spare(file, self.reserved_bytes, bytes)?;
+        self.reserve(file, bytes)
     }
 
     fn reserve(&mut self, file: &File, bytes: u64) -> Result<()> {

@@ -231,7 +231,11 @@ impl Store {
             // into such pages, permanently.
             let unused_bytes = (change.unused_pages() + self.replaced.pages()) * page_bytes;
             let spare_bytes = if frees_space { 0 } else { SPARE_BYTES.saturating_sub(unused_bytes) };
-            self.space.take(self.file.locked.file(), change.high_water * page_bytes, spare_bytes)?;
+            let end = change.high_water * page_bytes;
+            if frees_space {
+                self.space.check_deletions(self.file.locked.file(), end)?;
+            }
+            self.space.take(self.file.locked.file(), end, spare_bytes)?;
             self.file.write(page_bytes, &change.pages)?;
             Ok(root)
         });

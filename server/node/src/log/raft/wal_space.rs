@@ -27,8 +27,7 @@ impl WalSpace {
 
     /// The most entries to keep for followers.
     pub(super) fn limit_bytes(&self, database_bytes: u64) -> u64 {
-        let disk = rustix::fs::statvfs(&self.dir);
-        let free_bytes = disk.map_or(u64::MAX, |disk| disk.f_bavail.saturating_mul(disk.f_frsize));
+        let free_bytes = oxetcd_space::free_bytes(&self.dir).unwrap_or(u64::MAX);
         limit_bytes(database_bytes, free_bytes.saturating_add(self.entries.bytes_after(0)))
     }
 
