@@ -67,6 +67,9 @@ struct Clients {
     reader: Arc<dyn ObjectStore>,
     /// Has no timeout, because a server is silent during an upload.
     writer: Arc<dyn ObjectStore>,
+    /// For S3: a writer that sends a checksum header if `writer` does not, and the reverse. A bucket with Object Lock requires
+    /// the header, and some other stores reject it.
+    other_writer: Option<Arc<dyn ObjectStore>>,
     /// Whether listings are in the order of names.
     is_sorted: bool,
     /// The keys that they were made with, if those come from a file.
@@ -80,6 +83,7 @@ impl Clients {
         Clients {
             reader: client.clone(),
             writer: client,
+            other_writer: None,
             is_sorted,
             #[cfg(feature = "object-stores")]
             shared_keys: None,
@@ -245,9 +249,34 @@ impl Store {
         self.file_call(move || DirBuilder::new().recursive(true).mode(0o700).create(root))
     }
 
+    /// Uploads an object. If that fails and the other writer succeeds, later uploads try that one first.
     pub(crate) fn put(&self, name: &str, content: Bytes) -> Result<(), Error> {
         self.prepare()?;
-        let (writer, bytes, began) = (self.clients()?.writer, content.len() as u64, Instant::now());
+        let Clients { writer, other_writer, .. } = self.clients()?;
+        // Any failure counts: stores word their refusals differently, and may close the connection during a large upload.
+        let (first_error, other_writer) = match (self.put_with(&*writer, name, content.clone()), other_writer)
+        {
+            (Err(error @ Error::Store { .. }), Some(other_writer)) => (error, other_writer),
+            (put, _) => return put,
+        };
+        match self.put_with(&*other_writer, name, content) {
+            // A complaint about the header would hide the real cause.
+            Err(Error::Store { .. }) if !mentions_checksum(&first_error) => return Err(first_error),
+            put => put?,
+        }
+        // Another upload may have swapped or replaced the writers meanwhile.
+        if let Some(clients) =
+            self.clients.lock().as_mut().filter(|clients| Arc::ptr_eq(&clients.writer, &writer))
+        {
+            clients.writer = other_writer;
+            clients.other_writer = Some(writer);
+        }
+        Ok(())
+    }
+
+    fn put_with(&self, writer: &dyn ObjectStore, name: &str, content: Bytes) -> Result<(), Error> {
+        let bytes = content.len() as u64;
+        let began = Instant::now();
         let timeout = self.link.deadline(bytes).min(self.timeout);
         let timeout = if self.folder.is_some() { timeout.max(self.timeout) } else { timeout };
         let put = self.wait(timeout, writer.put(&self.path(name), content.into()));
@@ -332,6 +361,11 @@ impl Store {
 
 fn failed(url: &str, source: impl std::error::Error + Send + Sync + 'static) -> Error {
     Error::Store { url: url.to_owned(), source: Box::new(source) }
+}
+
+fn mentions_checksum(error: &Error) -> bool {
+    let text = error.to_string().to_ascii_lowercase();
+    text.contains("x-amz-checksum") || text.contains("content-md5")
 }
 
 fn parse(text: &str) -> Result<Url, Error> {

@@ -4,7 +4,7 @@ use super::{Clients, STALL_TIMEOUT, failed, shared_keys::SharedKeys};
 use crate::error::Error;
 use object_store::{
     ClientConfigKey, ClientOptions, ObjectStore, ObjectStoreScheme, RetryConfig,
-    aws::{AmazonS3Builder, AmazonS3ConfigKey},
+    aws::{AmazonS3Builder, AmazonS3ConfigKey, Checksum},
     azure::MicrosoftAzureBuilder,
     client::{DnsFuture, DnsResolver, HttpClient, HttpConnector, ReqwestConnector},
     gcp::GoogleCloudStorageBuilder,
@@ -32,9 +32,15 @@ pub(super) fn clients(url: &Url) -> Result<Clients, Error> {
     let _ = provider.install_default();
     let (scheme, _) = ObjectStoreScheme::parse(url).map_err(|_| UNSUPPORTED)?;
     let shared_keys = (scheme == ObjectStoreScheme::AmazonS3).then(SharedKeys::of_environment).flatten();
+    let client = |read_timeout, checksum| {
+        client(url, &scheme, shared_keys.as_ref(), checksum, Connector { read_timeout })
+    };
+    let detects_checksum =
+        scheme == ObjectStoreScheme::AmazonS3 && env::var_os("AWS_CHECKSUM_ALGORITHM").is_none();
     Ok(Clients {
-        reader: client(url, &scheme, shared_keys.as_ref(), Connector { read_timeout: Some(STALL_TIMEOUT) })?,
-        writer: client(url, &scheme, shared_keys.as_ref(), Connector { read_timeout: None })?,
+        reader: client(Some(STALL_TIMEOUT), None)?,
+        writer: client(None, None)?,
+        other_writer: detects_checksum.then(|| client(None, Some(Checksum::SHA256))).transpose()?,
         shared_keys,
         // The directory buckets of S3 list in any order.
         is_sorted: scheme != ObjectStoreScheme::Http && !url.as_str().contains("--x-s3"),
@@ -45,13 +51,14 @@ fn client(
     url: &Url,
     scheme: &ObjectStoreScheme,
     keys: Option<&SharedKeys>,
+    checksum: Option<Checksum>,
     connector: Connector,
 ) -> Result<Arc<dyn ObjectStore>, Error> {
     // The archiver retries by itself, and reports failures meanwhile.
     let retry =
         RetryConfig { max_retries: 3, retry_timeout: Duration::from_secs(60), ..RetryConfig::default() };
     let client = match scheme {
-        ObjectStoreScheme::AmazonS3 => s3(keys)
+        ObjectStoreScheme::AmazonS3 => s3(keys, checksum)
             .with_url(url.as_str())
             .with_retry(retry)
             .with_http_connector(connector)
@@ -123,8 +130,11 @@ fn shared(client: impl ObjectStore) -> Arc<dyn ObjectStore> {
 }
 
 /// Adds what the AWS tools do and object_store does not: `http://` endpoints, and the shared credentials file.
-fn s3(keys: Option<&SharedKeys>) -> AmazonS3Builder {
+fn s3(keys: Option<&SharedKeys>, checksum: Option<Checksum>) -> AmazonS3Builder {
     let mut builder = AmazonS3Builder::from_env();
+    if let Some(checksum) = checksum {
+        builder = builder.with_checksum_algorithm(checksum);
+    }
     let mut endpoints =
         ["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL", "AWS_ENDPOINT"].into_iter().flat_map(env::var);
     if env::var_os("AWS_ALLOW_HTTP").is_none() && endpoints.any(|endpoint| endpoint.starts_with("http://")) {

@@ -19,6 +19,9 @@ struct Bucket {
     listed: Vec<String>,
     /// If set, requests get no answer, and their connections are kept here.
     hung: Option<Vec<TcpStream>>,
+    /// If set, whether uploads must have a checksum header, or must not.
+    wants_checksum: Option<bool>,
+    refused_uploads: usize,
 }
 
 impl Bucket {
@@ -86,8 +89,16 @@ fn serve_request(bucket: &Mutex<Bucket>, mut stream: &TcpStream) -> io::Result<(
         hung.push(stream.try_clone()?);
         return Ok(());
     }
-    let answer = bucket.lock().expect("no panic").answer(method, target, body);
-    let (status, body) = answer.map_or((404, Vec::new()), |body| (200, body));
+    let has_checksum = head.iter().any(|line| line.starts_with("x-amz-checksum-"));
+    let (status, body) = {
+        let mut bucket = bucket.lock().expect("no panic");
+        if method == "PUT" && bucket.wants_checksum == Some(!has_checksum) {
+            bucket.refused_uploads += 1;
+            (400, b"<Error><Code>InvalidRequest</Code></Error>".to_vec())
+        } else {
+            bucket.answer(method, target, body).map_or((404, Vec::new()), |body| (200, body))
+        }
+    };
     let headers = "ETag: \"1\"\r\nLast-Modified: Thu, 31 Jan 2030 09:14:00 GMT\r\nConnection: close";
     write!(stream, "HTTP/1.1 {status} -\r\n{headers}\r\nContent-Length: {}\r\n\r\n", body.len())?;
     stream.write_all(&body)
@@ -138,6 +149,29 @@ async fn members_and_restores_list_only_the_log_that_they_need() {
     assert!(segments_listed(&|| assert_eq!(archive.value(&[]).as_deref(), Ok("20"))) <= 3);
     assert!(segments_listed(&|| assert_eq!(archive.value(&["--to-revision=9"]).as_deref(), Ok("9"))) <= 6);
     assert!(segments_listed(&|| stop(archive.start("data", &[]))) <= 4);
+}
+
+#[tokio::test]
+async fn uploads_have_a_checksum_if_the_bucket_requires_one() {
+    for is_locked in [false, true] {
+        let (archive, bucket) = mocked("s3");
+        let take_refused = || std::mem::take(&mut bucket.lock().expect("no panic").refused_uploads);
+        bucket.lock().expect("no panic").wants_checksum = Some(is_locked);
+        let (code, output) = check_config(&archive, &[]);
+        assert_eq!((code, take_refused()), (Some(0), usize::from(is_locked)), "{output}");
+        let server = archive.start("data", &[]);
+        put(&server.url(), "2").await;
+        archive.reaches(2).await;
+        assert_eq!(take_refused() > 0, is_locked);
+        put(&server.url(), "3").await;
+        archive.reaches(3).await;
+        assert_eq!(take_refused(), 0, "the member remembers what works");
+        bucket.lock().expect("no panic").wants_checksum = Some(!is_locked);
+        put(&server.url(), "4").await;
+        archive.reaches(4).await;
+        assert_eq!(metric(&server, FAILURES), 0.0);
+        assert_eq!(archive.value(&[]).as_deref(), Ok("4"));
+    }
 }
 
 #[tokio::test]
