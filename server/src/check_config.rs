@@ -7,7 +7,7 @@
 
 mod permissions;
 
-use crate::member::{RootPassword, read_root_password};
+use crate::member::{RootPassword, check_unnamed_dir, read_root_password};
 use oxetcd_config::{ClusterState, Config, Exit, UNKNOWN_KEY};
 use oxetcd_datadir::{EngineHome, EngineOptions};
 use oxetcd_logging::{Level, Notice, Output};
@@ -156,6 +156,8 @@ impl Findings {
         self.note(check_tls(config));
         self.note(check_listeners(config));
         self.try_root_password(config);
+        let checked = check_unnamed_dir(config, |warning| self.warnings.push(warning));
+        self.note(checked);
         if let Some(path) = &config.observe.audit_log {
             self.note(check_file("--audit-log", path));
         }

@@ -39,4 +39,8 @@ pub enum Error {
         /// What is wrong with it.
         source: io::Error,
     },
+    /// The member would start empty beside its data.
+    #[error(transparent)]
+    #[doc(hidden)]
+    DataDir(Box<oxetcd_config::ConfigError>),
 }

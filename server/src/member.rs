@@ -122,6 +122,7 @@ impl Member {
         factory: Option<Arc<dyn EngineFactory>>,
     ) -> Result<Member, Error> {
         announce(&config);
+        check_unnamed_dir(&config, |warning| tracing::warn!("{warning}"))?;
         let root_password = read_root_password(&config, |warning| tracing::warn!("{warning}"))?;
         let mut prepared = PreparedNode::new(config).await?;
         prepared.metrics().server.identify_build(env!("CARGO_PKG_VERSION"), env!("OXETCD_GIT_SHA"));
@@ -255,6 +256,21 @@ fn lock_memory() -> Result<(), Error> {
 fn lock_memory() -> Result<(), Error> {
     tracing::warn!("--memory-mlock has no effect: it is supported only on Linux");
     Ok(())
+}
+
+/// Refuses to start empty if the store in `default.etcd` lists this member. An unreadable store only causes a warning: another
+/// member may be running there.
+pub(crate) fn check_unnamed_dir(config: &Config, warn: impl FnOnce(String)) -> Result<(), Error> {
+    let checked = config.check_unnamed_dir(|dir| {
+        oxetcd_datadir::members::lists_name(dir, &config.member.name).unwrap_or_else(|error| {
+            warn(format!(
+                "starting empty beside {}, which may hold this member's data: {error}",
+                dir.display()
+            ));
+            false
+        })
+    });
+    checked.map_err(|error| Error::DataDir(Box::new(error)))
 }
 
 fn net_limits(config: &Config) -> ConnectionLimits {

@@ -1,11 +1,6 @@
 //! The defaults of the container images, and the check that a default data directory does not hide existing data.
 
-use crate::{
-    error::ConfigError,
-    member::{MemberConfig, holds_wal},
-    settings::Settings,
-    table,
-};
+use crate::{Config, error::ConfigError, member::holds_wal, settings::Settings, table};
 use oxetcd_logging::{Level, Notice};
 use std::path::{Path, PathBuf};
 
@@ -16,6 +11,9 @@ const CONTAINER: [(&str, &str); 3] = [
     ("listen-client-urls", "http://0.0.0.0:2379"),
     ("advertise-client-urls", "http://localhost:2379"),
 ];
+
+/// The default directory of a member without a name. Many installations keep a named member there too.
+const UNNAMED_DIR: &str = "default.etcd";
 
 /// Applies `--container-defaults` to the settings that no flag or variable has set.
 pub(super) fn apply_container(settings: &mut Settings) {
@@ -31,19 +29,27 @@ pub(super) fn apply_container(settings: &mut Settings) {
 /// to the wrong store. If the operator has chosen the directory, data within it only cause a warning.
 ///
 /// The unit and the images run in `/var/lib/etcd`. The images keep their data right there, Debian's etcd in `default`,
-/// and a member without settings in `NAME.etcd`.
+/// and a member without settings in `NAME.etcd`. `default.etcd` may be another member's, so it is left to
+/// [`Config::check_unnamed_dir`].
 pub(super) fn check_data_dir(
-    member: &MemberConfig,
+    config: &mut Config,
     is_chosen: bool,
     notices: &mut Vec<Notice>,
 ) -> Result<(), ConfigError> {
+    let member = &config.member;
     if member.has_wal() {
         return Ok(());
     }
     let base = if is_chosen { member.data_dir.as_path() } else { Path::new(".") };
     let places = [base.to_owned(), base.join("default"), base.join(format!("{}.etcd", member.name))];
     let has_other_data = |dir: &PathBuf| *dir != member.data_dir && holds_wal(&dir.join("member/wal"));
-    let Some(found) = places.into_iter().find(has_other_data) else { return Ok(()) };
+    let unnamed = Some(base.join(UNNAMED_DIR)).filter(has_other_data);
+    if unnamed.is_some() && !is_chosen {
+        config.features.extensions.empty_default_dir = Some(member.data_dir.clone());
+    }
+    let Some(found) = places.into_iter().find(has_other_data).or(unnamed.filter(|_| is_chosen)) else {
+        return Ok(());
+    };
     let found = found.canonicalize().unwrap_or(found);
     if !is_chosen {
         return Err(ConfigError::EmptyBesideData { default: member.data_dir.clone(), found });
@@ -51,4 +57,23 @@ pub(super) fn check_data_dir(
     let message = "starting empty beside existing data; to serve them, set data-dir to their directory";
     notices.push(Notice::new(Level::Warn, message).with("found", found.display().to_string()));
     Ok(())
+}
+
+impl Config {
+    /// Refuses to start empty in a default directory if `default.etcd` holds this member's data. This crate reads no stores, so
+    /// `lists_member` says whether the store in a directory lists the member's name.
+    ///
+    /// # Errors
+    /// [`ConfigError::EmptyBesideData`].
+    #[doc(hidden)]
+    pub fn check_unnamed_dir(&self, lists_member: impl FnOnce(&Path) -> bool) -> Result<(), ConfigError> {
+        // A program may have chosen a directory after parsing.
+        if self.features.extensions.empty_default_dir.as_ref() == Some(&self.member.data_dir)
+            && let Ok(found) = Path::new(UNNAMED_DIR).canonicalize()
+            && lists_member(&found)
+        {
+            return Err(ConfigError::EmptyBesideData { default: self.member.data_dir.clone(), found });
+        }
+        Ok(())
+    }
 }

@@ -23,4 +23,6 @@ pub(crate) struct ExtensionSettings {
     pub(crate) stop_export_timeout: Option<Duration>,
     /// `--root-password-file`.
     pub(crate) root_password_file: Option<PathBuf>,
+    /// The default data directory, if it is empty and `default.etcd` beside it holds data.
+    pub(crate) empty_default_dir: Option<PathBuf>,
 }

@@ -199,7 +199,7 @@ impl Config {
         defaults::apply_container(&mut settings);
         let (mut config, style) = Config::of(&settings, file.is_some(), notices)?;
         if config.datastore().endpoint.is_none() {
-            defaults::check_data_dir(&config.member, is_dir_chosen, notices)?;
+            defaults::check_data_dir(&mut config, is_dir_chosen, notices)?;
         }
         if let Some(path) = &file {
             notices.push(loaded(path));

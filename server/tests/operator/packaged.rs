@@ -1,7 +1,7 @@
 //! What the packages and images rely on: their defaults, password files, and the removal script.
 
 use oxetcd_server::{check_config, config::Config};
-use oxetcd_testkit::{Process, server_program};
+use oxetcd_testkit::{Process, Server, server_program};
 use std::{fs, path::Path, process::Command};
 
 type Outcome = Result<(), Box<dyn std::error::Error>>;
@@ -32,6 +32,34 @@ fn default_data_dir_is_refused_beside_existing_data() -> Outcome {
         assert_eq!(run(&["check-config", "--data-dir=."]).1.contains("beside existing data"), layout != ".");
         add_log(&dir.path().join("default.etcd"))?;
         assert!(!run(&["check-config"]).1.contains(&advice));
+    }
+    Ok(())
+}
+
+#[test]
+fn named_member_is_refused_beside_its_data_in_default_etcd() -> Outcome {
+    for engine in crate::support::engines().into_iter().chain(["memory"]) {
+        let dir = tempfile::tempdir()?;
+        let data_dir = dir.path().canonicalize()?.join("default.etcd");
+        let start = |flags: &[&str]| {
+            let mut command = Command::new(server_program());
+            // Skips `--data-dir` and its value.
+            command.current_dir(&dir).args(Server::command(&data_dir, flags).get_args().skip(2));
+            Server::launch(command)
+        };
+        let first = Server::start(&data_dir, &["--name=m1", "--backend", engine]);
+        assert!(start(&["--name=beside-running"]).is_ok(), "{engine}");
+        assert!(first.terminate().success());
+        let advice = format!("set data-dir to {} ", data_dir.display());
+        let said = start(&["--name=m1"]).err().ok_or("it serves an empty store")?.output;
+        assert!(said.contains(&advice) && !said.contains("fatal"), "{engine}: {said}");
+        assert!(!dir.path().join("m1.etcd").exists());
+        let check = |flags: &[&str]| {
+            Command::new(server_program()).current_dir(&dir).arg("check-config").args(flags).output()
+        };
+        assert_eq!(check(&["--name=m1"])?.status.code(), Some(1), "{engine}");
+        assert_eq!(check(&["--name=m2"])?.status.code(), Some(0), "{engine}");
+        assert_eq!(check(&["--name=m1", "--data-dir=m1.etcd"])?.status.code(), Some(0), "{engine}");
     }
     Ok(())
 }

@@ -15,6 +15,7 @@
 mod change;
 mod establish;
 mod membership;
+mod names;
 mod refusal;
 mod repair;
 mod replay;
@@ -24,6 +25,7 @@ mod tests;
 pub use change::{InvalidChange, decode_change, encode_change};
 pub use establish::{Established, Occasion, establish};
 pub use membership::{Membership, Mismatch, Roles};
+pub use names::lists_name;
 pub use refusal::{EstablishError, Refusal};
 pub use replay::RaftFiles;
 pub(crate) use replay::Replayed;
