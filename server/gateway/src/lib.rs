@@ -136,7 +136,8 @@ async fn call(
     let (head, body) = request.into_parts();
     let descriptor = route.method.input();
     let (body, charge) = if route.method.is_client_streaming() {
-        (Body::new(StreamBody::new(requests::stream(body, descriptor, limit_bytes))), None)
+        let is_watch = route.method.name() == "Watch";
+        (Body::new(StreamBody::new(requests::stream(body, descriptor, limit_bytes, is_watch))), None)
     } else {
         let (text, charge) = requests::collect(body, limit_bytes, head.extensions.get()).await?;
         (Body::new(Full::new(json::to_grpc(descriptor, text).await?)), charge)

@@ -29,17 +29,26 @@ pub(super) async fn collect(
 }
 
 /// Converts a stream of JSON values to gRPC frames. It ends with the body or at invalid JSON, which half-closes the call:
-/// responses continue.
+/// responses continue. A body that breaks off fails the call.
+///
+/// Until an HTTP/1 request has ended, only its reader notices that the client has gone. With `reads_to_end`, for a call that
+/// outlasts its requests, whatever follows invalid JSON is therefore read and discarded.
 pub(super) fn stream(
     body: Body,
     descriptor: MessageDescriptor,
     limit_bytes: usize,
+    reads_to_end: bool,
 ) -> impl Stream<Item = Result<Frame<Bytes>, Status>> + Send {
     let values = Values { body, pending: BytesMut::new(), scan: Scan::default(), limit_bytes };
-    futures::stream::unfold((values, descriptor), |(mut values, descriptor)| async move {
-        let text = values.next().await?;
-        let message = json::to_grpc(descriptor.clone(), text).await.ok()?;
-        Some((Ok(Frame::data(message)), (values, descriptor)))
+    futures::stream::try_unfold((values, descriptor), move |(mut values, descriptor)| async move {
+        if let Some(text) = values.next().await?
+            && let Ok(message) = json::to_grpc(descriptor.clone(), text).await
+        {
+            return Ok(Some((Frame::data(message), (values, descriptor))));
+        }
+        values.pending = BytesMut::new();
+        while reads_to_end && values.read().await?.is_some() {}
+        Ok(None)
     })
 }
 
@@ -52,21 +61,32 @@ struct Values {
 }
 
 impl Values {
-    async fn next(&mut self) -> Option<Bytes> {
+    /// The next piece of the body; `None` from its end on.
+    async fn read(&mut self) -> Result<Option<Bytes>, Status> {
+        match self.body.frame().await {
+            Some(Ok(frame)) => Ok(Some(frame.into_data().unwrap_or_default())),
+            Some(Err(error)) => Err(Status::unavailable(error.message())),
+            None => {
+                self.body = Body::empty();
+                Ok(None)
+            }
+        }
+    }
+
+    /// The next object; `None` at the end of the body, and at input that is invalid or too long.
+    async fn next(&mut self) -> Result<Option<Bytes>, Status> {
         loop {
             match self.scan.end(&self.pending) {
-                Ok(Some(end)) => return Some(self.pending.split_to(end).freeze()),
+                Ok(Some(end)) => return Ok(Some(self.pending.split_to(end).freeze())),
                 Ok(None) if self.pending.len() <= self.limit_bytes => {}
-                Ok(None) | Err(NotAnObject) => return None,
+                Ok(None) | Err(NotAnObject) => return Ok(None),
             }
             if self.scan.depth == 0 {
                 // Only whitespace is left. An idle stream must not keep the allocation of its largest request.
                 (self.pending, self.scan) = (BytesMut::new(), Scan::default());
             }
-            let frame = self.body.frame().await?.ok()?;
-            if let Ok(data) = frame.into_data() {
-                self.pending.extend_from_slice(&data);
-            }
+            let Some(data) = self.read().await? else { return Ok(None) };
+            self.pending.extend_from_slice(&data);
         }
     }
 }

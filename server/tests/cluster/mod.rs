@@ -21,6 +21,7 @@ mod failover;
 mod failpoints;
 mod farewell;
 mod forgotten;
+mod gateway;
 mod growth;
 mod harness;
 mod history;
