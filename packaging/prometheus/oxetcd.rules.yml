@@ -20,6 +20,16 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "WAL fsync takes {{ $value }} s on {{ $labels.instance }}."
+      - alert: OxetcdDiskStalls
+        expr: sum without (le) (increase(etcd_disk_wal_fsync_duration_seconds_count[15m])) - sum without (le) (increase(etcd_disk_wal_fsync_duration_seconds_bucket{le="1.024"}[15m])) > 2
+        labels: { severity: warning }
+        annotations:
+          summary: "Several WAL syncs on {{ $labels.instance }} took over a second; search its log for slow fdatasync."
+      - alert: OxetcdAlarm
+        expr: etcd_debugging_server_alarms == 1
+        labels: { severity: critical }
+        annotations:
+          summary: "Alarm {{ $labels.alarm_type }} of member {{ $labels.server_id }} stops writes; run etcdctl doctor."
       - alert: OxetcdNearlyFull
         expr: etcd_mvcc_db_total_size_in_use_in_bytes / (etcd_server_quota_backend_bytes > 0) > 0.9
         for: 10m

@@ -1,6 +1,10 @@
-//! The log lines that entry points and test libraries wait for: see docs/logs.md.
+//! The log lines that entry points, test libraries and alerts wait for: see docs/logs.md.
 
-use crate::cluster::harness::cluster::{Cluster, is_ours};
+use crate::cluster::harness::{
+    ask,
+    cluster::{Cluster, is_ours},
+};
+use oxetcd_api::etcdserverpb::{AlarmRequest, AlarmType, alarm_request::AlarmAction};
 
 const CONNECTED: &str = "established TCP streaming connection with remote peer";
 const OTHER_CLUSTER: &str = r#""error":"cluster ID mismatch""#;
@@ -34,4 +38,23 @@ async fn a_removed_member_does_not_claim_to_serve() {
     for line in [CONNECTED, "ready to serve client requests", "SERVING"] {
         assert!(!is_ours() || !log.contains(line), "{log}");
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn alarms_are_logged_when_they_change_and_at_a_start() {
+    let mut cluster = Cluster::start(1).await;
+    let url = cluster.member(0).url();
+    let change = async |action: AlarmAction, alarm: AlarmType| {
+        let request = AlarmRequest { action: action.into(), member_id: 0xab, alarm: alarm.into() };
+        ask::maintenance(&url).await.unwrap().alarm(request).await.unwrap();
+    };
+    change(AlarmAction::Activate, AlarmType::Corrupt).await;
+    cluster.member(0).logs(r#""alarm raised","alarm":"CORRUPT","from":"ab""#, 1).await;
+    change(AlarmAction::Deactivate, AlarmType::Corrupt).await;
+    cluster.member(0).logs(r#""alarm disarmed","alarm":"CORRUPT""#, 1).await;
+    change(AlarmAction::Activate, AlarmType::Nospace).await;
+    cluster.member(0).terminate().await;
+    assert_eq!(cluster.member(0).log().matches("alarm raised").count(), 2);
+    cluster.restart(0).await;
+    cluster.member(0).logs(r#""alarm raised","alarm":"NOSPACE""#, 1).await;
 }

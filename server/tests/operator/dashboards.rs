@@ -1,7 +1,7 @@
 //! Every series of the dashboards and alert rules exists, and the metrics page documents every series.
 
 use crate::support::{Server, http_get};
-use etcd_client::{Client, MemberAddOptions};
+use etcd_client::{AlarmAction, AlarmType, Client, MemberAddOptions};
 use std::{collections::BTreeSet, path::PathBuf};
 
 type Outcome = Result<(), Box<dyn std::error::Error>>;
@@ -52,7 +52,7 @@ fn page(path: &str) -> String {
     std::fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
 
-/// Scrapes a member that has `--metrics extensive` and one peer.
+/// Scrapes a member that has `--metrics extensive`, one peer and an alarm.
 async fn scraped() -> Result<String, Box<dyn std::error::Error>> {
     let dir = tempfile::tempdir()?;
     let mine = "http://127.0.0.1:2380";
@@ -63,6 +63,7 @@ async fn scraped() -> Result<String, Box<dyn std::error::Error>> {
     client.put("key", "value", None).await?;
     let learner = Some(MemberAddOptions::new().with_is_learner());
     client.member_add(["http://127.0.0.1:1"], learner).await?;
+    client.alarm(AlarmAction::Activate, AlarmType::Nospace, None).await?;
     let (status, text) = http_get(server.endpoint(), "/metrics");
     assert_eq!(status, 200);
     Ok(text)

@@ -4,6 +4,7 @@
 
 use super::{
     CommitLoop, CompactLoop,
+    alarm_log::AlarmLog,
     apply_meter::{self, ApplyMeter},
 };
 use crate::{
@@ -59,6 +60,8 @@ impl ApplyLoop {
         let shared = self.shared.clone();
         let _closing = shared.applied_waits.close_on_drop();
         let _guard = shared.shutdown.fail_on_panic();
+        let mut alarms = AlarmLog::default();
+        alarms.update(shared.machine().alarms());
         while let Ok(Some(committed)) = self.committed.recv() {
             let done = match committed {
                 Committed::Entries(entries) => self.apply(entries),
@@ -77,6 +80,7 @@ impl ApplyLoop {
                 }
                 break;
             }
+            alarms.update(shared.machine().alarms());
         }
     }
 

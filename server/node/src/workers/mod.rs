@@ -10,6 +10,7 @@
 //!
 //! Each loop owns its part. They meet in [`Shared`](crate::shared::Shared).
 
+mod alarm_log;
 mod apply_loop;
 mod apply_meter;
 pub(crate) mod archiving;
