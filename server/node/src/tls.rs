@@ -49,7 +49,11 @@ impl Secure {
             (clients.iter().chain(&listen.metrics).any(Url::is_tls), listen.peer.iter().any(Url::is_tls));
         let needed = !peer.is_empty() || config.cluster.advertise_peer.iter().any(Url::is_tls);
         let calls = needed.then(|| ClientTls::new(peer.clone(), Protocol::Http1));
-        let dialer = Dialer { tls: calls.transpose()?.map(Arc::new), local: local_address(config) };
+        let dialer = Dialer {
+            tls: calls.transpose()?.map(Arc::new),
+            local: local_address(config),
+            election: config.raft.election_timeout(),
+        };
         let peer = server(&peer, to_members)?
             .map(|tls| tls.with_names(Box::new(|address| Box::pin(names_of(address)))));
         let client = server(&client, to_clients)?.map(|tls| tls.with_address_check(false));

@@ -20,8 +20,6 @@ use std::time::Duration;
 
 /// Request body size limit.
 const BODY_LIMIT_BYTES: usize = 64 << 10;
-/// Longest time that the requesting member is kept waiting; it then retries, possibly at another member.
-const TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Handles one forwarded request.
 pub(crate) async fn answer(member: &Node, request: Request<Drained>) -> Text {
@@ -51,7 +49,7 @@ async fn within<T>(limit: Duration, answer: impl Future<Output = T>) -> Result<T
 
 async fn renewed(member: &Node, body: Bytes) -> Result<Vec<u8>, Text> {
     let LeaseKeepAliveRequest { id } = decode(body)?;
-    let ttl = within(TIMEOUT, member.leases().forwarded_keep_alive(id)).await?;
+    let ttl = within(member.leases().forwarded_timeout(), member.leases().forwarded_keep_alive(id)).await?;
     let ttl = ttl.map_err(|error| refused(error, StatusCode::BAD_REQUEST))?;
     Ok(LeaseKeepAliveResponse { header: None, id, ttl }.encode_to_vec())
 }
@@ -60,7 +58,8 @@ async fn time_to_live(member: &Node, body: Bytes) -> Result<Vec<u8>, Text> {
     let request: LeaseInternalRequest = decode(body)?;
     let request = request.lease_time_to_live_request.ok_or_else(unreadable)?;
     // Listing many keys can take longer, and a retry would begin again.
-    let limit = if request.keys { member.limits().request_timeout } else { TIMEOUT };
+    let limit =
+        if request.keys { member.limits().request_timeout } else { member.leases().forwarded_timeout() };
     let answer = within(limit, member.leases().forwarded_time_to_live(request)).await?;
     let mut answer = answer.map_err(|error| refused(error, StatusCode::INTERNAL_SERVER_ERROR))?;
     answer.header = Some(Default::default());

@@ -24,7 +24,7 @@ use oxetcd_api::{
 };
 use oxetcd_auth::{AuthError, Caller};
 use oxetcd_transport::server::Remote;
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 /// A read of more keys or leases than this runs in the background.
 const INLINE_ITEMS: usize = 1000;
@@ -166,6 +166,15 @@ impl Leases<'_> {
     pub async fn sort_bytes_of_list(self, context: &Context) -> Result<usize, Error> {
         context.require_user(self.0).await?;
         Ok(zero_if_small(self.0.machine().leases().lock().len() * LISTED_LEASE_BYTES))
+    }
+
+    /// How long a follower is kept waiting for a forwarded request, before it is told to try again.
+    ///
+    /// A confirmation of the leader can wait for four syncs, each of which can take an election timeout without causing an
+    /// election. The whole request timeout would be too long: an official follower turns to a successor only after our answer.
+    #[doc(hidden)]
+    pub fn forwarded_timeout(self) -> Duration {
+        (4 * self.0.leadership().election).max(Duration::from_secs(1))
     }
 
     /// Serves a renewal that a follower has authorized and forwarded. Returns the TTL in seconds.

@@ -17,7 +17,8 @@ use std::time::Duration;
 
 /// The first version of etcd without v2 support.
 const UNSUPPORTED_SINCE: (u64, u64) = (3, 6);
-const TIMEOUT: Duration = Duration::from_secs(1);
+/// A query may take an election timeout, and at least this long.
+const MIN_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Fails if some member might be unable to apply a v2 write.
 pub(super) async fn check(shared: &Shared) -> Result<(), Error> {
@@ -54,11 +55,12 @@ fn name(member: &Member) -> String {
 
 /// `None` if the member does not respond.
 async fn supports_v2(shared: &Shared, id: u64) -> Option<bool> {
-    let supported = shared.ask(id, PeerRequest::get(V2_SUPPORTED).within(TIMEOUT)).await.ok()?;
+    let timeout = shared.leadership().election.max(MIN_TIMEOUT);
+    let supported = shared.ask(id, PeerRequest::get(V2_SUPPORTED).within(timeout)).await.ok()?;
     if supported.status == StatusCode::OK {
         return Some(true);
     }
-    let version = shared.ask(id, PeerRequest::get("/version").within(TIMEOUT)).await.ok()?;
+    let version = shared.ask(id, PeerRequest::get("/version").within(timeout)).await.ok()?;
     let version: serde_json::Value = serde_json::from_slice(&version.body).ok()?;
     version_parts(version["etcdserver"].as_str()?).map(|version| version < UNSUPPORTED_SINCE)
 }

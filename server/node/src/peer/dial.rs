@@ -19,8 +19,8 @@ use std::{
     time::Duration,
 };
 
-/// Connect timeout of the HTTP client, including the TLS handshake.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
+/// The HTTP client may take two election timeouts to connect, including the TLS handshake, and at least this long.
+const MIN_CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Opens connections to members.
 #[derive(Clone, Debug, Default)]
@@ -29,6 +29,8 @@ pub struct Dialer {
     pub(crate) tls: Option<Arc<ClientTls>>,
     /// The source address to bind, if any.
     pub(crate) local: Option<IpAddr>,
+    /// The election timeout.
+    pub(crate) election: Duration,
 }
 
 impl Connect for Dialer {
@@ -78,7 +80,8 @@ impl tower::Service<Uri> for Dialer {
         Box::pin(async move {
             let url = url.parse::<PeerUrl>();
             let url = url.map_err(|error| io::Error::new(io::ErrorKind::InvalidInput, error))?;
-            let dialed = tokio::time::timeout(CONNECT_TIMEOUT, dialer.connect(&url)).await;
+            let timeout = (2 * dialer.election).max(MIN_CONNECT_TIMEOUT);
+            let dialed = tokio::time::timeout(timeout, dialer.connect(&url)).await;
             let socket = TokioIo::new(dialed.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))??);
             let forwards = |address| Proxies::of_environment().forwards(address);
             Ok(Dialed { socket, is_forwarded: !url.is_tls() && url.address().is_some_and(forwards) })

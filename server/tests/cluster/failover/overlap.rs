@@ -5,7 +5,7 @@ use crate::cluster::{
     failpoints::hits,
     harness::{ask, cluster::Cluster},
 };
-use oxetcd_api::etcdserverpb::{LeaseGrantRequest, LeaseKeepAliveRequest};
+use oxetcd_api::etcdserverpb::{LeaseGrantRequest, LeaseKeepAliveRequest, LeaseTimeToLiveRequest};
 use oxetcd_grpc::etcdserverpb::lease_client::LeaseClient;
 use oxetcd_testkit::{free_address, http::http};
 use tokio::sync::mpsc;
@@ -89,4 +89,18 @@ async fn renewals_of_one_stream_are_concurrent_and_answered_in_order() {
         responses.push((response.id, response.ttl));
     }
     assert_eq!(responses, [(1, 601), (3, 603), (UNKNOWN, 0), (2, 602)]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn forwarded_lease_calls_wait_for_a_slow_leader() {
+    let (mut cluster, control) = start_with_failpoints().await;
+    let [_, follower, _] = roles(&mut cluster).await;
+    let channel = ask::connect(&cluster.member(follower).url()).await.unwrap();
+    let mut leases = LeaseClient::new(channel.clone());
+    let id = answered(leases.lease_grant(LeaseGrantRequest::new(600))).await.unwrap().into_inner().id;
+    set(&control, "beforeCheckpointInLeaseRenew", "sleep(1500)");
+    set(&control, "beforeLookupWhenLeaseTimeToLive", "sleep(1500)");
+    let query = leases.lease_time_to_live(LeaseTimeToLiveRequest { id, keys: false });
+    let (renewal, query) = tokio::join!(answered(ask::renew(channel, id)), answered(query));
+    assert_eq!((renewal.unwrap(), query.unwrap().get_ref().granted_ttl), (600, 600));
 }
