@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use tokio::sync::watch;
 
 /// Streams that require a leader are ended after this many election timeouts without one. New requests are
-/// rejected at once, but streams are costly to re-establish, so they survive an election.
+/// rejected after one, but streams are costly to re-establish, so they survive a slow election.
 const MAX_LEADERLESS_ELECTIONS: u32 = 3;
 
 /// This member's latest view of the leader.
@@ -18,6 +18,8 @@ pub struct LeaderView {
     pub(crate) term: u64,
     /// When the leader last changed.
     pub elected: Option<Instant>,
+    /// When this member last lost a leader.
+    lost: Option<Instant>,
 }
 
 /// Why a request did not complete.
@@ -53,6 +55,9 @@ impl Leadership {
             if leader != 0 && leader != seen.leader {
                 seen.elected = Some(Instant::now());
             }
+            if leader == 0 && seen.leader != 0 {
+                seen.lost = Some(Instant::now());
+            }
             let changed = (seen.leader, seen.term) != (leader, term);
             (seen.leader, seen.term) = (leader, term);
             changed
@@ -62,6 +67,13 @@ impl Leadership {
     /// The current view.
     pub fn seen(&self) -> LeaderView {
         *self.seen.borrow()
+    }
+
+    /// Whether there is no leader, and was none within the last election timeout. A follower forgets a dead leader at the
+    /// moment when that leader's clients arrive, and they give up their watches if they are told that there is none.
+    pub(crate) fn is_leaderless(&self) -> bool {
+        let LeaderView { leader, lost, .. } = self.seen();
+        leader == 0 && lost.is_none_or(|lost| lost.elapsed() >= self.election)
     }
 
     /// Subscribes to changes of the view.

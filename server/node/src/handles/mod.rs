@@ -115,6 +115,13 @@ impl Node {
         self.0.leadership().seen().elected
     }
 
+    /// Whether this member has had no leader for an election timeout, or since its start.
+    #[doc(hidden)]
+    pub fn is_leaderless(&self) -> bool {
+        // The first check takes no lock.
+        self.progress().leader == 0 && self.0.leadership().is_leaderless()
+    }
+
     /// Resolves after three election timeouts without a leader.
     pub fn leader_lost(&self) -> impl Future<Output = ()> + Send + use<> {
         self.0.leadership().given_up()

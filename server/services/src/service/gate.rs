@@ -20,7 +20,7 @@ pub(crate) fn admit(node: &Node, path: &str, headers: &HeaderMap) -> Result<(), 
     if node.is_learner() && !LEARNER_METHODS.contains(&path) {
         return Err(status::of(Error::NotSupportedForLearner));
     }
-    if node.progress().leader == 0 && requires_leader(headers) {
+    if node.is_leaderless() && requires_leader(headers) {
         return Err(status::of(Error::NoLeader));
     }
     Ok(())
