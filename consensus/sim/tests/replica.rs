@@ -82,7 +82,7 @@ fn every_sabotage_is_caught() {
         (Sabotage::ReadBeforeApply, 100),
         (Sabotage::PromiseBeforeFsync, 500),
         (Sabotage::ApplyUncommitted, 100),
-        (Sabotage::ReuseReadIds, 2000),
+        (Sabotage::ReuseReadIds, 500),
         (Sabotage::ForgetVote, 2000),
     ] {
         let run = |seed| cluster().with_replicas(move |replica| replica.sabotage(sabotage)).run(seed).err();
@@ -110,6 +110,7 @@ fn every_shortcut_is_caught() {
     for (shortcut, simulation, harm) in [
         (Shortcut::IgnoreStamp, cluster as fn() -> Simulation, TWICE),
         (Shortcut::RepeatInNewTerm, cluster, TWICE),
+        (Shortcut::RepeatInNewTerm, cluster, "reported as failed, and applied"),
         (Shortcut::RepeatAfterSnapshot, cluster, TWICE),
         (Shortcut::KeepUndeliveredRecord, cluster, TWICE),
         (Shortcut::CampaignOnEveryRefusal, drill, "a needless election"),

@@ -13,6 +13,11 @@ impl Node {
         (raft.state == StateRole::Follower && raft.leader_id != INVALID_ID).then_some(raft.leader_id)
     }
 
+    /// The index that the next proposal gets, if this member leads.
+    pub(crate) fn next_proposal_index(&self) -> Option<u64> {
+        self.leads_in(self.term()).then(|| self.raw.raft.raft_log.last_index() + 1)
+    }
+
     /// Sends proposals to the [followed leader](Node::followed_leader), stamped with its term, and returns that term.
     ///
     /// The term and the addressee are read together, because etcd panics on a stamp of a term that another member leads.

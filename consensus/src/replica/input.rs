@@ -70,7 +70,7 @@ pub enum Input<R> {
     Applied(u64),
 }
 
-/// The replica's view of the member that hosts it. No method may block or change anything.
+/// The replica's view of the member that hosts it. No method may block.
 pub trait Host<R> {
     /// The index of the last entry that the state machine has applied.
     fn applied(&self) -> u64;
@@ -98,5 +98,22 @@ pub trait Host<R> {
     #[doc(hidden)]
     fn is_client_waiting(&self, id: u64) -> bool {
         self.is_awaited(id)
+    }
+
+    /// Marks proposals that are about to be appended or forwarded, after which the host must not withdraw them. Returns those
+    /// that it has withdrawn already, which are dropped. Marking and withdrawing must exclude each other.
+    #[doc(hidden)]
+    fn mark_sent(&self, _ids: &mut dyn Iterator<Item = u64>) -> Vec<u64> {
+        Vec::new()
+    }
+
+    /// Reverts [`Host::mark_sent`] for a proposal that is queued again: none of its attempts so far can commit.
+    #[doc(hidden)]
+    fn mark_unsent(&self, _id: u64) {}
+
+    /// Whether this member proposes again what it has appended as the leader, and lost. Later proposals may overtake these.
+    #[doc(hidden)]
+    fn repeats_appended(&self) -> bool {
+        false
     }
 }

@@ -16,6 +16,7 @@
 //! The server's raft thread is one host, the simulator of `oxetcd-sim` another. `docs/design/replication.md` follows a
 //! write and a read through a cluster.
 
+mod appended;
 mod catch_up_pace;
 mod election;
 mod input;
@@ -253,7 +254,9 @@ impl<R> Replica<R> {
     /// # Errors
     /// [`NodeError::ConfChangeRefused`], on every member alike: nothing has changed.
     pub fn change_members(&mut self, change: &ConfChange) -> Result<ConfState, NodeError> {
-        self.node.apply_conf_change(change)
+        let members = self.node.apply_conf_change(change)?;
+        self.proposals.note_change(change);
+        Ok(members)
     }
 
     /// Logs the record of a local snapshot, and then releases the log before it.
@@ -270,7 +273,7 @@ impl<R> Replica<R> {
     /// Passes a peer's message to raft. A forwarded proposal is held while raft would drop it.
     fn step(&mut self, mut message: Message, now: Duration, host: &dyn Host<R>) -> Result<(), ReplicaError> {
         if message.r#type() == MessageType::MsgProp {
-            if !self.node.takes_proposals() {
+            if !self.proposals.has_leader(&self.node) {
                 self.proposals.hold(message, now);
                 return Ok(());
             }
@@ -320,7 +323,7 @@ impl<R> Replica<R> {
             }
         }
         if now >= self.timer.next_tick {
-            self.proposals.expire_stamped(now);
+            self.proposals.expire_records(now);
         }
         self.timer.run(&mut self.node, now, &|id| host.is_connected(id));
         self.succession.take_if(|succession| succession.is_over(&self.node, now));

@@ -5,9 +5,14 @@
 //! errors. The same applies to proposals forwarded by other members.
 //!
 //! A proposal that has left this member is never reported as failed: a paused former leader can still pass it on, and it would
-//! then overwrite its client's next write. It is proposed again only if it was not delivered, or if [`stamped`] proves it lost.
+//! then overwrite its client's next write. It is proposed again only if it was not delivered, or if [`stamped`] or
+//! [`Appended`] proves it lost.
+//!
+//! The host may withdraw a queued request from another thread, and tell its client to repeat it. So **no request leaves the queue
+//! without [`Host::mark_sent`]**.
 
 use super::Host;
+use super::appended::Appended;
 use super::stamped::{self, Stamped};
 use crate::node::{Node, NodeError, Ready};
 use crate::pb::raftpb;
@@ -66,6 +71,11 @@ struct FailedDelivery {
 pub(super) struct Proposals {
     waiting: VecDeque<Request>,
     stamped: Stamped<Request>,
+    appended: Appended<Request>,
+    /// The ids of the requests that have returned to the queue since the last flush.
+    requeued: Vec<u64>,
+    /// The member that the latest membership change has removed. A leader commits no change after its own removal.
+    removed: Option<u64>,
     last_sequence: u64,
     /// Whether lost requests were queued since the last flush.
     has_new_repeats: bool,
@@ -91,6 +101,9 @@ impl Proposals {
         Proposals {
             waiting: VecDeque::new(),
             stamped: Stamped::new(),
+            appended: Appended::new(),
+            requeued: Vec::new(),
+            removed: None,
             last_sequence: 0,
             has_new_repeats: false,
             added_count: 0,
@@ -124,6 +137,17 @@ impl Proposals {
         self.changes.push_back(change);
     }
 
+    /// Notes an applied membership change.
+    pub(super) fn note_change(&mut self, change: &raftpb::ConfChange) {
+        let is_removal = change.r#type() == raftpb::ConfChangeType::ConfChangeRemoveNode;
+        self.removed = is_removal.then(|| change.node_id());
+    }
+
+    /// Whether there is a leader that would append a proposal. A removed one sends heartbeats until it has a successor.
+    pub(super) fn has_leader(&self, node: &Node) -> bool {
+        node.takes_proposals() && self.removed.is_none_or(|id| node.followed_leader() != Some(id))
+    }
+
     /// Queues another member's proposal until there is a leader.
     pub(super) fn hold(&mut self, message: raftpb::Message, now: Duration) {
         if self.held.len() == HELD_LIMIT {
@@ -155,13 +179,15 @@ impl Proposals {
         }
     }
 
-    /// Queues the stamped requests that the committed entries of `ready` prove lost.
+    /// Queues the requests that the committed entries of `ready` prove lost.
     pub(super) fn settle(&mut self, ready: &Ready) {
         if ready.snapshot.is_some() {
             // A snapshot does not show which proposals it contains.
             self.stamped.retain(|_| false);
+            self.appended.retain(|_| false);
         }
         let mut lost = self.stamped.settle(&ready.committed);
+        lost.extend(self.appended.settle(&ready.committed));
         lost.iter_mut().for_each(|request| request.is_repeat = true);
         self.has_new_repeats |= !lost.is_empty();
         self.put_back(lost);
@@ -175,14 +201,16 @@ impl Proposals {
     /// Returns requests to the queue, in the order of their arrival.
     fn put_back(&mut self, requests: Vec<Request>) {
         if !requests.is_empty() {
+            self.requeued.extend(requests.iter().map(|request| request.id));
             self.waiting.extend(requests);
             self.waiting.make_contiguous().sort_by_key(|request| request.sequence);
         }
     }
 
-    /// Frees the payloads of stamped requests that are too old to be repeated.
-    pub(super) fn expire_stamped(&mut self, now: Duration) {
+    /// Frees the payloads of sent requests that are too old to be repeated.
+    pub(super) fn expire_records(&mut self, now: Duration) {
         self.stamped.retain(|request| now < request.deadline);
+        self.appended.retain(|request| now < request.deadline);
     }
 
     /// The requests that have missed their term since the last call.
@@ -216,7 +244,8 @@ impl Proposals {
         self.has_new_repeats = false;
         self.added_count = 0;
         self.added_bytes = 0;
-        if !node.takes_proposals() || self.is_paused(node, now) {
+        self.requeued.drain(..).for_each(|id| host.mark_unsent(id));
+        if !self.has_leader(node) || self.is_paused(node, now) {
             self.drop_abandoned(now, awaited);
             return Ok(());
         }
@@ -236,8 +265,19 @@ impl Proposals {
             }
         }
         self.waiting.retain(|request| !request.is_late_repeat(now, host));
+        self.mark_sent(host);
         self.flush_requests(node, host)?;
         self.flush_changes(node, awaited)
+    }
+
+    /// Marks the waiting requests as sent, and drops those that the host has withdrawn.
+    fn mark_sent<R>(&mut self, host: &dyn Host<R>) {
+        if self.waiting.is_empty() {
+            return;
+        }
+        let mut withdrawn = host.mark_sent(&mut self.waiting.iter().map(|request| request.id));
+        withdrawn.sort_unstable();
+        self.waiting.retain(|request| withdrawn.binary_search(&request.id).is_err());
     }
 
     /// The oldest undelivered proposals that make one batch. They stay queued until raft has accepted them.
@@ -280,10 +320,18 @@ impl Proposals {
                 }
                 continue;
             }
+            let first_index = node.next_proposal_index().filter(|_| host.repeats_appended());
             match node.propose(batch) {
-                Ok(()) => drop(self.waiting.drain(..count)),
                 Err(NodeError::ProposalDropped) => return Ok(()),
-                Err(error) => return Err(error),
+                proposed => proposed?,
+            }
+            let proposed = self.waiting.drain(..count).filter(|request| !request.has_missed_term(node));
+            if let Some(first_index) = first_index {
+                for (index, request) in
+                    (first_index..).zip(proposed).filter(|(_, request)| request.term.is_none())
+                {
+                    self.appended.record(node.term(), index, request);
+                }
             }
         }
         Ok(())

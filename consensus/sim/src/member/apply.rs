@@ -2,14 +2,14 @@
 //!
 //! An entry's payload begins with the id of its proposal, which the machine does not see.
 
-use super::{Around, Committed, Process, TIMEOUT, Waiting};
+use super::{Around, Committed, EARLY_WITHDRAWALS, Process, TIMEOUT, Waiting};
 use crate::counts::Seen;
 use crate::machine::{Call, Check, Command, Context, Machine};
 use crate::plan::TICK;
 use bytes::{Buf, Bytes};
 use oxetcd_consensus::driver::snapshot_record;
 use oxetcd_consensus::raftpb::{ConfChange, Entry, Snapshot, SnapshotMetadata};
-use oxetcd_consensus::replica::Input;
+use oxetcd_consensus::replica::{Host, Input};
 
 impl Process {
     /// Calls the machine, and forwards the requests that it makes.
@@ -35,6 +35,7 @@ impl Process {
             match call {
                 Call::Propose { data, term, .. } => {
                     let data = [&id.to_be_bytes()[..], &data].concat().into();
+                    self.view.mark_unsent(id);
                     self.inbox.push_back(Input::Propose { id, data, term });
                 }
                 Call::Read(_) if self.local_reads => self.reads.push((id, 0)),
@@ -51,12 +52,29 @@ impl Process {
     }
 
     fn wait_for(&mut self, id: u64, around: &Around<'_>) {
-        self.view.waiting.insert(id, Waiting { floor: around.oracle.known, began: around.now });
+        self.view
+            .waiting
+            .insert(id, Waiting { floor: around.oracle.known, began: around.now, is_unsent: false.into() });
+    }
+
+    /// Ends the requests that have timed out. The client of an unsent proposal is told to repeat it, so it must never be applied.
+    fn expire(&mut self, around: &mut Around<'_>) -> Check {
+        let mut withdrawn = Vec::new();
+        self.view.waiting.retain(|&id, waiting| {
+            let is_late = around.now >= waiting.began + TIMEOUT;
+            let withdraws_early = !around.healed && id.is_multiple_of(EARLY_WITHDRAWALS);
+            if waiting.is_unsent.get() && (is_late || withdraws_early) {
+                withdrawn.push(id);
+                return false;
+            }
+            !is_late
+        });
+        Ok(withdrawn.into_iter().try_for_each(|id| around.oracle.fails(id))?)
     }
 
     /// The counterpart of the server's background threads.
     pub(crate) fn tick(&mut self, around: &mut Around<'_>) -> Check {
-        self.view.waiting.retain(|_, waiting| around.now < waiting.began + TIMEOUT);
+        self.expire(around)?;
         if !around.healed {
             self.call(around, |machine, context| machine.tick(context))?;
         }

@@ -13,12 +13,15 @@ use oxetcd_consensus::disk::MemDisk;
 use oxetcd_consensus::raftpb::{ConfChange, ConfState, Entry, Message, Snapshot};
 use oxetcd_consensus::replica::{Host, Input};
 use oxetcd_consensus::{Replica, SnapStore, Wal};
+use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 pub(crate) use start::Build;
 
 /// The client's request timeout.
 const TIMEOUT: u64 = 70 * TICK;
+/// One in this many proposals is withdrawn at any tick that finds it unsent. Few would last until their timeout.
+const EARLY_WITHDRAWALS: u64 = 8;
 
 /// The environment of a member.
 pub(crate) struct Around<'a> {
@@ -132,6 +135,8 @@ pub(crate) struct Waiting {
     /// The newest write that was known when the request began.
     floor: u64,
     began: u64,
+    /// Whether it is a proposal of which no attempt can commit so far.
+    is_unsent: Cell<bool>,
 }
 
 impl Host<u64> for View {
@@ -141,6 +146,27 @@ impl Host<u64> for View {
 
     fn is_awaited(&self, id: u64) -> bool {
         self.waiting.contains_key(&id)
+    }
+
+    fn mark_sent(&self, ids: &mut dyn Iterator<Item = u64>) -> Vec<u64> {
+        let mut withdrawn = Vec::new();
+        for id in ids {
+            match self.waiting.get(&id) {
+                Some(waiting) => waiting.is_unsent.set(false),
+                None => withdrawn.push(id),
+            }
+        }
+        withdrawn
+    }
+
+    fn mark_unsent(&self, id: u64) {
+        if let Some(waiting) = self.waiting.get(&id) {
+            waiting.is_unsent.set(true);
+        }
+    }
+
+    fn repeats_appended(&self) -> bool {
+        self.release == Release::Current
     }
 
     fn is_abandoned(&self, read: &u64) -> bool {

@@ -75,6 +75,8 @@ pub(crate) struct World {
     pub(crate) cut: BTreeSet<(u64, u64)>,
     /// When the last message over a link arrives.
     pub(crate) arrivals: BTreeMap<(u64, u64), u64>,
+    /// The answers to ReadIndex requests, by receiver and request id.
+    read_answers: BTreeMap<(u64, Vec<u8>), Message>,
     pub(crate) now: u64,
     pub(crate) steps: u64,
     /// The faults have ended.
@@ -103,6 +105,7 @@ impl World {
             gone: BTreeSet::new(),
             cut: BTreeSet::new(),
             arrivals: BTreeMap::new(),
+            read_answers: BTreeMap::new(),
             now: 0,
             steps: 0,
             healed: false,

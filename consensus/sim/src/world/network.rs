@@ -15,6 +15,7 @@ impl World {
             let (kind, to) = (message.r#type(), message.to());
             let parts = [id, to, message.term(), message.index(), message.commit()];
             self.trace = parts.into_iter().fold(mix(self.trace, kind as u64), mix);
+            self.replay_read_answer(id, &message);
             let is_refused = kind == MessageType::MsgProp && self.process(to).is_none();
             if is_refused || self.cut.contains(&(id, to)) || self.random.chance(self.loss()) {
                 match kind {
@@ -39,6 +40,19 @@ impl World {
                 *last = self.now + delay;
             }
             self.after(delay, Event::Deliver(Box::new(message)));
+        }
+    }
+
+    /// Answers a ReadIndex request of member `id` with a duplicate of the earlier answer to the same request id, if there was
+    /// one. A random delay almost never lasts until just that moment.
+    fn replay_read_answer(&mut self, id: u64, message: &Message) {
+        let request_id = || message.entries.first().map(|entry| entry.data().to_vec()).unwrap_or_default();
+        if message.r#type() == MessageType::MsgReadIndexResp {
+            self.read_answers.insert((message.to(), request_id()), message.clone());
+        } else if message.r#type() == MessageType::MsgReadIndex
+            && let Some(answer) = self.read_answers.remove(&(id, request_id()))
+        {
+            self.after(1, Event::Deliver(Box::new(answer)));
         }
     }
 

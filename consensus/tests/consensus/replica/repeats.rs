@@ -1,8 +1,11 @@
-//! Which forwarded proposals are proposed again, and what their receiver does with a stamp.
+//! Which proposals are proposed again, and what their receiver does with a stamp.
 
 use super::support::*;
-use oxetcd_consensus::raftpb::{ConfChange, Entry, Message, MessageType, Snapshot, SnapshotMetadata};
-use oxetcd_consensus::replica::{Input, Work};
+use oxetcd_consensus::NodeConfig;
+use oxetcd_consensus::raftpb::{
+    ConfChange, ConfChangeType, Entry, Message, MessageType, Snapshot, SnapshotMetadata,
+};
+use oxetcd_consensus::replica::{Input, Start, Work};
 
 const NOTHING: [&str; 0] = [];
 
@@ -126,4 +129,76 @@ fn a_stamped_proposal_held_during_a_transfer_is_never_forwarded() {
     let mut stays = transferring();
     stays.round([Input::TransferLeader(ME)]);
     assert_eq!(stays.replica.node().status().last_index, 2, "the transfer was called off");
+}
+
+#[test]
+fn a_deposed_leader_repeats_exactly_its_lost_proposals() {
+    let mut member = Member::leader();
+    let in_term = |data: &'static str, term| Input::Propose { id: 8, data: data.into(), term: Some(term) };
+    member.round([
+        in_term("missed", 1),
+        in_term("kept", 2),
+        propose("a"),
+        propose("b"),
+        in_term("lost", 2),
+        propose("c"),
+    ]);
+    assert_eq!(forwarded(&member.receive(append(1, &[(2, ""), (2, "kept"), (2, "a"), (3, "")], 3))), NOTHING);
+    let commit = Message { commit: Some(4), ..heartbeat(1, 3) };
+    assert_eq!(forwarded(&member.receive(commit.clone())), ["b to 1 in 3", "c to 1 in 3"]);
+    assert_eq!(forwarded(&member.receive(commit)), NOTHING);
+}
+
+#[test]
+fn a_deposed_leader_repeats_nothing_after_a_snapshot() {
+    let mut member = Member::leader();
+    member.round([propose("a")]);
+    let conf_state = Some(member.replica.node().conf_state());
+    let metadata = Some(SnapshotMetadata { conf_state, index: Some(3), term: Some(3) });
+    let snapshot = Some(Snapshot { metadata, data: None });
+    let mut work = member.receive(Message { snapshot, ..message(MessageType::MsgSnap, 1, 3) });
+    let log = append(1, &[(2, ""), (2, "a"), (3, ""), (3, "b")], 4);
+    let entries = log.entries[3..].to_vec();
+    work.extend(member.receive(Message { index: Some(3), log_term: Some(3), entries, ..log }));
+    assert_eq!(member.replica.node().commit(), 4);
+    assert_eq!(forwarded(&work), NOTHING);
+}
+
+#[test]
+fn a_withdrawn_proposal_is_neither_forwarded_nor_appended() {
+    let [mut follower, mut leader] = [Member::follower(), Member::leader()];
+    follower.host.withdrawn = Some(8);
+    leader.host.withdrawn = Some(8);
+    let both = || [Input::Propose { id: 8, data: "a".into(), term: None }, propose("b")];
+    assert_eq!(forwarded(&follower.round(both())), ["b to 3 in 1"]);
+    leader.round(both());
+    assert_eq!(leader.replica.node().status().last_index, 2);
+}
+
+#[test]
+fn a_proposal_is_marked_as_sent_while_an_attempt_can_commit() {
+    let mut member = Member::start(Start::Founding, NodeConfig::new(ME));
+    member.round([propose("a")]);
+    assert!(!member.host.is_sent.get());
+    let attempt = sent(&member.receive(heartbeat(LEADER, 1)), MessageType::MsgProp).remove(0);
+    assert!(member.host.is_sent.get());
+    member.round([Input::Undelivered(Box::new(attempt))]);
+    assert!(!member.host.is_sent.get());
+    assert_eq!(member.times_of(MessageType::MsgProp, 500).len(), 1);
+    assert!(member.host.is_sent.get());
+    assert_eq!(forwarded(&member.receive(successor_commits())), ["a to 1 in 2"]);
+    assert!(member.host.is_sent.get());
+}
+
+#[test]
+fn proposals_wait_for_the_successor_of_a_removed_leader() {
+    let mut member = Member::follower();
+    let r#type = Some(ConfChangeType::ConfChangeRemoveNode.into());
+    member
+        .replica
+        .change_members(&ConfChange { r#type, node_id: Some(LEADER), ..Default::default() })
+        .unwrap();
+    member.receive(heartbeat(LEADER, 1));
+    assert_eq!(forwarded(&member.round([Input::Step(Box::new(stamped(0))), propose("b")])), NOTHING);
+    assert_eq!(forwarded(&member.receive(heartbeat(1, 2))), ["a to 1 in 0", "b to 1 in 2"]);
 }

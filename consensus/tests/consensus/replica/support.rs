@@ -3,7 +3,7 @@
 use oxetcd_consensus::raftpb::{ConfState, Entry, Message, MessageType};
 use oxetcd_consensus::replica::{Host, Input, ReplicaConfig, Start, Work};
 use oxetcd_consensus::{Node, NodeConfig, Replica, RestoredLog};
-use std::time::Duration;
+use std::{cell::Cell, time::Duration};
 
 /// The member under test. Member 1 has a lower id, and [`LEADER`] a higher one.
 pub(super) const ME: u64 = 2;
@@ -14,6 +14,9 @@ pub(super) const TIMEOUT_MS: u64 = 7000;
 pub(super) struct Script {
     pub(super) peers_declare: bool,
     pub(super) clients_wait: bool,
+    pub(super) withdrawn: Option<u64>,
+    /// The latest mark of any proposal.
+    pub(super) is_sent: Cell<bool>,
 }
 
 impl Host<u64> for Script {
@@ -37,6 +40,16 @@ impl Host<u64> for Script {
     }
     fn declares_failover(&self, _: u64) -> bool {
         self.peers_declare
+    }
+    fn mark_sent(&self, ids: &mut dyn Iterator<Item = u64>) -> Vec<u64> {
+        self.is_sent.set(true);
+        ids.filter(|id| self.withdrawn == Some(*id)).collect()
+    }
+    fn mark_unsent(&self, _: u64) {
+        self.is_sent.set(false);
+    }
+    fn repeats_appended(&self) -> bool {
+        true
     }
 }
 
@@ -64,7 +77,8 @@ impl Member {
             first_read_id: 0,
             catchup_entries: 100,
         };
-        let host = Script { peers_declare: true, clients_wait: true };
+        let host =
+            Script { peers_declare: true, clients_wait: true, withdrawn: None, is_sent: Cell::new(false) };
         let mut member = Member { replica: Replica::new(node, config), host, now_ms: 0 };
         member.round([]);
         member
