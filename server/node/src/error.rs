@@ -105,6 +105,10 @@ pub enum Error {
     /// The request timed out, and other members were unreachable while it waited.
     #[error("etcdserver: request timed out, possibly due to connection lost")]
     TimeoutDisconnected,
+    /// The write will never be applied, and may be repeated. clientv3 recognizes the text, and does so.
+    #[doc(hidden)]
+    #[error("there is no connection available")]
+    Withdrawn,
     /// The leadership transfer timed out.
     #[error("etcdserver: request timed out, leader transfer took too long")]
     TimeoutTransfer,
@@ -258,7 +262,7 @@ impl Error {
                 ErrorKind::FailedPrecondition
             }
             NoLeader | LeaderChanged | Stopped | Unhealthy | V2SupportUnknown(_) => ErrorKind::Unavailable,
-            Timeout | TimeoutLeaderFailed | TimeoutDisconnected => ErrorKind::Unavailable,
+            Timeout | TimeoutLeaderFailed | TimeoutDisconnected | Withdrawn => ErrorKind::Unavailable,
             Storage(_) | Snapshot(_) | Spawn(_) | DatastoreUnavailable => ErrorKind::Unavailable,
             UnknownMethod | NotPrimary | TooManyRequests | TimeoutTransfer => ErrorKind::Unknown,
             NotEnoughStartedMembers | LeaderResponse(_) | Password(_) | Token(_) => ErrorKind::Unknown,

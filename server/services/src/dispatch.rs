@@ -2,7 +2,7 @@
 
 use crate::{
     audit::Audit,
-    call::{Audited, Call, CallMemory, Direction, Ended, Metered, Until},
+    call::{Audited, Call, CallMemory, Direction, Ended, Metered, Until, is_clientv3},
     service::{
         HealthService, Reflection, WatchService, election, gate, lease,
         methods::{self, Received, Serve},
@@ -66,6 +66,7 @@ impl Dispatch {
             call.audit(Audited { audit, path: path(), remote, user, message: None, kept: Vec::new() });
         }
         let context = Context::new(credentials).with_client(remote).with_span(call.parent_span());
+        let context = context.with_repeated_writes(is_clientv3(request.headers()));
         context.with_account(account.map(|account| account.inner().clone()))
     }
 

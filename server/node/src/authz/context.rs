@@ -25,6 +25,8 @@ pub struct Context {
     pub(crate) span: Option<ParentSpan>,
     /// The connection's memory account. It is given the user's name, for overload reports.
     pub(crate) account: Option<Arc<Account>>,
+    /// Whether the client repeats its call after [`Error::Withdrawn`].
+    pub(crate) repeats_writes: bool,
 }
 
 impl Default for Context {
@@ -41,7 +43,14 @@ impl Context {
 
     /// A request that its protocol has authorized by rules of its own. It runs as root.
     pub fn trusted() -> Self {
-        Context { credentials: None, identified: None, client: Remote::Unix, span: None, account: None }
+        Context {
+            credentials: None,
+            identified: None,
+            client: Remote::Unix,
+            span: None,
+            account: None,
+            repeats_writes: false,
+        }
     }
 
     /// Sets the client's address. The fair queues identify an anonymous client by it.
@@ -61,6 +70,14 @@ impl Context {
     #[must_use]
     pub fn with_account(self, account: Option<Arc<Account>>) -> Self {
         Context { account, ..self }
+    }
+
+    /// Sets whether a write that has timed out unsent fails with [`Error::Withdrawn`]. The client then repeats its whole call,
+    /// which must therefore have had no other effect.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_repeated_writes(self, repeats_writes: bool) -> Self {
+        Context { repeats_writes, ..self }
     }
 
     /// Continues as `user`, with the permissions that it has at each check, whatever becomes of the token. The

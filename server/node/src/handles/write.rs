@@ -32,9 +32,12 @@ pub(super) async fn write(
     let mut event = |name| span.iter_mut().for_each(|span| span.event(name));
     event("Send raft proposal");
     let response = proposal.await;
-    scopeguard::ScopeGuard::into_inner(cancelled);
+    let (id, _) = scopeguard::ScopeGuard::into_inner(cancelled);
     event("Receive raft result");
-    response
+    match response {
+        Err(_) if context.repeats_writes && shared.waiters.was_withdrawn(id) => Err(Error::Withdrawn),
+        response => response,
+    }
 }
 
 /// A closure that builds the log entry with `$request` in `$field`.

@@ -13,7 +13,7 @@ pub(crate) use sink::{Committed, Event, Sink, Snapshot, View};
 use crate::FatalError;
 use bytes::Bytes;
 use oxetcd_machine::MemberChange;
-use std::any::Any;
+use std::{any::Any, time::Instant};
 use tokio::sync::oneshot;
 
 /// A linearizable read. Sending on it lets the read proceed; dropping it fails the read.
@@ -60,6 +60,11 @@ pub(crate) trait Log: Any + Send + Sync {
     /// appended unless this member leads in that term.
     fn propose(&self, id: u64, data: Bytes, term: Option<u64>) -> Result<(), Stopped>;
 
+    /// Whether the data of [`Log::propose`] can commit only after [`Sink::mark_sent`]. The member may withdraw it until then.
+    fn marks_sent(&self) -> bool {
+        false
+    }
+
     /// Proposes a membership change. Once it is committed and all earlier entries are applied, the log validates it against
     /// the member list, and delivers it as a [`DecidedChange`] with the same `id`.
     fn propose_change(&self, id: u64, change: MemberChange) -> Result<(), Stopped>;
@@ -71,6 +76,12 @@ pub(crate) trait Log: Any + Send + Sync {
     /// As [`Log::read_barrier`], but may release `waiter` as soon as the leader is confirmed, before any entry is applied.
     fn confirm_leader(&self, waiter: ReadWaiter) {
         self.read_barrier(waiter);
+    }
+
+    /// Drops the unconfirmed reads that began before `deadline`, and returns whether there were any. The member calls this
+    /// regularly, for a log whose own timers stop while its disk hangs.
+    fn expire_reads(&self, _deadline: Instant) -> bool {
+        false
     }
 
     /// Starts to transfer leadership. Success shows as an [`Event::Leader`]; a failure is not reported.

@@ -27,6 +27,13 @@ pub(crate) trait Sink: Send + Sync {
     /// As [`Sink::is_awaited`], but `false` once the client has gone, whatever the kind of request.
     fn is_client_waiting(&self, id: u64) -> bool;
 
+    /// Marks proposals that are about to be appended or forwarded. Returns those that have timed out or lost their client, which
+    /// the log must drop. See [`Log::marks_sent`](super::Log::marks_sent).
+    fn mark_sent(&self, ids: &mut dyn Iterator<Item = u64>) -> Vec<u64>;
+
+    /// Reverts [`Sink::mark_sent`] for a proposal of which no attempt so far can commit.
+    fn mark_unsent(&self, id: u64);
+
     /// Whether this member was removed from the cluster.
     fn is_removed(&self) -> bool;
 

@@ -22,7 +22,7 @@ const APPLY_BACKLOG_LIMIT: u64 = 5000;
 enum Class {
     /// Never refused, because it frees space or ends what has expired. Renewals bypass the log.
     Vital,
-    /// A change of keys: dropped if its client gives up while it waits for a leader or a stalled disk.
+    /// A change of keys: dropped if its client gives up before it is appended or forwarded.
     Write,
     Other,
 }
@@ -87,7 +87,7 @@ impl Shared {
             return Err(Error::Stopped);
         }
         let id = self.ids.next();
-        let answer = self.waiters.register(id, false);
+        let answer = self.waiters.register(id, false, true);
         if self.log.propose_change(id, change).is_err() {
             self.waiters.forget(id);
             return Err(Error::Stopped);
@@ -131,7 +131,8 @@ impl Shared {
             self.metrics.queues.refuse(Refused::Size);
             return Err(Error::RequestTooLarge);
         }
-        let (answer, entry_bytes) = (self.waiters.register(id, class == Class::Write), data.len());
+        let answer = self.waiters.register(id, class == Class::Write, !self.log.marks_sent());
+        let entry_bytes = data.len();
         if self.log.propose(id, Bytes::from(data), term).is_err() {
             self.waiters.forget(id);
             self.metrics.server.proposals_failed.inc();

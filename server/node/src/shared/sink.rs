@@ -71,6 +71,14 @@ impl Sink for Shared {
         self.waiters.has(id)
     }
 
+    fn mark_sent(&self, ids: &mut dyn Iterator<Item = u64>) -> Vec<u64> {
+        self.waiters.mark_sent(ids)
+    }
+
+    fn mark_unsent(&self, id: u64) {
+        self.waiters.mark_unsent(id);
+    }
+
     fn is_client_waiting(&self, id: u64) -> bool {
         self.waiters.has_client(id)
     }

@@ -2,6 +2,9 @@
 //!
 //! A proposal goes to the log under its request id; the apply loop completes the waiter with that id. Proposals that
 //! are never applied (an entry lost in a leader change) are failed by [`Waiters::expire`].
+//!
+//! The log marks a proposal before it appends or forwards it, and drops one that has no waiter. Removing an unmarked waiter
+//! therefore *withdraws* its proposal: it can never be applied. One lock orders the two.
 
 use crate::leader::Lost;
 use oxetcd_admission::Reservation;
@@ -21,9 +24,17 @@ struct Waiter {
     since: Instant,
     /// A client's write, which need not enter the log once the client has gone.
     is_cancellable: bool,
+    /// Whether it may commit without another [`Waiters::mark_sent`].
+    is_sent: bool,
     answer: oneshot::Sender<Settled>,
     /// The entry's memory, which is kept here after its call was cancelled.
     reservation: Option<Box<Reservation>>,
+}
+
+impl Waiter {
+    fn is_cancelled(&self) -> bool {
+        self.is_cancellable && self.answer.is_closed()
+    }
 }
 
 /// Hashes request ids, which clients cannot choose.
@@ -49,26 +60,64 @@ impl Hasher for IdHasher {
 
 /// Open proposals of this member by request id.
 #[derive(Default)]
-pub(crate) struct Waiters(Mutex<HashMap<u64, Waiter, BuildHasherDefault<IdHasher>>>);
+pub(crate) struct Waiters {
+    open: Mutex<HashMap<u64, Waiter, BuildHasherDefault<IdHasher>>>,
+    /// The requests that were withdrawn within the last request timeout, and when. [`Settled`] is released API, and cannot say so.
+    withdrawn: Mutex<HashMap<u64, Instant>>,
+}
 
 impl Waiters {
-    /// Waits for the outcome of request `id`.
-    pub(crate) fn register(&self, id: u64, is_cancellable: bool) -> oneshot::Receiver<Settled> {
+    /// Waits for the outcome of request `id`. Set `is_sent` unless the log will mark it.
+    pub(crate) fn register(
+        &self,
+        id: u64,
+        is_cancellable: bool,
+        is_sent: bool,
+    ) -> oneshot::Receiver<Settled> {
         let (answer, receiver) = oneshot::channel();
-        self.0.lock().insert(id, Waiter { since: Instant::now(), is_cancellable, answer, reservation: None });
+        self.open
+            .lock()
+            .insert(id, Waiter { since: Instant::now(), is_cancellable, is_sent, answer, reservation: None });
         receiver
+    }
+
+    /// Marks requests as sent. Returns those that must not be sent, because they have timed out or were cancelled.
+    pub(crate) fn mark_sent(&self, ids: &mut dyn Iterator<Item = u64>) -> Vec<u64> {
+        let mut gone = Vec::new();
+        let mut open = self.open.lock();
+        for id in ids {
+            match open.get_mut(&id).filter(|waiter| !waiter.is_cancelled()) {
+                Some(waiter) => waiter.is_sent = true,
+                None => gone.push(id),
+            }
+        }
+        drop(open);
+        gone.iter().for_each(|id| self.forget(*id));
+        gone
+    }
+
+    /// Notes that no attempt of request `id` so far can commit.
+    pub(crate) fn mark_unsent(&self, id: u64) {
+        if let Some(waiter) = self.open.lock().get_mut(&id) {
+            waiter.is_sent = false;
+        }
+    }
+
+    /// Whether request `id`, which has just failed, is certain never to be applied.
+    pub(crate) fn was_withdrawn(&self, id: u64) -> bool {
+        self.withdrawn.lock().contains_key(&id)
     }
 
     /// Keeps `reservation` until request `id` is applied or has timed out.
     pub(crate) fn keep(&self, id: u64, reservation: Reservation) {
-        if let Some(waiter) = self.0.lock().get_mut(&id) {
+        if let Some(waiter) = self.open.lock().get_mut(&id) {
             waiter.reservation = Some(Box::new(reservation));
         }
     }
 
     /// Completes request `id` if it has a local waiter, and returns when the wait began.
     pub(crate) fn answer(&self, id: u64, outcome: Outcome) -> Option<Instant> {
-        let waiter = self.0.lock().remove(&id)?;
+        let waiter = self.open.lock().remove(&id)?;
         // The client may have disconnected.
         let _ = waiter.answer.send(Ok(outcome));
         Some(waiter.since)
@@ -77,10 +126,14 @@ impl Waiters {
     /// Fails the requests that began before `deadline`, with the reason that `why` gives for their start time. Returns
     /// their number.
     pub(crate) fn expire(&self, deadline: Instant, why: impl Fn(Instant) -> Lost) -> usize {
-        let late: Vec<Waiter> =
-            self.0.lock().extract_if(|_, waiter| waiter.since < deadline).map(|(_, waiter)| waiter).collect();
+        let late: Vec<_> = self.open.lock().extract_if(|_, waiter| waiter.since < deadline).collect();
+        let now = Instant::now();
+        let mut withdrawn = self.withdrawn.lock();
+        withdrawn.retain(|_, at| *at >= deadline);
+        withdrawn.extend(late.iter().filter(|(_, waiter)| !waiter.is_sent).map(|(id, _)| (*id, now)));
+        drop(withdrawn);
         let count = late.len();
-        for waiter in late {
+        for (_, waiter) in late {
             let _ = waiter.answer.send(Err(why(waiter.since)));
         }
         count
@@ -88,33 +141,33 @@ impl Waiters {
 
     /// Fails request `id`.
     pub(crate) fn lose(&self, id: u64, why: Lost) {
-        if let Some(waiter) = self.0.lock().remove(&id) {
+        if let Some(waiter) = self.open.lock().remove(&id) {
             let _ = waiter.answer.send(Err(why));
         }
     }
 
     /// Fails all requests, because nothing more will be applied.
     pub(crate) fn close(&self) {
-        self.0.lock().clear();
+        self.open.lock().clear();
     }
 
     /// The number of pending requests.
     pub(crate) fn len(&self) -> usize {
-        self.0.lock().len()
+        self.open.lock().len()
     }
 
     /// Removes one waiter.
     pub(crate) fn forget(&self, id: u64) {
-        self.0.lock().remove(&id);
+        self.open.lock().remove(&id);
     }
 
     /// Whether the result of request `id` would still be received.
     pub(crate) fn has_client(&self, id: u64) -> bool {
-        self.0.lock().get(&id).is_some_and(|waiter| !waiter.answer.is_closed())
+        self.open.lock().get(&id).is_some_and(|waiter| !waiter.answer.is_closed())
     }
 
     /// Whether request `id` has a waiter.
     pub(crate) fn has(&self, id: u64) -> bool {
-        self.0.lock().get(&id).is_some_and(|waiter| !(waiter.is_cancellable && waiter.answer.is_closed()))
+        self.open.lock().get(&id).is_some_and(|waiter| !waiter.is_cancelled())
     }
 }

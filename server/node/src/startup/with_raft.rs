@@ -5,9 +5,8 @@ use crate::{
     FatalError,
     bootstrap::{Booted, findings::stored_divergence},
     coordination::{corruption::PeerAdmission, data_loss::listen_if_alone},
-    log::{
-        Read,
-        raft::{BacklogLimit, Inbox, MemberHost, PeerGate, RaftLog, RaftLoop, Snapshotter, WalSpace},
+    log::raft::{
+        BacklogLimit, Inbox, MemberHost, PeerGate, RaftLog, RaftLoop, ReadsUpTo, Snapshotter, WalSpace,
     },
     overload::MemoryBudget,
     peer::Dialer,
@@ -145,7 +144,7 @@ pub(super) fn transport(
     Peers::new(options, wrap_host(host), tokio::runtime::Handle::current())
 }
 
-fn replica(config: &Config, node: Node, start: Start, shared: &Shared) -> Replica<Read> {
+fn replica(config: &Config, node: Node, start: Start, shared: &Shared) -> Replica<ReadsUpTo> {
     let raft = &config.raft;
     let config = ReplicaConfig {
         tick: Duration::from_millis(raft.heartbeat_ms),

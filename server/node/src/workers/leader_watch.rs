@@ -7,7 +7,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// The interval between checks for timed-out proposals.
+/// The interval between checks for timed-out proposals and reads.
 const INTERVAL: Duration = Duration::from_millis(500);
 
 /// Runs until the member stops.
@@ -32,6 +32,9 @@ fn expire(shared: &Shared) {
     let why = |began| shared.leadership.why_lost(began, |leader| connected(shared, leader, began));
     let failed = shared.waiters.expire(deadline, why);
     shared.metrics.server.proposals_failed.inc_by(failed as u64);
+    if shared.log.expire_reads(deadline) {
+        shared.metrics.server.read_indexes_failed.inc();
+    }
 }
 
 /// Whether this member has been connected to the leader since `began`; or, if it leads itself, to a majority.

@@ -16,7 +16,7 @@ pub use proxy_meter::ProxyMeter;
 pub(crate) use until::Until;
 
 use bytes::Bytes;
-use http::{HeaderMap, HeaderName};
+use http::{HeaderMap, HeaderName, header::USER_AGENT};
 use oxetcd_logging::time_stamp;
 use oxetcd_metrics::{GrpcMethod, Metrics, ParentSpan, Span};
 use oxetcd_node::describe_request;
@@ -29,6 +29,12 @@ use tonic::Code;
 
 /// The header in which client libraries send their version.
 static CLIENT_VERSION: HeaderName = HeaderName::from_static("client-api-version");
+
+/// Whether the caller is etcd's Go client, which is known to repeat a withdrawn write at its next endpoint.
+pub(crate) fn is_clientv3(headers: &HeaderMap) -> bool {
+    let agent = || headers.get(USER_AGENT)?.to_str().ok();
+    headers.contains_key(&CLIENT_VERSION) && agent().is_some_and(|agent| agent.contains("grpc-go/"))
+}
 
 /// A call in progress. Dropped before [`Call::end`], it counts as cancelled.
 pub(crate) struct Call {

@@ -5,6 +5,7 @@
 
 mod dead_leader;
 mod forwarded;
+mod hung_disk;
 mod overlap;
 mod repeated;
 mod witness;

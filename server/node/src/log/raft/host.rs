@@ -1,6 +1,6 @@
 //! Answers the replica's questions from the sink and the transport.
 
-use crate::log::Read;
+use super::pending_reads::ReadsUpTo;
 use crate::log::Sink;
 use oxetcd_consensus::replica::Host;
 use oxetcd_peer::Peers;
@@ -10,7 +10,7 @@ pub(super) struct ReplicaHost<'a> {
     pub(super) peers: &'a Peers,
 }
 
-impl Host<Read> for ReplicaHost<'_> {
+impl Host<ReadsUpTo> for ReplicaHost<'_> {
     fn applied(&self) -> u64 {
         self.sink.applied()
     }
@@ -23,12 +23,25 @@ impl Host<Read> for ReplicaHost<'_> {
         self.sink.is_client_waiting(id)
     }
 
+    fn mark_sent(&self, ids: &mut dyn Iterator<Item = u64>) -> Vec<u64> {
+        self.sink.mark_sent(ids)
+    }
+
+    fn mark_unsent(&self, id: u64) {
+        self.sink.mark_unsent(id);
+    }
+
+    fn repeats_appended(&self) -> bool {
+        true
+    }
+
     fn declares_failover(&self, peer: u64) -> bool {
         self.peers.declares_failover(peer)
     }
 
-    fn is_abandoned(&self, read: &Read) -> bool {
-        read.waiter.is_closed()
+    /// Always false: the replica holds only a number for each batch of reads.
+    fn is_abandoned(&self, _: &ReadsUpTo) -> bool {
+        false
     }
 
     fn is_connected(&self, id: u64) -> bool {

@@ -1,5 +1,6 @@
 //! The raft loop's one channel, on which heartbeats, votes and acknowledgements overtake entries.
 
+use super::pending_reads::{PendingReads, ReadsUpTo};
 use crate::log::Read;
 use crossbeam_channel::{Receiver, Sender, unbounded};
 use oxetcd_consensus::{node::Status, raftpb::MessageType, replica};
@@ -17,11 +18,13 @@ const ROUND_ENTRIES: usize = 4096;
 const ROUND_BYTES: usize = 4 << 20;
 
 /// An event for the replica.
-pub(crate) type Input = replica::Input<Read>;
+pub(crate) type Input = replica::Input<ReadsUpTo>;
 
 /// An event for the raft loop.
 pub(crate) enum Mail {
     Input(Input),
+    /// A batch of [`PendingReads`] has begun.
+    Reads,
     /// The streams of this peer have ended, and it refuses connections.
     Refused(u64),
     /// This peer, which is no known member, has tried to connect.
@@ -66,6 +69,7 @@ impl Mail {
 #[derive(Clone)]
 pub(crate) struct Inbox {
     sender: Sender<Mail>,
+    pub(super) reads: Arc<PendingReads>,
     append_bytes: Arc<AtomicUsize>,
 }
 
@@ -73,8 +77,9 @@ impl Inbox {
     /// Creates the channel.
     pub(crate) fn new() -> (Inbox, Rounds) {
         let ((sender, receiver), append_bytes) = (unbounded(), Arc::<AtomicUsize>::default());
-        let inbox = Inbox { sender, append_bytes: append_bytes.clone() };
-        (inbox, Rounds { receiver, backlog: VecDeque::new(), append_bytes })
+        let reads = Arc::<PendingReads>::default();
+        let inbox = Inbox { sender, reads: reads.clone(), append_bytes: append_bytes.clone() };
+        (inbox, Rounds { receiver, reads, backlog: VecDeque::new(), append_bytes })
     }
 
     /// The number of queued events.
@@ -85,6 +90,13 @@ impl Inbox {
     /// The size of the queued entries from a leader.
     pub(crate) fn append_bytes(&self) -> usize {
         self.append_bytes.load(Ordering::Relaxed)
+    }
+
+    /// Queues a read, which fails if the loop has ended.
+    pub(super) fn read(&self, read: Read) {
+        if self.reads.add(read, Instant::now()) {
+            self.send(Mail::Reads);
+        }
     }
 
     /// Sends an event; `false` when the loop has ended.
@@ -100,9 +112,16 @@ impl Inbox {
 /// Receives events for the raft loop.
 pub(crate) struct Rounds {
     receiver: Receiver<Mail>,
+    pub(super) reads: Arc<PendingReads>,
     /// Entries that did not fit into their round.
     backlog: VecDeque<Mail>,
     append_bytes: Arc<AtomicUsize>,
+}
+
+impl Drop for Rounds {
+    fn drop(&mut self) {
+        self.reads.close();
+    }
 }
 
 impl Rounds {

@@ -9,6 +9,7 @@ mod host;
 mod inbox;
 mod peer_gate;
 mod peer_host;
+mod pending_reads;
 mod raft_loop;
 mod send_snapshot;
 mod snapshots;
@@ -17,6 +18,7 @@ mod wal_space;
 pub(crate) use inbox::Inbox;
 pub(crate) use peer_gate::PeerGate;
 pub(crate) use peer_host::{BacklogLimit, MemberHost};
+pub(crate) use pending_reads::ReadsUpTo;
 pub(crate) use raft_loop::RaftLoop;
 pub(crate) use snapshots::Snapshotter;
 pub(crate) use wal_space::WalSpace;
@@ -27,6 +29,7 @@ use bytes::Bytes;
 use inbox::{Input, Mail};
 use oxetcd_consensus::node::{PeerProgress, Status};
 use oxetcd_machine::MemberChange;
+use std::time::Instant;
 use tokio::sync::oneshot;
 
 /// The [`Log`] of a raft member.
@@ -49,16 +52,24 @@ impl Log for RaftLog {
         self.inbox.send(Input::Propose { id, data, term }).then_some(()).ok_or(Stopped)
     }
 
+    fn marks_sent(&self) -> bool {
+        true
+    }
+
     fn propose_change(&self, id: u64, change: MemberChange) -> Result<(), Stopped> {
         self.inbox.send(Input::ConfChange(conf_change::encode(id, change))).then_some(()).ok_or(Stopped)
     }
 
     fn read_barrier(&self, waiter: ReadWaiter) {
-        self.inbox.send(Input::Read(Read { waiter, needs_state: true }));
+        self.inbox.read(Read { waiter, needs_state: true });
     }
 
     fn confirm_leader(&self, waiter: ReadWaiter) {
-        self.inbox.send(Input::Read(Read { waiter, needs_state: false }));
+        self.inbox.read(Read { waiter, needs_state: false });
+    }
+
+    fn expire_reads(&self, deadline: Instant) -> bool {
+        !self.inbox.reads.take_expired(deadline).is_empty()
     }
 
     fn transfer_leadership(&self, to: u64) {

@@ -6,7 +6,8 @@
 use super::{
     PeerGate, conf_change,
     host::ReplicaHost,
-    inbox::{Mail, Rounds},
+    inbox::{Input, Mail, Rounds},
+    pending_reads::ReadsUpTo,
     wal_space::WalSpace,
 };
 use crate::{
@@ -32,7 +33,7 @@ use std::{
 
 /// See the module's header.
 pub(crate) struct RaftLoop {
-    pub(crate) replica: Replica<Read>,
+    pub(crate) replica: Replica<ReadsUpTo>,
     pub(crate) wal: Wal,
     pub(crate) snapshots: Arc<SnapStore>,
     pub(crate) peers: Peers,
@@ -97,6 +98,9 @@ impl RaftLoop {
             for mail in round.drain(..) {
                 match mail {
                     Mail::Input(input) => self.replica.input(input, now, &host)?,
+                    Mail::Reads => {
+                        self.replica.input(Input::Read(self.inbox.reads.end_batch()), now, &host)?
+                    }
                     Mail::Refused(id) => self.replica.peer_refused(id, now, &host),
                     Mail::DialedBy(id) => self.replica.dialed_by(id)?,
                     Mail::Status(reply) => reply(self.replica.node().status()),
@@ -106,7 +110,7 @@ impl RaftLoop {
         }
     }
 
-    fn carry_out(&mut self, work: Work<Read>, sink: &dyn Sink) -> Result<(), FatalError> {
+    fn carry_out(&mut self, work: Work<ReadsUpTo>, sink: &dyn Sink) -> Result<(), FatalError> {
         #[cfg(feature = "failpoints")]
         let _after = super::failpoints::around(&work, self.replica.node());
         let before_bytes = self.wal.written_bytes();
@@ -153,9 +157,12 @@ impl RaftLoop {
                 }]))?;
             }
             Work::OfferSnapshot => self.snapshot_wanted.store(true, Ordering::Relaxed),
-            Work::ServeReads { index, reads } => Read::release(reads, index, sink),
+            Work::ServeReads { index, reads } => Read::release(self.inbox.reads.take(&reads), index, sink),
             // Dropping a waiter fails its read.
-            Work::FailReads(_) => self.metrics.server.read_indexes_failed.inc(),
+            Work::FailReads(reads) => {
+                let failed = self.inbox.reads.take(&reads);
+                self.metrics.server.read_indexes_failed.inc_by(u64::from(!failed.is_empty()));
+            }
             Work::FailProposal(id) => sink.proposal_failed(id),
             Work::Report(event) => self.report(event, sink),
         }
