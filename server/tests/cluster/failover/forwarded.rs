@@ -1,6 +1,6 @@
-//! Calls that a follower has forwarded to a leader that it then cannot reach, and that is replaced.
+//! Calls that a follower has forwarded to a leader that it then cannot reach, and that is replaced; and that leader's own.
 
-use super::{NO_TIMEOUTS, answered, roles, start, until};
+use super::{NO_TIMEOUTS, answered, leader_and_term, roles, start, until};
 use crate::cluster::harness::{
     ask,
     cluster::Cluster,
@@ -70,6 +70,24 @@ async fn write_that_committed_unnoticed_is_not_proposed_again() {
     cluster.move_leader(successor).await;
     let revision = answered(put).await.unwrap();
     assert_applied_once(&mut cluster, follower, "key", revision).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn write_at_a_deposed_leader_is_proposed_again_and_applied_once() {
+    let mut cluster = start(&[NO_TIMEOUTS], |_| {}).await;
+    let [leader, followers @ ..] = roles(&mut cluster).await;
+    let old_id = cluster.id(leader).await;
+    cluster.member(leader).refuse_dials(true).await;
+    cluster.isolate(leader, Fault::Refused);
+    for index in followers {
+        let member = &*cluster.member(index);
+        until("a successor leads", async || ![0, old_id].contains(&leader_and_term(member).await.0)).await;
+    }
+    let put = start_put(&mut cluster, leader, "key").await;
+    cluster.heal();
+    cluster.member(leader).refuse_dials(false).await;
+    let revision = answered(put).await.unwrap();
+    assert_applied_once(&mut cluster, leader, "key", revision).await;
 }
 
 /// Starts a put that cannot complete yet, and waits until it is proposed. The task returns its revision.
