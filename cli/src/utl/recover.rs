@@ -49,7 +49,8 @@ impl MemberState {
 
     /// Whether it has stopped because a majority had other data.
     fn is_outvoted(&self) -> bool {
-        Finding::Outvoted.exists(&self.snap_dir()) || Marker::Diverged.exists(&self.snap_dir())
+        let dir = self.snap_dir();
+        Finding::Outvoted.exists(&dir) || Marker::Diverged.exists(&dir) || Marker::ConflictingLog.exists(&dir)
     }
 }
 

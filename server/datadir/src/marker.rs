@@ -20,17 +20,27 @@ pub enum Marker {
     LostEntries,
     /// This member took itself for the sole voter, but another member of its cluster addressed it.
     UnlistedPeer,
-    /// The majority has another history, so these data may hold writes that exist nowhere else.
+    /// Other voters had other data, and no majority has confirmed these. They may hold writes that exist nowhere else.
     Diverged,
+    /// A committed entry differs from a leader's. No hash can disprove that: it covers neither leases, nor users, nor v2 keys.
+    ConflictingLog,
+    /// This member has founded its cluster alone, and not from a backup.
+    FoundedEmpty,
     /// The last start had `--force-new-cluster`.
     Forced,
 }
 
 impl Marker {
-    /// The refusals that concern one log, and end with it.
-    pub const OF_LOG: [Marker; 3] = [Marker::LostEntries, Marker::UnlistedPeer, Marker::Diverged];
+    /// The markers that concern one log, and end with it.
+    pub const OF_LOG: [Marker; 5] = [
+        Marker::LostEntries,
+        Marker::UnlistedPeer,
+        Marker::Diverged,
+        Marker::ConflictingLog,
+        Marker::FoundedEmpty,
+    ];
 
-    /// The path of its file. Those of a log are in `snap_dir`, and so move with the data. The others are beside it, because
+    /// The path of its file. A log's refusals are in `snap_dir`, and so move with the data. The others are beside it, because
     /// any file in there counts as data.
     pub fn path(self, snap_dir: &Path) -> PathBuf {
         match self {
@@ -38,6 +48,8 @@ impl Marker {
             Marker::LostEntries => snap_dir.join("refused.lost-entries"),
             Marker::UnlistedPeer => snap_dir.join("refused.unlisted-peer"),
             Marker::Diverged => snap_dir.join("refused.diverged"),
+            Marker::ConflictingLog => snap_dir.join("refused.conflicting-log"),
+            Marker::FoundedEmpty => snap_dir.with_file_name("founded-empty"),
             Marker::Forced => snap_dir.with_file_name("forced-new-cluster"),
         }
     }

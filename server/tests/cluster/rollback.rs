@@ -56,12 +56,12 @@ async fn a_member_ahead_of_the_majority_is_refused_with_or_without_hashes() {
         return;
     }
     let mut cluster = rolled_back(Cluster::start_with(&program(), 3, &[NO_RECONFIG_CHECK]).await).await;
-    for enabled in [false, true] {
+    for (enabled, marker) in [(false, "refused.conflicting-log"), (true, "refused.diverged")] {
         cluster.member(AHEAD).flags = vec![format!("--feature-gates=InitialCorruptCheck={enabled}")];
         cluster.member(AHEAD).launch();
         assert_refused(&mut cluster).await;
         // Each check must find it by itself.
-        fs::remove_file(cluster.member(AHEAD).data_dir().join("member/snap/refused.diverged")).unwrap();
+        fs::remove_file(cluster.member(AHEAD).data_dir().join("member/snap").join(marker)).unwrap();
     }
     cluster.replace_as_advised(AHEAD).await;
 }

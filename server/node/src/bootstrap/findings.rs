@@ -28,12 +28,17 @@ fn cleared(result: io::Result<()>, snap_dir: &Path) -> Result<(), FatalError> {
     result.map_err(|source| DataError::CleanUp { dir: snap_dir.to_owned(), source }.into())
 }
 
-/// Repeats the refusals that no peer can lift. A log without a snapshot began empty: a restore always writes one.
+/// Repeats the refusals that no peer can lift.
 pub(super) fn check_log(snap_dir: &Path, id: u64, snapshot_index: u64) -> Result<(), FatalError> {
     if Marker::LostEntries.exists(snap_dir) {
         return Err(MembershipError::DataLoss { id, kind: DataLoss::TruncatedEarlier }.into());
     }
-    if Marker::UnlistedPeer.exists(snap_dir) && snapshot_index == 0 {
+    if Marker::ConflictingLog.exists(snap_dir) {
+        return Err(MembershipError::Diverged { id, evidence: Divergence::EntryEarlier }.into());
+    }
+    // A restore always writes a snapshot.
+    let began_empty = snapshot_index == 0 || Marker::FoundedEmpty.exists(snap_dir);
+    if began_empty && Marker::UnlistedPeer.exists(snap_dir) {
         return Err(MembershipError::UnlistedPeer { id }.into());
     }
     Ok(())

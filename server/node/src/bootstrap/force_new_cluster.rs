@@ -5,7 +5,7 @@
 //!
 //! The first start with the flag is an operator's decision: it consults no peer, and lifts the stored refusals of the log. But the
 //! flag is easily forgotten in a unit or a manifest. So if the previous start had it too, it lifts nothing, and is ignored while the
-//! other voters have a leader.
+//! cluster has a quorum.
 
 use super::{BootOptions, findings, log::Log};
 use crate::{Divergence, FatalError, MembershipError, log::raft::conf_change};
@@ -14,8 +14,15 @@ use oxetcd_datadir::{Marker, members::Membership};
 use oxetcd_machine::{Member, MemberChange};
 use prost::Message;
 
-/// Asks these voters of the cluster with this id whether they have a leader. It may block.
-pub(crate) type HasLeader<'a> = &'a dyn Fn(u64, Vec<Member>) -> bool;
+/// This member's id, and its cluster's.
+#[derive(Clone, Copy)]
+pub(crate) struct Ids {
+    pub(crate) member: u64,
+    pub(crate) cluster: u64,
+}
+
+/// Asks these voters whether they have a quorum, with this member or without it. It may block.
+pub(crate) type HasQuorum<'a> = &'a dyn Fn(Ids, Vec<Member>) -> bool;
 
 /// Acts on the flag, or on its absence. Returns whether a new cluster was forced. `membership` is as of `applied`, the last applied
 /// index, and `None` for a new log.
@@ -27,7 +34,7 @@ pub(super) fn run(
     log: &mut Log,
     applied: u64,
     membership: Option<Membership>,
-    has_leader: HasLeader<'_>,
+    has_quorum: HasQuorum<'_>,
 ) -> Result<bool, FatalError> {
     let snap_dir = &options.data_dir.join("member/snap");
     let id = log.member_id;
@@ -45,9 +52,9 @@ pub(super) fn run(
     }
     if let Some(membership) = membership {
         let membership = committed_membership(log, applied, membership, options.cluster.max_learners)?;
-        let voters = membership.members.values().filter(|member| member.id != id && !member.is_learner);
-        if is_repeated && has_leader(log.cluster_id, voters.cloned().collect()) {
-            tracing::warn!("ignored --force-new-cluster, because the other voters have a leader");
+        let voters = membership.members.values().filter(|member| !member.is_learner);
+        if is_repeated && has_quorum(Ids { member: id, cluster: log.cluster_id }, voters.cloned().collect()) {
+            tracing::warn!("ignored --force-new-cluster, because the cluster has a quorum");
             return Ok(false);
         }
         // Outvoted data may be damaged, and no majority could tell afterwards.

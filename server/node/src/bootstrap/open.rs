@@ -14,7 +14,7 @@
 
 use super::{
     DiskTimes, HeldDir, MeteredDisk, StopExport, findings,
-    force_new_cluster::{self, HasLeader},
+    force_new_cluster::{self, HasQuorum},
     install, leftovers,
     log::{Log, create, reopen},
     members::{self, MemberStart},
@@ -136,7 +136,7 @@ fn disks(metrics: &Metrics) -> (Arc<dyn Disk>, Arc<dyn Disk>) {
 pub(crate) fn boot(
     options: &BootOptions,
     cache_limit_bytes: usize,
-    has_leader: HasLeader<'_>,
+    has_quorum: HasQuorum<'_>,
 ) -> Result<Booted, FatalError> {
     let member_dir = options.data_dir.join("member");
     let snap_dir = member_dir.join("snap");
@@ -175,7 +175,7 @@ pub(crate) fn boot(
         load(state.buffer, &mut index_cache, &mut log, options).map_err(unreadable)?;
     defragment_if_worth_it(machine.buffer(), options.defrag_threshold_mb)?;
     let membership = has_wal.then_some(established.membership);
-    let is_forced = force_new_cluster::run(options, &mut log, applied, membership, has_leader)?;
+    let is_forced = force_new_cluster::run(options, &mut log, applied, membership, has_quorum)?;
     let snapshot_index = log.restored.snapshot_index;
     let node =
         Node::on_wal(&node_config(options, log.member_id, applied), log.restored, log.entries.clone())?;

@@ -30,6 +30,7 @@ use oxetcd_consensus::{
     node::Witness,
     raftpb::{Message, MessageType},
 };
+use oxetcd_datadir::Marker;
 use oxetcd_machine::Member;
 use prost::Message as _;
 use std::{
@@ -58,6 +59,9 @@ pub(crate) fn listen_if_alone(config: &Config, booted: &mut Booted, has_met_unli
     if node.term() <= 1 && node.conf_state().voters == [node.id()] && !is_local {
         let is_restored = booted.snapshot_index > 0;
         node.listen_before_leading(ticks, if is_restored { Witness::Leader } else { Witness::AnyPeer });
+        if !is_restored && let Err(error) = Marker::FoundedEmpty.store(booted.stop_export.snap_dir.path()) {
+            tracing::warn!(%error, "cannot store that this data dir began empty");
+        }
     }
 }
 

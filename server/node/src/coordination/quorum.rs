@@ -1,7 +1,11 @@
-//! Finds out whether peers have a leader, by making them read linearizably.
+//! Finds out whether peers have a quorum, mostly by making them read linearizably.
 
-use crate::peer::{AskError, PeerClient, PeerRequest, PeerResponse};
-use futures::{StreamExt, stream::FuturesUnordered};
+use super::lists::{ask_for_lists, has_served, of_cluster};
+use crate::{
+    bootstrap::Ids,
+    peer::{AskError, PeerClient, PeerRequest, PeerResponse},
+};
+use futures::{StreamExt, future::join_all, stream::FuturesUnordered};
 use http::StatusCode;
 use oxetcd_machine::Member;
 use std::{future::ready, sync::mpsc, time::Duration};
@@ -12,6 +16,7 @@ use tokio::{
 
 /// The pause before a failed read is repeated.
 const PAUSE: Duration = Duration::from_millis(100);
+const LIST_TIMEOUT: Duration = Duration::from_secs(2);
 
 async fn read(client: &PeerClient, peer: &Member) -> Result<PeerResponse, AskError> {
     // The only route of etcd's peer port that reads linearizably.
@@ -39,17 +44,33 @@ pub(super) async fn gets_leader(client: &PeerClient, peer: &Member, cluster_id: 
     }
 }
 
-/// For a blocking thread: a function that says whether any of a cluster's voters has a leader within `limit`.
-pub(crate) fn blocking_probe(client: PeerClient, limit: Duration) -> impl Fn(u64, Vec<Member>) -> bool {
+/// Whether the `voters` need no recovery: the others have a leader, or enough of them run to elect one with this member.
+async fn has_quorum(client: &PeerClient, ids: Ids, voters: &[Member], limit: Duration) -> bool {
+    let others = voters.iter().filter(|voter| voter.id != ids.member);
+    let asked: FuturesUnordered<_> = others.map(|peer| gets_leader(client, peer, ids.cluster)).collect();
+    if timeout(limit, asked.any(ready)).await == Ok(true) {
+        return true;
+    }
+    let running = join_all(voters.iter().map(|voter| runs_with_data(client, ids, voter))).await;
+    voters.len() > 1 && running.into_iter().filter(|runs| *runs).count() > voters.len() / 2
+}
+
+/// Whether `voter` is this member, or answers and remembers it.
+async fn runs_with_data(client: &PeerClient, ids: Ids, voter: &Member) -> bool {
+    if voter.id == ids.member {
+        return true;
+    }
+    let lists = ask_for_lists(client, &voter.peer_urls, LIST_TIMEOUT).await;
+    has_served(ids.member, of_cluster(&lists, ids.cluster))
+}
+
+/// [`has_quorum`] for a blocking thread.
+pub(crate) fn blocking_probe(client: PeerClient, limit: Duration) -> impl Fn(Ids, Vec<Member>) -> bool {
     let runtime = Handle::current();
-    move |cluster_id, voters| {
+    move |ids, voters| {
         let client = client.clone();
         let (sender, receiver) = mpsc::channel();
-        runtime.spawn(async move {
-            let asked: FuturesUnordered<_> =
-                voters.iter().map(|peer| gets_leader(&client, peer, cluster_id)).collect();
-            sender.send(timeout(limit, asked.any(ready)).await == Ok(true))
-        });
+        runtime.spawn(async move { sender.send(has_quorum(&client, ids, &voters, limit).await) });
         // No answer means that the start was cancelled, which must not pass for a lost quorum.
         receiver.recv().unwrap_or(true)
     }

@@ -50,7 +50,8 @@ pub enum MembershipError {
     DataLoss { id: u64, kind: DataLoss },
     #[error(
         "{id:x} found data inconsistency with peers: {evidence}. Either its disk is damaged, or the others were wiped, \
-         restored or rolled back, and it holds acknowledged writes that they lack. {}",
+         restored or rolled back, and it holds acknowledged writes that they lack. So first check whether the others have your \
+         data; if not, follow \"An outvoted member\" in docs/recovery.md instead of the next steps. {}",
         replace_member(*id)
     )]
     Diverged { id: u64, evidence: Divergence },
@@ -132,10 +133,17 @@ pub enum Divergence {
     #[doc(hidden)]
     Outvoted,
     #[error(
-        "a majority of the voters had another history. It stays out, and keeps its data, until a majority has the same (the \
+        "other voters had other data. It stays out, and keeps its data, until a majority has the same (the \
          file {} stores that)",
         marker_path(Marker::Diverged)
     )]
     #[doc(hidden)]
     OtherHistory,
+    #[error(
+        "at an earlier start, a committed log entry differed from the leader's (if the others have their former data again, \
+         delete {})",
+        marker_path(Marker::ConflictingLog)
+    )]
+    #[doc(hidden)]
+    EntryEarlier,
 }

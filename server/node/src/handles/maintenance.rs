@@ -164,7 +164,7 @@ impl Maintenance<'_> {
     /// The hashes that members compare, up to `revision`, and the current revision.
     pub async fn peer_hash(self, revision: i64) -> Result<(HashPair, i64), Error> {
         // A hash that is known to be wrong must neither dispute a healthy member nor confirm a corrupt one.
-        if self.0.stored_divergence().is_some() {
+        if self.0.stored_divergence() == Some(crate::Divergence::Outvoted) {
             return Err(Error::Corrupt);
         }
         self.0.note_hash_request(revision);

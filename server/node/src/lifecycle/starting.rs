@@ -134,9 +134,9 @@ impl PreparedNode {
             (options.joining, options.cluster.state) = (autopilot::joining(config)?, ClusterState::Existing);
         }
         let cache_limit_bytes = MemoryBudget::of(config).cache_bytes();
-        let has_leader = quorum::blocking_probe(self.client.clone(), config.raft.request_timeout());
+        let has_quorum = quorum::blocking_probe(self.client.clone(), config.raft.request_timeout());
         let booted =
-            tokio::task::spawn_blocking(move || boot(&options, cache_limit_bytes, &has_leader)).await??;
+            tokio::task::spawn_blocking(move || boot(&options, cache_limit_bytes, &has_quorum)).await??;
         self.config.member.force_new_cluster = booted.is_forced;
         let config = &self.config;
         if self.is_restart && !booted.is_forced {

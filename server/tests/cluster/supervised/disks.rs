@@ -1,12 +1,12 @@
 //! A table of clusters of three that lose the disks of one member or of two.
 
-use super::{assert_refused, churn, grown};
+use super::{DIVERGED, FLAGS, assert_refused, churn, grown};
 use crate::cluster::{
     forgotten::WAY_OUT,
     harness::{
         cluster::{Cluster, LONG_ELECTION_TIMEOUT, copy_dir, program, require_ours},
         network::{Fault, Index},
-        recovery::{NO_RECONFIG_CHECK, etcdutl},
+        recovery::etcdutl,
     },
 };
 use std::fs;
@@ -65,9 +65,6 @@ const ALL: [Index; 3] = [0, 1, 2];
 const MAJORITY: [Index; 2] = [0, 1];
 const SURVIVOR: Index = 2;
 const RESTARTS: usize = 3;
-/// A member that misses one [`churn`] is sent a snapshot.
-const FLAGS: [&str; 3] = ["--snapshot-count=10", "--snapshot-catchup-entries=2", NO_RECONFIG_CHECK];
-const DIVERGED: &str = "found data inconsistency with peers";
 
 fn precious_keys() -> impl Iterator<Item = String> {
     (0..8).map(|number| format!("precious/{number}"))

@@ -31,7 +31,7 @@ async fn recovered() -> Cluster {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_forgotten_force_flag_is_ignored_while_the_others_have_a_leader() {
+async fn a_forgotten_force_flag_is_ignored_while_the_cluster_has_a_quorum() {
     if !require_ours() {
         return;
     }
@@ -44,6 +44,9 @@ async fn a_forgotten_force_flag_is_ignored_while_the_others_have_a_leader() {
         assert!(cluster.member(0).log().contains("ignored --force-new-cluster"));
     }
     assert_eq!(cluster.running_urls().len(), 3);
+    // The other one lacks a leader only because this member restarts.
+    cluster.kill(2);
+    assert_eq!(members_after_restart(&mut cluster).await, 3);
     cluster.stop_each(&[0, 1, 2]).await;
     assert_eq!(members_after_restart(&mut cluster).await, 1);
 }

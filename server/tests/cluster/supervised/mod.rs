@@ -2,6 +2,7 @@
 //! that is refused keeps its data.
 
 mod disks;
+mod fading_evidence;
 mod force_flag;
 mod ways_out;
 
@@ -9,12 +10,16 @@ use crate::cluster::harness::{
     ask::{self, ANSWER_LIMIT, connect, within},
     cluster::{Cluster, program},
     network::Index,
+    recovery::NO_RECONFIG_CHECK,
     verdict::ask_until,
 };
 use oxetcd_api::etcdserverpb::DeleteRangeRequest;
 use oxetcd_grpc::etcdserverpb::kv_client::KvClient;
 use oxetcd_testkit::READY;
 
+/// A member that misses one [`churn`] is sent a snapshot.
+const FLAGS: [&str; 3] = ["--snapshot-count=10", "--snapshot-catchup-entries=2", NO_RECONFIG_CHECK];
+const DIVERGED: &str = "found data inconsistency with peers";
 /// Makes a sole voter listen for long enough on a busy machine.
 const SLOW_HEARTBEAT: [&str; 2] = ["--heartbeat-interval=600", "--election-timeout=3000"];
 

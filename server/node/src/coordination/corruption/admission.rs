@@ -13,6 +13,7 @@ use super::{
 use crate::{Divergence, FatalError, log::raft::PeerGate, protocol::quarantine::Sender, shared::Shared};
 use futures::{StreamExt, stream};
 use oxetcd_config::Config;
+use oxetcd_datadir::Marker;
 use std::{sync::Arc, time::Duration};
 use tokio::{
     sync::mpsc::UnboundedReceiver,
@@ -21,8 +22,8 @@ use tokio::{
 
 /// How long a lagging candidate or voter has to show that it has a leader after all. It delays the election.
 const LAGGING_TIMEOUT: Duration = Duration::from_millis(300);
-/// The longest pause between the rounds of a member that was refused.
-const MAX_PAUSE: Duration = Duration::from_secs(30);
+/// The longest pause between the rounds of a member that was refused. Its cluster may be waiting for its vote.
+const MAX_PAUSE: Duration = Duration::from_secs(5);
 
 /// See the module's header.
 pub(crate) struct PeerAdmission {
@@ -58,7 +59,7 @@ impl PeerAdmission {
         {
             return self.member.shutdown.fail(refusal);
         }
-        self.gate.open();
+        self.gate.set_closed(false);
         let senders = stream::poll_fn(|context| senders.poll_recv(context));
         senders.for_each_concurrent(None, |sender| self.decide(sender)).await;
     }
@@ -77,31 +78,44 @@ impl PeerAdmission {
         if !self.is_enabled || member.machine().applied().is_ok_and(|applied| applied.term <= 1) {
             return Ok(true);
         }
-        // A learner or a newcomer overwrites nothing. A peer that was added during the silence has no known URL.
-        let peer = member.machine().members().get(sender.id);
-        let Some(peer) =
-            peer.filter(|peer| sender.is_leader || !peer.is_learner && !peer.client_urls.is_empty())
-        else {
-            return Ok(true);
-        };
-        let wait = Wait::AtMost(self.limit);
-        let lagging = if sender.is_leader { self.limit } else { LAGGING_TIMEOUT };
-        // The sender comes first, and mostly settles it, so a voter that hangs delays nothing.
-        let first = self.comparison(member.has_small_store(), wait, lagging);
-        if !timeout(self.limit * 2, first.with(&peer)).await.is_ok_and(Outcome::differs) {
+        if !self.is_suspect(sender).await {
             return Ok(true);
         }
-        let all = self.comparison(member.has_small_store(), wait, self.limit);
+        let all = self.comparison(member.has_small_store(), Wait::AtMost(self.limit), self.limit);
         let round = all.round().await;
-        match round.verdict {
-            AtStart::Outvoted => Err(all.store_refusal(&round)),
-            // The leader's records are damaged, which its own checks will find. The majority follows its log.
-            AtStart::Confirmed if sender.is_leader => Ok(true),
-            _ => {
-                tracing::warn!(peer = format!("{:x}", sender.id), "ignoring a peer that has other data");
-                Ok(false)
+        let is_admitted = match round.verdict {
+            AtStart::Outvoted => return Err(all.store_refusal(&round)),
+            // If the leader's records are damaged, its own checks will find that. The majority follows its log.
+            AtStart::Confirmed => sender.is_leader,
+            AtStart::Unconfirmed => member.machine().members().get(sender.id).is_none(),
+            // The others have no quorum without this member, so the evidence stays.
+            AtStart::Tied => false,
+            // They may have one, and compact it away. So the burden of proof shifts now.
+            AtStart::Disputed => {
+                member.store_marker(Marker::Diverged);
+                self.gate.set_closed(true);
+                self.wait_for_majority(Divergence::OtherHistory).await?;
+                self.gate.set_closed(false);
+                sender.is_leader
             }
+        };
+        if !is_admitted {
+            tracing::warn!(peer = format!("{:x}", sender.id), "ignoring a peer that has other data");
         }
+        Ok(is_admitted)
+    }
+
+    /// Whether all voters must be asked about `sender`. Mostly its own answer settles it, so a voter that hangs delays nothing.
+    async fn is_suspect(&self, sender: Sender) -> bool {
+        // A peer that was added during the silence has no known URL.
+        let Some(peer) = self.member.machine().members().get(sender.id) else { return sender.is_leader };
+        // A learner or a newcomer overwrites nothing.
+        if !sender.is_leader && (peer.is_learner || peer.client_urls.is_empty()) {
+            return false;
+        }
+        let lagging = if sender.is_leader { self.limit } else { LAGGING_TIMEOUT };
+        let comparison = self.comparison(self.member.has_small_store(), Wait::AtMost(self.limit), lagging);
+        timeout(self.limit * 2, comparison.with(&peer)).await.is_ok_and(Outcome::differs)
     }
 
     /// Returns once a majority has confirmed the data that were refused with `evidence`. Waits only for voters that do not answer.

@@ -92,10 +92,10 @@ impl Comparison {
 
     /// Stores that `round` has outvoted this member, and returns the error that stops it.
     pub(super) fn store_refusal(&self, round: &Round) -> FatalError {
-        if !round.outcomes.contains(&Outcome::OtherData) {
-            self.member.store_marker(Marker::Diverged);
-        } else if self.member.stored_divergence().is_none() {
+        if round.outcomes.contains(&Outcome::OtherData) {
             self.member.store_finding(Finding::Outvoted);
+        } else {
+            self.member.store_marker(Marker::Diverged);
         }
         self.refusal(self.member.stored_divergence().unwrap_or(Divergence::NoMajority))
     }

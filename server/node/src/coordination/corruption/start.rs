@@ -17,6 +17,7 @@ use super::{
     verdict::{AtStart, CLUSTER},
 };
 use crate::{Divergence, FatalError, shared::Shared};
+use oxetcd_datadir::Marker;
 use std::{sync::Arc, time::Duration};
 use tokio::time::{Instant, sleep};
 
@@ -52,6 +53,10 @@ impl StartCheck {
             AtStart::Confirmed => check.comparison.compares_hashes = false,
             AtStart::Unconfirmed => {}
             AtStart::Disputed | AtStart::Tied => {
+                // The others can go on without this member, and compact the evidence away. In a tie they have no quorum.
+                if round.verdict == AtStart::Disputed {
+                    member.store_marker(Marker::Diverged);
+                }
                 return Err(check.comparison.refusal(Divergence::NoMajority));
             }
             AtStart::Outvoted => return Err(check.comparison.store_refusal(&round)),

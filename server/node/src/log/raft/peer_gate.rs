@@ -43,8 +43,8 @@ impl PeerGate {
         self.is_closed.load(Ordering::Relaxed)
     }
 
-    pub(crate) fn open(&self) {
-        self.is_closed.store(false, Ordering::Relaxed);
+    pub(crate) fn set_closed(&self, is_closed: bool) {
+        self.is_closed.store(is_closed, Ordering::Relaxed);
     }
 
     pub(super) fn receive(&self, message: Message) {

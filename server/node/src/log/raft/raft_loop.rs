@@ -211,7 +211,7 @@ fn marker(node: &Node) -> Option<Marker> {
     // A restored member that has met no leader may start once the old cluster has stopped.
     let is_freshly_restored = node.term() <= 1 && node.first_index() > 1;
     let lost = node.lost_entries().filter(|_| !is_freshly_restored).map(|_| Marker::LostEntries);
-    lost.or(node.diverged_at().map(|_| Marker::Diverged))
+    lost.or(node.diverged_at().map(|_| Marker::ConflictingLog))
         .or(node.unlisted_peer().map(|_| Marker::UnlistedPeer))
 }
 

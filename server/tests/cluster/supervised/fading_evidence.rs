@@ -1,0 +1,94 @@
+//! Refusals whose evidence is hard to get, or is gone at the next start.
+
+use super::{DIVERGED, FLAGS, assert_refused, churn, grown};
+use crate::cluster::{
+    forgotten::WAY_OUT,
+    harness::{
+        autopilot::until,
+        cluster::{Cluster, program, require_ours},
+        network::Fault,
+    },
+    rollback::{AHEAD, rolled_back},
+};
+use std::fs;
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_leader_that_the_survivor_does_not_know_overwrites_nothing() {
+    if !require_ours() {
+        return;
+    }
+    let mut cluster = Cluster::start_with(&program(), 3, &FLAGS).await;
+    cluster.put_everywhere("precious", "value").await;
+    cluster.member(2).terminate().await;
+    [0, 1].into_iter().for_each(|index| cluster.wipe(index));
+    cluster.start_together(&[0, 1]).await;
+    churn(&mut cluster, [0, 1]).await;
+    let added = cluster.add_learner(&program()).await;
+    cluster.promote(added).await;
+    cluster.move_leader(added).await;
+    assert_refused(&mut cluster, 2, DIVERGED).await;
+    cluster.force_new(2).await;
+    cluster.assert_everywhere("precious", Some("value")).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_dispute_outlasts_the_compaction_of_its_evidence() {
+    if !require_ours() {
+        return;
+    }
+    let mut cluster = rolled_back(Cluster::start_with(&program(), 3, &FLAGS).await).await;
+    for _ in 0..20 {
+        cluster.put_everywhere("other", "value").await;
+    }
+    cluster.kill(1);
+    assert_refused(&mut cluster, AHEAD, DIVERGED).await;
+    cluster.restart(1).await;
+    churn(&mut cluster, [0, 1]).await;
+    assert_refused(&mut cluster, AHEAD, DIVERGED).await;
+    cluster.force_new(AHEAD).await;
+    cluster.assert_everywhere("lost9", Some("value")).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn equal_hashes_settle_a_dispute_but_not_a_conflict_of_logs() {
+    if !require_ours() {
+        return;
+    }
+    let mut cluster = Cluster::start(3).await;
+    cluster.put_everywhere("key", "value").await;
+    cluster.stop_each(&[0, 1, 2]).await;
+    for (index, marker) in
+        ["refused.diverged", "refused.diverged", "refused.conflicting-log"].into_iter().enumerate()
+    {
+        fs::write(cluster.member(index).data_dir().join("member/snap").join(marker), "").unwrap();
+    }
+    cluster.start_together(&[0, 1]).await;
+    assert_refused(&mut cluster, 2, "refused.conflicting-log").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_wiped_founder_that_has_served_alone_stays_out() {
+    if !require_ours() {
+        return;
+    }
+    let mut cluster = grown(&FLAGS).await;
+    cluster.move_leader(1).await;
+    cluster.wipe(0);
+    cluster.isolate(0, Fault::Refused);
+    cluster.restart(0).await;
+    // With a snapshot, its log looks like a restored one.
+    let founder = cluster.member(0);
+    until(async || {
+        let _ = crate::cluster::harness::ask::put(&founder.url(), "alone", "value").await;
+        let files = fs::read_dir(founder.data_dir().join("member/snap")).unwrap();
+        let snapshots =
+            files.filter(|file| file.as_ref().unwrap().path().extension() == Some("snap".as_ref()));
+        (snapshots.count() > 1).then_some(()).ok_or_else(|| "no snapshots".to_owned())
+    })
+    .await;
+    cluster.heal();
+    assert!(!cluster.member(0).end().await.success());
+    cluster.assert_everywhere("alone", None).await;
+    cluster.stop_each(&[1, 2]).await;
+    assert_refused(&mut cluster, 0, WAY_OUT).await;
+}
