@@ -181,6 +181,7 @@ async fn forward_promotion(
 
 /// `None` if the leader is unreachable, or is replaced before it answers.
 async fn ask_leader(shared: &Shared, leader: u64, request: PeerRequest) -> Option<PeerResponse> {
+    let request = request.within(shared.limits().request_timeout);
     shared.leadership().unless_replaced(leader, shared.ask(leader, request)).await?.ok()
 }
 
