@@ -47,10 +47,11 @@ impl MemberState {
         self.survivor.data_dir.join("member/snap")
     }
 
-    /// Whether it has stopped because a majority had other data.
+    /// Whether it has stopped because other voters had other data.
     fn is_outvoted(&self) -> bool {
         let dir = self.snap_dir();
-        Finding::Outvoted.exists(&dir) || Marker::Diverged.exists(&dir) || Marker::ConflictingLog.exists(&dir)
+        let markers = [Marker::Disputed, Marker::Diverged, Marker::ConflictingLog];
+        Finding::Outvoted.exists(&dir) || markers.iter().any(|marker| marker.exists(&dir))
     }
 }
 

@@ -20,7 +20,9 @@ pub enum Marker {
     LostEntries,
     /// This member took itself for the sole voter, but another member of its cluster addressed it.
     UnlistedPeer,
-    /// Other voters had other data, and no majority has confirmed these. They may hold writes that exist nowhere else.
+    /// A voter had other data, and too few others answered to say who is right.
+    Disputed,
+    /// The majority has another history, so these data may hold writes that exist nowhere else.
     Diverged,
     /// A committed entry differs from a leader's. No hash can disprove that: it covers neither leases, nor users, nor v2 keys.
     ConflictingLog,
@@ -32,7 +34,8 @@ pub enum Marker {
 
 impl Marker {
     /// The markers that concern one log, and end with it.
-    pub const OF_LOG: [Marker; 5] = [
+    pub const OF_LOG: [Marker; 6] = [
+        Marker::Disputed,
         Marker::LostEntries,
         Marker::UnlistedPeer,
         Marker::Diverged,
@@ -47,6 +50,7 @@ impl Marker {
             Marker::Wiped => snap_dir.with_file_name("refused.wiped"),
             Marker::LostEntries => snap_dir.join("refused.lost-entries"),
             Marker::UnlistedPeer => snap_dir.join("refused.unlisted-peer"),
+            Marker::Disputed => snap_dir.join("refused.disputed"),
             Marker::Diverged => snap_dir.join("refused.diverged"),
             Marker::ConflictingLog => snap_dir.join("refused.conflicting-log"),
             Marker::FoundedEmpty => snap_dir.with_file_name("founded-empty"),

@@ -47,7 +47,9 @@ pub(super) fn check_log(snap_dir: &Path, id: u64, snapshot_index: u64) -> Result
 /// How the data have differed from a majority's, unless one has confirmed them since.
 pub(crate) fn stored_divergence(snap_dir: &Path) -> Option<Divergence> {
     let outvoted = Finding::Outvoted.exists(snap_dir).then_some(Divergence::Outvoted);
-    outvoted.or_else(|| Marker::Diverged.exists(snap_dir).then_some(Divergence::OtherHistory))
+    outvoted
+        .or_else(|| Marker::Diverged.exists(snap_dir).then_some(Divergence::OtherHistory))
+        .or_else(|| Marker::Disputed.exists(snap_dir).then_some(Divergence::Disputed))
 }
 
 /// Adds the way out to `failure`, if the store did not open because of a mismatch with the index cache.

@@ -133,12 +133,18 @@ pub enum Divergence {
     #[doc(hidden)]
     Outvoted,
     #[error(
-        "other voters had other data. It stays out, and keeps its data, until a majority has the same (the \
+        "a majority of the voters had another history. It stays out, and keeps its data, until a majority has the same (the \
          file {} stores that)",
         marker_path(Marker::Diverged)
     )]
     #[doc(hidden)]
     OtherHistory,
+    #[error(
+        "a voter had other data, and no majority has confirmed this member's since (the file {} stores that)",
+        marker_path(Marker::Disputed)
+    )]
+    #[doc(hidden)]
+    Disputed,
     #[error(
         "at an earlier start, a committed log entry differed from the leader's (if the others have their former data again, \
          delete {})",

@@ -38,13 +38,20 @@ pub struct RunningNode {
     threads: Threads,
     /// `None` on an external database.
     stop_export: Option<StopExport>,
+    /// The commit index of the log at the start.
+    committed: u64,
     transferred_at: Option<Instant>,
     panic: Option<FatalError>,
     _watching: Watching,
 }
 
 impl RunningNode {
-    pub(super) fn new(started: Started, stop_export: Option<StopExport>, config: Config) -> Self {
+    pub(super) fn new(
+        started: Started,
+        stop_export: Option<StopExport>,
+        committed: u64,
+        config: Config,
+    ) -> Self {
         let Started { shared, threads, watching } = started;
         let threads = Threads::new(threads);
         RunningNode {
@@ -52,6 +59,7 @@ impl RunningNode {
             config,
             threads,
             stop_export,
+            committed,
             transferred_at: None,
             panic: None,
             _watching: watching,
@@ -77,6 +85,8 @@ impl RunningNode {
         if shared.has_datastore() {
             enrol(shared, &config.member.name, datastore::peer_urls(config)).await?;
         }
+        // After a crash, the last writes and membership changes are only in the log.
+        shared.shutdown.token().run_until_cancelled(shared.when_applied(self.committed)).await;
         // Members on a database share their records, so there is nothing to compare.
         let has_data = !shared.has_datastore() && shared.machine().store().revision() > 1;
         // A member that was refused gets no leader, and so cannot publish, until a majority has confirmed its data.

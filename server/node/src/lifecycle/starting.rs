@@ -166,6 +166,7 @@ impl OpenedNode {
     /// When the token settings are unusable, or a thread cannot be started.
     pub fn run(self) -> Result<RunningNode, FatalError> {
         let PreparedNode { config, tls, metrics, .. } = self.prepared;
+        let committed = if let Data::Files(booted) = &self.data { booted.node.commit() } else { 0 };
         let (started, stop_export) = match self.data {
             Data::Files(booted) => {
                 let Running { shared, threads, watching, stop_export } =
@@ -174,6 +175,6 @@ impl OpenedNode {
             }
             Data::Datastore(loaded) => (run_on_datastore(&config, *loaded, metrics, tls.dialer)?, None),
         };
-        Ok(RunningNode::new(started, stop_export, config))
+        Ok(RunningNode::new(started, stop_export, committed, config))
     }
 }

@@ -36,6 +36,7 @@ impl Shared {
     pub(crate) fn clear_divergence(&self) -> io::Result<()> {
         let Some(dir) = &self.snap_dir else { return Ok(()) };
         Finding::Outvoted.clear(dir.path())?;
+        Marker::Disputed.clear(dir.path())?;
         Marker::Diverged.clear(dir.path())
     }
 }

@@ -58,7 +58,7 @@ async fn equal_hashes_settle_a_dispute_but_not_a_conflict_of_logs() {
     cluster.put_everywhere("key", "value").await;
     cluster.stop_each(&[0, 1, 2]).await;
     for (index, marker) in
-        ["refused.diverged", "refused.diverged", "refused.conflicting-log"].into_iter().enumerate()
+        ["refused.disputed", "refused.diverged", "refused.conflicting-log"].into_iter().enumerate()
     {
         fs::write(cluster.member(index).data_dir().join("member/snap").join(marker), "").unwrap();
     }
@@ -91,4 +91,23 @@ async fn a_wiped_founder_that_has_served_alone_stays_out() {
     cluster.assert_everywhere("alone", None).await;
     cluster.stop_each(&[1, 2]).await;
     assert_refused(&mut cluster, 0, WAY_OUT).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_lagging_member_settles_a_dispute_with_a_damaged_one() {
+    if !require_ours() {
+        return;
+    }
+    let [healthy, lagging, damaged] = [0, 1, 2];
+    let mut cluster = Cluster::start(3).await;
+    cluster.put_everywhere("key", "old").await;
+    cluster.member(lagging).terminate().await;
+    cluster.put_everywhere("key", "new").await;
+    cluster.stop_each(&[healthy, damaged]).await;
+    crate::cluster::corruption::damage(&cluster.member(damaged).data_dir());
+    [healthy, damaged].into_iter().for_each(|index| cluster.member(index).launch());
+    cluster.member(healthy).logs("refused.disputed", 1).await;
+    [healthy, damaged].into_iter().for_each(|index| cluster.kill(index));
+    cluster.start_together(&[lagging, healthy]).await;
+    cluster.assert_everywhere("key", Some("new")).await;
 }

@@ -92,9 +92,9 @@ impl PeerAdmission {
             AtStart::Tied => false,
             // They may have one, and compact it away. So the burden of proof shifts now.
             AtStart::Disputed => {
-                member.store_marker(Marker::Diverged);
+                member.store_marker(Marker::Disputed);
                 self.gate.set_closed(true);
-                self.wait_for_majority(Divergence::OtherHistory).await?;
+                self.wait_for_majority(Divergence::Disputed).await?;
                 self.gate.set_closed(false);
                 sender.is_leader
             }
@@ -120,7 +120,9 @@ impl PeerAdmission {
 
     /// Returns once a majority has confirmed the data that were refused with `evidence`. Waits only for voters that do not answer.
     async fn wait_for_majority(&self, evidence: Divergence) -> Result<(), FatalError> {
-        let comparison = self.comparison(true, Wait::WhileAlive, self.limit);
+        let is_dispute = evidence == Divergence::Disputed;
+        let comparison =
+            Comparison { accepts_prefix: is_dispute, ..self.comparison(true, Wait::WhileAlive, self.limit) };
         let mut pause = PAUSE;
         loop {
             let refusal = comparison.refusal(evidence);
@@ -129,6 +131,9 @@ impl PeerAdmission {
             // A sole voter cannot overturn a finding against itself.
             if round.verdict == AtStart::Confirmed && !round.outcomes.is_empty() {
                 break;
+            }
+            if round.verdict == AtStart::Outvoted && is_dispute {
+                return Err(comparison.store_refusal(&round));
             }
             if round.verdict == AtStart::Outvoted || !round.outcomes.contains(&Outcome::NoAnswer) {
                 return Err(refusal);

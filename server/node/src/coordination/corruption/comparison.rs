@@ -25,6 +25,8 @@ pub(super) struct Comparison {
     pub(super) wait: Wait,
     /// If set, a member that has not joined also looks for proof of [another history](history).
     pub(super) patience: Option<Patience>,
+    /// Whether a peer that lags and has no leader confirms this member by their common revisions. It may need this member to catch up.
+    pub(super) accepts_prefix: bool,
 }
 
 /// The result of a comparison with one peer.
@@ -54,7 +56,14 @@ pub(super) struct Round {
 
 impl Comparison {
     pub(super) fn new(member: &Arc<Shared>, compares_hashes: bool, wait: Wait) -> Self {
-        Comparison { member: member.clone(), has_joined: false, compares_hashes, wait, patience: None }
+        Comparison {
+            member: member.clone(),
+            has_joined: false,
+            compares_hashes,
+            wait,
+            patience: None,
+            accepts_prefix: false,
+        }
     }
 
     /// Compares with all other voters at once.
@@ -144,8 +153,18 @@ impl Comparison {
         match history::of(member, peer, revision, patience).await {
             History::Consistent => by_hash,
             History::Other => Outcome::OtherHistory,
+            History::Unknown if self.accepts_prefix && self.has_prefix(peer).await => Outcome::Same,
             History::Unknown => Outcome::Incomparable,
         }
+    }
+
+    /// Whether `peer` has records, and this member has the same ones up to the peer's revision.
+    async fn has_prefix(&self, peer: &Member) -> bool {
+        let answer = ask(&self.member, peer, NO_RECORDS, self.wait).await.answer;
+        let Ok(Sample { revision: revision @ 2.., .. }) = answer else { return false };
+        let (own, asked) =
+            tokio::join!(self.own_hash(revision), ask(&self.member, peer, revision, self.wait));
+        own.zip(asked.answer.ok()).is_some_and(|(own, sample)| own.matches(sample.hash))
     }
 
     /// After linearizable reads on both sides, the peer's revision lies between this member's earlier `revision` and its current one.

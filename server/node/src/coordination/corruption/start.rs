@@ -55,7 +55,7 @@ impl StartCheck {
             AtStart::Disputed | AtStart::Tied => {
                 // The others can go on without this member, and compact the evidence away. In a tie they have no quorum.
                 if round.verdict == AtStart::Disputed {
-                    member.store_marker(Marker::Diverged);
+                    member.store_marker(Marker::Disputed);
                 }
                 return Err(check.comparison.refusal(Divergence::NoMajority));
             }
