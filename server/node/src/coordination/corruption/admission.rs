@@ -1,4 +1,4 @@
-//! Decides whose raft messages pass the [`PeerGate`], so that a majority with another history never overwrites this member's data.
+//! Decides whose raft messages pass the [`PeerGate`], to keep a majority with another history from overwriting this member's data.
 //!
 //! The burden of proof depends on the past. An ordinary member admits a peer unless they are shown to differ: after a compaction
 //! nothing can be compared, and it must still catch up. A member that was refused before admits nobody until a majority is shown
