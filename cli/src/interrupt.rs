@@ -1,7 +1,43 @@
-//! ^C handling for commands that must clean up before they exit.
+//! Termination signals, for commands that must clean up before they exit, and for a container's first process.
 
 use crate::{args::Failure, exit};
+use std::{
+    io, process,
+    sync::atomic::{AtomicBool, Ordering},
+    thread,
+};
 use tokio::signal::unix::{Signal, SignalKind, signal};
+
+/// Whether the command has created an [`Interrupt`], and so exits by itself on SIGINT and SIGTERM.
+static COMMAND_LISTENS: AtomicBool = AtomicBool::new(false);
+
+/// Makes termination signals end the program if it is process 1, for which the kernel drops signals that have no handler.
+/// The exit code is 128 plus the signal's number, as a shell would report it.
+pub fn exit_on_signals_as_init() {
+    if process::id() == 1
+        && let Err(error) = spawn_signal_thread()
+    {
+        eprintln!("Warning: cannot listen for signals: {error}");
+    }
+}
+
+/// Waits for the signals on a separate thread, because commands block theirs on files and standard input.
+fn spawn_signal_thread() -> io::Result<()> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_io().build()?;
+    for kind in [SignalKind::interrupt(), SignalKind::terminate(), SignalKind::hangup(), SignalKind::quit()] {
+        let _context = runtime.enter();
+        let mut signals = signal(kind)?;
+        let is_interrupt = [SignalKind::interrupt(), SignalKind::terminate()].contains(&kind);
+        runtime.spawn(async move {
+            signals.recv().await;
+            if !(is_interrupt && COMMAND_LISTENS.load(Ordering::SeqCst)) {
+                process::exit(128 + kind.as_raw_value());
+            }
+        });
+    }
+    let wait = move || runtime.block_on(std::future::pending::<()>());
+    thread::Builder::new().name("signals".to_owned()).spawn(wait).map(drop)
+}
 
 /// Listens for SIGINT and SIGTERM. Once it is created, neither terminates the process.
 pub(crate) struct Interrupt {
@@ -18,6 +54,7 @@ impl Interrupt {
         let failed = |error| Failure::new(exit::ERROR, error);
         let interrupt = signal(SignalKind::interrupt()).map_err(failed)?;
         let terminate = signal(SignalKind::terminate()).map_err(failed)?;
+        COMMAND_LISTENS.store(true, Ordering::SeqCst);
         Ok(Interrupt { interrupt, terminate })
     }
 

@@ -29,4 +29,6 @@ pub mod utl;
 pub mod v2ctl;
 
 #[doc(hidden)]
+pub use interrupt::exit_on_signals_as_init;
+#[doc(hidden)]
 pub use transfer::is_importable;

@@ -1,5 +1,7 @@
 //! The `etcd` program: reads its configuration, and runs a member, a gateway or a proxy until it receives a signal.
 
+mod entry_point;
+
 use oxetcd_gotext::hint;
 use oxetcd_server::{
     Member, check_config, check_move,
@@ -34,6 +36,9 @@ enum ProgramError {
 }
 
 fn main() -> ExitCode {
+    if let Some(failure) = entry_point::exec_named_program() {
+        return failure;
+    }
     // On a host with transparent huge pages set to `always`, each thread's sparse heaps would take megabytes, and the process
     // three times its memory. The setting covers the whole process, so the library leaves it to the program.
     #[cfg(target_os = "linux")]

@@ -4,6 +4,7 @@ use oxetcd_cli::{ctl, exit, hide, log, print::Output, v2ctl};
 use std::{os::unix::ffi::OsStringExt, process::ExitCode};
 
 fn main() -> ExitCode {
+    oxetcd_cli::exit_on_signals_as_init();
     oxetcd_gotext::hint::enable_on_terminal();
     log::to_stderr();
     let args = std::env::args_os().skip(1).map(OsStringExt::into_vec).collect();

@@ -4,6 +4,7 @@ use oxetcd_cli::{args, log, print::Output, utl};
 use std::{os::unix::ffi::OsStringExt, process::ExitCode};
 
 fn main() -> ExitCode {
+    oxetcd_cli::exit_on_signals_as_init();
     oxetcd_gotext::hint::enable_on_terminal();
     log::text_to_stderr();
     let args = std::env::args_os().skip(1).map(OsStringExt::into_vec).collect();

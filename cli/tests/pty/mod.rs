@@ -4,6 +4,7 @@
 //! the screen of the pseudo-terminal.
 
 mod browsing;
+mod container;
 mod convert;
 mod coordination;
 #[cfg(feature = "postgres")]

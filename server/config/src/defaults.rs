@@ -12,17 +12,40 @@ const CONTAINER: [(&str, &str); 3] = [
     ("advertise-client-urls", "http://localhost:2379"),
 ];
 
+/// The settings that ask for TLS on the client port.
+const CLIENT_TLS: [&str; 9] = [
+    "cert-file",
+    "key-file",
+    "client-cert-auth",
+    "client-cert-file",
+    "client-key-file",
+    "client-crl-file",
+    "client-cert-allowed-hostname",
+    "trusted-ca-file",
+    "auto-tls",
+];
+
 /// The default directory of a member without a name. Many installations keep a named member there too.
 const UNNAMED_DIR: &str = "default.etcd";
 
-/// Applies `--container-defaults` to the settings that no flag or variable has set.
-pub(super) fn apply_container(settings: &mut Settings) {
+/// Applies `--container-defaults` to the settings that no flag or variable has set. Refuses to open the default listener,
+/// which is plain HTTP on all addresses, for an operator who expects TLS.
+pub(super) fn apply_container(settings: &mut Settings) -> Result<(), ConfigError> {
+    if !settings.bool("container-defaults") {
+        return Ok(());
+    }
+    if !settings.is_given("listen-client-urls")
+        && let Some(flag) = settings.changed().find(|flag| CLIENT_TLS.contains(&flag.name))
+    {
+        return Err(ConfigError::ContainerTlsWithoutUrl(flag.name));
+    }
     for (name, value) in CONTAINER {
-        if settings.bool("container-defaults") && !settings.is_given(name) {
+        if !settings.is_given(name) {
             let flag = table::find(name).expect("these flags are in the table");
             settings.set(flag, value).expect("defaults are values of their kind");
         }
     }
+    Ok(())
 }
 
 /// Refuses to start empty in a default directory beside a member's data: clients would find their keys gone, and write

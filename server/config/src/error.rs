@@ -220,4 +220,10 @@ pub enum ConfigError {
          to start empty"
     )]
     EmptyBesideData { default: PathBuf, found: PathBuf },
+    /// `--container-defaults` has this client TLS flag, and no `--listen-client-urls`.
+    #[error(
+        "--{0} is set, but --container-defaults would serve plain HTTP on all addresses; set ETCD_LISTEN_CLIENT_URLS, \
+         such as to https://0.0.0.0:2379, and ETCD_ADVERTISE_CLIENT_URLS"
+    )]
+    ContainerTlsWithoutUrl(&'static str),
 }

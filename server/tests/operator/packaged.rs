@@ -79,6 +79,50 @@ fn variables_and_flags_override_container_defaults() -> Outcome {
 }
 
 #[test]
+fn container_defaults_refuse_client_tls_without_a_listen_url() -> Outcome {
+    let check = |flags: &[&str]| {
+        let command = ["check-config", "--container-defaults", "--data-dir=missing"];
+        let output = Command::new(server_program()).args(command).args(flags).output()?;
+        let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+        std::io::Result::Ok(!output.status.success() && said.contains("would serve plain HTTP"))
+    };
+    for flag in [
+        "--cert-file=a",
+        "--key-file=a",
+        "--client-cert-auth",
+        "--client-cert-file=a",
+        "--client-key-file=a",
+        "--client-crl-file=a",
+        "--client-cert-allowed-hostname=a",
+        "--trusted-ca-file=a",
+        "--auto-tls",
+    ] {
+        assert!(check(&[flag])?, "{flag}");
+        assert!(!check(&[flag, "--listen-client-urls=https://127.0.0.1:0"])?, "{flag}");
+        assert!(!check(&[flag, "--container-defaults=false"])?, "{flag}");
+    }
+    Config::parse_flags(["--container-defaults", "--auto-tls=false", "--cert-file=", "--peer-auto-tls"])?;
+    let env = [("ETCD_AUTO_TLS".to_owned(), "true".to_owned())];
+    assert!(Config::validate_flags(&["--container-defaults".to_owned()], &env).is_err());
+    Ok(())
+}
+
+#[test]
+fn entry_point_runs_the_program_that_the_command_names() -> Outcome {
+    for (args, code, expected) in [
+        (["/usr/local/bin/etcd", "--version"], 0, "etcd Version"),
+        (["etcd", "--version"], 0, "etcd Version"),
+        (["/opt/other/etcd", "--name=a"], 1, "is not a valid flag"),
+        (["sh", "--name=a"], 1, "is not a valid flag"),
+    ] {
+        let output = Command::new(server_program()).args(args).output()?;
+        let said = String::from_utf8([output.stdout, output.stderr].concat())?;
+        assert!(output.status.code() == Some(code) && said.contains(expected), "{args:?}: {said}");
+    }
+    Ok(())
+}
+
+#[test]
 fn doubtful_root_password_is_reported() -> Outcome {
     let dir = tempfile::tempdir()?;
     let file = dir.path().join("password");
