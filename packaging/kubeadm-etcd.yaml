@@ -1,5 +1,5 @@
-# /etc/kubernetes/manifests/etcd.yaml for a first control-plane node: replace NODE_NAME and NODE_IP.
-# On an existing node, edit the manifest that is there instead (docs/moving.md).
+# /etc/kubernetes/manifests/etcd.yaml for a first control-plane node: replace NODE_NAME, NODE_IP and VERSION, which is oxetcd's.
+# On an existing node, patch the manifest that is there instead (docs/moving.md).
 apiVersion: v1
 kind: Pod
 metadata:
@@ -16,7 +16,8 @@ spec:
     seccompProfile: {type: RuntimeDefault}
   containers:
     - name: etcd
-      image: oxetcd:latest
+      # kubeadm upgrade needs a version as the tag.
+      image: oxetcd:VERSION
       imagePullPolicy: Never
       # kubeadm's keys and data belong to root.
       securityContext: {runAsUser: 0}

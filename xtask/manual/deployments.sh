@@ -19,3 +19,15 @@ for probe in $probes; do eventually curl -fsS "$probe"; done
 export ETCDCTL_ENDPOINTS=https://127.0.0.1:2379 ETCDCTL_CACERT=ca.crt ETCDCTL_CERT=root.crt ETCDCTL_KEY=root.key
 etcdctl put from pod
 has from pod
+
+# Only `cargo xtask rig` can run the recipes. Their blocks must at least exist, parse, and keep what it has shown to matter.
+grep -ohE '[a-z]+\.md ("[^"]+"|\w+) [0-9]' "$CHECKOUT"/xtask/rig/scenarios/*.sh | xargs -n 3 printf '%s|%s|%s\n' >blocks
+while IFS='|' read -r page heading block; do
+    commands "docs/$page" "$heading" "$block" >block.sh
+    bash -n block.sh
+done <blocks
+commands docs/moving.md "Docker Compose" | grep '^working_dir: .*Config.WorkingDir'
+commands docs/kubeadm.md "Upgrade Kubernetes" | grep 'kubeadm certs renew'
+exits 1 grep 'oxetcd:latest' "$CHECKOUT"/{docs/moving.md,packaging/kubeadm-etcd.yaml}
+commands docs/kubernetes.md "Restart a pod safely" | grep -e --delete-emptydir-data
+grep -x RestartForceExitStatus=SIGHUP "$CHECKOUT/packaging/etcd.service"

@@ -3,15 +3,8 @@
 set -eu
 ip link set lo up
 
-# Prints the `sh` blocks under heading $2 of page $1; fails if there are none.
-commands() {
-    awk -v wanted="$2" '
-        /^```/ { fenced = !fenced; shell = ($0 == "```sh"); next }
-        !fenced && sub(/^#+ /, "") { heading = $0 }
-        shell && heading == wanted { print; found = 1 }
-        END { exit !found }' "$CHECKOUT/$1"
-}
-# Types them into this shell.
+. "$CHECKOUT/xtask/manual/commands.sh"
+# Types the blocks under a heading into this shell.
 follow() { commands "$@" >typed.sh; . ./typed.sh; }
 
 skip() { set +x; echo "$*"; exit 77; }

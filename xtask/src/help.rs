@@ -13,7 +13,7 @@ const GROUPS: [(&str, &[&str]); 7] = [
         "Measure",
         &["bench", "bench-archive", "bench-engines", "bench-large", "bench-chart", "failover", "pauses"],
     ),
-    ("Release", &["dist", "release"]),
+    ("Release", &["dist", "rig", "release"]),
 ];
 
 /// Replaces the list of subcommands in the help of `command` with one in groups. The summaries stay clap's.

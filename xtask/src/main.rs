@@ -30,6 +30,7 @@ mod process;
 mod protos;
 mod relay;
 mod release;
+mod rig;
 mod scrape;
 mod secured;
 mod soak;
@@ -97,6 +98,8 @@ enum Task {
     Dist(dist::Options),
     /// Run a step of a release, before or after `dist`.
     Release(release::Options),
+    /// Follow the manual with the packages, under real systemd, Docker and kubeadm. Needs root and cgroup v1.
+    Rig(rig::Options),
     /// Run the commands of the manual, and check its links.
     Manual(manual::Options),
     /// Run scripted commands against the official programs and ours, and compare.
@@ -143,6 +146,7 @@ fn main() -> ExitCode {
         Task::Certs(options) => certs::run(&options),
         Task::Dist(options) => dist::run(&options),
         Task::Release(options) => release::run(&options),
+        Task::Rig(options) => rig::run(&options),
         Task::Manual(options) => manual::run(&options),
         Task::Compat(options) => compat::run(&options),
         Task::Cuts(options) => cuts::run(&options),
