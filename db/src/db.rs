@@ -210,6 +210,7 @@ impl Db {
     }
 
     /// Watches a key or range: from now on, or from the request's `start_revision`. `prev_kv` and `filters` apply, too.
+    /// With `prev_kv`, the watch needs the revision before each event as well, and ends if that is compacted first.
     ///
     /// # Errors
     /// [`Error::InvalidWatch`].

@@ -1,6 +1,11 @@
 //! Watches: a stream of responses, and a blocking iterator over their events.
 
-use crate::{Error, Result, committed::header, shared::Shared, wait::wait};
+use crate::{
+    Error, Result,
+    committed::{Committed, header},
+    shared::Shared,
+    wait::wait,
+};
 use futures::{
     StreamExt,
     stream::{self, BoxStream},
@@ -22,8 +27,9 @@ use std::{
 
 /// The changes of a range of keys, each once and in order; see [`Db::watch`](crate::Db::watch).
 ///
-/// `next` blocks until there is one. An error is the last item: [`Error::Compacted`] if the watch needs a revision that
-/// was compacted, [`Error::Closed`], or [`Error::Storage`]; those two discard unread events. A slow reader delays no write, and catches up from the engine.
+/// `next` blocks until there is one. An error is the last item: [`Error::Compacted`] if the watch needs a revision or a
+/// previous value that was compacted, [`Error::Closed`], or [`Error::Storage`]; those two discard unread events. A slow reader
+/// delays no write and no compaction, and catches up from the engine.
 pub struct Watch {
     responses: Responses,
     events: vec::IntoIter<Event>,
@@ -98,7 +104,9 @@ pub(crate) fn responses(shared: &Shared, request: &WatchCreateRequest) -> Result
             }
             let reply = taken.pop().inspect(|reply| reply.look_up_previous(watcher.history()));
             // Checked last: a failure to read a previous value must not pass for its absence.
-            let response = committed.check().and_then(|()| reply.map_or(Ok(None), response_of));
+            let response = committed
+                .check()
+                .and_then(|()| reply.map_or(Ok(None), |reply| response_of(reply, &committed)));
             if let Some(response) = response.transpose() {
                 has_ended = !response.as_ref().is_ok_and(|response| !response.canceled);
                 return Poll::Ready(Some(response));
@@ -110,7 +118,8 @@ pub(crate) fn responses(shared: &Shared, request: &WatchCreateRequest) -> Result
 }
 
 /// `None` for a reply that has neither events nor a compaction to report.
-fn response_of(reply: WatchReply) -> Result<Option<WatchResponse>> {
+fn response_of(reply: WatchReply, committed: &Committed) -> Result<Option<WatchResponse>> {
+    let wants_previous = reply.wants_previous();
     let mut response = WatchResponse { header: header(reply.revision), ..WatchResponse::default() };
     let decode = |record: &bytes::Bytes| {
         KeyValue::decode(record.clone()).map_err(|error| oxetcd_mvcc::Error::Corrupt(error.to_string()))
@@ -126,5 +135,17 @@ fn response_of(reply: WatchReply) -> Result<Option<WatchResponse>> {
         }
         _ => return Ok(None),
     }
+    if wants_previous && response.events.iter().any(lacks_previous) {
+        // All events go, so that no transaction is delivered in part.
+        response.events.clear();
+        response.canceled = true;
+        response.compact_revision = committed.with(|store| Ok(store.compacted()))?;
+    }
     Ok(Some(response))
+}
+
+/// Whether the key existed before `event`, which does not have that value.
+fn lacks_previous(event: &Event) -> bool {
+    let is_creation = event.kv.as_ref().is_some_and(|kv| kv.version == 1);
+    event.prev_kv.is_none() && !is_creation
 }

@@ -40,3 +40,30 @@ fn a_watch_of_compacted_revisions_ends_with_an_error() -> Result<(), Error> {
     assert_eq!(db.compacted_revision(), start_revision + 1);
     Ok(())
 }
+
+#[test]
+fn a_watch_ends_if_a_previous_value_is_compacted() -> Result<(), Error> {
+    for (deletes, is_overtaken) in [(false, false), (false, true), (true, false), (true, true)] {
+        let db = Db::open(Memory::new())?;
+        let request = WatchCreateRequest { prev_kv: true, ..WatchCreateRequest::key("key") };
+        let mut watch = db.watch(request)?;
+        let created = db.put("key", "old")?;
+        db.compact(created)?;
+        assert_eq!(watch.recv()?.prev_kv, None, "a new key has no previous value");
+        let mut plain = db.watch(WatchCreateRequest::key("key"))?;
+        if deletes {
+            db.delete("key")?;
+        } else {
+            db.put("key", "new")?;
+        }
+        if is_overtaken {
+            db.compact(created + 1)?;
+            assert!(matches!(watch.next(), Some(Err(Error::Compacted))));
+            assert!(watch.next().is_none());
+        } else {
+            assert_eq!(watch.recv()?.prev_kv.unwrap().value, "old");
+        }
+        assert_eq!(plain.recv()?.revision(), created + 1);
+    }
+    Ok(())
+}
