@@ -17,7 +17,8 @@ pub struct Simulation {
     build: Build,
     steps: u64,
     verbose: bool,
-    is_drill: bool,
+    /// Runs instead of the random faults.
+    drill: Option<fn(&mut World) -> Check>,
     replaces_member: bool,
 }
 
@@ -44,7 +45,7 @@ impl Simulation {
     /// A cluster whose members each begin with the empty state that `machine` makes.
     pub fn new<M: Machine + 'static>(machine: impl Fn() -> M + 'static) -> Self {
         let build = Build { machine: Box::new(move || Box::new(machine())), prepare: Box::new(|_| {}) };
-        Simulation { build, steps: 1000, verbose: false, is_drill: false, replaces_member: false }
+        Simulation { build, steps: 1000, verbose: false, drill: None, replaces_member: false }
     }
 
     /// A cluster of the state that a [`Member`](oxetcd_consensus::Member) runs. `propose` makes each command. It sees the
@@ -99,7 +100,14 @@ impl Simulation {
     #[doc(hidden)]
     #[must_use]
     pub fn failover_drill(self) -> Self {
-        Simulation { is_drill: true, ..self }
+        Simulation { drill: Some(World::drill), ..self }
+    }
+
+    /// Replaces the random faults by the loss of a leader that promotes a learner, and checks that the others elect a successor.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn promotion_drill(self) -> Self {
+        Simulation { drill: Some(World::promotion_drill), ..self }
     }
 
     /// Calls `prepare` with every replica that starts, for example to sabotage it.
@@ -128,12 +136,12 @@ impl Simulation {
     fn play(self, seed: u64) -> Check<Outcome> {
         let mut world = World::new(seed, self.build)?;
         world.verbose = self.verbose;
-        let done = match self.is_drill {
-            true => world.drill(),
-            false => (0..self.steps).try_for_each(|_| world.step()).and_then(|()| world.finish()),
+        let done = match self.drill {
+            Some(drill) => drill(&mut world),
+            None => (0..self.steps).try_for_each(|_| world.step()).and_then(|()| world.finish()),
         };
         let done = done.and_then(|()| {
-            if self.replaces_member && !self.is_drill { world.replace_member() } else { Ok(()) }
+            if self.replaces_member && self.drill.is_none() { world.replace_member() } else { Ok(()) }
         });
         done.map_err(|what| format!("step {}: {what}", world.steps))?;
         Ok(Outcome { trace: world.trace, counts: world.oracle.counts })

@@ -105,6 +105,15 @@ fn drill_seeds_have_no_needless_election_and_no_slow_failover() {
 }
 
 #[test]
+fn a_leader_that_is_lost_during_a_promotion_gets_a_successor() {
+    let first = number("SIM_FIRST", 0);
+    let seeds = first..first + number("SIM_SEEDS", 200);
+    let failures: Vec<_> =
+        seeds.filter_map(|seed| cluster().promotion_drill().run(seed).err()).take(20).collect();
+    assert_eq!(failures, []);
+}
+
+#[test]
 fn every_shortcut_is_caught() {
     const TWICE: &str = "applied a second time";
     for (shortcut, simulation, harm) in [

@@ -6,9 +6,9 @@
 //!   entry's `context`, which etcd's entries do not have, and `data` stays empty: an empty change passes the
 //!   leader's checks as a change of one member, which is all that etcd ever logs.
 //! * The crate's extra fields (priorities, requested snapshots) are neither sent nor accepted, as etcd does
-//!   not know them. The exception is the commit index's term in a vote response, which travels in
-//!   `log_term`, a field that etcd ignores there. In a two-member cluster it tells a candidate that the
-//!   other member was removed.
+//!   not know them. The exception is the commit index's term, by which a member without a leader learns that a
+//!   membership change is committed. It travels in fields that etcd neither sets nor reads there: `reject_hint`
+//!   of a vote request, and `log_term` of a vote response. Without it, raft ignores the commit index.
 //! * Payloads are shared, not copied.
 
 use bytes::Bytes;
@@ -139,10 +139,18 @@ pub(super) fn message_out(mut message: eraftpb::Message) -> raftpb::Message {
         vote: None,
         snapshot: is_snapshot.then(|| snapshot_out(message.take_snapshot())),
         reject: message.reject.then_some(true),
-        reject_hint: nonzero(message.reject_hint),
+        reject_hint: nonzero(if is_vote_request(message.msg_type) {
+            message.commit_term
+        } else {
+            message.reject_hint
+        }),
         context: nonempty(message.context),
         responses: Vec::new(),
     }
+}
+
+pub(super) fn is_vote_request(kind: eraftpb::MessageType) -> bool {
+    matches!(kind, eraftpb::MessageType::MsgRequestVote | eraftpb::MessageType::MsgRequestPreVote)
 }
 
 fn is_vote_response(kind: eraftpb::MessageType) -> bool {
@@ -199,6 +207,8 @@ pub(super) fn message_in(message: raftpb::Message, kind: eraftpb::MessageType) -
     };
     if is_vote_response(kind) {
         out.commit_term = std::mem::take(&mut out.log_term);
+    } else if is_vote_request(kind) {
+        out.commit_term = std::mem::take(&mut out.reject_hint);
     }
     if let Some(snapshot) = message.snapshot.filter(|_| kind == eraftpb::MessageType::MsgSnapshot) {
         out.set_snapshot(snapshot_in(snapshot));

@@ -17,7 +17,7 @@
 use raft::eraftpb::{Entry, EntryType, Message, MessageType};
 use raft::{GetEntriesContext, StateRole};
 
-use super::{Node, NodeError};
+use super::{Node, NodeError, convert};
 
 /// Entries that a member acknowledged and no longer has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -55,9 +55,7 @@ impl LossGuard {
 
     /// Defers a vote request while a leader's heartbeat may still arrive. Returns any other message.
     pub(super) fn defer_vote(&mut self, message: Message) -> Option<Message> {
-        let is_vote_request =
-            matches!(message.msg_type, MessageType::MsgRequestVote | MessageType::MsgRequestPreVote);
-        if !self.is_listening() || !is_vote_request {
+        if !self.is_listening() || !convert::is_vote_request(message.msg_type) {
             return Some(message);
         }
         self.requests.retain(|earlier| earlier.from != message.from);

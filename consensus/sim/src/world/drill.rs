@@ -9,9 +9,9 @@ use crate::plan::TICK;
 use crate::release::Release;
 
 const ELECTION_TICKS: u64 = 10;
-const ELECTION: u64 = ELECTION_TICKS * TICK;
+pub(super) const ELECTION: u64 = ELECTION_TICKS * TICK;
 /// A time in which no election timer runs out.
-const BRIEFLY: u64 = 3 * TICK;
+pub(super) const BRIEFLY: u64 = 3 * TICK;
 
 impl World {
     /// Runs the drill on a new world.
@@ -19,6 +19,14 @@ impl World {
         if self.plan.founders == 1 {
             return Ok(());
         }
+        let leader = self.start_healthy()?;
+        let followers: Vec<u64> = self.up().into_iter().filter(|id| *id != leader).collect();
+        self.survive_firewall(leader, &followers)?;
+        self.lose_leader(leader, &followers)
+    }
+
+    /// Starts a new world without random faults, and returns its leader.
+    pub(super) fn start_healthy(&mut self) -> Check<u64> {
         self.healed = true;
         self.plan.election_ticks = ELECTION_TICKS as usize;
         self.plan.heartbeat_ticks = 1;
@@ -29,10 +37,7 @@ impl World {
         self.plan.snapshot_entries = 1000;
         self.await_leader()?;
         self.pass(ELECTION)?;
-        let leader = self.leader().ok_or("the first leader has not lasted")?;
-        let followers: Vec<u64> = self.up().into_iter().filter(|id| *id != leader).collect();
-        self.survive_firewall(leader, &followers)?;
-        self.lose_leader(leader, &followers)
+        Ok(self.leader().ok_or("the first leader has not lasted")?)
     }
 
     /// Refuses as many followers, and for as long, as must cause no election.
@@ -81,11 +86,11 @@ impl World {
         Ok(())
     }
 
-    fn is_current(&self, id: u64) -> bool {
+    pub(super) fn is_current(&self, id: u64) -> bool {
         self.process(id).is_some_and(|process| process.view.release == Release::Current)
     }
 
-    fn await_leader(&mut self) -> Check {
+    pub(super) fn await_leader(&mut self) -> Check {
         let end = self.now + 30 * ELECTION;
         while self.leader().is_none() {
             if self.now > end {
@@ -96,7 +101,7 @@ impl World {
         Ok(())
     }
 
-    fn pass(&mut self, time: u64) -> Check {
+    pub(super) fn pass(&mut self, time: u64) -> Check {
         let end = self.now + time;
         while self.events.first_key_value().is_some_and(|((at, _), _)| *at <= end) {
             self.step()?;

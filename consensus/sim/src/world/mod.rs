@@ -7,6 +7,7 @@ mod drill;
 mod faults;
 mod finish;
 mod network;
+mod promotion;
 mod replacement;
 
 use crate::counts::Seen;
@@ -73,6 +74,8 @@ pub(crate) struct World {
     pub(crate) gone: BTreeSet<u64>,
     /// Links that are cut, by sender and receiver.
     pub(crate) cut: BTreeSet<(u64, u64)>,
+    /// Loses certain messages, in the drill of a promotion.
+    promotion: Option<promotion::Promotion>,
     /// When the last message over a link arrives.
     pub(crate) arrivals: BTreeMap<(u64, u64), u64>,
     /// The answers to ReadIndex requests, by receiver and request id.
@@ -104,6 +107,7 @@ impl World {
             members: BTreeMap::new(),
             gone: BTreeSet::new(),
             cut: BTreeSet::new(),
+            promotion: None,
             arrivals: BTreeMap::new(),
             read_answers: BTreeMap::new(),
             now: 0,

@@ -11,7 +11,8 @@ use oxetcd_consensus::replica::Input;
 impl World {
     /// Sends the outgoing messages of member `id`. A forwarded proposal names another sender.
     pub(super) fn route(&mut self, id: u64) {
-        for message in std::mem::take(&mut self.outbox) {
+        for mut message in std::mem::take(&mut self.outbox) {
+            self.drop_unknown_fields(id, &mut message);
             let (kind, to) = (message.r#type(), message.to());
             let parts = [id, to, message.term(), message.index(), message.commit()];
             self.trace = parts.into_iter().fold(mix(self.trace, kind as u64), mix);
@@ -56,9 +57,11 @@ impl World {
         }
     }
 
-    pub(super) fn deliver(&mut self, message: Message) -> Check {
+    pub(super) fn deliver(&mut self, mut message: Message) -> Check {
         let (from, to) = (message.from(), message.to());
-        if self.process(to).is_none() || self.cut.contains(&(from, to)) {
+        self.drop_unknown_fields(to, &mut message);
+        let is_lost = self.promotion.is_some_and(|promotion| promotion.loses(&message));
+        if is_lost || self.process(to).is_none() || self.cut.contains(&(from, to)) {
             self.lose(&message);
             return Ok(());
         }
@@ -70,6 +73,14 @@ impl World {
         }
         self.exchange_headers(from, to);
         self.tell(to, Input::Step(Box::new(message)))
+    }
+
+    /// Only the current release writes and reads the commit index's term in a vote request.
+    fn drop_unknown_fields(&self, id: u64, message: &mut Message) {
+        if matches!(message.r#type(), MessageType::MsgVote | MessageType::MsgPreVote) && !self.is_current(id)
+        {
+            message.reject_hint = None;
+        }
     }
 
     /// Tells member `to` what `from` declares now. A delayed message may stem from another release than these headers.

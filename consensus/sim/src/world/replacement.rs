@@ -28,7 +28,12 @@ impl World {
         self.finish()
     }
 
-    fn change_until(&mut self, kind: ConfChangeType, id: u64, done: impl Fn(&World) -> bool) -> Check {
+    pub(super) fn change_until(
+        &mut self,
+        kind: ConfChangeType,
+        id: u64,
+        done: impl Fn(&World) -> bool,
+    ) -> Check {
         let change = ConfChange { r#type: Some(kind.into()), node_id: Some(id), ..Default::default() };
         self.until(
             |process, around| {

@@ -114,3 +114,49 @@ fn an_append_that_contradicts_a_committed_entry_halts_the_member() {
         assert_eq!(says(&mut node).is_empty(), diverged_at.is_some());
     }
 }
+
+/// A follower with five entries of term 1, of which two are known to be committed.
+fn unaware_follower() -> Node {
+    let entries = (1..=5).map(|index| entry(1, index)).collect();
+    let log = RestoredLog {
+        hard_state: state(1, 2),
+        entries,
+        conf_state: voters(&[1, 2, 3]),
+        ..RestoredLog::default()
+    };
+    Node::new(&NodeConfig::new(1), log).unwrap()
+}
+
+#[test]
+fn a_vote_request_commits_only_an_entry_of_the_same_index_and_term() {
+    for kind in [MessageType::MsgPreVote, MessageType::MsgVote] {
+        for (case, commit, reject_hint, expected) in [
+            ("the same entry", Some(4), Some(1), 4),
+            ("another entry", Some(4), Some(2), 2),
+            ("etcd", None, Some(0), 2),
+            ("an earlier release", Some(4), None, 2),
+            ("a sender that was rolled back", Some(1), Some(1), 2),
+            ("beyond the log", Some(6), Some(1), 2),
+            ("beyond the log, without a term", Some(6), None, 2),
+        ] {
+            let mut node = unaware_follower();
+            node.step(Message { commit, reject_hint, ..request(kind, 3, 4) }).unwrap();
+            assert_eq!(node.commit(), expected, "{case}");
+        }
+    }
+}
+
+#[test]
+fn a_vote_request_commits_nothing_before_a_heartbeat_can_reveal_a_rollback() {
+    for is_rolled_back in [false, true] {
+        let mut node = unaware_follower();
+        node.listen_first(1);
+        node.step(Message { commit: Some(4), reject_hint: Some(1), ..request(MessageType::MsgVote, 2, 4) })
+            .unwrap();
+        if is_rolled_back {
+            node.step(heartbeat(1, 6)).unwrap_err();
+        }
+        node.tick();
+        assert_eq!(node.commit(), if is_rolled_back { 2 } else { 4 });
+    }
+}
