@@ -18,6 +18,10 @@ const NO_PORT: &str = "127.0.0.1:0";
 const ATTEMPTS: usize = 30;
 const PATIENCE: Duration = Duration::from_secs(120);
 
+fn counter() -> Command {
+    Command::new(env::var_os("OXETCD_COUNTER").unwrap_or(env!("CARGO_BIN_EXE_counter").into()))
+}
+
 /// Gets `kill -9` when dropped.
 struct Running(Child);
 
@@ -37,8 +41,8 @@ struct Process {
 
 impl Process {
     fn start(dir: &Path, id: u64) -> Process {
-        let program = env::var_os("OXETCD_COUNTER").unwrap_or(env!("CARGO_BIN_EXE_counter").into());
-        let mut command = Command::new(program);
+        let mut command = counter();
+        command.args(dir.join(id.to_string()).exists().then_some("--restart"));
         command.arg(id.to_string()).arg(dir.join(id.to_string())).args([NO_PORT; 3]);
         command.args((id > 3).then(|| format!("{id}={NO_PORT}")));
         let mut child = Running(command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap());
@@ -122,6 +126,15 @@ fn the_counter_survives_kills_and_catches_up_by_a_snapshot() {
     cluster.running.clear();
     (1..=3).for_each(|id| cluster.start(dir.path(), id));
     (1..=3).for_each(|id| cluster.check(id, "get", 0));
+}
+
+#[test]
+fn a_restart_needs_the_directory() {
+    let dir = tempfile::tempdir().unwrap();
+    let run = |flags: &[&str]| counter().args(flags).arg("1").arg(dir.path()).arg(NO_PORT).output().unwrap();
+    assert!(String::from_utf8_lossy(&run(&["--restart"]).stderr).contains("holds no member"));
+    assert!(run(&[]).status.success());
+    assert!(run(&["--restart"]).status.success());
 }
 
 /// The additions of 1 at all processes.

@@ -16,7 +16,7 @@ use crate::pb::raftpb::{Entry, Snapshot};
 use crate::replica::Host;
 use crate::replica::order::snapshot_record;
 
-/// Names a proposal, a read or a membership change until its member is dropped.
+/// Names a proposal, a read, a membership change or a handover until its member is dropped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RequestId(pub(super) u64);
 
@@ -37,7 +37,7 @@ pub type Replies<T> = Vec<(RequestId, Reply<T>)>;
 pub(super) struct Applier<S: Replicated> {
     pub(super) state: S,
     pub(super) applied: Position,
-    /// The size of the entries applied since the last snapshot.
+    /// The size of the commands applied since the last snapshot. A snapshot of just the initial state would save nothing.
     pub(super) applied_bytes: usize,
     pub(super) members: Membership,
     /// The index of the last membership change that this run has applied.
@@ -86,8 +86,8 @@ impl<S: Replicated> Applier<S> {
 
     pub(super) fn apply(&mut self, entry: &Entry) -> Result<(), MemberError> {
         let mut data = entry.data();
-        self.applied_bytes += data.len();
         if !self.initial_state.take_entry(data) {
+            self.applied_bytes += data.len();
             let (Ok(run), Ok(id)) = (data.try_get_u64(), data.try_get_u64()) else {
                 return Err(MemberError::ForeignEntry(entry.index()));
             };

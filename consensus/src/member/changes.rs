@@ -3,13 +3,13 @@
 //! A change begins with a linearizable read, so that it is validated against the current membership. It is then sent to the
 //! leader at every heartbeat, until the local membership shows it. That survives lost messages, elections and snapshots.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
 use super::membership::{Change, Membership};
 use super::{ChangeError, MemberConfig, Reply, RequestId};
 
-/// The results of membership changes.
+/// The results of membership changes and handovers.
 pub type ChangeResults = Vec<(RequestId, Result<(), ChangeError>)>;
 
 struct Pending {
@@ -27,11 +27,14 @@ struct Pending {
 #[derive(Default)]
 pub(super) struct Changes {
     pending: VecDeque<Pending>,
+    /// The reads without a reply yet. One may outlast its change.
+    reads: BTreeSet<RequestId>,
     pub(super) results: ChangeResults,
 }
 
 impl Changes {
     pub(super) fn add(&mut self, id: RequestId, change: Change) {
+        self.reads.insert(id);
         self.pending.push_back(Pending {
             id,
             change,
@@ -44,9 +47,10 @@ impl Changes {
 
     /// Takes the reply to a change's read. Returns false for that to any other request.
     pub(super) fn take_reply<T>(&mut self, id: RequestId, reply: &Reply<T>) -> bool {
-        let Some(pending) = self.pending.iter_mut().find(|pending| pending.id == id) else { return false };
-        pending.has_read = matches!(reply, Reply::Readable);
-        true
+        if let Some(pending) = self.pending.iter_mut().find(|pending| pending.id == id) {
+            pending.has_read = matches!(reply, Reply::Readable);
+        }
+        self.reads.remove(&id)
     }
 
     pub(super) fn set_obstacle(&mut self, change: Change, obstacle: ChangeError) {

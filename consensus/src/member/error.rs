@@ -51,9 +51,12 @@ pub enum MemberError {
     /// The cluster has removed this id, and all voters know it. Drop the member; its directory can be deleted.
     #[error("this member was removed from the cluster")]
     Removed,
+    /// [`Member::reopen`](super::Member::reopen) has found no member in the directory.
+    #[error("{} holds no member; if its data is lost, replace the member under a new id", .0.display())]
+    NotFound(PathBuf),
 }
 
-/// Why a membership change has failed. The last four reasons are given when the timeout ends: the change may still take effect
+/// Why a membership change or a handover has failed. The last five reasons are given when the timeout ends: the change may still take effect
 /// then, and can be repeated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
@@ -82,4 +85,7 @@ pub enum ChangeError {
     /// There was no result in time.
     #[error("timed out")]
     TimedOut,
+    /// No other voter has taken over the leadership. A sole voter gets this at once.
+    #[error("no other voter has taken over")]
+    NoSuccessor,
 }

@@ -27,6 +27,13 @@ use crate::wal::Wal;
 /// The format version of new directories, and of their entries and snapshots.
 const FORMAT: u32 = 2;
 
+/// What to do with a directory that holds no member.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum IfMissing {
+    Create,
+    Fail,
+}
+
 pub(super) struct Files {
     pub(super) wal: Wal,
     snaps: SnapStore,
@@ -41,7 +48,12 @@ impl Files {
         dir: &Path,
         config: &MemberConfig,
         state: &impl Replicated,
+        if_missing: IfMissing,
     ) -> Result<(Files, RestoredLog), MemberError> {
+        let may_create = || match if_missing {
+            IfMissing::Create => Ok(()),
+            IfMissing::Fail => Err(MemberError::NotFound(dir.to_owned())),
+        };
         let members: Vec<_> = config.members.iter().map(u64::to_string).collect();
         let owner = |format| format!("member {} of {} in format {format}", config.id, members.join(","));
         let expected = owner(FORMAT);
@@ -49,6 +61,7 @@ impl Files {
         let extended_dir = dir.join("snap2");
         let snaps = SnapStore::new(disk.clone(), &dir.join("snap"));
         if !Wal::exists(&*disk, &wal_dir) {
+            may_create()?;
             create_durably(&*disk, &dir.join("snap"))?;
             if !snaps.positions()?.is_empty() || disk.list(&extended_dir).is_ok_and(|names| !names.is_empty())
             {
@@ -71,6 +84,7 @@ impl Files {
                     return Err(MemberError::MissingLog(dir.to_owned()));
                 }
             }
+            may_create()?;
             let first =
                 snapshot::encode(state, FIRST, &Membership::of_founders(&config.members), &config.members)?;
             snaps.save(&first)?;

@@ -25,12 +25,19 @@ impl<S: Replicated> Member<S> {
             return Ok(());
         }
         self.releases.observe(&message);
+        // Peers hold their requests until the initial state is complete, unless they have met an earlier release.
+        let would_append = message.r#type() == MessageType::MsgProp || matches!(note, Some(Note::Request(_)));
+        if would_append && self.is_proposing_initial_state() {
+            tracing::warn!(from, reason = "the initial state is incomplete", "ignored a message");
+            return Ok(());
+        }
         match note {
             Some(note) => self.take_note(from, note, now),
             None => {
                 // Only a response shows that the link works both ways.
                 if matches!(message.r#type(), MessageType::MsgAppResp | MessageType::MsgHeartbeatResp) {
                     self.admission.heard_from(from);
+                    self.handovers.heard_from(from);
                 }
                 self.replica.input(Input::Step(message), now, &self.applier)?;
             }

@@ -7,6 +7,9 @@
 //! A snapshot is built in memory during a turn, and travels as one message. For more, host a [`Replica`] yourself, as this
 //! module does.
 //!
+//! # Restarting a member
+//! Call [`Member::hand_over`] before a planned stop, which saves an election. Use [`Member::reopen`] for every start but the first.
+//!
 //! # Replacing a member
 //! **Never give an empty directory, or an old copy of one, to an id that has run.** The member would forget its votes and
 //! acknowledgements. It could then elect a second leader, or one that lacks acknowledged commands. It stops if the leader that
@@ -26,6 +29,7 @@ mod config;
 mod error;
 mod files;
 mod founding;
+mod handover;
 mod membership;
 mod messages;
 mod note;
@@ -50,7 +54,8 @@ pub use changes::ChangeResults;
 use changes::Changes;
 pub use config::MemberConfig;
 pub use error::{ChangeError, MemberError};
-use files::Files;
+use files::{Files, IfMissing};
+use handover::Handovers;
 use membership::Change;
 pub use membership::Membership;
 use note::Note;
@@ -80,6 +85,9 @@ pub struct Member<S: Replicated> {
     snapshot: Position,
     /// The requests that wait for the cluster's initial state, by id.
     held: BTreeMap<u64, Input<u64>>,
+    /// The initial state that this member has begun to propose.
+    founding: Option<founding::Proposal>,
+    handovers: Handovers,
     transfers: Transfers,
     releases: Releases,
     changes: Changes,
@@ -94,7 +102,7 @@ pub struct Member<S: Replicated> {
 
 impl<S: Replicated> Member<S> {
     /// Opens or creates a founder's `dir`, and applies what its log knows to be committed. A founder that has lost its directory
-    /// [must not be opened again](self#replacing-a-member).
+    /// [must not be opened again](self#replacing-a-member), so use [`Member::reopen`] after the first start.
     ///
     /// In a new cluster, all members adopt the `state` of the first leader that replicates its own, which can be any founder. To
     /// begin with data that only one member has, make it the only founder. In an existing directory, the stored state replaces `state`.
@@ -120,10 +128,10 @@ impl<S: Replicated> Member<S> {
                 "id must be one of members; others start with Member::join",
             ));
         }
-        Member::start(disk, dir.as_ref(), config, state)
+        Member::start(disk, dir.as_ref(), config, state, IfMissing::Create)
     }
 
-    /// As [`Member::open`], for every start of a member that is not a founder. `config.members` are still the founders, even if
+    /// As [`Member::open`], for a member that is not a founder. `config.members` are still the founders, even if
     /// all have left. In a new directory it waits for [`Member::add_learner`], and the leader's snapshot then replaces `state`.
     ///
     /// # Errors
@@ -147,12 +155,40 @@ impl<S: Replicated> Member<S> {
                 "a member joins under a new id, and members are only the founders",
             ));
         }
-        Member::start(disk, dir.as_ref(), config, state)
+        Member::start(disk, dir.as_ref(), config, state, IfMissing::Create)
     }
 
-    fn start(disk: Arc<dyn Disk>, dir: &Path, config: MemberConfig, state: S) -> Result<Self, MemberError> {
+    /// Opens the directory of an earlier [`Member::open`] or [`Member::join`], and never creates one. Without its volume, a sole
+    /// founder would otherwise found a second cluster, and acknowledge commands that the first never gets.
+    ///
+    /// # Errors
+    /// [`MemberError::NotFound`], or as [`Member::open`].
+    pub fn reopen(dir: impl AsRef<Path>, config: MemberConfig, state: S) -> Result<Self, MemberError> {
+        Member::reopen_on(Arc::new(OsDisk), absolute(dir.as_ref()), config, state)
+    }
+
+    /// As [`Member::reopen`], on another disk.
+    ///
+    /// # Errors
+    /// As [`Member::reopen`].
+    pub fn reopen_on(
+        disk: Arc<dyn Disk>,
+        dir: impl AsRef<Path>,
+        config: MemberConfig,
+        state: S,
+    ) -> Result<Self, MemberError> {
+        Member::start(disk, dir.as_ref(), config, state, IfMissing::Fail)
+    }
+
+    fn start(
+        disk: Arc<dyn Disk>,
+        dir: &Path,
+        config: MemberConfig,
+        state: S,
+        if_missing: IfMissing,
+    ) -> Result<Self, MemberError> {
         config.validate()?;
-        let (files, log) = Files::open(disk, dir, &config, &state)?;
+        let (files, log) = Files::open(disk, dir, &config, &state, if_missing)?;
         let snapshot = Position { term: log.snapshot_term, index: log.snapshot_index };
         let run = RandomState::new().hash_one(config.id);
         let mut applier = Applier::new(state, run);
@@ -177,6 +213,8 @@ impl<S: Replicated> Member<S> {
             inbox: Vec::new(),
             last_request: 0,
             held: BTreeMap::new(),
+            founding: None,
+            handovers: Handovers::default(),
             transfers: Transfers::default(),
             releases: Releases::new(&config.members, !files.began_in_format_1()),
             changes: Changes::default(),
@@ -240,8 +278,19 @@ impl<S: Replicated> Member<S> {
         id
     }
 
-    /// Takes the results of [`Member::add_learner`], [`Member::promote`] and [`Member::remove`], which get no [`Reply`]. Call it
-    /// after a turn. Changes are tried in order, each gets one result, and one that is already in effect succeeds.
+    /// Queues a transfer of the leadership to a voter that is up and has caught up. Keep turning until
+    /// [`Member::take_change_results`] has the result: after a success, stopping this member causes no election. It succeeds at
+    /// once on a member that does not lead, and fails with [`ChangeError::NoSuccessor`].
+    pub fn hand_over(&mut self) -> RequestId {
+        self.last_request += 1;
+        let id = RequestId(self.last_request);
+        self.handovers.add(id);
+        id
+    }
+
+    /// Takes the results of [`Member::add_learner`], [`Member::promote`], [`Member::remove`] and [`Member::hand_over`], which get
+    /// no [`Reply`]. Call it after a turn. Membership changes are tried in order, each gets one result, and one that is already
+    /// in effect succeeds.
     pub fn take_change_results(&mut self) -> ChangeResults {
         std::mem::take(&mut self.changes.results)
     }

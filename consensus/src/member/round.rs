@@ -26,10 +26,13 @@ impl<S: Replicated> Member<S> {
         let mut replies = self.applier.take_replies(now);
         replies.retain(|(id, reply)| !self.changes.take_reply(*id, reply));
         self.exchange_notes(now, transport);
+        let node = self.replica.node_mut();
+        self.changes.results.extend(self.handovers.advance(node, now, self.config.timeout));
         self.held.retain(|id, _| self.applier.is_awaited(*id));
         if self.awaits_initial_state() {
-            self.propose_initial_state()?;
+            self.propose_initial_state(now)?;
         } else {
+            self.founding = None;
             self.inbox.extend(std::mem::take(&mut self.held).into_values());
         }
         Ok(replies)
@@ -53,18 +56,29 @@ impl<S: Replicated> Member<S> {
 
     fn awaits_initial_state(&self) -> bool {
         let is_joining = self.applier.applied.index == 0;
-        is_joining || !self.applier.is_founded() && self.releases.shares_initial_state
+        is_joining
+            || self.is_proposing_initial_state()
+            || !self.applier.is_founded() && self.releases.shares_initial_state
     }
 
-    /// Proposes this member's state if it leads and has applied its whole log, which therefore holds no initial state.
-    fn propose_initial_state(&mut self) -> Result<(), MemberError> {
+    pub(super) fn is_proposing_initial_state(&self) -> bool {
+        let is_current = |proposal: &founding::Proposal| self.replica.node().leads_in(proposal.term);
+        self.founding.as_ref().is_some_and(is_current) && !self.applier.is_founded()
+    }
+
+    /// Proposes the next part of this member's state if it leads and has applied its whole log, which therefore holds no
+    /// complete initial state.
+    fn propose_initial_state(&mut self, now: Duration) -> Result<(), MemberError> {
         let node = self.replica.node_mut();
         if node.leads_in(node.term())
             && node.takes_proposals()
             && node.status().last_index == self.applier.applied.index
             && let Some(state) = &self.applier.own_state
         {
-            node.propose(founding::entries(state)).map_err(ReplicaError::from)?;
+            self.founding.take_if(|proposal| proposal.term != node.term());
+            let proposal =
+                self.founding.get_or_insert_with(|| founding::Proposal::new(node.term(), state.clone()));
+            node.propose(proposal.next_batch(now, self.config.heartbeat)).map_err(ReplicaError::from)?;
         }
         Ok(())
     }

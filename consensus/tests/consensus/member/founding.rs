@@ -1,8 +1,11 @@
 //! Founders with different initial states.
 
-use oxetcd_consensus::Reply;
+use std::collections::BTreeMap;
 
-use super::cluster::Cluster;
+use oxetcd_consensus::Reply;
+use oxetcd_consensus::raftpb::{Entry, Message, MessageType};
+
+use super::cluster::{Cluster, SECOND};
 use super::{RESTORES, SNAPSHOTS};
 
 fn founded_with(length: usize) -> Cluster {
@@ -59,4 +62,43 @@ fn founding_takes_no_snapshot_and_restores_only_a_different_state() {
     RESTORES.set(0);
     (1..=3).for_each(|id| assert!(cluster.read(id).is_some()));
     assert_eq!((SNAPSHOTS.get(), RESTORES.get()), (0, 2));
+}
+
+/// Each state takes eight seconds to send. As with a slow disk, heartbeats wait behind the entries.
+#[test]
+fn a_large_state_is_adopted_without_an_election() {
+    for (length, latency) in [(512 << 10, 0), (2 << 20, 0), (8 << 20, SECOND / 10)] {
+        let mut cluster = founded_with(length);
+        let mut busy_until = BTreeMap::new();
+        cluster.network = Box::new(move |message, now| {
+            let bytes: usize = message.entries.iter().map(|entry| entry.data().len()).sum();
+            let link = busy_until.entry((message.from(), message.to())).or_insert(now);
+            *link = now.max(*link) + (bytes * 8 * SECOND as usize / length) as u32;
+            Some(*link + latency)
+        });
+        let leader = cluster.leader();
+        let term = cluster.member(leader).status().term;
+        (0..25 * SECOND).for_each(|_| cluster.step());
+        (1..=3).for_each(|id| assert!(cluster.read(id) == Some(vec![leader as u8; length]), "{length}"));
+        assert_eq!(cluster.member(leader).status().term, term);
+    }
+}
+
+#[test]
+fn no_command_gets_between_the_chunks_when_an_earlier_release_appears() {
+    const LENGTH: usize = 1 << 20;
+    let mut cluster = founded_with(LENGTH);
+    let leader = cluster.leader();
+    cluster.until(|cluster| (cluster.member(leader).status().applied > 3).then_some(()));
+    let unmarked = Message { from: Some(leader % 3 + 1), to: Some(leader), ..Message::default() };
+    let entries = vec![Entry { data: Some(vec![8; 17].into()), ..Entry::default() }];
+    cluster.member(leader).step(Message {
+        r#type: Some(MessageType::MsgPreVote.into()),
+        term: Some(1),
+        ..unmarked.clone()
+    });
+    cluster.member(leader).step(Message { r#type: Some(MessageType::MsgProp.into()), entries, ..unmarked });
+    assert_eq!(cluster.write(leader, 9), Reply::Applied(9));
+    let expected = Some([vec![leader as u8; LENGTH], vec![9]].concat());
+    (1..=3).for_each(|id| assert!(cluster.read(id) == expected));
 }

@@ -186,3 +186,16 @@ fn a_replacement_that_is_opened_as_a_founder_gets_no_entry() {
     assert_eq!(cluster.change(1, Member::promote, 4), Err(ChangeError::Lagging));
     assert_eq!(cluster.member(4).status().last_index, 1);
 }
+
+#[test]
+fn a_change_at_a_removed_member_gets_no_reply() {
+    // Member 4 confirms nothing, so the removed member keeps running.
+    let mut cluster = Cluster::unstarted(4);
+    (1..=3).for_each(|id| cluster.start(id));
+    let follower = cluster.leader() % 3 + 1;
+    for _ in 0..2 {
+        assert_eq!(cluster.change(follower, Member::remove, follower), Ok(()));
+        (0..8 * SECOND).for_each(|_| cluster.step());
+    }
+    assert!(cluster.up[&follower].replies.is_empty());
+}

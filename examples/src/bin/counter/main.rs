@@ -4,7 +4,9 @@
 //! counter 1 data1 127.0.0.1:7001 127.0.0.1:7002 127.0.0.1:7003
 //! ```
 //!
-//! Each command gets a line in reply. The program ends with its input.
+//! Each command gets a line in reply. The program ends with its input, after it has handed over its leadership.
+//!
+//! At every later start, put `--restart` before the id. A member that has lost its directory then fails instead of starting empty.
 //!
 //! To replace member 1, start a member with a new id. Every command line keeps the founders' addresses, and from now on adds that
 //! of the new member:
@@ -23,7 +25,8 @@ use state::Counter;
 use std::{env, io, net::TcpListener, process::ExitCode, sync::mpsc, thread, time::Instant};
 use tcp::Peers;
 
-const USAGE: &str = "usage: counter ID DIRECTORY ADDRESS_OF_1 ADDRESS_OF_2 ... [LATER_ID=ADDRESS ...]";
+const USAGE: &str =
+    "usage: counter [--restart] ID DIRECTORY ADDRESS_OF_1 ADDRESS_OF_2 ... [LATER_ID=ADDRESS ...]";
 const COMMANDS: &str = "the commands are: add AMOUNT, get, leader, restores, peer ID NEW_ADDRESS, \
                         members, learner ID, promote ID, remove ID";
 /// The most events in one turn.
@@ -44,7 +47,9 @@ fn main() -> ExitCode {
 }
 
 fn start() -> Outcome {
-    let arguments: Vec<_> = env::args().skip(1).collect();
+    let mut arguments = env::args().skip(1).peekable();
+    let is_restart = arguments.next_if_eq("--restart").is_some();
+    let arguments: Vec<_> = arguments.collect();
     let [id, dir, addresses @ ..] = &arguments[..] else { return Err(USAGE.into()) };
     let id: u64 = id.parse().map_err(|_| USAGE)?;
     let mut config = MemberConfig::new(id, []);
@@ -69,7 +74,9 @@ fn start() -> Outcome {
     // Far below the defaults, so that a few commands show snapshots.
     config.snapshot_entries = 10;
     config.wal.segment_bytes = 1 << 20;
-    let member = if config.members.contains(&id) {
+    let member = if is_restart {
+        Member::reopen(dir, config, Counter::default())?
+    } else if config.members.contains(&id) {
         Member::open(dir, config, Counter::default())?
     } else {
         Member::join(dir, config, Counter::default())?
@@ -93,7 +100,11 @@ fn run(mut member: Member<Counter>, mut peers: Peers, events: &mpsc::Receiver<Ev
     let opened = Instant::now();
     let mut has_input = true;
     let mut pending = 0;
-    while has_input || pending > 0 {
+    let mut handover = None;
+    loop {
+        if !has_input && pending == 0 {
+            handover.get_or_insert_with(|| member.hand_over());
+        }
         let first = events.recv_timeout(member.deadline().saturating_sub(opened.elapsed()));
         for event in first.into_iter().chain(events.try_iter()).take(BATCH) {
             match event {
@@ -116,7 +127,11 @@ fn run(mut member: Member<Counter>, mut peers: Peers, events: &mpsc::Receiver<Ev
                 Reply::TimedOut => println!("timed out"),
             }
         }
-        for (_request, result) in member.take_change_results() {
+        for (request, result) in member.take_change_results() {
+            if handover == Some(request) {
+                // Without a successor, the others hold an election.
+                return Ok(());
+            }
             pending -= 1;
             match result {
                 Ok(()) => println!("ok"),
@@ -124,7 +139,6 @@ fn run(mut member: Member<Counter>, mut peers: Peers, events: &mpsc::Receiver<Ev
             }
         }
     }
-    Ok(())
 }
 
 /// Returns the reply, or `None` if a later turn brings it.
