@@ -1,15 +1,16 @@
 //! Unary calls and stream opening: member selection, deadlines, credentials and retries.
 //!
 //! A call is retried only if no member has processed it (no connection, one that closed before anything was written, or
-//! a member that refused the stream while shutting down), a learner does not serve it, its token has expired, or it is
-//! idempotent and the server is unavailable. Other failures go to the caller: a write that may have been applied is
-//! never resent automatically.
+//! a member that refused the stream while shutting down, or is [isolated](crate::refusals)), a learner does not serve it,
+//! its token has expired, or it is idempotent and the server is unavailable. Other failures go to the caller: a write that
+//! may have been applied is never resent automatically.
 //!
 //! The backoff doubles after each round over the members, so that retries do not overload a failing cluster.
 
 use crate::{
     Client, Error, ErrorKind, error,
     options::{CallOptions, Limit, StreamKind},
+    refusals::Refusals,
     transport::{Excluded, Picked},
 };
 use std::{error::Error as _, future::Future, time::Duration};
@@ -35,6 +36,8 @@ const KEY_METHODS: [&str; 2] = ["/etcdserverpb.KV/", "/etcdserverpb.Lease/LeaseR
 pub(crate) enum Retry {
     /// The call is idempotent, so it may be retried.
     Safe,
+    /// As `Safe` until the response begins. The caller reads the rest, so a member must not count on a retry.
+    UntilOpen,
     /// The call may already have been applied, so a retry could apply it twice.
     Never,
 }
@@ -129,14 +132,18 @@ impl Client {
     {
         let (mut pause, mut attempt) = (FIRST_PAUSE, 0);
         let mut learners = Excluded::default();
-        let mut refusal = None;
+        let mut learner_error = None;
+        let mut refusals = Refusals::default();
         loop {
-            let Some(picked) = self.pick_except(&learners).await? else {
+            let Some(picked) = self.pick_except(&learners, &refusals).await? else {
                 // All reachable members are learners.
-                return Err(refusal.unwrap_or(Error::NoEndpoints));
+                return Err(learner_error.unwrap_or(Error::NoEndpoints));
             };
             let mut message = Request::new(request.clone());
             add_metadata(&mut message);
+            if retry != Retry::UntilOpen {
+                refusals.announce(&self.inner.balancer, &picked, message.metadata_mut());
+            }
             if let Some(at) = deadline {
                 message.set_timeout(at.saturating_duration_since(Instant::now()));
             }
@@ -149,6 +156,9 @@ impl Client {
                 return Err(Error::DeadlineExceeded);
             }
             let error = Error::from(status);
+            if refusals.record(&error) {
+                continue;
+            }
             if !unsent {
                 tracing::warn!(method, attempt, %error, "retrying of unary invoker failed");
             }
@@ -156,22 +166,26 @@ impl Client {
             let members = self.inner.balancer.len().max(1);
             if error.is_kind(ErrorKind::NotSupportedForLearner) && members > 1 {
                 learners.add(&picked);
-                refusal = Some(error);
+                learner_error = Some(error);
                 continue;
             }
-            let again = unsent || (retry == Retry::Safe && error.code() == Code::Unavailable);
+            let again = unsent || (retry != Retry::Never && error.code() == Code::Unavailable);
             if !again || attempt >= MAX_ROUNDS * members {
                 return Err(error);
             }
             if attempt % members == 0 {
+                refusals.clear();
                 tokio::time::sleep(pause).await;
                 pause = (pause * 2).min(MAX_PAUSE);
             }
         }
     }
 
-    /// A connection to a member that is not excluded; waits while one is being dialled.
-    async fn pick_except(&self, excluded: &Excluded) -> Result<Option<Picked>, Error> {
+    /// A connection to a member that is not excluded, and if possible has not refused; waits while one is being dialled.
+    async fn pick_except(&self, excluded: &Excluded, refusals: &Refusals) -> Result<Option<Picked>, Error> {
+        if let Some(picked) = refusals.alternative(&self.inner.balancer, excluded) {
+            return Ok(Some(picked));
+        }
         self.connecting(self.inner.balancer.pick_except(excluded)).await
     }
 
@@ -204,17 +218,23 @@ impl Client {
         }
     }
 
-    /// Opens a response stream. The server enforces the deadline on the whole stream.
-    pub(crate) async fn open<Q, A, F, Fut>(&self, request: Q, send: F) -> Result<A, Error>
+    /// Opens a stream that the caller reopens after a refusal. The server enforces the deadline on the whole stream.
+    pub(crate) async fn open<Q, A, F, Fut>(
+        &self,
+        request: Q,
+        refusals: &mut Refusals,
+        send: F,
+    ) -> Result<A, Error>
     where
         F: FnOnce(Channel, Request<Q>) -> Fut,
         Fut: Future<Output = Result<Response<A>, Status>>,
     {
         let deadline = self.options.deadline();
         let opening = async {
-            let picked = self.pick().await?;
+            let picked = self.pick_except(&Excluded::default(), refusals).await?.ok_or(Error::NoEndpoints)?;
             let mut message = Request::new(request);
             self.add_metadata(&mut message);
+            refusals.announce(&self.inner.balancer, &picked, message.metadata_mut());
             if let Some(at) = deadline {
                 message.set_timeout(at.saturating_duration_since(Instant::now()));
             }

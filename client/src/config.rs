@@ -7,6 +7,8 @@ use std::{fmt, sync::Arc, time::Duration};
 const DEFAULT_MAX_SEND_BYTES: usize = 2 * 1024 * 1024;
 
 const DEFAULT_FIRST_CONNECTION_TIMEOUT: Duration = Duration::from_secs(10);
+const DEFAULT_KEEP_ALIVE_TIME: Duration = Duration::from_secs(30);
+pub(crate) const DEFAULT_KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A client's credentials.
 #[derive(Clone, PartialEq, Eq)]
@@ -44,9 +46,10 @@ pub struct Config {
     /// fails with [`Error::Unreachable`](crate::Error::Unreachable). Ten seconds by default; `None` waits forever.
     pub first_connection_timeout: Option<Duration>,
     /// The interval of keepalive pings on a silent connection with calls in flight; `None` disables them. At least 10
-    /// seconds, because servers close connections that ping more often.
+    /// seconds, because servers close connections that ping more often; 30 by default.
     pub keep_alive_time: Option<Duration>,
-    /// The timeout of a keepalive ping, after which the connection is closed; zero means 20 seconds.
+    /// The timeout of a keepalive ping, after which the connection is closed; 20 seconds by default, and for zero.
+    /// A slow link gets longer: while bytes arrive, and one second for every 8 kB of unanswered requests, up to five minutes.
     pub keep_alive_timeout: Duration,
     /// The interval at which the members' client URLs replace `endpoints`; `None` disables this.
     pub auto_sync_interval: Option<Duration>,
@@ -67,8 +70,8 @@ impl Config {
             endpoints: endpoints.into_iter().map(Into::into).collect(),
             dial_timeout: None,
             first_connection_timeout: Some(DEFAULT_FIRST_CONNECTION_TIMEOUT),
-            keep_alive_time: None,
-            keep_alive_timeout: Duration::from_secs(6),
+            keep_alive_time: Some(DEFAULT_KEEP_ALIVE_TIME),
+            keep_alive_timeout: DEFAULT_KEEP_ALIVE_TIMEOUT,
             auto_sync_interval: None,
             max_send_bytes: DEFAULT_MAX_SEND_BYTES,
             max_receive_bytes: i32::MAX as usize,

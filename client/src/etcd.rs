@@ -1,6 +1,6 @@
 //! The common calls, with plain arguments and results.
 
-use crate::{Client, Config, Error, ErrorKind, Events};
+use crate::{Client, Config, Error, ErrorKind, Events, options::Limit};
 use bytes::Bytes;
 use oxetcd_api::{
     LeaseId,
@@ -11,6 +11,7 @@ use oxetcd_api::{
     },
     mvccpb::KeyValue,
 };
+use std::time::Duration;
 
 /// A cluster's keys, leases and watches, with the method names of `oxetcd_db::Db`. Cheap to clone.
 ///
@@ -99,13 +100,27 @@ impl Etcd {
 
     /// Starts a watch, and returns once a member has confirmed it, so that it sees every later change.
     ///
+    /// A [timeout](Client::with_timeout) limits only that wait. A [deadline](Client::with_deadline) ends the watch too.
+    ///
     /// # Errors
     /// When the watch is refused. A start revision that was compacted is the first item of the [`Events`] instead.
     pub async fn watch(&self, request: WatchCreateRequest) -> Result<Events, Error> {
         let is_from_now = request.start_revision == 0;
         // With progress notifications, a watch on quiet keys resumes at a recent revision, and not at a compacted one.
-        let watch = self.0.watch(WatchCreateRequest { progress_notify: true, ..request });
-        let created = watch.created().await?;
+        let request = WatchCreateRequest { progress_notify: true, ..request };
+        let (watch, timeout) = match self.0.options.limit {
+            Limit::Timeout(timeout) => {
+                let connect_timeout = self.0.options.connect_timeout.unwrap_or(timeout);
+                // On a stream of its own, so that the next attempt does not wait at the same frozen member.
+                (
+                    self.0.without_limit().with_connect_timeout(connect_timeout).watcher().watch(request),
+                    timeout,
+                )
+            }
+            Limit::None | Limit::Deadline(_) => (self.0.watch(request), Duration::MAX),
+        };
+        let created =
+            tokio::time::timeout(timeout, watch.created()).await.map_err(|_| Error::DeadlineExceeded)??;
         Ok(Events::after(if is_from_now { created.revision } else { 0 }, watch))
     }
 

@@ -114,7 +114,7 @@ impl Client {
         let path = "/etcdserverpb.KV/RangeStream";
         client.check_size(path, prost::Message::encoded_len(&request))?;
         let stream = client
-            .unary(path, Retry::Safe, request, |channel, request| async move {
+            .unary(path, Retry::UntilOpen, request, |channel, request| async move {
                 KvClient::new(channel).max_decoding_message_size(limit).range_stream(request).await
             })
             .await?;

@@ -3,6 +3,7 @@
 use crate::{
     Client, Error, ErrorKind,
     call::{Retry, unary_calls},
+    refusals::Refusals,
 };
 use futures::{StreamExt as _, stream};
 use oxetcd_api::{
@@ -45,9 +46,10 @@ impl Client {
     pub(crate) async fn open_keep_alive(
         &self,
         requests: mpsc::UnboundedReceiver<LeaseKeepAliveRequest>,
+        refusals: &mut Refusals,
     ) -> Result<Streaming<LeaseKeepAliveResponse>, Error> {
         let requests = UnboundedReceiverStream::new(requests);
-        self.open(requests, |channel, request| async move {
+        self.open(requests, refusals, |channel, request| async move {
             LeaseClient::new(channel).lease_keep_alive(request).await
         })
         .await

@@ -41,7 +41,9 @@
 //!
 //! # Guarantees
 //! * **Failover**: calls go to any reachable member, and wait for one until their deadline.
-//! * **A write is never sent twice**: a call is retried only if it is idempotent, or was certainly not processed.
+//! * **A sick member is left**: with several endpoints, calls, watches and renewals move on when an oxetcd member reports that it
+//!   is isolated or stalled. If all do, they wait at one. A silent connection [is closed](Config::keep_alive_time) after 50 s.
+//! * **A write is never applied twice**: a call is retried only if it is idempotent, or was certainly not processed.
 //! * **Watches survive a broken connection**: each event comes once and in order, or the watch ends with the error that the
 //!   history was compacted. See [`Watcher`].
 //! * **A slow consumer blocks nothing else**: an unread watch, range or snapshot buffers a few megabytes, then pauses.
@@ -120,6 +122,7 @@ mod options;
 mod order;
 mod ordering;
 mod prefix;
+mod refusals;
 mod responses;
 mod shared;
 mod sync;

@@ -47,7 +47,7 @@ impl Client {
         let client = self.with_fixed_deadline();
         let path = "/etcdserverpb.Maintenance/Snapshot";
         let stream = client
-            .unary(path, Retry::Safe, SnapshotRequest {}, |channel, request| async move {
+            .unary(path, Retry::UntilOpen, SnapshotRequest {}, |channel, request| async move {
                 MaintenanceClient::new(channel).max_decoding_message_size(limit).snapshot(request).await
             })
             .await?;

@@ -6,6 +6,7 @@
 
 use crate::{
     Client, Error, ErrorKind,
+    refusals::Refusals,
     shared::renewal::{Command, Confirmed},
 };
 use oxetcd_api::{
@@ -28,6 +29,14 @@ pub(super) fn start(client: Client) -> mpsc::UnboundedSender<Command> {
     let (leases, timers) = (HashMap::new(), BTreeSet::new());
     tokio::spawn(Keeper { client, commands: receiver, leases, timers, requests: None, stalled: false }.run());
     commands
+}
+
+/// Why a stream ended.
+#[derive(PartialEq, Eq)]
+enum Ended {
+    /// Its member is isolated or stalled.
+    Refused,
+    Broken,
 }
 
 struct Keeper {
@@ -55,16 +64,19 @@ struct Lease {
 
 impl Keeper {
     async fn run(mut self) {
+        let mut refusals = Refusals::default();
         while let Some(first) = self.commands.recv().await {
             self.apply(first);
             while !self.leases.is_empty() {
-                self.connection().await;
+                if self.connection(&mut refusals).await != Some(Ended::Refused) {
+                    refusals.clear();
+                }
             }
         }
     }
 
     /// Renews over one stream until it breaks or no lease needs it. Returns `None` if a wait was abandoned.
-    async fn connection(&mut self) -> Option<()> {
+    async fn connection(&mut self, refusals: &mut Refusals) -> Option<Ended> {
         let (requests, receiver) = mpsc::unbounded_channel();
         (self.requests, self.stalled) = (Some(requests), false);
         let started = Instant::now();
@@ -72,11 +84,14 @@ impl Keeper {
         let ids: Vec<_> = self.leases.keys().copied().collect();
         ids.into_iter().for_each(|id| self.renew(id));
         let client = self.client.clone();
-        let error = match self.drive(client.open_keep_alive(receiver)).await? {
+        let error = match self.drive(client.open_keep_alive(receiver, refusals)).await? {
             Err(error) => Some(error),
             Ok(mut stream) => loop {
                 match self.drive(stream.message()).await? {
-                    Ok(Some(response)) => self.on_response(response),
+                    Ok(Some(response)) => {
+                        refusals.clear();
+                        self.on_response(response);
+                    }
                     Ok(None) => break None,
                     Err(status) => break Some(Error::from(status)),
                 }
@@ -84,6 +99,9 @@ impl Keeper {
         };
         self.requests = None;
         if let Some(error) = error {
+            if refusals.record(&error) {
+                return Some(Ended::Refused);
+            }
             if client.is_token_error(&error) {
                 tracing::debug!(%error, "renewing the auth token for lease keep-alive");
             } else {
@@ -99,7 +117,8 @@ impl Keeper {
                 tracing::warn!(%error, "failed to renew the auth token for lease keep-alive");
             }
         }
-        self.drive(tokio::time::sleep(PAUSE)).await
+        self.drive(tokio::time::sleep(PAUSE)).await?;
+        Some(Ended::Broken)
     }
 
     /// Awaits `work` while handling commands and timers. Returns `None` if no lease is left or the stream has stalled.

@@ -30,6 +30,7 @@ pub(crate) struct Balancer {
 type Slots = Arc<[Arc<Slot>]>;
 
 /// A connection selected for one call.
+#[derive(Clone)]
 pub(crate) struct Picked {
     pub(crate) channel: Channel,
     slot: Arc<Slot>,
@@ -37,6 +38,10 @@ pub(crate) struct Picked {
 }
 
 impl Picked {
+    pub(crate) fn is_in(&self, excluded: &Excluded) -> bool {
+        excluded.contains(&self.slot)
+    }
+
     /// Reports that this connection has closed.
     pub(crate) fn lost(&self) {
         self.slot.lost(self.generation);
@@ -60,6 +65,14 @@ pub(crate) struct Excluded(Vec<Arc<Slot>>);
 impl Excluded {
     pub(crate) fn add(&mut self, picked: &Picked) {
         self.0.push(picked.slot.clone());
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub(crate) fn union(&self, other: &Excluded) -> Excluded {
+        Excluded(self.0.iter().chain(&other.0).cloned().collect())
     }
 
     fn contains(&self, slot: &Arc<Slot>) -> bool {
@@ -126,7 +139,12 @@ impl Balancer {
     /// Waits for a connection to a member that is not excluded. Returns `None` if some are excluded and the others are
     /// unreachable. Cancel-safe.
     pub(crate) async fn pick_except(&self, excluded: &Excluded) -> Option<Picked> {
-        self.wait(excluded, excluded.0.is_empty()).await
+        self.wait(excluded, excluded.is_empty()).await
+    }
+
+    /// An open connection to a member that is not excluded.
+    pub(crate) fn pick_now(&self, excluded: &Excluded) -> Option<Picked> {
+        self.scan(Instant::now(), excluded).picked
     }
 
     /// Waits for a connection, until the last dial to each member has failed.

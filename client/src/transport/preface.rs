@@ -4,7 +4,10 @@
 //! certificate, and a proxy may accept connections without a backend. The proof is the server's first frame, which in
 //! HTTP/2 must be SETTINGS. [`observe`] inspects the bytes read, and reports that frame.
 
-use super::error::PrefaceError;
+use super::{
+    error::PrefaceError,
+    frames::{Frames, SETTINGS},
+};
 use crate::Stream;
 use std::{
     io,
@@ -16,24 +19,20 @@ use tokio::{
     sync::oneshot,
 };
 
-/// The size of an HTTP/2 frame header.
-const HEAD_BYTES: usize = 9;
-const SETTINGS: u8 = 4;
-
 /// Resolves when the server's SETTINGS frame arrives, or fails to.
 pub(crate) type Preface = oneshot::Receiver<Result<(), PrefaceError>>;
 
 /// A stream whose first frame is checked.
 pub(crate) struct Observed {
     inner: Box<dyn Stream>,
-    head: Vec<u8>,
+    frames: Frames,
     outcome: Option<oneshot::Sender<Result<(), PrefaceError>>>,
 }
 
 /// Wraps a stream. The receiver resolves only if the stream is read.
 pub(crate) fn observe(inner: Box<dyn Stream>) -> (Observed, Preface) {
     let (outcome, preface) = oneshot::channel();
-    (Observed { inner, head: Vec::with_capacity(HEAD_BYTES), outcome: Some(outcome) }, preface)
+    (Observed { inner, frames: Frames::after(0), outcome: Some(outcome) }, preface)
 }
 
 impl Observed {
@@ -44,14 +43,12 @@ impl Observed {
         }
     }
 
-    fn inspect(&mut self, read: &[u8]) {
+    fn inspect(&mut self, mut read: &[u8]) {
         if read.is_empty() {
             return self.report(Err(PrefaceError::Eof));
         }
-        let wanted = HEAD_BYTES - self.head.len();
-        self.head.extend(&read[..wanted.min(read.len())]);
-        if self.head.len() == HEAD_BYTES {
-            let settings = self.head[3] == SETTINGS;
+        if let Some(header) = self.frames.next_header(&mut read) {
+            let settings = header.kind == SETTINGS;
             self.report(if settings { Ok(()) } else { Err(PrefaceError::NotSettings) });
         }
     }

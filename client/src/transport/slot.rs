@@ -8,7 +8,9 @@
 use super::{
     Endpoint, connector,
     error::{DialError, PrefaceError},
+    liveness::Pings,
     preface,
+    watchdog::Watchdog,
 };
 use crate::{Config, TlsConnector};
 use hyper_util::rt::TokioIo;
@@ -35,6 +37,7 @@ pub(crate) struct Slot {
     endpoint: Endpoint,
     tls: Option<Arc<dyn TlsConnector>>,
     channel_template: TonicEndpoint,
+    pings: Option<Pings>,
     state: Mutex<State>,
 }
 
@@ -71,9 +74,16 @@ impl Slot {
         let authority = format!("http://{}", endpoint.server_name);
         let uri = authority.parse().unwrap_or(Uri::from_static("http://localhost"));
         let ping_interval = config.keep_alive_time.unwrap_or_default();
-        let template = oxetcd_transport::client::grpc_endpoint(uri, ping_interval, config.keep_alive_timeout);
+        // The watchdog times the pings instead of hyper.
+        let template = oxetcd_transport::client::grpc_endpoint(uri, ping_interval, Duration::MAX);
         let state = State { phase: Phase::Idle, error: None, backoff: FIRST_BACKOFF, generation: 0 };
-        Slot { endpoint, tls: config.tls.clone(), channel_template: template, state: Mutex::new(state) }
+        Slot {
+            endpoint,
+            tls: config.tls.clone(),
+            channel_template: template,
+            pings: Pings::of(config),
+            state: Mutex::new(state),
+        }
     }
 
     pub(crate) fn endpoint(&self) -> &Endpoint {
@@ -111,7 +121,8 @@ impl Slot {
             state.phase = Phase::Dialing;
         }
         let (slot, changed) = (Arc::downgrade(self), Arc::downgrade(changed));
-        let attempt = dial_once(self.endpoint.clone(), self.tls.clone(), self.channel_template.clone());
+        let attempt =
+            dial_once(self.endpoint.clone(), self.tls.clone(), self.channel_template.clone(), self.pings);
         tokio::spawn(async move {
             let result = attempt.await;
             if let Some(slot) = slot.upgrade() {
@@ -158,10 +169,14 @@ async fn dial_once(
     endpoint: Endpoint,
     tls: Option<Arc<dyn TlsConnector>>,
     template: TonicEndpoint,
+    pings: Option<Pings>,
 ) -> Result<Channel, DialError> {
     let dial = async {
-        let (stream, preface) =
-            preface::observe(connector::connect(Traffic::Grpc, &endpoint, tls.as_ref()).await?);
+        let mut stream = connector::connect(Traffic::Grpc, &endpoint, tls.as_ref()).await?;
+        if let Some(pings) = pings {
+            stream = Box::new(Watchdog::new(stream, pings));
+        }
+        let (stream, preface) = preface::observe(stream);
         let mut stream = Some(TokioIo::new(Corked::new(stream)));
         let connector = tower::service_fn(move |_: Uri| {
             let lost = || io::Error::new(io::ErrorKind::NotConnected, "connection lost");

@@ -6,6 +6,7 @@ use super::{
 };
 use crate::{
     Client, Error, ErrorKind,
+    refusals::Refusals,
     shared::{
         queue,
         watch::{Command, Confirmation},
@@ -27,6 +28,9 @@ const MAX_BACKOFF: Duration = Duration::from_millis(100);
 
 /// How long a stream waits for the reader of a full queue. Not forever: unread streams use up the connection's window.
 const MAX_STALL: Duration = Duration::from_secs(1);
+
+/// How long a stream that all members have refused stays at one of them. The others may recover without that one.
+const LAST_RESORT_TIME: Duration = Duration::from_secs(5);
 
 /// Starts the task that serves a stream. It exits when all senders are dropped.
 pub(super) fn start(client: Client) -> mpsc::UnboundedSender<Command> {
@@ -54,6 +58,13 @@ enum Ended {
     NoHandles,
     /// The stream failed, or the server closed it.
     Broken(Error),
+}
+
+impl Ended {
+    /// An end after which the stream is reopened.
+    fn unavailable(message: &str) -> Self {
+        Ended::Broken(Error::Rpc { code: Code::Unavailable, message: message.to_owned() })
+    }
 }
 
 struct Driver {
@@ -88,16 +99,20 @@ impl Driver {
     /// Reopens the stream until it fails permanently, or all handles have been dropped (`None`).
     async fn run(&mut self, mut waiting: Vec<Action>) -> Option<Error> {
         let mut backoff = FIRST_BACKOFF;
+        let mut refusals = Refusals::default();
         loop {
             let started = Instant::now();
             let (requests, receiver) = mpsc::unbounded_channel();
             waiting.retain(|action| !is_create(action));
             waiting.extend(self.session.connected());
             self.perform(std::mem::take(&mut waiting), &requests);
-            let error = match self.serve(receiver, &requests).await {
+            let error = match self.serve(receiver, &requests, &mut refusals).await {
                 Ended::NoHandles => return None,
                 Ended::Broken(error) => error,
             };
+            if !refusals.record(&error) {
+                refusals.clear();
+            }
             let renewed = match self.client.renew_token(&error, started).await {
                 Ok(renewed) => renewed,
                 Err(error) => return Some(error),
@@ -113,28 +128,41 @@ impl Driver {
         }
     }
 
-    /// Runs one stream to its end. Servers send the response headers only with their first message, so commands are
-    /// served while it opens.
+    /// Opens a stream. Servers send the response headers only with their first message, so commands are served meanwhile.
+    async fn open(
+        &mut self,
+        receiver: mpsc::UnboundedReceiver<WatchRequest>,
+        requests: &mpsc::UnboundedSender<WatchRequest>,
+        refusals: &mut Refusals,
+    ) -> Result<Responses, Ended> {
+        let client = self.client.clone();
+        let limit = client.inner.config.max_receive_bytes;
+        let send = |channel, request| call::watch(channel, request, limit);
+        let opening = client.open(UnboundedReceiverStream::new(receiver), refusals, send);
+        tokio::pin!(opening);
+        loop {
+            tokio::select! {
+                opened = &mut opening => return opened.map_err(Ended::Broken),
+                command = self.commands.recv() => self.command(command.ok_or(Ended::NoHandles)?, requests),
+            }
+        }
+    }
+
+    /// Runs one stream to its end.
     async fn serve(
         &mut self,
         receiver: mpsc::UnboundedReceiver<WatchRequest>,
         requests: &mpsc::UnboundedSender<WatchRequest>,
+        refusals: &mut Refusals,
     ) -> Ended {
-        let client = self.client.clone();
-        let opening = open(&client, receiver);
-        tokio::pin!(opening);
-        let mut stream = loop {
-            tokio::select! {
-                opened = &mut opening => match opened {
-                    Ok(stream) => break stream,
-                    Err(error) => return Ended::Broken(error),
-                },
-                command = self.commands.recv() => match command {
-                    Some(command) => self.command(command, requests),
-                    None => return Ended::NoHandles,
-                },
-            }
+        let mut stream = match self.open(receiver, requests, refusals).await {
+            Ok(stream) => stream,
+            Err(ended) => return ended,
         };
+        // Reopening a stream would start its timeout again.
+        let is_temporary = refusals.is_last_resort() && self.client.options.deadline().is_none();
+        let stay = tokio::time::sleep(LAST_RESORT_TIME);
+        tokio::pin!(stay);
         // The connect timeout applies only to the first connection; established watches wait indefinitely to fail over.
         self.client.options.connect_timeout = None;
         loop {
@@ -142,12 +170,12 @@ impl Driver {
             let stall =
                 async move { tokio::time::sleep_until(stalled_until.unwrap_or_else(Instant::now)).await };
             tokio::select! {
+                () = &mut stay, if is_temporary => return Ended::unavailable("all members had refused the stream"),
                 () = stall, if stalled_until.is_some() => {
                     let pause = self.stalled.take().and_then(|(key, _)| self.session.pause(key));
                     if pause.is_some() && self.handles.len() == 1 {
                         // A new stream costs less than reading and dropping the megabytes that are in flight.
-                        let message = "the reader of its only watch has stalled".to_owned();
-                        return Ended::Broken(Error::Rpc { code: Code::Unavailable, message });
+                        return Ended::unavailable("the reader of its only watch has stalled");
                     }
                     self.perform(pause.into_iter().collect(), requests);
                 }
@@ -156,13 +184,11 @@ impl Driver {
                         if let Some(error) = self.retryable_rejection(&response) {
                             return Ended::Broken(error);
                         }
+                        refusals.clear();
                         let actions = self.session.received(response);
                         self.perform(actions, requests);
                     }
-                    Ok(None) => {
-                        let message = "the server closed the stream".to_owned();
-                        return Ended::Broken(Error::Rpc { code: Code::Unavailable, message });
-                    }
+                    Ok(None) => return Ended::unavailable("the server closed the stream"),
                     Err(status) => return Ended::Broken(Error::from(status)),
                 },
                 command = self.commands.recv() => match command {
@@ -254,11 +280,4 @@ impl Driver {
 fn is_create(action: &Action) -> bool {
     use oxetcd_api::etcdserverpb::watch_request::RequestUnion::CreateRequest;
     matches!(action, Action::Send(WatchRequest { request_union: Some(CreateRequest(_)) }))
-}
-
-async fn open(client: &Client, requests: mpsc::UnboundedReceiver<WatchRequest>) -> Result<Responses, Error> {
-    let limit = client.inner.config.max_receive_bytes;
-    client
-        .open(UnboundedReceiverStream::new(requests), |channel, request| call::watch(channel, request, limit))
-        .await
 }

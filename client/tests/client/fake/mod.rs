@@ -1,6 +1,9 @@
 //! A server that does what a test tells it to.
 #![allow(dead_code, unreachable_pub, missing_docs)]
 
+mod isolation;
+
+pub use isolation::refusal;
 use oxetcd_api::etcdserverpb::*;
 use oxetcd_grpc::etcdserverpb::{
     auth_server::{Auth, AuthServer},
@@ -64,6 +67,14 @@ pub struct Script {
     pub members: Vec<Member>,
     /// The lowest token number that watches and renewals accept; 0 also accepts no token.
     pub oldest_token: usize,
+    /// Whether calls that announce their retries are refused.
+    pub is_isolated: bool,
+    /// The calls that were refused so.
+    pub refusals: usize,
+    /// The open watch streams that have announced their retries.
+    pub resumable: Vec<mpsc::UnboundedSender<Result<WatchResponse, Status>>>,
+    /// Calls and streams that carried a deadline.
+    pub deadlines: usize,
 }
 
 #[derive(Clone, Default)]
@@ -103,11 +114,11 @@ impl Fake {
 
     pub fn start(&self) -> Running {
         let services = Server::builder()
-            .add_service(KvServer::new(self.clone()))
-            .add_service(AuthServer::new(self.clone()))
-            .add_service(ClusterServer::new(self.clone()))
-            .add_service(WatchServer::new(self.clone()))
-            .add_service(LeaseServer::new(self.clone()));
+            .add_service(KvServer::with_interceptor(self.clone(), self.clone()))
+            .add_service(AuthServer::with_interceptor(self.clone(), self.clone()))
+            .add_service(ClusterServer::with_interceptor(self.clone(), self.clone()))
+            .add_service(WatchServer::with_interceptor(self.clone(), self.clone()))
+            .add_service(LeaseServer::with_interceptor(self.clone(), self.clone()));
         serve(services)
     }
 
@@ -202,8 +213,9 @@ impl Watch for Fake {
         request: Request<Streaming<WatchRequest>>,
     ) -> Result<Response<Self::WatchStream>, Status> {
         let token = token_number(&request);
-        let mut requests = request.into_inner();
         let (sender, answers) = mpsc::unbounded_channel();
+        self.script().resumable.extend(isolation::announces_retries(&request).then(|| sender.clone()));
+        let mut requests = request.into_inner();
         let fake = self.clone();
         tokio::spawn(async move {
             // Each watcher of a stream gets its own id.
