@@ -16,21 +16,19 @@ confined=(env -i PATH=/usr/local/bin:/usr/sbin:/usr/bin:/tools HOME=/root LANG=C
     KUBECONFIG=/etc/kubernetes/admin.conf
     setpriv '--bounding-set=-sys_time,-sys_module,-sys_rawio,-syslog,-audit_control,-wake_alarm,-mac_admin')
 
+# Creates the child $1 of the rig's cgroup. The file `cgroups` has that cgroup's path in each hierarchy.
 make_cgroup() {
-    [ ! -d "$1" ] || return 0
-    mkdir "$1"
-    # A new cpuset is empty, and accepts no process.
-    for file in cpuset.cpus cpuset.mems; do
-        [ ! -e "$1/$file" ] || cat "$1/../$file" >"$1/$file"
-    done
+    while read -r group; do
+        mkdir -p "$group/$1"
+        # A new cpuset is empty, and accepts no process.
+        for file in cpuset.cpus cpuset.mems; do
+            [ ! -e "$group/$1/$file" ] || cat "$group/$1/../$file" >"$group/$1/$file"
+        done
+    done <cgroups
 }
 
-# Moves this shell to the child $1 of the rig's cgroup. The file `cgroups` has that cgroup's path in each hierarchy.
 enter_cgroup() {
-    while read -r group; do
-        make_cgroup "$group/$1"
-        echo $BASHPID >"$group/$1/cgroup.procs"
-    done <cgroups
+    while read -r group; do echo $BASHPID >"$group/$1/cgroup.procs"; done <cgroups
 }
 
 # Kills everything in the child $1 of the rig's cgroup, and removes the child.
@@ -66,8 +64,9 @@ start_bridge() {
         controller=${controller#name=}
         echo "/sys/fs/cgroup/${controller:-unified}${path%/}/rig-$$"
     done </proc/self/cgroup >cgroups
+    make_cgroup ""
+    make_cgroup bridge
     while read -r group; do
-        make_cgroup "$group"
         # By default, all nodes together would get the CPU time of one process on a busy host.
         [ ! -e "$group/cpu.shares" ] || echo 4096 >"$group/cpu.shares"
     done <cgroups
@@ -85,6 +84,9 @@ start_bridge() {
 up() {
     local node=n$1
     [ -e cgroups ] || start_bridge
+    make_cgroup "$node"
+    # Not below the node's cgroup, whose empty children its systemd removes.
+    make_cgroup "commands-$node"
     if [ ! -d "$node" ]; then
         mkdir -p "$node"/{upper,work,root}
         # The container engines' overlays cannot lie on another overlay.
@@ -114,7 +116,6 @@ END
 run() {
     local pid
     pid=$(pid_of "n$1")
-    # Not below the node's cgroup, whose empty children its systemd removes.
     enter_cgroup "commands-n$1"
     exec nsenter --target "$pid" --mount --net --pid --ipc --uts --cgroup "${confined[@]}" env --chdir=/root "${@:2}"
 }
