@@ -22,7 +22,7 @@ use std::{
         atomic::{AtomicI64, AtomicU8, AtomicU64, Ordering},
     },
 };
-use tokio::sync::Semaphore;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 /// A store up to this size is read in about a second even from a slow disk, so no check is put off or left out for its cost.
 const SMALL_STORE_BYTES: u64 = 128 << 20;
@@ -49,6 +49,8 @@ struct Scope {
 pub(crate) struct Hashing {
     running: Mutex<HashMap<Scope, WeakShared<BoxFuture<'static, Hashed>>>>,
     permits: Arc<Semaphore>,
+    /// Held while an official member hashes for this one.
+    official_turn: Arc<Semaphore>,
     is_compact_check_requested: bool,
     /// The number of further compactions to hash for a peer.
     wanted_by_peers: AtomicU8,
@@ -62,6 +64,7 @@ impl Hashing {
         Hashing {
             running: Mutex::default(),
             permits: Arc::new(Semaphore::new(SCANS)),
+            official_turn: Arc::new(Semaphore::new(1)),
             is_compact_check_requested: config.features.is_requested("CompactHashCheck"),
             wanted_by_peers: AtomicU8::new(0),
             client_revision: AtomicI64::new(-1),
@@ -114,6 +117,16 @@ impl Shared {
         if revision > 0 && revision == self.machine().store().compacted() && !self.has_small_store() {
             self.hashing.wanted_by_peers.store(HASHED_ON_REQUEST, Ordering::Relaxed);
         }
+    }
+
+    /// Makes the next compaction compute its hash.
+    pub(crate) fn hash_next_compaction(&self) {
+        self.hashing.wanted_by_peers.fetch_max(1, Ordering::Relaxed);
+    }
+
+    /// Waits until no official member hashes for this one.
+    pub(crate) async fn official_turn(&self) -> Option<OwnedSemaphorePermit> {
+        self.hashing.official_turn.clone().acquire_owned().await.ok()
     }
 
     /// A count that rises whenever a caller gets a hash for which the records were read.

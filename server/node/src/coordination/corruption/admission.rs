@@ -7,7 +7,8 @@
 use super::{
     comparison::{Comparison, Outcome, PAUSE},
     history::Patience,
-    peers::Wait,
+    order::{Rank, rank},
+    peers::{REVISION_TIMEOUTS, Wait},
     verdict::AtStart,
 };
 use crate::{Divergence, FatalError, log::raft::PeerGate, protocol::quarantine::Sender, shared::Shared};
@@ -22,7 +23,7 @@ use tokio::{
 
 /// How long a lagging candidate or voter has to show that it has a leader after all. It delays the election.
 const LAGGING_TIMEOUT: Duration = Duration::from_millis(300);
-/// The longest pause between the rounds of a member that was refused. Its cluster may be waiting for its vote.
+/// The longest pause between the rounds of a member that was refused, unless its scans are long. Its cluster may be waiting for its vote.
 const MAX_PAUSE: Duration = Duration::from_secs(5);
 
 /// See the module's header.
@@ -81,7 +82,7 @@ impl PeerAdmission {
         if !self.is_suspect(sender).await {
             return Ok(true);
         }
-        let all = self.comparison(member.has_small_store(), Wait::AtMost(self.limit), self.limit);
+        let all = self.comparison(member.has_small_store(), Wait::Urgent(self.limit), self.limit);
         let round = all.round().await;
         let is_admitted = match round.verdict {
             AtStart::Outvoted => return Err(all.store_refusal(&round)),
@@ -114,8 +115,20 @@ impl PeerAdmission {
             return false;
         }
         let lagging = if sender.is_leader { self.limit } else { LAGGING_TIMEOUT };
-        let comparison = self.comparison(self.member.has_small_store(), Wait::AtMost(self.limit), lagging);
-        timeout(self.limit * 2, comparison.with(&peer)).await.is_ok_and(Outcome::differs)
+        let comparison = self.comparison(self.member.has_small_store(), Wait::Urgent(self.limit), lagging);
+        let rank = rank(&self.member.peer_client, &peer).await;
+        let is_official = matches!(rank, Rank::OfficialFollower | Rank::OfficialLeader);
+        let limit = self.limit * if is_official { 2 * REVISION_TIMEOUTS } else { 2 };
+        // A leader is admitted whatever it holds if a majority has this member's data. Its scan would stall the whole cluster.
+        if sender.is_leader
+            && is_official
+            && timeout(limit, comparison.round_up_to(Rank::OfficialFollower))
+                .await
+                .is_ok_and(|round| round.verdict == AtStart::Confirmed)
+        {
+            return false;
+        }
+        timeout(limit, comparison.with(&peer)).await.is_ok_and(Outcome::differs)
     }
 
     /// Returns once a majority has confirmed the data that were refused with `evidence`. Waits only for voters that do not answer.
@@ -138,7 +151,7 @@ impl PeerAdmission {
             if round.verdict == AtStart::Outvoted || !round.outcomes.contains(&Outcome::NoAnswer) {
                 return Err(refusal);
             }
-            sleep(pause).await;
+            sleep(round.pause(pause)).await;
             pause = MAX_PAUSE.min(pause * 2);
         }
         self.member.clear_divergence()?;

@@ -72,7 +72,7 @@ async fn compare_all_data(member: &Arc<Shared>) -> Result<(), Error> {
     // A request for the compacted revision would return the compaction's cached hash. Revision 0, which means
     // the current one, forces a scan of the records.
     let own_revision = if revision == member.machine().store().compacted() { 0 } else { revision };
-    // All members scan concurrently: a compaction between two scans would make their hashes incomparable.
+    // Our members scan concurrently: a compaction between two scans would make their hashes incomparable.
     let (own, mut asked) =
         tokio::join!(member.hash_in_background(own_revision), ask_all(member, revision, Wait::WhileAlive));
     let (own, _) = own?;

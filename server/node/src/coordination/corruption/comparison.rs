@@ -2,18 +2,24 @@
 
 use super::{
     history::{self, History, Patience},
+    order::{Rank, collect},
     peers::{Asked, NO_RECORDS, NoSample, Wait, ask},
     verdict::{AtStart, Sample, at_start},
 };
 use crate::{Divergence, FatalError, MembershipError, coordination::quorum::catches_up, shared::Shared};
-use futures::{FutureExt, StreamExt, stream::FuturesUnordered};
+use futures::FutureExt;
 use oxetcd_datadir::{Finding, Marker};
 use oxetcd_machine::Member;
 use oxetcd_mvcc::{HashPair, KeyValueHash};
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{Arc, OnceLock},
+    time::{Duration, Instant},
+};
 
 /// The first pause between two rounds.
 pub(super) const PAUSE: Duration = Duration::from_millis(200);
+/// A pause lasts at least this many scans, so that repeated rounds leave disks and official members mostly free.
+const SCANS_PER_PAUSE: u32 = 4;
 
 /// How to compare.
 pub(super) struct Comparison {
@@ -52,6 +58,15 @@ impl Outcome {
 pub(super) struct Round {
     pub(super) verdict: AtStart,
     pub(super) outcomes: Vec<Outcome>,
+    /// How long this member took to hash its store. Those of its peers have about the same size.
+    pub(super) scan_time: Duration,
+}
+
+impl Round {
+    /// The pause before the next round.
+    pub(super) fn pause(&self, least: Duration) -> Duration {
+        least.max(self.scan_time * SCANS_PER_PAUSE)
+    }
 }
 
 impl Comparison {
@@ -66,31 +81,49 @@ impl Comparison {
         }
     }
 
-    /// Compares with all other voters at once.
-    pub(super) async fn round(&self) -> Round {
+    /// The other voters, and the number of all.
+    pub(super) fn voters(&self) -> (Vec<Member>, usize) {
         let mut peers = self.member.machine().members().list();
         peers.retain(|peer| !peer.is_learner);
         let voters = peers.len();
         peers.retain(|peer| peer.id != self.member.member_id);
-        let mut outcomes = Vec::new();
+        (peers, voters)
+    }
+
+    /// Compares with the other voters, until a majority agrees.
+    pub(super) async fn round(&self) -> Round {
+        self.round_up_to(Rank::Silent).await
+    }
+
+    /// [`Comparison::round`] without the voters whose rank is after `last`.
+    pub(super) async fn round_up_to(&self, last: Rank) -> Round {
+        let (peers, voters) = self.voters();
         if peers.is_empty() {
-            return Round { verdict: AtStart::Confirmed, outcomes };
+            return Round { verdict: AtStart::Confirmed, outcomes: Vec::new(), scan_time: Duration::ZERO };
         }
         let revision = self.member.machine().store().revision();
-        // The local scan runs while the peers scan.
-        let own = self.own_hash(revision).boxed().shared();
-        let mut asked: FuturesUnordered<_> =
-            peers.iter().map(|peer| self.outcome(peer, own.clone(), revision)).collect();
-        let mut same = voters - peers.len();
-        // A peer that hangs does not delay a member that has its majority.
-        while same <= voters / 2
-            && let Some(outcome) = asked.next().await
-        {
-            same += usize::from(outcome == Outcome::Same);
-            outcomes.push(outcome);
-        }
+        let scan_time = OnceLock::new();
+        // The local scan runs while the first peers scan.
+        let scan = async {
+            let began = Instant::now();
+            self.own_hash(revision).await.inspect(|_| {
+                scan_time.get_or_init(|| began.elapsed());
+            })
+        };
+        let own = scan.boxed().shared();
+        let same = |outcomes: &[Outcome]| {
+            voters - peers.len() + outcomes.iter().filter(|outcome| **outcome == Outcome::Same).count()
+        };
+        let compare = |peer| self.outcome(peer, own.clone(), revision).boxed();
+        let outcomes =
+            collect(&self.member.peer_client, &peers, last, compare, |outcomes| same(outcomes) > voters / 2)
+                .await;
         let different = outcomes.iter().filter(|outcome| outcome.differs()).count();
-        Round { verdict: at_start(same, different, voters), outcomes }
+        Round {
+            verdict: at_start(same(&outcomes), different, voters),
+            outcomes,
+            scan_time: scan_time.get().copied().unwrap_or_default(),
+        }
     }
 
     /// Compares with `peer` alone.
@@ -136,6 +169,12 @@ impl Comparison {
         let (own, mut asked) = tokio::join!(own, ask(member, peer, self.hashed_at(revision), self.wait));
         let Some(own) = own else { return Outcome::NoAnswer };
         asked.normalize(own);
+        // An official member may have told its revision along with another hash.
+        if let Ok(sample) = &mut asked.answer
+            && !self.compares_hashes
+        {
+            sample.hash = own.etcd.hash;
+        }
         if differs(&format!("{:x}", member.member_id), own.etcd, &asked) {
             return Outcome::OtherData;
         }

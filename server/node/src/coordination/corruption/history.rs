@@ -70,7 +70,7 @@ pub(super) async fn of(member: &Shared, peer: &Member, revision: i64, patience: 
 async fn gap(member: &Shared, peer: &Member, revision: i64, limit: Duration) -> Option<Gap> {
     let (lists, asked) = tokio::join!(
         ask_for_lists(&member.peer_client, &peer.peer_urls, limit),
-        ask(member, peer, NO_RECORDS, Wait::AtMost(limit))
+        ask(member, peer, NO_RECORDS, Wait::Urgent(limit))
     );
     let listed = &of_cluster(&lists, member.cluster_id).next()?.members;
     let me = member.member_id;

@@ -17,9 +17,13 @@ mod admission;
 mod bump;
 mod check;
 mod comparison;
+mod deferred;
 mod history;
+mod order;
 mod peers;
 mod start;
+#[cfg(test)]
+mod tests;
 mod verdict;
 
 pub(crate) use admission::PeerAdmission;

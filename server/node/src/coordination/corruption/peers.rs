@@ -1,18 +1,20 @@
 //! Fetches the other members' hashes.
 
-use super::verdict::Sample;
+use super::{
+    order::{Rank, collect, is_official},
+    verdict::Sample,
+};
 use crate::{
     peer::{AskError, PeerClient, PeerRequest},
     shared::Shared,
 };
-use futures::future::join_all;
 use http::StatusCode;
 use oxetcd_machine::Member;
 use oxetcd_mvcc::HashPair;
 use serde::Deserialize;
 use serde_json::{Map, Value};
 use std::time::Duration;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 /// The result of querying one member.
 pub(super) struct Asked {
@@ -60,6 +62,7 @@ struct Header {
 }
 
 /// A hash at this revision covers no record: the cheap way to learn a peer's current revision.
+/// Only that field of the answer is meaningful.
 pub(super) const NO_RECORDS: i64 = -1;
 
 /// How long a comparison in the background may hold back a compaction. Kubernetes compacts at this interval.
@@ -68,14 +71,29 @@ const COMPACTION_DELAY: Duration = Duration::from_secs(300);
 const POLL_INTERVAL: Duration = Duration::from_secs(10);
 /// A peer that fails this many probes in a row is not waited for.
 const FAILED_PROBES: usize = 3;
+/// An official member that has hashed for this long is taken to hang, and no longer holds up the others.
+const MAX_TURN: Duration = Duration::from_secs(600);
+/// An official member gets this many timeouts to tell its revision. If it has lost the hash of its last compaction in a restart, it scans.
+pub(super) const REVISION_TIMEOUTS: u32 = 3;
 
 /// How long to wait for a peer's hash.
 #[derive(Clone, Copy)]
 pub(super) enum Wait {
     AtMost(Duration),
+    /// As `AtMost`, for a caller that admits a peer which gives no answer. After half that time, it stops waiting for another official member.
+    Urgent(Duration),
     /// For as long as the peer answers probes. No fixed timeout fits, because a scan's time grows with the
     /// store.
     WhileAlive,
+}
+
+impl Wait {
+    fn limit(self) -> Duration {
+        match self {
+            Wait::AtMost(limit) | Wait::Urgent(limit) => limit,
+            Wait::WhileAlive => Duration::MAX,
+        }
+    }
 }
 
 impl Asked {
@@ -113,25 +131,77 @@ pub(super) async fn yielding_to_compaction<T>(
     done
 }
 
-/// Asks all other members at once for their hashes at `revision`.
+/// Asks all other members for their hashes at `revision`.
 pub(super) async fn ask_all(shared: &Shared, revision: i64, wait: Wait) -> Vec<Asked> {
     let mut others = shared.machine().members().list();
     others.retain(|other| other.id != shared.member_id);
-    join_all(others.iter().map(|other| ask(shared, other, revision, wait))).await
+    collect(&shared.peer_client, &others, Rank::Silent, |other| ask(shared, other, revision, wait), |_| false)
+        .await
 }
 
 /// Asks one member for its hash at `revision`.
 pub(super) async fn ask(member: &Shared, peer: &Member, revision: i64, wait: Wait) -> Asked {
-    let timeout = match wait {
-        Wait::AtMost(timeout) => timeout,
-        Wait::WhileAlive => Duration::MAX,
-    };
-    let request = hash_request(member.cluster_id, revision).within(timeout);
-    let answer = tokio::select! {
-        answer = sample(&member.peer_client, peer, &request) => answer,
-        error = falls_silent(&member.peer_client, peer) => Err(NoSample::Unreachable(error)),
-    };
+    let answer = while_alive(&member.peer_client, peer, Box::pin(fetch(member, peer, revision, wait))).await;
     Asked { member: peer.id, urls: peer.peer_urls.clone(), answer }
+}
+
+async fn fetch(member: &Shared, peer: &Member, revision: i64, wait: Wait) -> Result<Sample, NoSample> {
+    let (client, limit) = (&member.peer_client, wait.limit());
+    if !is_official(client, peer, limit).await.map_err(NoSample::Unreachable)? {
+        return sample(client, peer, &hash_request(member.cluster_id, revision).within(limit)).await;
+    }
+    let compacted = member.machine().store().compacted();
+    // etcd walks all records even for a hash of none. But it has kept the hash of its last compaction.
+    if revision == NO_RECORDS && compacted > 0 {
+        match in_turn(member, peer, compacted, wait, limit.saturating_mul(REVISION_TIMEOUTS)).await {
+            Err(NoSample::Behind | NoSample::Compacted) => {}
+            answer => return answer,
+        }
+    }
+    if revision == NO_RECORDS || revision > compacted {
+        tracing::warn!(
+            "remote-peer-id" = format!("{:x}", peer.id),
+            "asking an official member to scan its store; it stalls meanwhile"
+        );
+    }
+    in_turn(member, peer, revision, wait, limit).await
+}
+
+/// Asks an official `peer` once no other one hashes for this member. Its answer may then take up to `limit`.
+async fn in_turn(
+    member: &Shared,
+    peer: &Member,
+    revision: i64,
+    wait: Wait,
+    limit: Duration,
+) -> Result<Sample, NoSample> {
+    let timed_out = || NoSample::Unreachable(AskError::TimedOut(limit));
+    let turn = match wait {
+        Wait::Urgent(patience) => timeout(patience / 2, member.official_turn()).await.unwrap_or(None),
+        _ => timeout(wait.limit(), member.official_turn()).await.map_err(|_| timed_out())?,
+    };
+    let (client, peer) = (member.peer_client.clone(), peer.clone());
+    let request = hash_request(member.cluster_id, revision).within(MAX_TURN);
+    // etcd does not end a scan whose caller has gone, so the turn outlasts this call.
+    let task = tokio::spawn(member.shutdown.token().run_until_cancelled_owned(async move {
+        let _turn = turn;
+        while_alive(&client, &peer, sample(&client, &peer, &request)).await
+    }));
+    match timeout(limit, task).await {
+        Ok(Ok(Some(answer))) => answer,
+        _ => Err(timed_out()),
+    }
+}
+
+async fn while_alive(
+    client: &PeerClient,
+    peer: &Member,
+    answer: impl Future<Output = Result<Sample, NoSample>>,
+) -> Result<Sample, NoSample> {
+    tokio::select! {
+        answer = answer => answer,
+        error = falls_silent(client, peer) => Err(NoSample::Unreachable(error)),
+    }
 }
 
 /// Returns when `peer` no longer answers.

@@ -6,13 +6,14 @@
 //! in the background.
 //!
 //! A large store would take minutes to hash. Unless the check was requested by name, its member compares only revisions before it
-//! serves, and hashes in the background.
+//! serves, and hashes in the background. Beside official members, that [waits for a cheaper way](deferred) first.
 //!
 //! A member that is outvoted stores that. At its later starts, [admission](super::admission) takes the place of this check.
 
 use super::{
     check::raise,
     comparison::{Comparison, PAUSE, Round},
+    deferred,
     peers::{Wait, yielding_to_compaction},
     verdict::{AtStart, CLUSTER},
 };
@@ -91,6 +92,9 @@ impl StartCheck {
 
     async fn repeat(self) {
         let member = &self.comparison.member;
+        if self.is_hash_deferred && deferred::confirms(&self.comparison).await {
+            return tracing::info!("finished the repeated initial corruption check");
+        }
         let mut pause = PAUSE;
         loop {
             sleep(pause).await;
@@ -127,7 +131,7 @@ impl StartCheck {
             if round.verdict != AtStart::Disputed || Instant::now() >= deadline {
                 return round;
             }
-            sleep(PAUSE).await;
+            sleep(round.pause(PAUSE)).await;
         }
     }
 }

@@ -1,0 +1,141 @@
+//! What the checks ask of official members, shown by peers that answer as those do.
+
+use super::{
+    comparison::{Comparison, PAUSE, Round},
+    deferred,
+    order::Rank,
+    peers::{NO_RECORDS, Wait, ask, ask_all},
+    verdict::AtStart,
+};
+use crate::{
+    shared::Shared,
+    startup::tests::{Outcome, with_member},
+};
+use oxetcd_machine::Member;
+use oxetcd_machine::MemberChange;
+use parking_lot::Mutex;
+use std::{sync::Arc, time::Duration};
+use tokio::{
+    io::{AsyncReadExt, AsyncWriteExt},
+    net::{TcpListener, TcpStream},
+    sync::RwLock,
+    time::timeout,
+};
+
+const LEADER: u64 = 101;
+const FOLLOWER: u64 = 102;
+const SHORT: Duration = Duration::from_millis(300);
+
+#[derive(Default)]
+struct Officials {
+    /// The peer and the revision of each request for a hash.
+    requests: Mutex<Vec<(u64, i64)>>,
+    /// No scan ends while this is locked.
+    stall: RwLock<()>,
+    hash: u32,
+}
+
+impl Officials {
+    /// Adds a leader and a follower with the data of `member` to its cluster.
+    async fn join(member: &Arc<Shared>) -> Arc<Self> {
+        let hash = member.hash_in_background(0).await.unwrap().0.etcd.hash;
+        let officials = Arc::new(Officials { hash, ..Officials::default() });
+        for id in [LEADER, FOLLOWER] {
+            let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+            let peer_urls = vec![format!("http://{}", listener.local_addr().unwrap())];
+            let officials = officials.clone();
+            tokio::spawn(async move {
+                while let Ok((socket, _)) = listener.accept().await {
+                    tokio::spawn(officials.clone().answer(id, socket));
+                }
+            });
+            member
+                .submit_change(MemberChange::Add(Member { id, peer_urls, ..Member::default() }))
+                .unwrap()
+                .await
+                .unwrap();
+        }
+        officials
+    }
+
+    async fn answer(self: Arc<Self>, id: u64, mut socket: TcpStream) -> std::io::Result<()> {
+        let mut request = String::new();
+        while !request.ends_with(if request.contains("hashkv") { "}" } else { "\r\n\r\n" }) {
+            request.push(socket.read_u8().await?.into());
+        }
+        let status = match request.split_once("\"revision\":") {
+            Some((_, revision)) => {
+                self.requests.lock().push((id, revision.trim_end_matches('}').parse().unwrap()));
+                drop(self.stall.read().await);
+                200
+            }
+            None if request.starts_with("POST /leases") && id != LEADER => 400,
+            None => 404,
+        };
+        let body = format!(r#"{{"header":{{"revision":1}},"hash":{}}}"#, self.hash);
+        socket.write_all(format!("HTTP/1.1 {status} -\r\nconnection: close\r\n\r\n{body}").as_bytes()).await
+    }
+
+    fn take(&self) -> Vec<(u64, i64)> {
+        std::mem::take(&mut self.requests.lock())
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn official_followers_are_asked_first_and_only_up_to_a_majority() -> Outcome {
+    with_member(async |node, _| {
+        let member = &node.0;
+        let officials = Officials::join(member).await;
+        let comparison = Comparison::new(member, true, Wait::WhileAlive);
+        assert_eq!(comparison.round_up_to(Rank::Ours).await.verdict, AtStart::Unconfirmed);
+        assert!(timeout(SHORT, deferred::confirms(&comparison)).await.is_err());
+        assert_eq!(officials.take(), []);
+        let round = comparison.round().await;
+        assert!(round.verdict == AtStart::Confirmed && !round.scan_time.is_zero());
+        assert_eq!(officials.take(), [(FOLLOWER, 1)]);
+        ask_all(member, 1, Wait::WhileAlive).await;
+        assert_eq!(officials.take(), [(FOLLOWER, 1), (LEADER, 1)]);
+
+        let revisions = Comparison::new(member, false, Wait::WhileAlive);
+        revisions.round().await;
+        assert_eq!(officials.take(), [(FOLLOWER, NO_RECORDS)]);
+        let machine = member.machine.load_full();
+        machine.store().compact(&machine.buffer().begin(), 1).unwrap();
+        assert_eq!(revisions.round().await.verdict, AtStart::Confirmed);
+        assert_eq!(officials.take(), [(FOLLOWER, 1)], "the hash of a compaction tells the revision");
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_abandoned_scan_holds_back_all_but_urgent_requests_to_official_members() -> Outcome {
+    with_member(async |node, _| {
+        let member = &node.0;
+        let officials = Officials::join(member).await;
+        let [leader, follower] = [LEADER, FOLLOWER].map(|id| member.machine().members().get(id).unwrap());
+        let ask_until_received = async |peer, wait| {
+            while officials.requests.lock().is_empty() {
+                assert!(ask(member, peer, 1, wait).await.answer.is_err());
+            }
+            officials.take()[0].0
+        };
+        let stall = officials.stall.write().await;
+        assert_eq!(timeout(SHORT * 100, ask_until_received(&follower, Wait::AtMost(SHORT))).await?, FOLLOWER);
+        ask(member, &leader, 1, Wait::AtMost(SHORT)).await;
+        assert_eq!(officials.take(), []);
+        assert_eq!(timeout(SHORT * 100, ask_until_received(&leader, Wait::Urgent(SHORT))).await?, LEADER);
+        drop(stall);
+        assert!(ask(member, &leader, 1, Wait::AtMost(SHORT * 100)).await.answer.is_ok());
+        Ok(())
+    })
+    .await
+}
+
+#[test]
+fn pause_between_rounds_grows_with_the_scan() {
+    let pause =
+        |scan_time| Round { verdict: AtStart::Unconfirmed, outcomes: Vec::new(), scan_time }.pause(PAUSE);
+    assert_eq!(pause(PAUSE / 5), PAUSE);
+    assert_eq!(pause(Duration::from_secs(10)), Duration::from_secs(40));
+}
