@@ -7,8 +7,10 @@
 
 mod permissions;
 
+pub(crate) use permissions::is_segment;
+
 use crate::member::{RootPassword, check_unnamed_dir, read_root_password};
-use oxetcd_config::{ClusterState, Config, Exit, UNKNOWN_KEY};
+use oxetcd_config::{ClusterState, Config, Exit, Locate, UNKNOWN_KEY};
 use oxetcd_datadir::{EngineHome, EngineOptions};
 use oxetcd_logging::{Level, Notice, Output};
 use oxetcd_node::{
@@ -58,10 +60,11 @@ pub fn run(args: &[String], env: &[(String, String)]) -> Exit {
         return Exit { code: 0, stdout: USAGE.to_owned(), stderr: String::new() };
     }
     let (offline, args): (Vec<_>, Vec<_>) = args.iter().cloned().partition(|arg| arg == "--offline");
-    let (config, mut findings) = match Findings::of_settings(&command_line(&args), env, offline.is_empty()) {
-        Ok(checked) => checked,
-        Err(exit) => return exit,
-    };
+    let (config, mut findings) =
+        match Findings::of_settings(&command_line(&args), env, None, offline.is_empty()) {
+            Ok(checked) => checked,
+            Err(exit) => return exit,
+        };
     if let Some(config) = config.filter(|config| config.datastore().endpoint.is_none()) {
         findings.try_data(&config, offline.is_empty());
     }
@@ -87,6 +90,10 @@ fn words(notice: &Notice) -> String {
     for (name, value) in &notice.fields {
         // Writing to a string does not fail.
         let _ = match value.as_str() {
+            // An unknown variable may hold a secret under any name.
+            Some(value) if *name == "environment-variable" => {
+                write!(text, " {name}={}", value.split('=').next().unwrap_or_default())
+            }
             Some(value) => write!(text, " {name}={value}"),
             None => write!(text, " {name}={value}"),
         };
@@ -99,10 +106,11 @@ impl Findings {
     pub(crate) fn of_settings(
         command: &[String],
         env: &[(String, String)],
+        locate: Option<Locate<'_>>,
         is_online: bool,
     ) -> Result<(Option<Config>, Self), Exit> {
         let (mut findings, mut notices) = (Findings::default(), Vec::new());
-        let parsed = Config::parse(command, env, &mut notices).map(|(config, _)| config);
+        let parsed = Config::parse_relocated(command, env, &mut notices, locate).map(|(config, _)| config);
         match &parsed {
             Ok(config) => {
                 findings.look(config);

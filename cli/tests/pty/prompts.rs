@@ -91,11 +91,14 @@ fn no_log_line_precedes_an_error() {
 #[test]
 fn interrupted_prompt_restores_echo() {
     let store = guarded();
-    let mut terminal =
-        typed(&store, "trap : INT; stty echo; ctl get a; echo status $?; stty -a | grep -o ' echo '", 0);
-    terminal.expect("Password: ");
-    terminal.press("sec\x03");
-    terminal.expect("status ");
-    assert_ne!(terminal.line(), "0");
-    assert!(terminal.wait().success(), "the echo is off");
+    let rehearsal = format!("'{}' check-move --user root", oxetcd_testkit::server_program().display());
+    for command in ["ctl get a", &rehearsal] {
+        let script = format!("trap : INT; stty echo; {command}; echo status $?; stty -a | grep -o ' echo '");
+        let mut terminal = typed(&store, &script, 0);
+        terminal.expect("Password: ");
+        terminal.press("sec\x03");
+        terminal.expect("status ");
+        assert_ne!(terminal.line(), "0");
+        assert!(terminal.wait().success(), "the echo is off");
+    }
 }

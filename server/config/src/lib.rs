@@ -42,6 +42,7 @@ mod listen;
 mod log;
 mod member;
 mod observe;
+mod paths;
 mod raft;
 mod reference;
 mod secrets;
@@ -76,6 +77,8 @@ pub use listen::{Keepalive, ListenConfig, SocketOptions};
 pub use member::MemberConfig;
 pub use observe::{MetricsLevel, ObserveConfig, TracingConfig};
 pub use oxetcd_gotext::url::MemberUrlError;
+#[doc(hidden)]
+pub use paths::Locate;
 pub use raft::RaftConfig;
 pub use reference::{reference, sample};
 pub use secrets::shown_arguments;
@@ -182,8 +185,22 @@ impl Config {
         env: &[(String, String)],
         notices: &mut Vec<Notice>,
     ) -> Result<(Config, LogStyle), ConfigError> {
+        Config::parse_relocated(args, env, notices, None)
+    }
+
+    /// [`Config::parse`] for another process's settings. `locate` turns each of its paths into one that this process can open.
+    ///
+    /// # Errors
+    /// As [`Config::parse`].
+    #[doc(hidden)]
+    pub fn parse_relocated(
+        args: &[String],
+        env: &[(String, String)],
+        notices: &mut Vec<Notice>,
+        locate: Option<Locate<'_>>,
+    ) -> Result<(Config, LogStyle), ConfigError> {
         let mut settings = flag_settings(args.get(1..).unwrap_or_default())?;
-        let file = file_path(&settings, env);
+        let file = file_path(&settings, env).map(|path| locate.map(|locate| locate(&path)).unwrap_or(path));
         let mut settings = match &file {
             Some(path) => file::load(Path::new(path), notices)?,
             None => {
@@ -196,7 +213,10 @@ impl Config {
             }
         };
         let is_dir_chosen = settings.path("data-dir").is_some();
-        defaults::apply_container(&mut settings);
+        defaults::apply_container(&mut settings)?;
+        if let Some(locate) = locate {
+            paths::relocate(&mut settings, locate);
+        }
         let (mut config, style) = Config::of(&settings, file.is_some(), notices)?;
         if config.datastore().endpoint.is_none() {
             defaults::check_data_dir(&mut config, is_dir_chosen, notices)?;
@@ -219,7 +239,7 @@ impl Config {
         environment::apply(env, &mut settings, &mut Vec::new())?;
         let source = Source::Flags { on_command_line: &on_command_line };
         legacy::migrate(&mut settings, source, &mut Vec::new())?;
-        defaults::apply_container(&mut settings);
+        defaults::apply_container(&mut settings)?;
         Config::check(&settings, false)
     }
 

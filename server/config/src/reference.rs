@@ -28,7 +28,7 @@ integer of nanoseconds (600000000000), and a number is accepted where a string i
 section `a`.
 
 `etcd check-config FILE` or `etcd check-config FLAGS` validates the settings and the files and directories that they name, and exits
-with 1 if a member could not start. It writes only a probe to the archive's store, which it deletes again. It also [tries a stopped member's data](moving.md#what-check-config-sees).
+with 1 if a member could not start. It writes only a probe to the archive's store, which it deletes again. It also [tries a stopped member's data](rehearsal.md#what-check-config-sees).
 `packaging/etcd.conf.yml` is a sample with every key at its default.
 ";
 

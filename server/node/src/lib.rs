@@ -58,7 +58,7 @@ pub use lifecycle::{
     check_initial_cluster, check_tls, probe_archive,
 };
 #[doc(hidden)]
-pub use lifecycle::{DataCheck, Served, check_data, open_copy};
+pub use lifecycle::{DataCheck, Served, check_data, open_copy, scan_limit_bytes};
 pub use log::{MemberProgress, Replication};
 pub use observe::describe::request as describe_request;
 pub use observe::names::RequestNames;

@@ -45,7 +45,8 @@ pub(super) fn denied(config: &Config, is_in_place: bool) -> Vec<Denied> {
     paths.into_iter().filter_map(check).collect()
 }
 
-fn is_segment(path: &Path) -> bool {
+/// Whether `path` has the name of a segment of the log.
+pub(crate) fn is_segment(path: &Path) -> bool {
     let numbers = path.file_name().and_then(|name| name.to_str()?.strip_suffix(".wal")?.split_once('-'));
     numbers.is_some_and(|(sequence, index)| {
         [sequence, index].iter().all(|hex| hex.len() == 16 && u64::from_str_radix(hex, 16).is_ok())

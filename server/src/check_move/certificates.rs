@@ -1,11 +1,15 @@
-//! Verifies the member's own certificates, by handshakes with itself in memory.
+//! Verifies the member's own certificates and the rehearsal's, by handshakes with itself in memory.
 //!
 //! Connections outlive their certificates, so a healthy member may be unable to connect again after a restart. Peers are assumed to
 //! have this member's TLS settings.
 
-use super::report::{Kind, Report};
+use super::{
+    options::Options,
+    report::{Kind, Report},
+};
 use oxetcd_config::{Config, Url};
 use oxetcd_tls::{ClientTls, NameCheck, Protocol, ServerTls, TlsOptions};
+use std::path::PathBuf;
 
 const PIPE_BYTES: usize = 1 << 20;
 /// The verifier's words for faults that do not depend on whom the other side trusts. A handshake reports only text.
@@ -22,7 +26,7 @@ enum Role {
 }
 
 /// Adds a finding for each certificate that would be rejected. The members are those of `report`'s takeover.
-pub(super) async fn examine(config: &Config, report: &mut Report) {
+pub(super) async fn examine(config: &Config, options: &Options, report: &mut Report) {
     let (listen, peer) = (&config.listen, &config.security.peer.options);
     let has_peers = report.served.as_ref().map(|served| served.members.len() > 1);
     let uses_tls = listen.peer.iter().any(Url::is_tls);
@@ -50,6 +54,31 @@ pub(super) async fn examine(config: &Config, report: &mut Report) {
     {
         report.add(Kind::Risk, "certificates", format!("clients may reject {fault}")).step(STEP);
     }
+    if listen.client.iter().any(Url::is_tls)
+        && let Some(pair) = options.file("cert").zip(options.file("key"))
+        && let Some(fault) = client_fault(&config.security.client.options, &pair).await
+    {
+        report
+            .add(Kind::Risk, "certificates", format!("oxetcd would reject {fault}"))
+            .step("Replace this certificate, and those of other clients that were issued in the same way.");
+    }
+}
+
+/// Why a `listener` with these settings rejects a client with this certificate and key.
+pub(super) async fn client_fault(listener: &TlsOptions, (cert, key): &(PathBuf, PathBuf)) -> Option<String> {
+    let client = TlsOptions {
+        cert_file: Some(cert.clone()),
+        key_file: Some(key.clone()),
+        insecure_skip_verify: true,
+        ..TlsOptions::default()
+    };
+    handshake(listener.clone(), client, Role::Client).await
+}
+
+/// Whether `ca`, or else the system's CAs, vouch for the certificate of this `listener`.
+pub(super) async fn is_trusted(listener: &TlsOptions, ca: Option<PathBuf>) -> bool {
+    let options = TlsOptions { trusted_ca_file: ca, ..listener.clone() };
+    fault(&options, Role::Server).await.is_none_or(|fault| !fault.ends_with(UNKNOWN_ISSUER))
 }
 
 /// The file that `options` present in `role`, and why their own CA rejects it. `None` also with auto TLS, which nobody verifies, and
@@ -61,7 +90,7 @@ async fn fault(options: &TlsOptions, role: Role) -> Option<String> {
         }
         _ => (&options.cert_file, &options.key_file),
     };
-    let file = options.cert_file.as_ref().and(cert_file.as_ref())?.display();
+    options.cert_file.as_ref()?;
     let pair =
         TlsOptions { cert_file: cert_file.clone(), key_file: key_file.clone(), ..TlsOptions::default() };
     let presenter = TlsOptions { insecure_skip_verify: true, ..pair.clone() };
@@ -71,6 +100,16 @@ async fn fault(options: &TlsOptions, role: Role) -> Option<String> {
         Role::Server => (presenter, verifier),
         Role::Client => (verifier, presenter),
     };
+    handshake(server, client, role).await
+}
+
+/// The certificate of the side in `role`, and why the other side rejects it.
+async fn handshake(server: TlsOptions, client: TlsOptions, role: Role) -> Option<String> {
+    let presenter = match role {
+        Role::Server => &server,
+        Role::Client => &client,
+    };
+    let file = presenter.cert_file.as_ref()?.display().to_string();
     let server = ServerTls::new(server).ok()?;
     let client = ClientTls::new(client, Protocol::Http1).ok()?.with_name_check(NameCheck::Skip);
     let (near, far) = tokio::io::duplex(PIPE_BYTES);

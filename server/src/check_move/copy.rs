@@ -4,12 +4,16 @@
 //! afterwards, up to the first raft snapshot that is newer than the database. If the member has purged the older ones by then,
 //! the copy begins again.
 
-use super::{error::Obstacle, live::LiveMember, report::progress, scratch::Scratch};
+use super::{
+    error::Obstacle, live::LiveMember, report::progress, resources::disk_shortage, scratch::Scratch,
+};
+use oxetcd_api::etcdserverpb::Metadata;
 use oxetcd_config::Config;
 use oxetcd_consensus::{OsDisk, SnapStore, Wal, WalError};
 use oxetcd_datadir::{EngineHome, Offline, read_applied_index};
 use oxetcd_pace::SyncPace;
 use oxetcd_storage_bolt::checksum::{self, Verdict, Verifier};
+use prost::Message as _;
 use std::{
     fs::File,
     io::{self, Read as _, Write as _},
@@ -49,6 +53,11 @@ impl MemberDirs {
         self.snap_dir.join("db")
     }
 
+    /// The ids of the member and its cluster.
+    pub(super) fn owner(&self) -> Result<Metadata, Obstacle> {
+        Ok(Metadata::decode(Wal::read_metadata(&OsDisk, &self.wal_dir)?).map_err(io::Error::other)?)
+    }
+
     pub(super) fn is_in_use(&self) -> bool {
         Wal::is_in_use(&OsDisk, &self.wal_dir)
     }
@@ -86,7 +95,12 @@ impl MemberDirs {
             let copy = &scratch.clear()?;
             progress(format_args!("fetching the database from {}", live.endpoint));
             let earlier_snapshot = self.snapshots().into_iter().map(|(_, index)| index).max().unwrap_or(0);
-            live.within_quota(download(live, &copy.database())).await?;
+            let database = copy.database();
+            tokio::select! {
+                biased;
+                shortage = disk_shortage(|| oxetcd_space::free_bytes(&self.snap_dir)) => return Err(shortage),
+                fetched = live.within_quota(download(live, &database)) => fetched?,
+            }
             let buffer = Offline::File(copy.database()).open_buffer(Duration::ZERO);
             // The checksum was right, so any damage is the member's own, and the takeover reports it.
             let applied = buffer.and_then(|buffer| read_applied_index(&buffer)).ok();

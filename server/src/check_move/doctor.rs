@@ -6,10 +6,15 @@ use super::{
 };
 use serde::Deserialize;
 use std::{io, process::Stdio};
-use tokio::process::Command;
+use tokio::{
+    io::{AsyncBufReadExt as _, BufReader},
+    process::{ChildStderr, Command},
+};
 
 /// The checks after which some member would refuse to start. One whose data differ from the majority's does.
 const REFUSALS: [&str; 2] = ["move-refused", "hash-mismatch"];
+/// The warnings with which a restart may cost the quorum.
+const OUTAGES: [&str; 3] = ["member-down", "member-behind", "broken-link"];
 
 #[derive(Deserialize)]
 struct Diagnosis {
@@ -37,10 +42,13 @@ pub(super) async fn examine(endpoints: &[String], options: &Options, report: &mu
         }
     };
     for Finding { severity, check, summary, evidence, remedy } in findings {
+        report.needs_repair |= severity == "critical" || OUTAGES.contains(&&*check);
         let kind = match &*severity {
             "critical" if REFUSALS.contains(&&*check) => Kind::Refusal,
             "critical" | "warning" => Kind::Risk,
             "ok" => Kind::Note,
+            // k3s and RKE2 serve metrics only on loopback. Leaders, alarms and releases are known from the status.
+            _ if check == "metrics" => Kind::Note,
             _ => Kind::Unchecked,
         };
         let finding = report.add(kind, &check, summary);
@@ -69,13 +77,27 @@ async fn diagnose(endpoints: &[String], options: &Options) -> io::Result<Diagnos
         &endpoints.join(","),
     ]);
     options.pass_to(&mut etcdctl);
-    let output = etcdctl
-        .stdin(Stdio::null())
-        .kill_on_drop(true)
-        .output()
-        .await
-        .map_err(|error| failed(&error.to_string()))?;
-    serde_json::from_slice(&output.stdout).map_err(|_| {
-        failed(String::from_utf8_lossy(&output.stderr).lines().next().unwrap_or("it gave no report"))
-    })
+    etcdctl.arg(match options.scans_all {
+        true => "--scan".to_owned(),
+        false => format!("--scan-limit-bytes={}", oxetcd_node::scan_limit_bytes()),
+    });
+    etcdctl.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
+    let mut child = etcdctl.spawn().map_err(|error| failed(&error.to_string()))?;
+    let (error, output) = tokio::join!(forward_warnings(child.stderr.take()), child.wait_with_output());
+    serde_json::from_slice(&output?.stdout)
+        .map_err(|_| failed(error.as_deref().unwrap_or("it gave no report")))
+}
+
+/// Shows doctor's warnings as they come. Returns the first other line.
+async fn forward_warnings(stderr: Option<ChildStderr>) -> Option<String> {
+    let mut lines = BufReader::new(stderr?).lines();
+    let mut other = None;
+    while let Ok(Some(line)) = lines.next_line().await {
+        if line.starts_with("Warning: ") {
+            progress(line);
+        } else {
+            other.get_or_insert(line);
+        }
+    }
+    other
 }

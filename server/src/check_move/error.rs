@@ -1,10 +1,43 @@
-//! Why a rehearsal could not try the takeover, or compare its hash. None of these says anything against the move.
+//! Why a rehearsal could not begin, try the takeover, or compare its hash. None of these says anything against the move.
 
 use rustix::io::Errno;
 use std::{
     io,
     path::{Path, PathBuf},
 };
+
+const FIND_PID: &str = "Run `etcd check-move --pid PID`, with the member's id from `pgrep -x etcd`.";
+
+#[derive(Debug, thiserror::Error)]
+pub(super) enum UsageError {
+    #[error("flag needs an argument: --{0}")]
+    MissingValue(&'static str),
+    #[error("invalid value {1:?} for --{0}")]
+    InvalidValue(&'static str, String),
+    #[error("cannot read the password: {0}")]
+    Prompt(#[from] io::Error),
+    #[error("there is no process {0} in /proc. {FIND_PID}")]
+    NoProcess(u32),
+    #[error("cannot read /proc/{pid}: {source}. Run `sudo etcd check-move --pid {pid}`.")]
+    UnreadableProcess { pid: u32, source: io::Error },
+    #[error("process {pid} ({name:?}) is not a running member of etcd. {FIND_PID}")]
+    NotAMember { pid: u32, name: String },
+    #[error(
+        "process {pid} ({name:?}) embeds etcd, so its arguments are not the member's. Run `etcd check-move FILE` with etcd's \
+             configuration file; that of k3s is /var/lib/rancher/k3s/server/db/etcd/config."
+    )]
+    Embedded { pid: u32, name: String },
+    #[error(
+        "a configuration file replaces all other settings. Run either `etcd check-move --pid PID` or `etcd check-move FILE`."
+    )]
+    PidAndFile,
+    #[error("--pid takes one process id. Rehearse one member at a time.")]
+    SeveralPids,
+    #[error(
+        "{path} is {kind}, not a configuration file of etcd. {FIND_PID} For a stopped member, give its flags and export its variables."
+    )]
+    OtherFile { path: String, kind: &'static str },
+}
 
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Obstacle {
@@ -24,7 +57,11 @@ pub(super) enum Obstacle {
     RunningOut(&'static str),
     #[error("the member's database has {} of its quota of {} MiB, and grows faster while it is read", size_bytes >> 20, quota_bytes >> 20)]
     Quota { size_bytes: u64, quota_bytes: u64 },
-    #[error("the member has compacted the copy's revision")]
+    #[error("the member's disk has {} MiB free, and its database grows faster while it is read", .0 >> 20)]
+    MemberDisk(u64),
+    #[error("etcd stalls while it hashes, so a store of this size is hashed only with --scan")]
+    TooLarge,
+    #[error("the member has compacted since the copy began")]
     Compacted,
     #[error("a learner gives no hash")]
     Learner,
@@ -72,6 +109,8 @@ impl Obstacle {
             Quota { .. } => {
                 "Compact and defragment, or raise --quota-backend-bytes. Or rehearse under fewer writes, or while the member is stopped."
             }
+            MemberDisk(_) => "Make room on the member's disk.",
+            TooLarge => "Rehearse with --scan, at a time when members may stall.",
             Learner => "Rehearse at the voters too.",
             Write { .. } | ScratchInside(_) | Space { .. } => "Name another directory with --scratch-dir.",
             Memory { .. } | RunningOut(_) | Opener(_) => {

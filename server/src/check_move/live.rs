@@ -1,13 +1,12 @@
 //! The running member, as its client sees it.
 
-use super::{copy::MemberDirs, error::Obstacle, options::Options};
+use super::{copy::MemberDirs, endpoints, error::Obstacle, options::Options, report::progress};
 use oxetcd_api::etcdserverpb::{HashKvRequest, Metadata, StatusRequest, StatusResponse};
 use oxetcd_client::{Client, Code};
-use oxetcd_config::{Config, Url};
+use oxetcd_config::Config;
 use oxetcd_consensus::{OsDisk, Wal, WalError};
-use oxetcd_node::Served;
-use prost::Message as _;
-use std::{io, time::Duration};
+use oxetcd_node::{Served, scan_limit_bytes};
+use std::time::Duration;
 use tokio::time::timeout;
 
 /// The least time that the member gets to hash its database, or to send the next piece of it.
@@ -16,7 +15,7 @@ const LONG_TIMEOUT: Duration = Duration::from_secs(120);
 const QUOTA_PERCENT: u64 = 80;
 const QUOTA_INTERVAL: Duration = Duration::from_millis(50);
 /// For how many intervals the latest growth is assumed to go on, since a cancellation takes time.
-const LOOKAHEAD: u64 = 4;
+pub(super) const LOOKAHEAD: u64 = 4;
 
 pub(super) struct LiveMember {
     pub(super) endpoint: String,
@@ -43,15 +42,17 @@ impl LiveMember {
         if !source.is_in_use() {
             return Ok(None);
         }
-        let owner =
-            Metadata::decode(Wal::read_metadata(&OsDisk, &source.wal_dir)?).map_err(io::Error::other)?;
+        let owner = source.owner()?;
         let mut attempts = Vec::new();
-        for endpoint in candidates(config, options) {
+        for endpoint in endpoints::of_member(config, options) {
             match LiveMember::connect(&endpoint, config.storage.quota_bytes, options).await {
                 Ok(live) if live.is(&owner) => return Ok(Some(live)),
                 Ok(_) => attempts.push(format!("{endpoint} is another member")),
                 Err(error) => attempts.push(format!("{endpoint}: {error}")),
             }
+        }
+        if attempts.is_empty() {
+            attempts.push("it listens only within its own network namespace".to_owned());
         }
         Err(Obstacle::NotReached { id: owner.node_id(), attempts })
     }
@@ -98,10 +99,14 @@ impl LiveMember {
     }
 
     /// Its hash of the revisions that `served` covers.
-    pub(super) async fn hash_like(&self, served: &Served) -> Result<u32, Obstacle> {
+    pub(super) async fn hash_like(&self, served: &Served, scans_all: bool) -> Result<u32, Obstacle> {
         if self.status.is_learner {
             return Err(Obstacle::Learner);
         }
+        if !scans_all && self.status.db_size_in_use.unsigned_abs() > scan_limit_bytes() {
+            return Err(Obstacle::TooLarge);
+        }
+        progress("Warning: hashing the member's data, to compare them with the copy; etcd stalls meanwhile");
         // At the compacted revision, etcd fails or answers from a cache. While that is the current one, 0 names it too.
         let revision = if served.revision == served.compact_revision { 0 } else { served.revision };
         let hash = async {
@@ -117,6 +122,11 @@ impl LiveMember {
         let is_alike =
             hashed == served.revision && response.compact_revision.max(0) == served.compact_revision.max(0);
         is_alike.then_some(response.hash).ok_or(Obstacle::Compacted)
+    }
+
+    pub(super) async fn has_metrics_at(&self, url: &str) -> bool {
+        let page = timeout(self.timeout, self.client.http_get(url, "/metrics")).await;
+        page.is_ok_and(|page| page.is_ok_and(|page| page.starts_with(b"# ")))
     }
 
     /// Whether it serves the v2 API; `None` if this port does not speak plain HTTP.
@@ -152,23 +162,6 @@ async fn guard<T>(
         outcome = read => outcome,
         failure = watch => failure,
     }
-}
-
-/// Where the member may answer. `ETCDCTL_ENDPOINTS` comes last, since it usually names the whole cluster or a load balancer.
-fn candidates(config: &Config, options: &Options) -> Vec<String> {
-    let dialable =
-        |url: &Url| url.as_str().replace("//0.0.0.0:", "//127.0.0.1:").replace("//[::]:", "//[::1]:");
-    let mut own: Vec<&Url> = config.listen.client.iter().chain(&config.cluster.advertise_client).collect();
-    // Only over TLS can a certificate name the user.
-    own.sort_by_key(|url| !url.is_tls());
-    let own = own.into_iter().map(dialable);
-    let mut candidates = Vec::new();
-    for endpoint in own.filter(|_| !options.has_endpoints_flag()).chain(options.endpoints()) {
-        if !candidates.contains(&endpoint) {
-            candidates.push(endpoint);
-        }
-    }
-    candidates
 }
 
 #[cfg(test)]

@@ -5,18 +5,24 @@
 
 mod certificates;
 mod copy;
+mod credentials;
 mod doctor;
+mod endpoints;
 mod error;
+mod identity;
 mod live;
 mod opener;
 mod options;
+mod process;
+mod record;
 mod report;
 mod resources;
 mod scratch;
+mod settings;
 
-use crate::check_config::{Findings, asks_for_help, command_line};
+use crate::check_config::asks_for_help;
 use copy::MemberDirs;
-use error::{Obstacle, mentions};
+use error::Obstacle;
 use live::LiveMember;
 use opener::Opened;
 use options::{Options, USAGE};
@@ -24,7 +30,7 @@ use oxetcd_config::{Config, Exit};
 use oxetcd_node::Served;
 use report::{Kind, Report, progress};
 use resources::Resources;
-use rustix::{io::Errno, process::Signal};
+use rustix::process::Signal;
 use scratch::Scratch;
 use std::io;
 use tokio::signal::unix::{SignalKind, signal};
@@ -39,17 +45,22 @@ pub fn run(args: &[String], env: &[(String, String)]) -> Exit {
     if let Some(exit) = opener::run_if_child(args, env) {
         return exit;
     }
-    let options = match Options::parse(args, env) {
+    let mut options = match Options::parse(args, env) {
         Ok(options) => options,
-        Err(error) => return Exit { code: 2, stdout: String::new(), stderr: format!("{error}\n{USAGE}") },
-    };
-    let (config, findings) = match Findings::of_settings(&command_line(&options.member_args), env, false) {
-        Ok(checked) => checked,
-        Err(exit) => return exit,
+        Err(error) => {
+            return Exit {
+                code: 2,
+                stdout: String::new(),
+                stderr: format!("{error}\nSee `etcd check-move --help`.\n"),
+            };
+        }
     };
     let mut report = Report::default();
-    judge_settings(findings, &mut report);
-    match config.map(|config| until_signal(rehearse(&config, &options, &mut report))) {
+    let config = match options.settings.examine(&mut report) {
+        Ok(config) => config,
+        Err(exit) => return exit,
+    };
+    match config.map(|config| until_signal(rehearse(&config, &mut options, &mut report))) {
         Some(Ok(Some(signal))) => {
             return Exit { code: 128 + signal, stdout: String::new(), stderr: "interrupted\n".to_owned() };
         }
@@ -88,30 +99,10 @@ fn until_signal(work: impl Future<Output = ()>) -> io::Result<Option<u8>> {
     outcome
 }
 
-fn judge_settings(findings: Findings, report: &mut Report) {
-    for error in findings.errors.into_iter().chain(findings.denied) {
-        if mentions(&error, &[Errno::ACCESS, Errno::ROFS]) {
-            // The rehearsal may run as another user, or on a read-only mount.
-            report
-                .add(Kind::Unchecked, "settings", error)
-                .step("Run `etcd check-config` as the member's user, with its mounts.");
-        } else {
-            report
-                .add(Kind::Refusal, "settings", error)
-                .step("Correct the settings until `etcd check-config` passes.");
-        }
+async fn rehearse(config: &Config, options: &mut Options, report: &mut Report) {
+    if options.settings.process.is_some() {
+        credentials::complete(config, options, report).await;
     }
-    for key in findings.unknown_keys {
-        report
-            .add(Kind::Risk, "settings", key)
-            .step("Correct or remove the unknown keys, which a start ignores.");
-    }
-    for warning in findings.warnings {
-        report.add(Kind::Note, "settings", warning);
-    }
-}
-
-async fn rehearse(config: &Config, options: &Options, report: &mut Report) {
     if config.member.force_new_cluster {
         report
             .add(Kind::Risk, "settings", "a start with --force-new-cluster removes all other members")
@@ -126,17 +117,24 @@ async fn rehearse(config: &Config, options: &Options, report: &mut Report) {
     let mut endpoints = options.endpoints();
     match LiveMember::find(&source, config, options).await {
         Ok(live) => {
-            if let Some(live) = &live {
-                endpoints = vec![live.endpoint.clone()];
-            }
             resources::examine_member_disks(&source, live.as_ref(), config, report);
             match open_a_copy(&source, live.as_ref(), config, options, report).await {
                 Ok(Opened::Served(served)) => {
                     if let Some(live) = &live {
-                        compare_hashes(&served, live, report).await;
+                        compare_hashes(&served, live, options, report).await;
                     }
                     if config.listen.v2 && !served.has_v2_data {
                         advise_on_v2(live.as_ref(), options, report).await;
+                    }
+                    if let Ok(owner) = source.owner() {
+                        record::examine(
+                            config,
+                            options.settings.are_in_effect(),
+                            owner.node_id(),
+                            &served,
+                            report,
+                        )
+                        .await;
                     }
                     note_pauses(&served, report);
                     report.served = Some(served);
@@ -144,10 +142,13 @@ async fn rehearse(config: &Config, options: &Options, report: &mut Report) {
                 Ok(Opened::Failed(message)) => report.refused(&message),
                 Err(obstacle) => report.not_tried(&obstacle),
             }
+            if let Some(live) = &live {
+                endpoints = endpoints::for_doctor(live, report.served.as_ref(), config, options).await;
+            }
         }
         Err(obstacle) => report.not_tried(&obstacle),
     }
-    certificates::examine(config, report).await;
+    certificates::examine(config, options, report).await;
     doctor::examine(&endpoints, options, report).await;
 }
 
@@ -171,7 +172,7 @@ async fn open_a_copy(
             None => source.copy_stopped(&scratch).await?,
         }
         progress("opening the copy");
-        opener::open(&copy, source, &options.member_args).await
+        opener::open(&copy, source, &options.settings).await
     };
     let opened = tokio::select! {
         opened = work => opened,
@@ -186,13 +187,19 @@ async fn open_a_copy(
     Ok(opened)
 }
 
-async fn compare_hashes(served: &Served, live: &LiveMember, report: &mut Report) {
-    progress("comparing the copy's hash with the member's");
-    let hash = match live.hash_like(served).await {
+async fn compare_hashes(served: &Served, live: &LiveMember, options: &Options, report: &mut Report) {
+    let hash = match live.hash_like(served, options.scans_all).await {
         Ok(hash) => hash,
         Err(obstacle) => {
             let summary = format!("the copy's hash was not compared with the member's: {obstacle}");
-            return report.add(Kind::Unchecked, "hash", summary).step(obstacle.step());
+            match obstacle {
+                // These are true of healthy members. The copy had the right checksum, and doctor compares the voters.
+                Obstacle::Learner | Obstacle::Compacted | Obstacle::TooLarge => {
+                    report.add(Kind::Note, "hash", summary);
+                }
+                _ => report.add(Kind::Unchecked, "hash", summary).step(obstacle.step()),
+            }
+            return;
         }
     };
     report.member_hash = Some(hash);
@@ -213,13 +220,7 @@ async fn advise_on_v2(live: Option<&LiveMember>, options: &Options, report: &mut
         Some(live) if live.serves_v2().await == Some(true) => "the v2 API is served but holds no data",
         _ => "oxetcd would serve the v2 API",
     };
-    // With a file, flags are ignored.
-    let change = match &options.config_file {
-        Some(file) => format!("add `enable-v2: false` to {file} on all members"),
-        None => {
-            "give oxetcd --enable-v2=false on all members, and drop that flag if you move back".to_owned()
-        }
-    };
+    let change = options.settings.how_to_disable_v2();
     report
         .add(
             Kind::Note,

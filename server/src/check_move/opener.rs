@@ -3,10 +3,11 @@
 use super::{
     copy::MemberDirs,
     error::{Obstacle, mentions},
+    options::Options,
     scratch::Scratch,
+    settings::Settings,
 };
-use crate::check_config::command_line;
-use oxetcd_config::{Config, Exit};
+use oxetcd_config::Exit;
 use oxetcd_logging::{Format, Level, LogOptions, LogStyle, Output};
 use oxetcd_node::{Served, open_copy};
 use rustix::io::Errno;
@@ -32,10 +33,10 @@ pub(super) enum Opened {
 pub(super) async fn open(
     copy: &MemberDirs,
     member: &MemberDirs,
-    member_args: &[String],
+    settings: &Settings,
 ) -> Result<(Opened, Vec<String>), Obstacle> {
     let mut child = Command::new(std::env::current_exe()?);
-    child.arg("check-move").args(member_args).env(COPY_VARIABLE, &copy.data_dir);
+    child.arg("check-move").args(settings.arguments()).env(COPY_VARIABLE, &copy.data_dir);
     let output = child.stdin(Stdio::null()).kill_on_drop(true).output().await?;
     let log = String::from_utf8_lossy(&output.stderr);
     let as_members = |text: &str| {
@@ -66,9 +67,13 @@ pub(super) fn run_if_child(args: &[String], env: &[(String, String)]) -> Option<
         // If memory runs out, the kernel is to kill this process and not the member.
         let _ = std::fs::write("/proc/self/oom_score_adj", "1000");
     }
-    let config = match Config::load(&command_line(args), env) {
+    // The child is no client, and must not ask for a password.
+    let env: Vec<_> = env.iter().filter(|(name, _)| name.starts_with("ETCD_")).cloned().collect();
+    let load =
+        || -> Result<_, Box<dyn std::error::Error>> { Ok(Options::parse(args, &env)?.settings.load()?) };
+    let config = match load() {
         Ok(config) => config,
-        Err(exit) => return Some(exit),
+        Err(error) => return Some(Exit { code: 1, stdout: String::new(), stderr: error.to_string() }),
     };
     let log = LogOptions {
         level: Level::Warn,

@@ -1,14 +1,12 @@
 //! The rehearsal's command line: its own flags, those that it shares with etcdctl, and the member's.
 
-use crate::check_config::command_line;
+use super::{error::UsageError, settings::Settings};
 use oxetcd_client::{Config, Credentials, Endpoint, FileTls, TlsError, TlsOptions};
 use oxetcd_config::parse_duration;
 use oxetcd_gotext::number::parse_bool;
-use rustix::termios::{LocalModes, OptionalActions, tcgetattr, tcsetattr};
 use std::{
     collections::{BTreeMap, BTreeSet},
-    io::{self, Write as _},
-    path::PathBuf,
+    path::{Path, PathBuf},
     sync::Arc,
     time::Duration,
 };
@@ -16,13 +14,16 @@ use tokio::process::Command;
 
 pub(super) const USAGE: &str = "\
 Usage:
+  etcd check-move --pid PID [options]
   etcd check-move FILE [options]
   etcd check-move [the member's flags] [options]
-    Rehearses the move of a member from etcd, given its flags, ETCD_* variables or file. The member may run or be
-    stopped, and is not changed: the takeover runs on a copy. The etcdctl beside this program checks the cluster.
-    Exits with 0 (ready), 1 (refused), 2 (bad usage) or 3 (movable with risks or unchecked points).
+    Rehearses the move of a member from etcd, given its process id, its YAML configuration file, or its flags and
+    ETCD_* variables. The member is not changed: the takeover runs on a copy. The etcdctl beside this program checks
+    the cluster. Exits with 0 (ready), 1 (refused), 2 (bad usage) or 3 (risks or unchecked points).
 
 Options:
+  --pid PID               take the settings, files and certificates of this running member
+  --scan                  hash all data of all voters, at any size; etcd stalls meanwhile
   --scratch-dir DIR       where to keep the copy meanwhile (default: $TMPDIR, or /tmp)
   -w, --write-out FORMAT  simple or json
   --endpoints URLS        where to look for the member (default: its own client URLs)
@@ -31,7 +32,7 @@ Options:
                           as for etcdctl; these and --endpoints are also read from ETCDCTL_* variables
 ";
 
-const OWN: [&str; 2] = ["scratch-dir", "write-out"];
+const OWN: [&str; 4] = ["pid", "scan", "scratch-dir", "write-out"];
 // etcdctl's flags, by kind. No member has a flag of these names.
 const TEXTS: [&str; 5] = ["endpoints", "cacert", "cert", "key", "user"];
 const SECRETS: [&str; 2] = ["password", "auth-jwt-token"];
@@ -41,19 +42,10 @@ const TIMEOUTS: [&str; 2] = ["dial-timeout", "command-timeout"];
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
 const MAX_TIMEOUT: Duration = Duration::from_secs(86_400);
 
-#[derive(Debug, thiserror::Error)]
-pub(super) enum UsageError {
-    #[error("flag needs an argument: --{0}")]
-    MissingValue(&'static str),
-    #[error("invalid value {1:?} for --{0}")]
-    InvalidValue(&'static str, String),
-    #[error("cannot read the password: {0}")]
-    Prompt(#[from] io::Error),
-}
-
 pub(super) struct Options {
-    pub(super) member_args: Vec<String>,
-    pub(super) config_file: Option<String>,
+    pub(super) settings: Settings,
+    /// `--scan`.
+    pub(super) scans_all: bool,
     pub(super) scratch_dir: PathBuf,
     pub(super) is_json: bool,
     /// etcdctl's settings, by the name of their flag.
@@ -76,9 +68,8 @@ impl Options {
                 member_args.push(arg.clone());
                 continue;
             };
-            let value = value
-                .or(SWITCHES.contains(&name).then_some("true"))
-                .or_else(|| args.next().map(String::as_str));
+            let value =
+                value.or(is_switch(name).then_some("true")).or_else(|| args.next().map(String::as_str));
             given.insert(name, value.ok_or(UsageError::MissingValue(name))?.to_owned());
         }
         let on_command_line: BTreeSet<&str> = given.keys().copied().collect();
@@ -91,21 +82,25 @@ impl Options {
                 given.entry(name).or_insert_with(|| value.clone());
             }
         }
-        given.retain(|_, value| !value.is_empty());
+        // An empty `--pid` is a search that found nothing.
+        given.retain(|name, value| !value.is_empty() || *name == "pid");
         if let Some((name, value)) = given.iter().find(|(name, value)| !is_valid(name, value)) {
             return Err(UsageError::InvalidValue(name, value.clone()));
         }
+        let settings = Settings::new(given.remove("pid").and_then(|pid| pid.parse().ok()), member_args, env)?;
         let has_secret = SECRETS.iter().any(|name| given.contains_key(name));
         if let Some(user) = given.get("user").filter(|_| !has_secret) {
             let (user, password) = match user.split_once(':') {
                 Some((user, password)) => (user.to_owned(), password.to_owned()),
-                None => (user.clone(), ask_password()?),
+                None => (user.clone(), oxetcd_prompt::ask_beside_output("Password: ")?),
             };
             given.extend([("user", user), ("password", password)]);
         }
         Ok(Options {
-            config_file: config_file(&command_line(&member_args), env),
-            member_args,
+            settings,
+            scans_all: given
+                .remove("scan")
+                .is_some_and(|value| parse_bool(value.as_bytes()).unwrap_or(false)),
             scratch_dir: given.remove("scratch-dir").map_or_else(std::env::temp_dir, PathBuf::from),
             is_json: given.remove("write-out").is_some_and(|format| format == "json"),
             client: given,
@@ -116,6 +111,16 @@ impl Options {
     pub(super) fn endpoints(&self) -> Vec<String> {
         let list = self.client.get("endpoints").into_iter().flat_map(|list| list.split(','));
         list.map(|endpoint| endpoint.trim().to_owned()).collect()
+    }
+
+    /// The value of `--cacert`, `--cert` or `--key`.
+    pub(super) fn file(&self, name: &str) -> Option<PathBuf> {
+        self.client.get(name).map(PathBuf::from)
+    }
+
+    pub(super) fn set_file(&mut self, name: &'static str, path: &Path) {
+        self.client.insert(name, path.to_string_lossy().into_owned());
+        self.on_command_line.insert(name);
     }
 
     pub(super) fn has_endpoints_flag(&self) -> bool {
@@ -176,44 +181,20 @@ impl Options {
     }
 }
 
-/// The file from which a member with this command line takes its settings.
-fn config_file(command: &[String], env: &[(String, String)]) -> Option<String> {
-    let flag = command.iter().enumerate().rev().find_map(|(at, arg)| {
-        match arg.strip_prefix('-')?.trim_start_matches('-').strip_prefix("config-file")? {
-            "" => command.get(at + 1).map(String::as_str),
-            rest => rest.strip_prefix('='),
-        }
-    });
-    let variable = env.iter().find(|(name, _)| name == "ETCD_CONFIG_FILE").map(|(_, path)| path.as_str());
-    flag.into_iter().chain(variable).find(|path| !path.is_empty()).map(str::to_owned)
-}
-
 fn variable(flag: &str) -> String {
     format!("ETCDCTL_{}", flag.replace('-', "_").to_uppercase())
+}
+
+fn is_switch(flag: &str) -> bool {
+    flag == "scan" || SWITCHES.contains(&flag)
 }
 
 fn is_valid(flag: &str, value: &str) -> bool {
     match flag {
         "write-out" => matches!(value, "simple" | "json"),
-        _ if SWITCHES.contains(&flag) => parse_bool(value.as_bytes()).is_ok(),
+        "pid" => value.parse::<i32>().is_ok_and(|pid| pid > 0),
+        _ if is_switch(flag) => parse_bool(value.as_bytes()).is_ok(),
         _ if TIMEOUTS.contains(&flag) => parse_duration(value).is_some(),
         _ => true,
     }
-}
-
-/// Reads a line of standard input, without echo if that is a terminal.
-fn ask_password() -> io::Result<String> {
-    let input = io::stdin();
-    let terminal = tcgetattr(&input).ok();
-    if let Some(mut quiet) = terminal.clone() {
-        quiet.local_modes.remove(LocalModes::ECHO);
-        tcsetattr(&input, OptionalActions::Flush, &quiet)?;
-    }
-    let mut line = String::new();
-    let read = write!(io::stderr(), "Password: ").and_then(|()| input.read_line(&mut line));
-    if let Some(before) = terminal {
-        tcsetattr(&input, OptionalActions::Flush, &before)?;
-    }
-    read.and_then(|_| writeln!(io::stderr()))?;
-    Ok(line.trim_end_matches(['\r', '\n']).to_owned())
 }

@@ -51,6 +51,8 @@ pub(super) struct Report {
     pub(super) served: Option<Served>,
     /// The running member's hash at the revision of `served`.
     pub(super) member_hash: Option<u32>,
+    /// Whether the cluster has a fault that comes before any move.
+    pub(super) needs_repair: bool,
     /// Worst first.
     findings: Vec<Finding>,
 }
@@ -149,8 +151,12 @@ impl fmt::Display for Report {
         let verdict = match self.verdict() {
             Verdict::Ready => "ready, for this member only; rehearse at all members before you move any",
             Verdict::Refused => "refused",
+            Verdict::Risks if self.needs_repair => "not ready; repair the cluster first",
             Verdict::Risks if self.served.is_none() => "unchecked, since the takeover was not tried",
-            Verdict::Risks => "movable, with risks or unchecked points",
+            Verdict::Risks if self.findings.iter().any(|found| found.kind == Kind::Unchecked) => {
+                "not ready, since some points are unchecked"
+            }
+            Verdict::Risks => "movable, with risks",
         };
         writeln!(f, "\nVerdict: {verdict}")
     }

@@ -3,7 +3,7 @@
 use super::{
     copy::MemberDirs,
     error::Obstacle,
-    live::LiveMember,
+    live::{LOOKAHEAD, LiveMember},
     report::{Kind, Report},
 };
 use oxetcd_config::Config;
@@ -77,6 +77,21 @@ pub(super) fn examine_member_disks(
     }
 }
 
+/// Returns once the disk of the member's database is about to fall below its reserve. While the member sends that file, it reuses no pages.
+pub(super) async fn disk_shortage(free_bytes: impl Fn() -> Option<u64>) -> Obstacle {
+    let mut before_bytes = 0_u64;
+    loop {
+        if let Some(free_bytes) = free_bytes() {
+            let growth_bytes = before_bytes.saturating_sub(free_bytes).saturating_mul(LOOKAHEAD);
+            if free_bytes.saturating_sub(growth_bytes) < SEGMENTS_BYTES {
+                return Obstacle::MemberDisk(free_bytes);
+            }
+            before_bytes = free_bytes;
+        }
+        tokio::time::sleep(WATCH_INTERVAL).await;
+    }
+}
+
 pub(super) struct Resources {
     scratch: PathBuf,
     /// The disk space that must stay free.
@@ -125,5 +140,24 @@ impl Resources {
                 return Obstacle::RunningOut("disk space");
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::cell::Cell;
+
+    #[tokio::test(start_paused = true)]
+    async fn filling_disk_is_noticed_before_the_reserve_is_used() {
+        assert!(
+            tokio::time::timeout(WATCH_INTERVAL * 9, disk_shortage(|| Some(SEGMENTS_BYTES))).await.is_err()
+        );
+        let free = Cell::new(SEGMENTS_BYTES + 100);
+        let shortage = disk_shortage(|| Some(free.replace(free.get() - 10))).await;
+        assert!(
+            matches!(shortage, Obstacle::MemberDisk(free) if free == SEGMENTS_BYTES + 30),
+            "{shortage:?}"
+        );
     }
 }

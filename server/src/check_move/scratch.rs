@@ -28,10 +28,10 @@ impl Scratch {
     pub(super) fn create(parent: &Path, member: &MemberDirs) -> Result<Self, Obstacle> {
         let parent = parent.canonicalize().map_err(Obstacle::writing(parent))?;
         let own_dirs = [&member.data_dir, &member.snap_dir, &member.wal_dir];
-        if own_dirs.iter().any(|dir| dir.canonicalize().is_ok_and(|dir| parent.starts_with(dir))) {
+        if own_dirs.iter().any(|dir| parent.ancestors().any(|above| is_same_file(above, dir))) {
             return Err(Obstacle::ScratchInside(parent));
         }
-        remove_abandoned(&parent, &member.data_dir.canonicalize().unwrap_or_default());
+        remove_abandoned(&parent, &member.data_dir);
         let dir = tempfile::Builder::new()
             .prefix(PREFIX)
             .permissions(Permissions::from_mode(0o700))
@@ -84,6 +84,12 @@ impl Drop for Scratch {
     }
 }
 
+/// Paths cannot tell, because a container mounts its directories under other names.
+fn is_same_file(one: &Path, other: &Path) -> bool {
+    let id = |path: &Path| path.metadata().ok().map(|file| (file.dev(), file.ino()));
+    id(one).is_some_and(|one| Some(one) == id(other))
+}
+
 fn lock(dir: &Path) -> Option<File> {
     File::open(dir).ok().filter(|dir| flock(dir, FlockOperation::NonBlockingLockExclusive).is_ok())
 }
@@ -92,7 +98,7 @@ fn remove_abandoned(parent: &Path, spared: &Path) {
     let user = rustix::process::geteuid().as_raw();
     for path in parent.read_dir().into_iter().flatten().flatten().map(|entry| entry.path()) {
         if Scratch::is_at(&path)
-            && path != spared
+            && !is_same_file(&path, spared)
             && path.symlink_metadata().is_ok_and(|dir| dir.is_dir() && dir.uid() == user)
             && let Some(lock) = lock(&path)
         {

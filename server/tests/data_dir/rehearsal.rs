@@ -1,5 +1,7 @@
 //! `etcd check-move`, and what `etcd check-config` says of data. `cargo xtask mixed` compares the rehearsal with real moves.
 
+mod cluster;
+mod pid;
 mod risks;
 
 use crate::{
@@ -100,6 +102,18 @@ impl Site {
         assert!(report["verdict"] == "risks" && report["takeover"].is_null(), "{report}");
         assert!(report.to_string().contains(reason), "{report}");
     }
+}
+
+/// The kinds of the findings of one check.
+fn kinds<'a>(report: &'a Value, check: &str) -> Vec<&'a str> {
+    let findings = report["findings"].as_array().unwrap().iter();
+    findings.filter(|found| found["check"] == check).map(|found| found["kind"].as_str().unwrap()).collect()
+}
+
+fn wrapped(wrapper: &[&str], inner: &Command) -> Command {
+    let mut command = Command::new(wrapper[0]);
+    command.args(&wrapper[1..]).arg(inner.get_program()).args(inner.get_args());
+    command
 }
 
 fn call(server: &Server, method: &str, body: &str) -> Value {
@@ -231,7 +245,7 @@ async fn both_checks_refuse_the_stopped_directories_that_a_start_refuses() {
     let checked = run(&["check-config", &flags[0]]);
     assert!(checked.status.success() && checked.output.contains("a member can start"), "{checked:?}");
     let report = site.report(&mut site.command(&flags));
-    assert!(report["takeover"]["keys"] == 80 && report["findings"][0]["check"] == "cluster", "{report}");
+    assert!(report["takeover"]["keys"] == 80 && kinds(&report, "cluster") == ["unchecked"], "{report}");
 
     let surplus = [(Table::Members, "ab", SURPLUS.as_bytes()), (Table::Cluster, "clusterVersion", b"3.6.0")];
     let faults: [(&str, &dyn Fn()); 3] = [

@@ -21,6 +21,6 @@ pub use checks::{
     check_tls, probe_archive,
 };
 pub use closer::Closer;
-pub use rehearsal::{Served, open_copy};
+pub use rehearsal::{Served, open_copy, scan_limit_bytes};
 pub use running::RunningNode;
 pub use starting::{OpenedNode, PreparedNode};

@@ -7,10 +7,19 @@ use crate::{
     startup::boot_options,
 };
 use oxetcd_config::{ClusterState, Config};
+use oxetcd_limits::Limit;
 use oxetcd_machine::{Machine, Member};
 use oxetcd_metrics::Metrics;
 use serde::{Deserialize, Serialize};
 use std::{path::Path, time::Instant};
+
+/// On a busy machine, etcd has stalled for 22 ms per MB that it hashed, which makes 1.5 s at this size.
+const SCAN_LIMIT_BYTES: u64 = 64 << 20;
+
+/// The size in use above which a rehearsal has members hash their data only on request.
+pub fn scan_limit_bytes() -> u64 {
+    Limit::SmallStoreBytes.cap(SCAN_LIMIT_BYTES)
+}
 
 /// What a member would serve from a copy. The names are those of the command's JSON.
 #[derive(Debug, Serialize, Deserialize)]

@@ -1,23 +1,11 @@
 //! What can spoil a move although the copy opens, and what can make a rehearsal itself harmful.
 
-use super::{Site, call, put};
+use super::{Site, call, kinds, put, wrapped};
 use crate::support::{Server, engines, files};
 use oxetcd_testkit::{require_program, server_program};
 use oxetcd_tls::{Authority, Subject};
-use serde_json::{Value, json};
+use serde_json::json;
 use std::{fs, os::unix::fs::PermissionsExt as _, process::Command};
-
-/// The kinds of the findings of one check.
-fn kinds<'a>(report: &'a Value, check: &str) -> Vec<&'a str> {
-    let findings = report["findings"].as_array().unwrap().iter();
-    findings.filter(|found| found["check"] == check).map(|found| found["kind"].as_str().unwrap()).collect()
-}
-
-fn wrapped(wrapper: &[&str], inner: &Command) -> Command {
-    let mut command = Command::new(wrapper[0]);
-    command.args(&wrapper[1..]).arg(inner.get_program()).args(inner.get_args());
-    command
-}
 
 /// Leaves a stopped member with a short log, and returns its flags.
 fn stopped(site: &Site, prepare: impl FnOnce(&Server)) -> [String; 1] {
@@ -71,9 +59,38 @@ fn own_certificates_are_verified_where_others_would_verify_them() {
 }
 
 #[test]
-fn v2_advice_names_the_configuration_file() {
+fn settings_that_contradict_the_members_record_are_risks() {
     let site = Site::new();
-    stopped(&site, |_| {});
+    let (server, flags) = site.start(server_program(), 1, &[]).remove(0);
+    let learner =
+        json!({ "peerURLs": [format!("http://{}", oxetcd_testkit::free_address())], "isLearner": true });
+    call(&server, "cluster/member/add", &learner.to_string());
+    let port = server.peer().rsplit(':').next().unwrap().to_owned();
+    server.terminate();
+    let segment = files(&site.path("members/wal0"), "wal").remove(0);
+    fs::File::options().write(true).open(segment).unwrap().set_len(1 << 20).unwrap();
+    for (flag, risks) in [
+        ("--listen-peer-urls=http://0.0.0.0:PORT", 0),
+        ("--listen-peer-urls=http://0.0.0.0:1", 1),
+        ("--listen-peer-urls=https://0.0.0.0:PORT", 1),
+        ("--listen-peer-urls=http://[::1]:PORT", 1),
+        ("--listen-client-urls=http://0.0.0.0:1", 1),
+        ("--advertise-client-urls=http://127.0.0.1:1", 1),
+        ("--name=other", 1),
+    ] {
+        let report = site.report(site.command(&flags).arg(flag.replace("PORT", &port)));
+        assert!(
+            report["takeover"].is_object() && kinds(&report, "record") == ["risk"].repeat(risks),
+            "{flag}: {report}"
+        );
+    }
+}
+
+#[test]
+fn v2_advice_names_the_variable_or_the_configuration_file() {
+    let site = Site::new();
+    let report = site.report(site.command(&stopped(&site, |_| {})).env("ETCD_ENABLE_V2", "true")).to_string();
+    assert!(report.contains("ETCD_ENABLE_V2=false") && !report.contains("--enable-v2"), "{report}");
     let (file, settings) = (site.path("settings"), format!("data-dir: {}\n", site.path("members").display()));
     fs::write(&file, &settings).unwrap();
     let advice = format!("add `enable-v2: false` to {}", file.display());

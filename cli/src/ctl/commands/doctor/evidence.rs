@@ -24,6 +24,8 @@ pub(super) enum ReadError {
     NoMetrics,
     #[error("a learner does not list members")]
     Learner,
+    #[error("the voters have kept no hash of a common compaction, and a scan of this size would stall etcd")]
+    NeedsScan,
     #[error("{0}")]
     NotAsked(&'static str),
 }
@@ -94,7 +96,7 @@ impl Sample {
         Some(self.status.as_ref().ok()?.header?.member_id)
     }
 
-    fn metrics_id(&self) -> Option<u64> {
+    pub(super) fn metrics_id(&self) -> Option<u64> {
         self.metrics.as_ref().ok()?.member_id()
     }
 

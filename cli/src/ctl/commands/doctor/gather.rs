@@ -5,6 +5,7 @@
 use super::{
     super::bad_args,
     evidence::{Evidence, Probe, ReadError, Reading, Sample, is_same_address, main_cluster, until},
+    hashes::Scans,
     metrics::Metrics,
     survey,
     views::{self, View},
@@ -30,7 +31,7 @@ use tokio::time::{Instant, sleep, timeout};
 /// How long the port of a silent endpoint has to accept a connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Samples the cluster twice, `window` apart. With `is_for_move`, it then surveys the members.
+/// Samples the cluster twice, `window` apart. With `scans`, which only `--move` has, it then surveys the members.
 ///
 /// # Errors
 /// When there is no endpoint, or a TLS file is unusable.
@@ -38,7 +39,7 @@ pub(super) async fn gather(
     session: &Session,
     tls: TlsOptions,
     window: Duration,
-    is_for_move: bool,
+    scans: Option<Scans>,
 ) -> Result<Evidence, Failure> {
     let read =
         |path: &Path| Expiry::of_file(path).map(|all| (path.display().to_string(), all)).map_err(bad_args);
@@ -92,9 +93,10 @@ pub(super) async fn gather(
         window_s: window.as_secs_f64(),
         now_s: jiff::Timestamp::now().as_duration().as_secs_f64(),
     };
-    if is_for_move {
+    if let Some(scans) = scans {
         let limit = session.deadline() - Instant::now();
-        evidence.survey = Some(survey::read(&evidence.nodes(), &|url| sampler.config(url), limit).await);
+        evidence.survey =
+            Some(survey::read(&evidence.nodes(), &|url| sampler.config(url), scans, limit).await);
     }
     Ok(evidence)
 }

@@ -1,11 +1,12 @@
 //! `doctor`: diagnoses a cluster, and suggests commands that repair it.
 //!
-//! [`gather`], [`views`] and [`survey`] do all I/O, and yield [`evidence`]; [`checks`] turns that into a [`report`] without any. It uses only
+//! [`gather`], [`views`], [`hashes`] and [`survey`] do all I/O, and yield [`evidence`]; [`checks`] turns that into a [`report`] without any. It uses only
 //! what etcd has served since 3.5.
 
 mod checks;
 mod evidence;
 mod gather;
+mod hashes;
 mod metrics;
 mod release;
 mod report;
@@ -19,6 +20,7 @@ use crate::{
     print::Format,
 };
 use checks::Limits;
+use hashes::Scans;
 use report::{Severity, shell_word};
 use std::time::Duration;
 
@@ -43,13 +45,23 @@ static LEARNER_AGE: Flag = Flag::new(
 );
 static MOVE: Flag =
     Flag::switch("move", "check for a move from etcd: also compare releases, member lists and hashes");
+static SCAN: Flag = Flag::switch(
+    "scan",
+    "with --move, hash all data even if hashes of a compaction exist; etcd stalls meanwhile",
+);
+static SCAN_LIMIT: Flag = Flag::new(
+    "scan-limit-bytes",
+    Kind::Uint,
+    "0",
+    "with --move, let etcd hash a larger store only with --scan (0 is no limit)",
+);
 
 pub(super) static DOCTOR: Command = Command {
     group: Some(MAINTENANCE),
     long: "Examines all members of the cluster, also those of the official etcd from 3.5 on, and changes nothing. Findings \
            come worst first, each with its evidence and remedy. Exits with 0 (ok), 1 (warning), 2 (critical) or 3 \
            (unknown). The official etcdctl has no such command.",
-    flags: &[&SAMPLE_TIME, &ARCHIVE_AGE, &CERT_EXPIRY, &LEARNER_AGE, &MOVE],
+    flags: &[&SAMPLE_TIME, &ARCHIVE_AGE, &CERT_EXPIRY, &LEARNER_AGE, &MOVE, &SCAN, &SCAN_LIMIT],
     run: Some(|invocation| Box::pin(run(invocation))),
     ..Command::new("doctor", "Finds problems of the cluster, and suggests remedies")
 };
@@ -83,13 +95,24 @@ async fn examine(invocation: &mut Invocation) -> Result<Severity, Failure> {
         learner_age_s: time(&LEARNER_AGE).as_secs_f64(),
     };
     let tls = tls_options(&invocation.matches);
-    let evidence = gather::gather(&session, tls, time(&SAMPLE_TIME), invocation.matches.bool(&MOVE)).await?;
+    let evidence = gather::gather(&session, tls, time(&SAMPLE_TIME), scans(&invocation.matches)?).await?;
     let report = checks::diagnose(&evidence, &limits, &etcdctl);
     match session.style.format {
         Format::Json => session.out.line(report.to_json()),
         _ => session.out.write(report.to_string().as_bytes()),
     }
     Ok(report.status())
+}
+
+/// `None` without `--move`.
+fn scans(matches: &Matches) -> Result<Option<Scans>, Failure> {
+    match (matches.bool(&MOVE), matches.bool(&SCAN), matches.uint(&SCAN_LIMIT)) {
+        (false, false, 0) => Ok(None),
+        (false, ..) => Err(bad_args("--scan and --scan-limit-bytes need --move")),
+        (true, true, _) => Ok(Some(Scans::Always)),
+        (true, false, 0) => Ok(Some(Scans::UpTo(u64::MAX))),
+        (true, false, limit_bytes) => Ok(Some(Scans::UpTo(limit_bytes))),
+    }
 }
 
 /// `etcdctl` with the given flags that a remedy needs to connect, but without secrets.

@@ -3,14 +3,15 @@
 use super::{
     super::{
         evidence::{Probe, ReadError, Sample},
-        survey::{Hash, Pages, Survey},
+        hashes::Hash,
+        survey::{Pages, Survey},
     },
     tests::{HEALTHY, names, sample},
     *,
 };
 use oxetcd_api::etcdserverpb::Member;
 
-const HASH: Hash = Hash { span: (0, 9), value: 1 };
+const HASH: Hash = Hash { span: (0, 9), value: 1, is_kept: false };
 
 /// A cluster that lists the voters 1 to `listed`, of which the first run these `releases`.
 fn cluster(releases: &[&str], listed: u64, metrics: &str) -> Evidence {
@@ -77,7 +78,8 @@ fn users_of_older_releases_are_told_the_rules_that_they_lack() {
 fn only_hashes_of_the_same_revisions_are_compared() {
     for (hash, expected) in [
         (Ok(Hash { value: 2, ..HASH }), "CRITICAL hash-mismatch"),
-        (Ok(Hash { value: 2, span: (5, 9) }), "UNKNOWN hashes"),
+        (Ok(Hash { value: 2, span: (5, 9), ..HASH }), "UNKNOWN hashes"),
+        (Err(ReadError::NeedsScan), "UNKNOWN hashes"),
         (Err(ReadError::Timeout), "UNKNOWN hashes"),
     ] {
         assert_eq!(names(&report(&surveyed("3.7.1", "3.7", |survey| survey.hashes[1] = hash))), expected);
@@ -132,6 +134,13 @@ fn steps_for_a_possibly_former_member_follow_the_caution_and_are_conditional() {
     );
     let text = report(&cluster(&["3.5.1"; 2], 3, "")).to_string();
     assert!(text.contains("# Start") && !text.contains("Caution"), "{text}");
+}
+
+#[test]
+fn a_member_that_redirects_its_clients_is_stuck() {
+    let found = report(&cluster(&["3.7.1"], 1, "oxetcd_redirecting_clients 1"));
+    assert_eq!(names(&found), "CRITICAL member-stuck");
+    assert!(found.to_string().contains("it redirects its clients"));
 }
 
 #[test]

@@ -2,11 +2,11 @@
 
 use super::{
     super::{
-        evidence::{Node, Sample},
+        evidence::{Node, ReadError, Sample},
         release::Release,
         report::{
             Report,
-            Severity::{Critical, Unknown, Warning},
+            Severity::{self, Critical, Unknown, Warning},
         },
         survey::Survey,
     },
@@ -130,7 +130,13 @@ fn member_lists(cluster: &Cluster, report: &mut Report) {
 fn hashes(cluster: &Cluster, survey: &Survey, report: &mut Report) {
     let span = survey.hashes.iter().flatten().next().map(|first| first.span);
     let mut compared = Vec::new();
-    for (node, hash) in cluster.nodes.iter().zip(&survey.hashes) {
+    for learner in cluster.nodes.iter().filter(|node| node.is_learner()) {
+        report
+            .finding(Severity::Ok, "hashes", "Learners give no hash, so their data were not compared.")
+            .saw(learner.name())
+            .note("oxetcd compares a learner with the voters when it starts.");
+    }
+    for (node, hash) in cluster.nodes.iter().zip(&survey.hashes).filter(|(node, _)| !node.is_learner()) {
         let problem = match hash {
             Ok(hash) if Some(hash.span) == span => {
                 compared.push((node, hash));
@@ -145,10 +151,25 @@ fn hashes(cluster: &Cluster, survey: &Survey, report: &mut Report) {
             .finding(Unknown, "hashes", "The data of some members were not compared.")
             .saw(format!("{}: {problem}", node.name()))
             .note(
-                "A hash needs a voter that serves, no compaction meanwhile, and with users on the role root.",
+                match hash {
+Err(ReadError::NeedsScan) => "Run this again after the next compaction, or with --scan at a time when members may stall.",
+_ => "A hash needs a voter that serves, no compaction meanwhile, and with users on the role root.",
+}
             );
     }
     if compared.iter().all(|(_, hash)| *hash == compared[0].1) {
+        if let [(_, hash), _, ..] = compared[..]
+            && hash.is_kept
+        {
+            report
+                .finding(
+                    Severity::Ok,
+                    "hashes",
+                    "Voters were compared by the hash of a compaction, without a scan.",
+                )
+                .saw(format!("they agree up to revision {}", hash.span.1))
+                .note("--scan also compares the later revisions, but etcd stalls meanwhile.");
+        }
         return;
     }
     for (node, hash) in compared {

@@ -1,0 +1,77 @@
+//! Asks for a password without echo, and restores the terminal also after Ctrl+C.
+
+use nix::sys::termios::{
+    LocalFlags, SetArg,
+    SpecialCharacterIndices::{VEOL, VINTR},
+    tcgetattr, tcsetattr,
+};
+use rustix::process::{Signal, kill_current_process_group};
+use std::{
+    fs::File,
+    io::{self, IsTerminal as _, Write},
+    os::fd::AsFd,
+};
+
+/// Asks on the terminal, or on standard error if the password is piped in. Standard output stays free for data.
+///
+/// # Errors
+/// As [`converse`].
+pub fn ask_beside_output(prompt: &str) -> io::Result<String> {
+    let terminal =
+        io::stdin().is_terminal().then(|| File::options().write(true).open("/dev/tty")).and_then(Result::ok);
+    converse(io::stdin(), prompt, |text| match terminal.as_ref() {
+        Some(mut terminal) => terminal.write_all(text.as_bytes()),
+        None => io::stderr().write_all(text.as_bytes()),
+    })
+}
+
+/// Shows `prompt` and reads the answer: from `input` without echo if it is a terminal, or else from standard input.
+///
+/// # Errors
+/// When I/O fails, or the answer is not UTF-8. Ctrl+C sends SIGINT to the process group, and is an error if the process survives that.
+pub fn converse(input: impl AsFd, prompt: &str, show: impl Fn(&str) -> io::Result<()>) -> io::Result<String> {
+    if !input.as_fd().is_terminal() {
+        let line = show(prompt).and_then(|()| read_line())?;
+        return show("\n").map(|()| line);
+    }
+    let before = tcgetattr(&input)?;
+    let (mut quiet, interrupt) = (before.clone(), before.control_chars[VINTR as usize]);
+    // Ctrl+C ends the line instead of the process, so that the echo comes back.
+    quiet.local_flags.remove(LocalFlags::ECHO | LocalFlags::ISIG);
+    quiet.control_chars[VEOL as usize] = interrupt;
+    tcsetattr(&input, SetArg::TCSAFLUSH, &quiet)?;
+    let typed = show(prompt).and_then(|()| read_until(&input, [b'\n', interrupt]));
+    tcsetattr(&input, SetArg::TCSAFLUSH, &before)?;
+    let typed = typed?;
+    show("\n")?;
+    if typed.last() == Some(&interrupt) {
+        kill_current_process_group(Signal::INT)?;
+        return Err(io::ErrorKind::Interrupted.into());
+    }
+    String::from_utf8(typed).map(|line| trimmed(&line)).map_err(io::Error::other)
+}
+
+/// Reads up to and including one of `ends`, or to the end of the input.
+fn read_until(terminal: impl AsFd, ends: [u8; 2]) -> io::Result<Vec<u8>> {
+    let (mut typed, mut byte) = (Vec::new(), [0]);
+    while typed.last().is_none_or(|last| !ends.contains(last))
+        && rustix::io::retry_on_intr(|| rustix::io::read(&terminal, &mut byte))? == 1
+    {
+        typed.extend(byte);
+    }
+    Ok(typed)
+}
+
+/// A line of standard input, without its line ending; empty at the end of input.
+///
+/// # Errors
+/// When reading fails, or the line is not UTF-8.
+pub fn read_line() -> io::Result<String> {
+    let mut line = String::new();
+    io::stdin().read_line(&mut line)?;
+    Ok(trimmed(&line))
+}
+
+fn trimmed(line: &str) -> String {
+    line.trim_end_matches(['\r', '\n']).to_owned()
+}

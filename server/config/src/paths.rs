@@ -1,0 +1,39 @@
+//! Rewrites the settings that name files, for a reader with another root or working directory than the member's.
+
+use crate::{member::MemberConfig, settings::Settings, table, value::Value};
+
+/// Turns a path of the member's into one of the reader's.
+pub type Locate<'a> = &'a dyn Fn(&str) -> String;
+
+/// How the names of flags end whose value is a path.
+const PATH_ENDINGS: [&str; 6] = ["-file", "-dir", "-cert", "-cacert", "-key", "audit-log"];
+const LOG_STREAMS: [&str; 5] = ["", "default", "stderr", "stdout", "systemd/journal"];
+
+pub(super) fn relocate(settings: &mut Settings, locate: Locate<'_>) {
+    let token_option = |option: &str| match option.split_once('=') {
+        Some((name @ ("pub-key" | "priv-key"), path)) if !path.is_empty() => {
+            format!("{name}={}", locate(path))
+        }
+        _ => option.to_owned(),
+    };
+    let log_output = |output: &String| match LOG_STREAMS.contains(&output.as_str()) {
+        true => output.clone(),
+        false => locate(output.strip_prefix("file://").unwrap_or(output)),
+    };
+    for flag in table::flags() {
+        let is_path = PATH_ENDINGS.iter().any(|ending| flag.name.ends_with(ending));
+        let value = match (flag.name, settings.given(flag.name)) {
+            // Its default is relative.
+            ("data-dir", _) => Value::Text(locate(&MemberConfig::of(settings).data_dir.to_string_lossy())),
+            ("auth-token", Some(Value::Text(options))) => {
+                Value::Text(options.split(',').map(token_option).collect::<Vec<_>>().join(","))
+            }
+            ("log-outputs", Some(Value::List(outputs))) => {
+                Value::List(outputs.iter().map(log_output).collect())
+            }
+            (_, Some(Value::Text(path))) if is_path && !path.is_empty() => Value::Text(locate(path)),
+            _ => continue,
+        };
+        settings.put(flag, value);
+    }
+}

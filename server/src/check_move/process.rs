@@ -1,0 +1,118 @@
+//! A running member, as `/proc/PID` shows it. Nothing here enters a namespace of the member or sends it a signal.
+
+use super::error::UsageError;
+use std::{
+    fs, io,
+    net::Ipv4Addr,
+    path::{Component, Path, PathBuf},
+};
+
+/// Linux follows no more symbolic links in one path.
+const MAX_LINKS: usize = 40;
+
+pub(super) struct Process {
+    pub(super) pid: u32,
+    /// Without the program's name.
+    pub(super) args: Vec<String>,
+    /// Only the `ETCD_` variables.
+    pub(super) env: Vec<(String, String)>,
+    /// Its root directory, as this process reaches it.
+    pub(super) root: PathBuf,
+    /// Relative to its root.
+    working_dir: PathBuf,
+}
+
+impl Process {
+    /// Fails unless the process is an `etcd` program that has a log open.
+    pub(super) fn read(pid: u32) -> Result<Self, UsageError> {
+        let failed = |source: io::Error| match source.kind() {
+            io::ErrorKind::NotFound => UsageError::NoProcess(pid),
+            _ => UsageError::UnreadableProcess { pid, source },
+        };
+        let link = |name| entry(pid, name).read_link().map_err(failed);
+        let strings = |name| -> Result<Vec<String>, UsageError> {
+            let bytes = fs::read(entry(pid, name)).map_err(failed)?;
+            Ok(String::from_utf8_lossy(&bytes).split_terminator('\0').map(str::to_owned).collect())
+        };
+        let name = strings("comm")?.concat().trim().to_owned();
+        let open_files = entry(pid, "fd").read_dir().map_err(failed)?.flatten();
+        let mut open_files = open_files.filter_map(|file| file.path().read_link().ok());
+        if !open_files.any(|path| crate::check_config::is_segment(&path)) {
+            return Err(UsageError::NotAMember { pid, name });
+        }
+        let args: Vec<String> = strings("cmdline")?.into_iter().skip(1).collect();
+        let variable = |text: &String| {
+            let (name, value) = text.split_once('=').filter(|(name, _)| name.starts_with("ETCD_"))?;
+            Some((name.to_owned(), value.to_owned()))
+        };
+        let env: Vec<_> = strings("environ")?.iter().filter_map(variable).collect();
+        // The program may have been renamed.
+        let has_etcd_settings = args.first().map_or(!env.is_empty(), |first| first.starts_with('-'));
+        if !name.contains("etcd") && !has_etcd_settings {
+            return Err(UsageError::Embedded { pid, name });
+        }
+        let (root, cwd) = (link("root")?, link("cwd")?);
+        let working_dir = cwd.strip_prefix(&root).unwrap_or(&cwd).to_owned();
+        let root = if shares_namespace(pid, "mnt") { root } else { entry(pid, "root") };
+        Ok(Process { pid, args, env, root, working_dir })
+    }
+
+    /// Where this process finds the member's `path`.
+    pub(super) fn locate(&self, path: &str) -> String {
+        self.locate_under(&self.root, path)
+    }
+
+    /// [`Process::locate`], with another name for the member's root directory.
+    pub(super) fn locate_under(&self, root: &Path, path: &str) -> String {
+        // These would name the rehearsal's own streams.
+        if ["/dev/stdout", "/dev/stderr", "/dev/fd/", "/proc/self/fd/"]
+            .iter()
+            .any(|stream| path.starts_with(stream))
+        {
+            return "/dev/null".to_owned();
+        }
+        let (mut resolved, mut links_left) = (PathBuf::new(), MAX_LINKS);
+        resolve(root, &mut resolved, &self.working_dir.join(path), &mut links_left);
+        root.join(resolved).to_string_lossy().into_owned()
+    }
+
+    /// The addresses of its network namespace, without loopback; `None` if that is also this process's.
+    pub(super) fn own_addresses(&self) -> Option<Vec<Ipv4Addr>> {
+        if shares_namespace(self.pid, "net") {
+            return None;
+        }
+        let routes = fs::read_to_string(entry(self.pid, "net/fib_trie")).unwrap_or_default();
+        let local =
+            routes.lines().zip(routes.lines().skip(1)).filter(|(_, kind)| kind.contains("/32 host LOCAL"));
+        let addresses = local.filter_map(|(line, _)| line.rsplit(' ').next()?.parse::<Ipv4Addr>().ok());
+        Some(addresses.filter(|address| !address.is_loopback()).collect())
+    }
+}
+
+/// Follows `path` from `at`, within the member's root. The kernel would resolve an absolute link against this process's root.
+fn resolve(root: &Path, at: &mut PathBuf, path: &Path, links_left: &mut usize) {
+    for part in path.components() {
+        match part {
+            Component::RootDir => at.clear(),
+            Component::ParentDir => {
+                at.pop();
+            }
+            Component::Normal(name) => match root.join(&at).join(name).read_link() {
+                Ok(target) if *links_left > 0 => {
+                    *links_left -= 1;
+                    resolve(root, at, &target, links_left);
+                }
+                _ => at.push(name),
+            },
+            Component::CurDir | Component::Prefix(_) => {}
+        }
+    }
+}
+
+fn entry(pid: u32, name: &str) -> PathBuf {
+    format!("/proc/{pid}/{name}").into()
+}
+
+fn shares_namespace(pid: u32, kind: &str) -> bool {
+    entry(pid, "ns").join(kind).read_link().ok() == Path::new("/proc/self/ns").join(kind).read_link().ok()
+}
