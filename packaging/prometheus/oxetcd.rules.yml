@@ -8,6 +8,12 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.instance }} has no leader and cannot accept writes."
+      - alert: OxetcdRedirectsClients
+        expr: oxetcd_redirecting_clients == 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} is cut off or its disk hangs, so it sends clients to other members; run etcdctl doctor."
       - alert: OxetcdManyElections
         expr: increase(etcd_server_leader_changes_seen_total[15m]) > 3
         for: 5m

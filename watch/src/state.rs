@@ -102,6 +102,8 @@ impl State {
             id,
             options,
             next,
+            // clientv3 resumes at the revision of the confirmation, not after it.
+            resumes_from: next.saturating_sub(1),
             status,
             progress_due: true,
             needs_scan: false,

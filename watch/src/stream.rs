@@ -184,6 +184,21 @@ impl Stream {
         });
     }
 
+    /// Sends progress before the stream is ended, so that its client can resume idle watchers although their last events are
+    /// `compacted`. Other watchers get it only if they asked for progress, because their clients may not expect it.
+    #[doc(hidden)]
+    pub fn prepare_resumption(&self, compacted: i64) {
+        self.hub.locked(|state| {
+            for (id, key) in &state.streams[self.key].watchers {
+                let watcher = &state.watchers[*key];
+                let is_due = watcher.options.progress || watcher.resumes_from < compacted;
+                if is_due && watcher.is_current(state.current) {
+                    self.sink.send_control(WatchReply::new(*id, state.current, ReplyBody::Progress));
+                }
+            }
+        });
+    }
+
     /// Reports that replies were taken from the sink. Call it after every take, also one that found nothing; it is nearly
     /// free unless a watcher is blocked.
     pub fn drained(&self) {

@@ -9,6 +9,8 @@ const MIN_ROUNDS: usize = 3;
 /// How long a member that has given up the leadership because of its disk is not chosen again. A disk may be slow only
 /// while its member leads.
 const DEMOTION: Duration = Duration::from_secs(600);
+/// How long a leader that an operator has chosen stays despite its disk.
+const PIN: Duration = Duration::from_secs(600);
 
 /// Follows the latency of the WAL's syncs. An idle member keeps its last estimate.
 #[derive(Debug, Default)]
@@ -18,7 +20,10 @@ pub struct DiskMonitor {
     total_count: u64,
     /// The mean sync latency of each recent round, oldest first.
     means_ms: VecDeque<u64>,
+    /// That of the last round, if it had a sync.
+    last_mean_ms: Option<u64>,
     demoted_at: Option<Duration>,
+    pinned_at: Option<Duration>,
 }
 
 impl DiskMonitor {
@@ -28,9 +33,8 @@ impl DiskMonitor {
         let round_syncs = count.saturating_sub(self.total_count);
         self.total_time = time;
         self.total_count = count;
-        if let Some(mean_ms) = round_ms.checked_div(round_syncs) {
-            self.means_ms.push_back(mean_ms);
-        }
+        self.last_mean_ms = round_ms.checked_div(round_syncs);
+        self.means_ms.extend(self.last_mean_ms);
         if self.means_ms.len() > WINDOW_ROUNDS {
             self.means_ms.pop_front();
         }
@@ -41,6 +45,22 @@ impl DiskMonitor {
         let mut means_ms = Vec::from(self.means_ms.clone());
         means_ms.sort_unstable();
         (means_ms.len() >= MIN_ROUNDS).then(|| means_ms[(means_ms.len() - 1) / 2])
+    }
+
+    /// The latency that both the estimate and the last round reach; `None` if that round had no sync. It falls as soon as the
+    /// disk recovers, so a leader does not look slower than followers that have recovered with it.
+    pub fn sustained_ms(&self) -> Option<u64> {
+        Some(self.sync_ms()?.min(self.last_mean_ms?))
+    }
+
+    /// Notes a `move-leader`.
+    pub fn pin_leader(&mut self, now: Duration) {
+        self.pinned_at = Some(now);
+    }
+
+    /// Whether an operator has recently chosen the leader.
+    pub fn is_leader_pinned(&self, now: Duration) -> bool {
+        self.pinned_at.is_some_and(|at| now < at + PIN)
     }
 
     /// Notes a [`Handover::SlowDisk`](crate::Handover::SlowDisk).

@@ -1,18 +1,15 @@
-//! Chooses the voter to which the leader hands over, if any.
+//! Chooses the voter with a higher `--leader-priority` to which the leader hands over, if any.
 //!
-//! There are two rules, and the first wins: a leader with a slow disk yields to a voter with a clearly faster one, and
-//! any leader yields to a voter with a higher `--leader-priority`. The priority rule never chooses a voter that the
-//! disk rule would depose, so the two rules do not pass the leadership back and forth.
+//! It is never one that the [rule for slow disks](crate::SlowLeader) would depose, so the two rules do not pass the leadership back
+//! and forth.
 
 use crate::Running;
 use std::{cmp::Reverse, time::Duration};
 
 /// The sync latency from which a disk counts as slow.
-const SLOW_MS: u64 = 100;
+pub(crate) const SLOW_MS: u64 = 100;
 /// How many times faster than a slow disk another disk must be to justify a handover.
 const FASTER_FACTOR: u64 = 4;
-/// How long a voter must have been healthy to relieve a slow leader. Short, because clients suffer meanwhile.
-const STABLE_FOR_DISK: Duration = Duration::from_secs(2);
 /// How long a voter must have been healthy to take over by priority.
 const STABLE_FOR_PRIORITY: Duration = Duration::from_secs(10);
 
@@ -35,42 +32,27 @@ pub(crate) struct Candidate<'a> {
 
 /// Returns the successor's id and the reason, if the leader should hand over to one of the `candidates`.
 pub(crate) fn choose(leader: &Running, candidates: &[Candidate<'_>]) -> Option<(u64, Handover)> {
-    choose_by_disk(leader, candidates).or_else(|| choose_by_priority(leader, candidates))
-}
-
-fn choose_by_disk(leader: &Running, candidates: &[Candidate<'_>]) -> Option<(u64, Handover)> {
-    let next = best(candidates, STABLE_FOR_DISK, |voter| is_clearly_faster(voter, leader))?;
-    Some((next.id, Handover::SlowDisk { own_ms: leader.sync_ms?, other_ms: next.state.sync_ms? }))
-}
-
-fn choose_by_priority(leader: &Running, candidates: &[Candidate<'_>]) -> Option<(u64, Handover)> {
     let would_be_deposed = |voter: &Running| {
-        is_clearly_faster(leader, voter)
-            || candidates.iter().any(|other| is_clearly_faster(other.state, voter))
+        could_depose(leader, voter) || candidates.iter().any(|other| could_depose(other.state, voter))
     };
-    let is_preferred = |voter: &Running| voter.priority > leader.priority && !would_be_deposed(voter);
-    let next = best(candidates, STABLE_FOR_PRIORITY, is_preferred)?;
+    let is_preferred =
+        |voter: &Running| voter.priority > leader.priority && !voter.is_demoted && !would_be_deposed(voter);
+    let next = candidates
+        .iter()
+        .filter(|voter| voter.healthy_for >= STABLE_FOR_PRIORITY && is_preferred(voter.state))
+        .max_by_key(|voter| (voter.state.priority, Reverse(voter.state.sync_ms)))?;
     Some((next.id, Handover::Priority { own: leader.priority, other: next.state.priority }))
 }
 
-/// Picks the eligible candidate with the highest priority, and then the lowest sync latency.
-fn best<'a>(
-    candidates: &'a [Candidate<'a>],
-    min_healthy: Duration,
-    meets_rule: impl Fn(&Running) -> bool,
-) -> Option<&'a Candidate<'a>> {
-    let is_eligible = |voter: &&Candidate<'_>| {
-        voter.healthy_for >= min_healthy && !voter.state.is_demoted && meets_rule(voter.state)
-    };
-    candidates
-        .iter()
-        .filter(is_eligible)
-        .max_by_key(|voter| (voter.state.priority, Reverse(voter.state.sync_ms)))
+/// Whether `leader` would hand over to `voter` if they were close. False if a latency is unknown.
+fn could_depose(voter: &Running, leader: &Running) -> bool {
+    voter
+        .sync_ms
+        .zip(leader.sync_ms)
+        .is_some_and(|(sync_ms, leader_ms)| is_clearly_faster(sync_ms, 0, leader_ms))
 }
 
-/// Whether `other` has a slow disk, and `member` has a much faster one that is not slow. False if a latency is unknown.
-fn is_clearly_faster(member: &Running, other: &Running) -> bool {
-    let Some(member_ms) = member.sync_ms else { return false };
-    let Some(other_ms) = other.sync_ms else { return false };
-    member_ms < SLOW_MS && other_ms >= SLOW_MS && other_ms >= member_ms * FASTER_FACTOR
+/// Whether a leader's disk is slow, and a voter with one that is not would serve much faster.
+pub(crate) fn is_clearly_faster(sync_ms: u64, round_trip_ms: u64, leader_ms: u64) -> bool {
+    sync_ms < SLOW_MS && leader_ms >= SLOW_MS && leader_ms >= (sync_ms + round_trip_ms) * FASTER_FACTOR
 }

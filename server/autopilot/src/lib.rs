@@ -23,6 +23,7 @@ mod reason;
 mod record;
 mod report;
 mod scout;
+mod slow_leader;
 mod steward;
 
 pub use applicant::{Applicant, Files, Step, WAL_BYTES};
@@ -33,4 +34,5 @@ pub use reason::{Hold, NoPlace, Refusal, Stranger, Wait};
 pub use record::{Record, Seat};
 pub use report::{Answer, Listed, Report, Running, Waiting};
 pub use scout::{Contacts, Findings, Scout};
+pub use slow_leader::{SlowLeader, Successor};
 pub use steward::{Action, Limits, Progress, Round, Steward};

@@ -100,9 +100,19 @@ pub const GATES: &[Gate] = &[
     gate("PriorityRequest", Stage::Alpha, "Admit lease revocations, compactions and alarms under overload.")
         .without_effect("these requests are always admitted"),
     gate(
+        "RedirectClients",
+        Stage::Beta,
+        "Send clients to their next endpoint while this member has no leader or is stalled.",
+    ),
+    gate(
         "SetMemberLocalAddr",
         Stage::Alpha,
         "Use the IP address of --initial-advertise-peer-urls as the source address of peer connections.",
+    ),
+    gate(
+        "SlowDiskHandover",
+        Stage::Beta,
+        "Hand the leadership to a much faster voter while this member's disk is slow.",
     ),
     gate(
         "StopGRPCServiceOnDefrag",

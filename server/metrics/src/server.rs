@@ -20,6 +20,9 @@ pub struct ServerMetrics {
     /// 1 when the member list and raft's configuration disagree.
     #[doc(hidden)]
     pub membership_mismatch: IntGauge,
+    /// 1 while this member sends its clients to others.
+    #[doc(hidden)]
+    pub redirecting_clients: IntGauge,
     /// 1 once a client has written through the v2 API.
     #[doc(hidden)]
     pub v2_written: IntGauge,
@@ -160,6 +163,10 @@ impl ServerMetrics {
             membership_mismatch: to.gauge(
                 "oxetcd_membership_mismatch",
                 "1 when the member list and raft's configuration disagree, else 0.",
+            ),
+            redirecting_clients: to.gauge(
+                "oxetcd_redirecting_clients",
+                "1 while this member sends its clients to others, else 0.",
             ),
             v2_written: to
                 .gauge("oxetcd_v2_written", "1 once a client has written through the v2 API, else 0."),

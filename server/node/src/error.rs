@@ -105,7 +105,7 @@ pub enum Error {
     /// The request timed out, and other members were unreachable while it waited.
     #[error("etcdserver: request timed out, possibly due to connection lost")]
     TimeoutDisconnected,
-    /// The write will never be applied, and may be repeated. clientv3 recognizes the text, and does so.
+    /// The call has had no effect and will have none, so it may be repeated. clientv3 recognizes the text, and does so.
     #[doc(hidden)]
     #[error("there is no connection available")]
     Withdrawn,

@@ -30,7 +30,10 @@ use oxetcd_api::{
 use oxetcd_lease::LeaseKeys;
 use oxetcd_machine::Machine;
 use prost::Message;
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
 /// Response size limit: a lease may have very many keys.
 const REPLY_LIMIT_BYTES: usize = 100 << 20;
@@ -229,7 +232,17 @@ impl LeaseHost for Shared {
 
     async fn confirm_leader(&self) -> Result<(), Error> {
         let answered = tokio::time::timeout(self.limits.request_timeout, self.leader_confirmed());
-        answered.await.map_err(|_| Error::Timeout)?
+        let (term, asked) = (self.leadership.seen().term, Instant::now());
+        // Raft is asked first, because it needs no other connection, and official members answer only that.
+        let polled = Box::pin(async move {
+            tokio::time::sleep(self.leadership.election / 10).await;
+            self.is_confirmed_by_poll(term, asked).await
+        });
+        tokio::select! {
+            biased;
+            answer = answered => answer.map_err(|_| Error::Timeout)?,
+            true = polled => Ok(()),
+        }
     }
 
     fn read_barrier(&self) -> impl Future<Output = Result<(), Error>> {

@@ -2,7 +2,7 @@
 
 use crate::{
     audit::Audit,
-    call::{Audited, Call, CallMemory, Direction, Ended, Metered, Until, is_clientv3},
+    call::{Audited, Call, CallMemory, Direction, Ended, Metered, Until, client_retries},
     service::{
         HealthService, Reflection, WatchService, election, gate, lease,
         methods::{self, Received, Serve},
@@ -66,7 +66,6 @@ impl Dispatch {
             call.audit(Audited { audit, path: path(), remote, user, message: None, kept: Vec::new() });
         }
         let context = Context::new(credentials).with_client(remote).with_span(call.parent_span());
-        let context = context.with_repeated_writes(is_clientv3(request.headers()));
         context.with_account(account.map(|account| account.inner().clone()))
     }
 
@@ -86,6 +85,7 @@ impl Dispatch {
         let admitted =
             gate::admit(&self.node, path, request.headers()).and(timeout::deadline(request.headers()));
         let context = self.context(&request, remote, account.as_ref(), &mut call, || path.into());
+        let context = context.with_retries(client_retries(request.headers()));
         let mut memory = CallMemory::take(account, request.extensions_mut());
         let (this, body) = (self.clone(), request.into_body());
         boxed(async move {
@@ -131,7 +131,9 @@ impl Dispatch {
             let deadline = timeout::deadline(request.headers());
             let end = timeout::end(interrupted, deadline.as_ref().ok().copied().flatten());
             let context = this.context(&request, remote, account.as_ref(), &mut call, || path.clone().into());
-            request.extensions_mut().insert(context);
+            // clientv3 opens no other stream again.
+            let retries = [WATCH, KEEP_ALIVE].contains(&&*path) && client_retries(request.headers());
+            request.extensions_mut().insert(context.with_retries(retries));
             let admitted = gate::admit(&this.node, &path, request.headers());
             let call = Arc::new(Mutex::new(call));
             let request =

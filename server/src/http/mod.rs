@@ -21,7 +21,7 @@ use hyper::{Request, body::Incoming};
 use oxetcd_config::Config;
 use oxetcd_node::{
     Context, Credentials, Error, Node,
-    peer_routes::{AUTOPILOT, LEASE_RENEW, LEASE_TIME_TO_LIVE},
+    peer_routes::{AUTOPILOT, LEASE_RENEW, LEASE_TIME_TO_LIVE, MEMBER_REPORT},
 };
 use oxetcd_transport::server::{Drained, Handler, Remote, ResponseFuture, boxed};
 use std::sync::Arc;
@@ -67,9 +67,10 @@ impl Http {
         request: Request<Drained>,
         remote: Remote,
     ) -> http::Response<tonic::body::Body> {
-        // Lease requests are audited by the member that forwards them, and autopilot logs its own actions.
-        let is_recorded = [LEASE_RENEW, LEASE_TIME_TO_LIVE, AUTOPILOT].contains(&request.uri().path());
-        let audit = self.audit.as_ref().filter(|_| !request.method().is_safe() && !is_recorded);
+        // Lease requests are audited by the member that forwards them, autopilot logs its own actions, and a report only reads.
+        let is_exempt =
+            [LEASE_RENEW, LEASE_TIME_TO_LIVE, AUTOPILOT, MEMBER_REPORT].contains(&request.uri().path());
+        let audit = self.audit.as_ref().filter(|_| !request.method().is_safe() && !is_exempt);
         audited(audit, request, remote, |request| self.route(request)).await
     }
 

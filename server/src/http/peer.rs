@@ -7,7 +7,9 @@ use http_body_util::{BodyExt, Limited};
 use hyper::Request;
 use oxetcd_node::{
     Error, Node,
-    peer_routes::{AUTOPILOT, LEASE_RENEW, LEASE_TIME_TO_LIVE, PROMOTABLE, PROMOTE, V2_SUPPORTED},
+    peer_routes::{
+        AUTOPILOT, LEASE_RENEW, LEASE_TIME_TO_LIVE, MEMBER_REPORT, PROMOTABLE, PROMOTE, V2_SUPPORTED,
+    },
 };
 use oxetcd_transport::server::Drained;
 use serde::Serialize;
@@ -25,6 +27,10 @@ pub(crate) async fn answer(member: &Node, request: Request<Drained>) -> Text {
             Text::method_not_allowed("GET")
         }
         "/version" => version(member),
+        // A POST, so that no proxy answers from a cache.
+        MEMBER_REPORT if request.method() == Method::POST => {
+            Text::ok(member.cluster().report()).with_type(JSON)
+        }
         V2_SUPPORTED if get => Text::ok("true"),
         LEASE_RENEW | LEASE_TIME_TO_LIVE => {
             #[cfg(feature = "failpoints")]

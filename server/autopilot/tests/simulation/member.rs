@@ -1,7 +1,7 @@
 //! A running member: a real replica, over a log in memory and a state of members and writes.
 
 use crate::{oracle::Oracle, world::Check};
-use oxetcd_autopilot::{Action, DiskMonitor, Listed, Running, Seat, Steward};
+use oxetcd_autopilot::{Action, DiskMonitor, Listed, Running, Seat, SlowLeader, Steward};
 use oxetcd_consensus::{
     Node, NodeConfig, Replica, RestoredLog,
     node::bootstrap,
@@ -39,6 +39,7 @@ pub(crate) struct Member {
     pub(crate) replica: Replica<u64>,
     pub(crate) inbox: Vec<Input<u64>>,
     pub(crate) disk: DiskMonitor,
+    pub(crate) slow_leader: SlowLeader,
     pub(crate) steward: Option<(u64, Steward)>,
     /// The URLs that have called, and when.
     pub(crate) callers: Vec<(String, u64)>,
@@ -95,6 +96,7 @@ impl Member {
             replica: Replica::new(Node::new(&config, log.raft.clone()).unwrap(), replica),
             inbox: Vec::new(),
             disk: DiskMonitor::default(),
+            slow_leader: SlowLeader::default(),
             steward: None,
             callers: Vec::new(),
             confirming: None,

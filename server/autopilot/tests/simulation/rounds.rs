@@ -5,8 +5,8 @@ use crate::{
     world::{Check, Process, Sabotage, World},
 };
 use oxetcd_autopilot::{
-    Action, Answer, Contacts, Handover, Limits, Progress, Report, Round, Running, Step, Steward, Wait,
-    Waiting,
+    Action, Answer, Contacts, Handover, Limits, Progress, Report, Round, Running, Step, Steward, Successor,
+    Wait, Waiting,
 };
 use oxetcd_consensus::replica::Input;
 use std::{collections::BTreeSet, time::Duration};
@@ -223,7 +223,11 @@ impl World {
         member.steward.take_if(|(its_term, _)| *its_term != term);
         let (_, steward) = member.steward.get_or_insert_with(|| (term, Steward::new(limits)));
         let round = Round { now, id: member.id, own: &own, progress: &progress, answers: &answers };
-        let decided = steward.decide(&round);
+        let own_ms = member.disk.sustained_ms().unwrap_or(0);
+        let decided = match member.slow_leader.decide(own_ms, &successors(&round)) {
+            Some((to, cause)) => Ok(Some(Action::Transfer(to, cause))),
+            None => steward.decide(&round),
+        };
         self.oracle.has_warned |= steward.warning(&round).is_some();
         if let Ok(Some(action)) = &decided {
             if matches!(action, Action::Transfer(_, Handover::SlowDisk { .. })) {
@@ -284,4 +288,14 @@ impl World {
             _ => {}
         }
     }
+}
+
+/// The voters that could relieve a slow leader.
+fn successors(round: &Round<'_>) -> Vec<Successor> {
+    let successor = |Answer { report, .. }: &Answer| {
+        round.own.member(report.id).filter(|listed| !listed.is_learner)?;
+        let state = report.running.as_ref().filter(|state| !state.is_demoted)?;
+        Some(Successor { id: report.id, sync_ms: state.sync_ms?, round_trip_ms: 0, priority: state.priority })
+    };
+    round.answers.iter().filter_map(successor).collect()
 }

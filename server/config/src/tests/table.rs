@@ -160,7 +160,9 @@ fn names_and_keys_are_unique() {
 #[test]
 fn every_gate_is_known_with_its_stage_and_default() {
     let rows = rows("feature-gate:");
-    assert_eq!(rows.len(), GATES.len());
+    let names = GATES.iter().map(|gate| gate.name);
+    let own: Vec<_> = names.filter(|name| rows.iter().all(|row| row.name != *name)).collect();
+    assert_eq!(own, ["RedirectClients", "SlowDiskHandover"]);
     for row in rows {
         let gate = GATES.iter().find(|gate| gate.name == row.name).expect(row.name);
         let on = gate.default != FOUND_BY_DEFAULT.contains(&row.name);

@@ -26,7 +26,7 @@ pub struct Context {
     /// The connection's memory account. It is given the user's name, for overload reports.
     pub(crate) account: Option<Arc<Account>>,
     /// Whether the client repeats its call after [`Error::Withdrawn`].
-    pub(crate) repeats_writes: bool,
+    pub(crate) retries: bool,
 }
 
 impl Default for Context {
@@ -49,7 +49,7 @@ impl Context {
             client: Remote::Unix,
             span: None,
             account: None,
-            repeats_writes: false,
+            retries: false,
         }
     }
 
@@ -72,12 +72,12 @@ impl Context {
         Context { account, ..self }
     }
 
-    /// Sets whether a write that has timed out unsent fails with [`Error::Withdrawn`]. The client then repeats its whole call,
+    /// Sets whether a request that this member cannot serve fails with [`Error::Withdrawn`]. The client then repeats its whole call,
     /// which must therefore have had no other effect.
     #[doc(hidden)]
     #[must_use]
-    pub fn with_repeated_writes(self, repeats_writes: bool) -> Self {
-        Context { repeats_writes, ..self }
+    pub fn with_retries(self, retries: bool) -> Self {
+        Context { retries, ..self }
     }
 
     /// Continues as `user`, with the permissions that it has at each check, whatever becomes of the token. The
@@ -94,11 +94,17 @@ impl Context {
             return Ok(current(&shared.machine(), user));
         }
         let Some(credentials) = &self.credentials else { return Ok(root(&shared.machine())) };
-        let caller = super::identify(shared, credentials).await?;
+        let caller = super::identify(shared, credentials, self.retries).await?;
         if let (Some(caller), Some(account)) = (&caller, &self.account) {
             account.note_user(&caller.name);
         }
         Ok(caller)
+    }
+
+    /// Waits for a [read barrier](Shared::read_barrier), unless the caller is redirected.
+    pub(crate) async fn read_barrier(&self, shared: &Shared) -> Result<(), Error> {
+        shared.redirection.admit(self.retries).await?;
+        shared.redirection.interrupt(self.retries, shared.read_barrier()).await?
     }
 
     /// As [`Context::caller`], but rejects anonymous callers while auth is enabled.

@@ -7,12 +7,16 @@ use oxetcd_auth::{AuthError, Caller, SimpleTokens};
 use oxetcd_machine::{Machine, Permissions};
 
 /// The user that `credentials` identify; `None` for an anonymous caller, and while auth is disabled.
-pub(crate) async fn identify(shared: &Shared, credentials: &Credentials) -> Result<Option<Caller>, Error> {
+pub(crate) async fn identify(
+    shared: &Shared,
+    credentials: &Credentials,
+    client_retries: bool,
+) -> Result<Option<Caller>, Error> {
     if !shared.machine().auth().is_enabled() {
         return Ok(None);
     }
     let caller = match &credentials.token {
-        Some(token) => Some(identify_by_token(shared, token).await?),
+        Some(token) => Some(identify_by_token(shared, token, client_retries).await?),
         // A valid certificate without a name (monitors use these) may query cluster status, but no keys.
         None => {
             credentials.certificate.as_ref().filter(|_| shared.logins.trusts_certificates()).map(|identity| {
@@ -29,17 +33,18 @@ pub(crate) async fn identify(shared: &Shared, credentials: &Credentials) -> Resu
     Ok(caller)
 }
 
-async fn identify_by_token(shared: &Shared, token: &str) -> Result<Caller, AuthError> {
+async fn identify_by_token(shared: &Shared, token: &str, client_retries: bool) -> Result<Caller, Error> {
     if let Some(index) = SimpleTokens::index_of(token).filter(|_| shared.logins.are_simple()) {
         // The token holds the index before that of its login entry, which may not be applied here yet.
         let index = index.saturating_add(1);
         if index > shared.progress().applied {
             // Boxed, or the timer would enlarge the future of every request.
-            let applied = tokio::time::timeout(shared.limits.request_timeout, shared.when_applied(index));
-            Box::pin(applied).await.map_err(|_| AuthError::InvalidToken)?;
+            let applied = shared.redirection.interrupt(client_retries, shared.when_applied(index));
+            let applied = tokio::time::timeout(shared.limits.request_timeout, applied);
+            Box::pin(applied).await.map_err(|_| AuthError::InvalidToken)??;
         }
     }
-    shared.logins.caller(token, shared.now_ms()).ok_or(AuthError::InvalidToken)
+    Ok(shared.logins.caller(token, shared.now_ms()).ok_or(AuthError::InvalidToken)?)
 }
 
 /// The user with this name and password, for requests that carry both instead of a token.

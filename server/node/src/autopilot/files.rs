@@ -24,7 +24,7 @@ const SET_ASIDE: &str = "set-aside-";
 pub(crate) struct MemberFiles {
     member_dir: PathBuf,
     snap_dir: PathBuf,
-    pub(super) wal_dir: PathBuf,
+    pub(crate) wal_dir: PathBuf,
     pub(super) record: PathBuf,
     pub(super) has_log: bool,
 }

@@ -63,7 +63,7 @@ fn founders(config: &Config) -> Result<Vec<String>, ClusterError> {
 }
 
 /// Logs and counts a completed action on member `id`.
-fn record_action(metrics: &Metrics, action: &str, id: u64, reason: &str) {
+pub(crate) fn record_action(metrics: &Metrics, action: &str, id: u64, reason: &str) {
     metrics.autopilot.actions.with_label_values(&[action]).inc();
     tracing::info!(action, member = format!("{id:x}"), reason, "autopilot acted");
 }

@@ -1,7 +1,7 @@
 //! The rounds of a running member: it reports its state and announces a move; as the leader it carries out the steward's actions.
 
 use super::{
-    MemberFiles, WaitLog, listed, member, named_founders, record_action, sorted,
+    WaitLog, listed, member, named_founders, record_action, sorted,
     survey::{call, seeds, survey},
 };
 use crate::{
@@ -10,9 +10,7 @@ use crate::{
     shared::{Pilot, Shared},
 };
 use futures::future::join_all;
-use oxetcd_autopilot::{
-    Action, Answer, Handover, Limits, NoPlace, Progress, Report, Round, Running, Steward,
-};
+use oxetcd_autopilot::{Action, Answer, Limits, NoPlace, Progress, Report, Round, Running, Steward};
 use oxetcd_config::{Config, Url};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -44,25 +42,21 @@ impl Pilot {
     }
 
     fn state(&self, shared: &Shared) -> Running {
-        let (machine, progress, disk) = (shared.machine(), shared.progress(), self.disk.lock());
+        let (machine, progress) = (shared.machine(), shared.progress());
+        let sync_ms = shared.candidacy.disk.lock().sync_ms();
         Running {
             cluster_id: shared.cluster_id,
             members: machine.members().list().iter().map(listed).collect(),
             removed: machine.members().removed(),
-            connected: shared
-                .peers
-                .ids()
-                .into_iter()
-                .filter(|id| shared.connected_since(*id).is_some())
-                .collect(),
+            connected: shared.connected(),
             is_leader: progress.leader == shared.member_id,
             may_change: may_change(&self.config, machine.auth().is_enabled()),
             hold: self.hold.lock().clone(),
             applied: progress.applied,
             data_bytes: shared.size().total_bytes,
-            priority: self.config.features.autopilot().map_or(0, |autopilot| autopilot.leader_priority),
-            sync_ms: disk.sync_ms(),
-            is_demoted: disk.is_demoted(self.began.elapsed()),
+            priority: shared.candidacy.priority,
+            sync_ms,
+            is_demoted: shared.candidacy.is_demoted(),
         }
     }
 
@@ -74,10 +68,6 @@ impl Pilot {
         let (mut term, mut steward, mut log) = (0, Steward::new(limits), WaitLog::default());
         loop {
             tokio::time::sleep(PAUSE).await;
-            let syncs = &shared.metrics.disk.wal_fsync;
-            self.disk
-                .lock()
-                .observe(Duration::from_secs_f64(syncs.get_sample_sum()), syncs.get_sample_count());
             let (seen, own) = (shared.leadership().seen(), self.state(shared));
             let mut urls = BTreeSet::from_iter(self.callers.lock().urls());
             self.announce_move(shared, &own).await;
@@ -144,7 +134,7 @@ impl Pilot {
     async fn act(&self, shared: &Shared, term: u64, own: &Running, action: Action) -> String {
         #[cfg(feature = "failpoints")]
         crate::overload::background::failpoint("beforeAutopilotAction").await;
-        let (kind, id, reason) = describe(&action, &self.config);
+        let (kind, id, reason) = describe(&action);
         let acted = tokio::time::timeout(shared.limits().request_timeout, async {
             shared.read_barrier().await?;
             if shared.leadership().seen().term != term || self.state(shared).members != own.members {
@@ -168,13 +158,7 @@ impl Pilot {
             }
             Action::Replace(id) | Action::RemoveSilent(id) => membership::remove(shared, id).await.map(drop),
             Action::Move(id, peer_urls) => membership::update(shared, id, peer_urls).await.map(drop),
-            Action::Transfer(to, cause) => {
-                transfer(shared, to, shared.limits().request_timeout).await?;
-                if matches!(cause, Handover::SlowDisk { .. }) {
-                    self.disk.lock().demote(self.began.elapsed());
-                }
-                Ok(())
-            }
+            Action::Transfer(to, _) => transfer(shared, to, shared.limits().request_timeout).await,
         }
     }
 }
@@ -183,7 +167,7 @@ impl Pilot {
 pub(crate) async fn run(shared: Arc<Shared>) {
     let Some(pilot) = &shared.autopilot else { return };
     let (stopped, rounds) =
-        (shared.shutdown.token(), pilot.stopping.run_until_cancelled(pilot.rounds(&shared)));
+        (shared.shutdown.token(), shared.candidacy.stopping.run_until_cancelled(pilot.rounds(&shared)));
     stopped.run_until_cancelled(rounds).await;
 }
 
@@ -225,7 +209,7 @@ fn redirect(shared: &Shared, own: &Running, answers: &[Answer]) {
 }
 
 /// An action's label, its member and its reason.
-fn describe(action: &Action, config: &Config) -> (&'static str, u64, String) {
+fn describe(action: &Action) -> (&'static str, u64, String) {
     match action {
         Action::Add(new) => {
             ("add", new.id, format!("{} at {} has applied", new.name, new.peer_urls.join(",")))
@@ -238,12 +222,7 @@ fn describe(action: &Action, config: &Config) -> (&'static str, u64, String) {
             ("remove_silent", *id, "it is silent, and another member has taken its place".to_owned())
         }
         Action::Move(id, urls) => ("move", *id, format!("it now runs at {}", urls.join(","))),
-        Action::Transfer(id, cause @ Handover::SlowDisk { .. }) => (
-            "slow_disk",
-            *id,
-            format!("{cause}: check the disk of {}", MemberFiles::of(config).wal_dir.display()),
-        ),
-        Action::Transfer(id, cause @ Handover::Priority { .. }) => ("priority", *id, cause.to_string()),
+        Action::Transfer(id, cause) => ("priority", *id, cause.to_string()),
     }
 }
 

@@ -20,7 +20,7 @@ impl<'a> Cluster<'a> {
     pub async fn list(self, context: &Context, linearizable: bool) -> Result<Vec<Member>, Error> {
         context.require_user(self.0).await?;
         if linearizable {
-            self.0.read_barrier().await?;
+            context.read_barrier(self.0).await?;
         }
         Ok(self.members())
     }
@@ -102,12 +102,18 @@ impl<'a> Cluster<'a> {
         self.0.replication().await
     }
 
+    /// What this member tells its leader about itself, as JSON.
+    #[doc(hidden)]
+    pub fn report(self) -> String {
+        serde_json::to_string(&self.0.own_report()).unwrap_or_default()
+    }
+
     /// This member's autopilot report as JSON; `None` without autopilot, and an error once the member stops.
     #[doc(hidden)]
     pub fn autopilot_report(self) -> Option<Result<String, Error>> {
         let pilot = self.0.autopilot.as_ref()?;
         let report = || serde_json::to_string(&pilot.report(self.0)).unwrap_or_default();
-        Some(if pilot.stopping.is_cancelled() { Err(Error::Stopped) } else { Ok(report()) })
+        Some(if self.0.candidacy.stopping.is_cancelled() { Err(Error::Stopped) } else { Ok(report()) })
     }
 
     /// Makes autopilot fetch the report of the process at these comma-separated peer URLs.

@@ -24,7 +24,7 @@ use oxetcd_api::{
 };
 use oxetcd_auth::{AuthError, Caller};
 use oxetcd_transport::server::Remote;
-use std::{sync::Arc, time::Duration};
+use std::{pin::pin, sync::Arc, time::Duration};
 
 /// A read of more keys or leases than this runs in the background.
 const INLINE_ITEMS: usize = 1000;
@@ -82,7 +82,9 @@ impl Leases<'_> {
         // The header is read before the renewal: the lease was then alive at the header's revision, but may
         // not be at a later one.
         let header = self.0.complete_header(None);
-        let ttl = match lessor::renew(self.0, id).await {
+        // Tried even while this member redirects: a follower whose disk hangs still reaches the leader.
+        let renewal = pin!(lessor::renew(self.0, id));
+        let ttl = match self.0.redirection.interrupt(context.retries, renewal).await? {
             Err(LessorError::NotFound) => 0,
             renewed => renewed?,
         };
@@ -104,7 +106,8 @@ impl Leases<'_> {
         }
         let header = self.0.complete_header(None);
         let client = Client::new(caller.as_ref(), context.client);
-        let response = match lessor::time_to_live(self.0, request, client.id).await {
+        let query = pin!(lessor::time_to_live(self.0, request, client.id));
+        let response = match self.0.redirection.interrupt(context.retries, query).await? {
             Err(LessorError::NotFound) => {
                 LeaseTimeToLiveResponse { id: request.id, ttl: -1, ..Default::default() }
             }

@@ -1,7 +1,7 @@
 //! The member's API: one handle per kind of request.
 //!
 //! Invariants:
-//! * A method that takes a [`Context`](crate::Context) authorizes its request when it runs, so a client cannot keep a
+//! * A method that takes a [`Context`] authorizes its request when it runs, so a client cannot keep a
 //!   permission by opening a call early and completing it late. The others, for probes, peers and v2, check nothing.
 //! * Every client's read of keys passes [`read::read`], and every v3 write [`write::write`].
 
@@ -45,7 +45,11 @@ pub use v2::V2;
 pub use watches::LaterEvents;
 pub use watches::{WatchStream, Watches};
 
-use crate::shared::{Progress, RequestLimits, Shared};
+use crate::{
+    Error,
+    authz::Context,
+    shared::{Progress, RequestLimits, Shared},
+};
 use oxetcd_admission::Memory;
 use oxetcd_metrics::Metrics;
 use std::{sync::Arc, time::Instant};
@@ -120,6 +124,12 @@ impl Node {
     pub fn is_leaderless(&self) -> bool {
         // The first check takes no lock.
         self.progress().leader == 0 && self.0.leadership().is_leaderless()
+    }
+
+    /// Fails if the caller is to be redirected. For the start of a call of several requests, which cannot be redirected later.
+    #[doc(hidden)]
+    pub async fn admit(&self, context: &Context) -> Result<(), Error> {
+        self.0.redirection.admit(context.retries).await
     }
 
     /// Resolves after three election timeouts without a leader.

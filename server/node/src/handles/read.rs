@@ -131,7 +131,7 @@ pub(super) async fn read<T: Outcome, F: Future<Output = Result<T, Error>>>(
             if shared.is_learner() {
                 return Err(Error::NotSupportedForLearner);
             }
-            shared.read_barrier().await?;
+            context.read_barrier(shared).await?;
         }
         let caller = context.caller(shared).await?;
         query.authorize(shared, caller.clone())?;

@@ -98,7 +98,7 @@ impl Users<'_> {
     ) -> Result<pb::AuthRoleGrantPermissionResponse, Error> {
         // Refused before it is proposed, because official members would apply the entry.
         if let Some(grant) = request.perm.as_ref().filter(|grant| grant.perm_type != Type::Readwrite as i32) {
-            self.0.read_barrier().await?;
+            context.read_barrier(self.0).await?;
             if self.0.machine().auth().would_keep_right(&request.name, grant) {
                 context.require_admin(self.0).await?;
                 return Err(Error::PermissionKept(regrant::advice(&request.name, grant)));
@@ -138,7 +138,19 @@ impl Users<'_> {
 
     /// Verifies a password and issues a token.
     pub async fn authenticate(self, name: &str, password: &str) -> Result<pb::AuthenticateResponse, Error> {
-        self.0.read_barrier().await?;
+        self.log_in(&Context::default(), name, password).await
+    }
+
+    /// As [`Users::authenticate`], for a caller that may be redirected. Its credentials are ignored.
+    #[doc(hidden)]
+    pub async fn log_in(
+        self,
+        context: &Context,
+        name: &str,
+        password: &str,
+    ) -> Result<pb::AuthenticateResponse, Error> {
+        let anonymous = Context::default().with_retries(context.retries);
+        anonymous.read_barrier(self.0).await?;
         let logins = self.0.logins();
         loop {
             let (hash, verified_at) = self.0.machine().auth().password_of(name)?;
@@ -154,8 +166,7 @@ impl Users<'_> {
                 simple_token: logins.letters(),
                 ..Default::default()
             };
-            let applied =
-                write(self.0, &Context::default(), 0, &mut None, entry!(authenticate: login)).await?;
+            let applied = write(self.0, &anonymous, 0, &mut None, entry!(authenticate: login)).await?;
             let Response::Login { token, revision } = applied else { return Err(Error::UnexpectedResponse) };
             // If the auth revision has moved, the password may have changed, so it is verified again.
             if revision == verified_at {

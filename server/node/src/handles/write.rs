@@ -21,9 +21,10 @@ pub(super) async fn write(
     span: &mut Traced,
     entry: impl FnOnce() -> InternalRaftRequest,
 ) -> Result<Response, Error> {
+    shared.redirection.admit(context.retries).await?;
     quota::check(shared, quota_bytes).await?;
     let caller = context.caller(shared).await?;
-    let proposal = shared.submit(entry().by(caller))?;
+    let mut proposal = shared.submit(entry().by(caller))?;
     // A cancelled call frees its memory, but its entry stays in the log. So on cancellation the entry is
     // charged to the account, until it is applied or times out.
     let cancelled = scopeguard::guard((proposal.id, proposal.entry_bytes), |(id, bytes)| {
@@ -31,11 +32,18 @@ pub(super) async fn write(
     });
     let mut event = |name| span.iter_mut().for_each(|span| span.event(name));
     event("Send raft proposal");
-    let response = proposal.await;
+    let response = loop {
+        match shared.redirection.interrupt(context.retries, &mut proposal).await {
+            Ok(response) => break response,
+            Err(error) if shared.waiters.withdraw(proposal.id) => break Err(error),
+            // It was sent, so a repetition could apply it twice. It may yet return to the queue.
+            Err(_) => {}
+        }
+    };
     let (id, _) = scopeguard::ScopeGuard::into_inner(cancelled);
     event("Receive raft result");
     match response {
-        Err(_) if context.repeats_writes && shared.waiters.was_withdrawn(id) => Err(Error::Withdrawn),
+        Err(_) if context.retries && shared.waiters.was_withdrawn(id) => Err(Error::Withdrawn),
         response => response,
     }
 }

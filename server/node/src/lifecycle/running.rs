@@ -145,7 +145,7 @@ impl RunningNode {
 
     /// If this member leads, transfers leadership to another voter. A failure is only logged.
     pub async fn transfer_leadership(&mut self) {
-        self.shared.autopilot.iter().for_each(|pilot| pilot.stopping.cancel());
+        self.shared.candidacy.stopping.cancel();
         self.transferred_at = hand_over_before_stopping(&self.shared, self.transfer_timeout()).await;
     }
 

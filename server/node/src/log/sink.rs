@@ -34,6 +34,9 @@ pub(crate) trait Sink: Send + Sync {
     /// Reverts [`Sink::mark_sent`] for a proposal of which no attempt so far can commit.
     fn mark_unsent(&self, id: u64);
 
+    /// Whether an operator has recently chosen the leader.
+    fn is_leader_pinned(&self) -> bool;
+
     /// Whether this member was removed from the cluster.
     fn is_removed(&self) -> bool;
 
@@ -87,6 +90,10 @@ pub(crate) enum Event {
     Term(u64),
     /// The leader has changed; 0 for none.
     Leader { leader: u64, term: u64 },
+    /// The raft loop has finished a piece of work, or a round. An idle one does so at every heartbeat interval.
+    Progress,
+    /// The leader hands over to this member, as far as it knows on an operator's request.
+    LeaderMoved,
     /// Whether every acknowledged write is certain to be applied here, so that reads may skip the barrier.
     LocalReads(bool),
     /// Whether the external database works. While it does not, requests fail at once.

@@ -1,6 +1,7 @@
 //! The state shared by the loops and handles of one member.
 
 mod applied_waits;
+mod candidacy;
 mod clock;
 pub(crate) mod damage;
 mod hashing;
@@ -9,15 +10,19 @@ mod others;
 mod pilot;
 mod propose;
 mod read;
+mod redirection;
 mod refusals;
+mod report;
 mod request_ids;
 mod revocations;
 mod shutdown;
 mod sink;
 mod state;
+mod term_poll;
 mod view;
 mod waiters;
 
+pub(crate) use candidacy::Candidacy;
 pub(crate) use clock::Clock;
 pub use clock::unix_nanos;
 pub(crate) use hashing::Hashing;
@@ -25,6 +30,8 @@ pub use limits::RequestLimits;
 pub(crate) use pilot::{Callers, Pilot};
 pub use read::Progress;
 pub(crate) use read::ReadBarrier;
+pub(crate) use redirection::Redirection;
+pub(crate) use report::MemberReport;
 pub(crate) use request_ids::RequestIds;
 pub use shutdown::Shutdown;
 pub use state::Shared;

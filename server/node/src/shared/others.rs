@@ -25,6 +25,17 @@ impl Shared {
         self.peers.active_since(member_id)
     }
 
+    /// The members that this one is connected to.
+    pub(crate) fn connected(&self) -> Vec<u64> {
+        self.peers.ids().into_iter().filter(|id| self.connected_since(*id).is_some()).collect()
+    }
+
+    /// The voters in the member list, which may include this member.
+    pub(crate) fn voters(&self) -> Vec<u64> {
+        let members = self.machine().members().list();
+        members.iter().filter(|member| !member.is_learner).map(|member| member.id).collect()
+    }
+
     /// Whether a peer last reported support for v2 entries; `None` if it has not reported.
     pub fn reads_v2(&self, member_id: u64) -> Option<bool> {
         self.peers.reads_v2(member_id)

@@ -1,6 +1,5 @@
 //! The state that autopilot's rounds share with its route on the peer listeners.
 
-use oxetcd_autopilot::DiskMonitor;
 use oxetcd_config::Config;
 use parking_lot::Mutex;
 use std::{
@@ -8,7 +7,6 @@ use std::{
     sync::atomic::AtomicBool,
     time::{Duration, Instant},
 };
-use tokio_util::sync::CancellationToken;
 
 /// How long a caller's URL is still polled after its last call, and how many URLs are kept.
 const CALLER_LIFETIME: Duration = Duration::from_secs(15);
@@ -18,7 +16,6 @@ const MAX_CALLERS: usize = 64;
 pub(crate) struct Pilot {
     pub(crate) config: Config,
     pub(crate) began: Instant,
-    pub(crate) disk: Mutex<DiskMonitor>,
     pub(crate) callers: Mutex<Callers>,
     /// Why autopilot is holding back a change that is due.
     pub(crate) hold: Mutex<String>,
@@ -26,8 +23,6 @@ pub(crate) struct Pilot {
     pub(crate) answers_where_listed: AtomicBool,
     /// Whether the leader promotes learners by itself. A learner assumes so until it has asked.
     pub(crate) leader_promotes: AtomicBool,
-    /// Cancelled when the member begins to stop, so that it is not chosen as a leader again.
-    pub(crate) stopping: CancellationToken,
 }
 
 impl Pilot {
@@ -36,12 +31,10 @@ impl Pilot {
         config.features.autopilot().map(|_| Pilot {
             config: config.clone(),
             began: Instant::now(),
-            disk: Mutex::default(),
             callers: Mutex::default(),
             hold: Mutex::default(),
             answers_where_listed: AtomicBool::new(false),
             leader_promotes: AtomicBool::new(true),
-            stopping: CancellationToken::new(),
         })
     }
 }

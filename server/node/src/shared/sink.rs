@@ -27,6 +27,7 @@ impl Sink for Shared {
             if let Payload::Change(decided) = &entry.payload
                 && let Ok(change) = &decided.verdict
             {
+                self.position.last_change.store(entry.index, Ordering::SeqCst);
                 self.update_peers(change);
             }
         }
@@ -44,6 +45,8 @@ impl Sink for Shared {
                     tracing::info!(leader = format!("{leader:x}"), term, "leader changed");
                 }
             }
+            Event::Progress => self.position.has_progressed.store(true, Ordering::Relaxed),
+            Event::LeaderMoved => self.candidacy.pin_leader(),
             Event::LocalReads(on) => self.position.sole_leader.store(on, Ordering::Release),
             Event::Available(is_available) => self.set_available(is_available),
             Event::Attached(is_attached) => {
@@ -81,6 +84,10 @@ impl Sink for Shared {
 
     fn is_client_waiting(&self, id: u64) -> bool {
         self.waiters.has_client(id)
+    }
+
+    fn is_leader_pinned(&self) -> bool {
+        self.candidacy.is_leader_pinned()
     }
 
     fn is_removed(&self) -> bool {

@@ -43,6 +43,12 @@ pub(crate) struct Position {
     pub(crate) is_detached: AtomicBool,
     /// Whether this member is a learner.
     pub(crate) learner: AtomicBool,
+    /// Whether the member list has no other voter.
+    pub(crate) is_sole_voter: AtomicBool,
+    /// The index of the last committed membership change. Until it is applied, the member list lags behind raft's.
+    pub(crate) last_change: AtomicU64,
+    /// Set by the raft loop, and cleared by the task that checks it.
+    pub(crate) has_progressed: AtomicBool,
 }
 
 /// The shared state of one running member.
@@ -63,6 +69,9 @@ pub struct Shared {
     pub(crate) applied_waits: AppliedWaits,
     pub(crate) position: Position,
     pub(crate) leadership: Leadership,
+    pub(crate) candidacy: super::Candidacy,
+    pub(crate) redirection: super::Redirection,
+    pub(crate) term_poll: super::term_poll::TermPoll,
     pub(crate) peer_client: PeerClient,
     /// The peer transport.
     pub peers: Peers,
@@ -167,10 +176,12 @@ impl Shared {
         }
     }
 
-    /// Updates the learner flag from the member list.
+    /// Updates this member's role from the member list.
     pub(crate) fn update_role(&self) {
-        let learner =
-            self.machine.load().members().get(self.member_id).is_some_and(|member| member.is_learner);
+        let members = self.machine.load().members().list();
+        let learner = members.iter().any(|member| member.id == self.member_id && member.is_learner);
+        let is_sole_voter = members.iter().all(|member| member.id == self.member_id || member.is_learner);
+        self.position.is_sole_voter.store(is_sole_voter, Ordering::Relaxed);
         self.position.learner.store(learner, Ordering::Relaxed);
         self.metrics.server.is_learner.set(i64::from(learner));
     }

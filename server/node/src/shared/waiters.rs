@@ -103,6 +103,12 @@ impl Waiters {
         }
     }
 
+    /// Withdraws request `id` unless it was sent or answered, and returns whether it did.
+    pub(crate) fn withdraw(&self, id: u64) -> bool {
+        let mut open = self.open.lock();
+        open.get(&id).is_some_and(|waiter| !waiter.is_sent) && open.remove(&id).is_some()
+    }
+
     /// Whether request `id`, which has just failed, is certain never to be applied.
     pub(crate) fn was_withdrawn(&self, id: u64) -> bool {
         self.withdrawn.lock().contains_key(&id)

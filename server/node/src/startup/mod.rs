@@ -20,10 +20,10 @@ use crate::{
     },
     overload::{Admission, MemoryBudget},
     peer::{Dialer, PeerClient},
-    shared::{Clock, Hashing, Pilot, RequestIds, RequestLimits, Shared, Shutdown},
+    shared::{Candidacy, Clock, Hashing, Pilot, Redirection, RequestIds, RequestLimits, Shared, Shutdown},
     workers::{
         ApplyLoop, AutoCompact, AutoDisarm, CommitLimits, CommitLoop, CompactLoop, Install, LeaseLoop,
-        StoreHistory, Watching, sample, watch_leader,
+        StoreHistory, Watching, check_self, sample, watch_disk, watch_leader,
     },
 };
 use arc_swap::ArcSwap;
@@ -139,6 +139,9 @@ fn share(
         applied_waits: Default::default(),
         position: Default::default(),
         leadership: Leadership::new(config.raft.election_timeout()),
+        candidacy: Candidacy::new(config),
+        redirection: Redirection::new(config.raft.election_timeout()),
+        term_poll: Default::default(),
         peer_client: PeerClient::on_this_runtime(dialer.clone()),
         shutdown: Shutdown::default(),
         logins,
@@ -215,6 +218,14 @@ fn history(shared: &Arc<Shared>) -> StoreHistory {
 fn spawn_tasks(config: &Config, shared: &Arc<Shared>) {
     tokio::spawn(LeaseLoop { shared: shared.clone() }.run());
     tokio::spawn(watch_leader(shared.clone()));
+    // On an external database, members have no disks, and share their fate.
+    if !shared.has_datastore() {
+        let watching = watch_disk(shared.clone(), config.clone());
+        tokio::spawn(shared.shutdown.token().run_until_cancelled_owned(watching));
+        if config.features.enabled("RedirectClients") {
+            tokio::spawn(shared.shutdown.token().run_until_cancelled_owned(check_self(shared.clone())));
+        }
+    }
     tokio::spawn(crate::autopilot::run(shared.clone()));
     let (admission, over) = (shared.admission.clone(), shared.shutdown.token());
     let hub = shared.hub.get().cloned().unwrap_or_default();

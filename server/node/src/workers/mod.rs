@@ -24,6 +24,8 @@ mod index_caching;
 mod leader_watch;
 mod lease_loop;
 mod sampling;
+mod self_check;
+mod slow_disk;
 mod snapshot_install;
 mod watching;
 
@@ -39,5 +41,7 @@ pub(crate) use leader_watch::watch_leader;
 pub(crate) use lease_loop::LeaseLoop;
 pub use lease_loop::write_leases_down;
 pub(crate) use sampling::sample;
+pub(crate) use self_check::check_self;
+pub(crate) use slow_disk::watch_disk;
 pub(crate) use snapshot_install::SnapshotInstall;
 pub use watching::Watching;

@@ -30,8 +30,16 @@ use tonic::Code;
 /// The header in which client libraries send their version.
 static CLIENT_VERSION: HeaderName = HeaderName::from_static("client-api-version");
 
-/// Whether the caller is etcd's Go client, which is known to repeat a withdrawn write at its next endpoint.
-pub(crate) fn is_clientv3(headers: &HeaderMap) -> bool {
+/// The header by which our client says that it will repeat this call.
+static RETRIES: HeaderName = HeaderName::from_static("oxetcd-retries");
+
+/// Whether the caller is known to repeat a withdrawn call at its next endpoint.
+pub(crate) fn client_retries(headers: &HeaderMap) -> bool {
+    is_clientv3(headers) || headers.get(&RETRIES).is_some_and(|value| value == "1")
+}
+
+/// Whether the caller is etcd's Go client.
+fn is_clientv3(headers: &HeaderMap) -> bool {
     let agent = || headers.get(USER_AGENT)?.to_str().ok();
     headers.contains_key(&CLIENT_VERSION) && agent().is_some_and(|agent| agent.contains("grpc-go/"))
 }

@@ -57,7 +57,7 @@ pub(crate) struct LocalKv {
 impl LocalKv {
     pub(super) fn new(node: Node, closing: CancellationToken, context: Context) -> Self {
         // These calls consist of several writes, so one that is withdrawn does not make the call repeatable.
-        let context = context.with_repeated_writes(false);
+        let context = context.with_retries(false);
         LocalKv { node, closing, context, identified: Arc::default() }
     }
 

@@ -31,8 +31,10 @@ impl Received<'_> {
         unary::decode(self.message.clone())
     }
 
-    fn local(self) -> LocalKv {
-        LocalKv::new(self.node.clone(), self.closing.clone(), self.context.clone())
+    /// The store of a lock or an election. Such a call is redirected here, before it has a place in a queue, or not at all.
+    async fn local(self) -> Result<LocalKv, Status> {
+        self.node.admit(self.context).await.map_err(crate::status::of)?;
+        Ok(LocalKv::new(self.node.clone(), self.closing.clone(), self.context.clone()))
     }
 }
 
@@ -86,7 +88,7 @@ macro_rules! blocking {
     ($serve:path) => {
         async |call: Received<'_>, memory: &mut CallMemory| {
             memory.release();
-            memory.written(encode($serve(call.local(), call.decode()?).await)?).await
+            memory.written(encode($serve(call.local().await?, call.decode()?).await)?).await
         }
     };
 }
@@ -134,7 +136,7 @@ table! {
         write!(|call, request| call.node.maintenance().downgrade(call.context, request));
 
     "/etcdserverpb.Auth/Authenticate" =>
-        write!(|call, pb::AuthenticateRequest { name, password }| call.node.users().authenticate(&name, &password));
+        write!(|call, pb::AuthenticateRequest { name, password }| call.node.users().log_in(call.context, &name, &password));
     "/etcdserverpb.Auth/AuthEnable" =>
         write!(|call, request| call.node.users().auth_enable(call.context, request));
     "/etcdserverpb.Auth/AuthDisable" =>
@@ -165,12 +167,12 @@ table! {
         write!(|call, request| call.node.users().role_revoke_permission(call.context, request));
 
     "/v3lockpb.Lock/Lock" => blocking!(lock::lock);
-    "/v3lockpb.Lock/Unlock" => write!(|call, request| lock::unlock(call.local(), request));
+    "/v3lockpb.Lock/Unlock" => write!(|call, request| lock::unlock(call.local().await?, request));
 
     "/v3electionpb.Election/Campaign" => blocking!(election::campaign);
-    "/v3electionpb.Election/Proclaim" => write!(|call, request| election::proclaim(call.local(), request));
-    "/v3electionpb.Election/Leader" => read!(|call, request| election::leader(call.local(), request));
-    "/v3electionpb.Election/Resign" => write!(|call, request| election::resign(call.local(), request));
+    "/v3electionpb.Election/Proclaim" => write!(|call, request| election::proclaim(call.local().await?, request));
+    "/v3electionpb.Election/Leader" => read!(|call, request| election::leader(call.local().await?, request));
+    "/v3electionpb.Election/Resign" => write!(|call, request| election::resign(call.local().await?, request));
 
     "/grpc.health.v1.Health/Check" =>
         read!(|call, request| std::future::ready(HealthService::check(&request)));

@@ -11,7 +11,7 @@ use std::path::PathBuf;
 /// The peer routes by which members replicate and forward what another member has recorded.
 const BETWEEN_MEMBERS: [&str; 2] = ["/raft", "/leases"];
 /// Routes that accept a POST, but change nothing.
-const WITHOUT_EFFECT: [&str; 2] = ["/console", "/metrics"];
+const WITHOUT_EFFECT: [&str; 3] = ["/console", "/metrics", "/members/report"];
 /// The keys in the table's requests.
 const KEYS: [(&str, &str); 4] = [("L2s=", "/k"), ("L2ts", "/kl"), ("L2tl", "/ke"), ("/v2/keys/k", "/k")];
 

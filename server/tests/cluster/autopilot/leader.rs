@@ -6,7 +6,7 @@ use crate::cluster::harness::{
     failpoints::Failpoints,
     network::Index,
 };
-use oxetcd_testkit::{free_address, http::http};
+use oxetcd_testkit::{free_address, http::http, poll};
 use std::time::Duration;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -15,7 +15,7 @@ async fn leader_with_slow_disk_steps_down_despite_priority() {
     if !require_ours() {
         return;
     }
-    let mut cluster = Cluster::planned_on_autopilot(3, &[]).await;
+    let mut cluster = Cluster::planned_on_autopilot(3, &["--election-timeout=4000"]).await;
     for index in cluster.indices() {
         cluster.member(index).flags.push(format!("--leader-priority={index}"));
     }
@@ -25,10 +25,13 @@ async fn leader_with_slow_disk_steps_down_despite_priority() {
     let ids = cluster.whole().await;
     let load = cluster.paced_load(Duration::from_millis(50));
 
-    cluster.move_leader(SLOW).await;
+    // By its priority. A leader that was moved by hand would stay.
+    let leads = async || cluster.leader().await == SLOW;
+    assert!(poll::until_async(Duration::from_secs(120), Duration::from_millis(50), leads).await);
     assert_eq!(http(&failpoints, "PUT", "/walBeforeSync", r#"sleep("400ms")"#).status, 204);
-    cluster.lead_until(SLOW, "slow_disk").await;
     let member = cluster.member(SLOW);
+    member.logs(r#""action":"slow_disk""#, 1).await;
+    assert_eq!(member.metric("oxetcd_autopilot_actions_total", "slow_disk"), 1.0);
     let (log, wal_dir) = (member.log(), member.data_dir().join("member/wal").display().to_string());
     assert!(log.lines().any(|line| line.contains("slow_disk") && line.contains(&wal_dir)));
 

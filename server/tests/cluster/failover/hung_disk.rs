@@ -1,6 +1,6 @@
 //! Calls time out at a member whose disk hangs, and a write is repeatable only if it is never applied.
 
-use super::{answered, start, until};
+use super::{SYNC, answered, start_controlled, until};
 use crate::cluster::harness::{ask, cluster::Cluster, failpoints::Failpoints, verdict::ask_until};
 use oxetcd_api::{
     etcdserverpb::{PutRequest, RangeRequest},
@@ -12,7 +12,6 @@ use tonic::{
     transport::{Channel, Endpoint},
 };
 
-const SYNC: &str = "walBeforeSync";
 const TIMED_OUT: &str = "etcdserver: request timed out";
 
 /// Starts a sole member whose next sync hangs.
@@ -39,7 +38,7 @@ async fn failing_put(channel: Channel, request: Request<PutRequest>) -> Status {
 }
 
 /// The version of `key` once the member has worked off its queue; 0 if there is no such key.
-async fn final_version(url: &str, key: &str) -> i64 {
+pub(super) async fn final_version(url: &str, key: &str) -> i64 {
     ask_until(|| ask::put(url, "later", "")).await;
     ask_until(|| ask::get(url, key)).await.kvs.first().map_or(0, |record| record.version)
 }
@@ -66,6 +65,7 @@ async fn only_an_unsent_write_of_clientv3_gets_a_repeatable_error() {
     for status in [appended.await.unwrap(), plain_go, other_library, lock.unwrap_err()] {
         assert_eq!(status.message(), TIMED_OUT);
     }
+    assert_eq!(cluster.member(0).metric("oxetcd_redirecting_clients", ""), 0.0, "it is the sole voter");
     failpoints.resume(SYNC);
     assert_eq!(final_version(&url, "appended").await, 1);
     assert_eq!(final_version(&url, "unsent").await, 0);
@@ -98,9 +98,7 @@ async fn queued_writes_are_dropped_when_their_clients_leave() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn linearizable_read_times_out_while_the_disk_hangs() {
-    let controls = [(); 3].map(|()| Failpoints::new());
-    let mut cluster =
-        start(&[], |member| member.env.push(("GOFAIL_HTTP", controls[member.index].address.clone()))).await;
+    let (mut cluster, controls) = start_controlled(&["--feature-gates=RedirectClients=false"]).await;
     let [healthy, sick, _] = super::roles(&mut cluster).await;
     let [healthy_url, sick_url] = [healthy, sick].map(|index| cluster.member(index).url());
     controls[sick].pause(SYNC);
@@ -109,6 +107,7 @@ async fn linearizable_read_times_out_while_the_disk_hangs() {
     let mut keys = KvClient::new(ask::connect(&sick_url).await.unwrap());
     let status = answered(keys.range(RangeRequest::key("key"))).await.unwrap_err();
     assert_eq!((status.code(), status.message()), (Code::Unavailable, TIMED_OUT));
+    assert_eq!(cluster.member(sick).metric("oxetcd_redirecting_clients", ""), 0.0, "the gate is off");
     controls[sick].resume(SYNC);
     assert_eq!(ask_until(|| ask::get(&sick_url, "key")).await.count, 1);
 }

@@ -7,10 +7,14 @@ mod dead_leader;
 mod forwarded;
 mod hung_disk;
 mod overlap;
+mod redirected;
 mod repeated;
+mod slow_disk;
 mod witness;
 
-use crate::cluster::harness::{ask, cluster::Cluster, member::Member, network::Index, verdict::ask_until};
+use crate::cluster::harness::{
+    ask, cluster::Cluster, failpoints::Failpoints, member::Member, network::Index, verdict::ask_until,
+};
 use oxetcd_testkit::poll;
 use std::time::Duration;
 
@@ -23,6 +27,8 @@ const POLL: Duration = Duration::from_millis(20);
 const STREAM_OPENED: &str = "established TCP streaming connection with remote peer";
 /// A member logs this when both streams from a peer have ended.
 const PEER_LOST: &str = "peer became inactive";
+/// The failure point before each sync of the WAL.
+const SYNC: &str = "walBeforeSync";
 
 /// Starts three members, each adjusted by `prepare`, and waits until all their streams are open.
 async fn start(flags: &[&str], prepare: impl Fn(&mut Member)) -> Cluster {
@@ -39,6 +45,14 @@ async fn start(flags: &[&str], prepare: impl Fn(&mut Member)) -> Cluster {
     cluster.version_is_decided().await;
     cluster.put_everywhere("started", "").await;
     cluster
+}
+
+/// As [`start`], with the control of each member's failure points.
+async fn start_controlled(flags: &[&str]) -> (Cluster, [Failpoints; 3]) {
+    let controls = [(); 3].map(|()| Failpoints::new());
+    let cluster =
+        start(flags, |member| member.env.push(("GOFAIL_HTTP", controls[member.index].address.clone()))).await;
+    (cluster, controls)
 }
 
 /// The leader, and then the two followers.

@@ -25,7 +25,10 @@ use receiver::Receiver;
 use std::{
     collections::VecDeque,
     pin::Pin,
-    sync::{Arc, Weak},
+    sync::{
+        Arc, Weak,
+        atomic::{AtomicBool, Ordering},
+    },
     task::{self, Poll, ready},
 };
 use tokio::sync::Notify;
@@ -46,6 +49,8 @@ struct Session {
     /// Notified when replies were taken from the queue.
     taken: Notify,
     closing: CancellationToken,
+    /// Set before the queue is closed, if the client is to resume at another member.
+    is_redirected: AtomicBool,
 }
 
 impl Watches<'_> {
@@ -65,11 +70,21 @@ impl Watches<'_> {
         let hub = self.0.hub.get().and_then(Weak::upgrade).ok_or(Error::Stopped)?;
         let queue = Arc::new(ReplyQueue::new(QueueLimit::default()));
         let (stream, permissions) = (hub.open(queue.clone()), Permissions::new(self.0.clone()));
-        let session = Arc::new(Session { queue, stream, permissions, taken: Notify::new(), closing });
+        let session = Arc::new(Session {
+            queue,
+            stream,
+            permissions,
+            taken: Notify::new(),
+            closing,
+            is_redirected: AtomicBool::new(false),
+        });
         let done = CancellationToken::new();
+        // Only the whole stream is redirected. A single watcher's error would cancel it for good.
+        let client_retries = context.retries;
+        let context = context.with_retries(false);
         let lookups = Lookups::new(self.0.clone(), &context);
         let receiver = Receiver::new(self.0.clone(), context, session.clone(), done.clone());
-        tokio::spawn(receiver.run(requests.map_err(drop).boxed()));
+        tokio::spawn(receiver.run(requests.map_err(drop).boxed(), client_retries));
         let (cluster_id, member_id) = (self.0.cluster_id, self.0.member_id);
         Ok(WatchStream {
             session,
@@ -161,6 +176,9 @@ impl WatchStream {
                 Poll::Ready(0) if self.session.closing.is_cancelled() && !self.ended => {
                     self.ended = true;
                     return Poll::Ready(Some(Err(Error::Stopped)));
+                }
+                Poll::Ready(0) if self.session.is_redirected.swap(false, Ordering::SeqCst) => {
+                    return Poll::Ready(Some(Err(Error::Withdrawn)));
                 }
                 Poll::Ready(0) => return Poll::Ready(None),
                 Poll::Ready(_) => self.admit(batch),

@@ -6,13 +6,20 @@ use futures::{StreamExt, stream::BoxStream};
 use oxetcd_api::etcdserverpb::{WatchRequest, watch_request::RequestUnion};
 use oxetcd_metrics::ChildSpan;
 use oxetcd_watch::progress_period;
-use std::{collections::HashMap, sync::Arc, time::Duration};
+use std::{
+    collections::HashMap,
+    pin::pin,
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
 use tokio::{sync::watch, time::Instant};
 use tokio_util::sync::CancellationToken;
 
 /// A stream reacts to changes of users and roles at most this often, so that a burst of them does not wake every idle
 /// stream each time. No event is sent before the check in any case.
 const RECHECK_INTERVAL: Duration = Duration::from_millis(250);
+
+type Requests = BoxStream<'static, Result<WatchRequest, ()>>;
 
 pub(super) struct Receiver {
     shared: Arc<Shared>,
@@ -34,9 +41,23 @@ impl Receiver {
         Receiver { shared, context, session, done, spans: HashMap::new() }
     }
 
-    pub(super) async fn run(mut self, mut requests: BoxStream<'static, Result<WatchRequest, ()>>) {
+    /// Serves `requests` until the stream ends or is redirected.
+    pub(super) async fn run(mut self, requests: Requests, client_retries: bool) {
+        let shared = self.shared.clone();
+        let served = async {
+            shared.redirection.admit(client_retries).await?;
+            shared.redirection.interrupt(client_retries, pin!(self.receive(requests))).await
+        };
+        if served.await.is_err() {
+            self.session.stream.prepare_resumption(shared.machine().store().compacted());
+            self.session.is_redirected.store(true, Ordering::SeqCst);
+            self.session.queue.close();
+        }
+    }
+
+    async fn receive(&mut self, mut requests: Requests) {
         let session = self.session.clone();
-        let Session { queue, stream, permissions, taken, closing } = &*session;
+        let Session { queue, stream, permissions, taken, closing, .. } = &*session;
         let mut auth_changes = self.shared.logins().changes();
         // The jitter keeps streams from sending their progress notifications at the same time.
         let interval = Duration::from_millis(self.shared.limits().watch_progress_interval_ms);

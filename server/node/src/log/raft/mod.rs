@@ -13,6 +13,7 @@ mod pending_reads;
 mod raft_loop;
 mod send_snapshot;
 mod snapshots;
+mod transfer_mark;
 mod wal_space;
 
 pub(crate) use inbox::Inbox;

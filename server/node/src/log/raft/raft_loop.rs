@@ -8,6 +8,7 @@ use super::{
     host::ReplicaHost,
     inbox::{Input, Mail, Rounds},
     pending_reads::ReadsUpTo,
+    transfer_mark,
     wal_space::WalSpace,
 };
 use crate::{
@@ -80,7 +81,9 @@ impl RaftLoop {
         loop {
             while let Some(work) = self.replica.work(started.elapsed(), &host)? {
                 self.carry_out(work, sink)?;
+                sink.report(Event::Progress);
             }
+            sink.report(Event::Progress);
             if self.has_met_unlisted_peer && self.replica.node().takes_proposals() {
                 self.has_met_unlisted_peer = false;
                 sink.report(Event::Cleared(Marker::UnlistedPeer));
@@ -96,6 +99,9 @@ impl RaftLoop {
                 self.replica.set_wal_limit(self.space.limit_bytes(sink.database_bytes()));
             }
             for mail in round.drain(..) {
+                if matches!(&mail, Mail::Input(Input::Step(message)) if transfer_mark::is_manual(message)) {
+                    sink.report(Event::LeaderMoved);
+                }
                 match mail {
                     Mail::Input(input) => self.replica.input(input, now, &host)?,
                     Mail::Reads => {
@@ -117,7 +123,10 @@ impl RaftLoop {
         work.persist::<FatalError>(&mut self.wal, &self.snapshots)?;
         match work {
             Work::Send(_) if self.gate.is_closed() => {}
-            Work::Send(messages) => Transport::send(&mut self.peers, messages),
+            Work::Send(mut messages) => {
+                transfer_mark::mark_automatic(&mut messages, sink);
+                Transport::send(&mut self.peers, messages);
+            }
             Work::SaveSnapshot(_) | Work::RecordSnapshot(_) => {}
             Work::Append { entries, .. } => {
                 self.logged_bytes.fetch_add(self.wal.written_bytes() - before_bytes, Ordering::Relaxed);

@@ -60,7 +60,11 @@ fn leader(cluster: &Cluster, node: &Node, report: &mut Report) {
         return;
     }
     let finding = report.finding(Critical, "no-leader", "Members have no leader, and accept no writes.");
-    finding.saw(format!("{} had no leader in both samples", node.name()));
+    finding.saw(format!(
+        "{} had no leader in both samples{}",
+        node.name(),
+        redirection(node).unwrap_or_default()
+    ));
     if cluster.has_datastore() {
         finding
             .note("Restore their connections to the database and to each other. Their logs name the cause.");
@@ -132,16 +136,25 @@ fn committed(cluster: &Cluster) -> u64 {
     cluster.nodes.iter().filter_map(|node| Some(node.committed()?[0])).max().unwrap_or(0)
 }
 
-/// Returns the symptom if a member serves nothing, although it reports a leader and is not behind.
+/// The end of a line of evidence, if the member has found itself unable to serve.
+fn redirection(node: &Node) -> Option<&'static str> {
+    (node.values("oxetcd_redirecting_clients") == Some([1.0; 2])).then_some("; it redirects its clients")
+}
+
+/// Returns the symptom if a member serves nothing, although it reports a leader and is not merely behind.
 fn stuck(cluster: &Cluster, node: &Node) -> Option<&'static str> {
     let [before, applied] = node.applied().filter(|_| !node.is_leaderless())?;
     let is_pending = node.values("etcd_server_proposals_pending").is_some_and(|both| !both.contains(&0.0));
+    // The raft loop also waits while a snapshot is installed.
+    let stall = redirection(node).filter(|_| !is_receiving_snapshot(node)).map(|_| "has a stalled raft loop");
     if applied < committed(cluster) {
-        None
+        stall
     } else if node.is_read_stuck {
         Some("served no linearizable read in either sample")
     } else {
-        (is_pending && applied == before).then_some("has pending writes in both samples, and applied nothing")
+        (is_pending && applied == before)
+            .then_some("has pending writes in both samples, and applied nothing")
+            .or(stall)
     }
 }
 
@@ -153,7 +166,7 @@ fn progress(cluster: &Cluster, node: &Node, report: &mut Report) {
     if let Some(evidence) = stuck(cluster, node) {
         report
             .finding(Critical, "member-stuck", "Members name a leader, but their requests do not complete.")
-            .saw(format!("{name} {evidence}"))
+            .saw(format!("{name} {evidence}{}", redirection(node).unwrap_or_default()))
             .note("Look for a disk or database that hangs, and check that each peer URL can be reached from every member.")
             .note("If those work, restart these members one at a time, with their data. Without a quorum, a restarted member")
             .note("no longer serves even serializable reads, so save a snapshot first.");

@@ -1,0 +1,51 @@
+//! Confirms a leader for its leases without the raft loops, whose answers wait behind the syncs of slow disks.
+//!
+//! The leader asks the voters for their terms. A member publishes a new term before it votes or acknowledges anything in it. So if
+//! a majority still has the leader's term, no successor had been elected when the poll began. That is all that a round of raft's
+//! heartbeats proves, but unlike heartbeats a poll does not keep a hung leader in office.
+
+use super::Shared;
+use futures::{StreamExt, stream::FuturesUnordered};
+use std::{future::ready, sync::atomic::Ordering, time::Instant};
+use tokio::sync::Mutex;
+
+/// The latest poll. The lock is held during a poll, so that all who wait share the next.
+#[derive(Default)]
+pub(crate) struct TermPoll(Mutex<Option<Outcome>>);
+
+#[derive(Clone, Copy)]
+struct Outcome {
+    began: Instant,
+    /// The term in which a majority followed this member.
+    confirmed_in: Option<u64>,
+}
+
+impl Shared {
+    /// Whether a majority followed this member in `term`, in a poll that began after `since`.
+    pub(crate) async fn is_confirmed_by_poll(&self, term: u64, since: Instant) -> bool {
+        let mut latest = self.term_poll.0.lock().await;
+        if latest.is_none_or(|poll| poll.began <= since) {
+            let began = Instant::now();
+            *latest = Some(Outcome { began, confirmed_in: self.poll_voters(term).await.then_some(term) });
+        }
+        latest.is_some_and(|poll| poll.confirmed_in == Some(term))
+    }
+
+    async fn poll_voters(&self, term: u64) -> bool {
+        // A majority of an outdated list need not overlap with a successor's.
+        let last_change = self.position.last_change.load(Ordering::SeqCst);
+        if self.has_datastore() || self.position.applied.load(Ordering::Acquire) < last_change {
+            return false;
+        }
+        let voters = self.voters();
+        let majority = voters.len() / 2 + 1;
+        let answers: FuturesUnordered<_> =
+            voters.into_iter().map(|id| self.is_followed_by(id, term)).collect();
+        answers.filter(|follows| ready(*follows)).take(majority).count().await == majority
+    }
+
+    async fn is_followed_by(&self, id: u64, term: u64) -> bool {
+        let report = if id == self.member_id { Some(self.own_report()) } else { self.report_of(id).await };
+        report.is_some_and(|report| report.term == term && report.leader == self.member_id)
+    }
+}

@@ -1,0 +1,65 @@
+//! The task that decides whether this member [redirects its clients](crate::shared::Redirection). It reads only atomics, so that a
+//! hung disk cannot stop it.
+
+use crate::shared::Shared;
+use std::sync::{Arc, atomic::Ordering};
+use tokio::time::MissedTickBehavior;
+
+const CHECKS_PER_ELECTION: u32 = 10;
+/// Three election timeouts, which a slow election does not take. Checks are counted instead of time, so that a process that was
+/// frozen does not blame its raft loop.
+const FAILED_CHECKS: u32 = 3 * CHECKS_PER_ELECTION;
+
+/// The number of checks in a row that found no leader or no progress.
+#[derive(Default)]
+struct Failures(u32);
+
+impl Failures {
+    /// Counts a check, and returns whether to redirect.
+    fn count(&mut self, has_passed: bool) -> bool {
+        self.0 = if has_passed { 0 } else { self.0.saturating_add(1) };
+        self.0 >= FAILED_CHECKS
+    }
+}
+
+/// Never returns.
+pub(crate) async fn check_self(shared: Arc<Shared>) {
+    let Shared { position, redirection, .. } = &*shared;
+    let mut timer = tokio::time::interval(shared.leadership.election / CHECKS_PER_ELECTION);
+    timer.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut failures = Failures::default();
+    loop {
+        timer.tick().await;
+        let has_leader = position.leader.load(Ordering::Relaxed) != 0;
+        let has_progressed = position.has_progressed.swap(false, Ordering::Relaxed);
+        // No other member could serve a sole voter's clients.
+        let is_exempt = position.is_sole_voter.load(Ordering::Relaxed);
+        let redirects = failures.count(has_leader && has_progressed || is_exempt);
+        if redirects == redirection.is_on() {
+            continue;
+        }
+        redirection.set(redirects);
+        shared.metrics.server.redirecting_clients.set(i64::from(redirects));
+        if redirects {
+            let reason = if has_leader { "the raft loop is stalled: check the disk" } else { "no leader" };
+            tracing::warn!(reason, "redirecting clients to other members");
+        } else {
+            tracing::info!("no longer redirecting clients");
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn redirection_begins_after_three_election_timeouts_and_ends_at_once() {
+        let mut failures = Failures::default();
+        for _ in 0..2 {
+            assert_eq!((1..).find(|_| failures.count(false)), Some(30));
+            assert!(failures.count(false));
+            assert!(!failures.count(true));
+        }
+    }
+}

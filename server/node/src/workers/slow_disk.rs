@@ -1,0 +1,90 @@
+//! The task that measures this member's disk, and hands the leadership over if it is slow. [`SlowLeader`] decides.
+
+use crate::{
+    autopilot::{MemberFiles, record_action},
+    coordination::transfer,
+    shared::{MemberReport, Shared},
+};
+use futures::future::join_all;
+use oxetcd_autopilot::{Handover, SlowLeader, Successor};
+use oxetcd_config::Config;
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+/// The pause between two rounds.
+const PAUSE: Duration = Duration::from_secs(1);
+/// The least time between two attempts. One that fails holds up writes for an election timeout.
+const ATTEMPT_INTERVAL: Duration = Duration::from_secs(30);
+
+/// Runs until the member begins to stop. Without the gate it only measures, for the sake of a leader that has it.
+pub(crate) async fn watch_disk(shared: Arc<Shared>, config: Config) {
+    let is_enabled = config.features.enabled("SlowDiskHandover");
+    let mut rule = SlowLeader::default();
+    let mut next_attempt = Instant::now();
+    loop {
+        let before = shared.progress();
+        if shared.candidacy.stopping.run_until_cancelled(tokio::time::sleep(PAUSE)).await.is_none() {
+            return;
+        }
+        // An idle round is no evidence either way.
+        let Some(own_ms) = measure(&shared) else { continue };
+        let may_hand_over = || {
+            let now = shared.progress();
+            now.leader == shared.member_id && now.term == before.term && !shared.candidacy.is_leader_pinned()
+        };
+        let is_due = is_enabled && SlowLeader::is_slow(own_ms) && Instant::now() >= next_attempt;
+        let successors =
+            if is_due && may_hand_over() { successors(&shared, before.committed).await } else { Vec::new() };
+        if let Some((to, cause)) = rule.decide(own_ms, &successors).filter(|_| may_hand_over()) {
+            next_attempt = Instant::now() + ATTEMPT_INTERVAL;
+            hand_over(&shared, &config, to, cause).await;
+        }
+    }
+}
+
+/// Ends a round of the disk's monitor.
+fn measure(shared: &Shared) -> Option<u64> {
+    let syncs = &shared.metrics.disk.wal_fsync;
+    let mut disk = shared.candidacy.disk.lock();
+    disk.observe(Duration::from_secs_f64(syncs.get_sample_sum()), syncs.get_sample_count());
+    disk.sustained_ms()
+}
+
+/// The voters that could take over, whatever their speed. There are none if an operator has chosen the leader.
+///
+/// Each must have applied what was `committed` a round ago, because a disk that hangs keeps its last estimate. It must also reach
+/// all members that this one does, so that none loses its leader.
+async fn successors(shared: &Shared, committed: u64) -> Vec<Successor> {
+    let connected = shared.connected();
+    let began = Instant::now();
+    let ask = |id| async move { Some((shared.report_of(id).await?, began.elapsed())) };
+    let voters: Vec<_> = shared.voters().into_iter().filter(|id| connected.contains(id)).map(ask).collect();
+    let answers: Vec<_> = join_all(voters).await.into_iter().flatten().collect();
+    if answers.iter().any(|(report, _)| report.is_leader_pinned) {
+        return Vec::new();
+    }
+    let successor = |(report, round_trip): (MemberReport, Duration)| {
+        let reaches_all = connected.iter().all(|id| *id == report.id || report.connected.contains(id));
+        (report.may_lead && report.applied >= committed && reaches_all).then_some(Successor {
+            id: report.id,
+            sync_ms: report.sync_ms?,
+            round_trip_ms: round_trip.as_millis() as u64,
+            priority: report.priority,
+        })
+    };
+    answers.into_iter().filter_map(successor).collect()
+}
+
+async fn hand_over(shared: &Shared, config: &Config, to: u64, cause: Handover) {
+    let reason = format!("{cause}: check the disk of {}", MemberFiles::of(config).wal_dir.display());
+    tracing::warn!(to = format!("{to:x}"), reason, "handing over the leadership because of a slow disk");
+    if let Err(error) = transfer(shared, to, shared.limits.request_timeout).await {
+        return tracing::warn!(%error, "leadership transfer failed");
+    }
+    shared.candidacy.demote();
+    if shared.autopilot.is_some() {
+        record_action(&shared.metrics, "slow_disk", to, &reason);
+    }
+}
