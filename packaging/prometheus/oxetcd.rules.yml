@@ -9,7 +9,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has no leader and cannot accept writes."
       - alert: OxetcdRedirectsClients
-        expr: oxetcd_redirecting_clients == 1
+        expr: avg_over_time(oxetcd_redirecting_clients[5m]) > 0.1
         for: 1m
         labels: { severity: critical }
         annotations:

@@ -102,8 +102,7 @@ impl State {
             id,
             options,
             next,
-            // clientv3 resumes at the revision of the confirmation, not after it.
-            resumes_from: next.saturating_sub(1),
+            last_event: 0,
             status,
             progress_due: true,
             needs_scan: false,

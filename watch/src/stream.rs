@@ -184,15 +184,16 @@ impl Stream {
         });
     }
 
-    /// Sends progress before the stream is ended, so that its client can resume idle watchers although their last events are
-    /// `compacted`. Other watchers get it only if they asked for progress, because their clients may not expect it.
+    /// Sends progress before the stream is ended. Its client would otherwise resume an idle watcher after its last event, which may
+    /// be compacted by then, or before its creation.
+    ///
+    /// A watcher with an event of the current revision gets none: older clients resume *at* a notification's revision.
     #[doc(hidden)]
-    pub fn prepare_resumption(&self, compacted: i64) {
+    pub fn prepare_resumption(&self) {
         self.hub.locked(|state| {
             for (id, key) in &state.streams[self.key].watchers {
                 let watcher = &state.watchers[*key];
-                let is_due = watcher.options.progress || watcher.resumes_from < compacted;
-                if is_due && watcher.is_current(state.current) {
+                if watcher.last_event < state.current && watcher.is_current(state.current) {
                     self.sink.send_control(WatchReply::new(*id, state.current, ReplyBody::Progress));
                 }
             }

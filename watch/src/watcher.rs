@@ -46,8 +46,8 @@ pub(crate) struct Watcher {
     /// The first revision not yet delivered. A synced watcher has received all published revisions, so for it this is
     /// only a lower bound, which holds back a watcher with a future start revision.
     pub(crate) next: i64,
-    /// A client that resumes the watch asks for no earlier revision than this.
-    pub(crate) resumes_from: i64,
+    /// The revision of the last event that was queued for it; 0 before the first.
+    pub(crate) last_event: i64,
     pub(crate) status: Status,
     /// Whether the next tick sends it progress: nothing was sent since the last one.
     pub(crate) progress_due: bool,
@@ -75,14 +75,14 @@ impl Watcher {
         if self.sink.exceeds(budget) {
             return Err(SinkError::Full);
         }
-        let resumes_from =
-            events.iter().next().map_or(self.resumes_from, |(first, _)| first.revision.main + 1);
+        let last_event =
+            events.len().checked_sub(1).map_or(self.last_event, |at| events.get(at).0.revision.main);
         let mut events = events.clone();
         events.previous = self.options.previous;
         events.fragment = self.options.fragment;
         self.sink.try_send(WatchReply::new(self.id, header_rev, ReplyBody::Events(events)))?;
         self.next = next;
-        self.resumes_from = resumes_from;
+        self.last_event = last_event;
         self.progress_due = false;
         Ok(())
     }

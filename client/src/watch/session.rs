@@ -142,6 +142,10 @@ impl Session {
             let seen = last.map_or(header_revision, |kv| kv.mod_revision);
             // Never decrease it: a watch on a future revision may get progress notifications.
             entry.request.start_revision = entry.request.start_revision.max(seen + 1);
+            // A member sends one unasked before it redirects the stream.
+            if update.is_progress() && !entry.request.progress_notify {
+                return Vec::new();
+            }
         }
         vec![Action::Deliver(key, update)]
     }

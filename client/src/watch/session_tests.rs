@@ -157,6 +157,21 @@ fn paused_watch_resumes_at_next_revision() {
     assert_eq!(delivered(&session.received(events(1, &[12, 13])), 0), [12, 13]);
 }
 
+#[test]
+fn progress_that_was_not_asked_for_only_advances_the_watch() {
+    for progress_notify in [false, true] {
+        let mut session = Session::default();
+        session.create(0, WatchCreateRequest { progress_notify, ..Default::default() });
+        session.received(created(4, 1));
+        let actions =
+            session.received(WatchResponse { header: header(7), watch_id: 4, ..Default::default() });
+        assert_eq!(
+            (actions.len(), asked_from(&session.connected())),
+            (usize::from(progress_notify), Some(8))
+        );
+    }
+}
+
 /// Servers also send progress notifications to watches of a future revision.
 #[test]
 fn progress_does_not_pull_a_watch_back_before_its_start() {

@@ -120,7 +120,7 @@ impl Maintenance<'_> {
         if self.0.machine().members().get(target).is_none_or(|member| member.is_learner) {
             return Err(Error::BadLeaderTransferee);
         }
-        self.0.candidacy.pin_leader();
+        self.0.candidacy.request_move(self.0.progress().term);
         if target == self.0.member_id {
             return Ok(());
         }

@@ -34,8 +34,8 @@ pub(crate) trait Sink: Send + Sync {
     /// Reverts [`Sink::mark_sent`] for a proposal of which no attempt so far can commit.
     fn mark_unsent(&self, id: u64);
 
-    /// Whether an operator has recently chosen the leader.
-    fn is_leader_pinned(&self) -> bool;
+    /// Whether an operator has asked this member to hand over in `term`.
+    fn is_move_requested(&self, term: u64) -> bool;
 
     /// Whether this member was removed from the cluster.
     fn is_removed(&self) -> bool;

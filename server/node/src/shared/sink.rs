@@ -86,8 +86,8 @@ impl Sink for Shared {
         self.waiters.has_client(id)
     }
 
-    fn is_leader_pinned(&self) -> bool {
-        self.candidacy.is_leader_pinned()
+    fn is_move_requested(&self, term: u64) -> bool {
+        self.candidacy.is_move_requested(term)
     }
 
     fn is_removed(&self) -> bool {

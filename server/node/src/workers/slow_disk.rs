@@ -30,15 +30,22 @@ pub(crate) async fn watch_disk(shared: Arc<Shared>, config: Config) {
         }
         // An idle round is no evidence either way.
         let Some(own_ms) = measure(&shared) else { continue };
-        let may_hand_over = || {
+        let still_leads = || {
             let now = shared.progress();
-            now.leader == shared.member_id && now.term == before.term && !shared.candidacy.is_leader_pinned()
+            now.leader == shared.member_id && now.term == before.term
         };
         let is_due = is_enabled && SlowLeader::is_slow(own_ms) && Instant::now() >= next_attempt;
-        let successors =
-            if is_due && may_hand_over() { successors(&shared, before.committed).await } else { Vec::new() };
-        if let Some((to, cause)) = rule.decide(own_ms, &successors).filter(|_| may_hand_over()) {
-            next_attempt = Instant::now() + ATTEMPT_INTERVAL;
+        let answers = if is_due && still_leads() { ask_voters(&shared).await } else { Vec::new() };
+        let decided = rule.decide(own_ms, &successors(&shared, &answers, before.committed));
+        let Some((to, cause)) = decided.filter(|_| still_leads()) else { continue };
+        next_attempt = Instant::now() + ATTEMPT_INTERVAL;
+        if shared.candidacy.is_leader_pinned() || answers.iter().any(|(report, _)| report.is_leader_pinned) {
+            tracing::warn!(
+                faster = format!("{to:x}"),
+                %cause,
+                "keeping the leadership despite a slow disk, because it was moved within ten minutes; use etcdctl move-leader"
+            );
+        } else {
             hand_over(&shared, &config, to, cause).await;
         }
     }
@@ -52,20 +59,22 @@ fn measure(shared: &Shared) -> Option<u64> {
     disk.sustained_ms()
 }
 
-/// The voters that could take over, whatever their speed. There are none if an operator has chosen the leader.
+/// The reports of the connected voters, and their round trips.
+async fn ask_voters(shared: &Shared) -> Vec<(MemberReport, Duration)> {
+    let began = Instant::now();
+    let ask = |id| async move { Some((shared.report_of(id).await?, began.elapsed())) };
+    let asked: Vec<_> =
+        shared.voters().into_iter().filter(|id| shared.connected_since(*id).is_some()).map(ask).collect();
+    join_all(asked).await.into_iter().flatten().collect()
+}
+
+/// The voters that could take over, whatever their speed.
 ///
 /// Each must have applied what was `committed` a round ago, because a disk that hangs keeps its last estimate. It must also reach
 /// all members that this one does, so that none loses its leader.
-async fn successors(shared: &Shared, committed: u64) -> Vec<Successor> {
+fn successors(shared: &Shared, answers: &[(MemberReport, Duration)], committed: u64) -> Vec<Successor> {
     let connected = shared.connected();
-    let began = Instant::now();
-    let ask = |id| async move { Some((shared.report_of(id).await?, began.elapsed())) };
-    let voters: Vec<_> = shared.voters().into_iter().filter(|id| connected.contains(id)).map(ask).collect();
-    let answers: Vec<_> = join_all(voters).await.into_iter().flatten().collect();
-    if answers.iter().any(|(report, _)| report.is_leader_pinned) {
-        return Vec::new();
-    }
-    let successor = |(report, round_trip): (MemberReport, Duration)| {
+    let successor = |(report, round_trip): &(MemberReport, Duration)| {
         let reaches_all = connected.iter().all(|id| *id == report.id || report.connected.contains(id));
         (report.may_lead && report.applied >= committed && reaches_all).then_some(Successor {
             id: report.id,
@@ -74,7 +83,7 @@ async fn successors(shared: &Shared, committed: u64) -> Vec<Successor> {
             priority: report.priority,
         })
     };
-    answers.into_iter().filter_map(successor).collect()
+    answers.iter().filter_map(successor).collect()
 }
 
 async fn hand_over(shared: &Shared, config: &Config, to: u64, cause: Handover) {

@@ -164,23 +164,21 @@ async fn an_isolated_member_redirects_watches_so_that_they_can_resume() {
     let lock = tokio::spawn(caller.clone().lock(waiter));
     let claim = format!("lock/{waiter:x}");
     until("the waiter is queued", async || ask_until(|| ask::get(&sick_url, &claim)).await.count == 1).await;
-    ask_until(|| ask::compact(&sick_url)).await;
-    let compacted = ask::status(&sick_url).await.unwrap().header.unwrap().revision;
-    let mut recent = caller.watch("key").await.unwrap();
-    let mut strict = caller.with("hasleader", "true").watch("key").await.unwrap();
+    let mut recent = caller.watch("busy").await.unwrap();
+    plain.clone().put("busy").await.unwrap();
+    let revision = answered(recent.message()).await.unwrap().unwrap().header.unwrap().revision;
     let mut staying = plain.watch("key").await.unwrap();
 
     cluster.isolate(sick, Fault::Silent);
     let progress = answered(idle.message()).await.unwrap().unwrap();
-    assert_eq!((progress.header.unwrap().revision, progress.events.len()), (compacted, 0));
+    assert_eq!((progress.header.unwrap().revision, progress.events.len()), (revision, 0));
     assert_redirected(answered(idle.message()).await);
     assert_redirected(answered(recent.message()).await);
     assert_redirected(caller.watch("key").await);
-    assert_eq!(answered(strict.message()).await.unwrap_err().message(), "etcdserver: no leader");
-    assert_eq!(
-        caller.with("hasleader", "true").get(false).await.unwrap_err().message(),
-        "etcdserver: no leader"
-    );
+    let strict = caller.with("hasleader", "true");
+    for status in [strict.watch("key").await.unwrap_err(), strict.get(false).await.unwrap_err()] {
+        assert_eq!(status.message(), "etcdserver: no leader");
+    }
 
     cluster.heal();
     until_redirecting(cluster.member(sick), false).await;

@@ -57,7 +57,19 @@ async fn a_leader_that_was_moved_by_hand_stays_even_without_its_predecessor() {
     cluster.move_leader(chosen).await;
     cluster.kill(former);
     slow_down(&controls[chosen]);
-    assert_leader_stays(&mut cluster).await;
+    let member = cluster.member(chosen);
+    let says_why = async || {
+        ask::put(&member.url(), "key", "").await.unwrap();
+        member.log().contains("keeping the leadership despite a slow disk")
+    };
+    until("a hand-over is due", says_why).await;
+    assert_eq!(cluster.leader().await, chosen);
+
+    // The transfer at its stop does not pass for another `move-leader`.
+    controls[chosen].resume(SYNC);
+    cluster.restart(former).await;
+    cluster.member(chosen).terminate().await;
+    depose(&mut cluster, &controls).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

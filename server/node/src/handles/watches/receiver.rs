@@ -49,7 +49,7 @@ impl Receiver {
             shared.redirection.interrupt(client_retries, pin!(self.receive(requests))).await
         };
         if served.await.is_err() {
-            self.session.stream.prepare_resumption(shared.machine().store().compacted());
+            self.session.stream.prepare_resumption();
             self.session.is_redirected.store(true, Ordering::SeqCst);
             self.session.queue.close();
         }

@@ -9,10 +9,10 @@ use oxetcd_consensus::raftpb::{Message, MessageType};
 
 const AUTOMATIC: &[u8] = b"automatic";
 
-/// Marks the transfers among outgoing messages, unless an operator has recently asked for one.
+/// Marks the transfers among outgoing messages, unless an operator has asked for one.
 pub(super) fn mark_automatic(messages: &mut [Message], sink: &dyn Sink) {
     for message in messages {
-        if message.r#type() == MessageType::MsgTimeoutNow && !sink.is_leader_pinned() {
+        if message.r#type() == MessageType::MsgTimeoutNow && !sink.is_move_requested(message.term()) {
             message.context = Some(Bytes::from_static(AUTOMATIC));
         }
     }
