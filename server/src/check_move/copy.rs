@@ -5,7 +5,8 @@
 //! the copy begins again.
 
 use super::{
-    error::Obstacle, live::LiveMember, report::progress, resources::disk_shortage, scratch::Scratch,
+    error::Obstacle, live::LiveMember, process::Process, report::progress, resources::disk_shortage,
+    scratch::Scratch,
 };
 use oxetcd_api::etcdserverpb::Metadata;
 use oxetcd_config::Config;
@@ -44,9 +45,14 @@ impl MemberDirs {
         }
     }
 
-    pub(super) fn of(config: &Config) -> Self {
+    pub(super) fn of(config: &Config, process: Option<&Process>) -> Self {
         let usual = MemberDirs::at(&config.member.data_dir);
-        MemberDirs { wal_dir: config.member.wal_dir.clone().unwrap_or(usual.wal_dir), ..usual }
+        let follow = |dir: PathBuf| process.and_then(|process| process.follow_links(&dir)).unwrap_or(dir);
+        MemberDirs {
+            data_dir: usual.data_dir,
+            snap_dir: follow(usual.snap_dir),
+            wal_dir: follow(config.member.wal_dir.clone().unwrap_or(usual.wal_dir)),
+        }
     }
 
     pub(super) fn database(&self) -> PathBuf {

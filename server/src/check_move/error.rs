@@ -18,7 +18,9 @@ pub(super) enum UsageError {
     Prompt(#[from] io::Error),
     #[error("there is no process {0} in /proc. {FIND_PID}")]
     NoProcess(u32),
-    #[error("cannot read /proc/{pid}: {source}. Run `sudo etcd check-move --pid {pid}`.")]
+    #[error(
+        "cannot read /proc/{pid}: {source}. Run `sudo etcd check-move --pid {pid}`; in a container, add the capability SYS_PTRACE."
+    )]
     UnreadableProcess { pid: u32, source: io::Error },
     #[error("process {pid} ({name:?}) is not a running member of etcd. {FIND_PID}")]
     NotAMember { pid: u32, name: String },
@@ -33,6 +35,10 @@ pub(super) enum UsageError {
     PidAndFile,
     #[error("--pid takes one process id. Rehearse one member at a time.")]
     SeveralPids,
+    #[error(
+        "--pid got no process id, so the member may be stopped. Start it, or run `etcd check-move` with its flags or its configuration file."
+    )]
+    NoPid,
     #[error(
         "{path} is {kind}, not a configuration file of etcd. {FIND_PID} For a stopped member, give its flags and export its variables."
     )]
@@ -101,7 +107,7 @@ impl Obstacle {
         use Obstacle::*;
         match self {
             Wal(_) | Read { .. } => {
-                "Rehearse on the member's machine, as its user, in its working directory and with all its settings."
+                "Rehearse on the member's machine with --pid, or as its user, in its working directory and with all its settings."
             }
             Write { .. } | Opener(_) if mentions(&self.to_string(), &[Errno::FBIG]) => {
                 "Rehearse with a higher `ulimit -f`."
@@ -117,7 +123,7 @@ impl Obstacle {
                 "Rehearse with more memory, such as outside the member's container, and with a --scratch-dir on a disk with room."
             }
             NotReached { .. } | Tls(_) | Call(_) => {
-                "Give this member's --endpoints, and the --cacert, --cert, --key or --user with which `etcdctl snapshot save` works."
+                "Give this member's --endpoints, and the --cacert, --cert, --key or --user with which `etcdctl snapshot save` works. A member with --auto-tls needs --insecure-skip-tls-verify."
             }
             NotContinued(_) => {
                 "If the cluster is idle, write a key. If it is busy, raise the member's --max-snapshots and --max-wals. Then rehearse again."

@@ -13,6 +13,7 @@ mod identity;
 mod live;
 mod opener;
 mod options;
+mod placement;
 mod process;
 mod record;
 mod report;
@@ -113,7 +114,8 @@ async fn rehearse(config: &Config, options: &mut Options, report: &mut Report) {
             .add(Kind::Unchecked, "archive", "--archive-url was not tried, since that writes to it")
             .step("Try the archive with `etcd check-config`.");
     }
-    let source = MemberDirs::of(config);
+    let source = MemberDirs::of(config, options.settings.process.as_ref());
+    placement::examine(&source, config, options.settings.process.as_ref(), report);
     let mut endpoints = options.endpoints();
     match LiveMember::find(&source, config, options).await {
         Ok(live) => {

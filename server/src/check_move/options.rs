@@ -82,8 +82,13 @@ impl Options {
                 given.entry(name).or_insert_with(|| value.clone());
             }
         }
-        // An empty `--pid` is a search that found nothing.
-        given.retain(|name, value| !value.is_empty() || *name == "pid");
+        // What `pgrep` and `systemctl show` print for no process, or for several.
+        match given.get("pid").map(String::as_str) {
+            Some("" | "0") => return Err(UsageError::NoPid),
+            Some(pids) if pids.split_whitespace().count() > 1 => return Err(UsageError::SeveralPids),
+            _ => {}
+        }
+        given.retain(|_, value| !value.is_empty());
         if let Some((name, value)) = given.iter().find(|(name, value)| !is_valid(name, value)) {
             return Err(UsageError::InvalidValue(name, value.clone()));
         }

@@ -22,6 +22,13 @@ pub(super) struct Process {
     working_dir: PathBuf,
 }
 
+pub(super) struct OpenFile {
+    /// Leads to the file, even if that was deleted.
+    pub(super) link: PathBuf,
+    /// Where the file is, or was last.
+    pub(super) path: PathBuf,
+}
+
 impl Process {
     /// Fails unless the process is an `etcd` program that has a log open.
     pub(super) fn read(pid: u32) -> Result<Self, UsageError> {
@@ -35,9 +42,9 @@ impl Process {
             Ok(String::from_utf8_lossy(&bytes).split_terminator('\0').map(str::to_owned).collect())
         };
         let name = strings("comm")?.concat().trim().to_owned();
-        let open_files = entry(pid, "fd").read_dir().map_err(failed)?.flatten();
-        let mut open_files = open_files.filter_map(|file| file.path().read_link().ok());
-        if !open_files.any(|path| crate::check_config::is_segment(&path)) {
+        // Without the right to follow links, a member would seem to have no files open.
+        let (root, cwd) = (link("root")?, link("cwd")?);
+        if !open_files(pid).map_err(failed)?.iter().any(|file| crate::check_config::is_segment(&file.path)) {
             return Err(UsageError::NotAMember { pid, name });
         }
         let args: Vec<String> = strings("cmdline")?.into_iter().skip(1).collect();
@@ -51,15 +58,23 @@ impl Process {
         if !name.contains("etcd") && !has_etcd_settings {
             return Err(UsageError::Embedded { pid, name });
         }
-        let (root, cwd) = (link("root")?, link("cwd")?);
         let working_dir = cwd.strip_prefix(&root).unwrap_or(&cwd).to_owned();
         let root = if shares_namespace(pid, "mnt") { root } else { entry(pid, "root") };
         Ok(Process { pid, args, env, root, working_dir })
     }
 
+    pub(super) fn open_files(&self) -> io::Result<Vec<OpenFile>> {
+        open_files(self.pid)
+    }
+
     /// Where this process finds the member's `path`.
     pub(super) fn locate(&self, path: &str) -> String {
         self.locate_under(&self.root, path)
+    }
+
+    /// Resolves the links in a `path` below a located directory, as the member would.
+    pub(super) fn follow_links(&self, path: &Path) -> Option<PathBuf> {
+        Some(self.locate(&format!("/{}", path.strip_prefix(&self.root).ok()?.display())).into())
     }
 
     /// [`Process::locate`], with another name for the member's root directory.
@@ -107,6 +122,14 @@ fn resolve(root: &Path, at: &mut PathBuf, path: &Path, links_left: &mut usize) {
             Component::CurDir | Component::Prefix(_) => {}
         }
     }
+}
+
+fn open_files(pid: u32) -> io::Result<Vec<OpenFile>> {
+    let read = |link: PathBuf| {
+        let path = link.read_link().ok()?.to_string_lossy().trim_end_matches(" (deleted)").into();
+        Some(OpenFile { link, path })
+    };
+    Ok(entry(pid, "fd").read_dir()?.flatten().filter_map(|file| read(file.path())).collect())
 }
 
 fn entry(pid: u32, name: &str) -> PathBuf {

@@ -85,7 +85,7 @@ impl Drop for Scratch {
 }
 
 /// Paths cannot tell, because a container mounts its directories under other names.
-fn is_same_file(one: &Path, other: &Path) -> bool {
+pub(super) fn is_same_file(one: &Path, other: &Path) -> bool {
     let id = |path: &Path| path.metadata().ok().map(|file| (file.dev(), file.ino()));
     id(one).is_some_and(|one| Some(one) == id(other))
 }

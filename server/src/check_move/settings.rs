@@ -202,7 +202,21 @@ fn other_kind(text: &str) -> Option<&'static str> {
         .any(|line| is_assignment(if has_only_comments { line.trim_start_matches('#') } else { line }))
     {
         Some("an environment file")
+    } else if has_line("#!") {
+        Some("a script")
+    } else if has_line("-----BEGIN ") {
+        Some("a key or a certificate")
     } else {
-        has_line("#!").then_some("a script")
+        is_plain_text(text).then_some("text without YAML keys")
     }
+}
+
+/// YAML takes such a text, a password for example, for one string, which the parser's error would show.
+fn is_plain_text(text: &str) -> bool {
+    let lines = text.trim_start_matches('\u{feff}').lines().map(str::trim);
+    let mut lines =
+        lines.filter(|line| !["", "---", "..."].contains(line) && !line.starts_with('#')).peekable();
+    let has_key =
+        |line: &str| line.starts_with('{') || line.split_whitespace().any(|word| word.ends_with(':'));
+    lines.peek().is_some() && !lines.any(has_key)
 }

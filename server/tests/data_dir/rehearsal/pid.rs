@@ -53,6 +53,9 @@ fn pid_takes_settings_files_and_certificates_from_a_container() {
         fs::write(site.path(&format!("members/{name}.key")), issued.key).unwrap();
     }
     member.args(["--client-cert-auth", "--trusted-ca-file=link", &site.flag("cert-file", "mount/own.crt")]);
+    fs::create_dir_all(site.path("members/default.etcd/member")).unwrap();
+    fs::create_dir(site.path("members/snap")).unwrap();
+    symlink(site.path("mount/snap"), site.path("members/default.etcd/member/snap")).unwrap();
     let env = [("ETCD_KEY_FILE", "own.key"), ("ETCD_BACKUP_TOKEN", "hush")];
     let Some(server) = start_in_container(&site, "1g", &member, &env) else { return };
     let report = site.report(site.command(&pid_flag(&server)).env("ETCD_DATA_DIR", "ignored"));
@@ -76,6 +79,38 @@ fn database_is_not_fetched_from_a_nearly_full_disk() {
         return;
     };
     site.assert_not_tried(&mut site.command(&pid_flag(&server)), "the member's disk has");
+}
+
+#[test]
+fn data_that_a_restart_would_not_find_are_a_risk() {
+    let site = Site::new();
+    let (server, flags) = site.start(server_program(), 1, &[]).remove(0);
+    let check = |flags: &[String], path: &str| {
+        let report = site.report(&mut site.command(flags));
+        let summary = format!("member's data at {}", site.path(path).display());
+        assert!(kinds(&report, "data") == ["risk"] && report.to_string().contains(&summary), "{report}");
+    };
+    let database = "members/data0/member/snap/db";
+    let content = fs::read(site.path(database)).unwrap();
+    fs::remove_file(site.path(database)).unwrap();
+    check(&flags, database);
+    fs::write(site.path(database), content).unwrap();
+    check(&pid_flag(&server), database);
+    fs::remove_dir_all(site.path("members/wal0")).unwrap();
+    check(&pid_flag(&server), "members/wal0");
+}
+
+#[test]
+fn data_outside_a_containers_volumes_are_a_risk() {
+    let script = r#"touch .dockerenv && mkdir on-volume && mount --bind on-volume on-volume &&
+        for dir in /*/; do mkdir ".$dir" && mount --rbind "$dir" ".$dir"; done; exec unshare --root=. "$@""#;
+    for (flag, expected) in [("--data-dir=/on-volume", &[][..]), ("--data-dir=/in-layer", &["risk"])] {
+        let site = Site::new();
+        let member = wrapped(&["sh", "-c", script, "sh"], member("http").args([flag, "--backend=memory"]));
+        let Some(server) = start_in_container(&site, "1g", &member, &[]) else { return };
+        let report = site.report(&mut site.command(&pid_flag(&server)));
+        assert!(report["takeover"].is_object() && kinds(&report, "data") == expected, "{report}");
+    }
 }
 
 #[test]
@@ -116,12 +151,17 @@ fn other_processes_and_other_kinds_of_files_are_usage_errors() {
     let other = oxetcd_testkit::Process::spawn(sleep);
     check(format!("--pid={}", other.pid()), "not a running member");
     check(format!("--pid={}", i32::MAX), "no process");
-    check("--pid=".into(), "invalid value");
+    check("--pid=x".into(), "invalid value");
+    check("--pid=".into(), "may be stopped");
+    check("--pid=0".into(), "may be stopped");
+    check(format!("--pid={0}\n{0}", other.pid()), "one member at a time");
     check("4711".into(), "a process id");
     for (content, kind) in [
         ("export ETCD_ROOT_PASSWORD=hush\n", "an environment file"),
         ("## The name.\n# ETCD_NAME=\"a\"\n", "an environment file"),
         ("apiVersion: v1\nkind: Pod\n", "a Kubernetes manifest"),
+        ("-----BEGIN PRIVATE KEY-----\nhush\n", "a key"),
+        ("root:hush\n", "without YAML keys"),
         ("services:\n  etcd: {}\n", "a Compose file"),
         ("[Service]\nExecStart=/usr/bin/etcd\n", "a systemd unit"),
     ] {

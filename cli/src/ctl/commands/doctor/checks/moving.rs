@@ -147,15 +147,18 @@ fn hashes(cluster: &Cluster, survey: &Survey, report: &mut Report) {
             }
             Err(why) => why.to_string(),
         };
+        let remedy = match hash {
+            Err(ReadError::NeedsScan) => {
+                "Run this again after the next compaction, or with --scan at a time when members may stall. Early releases of 3.5 always need --scan."
+            }
+            _ => {
+                "A hash needs a voter that serves, no compaction meanwhile, and with users on the role root."
+            }
+        };
         report
             .finding(Unknown, "hashes", "The data of some members were not compared.")
             .saw(format!("{}: {problem}", node.name()))
-            .note(
-                match hash {
-Err(ReadError::NeedsScan) => "Run this again after the next compaction, or with --scan at a time when members may stall.",
-_ => "A hash needs a voter that serves, no compaction meanwhile, and with users on the role root.",
-}
-            );
+            .note(remedy);
     }
     if compared.iter().all(|(_, hash)| *hash == compared[0].1) {
         if let [(_, hash), _, ..] = compared[..]
