@@ -90,6 +90,8 @@ fn data_that_a_restart_would_not_find_are_a_risk() {
         let summary = format!("member's data at {}", site.path(path).display());
         assert!(kinds(&report, "data") == ["risk"] && report.to_string().contains(&summary), "{report}");
     };
+    // Its snapshot also commits the start's writes. A later commit would restore the deleted file.
+    assert!(kinds(&site.report(&mut site.command(&flags)), "data").is_empty());
     let database = "members/data0/member/snap/db";
     let content = fs::read(site.path(database)).unwrap();
     fs::remove_file(site.path(database)).unwrap();
