@@ -1,4 +1,7 @@
 //! Which states of a cluster are ready, and what its members must hash for that.
+//!
+//! The rehearsal passes its choice of scans on to doctor.
+//! covers: etcdctl doctor --scan --scan-limit-bytes
 
 use super::{Site, call, kinds, put};
 use crate::support::{Server, http};
