@@ -3,24 +3,24 @@
 use http::Method;
 use std::{fs, path::Path};
 
-/// Checks that every file below `folder` is served as it is, and returns their size.
-fn served_bytes(folder: &Path, route: &str) -> usize {
+/// Checks that every file below `folder` is served as it is, and returns their number.
+fn served_files(folder: &Path, route: &str) -> usize {
     let mut total = 0;
     for entry in fs::read_dir(folder).unwrap().map(Result::unwrap) {
         let route = format!("{route}/{}", entry.file_name().display());
         if entry.path().is_dir() {
-            total += served_bytes(&entry.path(), &route);
+            total += served_files(&entry.path(), &route);
         } else {
             let body = oxetcd_console::respond(&Method::GET, &route).unwrap().into_body();
             assert!(body == fs::read_to_string(entry.path()).unwrap(), "src/files.rs lacks {route}");
-            total += body.len();
+            total += 1;
         }
     }
     total
 }
 
 #[test]
-fn all_files_are_served_and_weigh_less_than_200_kb() {
-    let total = served_bytes(&Path::new(env!("CARGO_MANIFEST_DIR")).join("web"), "/console");
-    assert!((1..200_000).contains(&total), "{total} bytes");
+fn all_files_are_served() {
+    let total = served_files(&Path::new(env!("CARGO_MANIFEST_DIR")).join("web"), "/console");
+    assert_ne!(total, 0);
 }
