@@ -8,7 +8,7 @@ use crate::{
     error::ConfigError,
     file_error::{FileError, Problem, location},
     file_text::{decoded, hint},
-    file_value::{convert, is_zero, mismatch, url_structs},
+    file_value::{convert, is_zero, kind_name, mismatch, url_structs},
     flag::{Flag, Kind},
     key::{self, Meaning},
     legacy::{self, Source},
@@ -108,13 +108,11 @@ impl Reader<'_> {
         let entries = match &node.yaml {
             Yaml::Null => return Ok(()),
             Yaml::Map(entries) => entries,
+            // The whole file is this value, and may be a key or a password that was named by mistake.
+            other if path.is_empty() => return Err(at(node.line, Problem::Root { kind: kind_name(other) })),
             _ => {
                 let source = mismatch(node, "a mapping of keys to values");
-                let error = match path {
-                    "" => Problem::Root(source),
-                    _ => Problem::Value { key: path.to_owned(), source },
-                };
-                return Err(at(node.line, error));
+                return Err(at(node.line, Problem::Value { key: path.to_owned(), source }));
             }
         };
         // etcd ignores `section.key: value`. It works here, but first, so that it cannot override what etcd reads.

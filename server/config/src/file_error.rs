@@ -25,8 +25,8 @@ pub(super) enum Problem {
     Encoding(#[from] EncodingError),
     #[error(transparent)]
     Yaml(#[from] YamlError),
-    #[error("{0}")]
-    Root(#[source] ConvertError),
+    #[error("expected a mapping of keys to values, found {kind}")]
+    Root { kind: &'static str },
     #[error("{key}: {source}")]
     Value { key: String, source: ConvertError },
     #[error("{key} is not supported: {why}")]

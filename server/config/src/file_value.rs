@@ -87,14 +87,24 @@ pub(super) fn is_zero(node: &Node) -> bool {
     }
 }
 
+/// Names the kind of a value, without its content.
+pub(super) fn kind_name(yaml: &Yaml) -> &'static str {
+    match yaml {
+        Yaml::Null => "null",
+        Yaml::Scalar(Scalar { kind: Type::Int(_) | Type::Float(_), .. }) => "a number",
+        Yaml::Scalar(Scalar { kind: Type::Bool(_), .. }) => "a boolean",
+        Yaml::Scalar(_) => "a string",
+        Yaml::List(_) => "a list",
+        Yaml::Map(_) => "a mapping",
+    }
+}
+
 pub(super) fn mismatch(node: &Node, expected: &'static str) -> ConvertError {
     let given = match &node.yaml {
-        Yaml::Null => "null".to_owned(),
         Yaml::Scalar(Scalar { text, kind: Type::Int(_) | Type::Float(_) }) => format!("the number {text}"),
         Yaml::Scalar(Scalar { text, kind: Type::Bool(_) }) => text.clone(),
         Yaml::Scalar(Scalar { text, .. }) => format!("{text:?}"),
-        Yaml::List(_) => "a list".to_owned(),
-        Yaml::Map(_) => "a mapping".to_owned(),
+        other => kind_name(other).to_owned(),
     };
     ConvertError::Mismatch { found: given, expected }
 }

@@ -211,7 +211,7 @@ fn other_kind(text: &str) -> Option<&'static str> {
     }
 }
 
-/// YAML takes such a text, a password for example, for one string, which the parser's error would show.
+/// Whether a text has content but no YAML key, as a password file does.
 fn is_plain_text(text: &str) -> bool {
     let lines = text.trim_start_matches('\u{feff}').lines().map(str::trim);
     let mut lines =

@@ -142,6 +142,21 @@ fn errors_name_file_line_and_key() {
 }
 
 #[test]
+fn file_without_a_mapping_is_refused_without_its_content() {
+    for (text, kind) in [
+        ("-----BEGIN PRIVATE KEY-----\nc2VjcmV0\n-----END PRIVATE KEY-----\n", "a string"),
+        ("ETCD_NAME=a\nPGPASSWORD=secret\n", "a string"),
+        ("123456\n", "a number"),
+        ("yes\n", "a boolean"),
+        ("- secret\n", "a list"),
+    ] {
+        let reason = reason(&load_file(text).expect_err(text));
+        let expected = format!("conf.yml:1: expected a mapping of keys to values, found {kind}");
+        assert!(reason.ends_with(&expected), "{reason}");
+    }
+}
+
+#[test]
 fn unknown_keys_get_a_warning_and_have_no_effect() {
     let cases = [
         ("nope: 1\n", ":1: unknown key \"nope\""),
