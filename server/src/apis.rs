@@ -46,7 +46,7 @@ impl Apis {
         let (listen, grpc) = (&config.listen, Arc::new(grpc));
         let gateway = gateway::Route::new(member, &grpc).filter(|_| listen.grpc_gateway);
         Apis {
-            console: gateway.is_some() && config.features.console(),
+            console: gateway.is_some() && config.extensions().console(),
             v2: v2::Route::new(member, closing).filter(|_| listen.v2),
             decode: Decode::new(config.limits.max_request_bytes),
             http: Http::new(config, member, Role::Client, audit),

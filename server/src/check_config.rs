@@ -151,7 +151,7 @@ impl Findings {
                 self.errors.push(refusal.to_string())
             }
             // A unit's check must not prevent the start, which has the last word on damage. With autopilot, it replaces the data.
-            Err(error) if !is_online || config.features.autopilot().is_some() => {
+            Err(error) if !is_online || config.extensions().autopilot().is_some() => {
                 self.warnings.push(error.to_string());
                 self.doubt = Some("a start would refuse the data");
             }
@@ -201,7 +201,7 @@ impl Findings {
     fn try_root_password(&mut self, config: &Config) {
         let may_have_users = config.member.data_dir.join("member").exists()
             || config.datastore().endpoint.is_some()
-            || config.features.autopilot().is_some()
+            || config.extensions().autopilot().is_some()
             || matches!(config.cluster.state, ClusterState::Existing);
         match read_root_password(config, |text| self.warnings.push(text.to_owned())) {
             Ok(Some(RootPassword::Malformed(error))) if may_have_users => {
@@ -216,7 +216,7 @@ impl Findings {
     fn try_permissions(&mut self, config: &Config, is_in_place: bool) {
         for denied in permissions::denied(config, is_in_place) {
             // Autopilot may set the data aside, and start without them.
-            if denied.prevents_start && config.features.autopilot().is_none() {
+            if denied.prevents_start && config.extensions().autopilot().is_none() {
                 self.errors.push(denied.message);
             } else {
                 self.denied.push(denied.message);

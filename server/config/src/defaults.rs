@@ -66,16 +66,15 @@ pub(super) fn check_data_dir(
     let base = if is_chosen { member.data_dir.as_path() } else { Path::new(".") };
     let places = [base.to_owned(), base.join("default"), base.join(format!("{}.etcd", member.name))];
     let has_other_data = |dir: &PathBuf| *dir != member.data_dir && holds_wal(&dir.join("member/wal"));
+    let named = places.into_iter().find(has_other_data);
     let unnamed = Some(base.join(UNNAMED_DIR)).filter(has_other_data);
     if unnamed.is_some() && !is_chosen {
-        config.features.extensions.empty_default_dir = Some(member.data_dir.clone());
+        config.extensions_mut().empty_default_dir = Some(config.member.data_dir.clone());
     }
-    let Some(found) = places.into_iter().find(has_other_data).or(unnamed.filter(|_| is_chosen)) else {
-        return Ok(());
-    };
+    let Some(found) = named.or(unnamed.filter(|_| is_chosen)) else { return Ok(()) };
     let found = found.canonicalize().unwrap_or(found);
     if !is_chosen {
-        return Err(ConfigError::EmptyBesideData { default: member.data_dir.clone(), found });
+        return Err(ConfigError::EmptyBesideData { default: config.member.data_dir.clone(), found });
     }
     let message = "starting empty beside existing data; to serve them, set data-dir to their directory";
     notices.push(Notice::new(Level::Warn, message).with("found", found.display().to_string()));
@@ -91,7 +90,7 @@ impl Config {
     #[doc(hidden)]
     pub fn check_unnamed_dir(&self, lists_member: impl FnOnce(&Path) -> bool) -> Result<(), ConfigError> {
         // A program may have chosen a directory after parsing.
-        if self.features.extensions.empty_default_dir.as_ref() == Some(&self.member.data_dir)
+        if self.extensions().empty_default_dir.as_ref() == Some(&self.member.data_dir)
             && let Ok(found) = Path::new(UNNAMED_DIR).canonicalize()
             && lists_member(&found)
         {

@@ -1,9 +1,13 @@
-//! Released functions with `String` errors, as wrappers of their typed successors.
+//! Released functions as wrappers of their successors: those with `String` errors, and the settings in `FeatureGates`.
 
 #![allow(deprecated)]
 
-use crate::{ClusterConfig, Config, ConfigError, Exit, Url, exit::shadowed};
+use crate::{
+    ArchiveConfig, AutopilotConfig, ClusterConfig, Config, ConfigError, Exit, FeatureGates, Url,
+    exit::shadowed,
+};
 use oxetcd_logging::{LogStyle, Notice};
+use std::{path::Path, time::Duration};
 
 // Hidden by its module and its re-export: rustdoc omits the auto traits of a hidden type, which fails cargo-semver-checks.
 #[deprecated(note = "use `ConfigError`")]
@@ -74,6 +78,68 @@ impl ClusterConfig {
     }
 }
 
+impl FeatureGates {
+    #[deprecated(note = "use `config.extensions().archive()`")]
+    #[doc(hidden)]
+    pub fn archive(&self) -> Option<&ArchiveConfig> {
+        self.extensions.archive()
+    }
+
+    #[deprecated(note = "use `config.extensions().autopilot()`")]
+    #[doc(hidden)]
+    pub fn autopilot(&self) -> Option<&AutopilotConfig> {
+        self.extensions.autopilot()
+    }
+
+    #[deprecated(note = "use `config.extensions().console()`")]
+    #[doc(hidden)]
+    pub fn console(&self) -> bool {
+        self.extensions.console()
+    }
+
+    #[deprecated(note = "use `config.extensions().memory_budget_bytes()`")]
+    #[doc(hidden)]
+    pub fn memory_budget_bytes(&self) -> Option<u64> {
+        self.extensions.memory_budget_bytes()
+    }
+
+    #[deprecated(note = "use `config.extensions().root_password_file()`")]
+    #[doc(hidden)]
+    pub fn root_password_file(&self) -> Option<&Path> {
+        self.extensions.root_password_file()
+    }
+
+    #[deprecated(note = "use `config.extensions().stop_export_timeout()`")]
+    #[doc(hidden)]
+    pub fn stop_export_timeout(&self) -> Duration {
+        self.extensions.stop_export_timeout()
+    }
+
+    #[deprecated(note = "use `config.extensions_mut().set_console(..)`")]
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_console(mut self, enabled: bool) -> Self {
+        self.extensions.set_console(enabled);
+        self
+    }
+
+    #[deprecated(note = "use `config.extensions_mut().set_memory_budget_bytes(..)`")]
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_memory_budget_bytes(mut self, bytes: u64) -> Self {
+        self.extensions.set_memory_budget_bytes(bytes);
+        self
+    }
+
+    #[deprecated(note = "use `config.extensions_mut().set_stop_export_timeout(..)`")]
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_stop_export_timeout(mut self, timeout: Duration) -> Self {
+        self.extensions.set_stop_export_timeout(timeout);
+        self
+    }
+}
+
 impl Url {
     #[deprecated(note = "use `str::parse`")]
     #[doc(hidden)]
@@ -85,6 +151,25 @@ impl Url {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn feature_gates_share_their_settings_with_extensions() {
+        let timeout = Duration::from_secs(7);
+        let flags =
+            ["--enable-console=false", "--memory-budget-bytes=1000000000", "--stop-export-timeout=7s"];
+        let parsed = Config::parse_flags(flags).expect("valid flags");
+        assert!(!parsed.features.console());
+        assert_eq!(parsed.features.memory_budget_bytes(), Some(1_000_000_000));
+        assert_eq!(parsed.features.stop_export_timeout(), timeout);
+
+        let default = Config::default();
+        let features = default
+            .features
+            .with_console(false)
+            .with_memory_budget_bytes(1_000_000_000)
+            .with_stop_export_timeout(timeout);
+        assert_eq!(Config { features, ..default }.extensions(), parsed.extensions());
+    }
 
     #[test]
     fn released_functions_keep_their_results() {

@@ -1,14 +1,17 @@
 //! The settings of features that etcd lacks.
 
-use crate::{ArchiveConfig, AutopilotConfig, datastore::DatastoreConfig};
-use std::{path::PathBuf, time::Duration};
+use crate::{
+    archive::ArchiveConfig, autopilot::AutopilotConfig, datastore::DatastoreConfig, duration::GoDuration,
+};
+use std::{
+    path::{Path, PathBuf},
+    time::Duration,
+};
 
-/// The settings of oxetcd's own features. A new setting goes here.
-///
-/// These are not feature gates. `FeatureGates` holds them because its fields are private: a new field in `Config`, or
-/// in a part of it with only public fields, would break programs that construct those structs.
+/// The settings of oxetcd's own features, from [`Config::extensions`](crate::Config::extensions).
+// A new setting goes here: a new field in a struct with only public fields breaks programs that construct it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct ExtensionSettings {
+pub struct ExtensionConfig {
     /// The external database, from the `--datastore-*` flags.
     pub(crate) datastore: DatastoreConfig,
     /// Continuous backups; `None` without `--archive-url`.
@@ -25,4 +28,56 @@ pub(crate) struct ExtensionSettings {
     pub(crate) root_password_file: Option<PathBuf>,
     /// The default data directory, if it is empty and `default.etcd` beside it holds data.
     pub(crate) empty_default_dir: Option<PathBuf>,
+}
+
+impl ExtensionConfig {
+    /// The settings of continuous backups; `None` without `--archive-url`.
+    pub fn archive(&self) -> Option<&ArchiveConfig> {
+        self.archive.as_deref()
+    }
+
+    /// The settings of autopilot; `None` without `--autopilot`, and on an external database.
+    pub fn autopilot(&self) -> Option<&AutopilotConfig> {
+        self.autopilot.as_ref().filter(|_| self.datastore.endpoint.is_none())
+    }
+
+    /// The memory for work in flight (`--memory-budget-bytes`); `None` for a share of the available memory.
+    pub fn memory_budget_bytes(&self) -> Option<u64> {
+        Some(self.memory_budget_bytes).filter(|bytes| *bytes > 0)
+    }
+
+    /// Sets [`memory_budget_bytes`](Self::memory_budget_bytes); 0 selects the default.
+    pub fn set_memory_budget_bytes(&mut self, bytes: u64) {
+        self.memory_budget_bytes = bytes;
+    }
+
+    /// Whether the browser console is served beside the JSON gateway (`--enable-console`).
+    pub fn console(&self) -> bool {
+        !self.console_disabled
+    }
+
+    /// Turns the browser console on or off.
+    pub fn set_console(&mut self, enabled: bool) {
+        self.console_disabled = !enabled;
+    }
+
+    /// Timeout for exporting an etcd-compatible database at shutdown (`--stop-export-timeout`); zero disables the
+    /// export.
+    pub fn stop_export_timeout(&self) -> Duration {
+        let flag = || crate::table::flags().find(|flag| flag.name == "stop-export-timeout");
+        self.stop_export_timeout
+            .or_else(|| GoDuration::parse(flag()?.default).map(GoDuration::wait))
+            .unwrap_or_default()
+    }
+
+    /// Sets [`stop_export_timeout`](Self::stop_export_timeout).
+    pub fn set_stop_export_timeout(&mut self, timeout: Duration) {
+        self.stop_export_timeout = Some(timeout);
+    }
+
+    /// `--root-password-file`.
+    #[doc(hidden)]
+    pub fn root_password_file(&self) -> Option<&Path> {
+        self.root_password_file.as_deref()
+    }
 }

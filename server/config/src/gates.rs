@@ -1,6 +1,6 @@
 //! Feature gates: switches for single features, by stage.
 
-use crate::{extensions::ExtensionSettings, flag::Effect};
+use crate::{extensions::ExtensionConfig, flag::Effect};
 use oxetcd_gotext::number::{NumberError, parse_bool};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -128,14 +128,14 @@ pub const GATES: &[Gate] = &[
     .without_effect("reads always share the write buffer, without copying it"),
 ];
 
-/// Which gates were set, and to what; and the settings of features that etcd lacks. Those settings are here because a new
-/// field in the other parts of the configuration would break programs that construct them.
+/// Which gates were set, and to what.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct FeatureGates {
     gates: BTreeMap<&'static str, bool>,
     /// The gates that were set by name, not by their stage.
     named: BTreeSet<&'static str>,
-    pub(super) extensions: ExtensionSettings,
+    /// The storage behind `Config::extensions`. A new field in `Config` would break programs that construct it.
+    pub(super) extensions: ExtensionConfig,
 }
 
 impl FeatureGates {
@@ -209,78 +209,6 @@ impl FeatureGates {
         if times.iter().any(|time| !time.is_zero() && *time < Duration::from_secs(60)) {
             self.gates.entry("InitialCorruptCheck").or_insert(false);
         }
-        self
-    }
-
-    /// The memory for work in flight (`--memory-budget-bytes`); `None` for a share of the available memory.
-    pub fn memory_budget_bytes(&self) -> Option<u64> {
-        Some(self.extensions.memory_budget_bytes).filter(|bytes| *bytes > 0)
-    }
-
-    /// The same gates, with another [`memory_budget_bytes`](FeatureGates::memory_budget_bytes); 0 for the default.
-    #[must_use]
-    pub fn with_memory_budget_bytes(mut self, memory_budget_bytes: u64) -> Self {
-        self.extensions.memory_budget_bytes = memory_budget_bytes;
-        self
-    }
-
-    /// Whether the browser console is served beside the JSON gateway (`--enable-console`).
-    pub fn console(&self) -> bool {
-        !self.extensions.console_disabled
-    }
-
-    /// The settings of continuous backups; `None` without `--archive-url`.
-    pub fn archive(&self) -> Option<&crate::ArchiveConfig> {
-        self.extensions.archive.as_deref()
-    }
-
-    pub(super) fn with_archive(mut self, archive: Option<crate::ArchiveConfig>) -> Self {
-        self.extensions.archive = archive.map(Box::new);
-        self
-    }
-
-    /// The settings of autopilot; `None` without `--autopilot`.
-    pub fn autopilot(&self) -> Option<&crate::AutopilotConfig> {
-        self.extensions.autopilot.as_ref().filter(|_| self.extensions.datastore.endpoint.is_none())
-    }
-
-    pub(super) fn with_autopilot(mut self, autopilot: Option<crate::AutopilotConfig>) -> Self {
-        self.extensions.autopilot = autopilot;
-        self
-    }
-
-    /// `--root-password-file`.
-    #[doc(hidden)]
-    pub fn root_password_file(&self) -> Option<&std::path::Path> {
-        self.extensions.root_password_file.as_deref()
-    }
-
-    pub(super) fn with_root_password_file(mut self, root_password_file: Option<std::path::PathBuf>) -> Self {
-        self.extensions.root_password_file = root_password_file;
-        self
-    }
-
-    /// The same gates, with the browser console on or off.
-    #[must_use]
-    pub fn with_console(mut self, enabled: bool) -> Self {
-        self.extensions.console_disabled = !enabled;
-        self
-    }
-
-    /// Timeout for exporting an etcd-compatible database at shutdown (`--stop-export-timeout`); zero disables the
-    /// export.
-    pub fn stop_export_timeout(&self) -> Duration {
-        let flag = || crate::table::flags().find(|flag| flag.name == "stop-export-timeout");
-        self.extensions
-            .stop_export_timeout
-            .or_else(|| crate::parse_duration(flag()?.default))
-            .unwrap_or_default()
-    }
-
-    /// The same gates, with another [`stop_export_timeout`](FeatureGates::stop_export_timeout).
-    #[must_use]
-    pub fn with_stop_export_timeout(mut self, timeout: Duration) -> Self {
-        self.extensions.stop_export_timeout = Some(timeout);
         self
     }
 

@@ -68,6 +68,7 @@ pub use deprecated::Refused;
 pub use duration::GoDuration;
 pub use error::ConfigError;
 pub use exit::Exit;
+pub use extensions::ExtensionConfig;
 pub use file::UNKNOWN_KEY;
 pub use file_error::FileError;
 pub use flag::{Effect, Flag, Key, Kind};
@@ -120,7 +121,7 @@ pub struct Config {
     pub log: LogOptions,
     /// Metrics and traces.
     pub observe: ObserveConfig,
-    /// Feature gates.
+    /// Feature gates. Replacing this field also replaces [`Config::extensions`] and [`Config::datastore`].
     pub features: FeatureGates,
     /// Messages to log once logging is set up.
     pub notices: Vec<Notice>,
@@ -138,14 +139,24 @@ pub fn environment() -> Vec<(String, String)> {
 }
 
 impl Config {
+    /// The settings of features that etcd lacks, such as the archive, autopilot and the memory budget.
+    pub fn extensions(&self) -> &ExtensionConfig {
+        &self.features.extensions
+    }
+
+    /// [`Config::extensions`], for changing them.
+    pub fn extensions_mut(&mut self) -> &mut ExtensionConfig {
+        &mut self.features.extensions
+    }
+
     /// The external database.
     pub fn datastore(&self) -> &DatastoreConfig {
-        &self.features.extensions.datastore
+        &self.extensions().datastore
     }
 
     /// The external database, for changing its settings.
     pub fn datastore_mut(&mut self) -> &mut DatastoreConfig {
-        &mut self.features.extensions.datastore
+        &mut self.extensions_mut().datastore
     }
 
     /// Loads the configuration from a command line (starting with the program name), an environment, and the file that
@@ -305,16 +316,19 @@ impl Config {
                     ["corrupt-check-time", "compact-hash-check-time"]
                         .map(|flag| settings.duration(flag).wait()),
                 )
-                .with_compact_check_time(settings.is_given("compact-hash-check-time"))
-                .with_archive(ArchiveConfig::of(settings)?)
-                .with_autopilot(AutopilotConfig::of(settings)?)
-                .with_root_password_file(settings.path("root-password-file"))
-                .with_memory_budget_bytes(settings.uint("memory-budget-bytes"))
-                .with_console(settings.bool("enable-console"))
-                .with_stop_export_timeout(settings.duration("stop-export-timeout").wait()),
+                .with_compact_check_time(settings.is_given("compact-hash-check-time")),
             notices: Vec::new(),
         };
-        *config.datastore_mut() = DatastoreConfig::of(settings, notices)?;
+        *config.extensions_mut() = ExtensionConfig {
+            archive: ArchiveConfig::of(settings)?.map(Box::new),
+            autopilot: AutopilotConfig::of(settings)?,
+            datastore: DatastoreConfig::of(settings, notices)?,
+            memory_budget_bytes: settings.uint("memory-budget-bytes"),
+            console_disabled: !settings.bool("enable-console"),
+            stop_export_timeout: Some(settings.duration("stop-export-timeout").wait()),
+            root_password_file: settings.path("root-password-file"),
+            empty_default_dir: None,
+        };
         Ok((config, style))
     }
 }

@@ -109,7 +109,7 @@ async fn rehearse(config: &Config, options: &mut Options, report: &mut Report) {
             .add(Kind::Risk, "settings", "a start with --force-new-cluster removes all other members")
             .step("Remove --force-new-cluster.");
     }
-    if config.features.archive().is_some() {
+    if config.extensions().archive().is_some() {
         report
             .add(Kind::Unchecked, "archive", "--archive-url was not tried, since that writes to it")
             .step("Try the archive with `etcd check-config`.");

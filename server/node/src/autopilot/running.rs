@@ -61,7 +61,7 @@ impl Pilot {
     }
 
     async fn rounds(&self, shared: &Shared) {
-        let remove_after = self.config.features.autopilot().and_then(|autopilot| autopilot.remove_after);
+        let remove_after = self.config.extensions().autopilot().and_then(|autopilot| autopilot.remove_after);
         let founders = named_founders(&self.config).map_or(0, |names| names.len());
         let limits = Limits { max_learners: self.config.cluster.max_learners, remove_after, founders };
         let mut warned_at = None;

@@ -40,7 +40,7 @@ impl MemberStart {
 
     pub(crate) fn of_config(config: &Config) -> Self {
         let may_be_joining =
-            config.cluster.state != ClusterState::New || config.features.autopilot().is_some();
+            config.cluster.state != ClusterState::New || config.extensions().autopilot().is_some();
         let member = &config.member;
         MemberStart::new(
             &member.data_dir,

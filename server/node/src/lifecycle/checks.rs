@@ -92,7 +92,7 @@ pub fn check_initial_cluster(config: &Config) -> Result<(), FatalError> {
     }
     match config.cluster.state {
         // With autopilot, a member that `--initial-cluster` does not list is valid: it joins.
-        _ if config.features.autopilot().is_some() => config.cluster.members()?,
+        _ if config.extensions().autopilot().is_some() => config.cluster.members()?,
         ClusterState::New => config.cluster.members_for_bootstrap(&config.member.name)?,
         ClusterState::Existing => config.cluster.members_for_join(&config.member.name)?,
     };

@@ -43,7 +43,7 @@ impl PreparedNode {
         if has_datastore {
             check_no_raft_data(&config)?;
         }
-        let has_autopilot = config.features.autopilot().is_some();
+        let has_autopilot = config.extensions().autopilot().is_some();
         let config =
             if has_datastore || has_autopilot { config } else { discover::first_members(config).await? };
         let tls = Secure::load(&config)?;
@@ -129,7 +129,7 @@ impl PreparedNode {
         }
         let joining = self.joining.clone();
         let mut options = BootOptions { joining, factory, ..boot_options(config, &self.metrics) };
-        if config.features.autopilot().is_some() {
+        if config.extensions().autopilot().is_some() {
             // Only autopilot founds the cluster, never `--initial-cluster`.
             (options.joining, options.cluster.state) = (autopilot::joining(config)?, ClusterState::Existing);
         }

@@ -53,7 +53,7 @@ impl MemoryBudget {
     }
 
     pub(crate) fn of(config: &Config) -> Self {
-        MemoryBudget::new(config.features.memory_budget_bytes())
+        MemoryBudget::new(config.extensions().memory_budget_bytes())
     }
 
     /// The number of async workers, and also of threads for long reads.

@@ -26,7 +26,7 @@ impl Candidacy {
         Candidacy {
             began: Instant::now(),
             disk: Mutex::default(),
-            priority: config.features.autopilot().map_or(0, |autopilot| autopilot.leader_priority),
+            priority: config.extensions().autopilot().map_or(0, |autopilot| autopilot.leader_priority),
             moved_in: AtomicU64::new(0),
             stopping: CancellationToken::new(),
         }

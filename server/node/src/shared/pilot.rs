@@ -28,7 +28,7 @@ pub(crate) struct Pilot {
 impl Pilot {
     /// `None` without `--autopilot`.
     pub(crate) fn new(config: &Config) -> Option<Pilot> {
-        config.features.autopilot().map(|_| Pilot {
+        config.extensions().autopilot().map(|_| Pilot {
             config: config.clone(),
             began: Instant::now(),
             callers: Mutex::default(),

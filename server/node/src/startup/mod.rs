@@ -73,7 +73,7 @@ pub fn boot_options(config: &Config, metrics: &Arc<Metrics>) -> BootOptions {
         pre_vote: config.raft.pre_vote,
         fsync: !config.storage.unsafe_no_fsync,
         defrag_threshold_mb: config.storage.bootstrap_defrag_threshold_mb,
-        stop_export_timeout: config.features.stop_export_timeout(),
+        stop_export_timeout: config.extensions().stop_export_timeout(),
         metrics: metrics.clone(),
     }
 }
