@@ -1,22 +1,28 @@
 # docs/tutorial.md, on one member with default settings.
+# Each `sh` block must print the `text` block that follows it, or nothing if none does. Standard error counts too.
 etcd 2>etcd.log &
 eventually etcdctl endpoint health
 
-follow docs/tutorial.md Configuration >printed
-[ "$(tail -n 1 printed)" = blue ]
-follow docs/tutorial.md Watch
-[ "$(grep -v -e PUT -e /config changes.txt | xargs)" = "green red" ]
-follow docs/tutorial.md "Leases and service discovery" >printed
-[ "$(grep -cx 10.0.0.1:8080 printed)" = 1 ]
-has /services/web/1 ""
+# The files of a block are named by its line in the page.
+awk '
+    /^```sh$/ { block = sprintf("line-%04d", NR); file = block ".sh"; printf "" >(block ".shown"); next }
+    /^```text$/ { file = block ".shown"; next }
+    /^```$/ && file { file = ""; next }
+    /^```/ { print "line " NR ": a block must be sh or text"; exit 1 }
+    file { print >file }' "$CHECKOUT/docs/tutorial.md"
 
-for verdict in SUCCESS FAILURE; do
-    follow docs/tutorial.md Transactions >printed
-    grep -x $verdict printed
+# Keeps the trace out of the blocks' output.
+exec {trace}>&2
+BASH_XTRACEFD=$trace
+for block in line-*.sh; do
+    . "./$block" >>"${block%.sh}.printed" 2>&1
 done
-has /config/size 11
-
-follow docs/tutorial.md Locks >>jobs
-[[ $(xargs <jobs) =~ ^(a\ starts\ a\ ends\ b\ starts\ b\ ends|b\ starts\ b\ ends\ a\ starts\ a\ ends)$ ]]
-follow docs/tutorial.md Elections
 eventually has /elections/ "" --prefix
+
+# Only lease ids vary. The comparison comes last, so that it sees what background jobs print late.
+set +x
+without_ids() { sed -E 's/\b[0-9a-f]{16}\b/LEASE/g' "$1"; }
+for shown in line-*.shown; do
+    printed=${shown%.shown}.printed
+    diff -u --label "$shown" --label "$printed" <(without_ids "$shown") <(without_ids "$printed")
+done
