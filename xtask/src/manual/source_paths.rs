@@ -7,15 +7,21 @@ use crate::command;
 use anyhow::{Context, Result, ensure};
 use std::{fs, path::Path, process::Command};
 
-const DESIGN_GUIDE: &str = "docs/design/*.md";
+const PAGES: [&str; 6] = [
+    "ARCHITECTURE.md",
+    "CONTRIBUTING.md",
+    "docs/testing.md",
+    "docs/extending.md",
+    "docs/releasing.md",
+    "docs/design/*.md",
+];
 
 pub(super) fn check(root: &Path) -> Result<()> {
-    let list = ["ls-files", "ARCHITECTURE.md", "CONTRIBUTING.md", DESIGN_GUIDE];
-    let pages = command::output_of(Command::new("git").args(list).current_dir(root))?;
+    let pages = command::output_of(Command::new("git").arg("ls-files").args(PAGES).current_dir(root))?;
     let mut broken = Vec::new();
     for name in pages.lines() {
         let text = fs::read_to_string(root.join(name)).with_context(|| format!("cannot read {name}"))?;
-        let must_be_whole = name.starts_with("docs/");
+        let must_be_whole = name.starts_with("docs/design/");
         for quoted in prose(&text).split('`').skip(1).step_by(2) {
             if is_broken(root, quoted, must_be_whole) {
                 broken.push(format!("{name}: {quoted}"));
