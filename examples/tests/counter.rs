@@ -1,9 +1,8 @@
 //! The counter in three processes. A program of its own, because child processes would briefly inherit the file locks of
-//! other tests. `OXETCD_COUNTER` selects another build of the counter.
+//! other tests.
 
 use std::{
     collections::BTreeMap,
-    env,
     io::{BufRead, BufReader, Lines, Write},
     path::Path,
     process::{Child, ChildStdin, ChildStdout, Command, Stdio},
@@ -19,7 +18,7 @@ const ATTEMPTS: usize = 30;
 const PATIENCE: Duration = Duration::from_secs(120);
 
 fn counter() -> Command {
-    Command::new(env::var_os("OXETCD_COUNTER").unwrap_or(env!("CARGO_BIN_EXE_counter").into()))
+    Command::new(env!("CARGO_BIN_EXE_counter"))
 }
 
 /// Gets `kill -9` when dropped.

@@ -76,6 +76,8 @@ pub(crate) fn test_executables() -> Result<String> {
 /// A command that runs the integration test `name`; its further arguments go to the test harness.
 pub(crate) fn test(name: &str) -> Result<Command> {
     let Ok(prebuilt) = env::var(PREBUILT) else {
+        // Cargo would build only the programs of the test's own package.
+        debug()?;
         return Ok(command::cargo(&["test", "--workspace", "--test", name, "--"]));
     };
     let tests: BTreeMap<String, Vec<(PathBuf, PathBuf)>> = serde_json::from_str(&prebuilt)?;

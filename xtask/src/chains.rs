@@ -1,11 +1,11 @@
 //! `cargo xtask chains`: compares certificate verification with Go's, in a test of `oxetcd-tls` that `cargo test` leaves out because it needs Go.
 
-use crate::command;
-use anyhow::{Context, Result, ensure};
+use crate::{command, selected_tests::Tests};
+use anyhow::{Context, Result};
 use clap::Args;
-use std::process::{Command, Stdio};
+use std::process::Command;
 
-const TEST: &str = "judge::random_chains_get_gos_verdict";
+const TEST: &str = "judge::random_chains_get_gos_verdict_external";
 const COUNT: u64 = 2000;
 const SEED: u64 = 1;
 
@@ -29,18 +29,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     command::output_of(Command::new("go").arg("version"))
         .context("the comparison of certificate chains needs Go")?;
     // `--workspace` reuses the build of the tests; selecting one crate would rebuild.
-    let mut test = command::cargo(&[
-        "test",
-        "--quiet",
-        "--workspace",
-        "--tests",
-        "--",
-        TEST,
-        "--ignored",
-        "--nocapture",
-    ]);
+    let mut test = command::cargo(&["test", "--quiet", "--workspace", "--tests", "--", TEST, "--nocapture"]);
     test.env("OXETCD_CHAINS", options.count.to_string()).env("OXETCD_SEED", options.seed.to_string());
-    let output = command::output_of(test.stderr(Stdio::inherit()))?;
-    ensure!(output.contains("ok. 1 passed"), "there is no test {TEST}");
-    Ok(())
+    Tests::External.run(&mut test)
 }

@@ -2,7 +2,7 @@
 //!
 //! Tests are always run with `--workspace`: selecting one crate would change features, and compile dependencies again.
 
-use crate::{build, command, paths, venv};
+use crate::{build, command, paths, selected_tests::Tests, venv};
 use anyhow::{Result, ensure};
 use std::{
     env,
@@ -75,7 +75,7 @@ pub(crate) fn reduced_builds() -> Result<()> {
 pub(crate) fn simulation() -> Result<()> {
     for (program, seeds) in [("replica", "10000"), ("sim", "2000")] {
         let test = ["test", "--workspace", "--test", program, "seeds", "--", "--nocapture"];
-        command::run(command::cargo(&test).env("SIM_SEEDS", seeds))?;
+        Tests::Regular.run(command::cargo(&test).env("SIM_SEEDS", seeds))?;
     }
     Ok(())
 }
@@ -93,13 +93,13 @@ pub(crate) fn contend(postgres: bool, seconds: u64) -> Result<()> {
         (if postgres { "contend::on_postgres" } else { "contend::contend" }, seconds.to_string());
     for faults in ["clients", "all"] {
         let settings = [("OXETCD_CONTEND_S", seconds.as_str()), ("OXETCD_CONTEND_FAULTS", faults)];
-        command::run(build::test("client")?.args([test, "--nocapture"]).envs(settings))?;
+        Tests::Regular.run(build::test("client")?.args([test, "--nocapture"]).envs(settings))?;
     }
     if !postgres {
         // An even seed selects simple tokens; `cargo test` uses JWTs.
         let seed = env::var("OXETCD_SEED").unwrap_or_else(|_| "2".to_owned());
         let settings = [("OXETCD_CONTEND_S", with_users_s.to_string()), ("OXETCD_SEED", seed)];
-        command::run(build::test("client")?.args(["contend::users", "--nocapture"]).envs(settings))?;
+        Tests::Regular.run(build::test("client")?.args(["contend::users", "--nocapture"]).envs(settings))?;
     }
     Ok(())
 }
@@ -110,15 +110,25 @@ pub(crate) fn rocksdb() -> Result<()> {
         oxetcd_testkit::skip("ROCKSDB_LIB_DIR is not set: see docs/engines.md");
         return Ok(());
     };
-    for tests in [
-        &["--test", "rocksdb", "--bench", "rocksdb"][..],
-        &["--test", "data_dir", "--test", "server", "engine", "--", "--skip", "operator::"],
-    ] {
+    build::debug()?;
+    let test = |arguments: &[&str]| {
         let mut test =
             command::cargo(&["test", "--workspace", "--features=oxetcd-server/rocksdb", "--no-fail-fast"]);
-        command::run(test.args(tests).env("LD_LIBRARY_PATH", &library))?;
-    }
-    Ok(())
+        test.args(arguments).env("LD_LIBRARY_PATH", &library);
+        test
+    };
+    Tests::Regular.run(&mut test(&["--test", "rocksdb", "--"]))?;
+    command::run(&mut test(&["--bench", "rocksdb"]))?;
+    Tests::Regular.run(&mut test(&[
+        "--test",
+        "data_dir",
+        "--test",
+        "server",
+        "--",
+        "engine",
+        "--skip",
+        "operator::",
+    ]))
 }
 
 /// The programs with each engine's feature alone, and with none; RocksDB if it needs no compiling.

@@ -5,12 +5,10 @@
 
 mod watch;
 
-use crate::{
-    build, postgres,
-    process::{Addresses, Plan, Server},
-};
+use crate::{build, postgres};
 use anyhow::{Context, Result, ensure};
 use clap::Args;
+use oxetcd_testkit::{Member, Signal, free_address, set_initial_cluster};
 use std::{
     net::{SocketAddr, TcpListener},
     path::{Path, PathBuf},
@@ -50,9 +48,8 @@ pub(crate) struct Options {
 }
 
 /// A member and its last observed state.
-struct Member {
-    name: String,
-    server: Server,
+struct Observed {
+    server: Member,
     ready: bool,
     ended: bool,
 }
@@ -99,14 +96,15 @@ pub(crate) fn run(options: &Options) -> Result<()> {
             return Ok(());
         }
         let there = members.iter().filter(|member| member.ready && !member.ended);
-        if let Some(leader) = watch.leader(there.map(|member| (member.name.as_str(), member.server.client())))
+        if let Some(leader) =
+            watch.leader(there.map(|member| (member.server.name.as_str(), member.server.client)))
         {
             teller.say("cluster", &leader);
         }
         if !announced && members.iter().all(|member| member.ready) {
             announced = true;
             let endpoints: Vec<String> =
-                members.iter().map(|member| member.server.client().to_string()).collect();
+                members.iter().map(|member| member.server.client.to_string()).collect();
             teller.say("cluster", &format!("ready: export ETCDCTL_ENDPOINTS={}", endpoints.join(",")));
         }
     }
@@ -114,62 +112,62 @@ pub(crate) fn run(options: &Options) -> Result<()> {
 }
 
 /// Starts all members without waiting: none serves before there is a quorum.
-fn start(count: u16, extra: &[String], program: &Path, dir: &Path, teller: &Teller) -> Result<Vec<Member>> {
-    let names: Vec<String> = (1..=count).map(|number| format!("m{number}")).collect();
-    let addresses: Vec<Addresses> = addresses(count);
-    let initial: Vec<String> =
-        names.iter().zip(&addresses).map(|(name, at)| format!("{name}=http://{}", at.peer)).collect();
+fn start(count: u16, extra: &[String], program: &Path, dir: &Path, teller: &Teller) -> Result<Vec<Observed>> {
+    let member = |(number, at)| Member::at(program, &format!("m{number}"), dir, at).quiet().with_flags(extra);
+    let mut servers: Vec<_> = (1..).zip(addresses(count)).map(member).collect();
+    set_initial_cluster(&mut servers);
     let mut members = Vec::new();
-    for (name, at) in names.into_iter().zip(addresses) {
-        let plan = Plan { program, name: &name, dir, extra };
-        let server = Server::spawn(&plan, at, &initial.join(","))?;
-        teller.say(&name, &format!("started, pid {}, peers at {}", server.pid(), at.peer));
-        members.push(Member { name, server, ready: false, ended: false });
+    for mut server in servers {
+        server.log_file = Some(server.data_dir.with_extension("log"));
+        server.spawn()?;
+        teller
+            .say(&server.name, &format!("started, pid {}, peers at {}", server.process().pid(), server.peer));
+        members.push(Observed { server, ready: false, ended: false });
     }
     Ok(members)
 }
 
 /// The same ports each time if they are free, because reused data dirs refer to them. Otherwise any free ports.
-fn addresses(members: u16) -> Vec<Addresses> {
+fn addresses(members: u16) -> Vec<[SocketAddr; 2]> {
     let local = |port: u16| SocketAddr::from(([127, 0, 0, 1], port));
     let usual = (0..members.min(u16::MAX / STEP))
-        .map(|at| Addresses { client: local(CLIENT_PORT + at * STEP), peer: local(PEER_PORT + at * STEP) });
-    let usual: Vec<Addresses> = usual.collect();
+        .map(|at| [CLIENT_PORT, PEER_PORT].map(|port| local(port + at * STEP)));
+    let usual: Vec<[SocketAddr; 2]> = usual.collect();
     let free = |address: SocketAddr| TcpListener::bind(address).is_ok();
-    if usual.len() == usize::from(members) && usual.iter().all(|at| free(at.client) && free(at.peer)) {
+    if usual.len() == usize::from(members) && usual.iter().flatten().copied().all(free) {
         return usual;
     }
-    (0..members).map(|_| Addresses::free()).collect()
+    (0..members).map(|_| [free_address(), free_address()]).collect()
 }
 
-fn look(member: &mut Member, teller: &Teller) -> Result<()> {
+fn look(member: &mut Observed, teller: &Teller) -> Result<()> {
     if member.ended {
         return Ok(());
     }
-    if let Some(status) = member.server.ended() {
+    if let Some(status) = member.server.process().status() {
         member.ended = true;
-        let log = member.server.log_tail();
+        let log = member.server.process().log_tail();
         teller.say(
-            &member.name,
+            &member.server.name,
             &format!("ended ({status}){}{log}", if log.is_empty() { "" } else { "; its log:\n" }),
         );
-    } else if !member.ready && member.server.healthy() {
+    } else if !member.ready && member.server.is_serving() {
         member.ready = true;
-        teller.say(&member.name, &format!("ready, serves clients at http://{}", member.server.client()));
+        teller.say(&member.server.name, &format!("ready, serves clients at http://{}", member.server.client));
     }
     Ok(())
 }
 
 /// Sends SIGTERM to all members, then waits for each.
-fn stop(mut members: Vec<Member>, teller: &Teller) -> Result<()> {
+fn stop(mut members: Vec<Observed>, teller: &Teller) -> Result<()> {
     members.retain(|member| !member.ended);
     for member in &mut members {
-        teller.say(&member.name, "is stopped");
-        member.server.terminate();
+        teller.say(&member.server.name, "is stopped");
+        member.server.process().signal(Signal::TERM);
     }
-    for Member { name, server, .. } in members {
-        drop(server);
-        teller.say(&name, "has ended");
+    for Observed { server, .. } in members {
+        server.stop();
+        teller.say(&server.name, "has ended");
     }
     Ok(())
 }

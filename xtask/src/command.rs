@@ -29,7 +29,13 @@ pub(crate) fn at_idle_priority(command: Command) -> Command {
     let has_chrt = output_of(Command::new("chrt").args(["--idle", "0", "true"])).is_ok();
     let (program, arguments) = if has_chrt { ("chrt", ["--idle", "0"]) } else { ("nice", ["-n", "19"]) };
     let mut wrapped = Command::new(program);
-    wrapped.args(arguments).arg(command.get_program()).args(command.get_args());
+    wrapped.args(arguments).arg(command.get_program());
+    with_settings_of(&command, wrapped)
+}
+
+/// Gives `wrapped` the arguments, environment variables and directory of `command`.
+pub(crate) fn with_settings_of(command: &Command, mut wrapped: Command) -> Command {
+    wrapped.args(command.get_args());
     for (name, value) in command.get_envs() {
         match value {
             Some(value) => wrapped.env(name, value),
@@ -64,7 +70,7 @@ pub(crate) fn output_of(command: &mut Command) -> Result<String> {
     Ok(String::from_utf8_lossy(&output.stdout).into_owned())
 }
 
-fn describe(command: &Command) -> String {
+pub(crate) fn describe(command: &Command) -> String {
     let words = std::iter::once(command.get_program()).chain(command.get_args());
     words.map(|word| word.to_string_lossy().into_owned()).collect::<Vec<_>>().join(" ")
 }

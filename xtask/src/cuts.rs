@@ -1,6 +1,6 @@
 //! `cargo xtask cuts`: the long forms of the server's test `power`.
 
-use crate::command;
+use crate::{build, command, selected_tests::Tests};
 use anyhow::{Result, ensure};
 use clap::Args;
 
@@ -25,12 +25,14 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         ensure!(options.cuts.is_some(), "RocksDB is tested only on loop devices: add --cuts");
         test.args(["--features", "oxetcd-server/rocksdb"]);
     }
+    build::debug()?;
+    test.arg("--");
     if let Some(cuts) = options.cuts {
         test.arg(format!("{engine}_survives_power_cuts")).env("OXETCD_CUTS", cuts.to_string());
     } else {
-        test.args(["replay::", "--", "--show-output", "--skip", "replay::recording"]);
+        test.args(["replay::", "--show-output", "--skip", "replay::recording"]);
         test.env("OXETCD_ALL_POINTS", "1").env("OXETCD_REQUIRE_ALL", "1");
         test.envs(options.engine.iter().map(|engine| ("OXETCD_ENGINE", engine)));
     }
-    command::run(test.env("OXETCD_SEED", options.seed.to_string()))
+    Tests::Regular.run(test.env("OXETCD_SEED", options.seed.to_string()))
 }

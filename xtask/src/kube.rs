@@ -1,15 +1,12 @@
 //! `cargo xtask kube`: regenerates the schemas of `oxetcd-kube`, and runs its test on Kubernetes' samples, which `cargo test`
 //! leaves out because it needs Go.
 
-use crate::{command, paths};
+use crate::{command, paths, selected_tests::Tests};
 use anyhow::{Result, ensure};
 use clap::Args;
-use std::{
-    fs,
-    process::{Command, Stdio},
-};
+use std::{fs, process::Command};
 
-const TEST: &str = "the_samples_of_kubernetes_decode_to_their_json";
+const TEST: &str = "the_samples_of_kubernetes_decode_to_their_json_external";
 
 #[derive(Args, Default)]
 pub(crate) struct Options {
@@ -35,19 +32,8 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         path.display()
     );
     // `--workspace` reuses the build of the tests; selecting one crate would rebuild.
-    let mut test = command::cargo(&[
-        "test",
-        "--quiet",
-        "--workspace",
-        "--test",
-        "kube",
-        "--",
-        TEST,
-        "--ignored",
-        "--nocapture",
-    ]);
+    let mut test =
+        command::cargo(&["test", "--quiet", "--workspace", "--test", "kube", "--", TEST, "--nocapture"]);
     test.env("OXETCD_KUBE_SAMPLES", generate(&["-samples"])?.trim());
-    let output = command::output_of(test.stderr(Stdio::inherit()))?;
-    ensure!(output.contains("ok. 1 passed"), "there is no test {TEST}");
-    Ok(())
+    Tests::External.run(&mut test)
 }

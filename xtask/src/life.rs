@@ -2,7 +2,7 @@
 //!
 //! The test is `server/tests/cluster/life.rs`; this task passes it the official programs and the duration.
 
-use crate::{build, command, official};
+use crate::{build, official, selected_tests::Tests};
 use anyhow::Result;
 use clap::Args;
 use std::{env, path::Path, process::Command};
@@ -22,8 +22,8 @@ pub(crate) struct Options {
 
 /// One run with the official programs in this directory, and the mixed-cluster tests that depend on their release.
 pub(crate) fn run_briefly(official: &Path) -> Result<()> {
-    let mut test = test(&["mixed_auth::", "mixed_newer::", "--include-ignored"])?;
-    command::run(test.env("OXETCD_BESIDE", official.join("etcd")).env("OXETCD_OFFICIAL", official))
+    let mut test = test(&["mixed_auth::", "mixed_newer::"])?;
+    Tests::All.run(test.env("OXETCD_BESIDE", official.join("etcd")).env("OXETCD_OFFICIAL", official))
 }
 
 pub(crate) fn run(options: &Options) -> Result<()> {
@@ -31,7 +31,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     for release in &options.releases {
         beside.push(official::release(release)?.join("etcd"));
     }
-    command::run(
+    Tests::Regular.run(
         test(&["--nocapture"])?
             .env("OXETCD_BESIDE", env::join_paths(beside)?)
             .env("OXETCD_MINUTES", options.minutes.to_string())

@@ -26,13 +26,12 @@ mod packages;
 mod paths;
 mod pauses;
 mod postgres;
-mod process;
 mod protos;
 mod relay;
 mod release;
 mod rig;
-mod scrape;
 mod secured;
+mod selected_tests;
 mod soak;
 mod target;
 mod tidy;
@@ -84,11 +83,11 @@ enum Task {
     Bench(bench::Options),
     /// Measure what archiving costs, and the speed and memory of a replay.
     BenchArchive(bench::archive::Options),
-    /// Compare the storage engines on Kubernetes objects.
+    /// Compare the storage engines and etcd on Kubernetes objects, and write the figures into docs/engines.md.
     BenchEngines(bench::engines::Options),
     /// Time starts, a compaction and a new member on a large store, beside the official etcd.
     BenchLarge(bench::large::Options),
-    /// Draw the chart of docs/performance.md from that page's first table.
+    /// Draw the charts of docs/performance.md and docs/engines.md from their tables.
     BenchChart,
     /// Run members of the official etcd and ours in one cluster, under load.
     Mixed(mixed::Options),

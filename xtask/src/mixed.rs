@@ -9,8 +9,8 @@ mod past;
 mod snapshots;
 mod v2_keys;
 
-use crate::{build, command, compat, official};
-use anyhow::Result;
+use crate::{build, compat, official, selected_tests::Tests};
+use anyhow::{Result, ensure};
 use clap::Args;
 use std::{
     collections::BTreeSet,
@@ -84,13 +84,16 @@ pub(crate) fn run_all(official: &Path) -> Result<()> {
 
 /// Only the tests in which this official etcd and ours take turns on one data dir.
 pub(crate) fn share_data_dir(official: &Path) -> Result<()> {
-    command::run(build::test("data_dir")?.args(["--ignored", "mixed"]).env("OXETCD_OFFICIAL", official))
+    Tests::External.run(build::test("data_dir")?.arg("mixed").env("OXETCD_OFFICIAL", official))
 }
 
 pub(crate) fn run(options: &Options) -> Result<()> {
     if let Some(release) = &options.upgrade_from {
-        let test = ["test", "--workspace", "--test", "server", "--", "--ignored", "rolling_upgrade"];
-        return command::run(command::cargo(&test).env("OXETCD_RELEASE", std::path::absolute(release)?));
+        return Tests::External.run(
+            build::test("server")?
+                .arg("rolling_upgrade")
+                .env("OXETCD_RELEASE", std::path::absolute(release)?),
+        );
     }
     let official = options.official.clone().map_or_else(compat::official, Ok)?;
     let own = OWN.iter().filter(|(name, _)| options.only == "mixed" || *name == options.only);
@@ -104,7 +107,12 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     if is_only_pasts || OWN.iter().any(|(name, _)| *name == options.only) {
         return Ok(());
     }
-    ["server", "data_dir"].into_iter().try_for_each(|name| run_ignored(name, options, &official))
+    let mut has_run = false;
+    for name in ["server", "data_dir"] {
+        has_run |= run_tests(name, options, &official)?;
+    }
+    ensure!(has_run, "no test's name contains {:?}", options.only);
+    Ok(())
 }
 
 /// Moves clusters with a past under the official releases over and back: at least one for each job.
@@ -119,13 +127,12 @@ fn move_pasts(options: &Options, early_3_5: &Path) -> Result<()> {
     past::run(&releases, first..first + count, options.jobs, options.only == "rehearsals")
 }
 
-/// Runs the selected ignored tests of the integration test `name`.
-fn run_ignored(name: &str, options: &Options, official: &Path) -> Result<()> {
+/// Runs the selected external tests of the integration test `name`, and returns whether it has any.
+fn run_tests(name: &str, options: &Options, official: &Path) -> Result<bool> {
     let mut test = build::test(name)?;
-    test.args(["--ignored", &options.only, "--skip", "console::"]);
+    test.args([options.only.as_str(), "--skip", "console::"]);
     test.env("OXETCD_OFFICIAL", official).env("OXETCD_TURNS", options.turns.to_string());
     if "mixed_past".contains(&options.only) {
-        build::debug()?;
         test.env("OXETCD_CURRENT", official::release(official::CURRENT)?);
         test.env("OXETCD_PASTS", options.pasts.to_string()).env("OXETCD_SEED", options.seed.to_string());
         if let Some(previous) = &options.previous {
@@ -139,7 +146,7 @@ fn run_ignored(name: &str, options: &Options, official: &Path) -> Result<()> {
         test.envs((!options.few_orders).then_some(("OXETCD_ALL_ORDERS", "1")));
     }
     if let Some(server) = &options.server {
-        test.env("OXETCD_CLUSTER_PROGRAM", server);
+        test.env("OXETCD_SERVER_PROGRAM", std::path::absolute(server)?);
     }
-    command::run(&mut test)
+    Tests::External.run_if_any(&mut test)
 }

@@ -3,11 +3,11 @@
 use crate::{
     certs, command,
     dial::{connect, connect_with},
-    process::{self, Addresses, Plan, Server},
 };
 use anyhow::{Context, Result, bail};
 use oxetcd_api::etcdserverpb::{MemberAddRequest, MemberRemoveRequest, StatusRequest};
 use oxetcd_grpc::etcdserverpb::{cluster_client::ClusterClient, maintenance_client::MaintenanceClient};
+use oxetcd_testkit::{Member, initial_cluster, start_cluster, usage};
 use oxetcd_tls::{ClientTls, Protocol, TlsOptions};
 use std::{
     path::{Path, PathBuf},
@@ -20,6 +20,8 @@ use tonic::transport::Channel;
 
 /// Responses of whole ranges exceed a client's default limit.
 pub(crate) const MAX_ANSWER_BYTES: usize = 2 << 30;
+/// Ends a wait for a member with much data to start, become idle or stop.
+pub(crate) const LARGE_STORE_TIMEOUT: Duration = Duration::from_secs(30 * 60);
 
 /// Where a server comes from.
 pub(crate) struct Source {
@@ -51,7 +53,7 @@ pub(crate) struct Target {
     uri: String,
     /// The process of a server that was not started here.
     foreign_pid: Option<u32>,
-    servers: Vec<Server>,
+    servers: Vec<Member>,
     dir: Option<TempDir>,
     tls: Option<Tls>,
 }
@@ -74,10 +76,10 @@ impl Target {
         let (certificates, port) = (TempDir::with_prefix("certs-")?, oxetcd_testkit::free_port());
         certs::run(&certs::Options::usual(certificates.path()))?;
         let file = |name: &str| certificates.path().join(name);
-        let flags = |at: &Addresses| {
+        let flags = |member: &Member| {
             // The last of two equal flags counts.
             vec![
-                format!("--listen-client-urls=http://{},https://127.0.0.1:{port}", at.client),
+                format!("--listen-client-urls=http://{},https://127.0.0.1:{port}", member.client),
                 format!("--cert-file={}", file("server.crt").display()),
                 format!("--key-file={}", file("server.key").display()),
             ]
@@ -98,7 +100,7 @@ impl Target {
         source: &Source,
         dir: Option<&Path>,
         members: usize,
-        flags: &dyn Fn(&Addresses) -> Vec<String>,
+        flags: &dyn Fn(&Member) -> Vec<String>,
     ) -> Result<Target> {
         let program = match &source.kind {
             Kind::Program(program) => program,
@@ -112,29 +114,18 @@ impl Target {
             None => TempDir::with_prefix("bench-"),
         }
         .context("cannot create the server's data directory")?;
-        let mut extra = vec![format!("--quota-backend-bytes={}", 8_u64 << 30)];
-        extra.extend(source.extra.iter().cloned());
-        let all: Vec<_> = (1..=members).map(|number| (format!("m{number}"), Addresses::free())).collect();
-        let initial: Vec<_> = all.iter().map(|(name, at)| format!("{name}=http://{}", at.peer)).collect();
-        let mut servers = Vec::new();
-        for (name, at) in &all {
-            let extra = [&extra[..], &flags(at)].concat();
-            let plan = Plan { program, name, dir: dir.path(), extra: &extra };
-            servers.push(Server::spawn(&plan, *at, &initial.join(","))?);
-        }
-        for server in &mut servers {
-            server.wait_healthy().with_context(|| format!("server {}", source.name))?;
-        }
+        let member = |number| {
+            let mut member = Member::new(program, &format!("m{number}"), dir.path()).quiet();
+            member.flags.push(format!("--quota-backend-bytes={}", 8_u64 << 30));
+            let own = flags(&member);
+            member.with_flags(&source.extra).with_flags(own)
+        };
+        let mut servers: Vec<_> = (1..=members).map(member).collect();
+        start_cluster(&mut servers).with_context(|| format!("server {}", source.name))?;
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let leader = runtime.block_on(leader(&servers))?;
         servers.swap(0, leader);
-        Ok(Target {
-            uri: format!("http://{}", servers[0].client()),
-            foreign_pid: None,
-            servers,
-            dir: Some(dir),
-            tls: None,
-        })
+        Ok(Target { uri: servers[0].url(), foreign_pid: None, servers, dir: Some(dir), tls: None })
     }
 
     /// A new connection.
@@ -154,36 +145,32 @@ impl Target {
 
     /// Where a server that was started here listens.
     pub(crate) fn address(&self) -> Option<std::net::SocketAddr> {
-        self.servers.first().map(Server::client)
+        self.servers.first().map(|server| server.client)
     }
 
     /// Adds a learner to a single member, and waits until it serves. Returns its id and process.
-    pub(crate) async fn catch_up_learner(&self, source: &Source) -> Result<(u64, Server)> {
+    pub(crate) async fn catch_up_learner(&self, source: &Source) -> Result<(u64, Member)> {
         let (Kind::Program(program), [first], Some(dir)) = (&source.kind, &self.servers[..], &self.dir)
         else {
             bail!("this needs a single member started by this task")
         };
-        let (at, mut cluster) = (Addresses::free(), ClusterClient::new(self.connect().await?));
-        let url = format!("http://{}", at.peer);
-        let initial = format!("m1=http://{},learner={url}", first.peer());
-        let added = cluster
-            .member_add(MemberAddRequest { peer_ur_ls: vec![url], is_learner: true })
-            .await?
-            .into_inner();
-        let extra = [&source.extra[..], &["--initial-cluster-state=existing".to_owned()]].concat();
-        let (program, dir) = (program.clone(), dir.path().to_owned());
+        let mut learner = Member::new(program, "learner", dir.path()).quiet().with_flags(&source.extra);
+        learner.initial = (initial_cluster([first, &learner]), "existing");
+        learner.timeout = LARGE_STORE_TIMEOUT;
+        let request = MemberAddRequest { peer_ur_ls: vec![learner.peer_url()], is_learner: true };
+        let added = ClusterClient::new(self.connect().await?).member_add(request).await?.into_inner();
         let learner = in_background(move || {
-            let plan = Plan { program: &program, name: "learner", dir: &dir, extra: &extra };
-            let mut learner = Server::spawn(&plan, at, &initial)?;
-            learner.wait_healthy().map(|()| learner)
+            learner.spawn()?;
+            learner.wait_until_serving()?;
+            Ok(learner)
         })
         .await?;
         Ok((added.member.context("no member was added")?.id, learner))
     }
 
     /// Undoes [`Target::catch_up_learner`].
-    pub(crate) async fn remove_learner(&self, (id, mut learner): (u64, Server)) -> Result<()> {
-        learner.kill();
+    pub(crate) async fn remove_learner(&self, (id, learner): (u64, Member)) -> Result<()> {
+        learner.process().kill();
         ClusterClient::new(self.connect().await?).member_remove(MemberRemoveRequest { id }).await?;
         Ok(())
     }
@@ -191,47 +178,45 @@ impl Target {
     /// Kills the server and starts it again. Returns the time until it is healthy.
     pub(crate) fn restart(&mut self) -> Result<Duration> {
         let server = self.servers.first_mut().context("the server was not started by this task")?;
-        server.kill();
+        server.process().kill();
         let began = Instant::now();
-        server.start_again()?;
+        server.timeout = LARGE_STORE_TIMEOUT;
+        server.spawn()?;
+        server.wait_until_serving()?;
         Ok(began.elapsed())
     }
 
     /// The members' processes, the leader first.
     pub(crate) fn pids(&self) -> impl Iterator<Item = u32> {
-        self.servers.iter().map(Server::pid).chain(self.foreign_pid)
+        self.servers.iter().map(|server| server.process().pid()).chain(self.foreign_pid)
     }
 
-    fn sum(&self, figure: fn(u32) -> Result<u64>) -> Result<Option<u64>> {
-        self.pids().try_fold(None, |sum, pid| Ok(Some(sum.unwrap_or(0) + figure(pid)?)))
+    fn sum(&self, figure: fn(u32) -> std::io::Result<u64>) -> Result<Option<u64>> {
+        self.pids().try_fold(None, |sum, pid| {
+            Ok(Some(sum.unwrap_or(0) + figure(pid).context("the server has exited")?))
+        })
     }
 
     /// CPU time of all members; `None` when their processes are not known.
     pub(crate) fn cpu_us(&self) -> Result<Option<u64>> {
-        self.sum(process::cpu_us)
+        self.sum(|pid| Ok(usage::cpu_time(pid)?.as_micros() as u64))
     }
 
     /// The summed peak resident memory of the members since [`Target::reset_peak`].
     pub(crate) fn peak_rss_kib(&self) -> Result<Option<u64>> {
-        self.sum(process::peak_rss_kib)
+        self.sum(usage::peak_resident_kib)
     }
 
     pub(crate) fn reset_peak(&self) {
-        self.pids().for_each(process::reset_peak);
+        // Not every kernel permits it.
+        self.pids().for_each(|pid| drop(usage::reset_peak(pid)));
     }
 
     /// The last lines of a failed server's log.
     pub(crate) fn log_tail(&self) -> String {
-        self.servers.first().map_or_else(String::new, |server| format!("; its log:\n{}", server.log_tail()))
-    }
-}
-
-impl Drop for Target {
-    /// The data is thrown away, so a clean stop would only take time.
-    fn drop(&mut self) {
-        for server in &mut self.servers {
-            server.kill();
-        }
+        self.servers
+            .first()
+            .map_or_else(String::new, |server| format!("; its log:\n{}", server.process().log_tail()))
     }
 }
 
@@ -251,9 +236,9 @@ pub(crate) async fn in_background<T: Send + 'static>(
 }
 
 /// The position of the leader.
-pub(crate) async fn leader(servers: &[Server]) -> Result<usize> {
+pub(crate) async fn leader(servers: &[Member]) -> Result<usize> {
     for (at, server) in servers.iter().enumerate() {
-        let channel = connect(&format!("http://{}", server.client())).await?;
+        let channel = connect(&server.url()).await?;
         let status = MaintenanceClient::new(channel).status(StatusRequest {}).await?.into_inner();
         if status.header.is_some_and(|header| header.member_id == status.leader) {
             return Ok(at);

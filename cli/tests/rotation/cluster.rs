@@ -2,10 +2,11 @@
 
 use crate::rotation::PATIENCE;
 use oxetcd_testkit::{
-    Process, Server, free_address, poll,
+    Member, free_address, poll,
     relay::{Connection, Relay},
+    server_program, start_cluster,
 };
-use std::{path::Path, process::Command, time::Duration};
+use std::{path::Path, time::Duration};
 
 pub(crate) const MEMBERS: usize = 3;
 /// Long, so that a member that waits for a core causes no election.
@@ -13,7 +14,7 @@ const ELECTION_MS: &str = "5000";
 
 /// Killed on drop.
 pub(crate) struct Cluster {
-    _members: Vec<Server>,
+    _members: Vec<Member>,
     /// One in front of each member's peer port.
     wires: Vec<Relay>,
     pub(crate) endpoints: Vec<String>,
@@ -33,13 +34,10 @@ impl Cluster {
     /// Members with the files in `dir/NAME`.
     pub(crate) fn start(dir: &Path) -> Cluster {
         let wires: Vec<Relay> = (0..MEMBERS).map(|_| Relay::start_on_thread(Connection::forward)).collect();
-        let initial: Vec<String> =
-            (0..MEMBERS).map(|index| format!("{}=https://{}", name(index), wires[index].address())).collect();
-        let spawn = |index| Process::spawn(command(dir, &name(index), &wires[index], &initial.join(",")));
-        let processes: Vec<Process> = (0..MEMBERS).map(spawn).collect();
-        let members: Vec<Server> =
-            processes.into_iter().map(|process| Server::ready(process).expect("the member starts")).collect();
-        let endpoints = members.iter().map(|member| format!("https://{}", member.endpoint())).collect();
+        let mut members: Vec<_> =
+            (0..MEMBERS).map(|index| member(dir, &name(index), &wires[index])).collect();
+        start_cluster(&mut members).expect("the members start");
+        let endpoints = members.iter().map(Member::url).collect();
         Cluster { _members: members, wires, endpoints }
     }
 
@@ -49,22 +47,19 @@ impl Cluster {
     }
 }
 
-/// Builds a member's command, and points `wire` at the member's peer port.
-fn command(dir: &Path, name: &str, wire: &Relay, initial: &str) -> Command {
-    let (dir, any) = (dir.join(name), "https://127.0.0.1:0");
-    let mut command = Server::command(&dir.join("data"), &["--name", name]);
-    command.args(["--listen-client-urls", any, "--advertise-client-urls", any]);
-    let peer = free_address();
-    wire.set_target(peer);
-    command.arg(format!("--listen-peer-urls=https://{peer}"));
-    command.arg(format!("--initial-advertise-peer-urls=https://{}", wire.address()));
-    command.args(["--initial-cluster", initial, "--election-timeout", ELECTION_MS]);
+/// A member whose peers reach it through `wire`.
+fn member(dir: &Path, name: &str, wire: &Relay) -> Member {
+    let mut member = Member::new(server_program(), name, dir).with_flags(["--election-timeout", ELECTION_MS]);
+    member.data_dir.push("data");
+    member.metrics = Some(free_address());
+    member.peer_relay = Some(wire.address());
+    wire.set_target(member.peer);
     for prefix in ["--", "--peer-"] {
         for (flag, file) in [("cert-file", "own.crt"), ("key-file", "own.key"), ("trusted-ca-file", "ca.crt")]
         {
-            command.arg(format!("{prefix}{flag}")).arg(dir.join(file));
+            member.flags.push(format!("{prefix}{flag}={}", dir.join(name).join(file).display()));
         }
-        command.arg(format!("{prefix}client-cert-auth"));
+        member.flags.push(format!("{prefix}client-cert-auth"));
     }
-    command
+    member
 }

@@ -8,16 +8,7 @@
 //! when a holder is killed, its lease is followed until it is gone: only a new leader may extend it.
 //!
 //! [`users`] has the contest through the Lock and Election services, with authentication.
-//!
-//! | Variable | Sets |
-//! |---|---|
-//! | `OXETCD_CONTEND_S` | how many seconds it runs |
-//! | `OXETCD_CONTEND_CLIENTS` | how many clients contend |
-//! | `OXETCD_CONTEND_HOLD_MS` | how long a lock is held; faults slow down with it |
-//! | `OXETCD_CONTEND_FAULTS=clients` | that only clients fail |
-//! | `OXETCD_SEED` | which faults are drawn, and which calls are dropped |
-//! | `OXETCD_TEST_POOLER=1` | that members reach PostgreSQL through PgBouncer |
-//! | `OXETCD_SERVER_PROGRAM`, `OXETCD_PROXY_PROGRAM` | another `etcd` for the members, or for the proxies |
+//! `docs/test-variables.md` has the settings of both.
 
 mod board;
 mod contender;
@@ -40,7 +31,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-const DEFAULT_CLIENTS: usize = 50;
+const CLIENTS: usize = 50;
 const WATCHERS: usize = 6;
 const MEMBERS: usize = 3;
 const DEFAULT_S: u64 = 8;
@@ -53,10 +44,6 @@ const TTL_S: i64 = 2;
 fn setting<T: std::str::FromStr>(name: &str) -> Option<T> {
     let text = std::env::var(name).ok()?;
     Some(text.parse().unwrap_or_else(|_| panic!("{name} cannot be {text:?}")))
-}
-
-fn hold_time() -> Duration {
-    Duration::from_millis(setting("OXETCD_CONTEND_HOLD_MS").unwrap_or(0))
 }
 
 /// Faults are numbered below `ALL`. Those below `OF_CLIENTS` hit clients.
@@ -168,7 +155,7 @@ async fn run(flags: &[&str], database: Option<FaultyPostgres>) {
     let client = crate::members::client(members.endpoints()).await;
     let board = Arc::new(Board::new(&client));
     board.follow();
-    let clients = 0..setting("OXETCD_CONTEND_CLIENTS").unwrap_or(DEFAULT_CLIENTS);
+    let clients = 0..CLIENTS;
     let contenders =
         clients.map(|number| Contender::start(number, route(number), board.clone(), seed)).collect();
     let watchers: Vec<_> =
@@ -182,7 +169,7 @@ async fn run(flags: &[&str], database: Option<FaultyPostgres>) {
     } {
         world.fault(kind, &mut random, &board).await;
         board.assert_no_violation();
-        tokio::time::sleep(Duration::from_millis(random.random_range(20..250)) + 5 * hold_time()).await;
+        tokio::time::sleep(Duration::from_millis(random.random_range(20..250))).await;
     }
     // On a busy machine, and with unlucky faults, most of the time may have gone by in elections.
     while board.turns(Line::Lock).min(board.turns(Line::Election)).min(board.watches()) < LEAST_TURNS {

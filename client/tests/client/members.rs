@@ -5,8 +5,8 @@
 use crate::proxy::Proxy;
 use oxetcd_api::etcdserverpb as pb;
 use oxetcd_client::{Client, Config, Credentials};
-use oxetcd_testkit::{Process, Server, Signal, free_address};
-use std::{path::PathBuf, time::Duration};
+use oxetcd_testkit::{Member, READY, Signal, free_address, server_program, set_initial_cluster};
+use std::time::Duration;
 use tempfile::TempDir;
 
 /// Timeout for anything that must happen, on a busy machine.
@@ -47,19 +47,12 @@ pub(crate) fn soon<T>(work: impl Future<Output = T>) -> impl Future<Output = T> 
 
 /// A cluster. Dropping it kills the members and deletes their data.
 pub(crate) struct Members {
-    servers: Vec<Server>,
     list: Vec<Member>,
-    initial_cluster: String,
+    /// The proxies for clients.
+    fronts: Vec<Proxy>,
+    /// The proxies for peers.
+    _backs: Vec<Proxy>,
     _dir: TempDir,
-}
-
-/// The settings of a member, which outlast its processes.
-struct Member {
-    name: String,
-    data_dir: PathBuf,
-    flags: Vec<String>,
-    front: Proxy,
-    back: Proxy,
 }
 
 impl Members {
@@ -71,31 +64,34 @@ impl Members {
     /// [`Members::start`] with additional flags.
     pub(crate) async fn start_with(count: usize, flags: &[&str]) -> Members {
         let dir = TempDir::with_prefix("client-").expect("a folder can be made");
-        let mut list = Vec::new();
+        let (mut list, mut fronts, mut backs) = (Vec::new(), Vec::new(), Vec::new());
         for number in 0..count {
-            let name = format!("m{number}");
             let (front, back) = (Proxy::start(None).await, Proxy::start(None).await);
-            let flags = flags.iter().map(|flag| (*flag).to_owned()).collect();
-            list.push(Member { data_dir: dir.path().join(&name), name, flags, front, back });
+            let mut member = Member::new(server_program(), &format!("m{number}"), dir.path());
+            member.flags.push(format!("--advertise-client-urls=http://{}", front.address()));
+            member.peer_relay = Some(back.address().parse().expect("an address"));
+            back.point_at(&member.peer.to_string());
+            list.push(member.with_flags(flags));
+            fronts.push(front);
+            backs.push(back);
         }
-        let peers: Vec<_> = list.iter().map(|m| format!("{}=http://{}", m.name, m.back.address())).collect();
-        let initial_cluster = peers.join(",");
-        let processes: Vec<_> = list.iter().map(|member| member.spawn(&initial_cluster)).collect();
-        let mut servers = Vec::new();
-        for (member, process) in list.iter().zip(processes) {
-            servers.push(member.ready(process).await);
+        set_initial_cluster(&mut list);
+        list.iter_mut().try_for_each(Member::spawn).expect("the members can be spawned");
+        let members = Members { list, fronts, _backs: backs, _dir: dir };
+        for number in 0..count {
+            members.admit_clients(number).await;
         }
-        Members { servers, list, initial_cluster, _dir: dir }
+        members
     }
 
     /// The addresses of the client proxies.
     pub(crate) fn endpoints(&self) -> Vec<String> {
-        self.list.iter().map(|member| member.front.address()).collect()
+        self.fronts.iter().map(Proxy::address).collect()
     }
 
     /// A member's client proxy.
     pub(crate) fn front(&self, number: usize) -> &Proxy {
-        &self.list[number].front
+        &self.fronts[number]
     }
 
     /// Restarts a member after a graceful shutdown.
@@ -110,40 +106,26 @@ impl Members {
 
     /// Suspends a member's process for `time`.
     pub(crate) async fn pause(&self, number: usize, time: Duration) {
-        let process = self.servers[number].process();
+        let process = self.list[number].process();
         process.signal(Signal::STOP);
         tokio::time::sleep(time).await;
         process.signal(Signal::CONT);
     }
 
     async fn restart_after(&mut self, signal: Signal, number: usize) {
-        let (member, process) = (&self.list[number], self.servers[number].process());
-        assert!(process.is_running(), "{} has exited by itself", member.name);
-        process.signal(signal);
-        process.wait_async().await;
-        self.servers[number] = member.ready(member.spawn(&self.initial_cluster)).await;
-    }
-}
-
-impl Member {
-    fn spawn(&self, initial_cluster: &str) -> Process {
-        let peer = free_address().to_string();
-        self.back.point_at(&peer);
-        let url = |proxy: &Proxy| format!("http://{}", proxy.address());
-        let mut command = Server::command(&self.data_dir, &["--name", &self.name]);
-        command
-            .args(["--advertise-client-urls", &url(&self.front)])
-            .args(["--listen-peer-urls", &format!("http://{peer}")])
-            .args(["--initial-advertise-peer-urls", &url(&self.back)])
-            .args(["--initial-cluster", initial_cluster])
-            .args(&self.flags);
-        Process::spawn(command)
+        let member = &mut self.list[number];
+        assert!(member.is_running(), "{} has exited by itself", member.name);
+        member.process().signal(signal);
+        member.process().wait_async().await;
+        // With a new port, its proxy keeps failing until it is ready.
+        member.client = free_address();
+        member.spawn().expect("the member can be spawned");
+        self.admit_clients(number).await;
     }
 
-    async fn ready(&self, process: Process) -> Server {
-        let server = Server::ready_async(process).await;
-        let server = server.unwrap_or_else(|exited| panic!("{} did not start: {exited:?}", self.name));
-        self.front.point_at(server.endpoint());
-        server
+    /// Waits until a member is ready, and points its client proxy at it.
+    async fn admit_clients(&self, number: usize) {
+        self.list[number].logs(READY, 1).await;
+        self.fronts[number].point_at(&self.list[number].client.to_string());
     }
 }

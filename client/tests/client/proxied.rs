@@ -74,7 +74,7 @@ async fn a_watch_outlives_its_token_and_the_connection_to_the_member() {
 
 #[tokio::test]
 async fn many_watches_are_confirmed_in_order_and_cost_little() {
-    let count: i64 = std::env::var("OXETCD_WATCHES").map_or(2000, |count| count.parse().expect("a number"));
+    let count: i64 = 2000;
     let members = Members::start(1).await;
     let relay = Relay::start("grpc-proxy", &members.endpoints(), &[]).await;
     let client = client(relay.endpoints()).await;

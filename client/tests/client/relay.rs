@@ -1,7 +1,7 @@
-//! `etcd grpc-proxy` or `etcd gateway` in front of some members. `OXETCD_PROXY_PROGRAM` selects another `etcd` for it.
+//! `etcd grpc-proxy` or `etcd gateway` in front of some members.
 
-use oxetcd_testkit::{Process, beside, free_address};
-use std::{net::TcpStream, path::PathBuf, process::Command};
+use oxetcd_testkit::{Process, free_address, server_program};
+use std::{net::TcpStream, process::Command};
 
 /// A running proxy. Killed on drop.
 pub(crate) struct Relay {
@@ -13,8 +13,7 @@ impl Relay {
     /// Starts `etcd <subcommand> start`, and waits until it listens.
     pub(crate) async fn start(subcommand: &str, endpoints: &[String], flags: &[&str]) -> Relay {
         let address = free_address().to_string();
-        let configured = std::env::var_os("OXETCD_PROXY_PROGRAM").map(PathBuf::from);
-        let mut command = Command::new(configured.unwrap_or_else(|| beside("oxetcd-server", "etcd")));
+        let mut command = Command::new(server_program());
         command.args([subcommand, "start", "--listen-addr", &address, "--endpoints", &endpoints.join(",")]);
         command.args(flags);
         if subcommand == "grpc-proxy" {

@@ -112,20 +112,72 @@ pub fn try_http(
     body: &str,
     timeout: Duration,
 ) -> io::Result<Answer> {
-    let mut socket = TcpStream::connect_timeout(&address, timeout)?;
-    socket.set_read_timeout(Some(timeout))?;
-    send(&mut socket, method, path, headers, body)?;
-    // etcd's peer port closes a connection only five seconds after its response.
-    let (mut response, mut buffer) = (Vec::new(), [0; 8192]);
-    loop {
-        let count = socket.read(&mut buffer)?;
-        response.extend_from_slice(&buffer[..count]);
-        let answer = Answer::parse(&String::from_utf8_lossy(&response));
-        let has_length =
-            answer.header("Content-Length").is_some_and(|length| length.parse() == Ok(answer.body.len()));
-        if count == 0 || has_length || response.ends_with(b"\r\n0\r\n\r\n") {
-            return Ok(answer);
+    let mut response = Streamed::open(address, (method, path), headers, body, timeout)?;
+    Ok(Answer { body: response.rest()?, ..response.head })
+}
+
+/// A response whose body is read on demand. Its methods fail on I/O errors and on a broken chunk.
+pub struct Streamed {
+    /// The status and headers.
+    pub head: Answer,
+    socket: BufReader<TcpStream>,
+    /// Body bytes that were received but not yet consumed.
+    buffer: Vec<u8>,
+    has_ended: bool,
+}
+
+impl Streamed {
+    /// Sends a request and waits for the response's headers. Reads fail after `timeout` of silence.
+    pub fn open(
+        address: SocketAddr,
+        (method, path): (&str, &str),
+        headers: &[(&str, &str)],
+        body: &str,
+        timeout: Duration,
+    ) -> io::Result<Streamed> {
+        let mut socket = TcpStream::connect_timeout(&address, timeout)?;
+        socket.set_read_timeout(Some(timeout))?;
+        send(&mut socket, method, path, headers, body)?;
+        let mut socket = BufReader::new(socket);
+        let head = Answer::read_head(&mut socket)?;
+        Ok(Streamed { head, socket, buffer: Vec::new(), has_ended: method == "HEAD" })
+    }
+
+    /// The next line of the body, or the remainder at its end.
+    pub fn line(&mut self) -> io::Result<String> {
+        while !self.buffer.contains(&b'\n') && !self.has_ended {
+            self.receive()?;
         }
+        let end = self.buffer.iter().position(|byte| *byte == b'\n').map_or(self.buffer.len(), |at| at + 1);
+        Ok(String::from_utf8_lossy(self.buffer.drain(..end).as_slice()).into_owned())
+    }
+
+    /// The rest of the body.
+    pub fn rest(&mut self) -> io::Result<String> {
+        while !self.has_ended {
+            self.receive()?;
+        }
+        Ok(String::from_utf8_lossy(&std::mem::take(&mut self.buffer)).into_owned())
+    }
+
+    /// Reads the next chunk, or the whole of a body without chunks.
+    fn receive(&mut self) -> io::Result<()> {
+        if self.head.header_ignoring_case("Transfer-Encoding") == Some("chunked") {
+            let mut size = String::new();
+            self.socket.read_line(&mut size)?;
+            let size =
+                usize::from_str_radix(size.trim(), 16).map_err(|_| io::Error::other("invalid chunk size"))?;
+            let mut chunk = vec![0; size + 2];
+            self.socket.read_exact(&mut chunk)?;
+            self.buffer.extend_from_slice(&chunk[..size]);
+            self.has_ended = size == 0;
+        } else {
+            // etcd's peer port closes a connection only five seconds after its response.
+            let length = self.head.header_ignoring_case("Content-Length").and_then(|text| text.parse().ok());
+            self.socket.by_ref().take(length.unwrap_or(u64::MAX)).read_to_end(&mut self.buffer)?;
+            self.has_ended = true;
+        }
+        Ok(())
     }
 }
 

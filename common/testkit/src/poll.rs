@@ -52,3 +52,9 @@ pub fn until(limit: Duration, interval: Duration, mut holds: impl FnMut() -> boo
 pub async fn until_async(limit: Duration, interval: Duration, mut holds: impl AsyncFnMut() -> bool) -> bool {
     retry_async(limit, interval, async || holds().await.then_some(()).ok_or(())).await.is_ok()
 }
+
+/// Waits until `holds` returns true, where the time is not under test. Panics after two minutes.
+pub async fn wait_until(what: &str, holds: impl AsyncFnMut() -> bool) {
+    let in_time = until_async(Duration::from_secs(120), Duration::from_millis(10), holds).await;
+    assert!(in_time, "timed out waiting until {what}");
+}

@@ -16,10 +16,11 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// Limit of every wait. It only ends tests that hang, so it is generous.
-const TIMEOUT: Duration = Duration::from_secs(180);
+/// The default limit of every wait. It only ends tests that hang, so it is generous.
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(180);
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 const TAIL_LINES: usize = 60;
+const TAIL_BYTES: u64 = 1 << 20;
 
 /// The exit status and output of a process.
 #[derive(Debug)]
@@ -37,7 +38,7 @@ pub enum WaitError {
     #[error("the process exited ({}); its log ends with:\n{}", .0.status, tail(&.0.output))]
     Exited(Exited),
     /// The process is still running.
-    #[error("timed out after {TIMEOUT:?}; the log ends with:\n{log_tail}")]
+    #[error("timed out; the log ends with:\n{log_tail}")]
     TimedOut {
         /// The last lines of the log.
         log_tail: String,
@@ -53,6 +54,7 @@ pub struct Process {
     spawner: Spawner,
     command_line: String,
     log: File,
+    pub(crate) timeout: Duration,
     /// Log lines that [`Process::wait_for_log`] has consumed.
     consumed_lines: AtomicUsize,
 }
@@ -77,12 +79,19 @@ impl Process {
         Process::logging_to(command, log)
     }
 
-    fn logging_to(mut command: Command, log: File) -> io::Result<Process> {
+    pub(crate) fn logging_to(mut command: Command, log: File) -> io::Result<Process> {
         command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log.try_clone()?);
         let command_line = format!("{command:?}");
         let spawner = Spawner::new(command);
         let child = Mutex::new(spawner.spawn()?);
-        Ok(Process { child, spawner, command_line, log, consumed_lines: AtomicUsize::new(0) })
+        Ok(Process {
+            child,
+            spawner,
+            command_line,
+            log,
+            timeout: TIMEOUT,
+            consumed_lines: AtomicUsize::new(0),
+        })
     }
 
     /// Kills the process if it is running, and spawns the same command again. The log continues.
@@ -160,7 +169,7 @@ impl Process {
     /// # Errors
     /// If the process exits first, or on timeout.
     pub fn wait_until<T>(&self, mut check: impl FnMut() -> Option<T>) -> Result<T, WaitError> {
-        let deadline = Instant::now() + TIMEOUT;
+        let deadline = Instant::now() + self.timeout;
         loop {
             match self.poll(&mut check, deadline)? {
                 Some(value) => return Ok(value),
@@ -171,7 +180,7 @@ impl Process {
 
     /// [`Process::wait_until`] without blocking the runtime between polls.
     pub async fn wait_until_async<T>(&self, mut check: impl FnMut() -> Option<T>) -> Result<T, WaitError> {
-        let deadline = Instant::now() + TIMEOUT;
+        let deadline = Instant::now() + self.timeout;
         loop {
             match self.poll(&mut check, deadline)? {
                 Some(value) => return Ok(value),
@@ -212,9 +221,14 @@ impl Process {
 
     /// The whole log so far. Servers log asynchronously: wait for an expected line, or for the exit.
     pub fn log(&self) -> String {
-        let mut bytes = vec![0; self.log.metadata().expect("the log is open").len() as usize];
+        self.last_bytes_of_log(u64::MAX)
+    }
+
+    fn last_bytes_of_log(&self, count: u64) -> String {
+        let length = self.log.metadata().expect("the log is open").len();
+        let mut bytes = vec![0; length.min(count) as usize];
         // The file offset is shared with the child, and must not move.
-        self.log.read_exact_at(&mut bytes, 0).expect("the log only grows");
+        self.log.read_exact_at(&mut bytes, length.saturating_sub(count)).expect("the log only grows");
         String::from_utf8_lossy(&bytes).into_owned()
     }
 
@@ -225,7 +239,7 @@ impl Process {
 
     /// The last lines of the log, for error messages.
     pub fn log_tail(&self) -> String {
-        tail(&self.log())
+        tail(&self.last_bytes_of_log(TAIL_BYTES))
     }
 
     fn child(&self) -> MutexGuard<'_, Child> {

@@ -10,11 +10,18 @@ use std::{
 /// Keeps concurrent tests from building the same program twice.
 static BUILD: Mutex<()> = Mutex::new(());
 
+const SERVER_PROGRAM: &str = "OXETCD_SERVER_PROGRAM";
+
 /// The server under test: `$OXETCD_SERVER_PROGRAM`, or the workspace's `etcd`.
 pub fn server_program() -> &'static Path {
     static PROGRAM: OnceLock<PathBuf> = OnceLock::new();
-    let configured = || env::var_os("OXETCD_SERVER_PROGRAM").map(PathBuf::from);
+    let configured = || env::var_os(SERVER_PROGRAM).map(PathBuf::from);
     PROGRAM.get_or_init(|| configured().unwrap_or_else(|| beside("oxetcd-server", "etcd")))
+}
+
+/// Whether [`server_program`] is this build's, which has features and failure points that no other has.
+pub fn is_ours() -> bool {
+    env::var_os(SERVER_PROGRAM).is_none()
 }
 
 /// The program `name` (say, `etcd`) of the workspace's package `package`, of the same profile as the calling test.

@@ -3,6 +3,7 @@
 use crate::{
     process::{Exited, Process, WaitError, complete_lines},
     program::server_program,
+    scrape::Scrape,
 };
 use std::{
     path::Path,
@@ -66,18 +67,7 @@ impl Server {
     /// # Panics
     /// On timeout.
     pub fn ready(process: Process) -> Result<Server, Exited> {
-        let startup = process.wait_until(|| Startup::parse(&process.log()));
-        Server::new(process, startup)
-    }
-
-    /// [`Server::ready`] without blocking the runtime.
-    pub async fn ready_async(process: Process) -> Result<Server, Exited> {
-        let startup = process.wait_until_async(|| Startup::parse(&process.log())).await;
-        Server::new(process, startup)
-    }
-
-    fn new(process: Process, startup: Result<Startup, WaitError>) -> Result<Server, Exited> {
-        match startup {
+        match process.wait_until(|| Startup::parse(&process.log())) {
             Ok(startup) => {
                 process.consume(startup.lines);
                 Ok(Server { process, startup })
@@ -110,6 +100,11 @@ impl Server {
     /// The address of `--listen-metrics-urls`, if set.
     pub fn metrics(&self) -> Option<&str> {
         self.startup.metrics.as_deref()
+    }
+
+    /// Its metrics. Panics if it does not serve them at its client address.
+    pub fn scrape(&self) -> Scrape {
+        Scrape::of(self.endpoint().parse().expect("a TCP address")).expect("the member serves metrics")
     }
 
     /// The process, for signals and its log.

@@ -90,7 +90,7 @@ fn our_verdict(side: &str, host: &str, roots: &str, presented: &str) -> Result<S
 
 #[test]
 #[ignore = "needs Go: cargo xtask chains"]
-fn random_chains_get_gos_verdict() {
+fn random_chains_get_gos_verdict_external() {
     let setting = |name, default| env::var(name).map_or(default, |text| text.parse::<u64>().expect(name));
     let (seed, count) = (setting("OXETCD_SEED", 1), setting("OXETCD_CHAINS", 2000));
     let mut go = Command::new("go");

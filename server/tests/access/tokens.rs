@@ -2,6 +2,7 @@
 
 use crate::access::client::{PASSWORD, World, by};
 use oxetcd_api::etcdserverpb as pb;
+use oxetcd_testkit::poll::wait_until;
 use std::{path::Path, time::Duration};
 use tonic::{Code, Status};
 
@@ -81,20 +82,8 @@ fn hmac(secret: &Path) -> String {
     format!("jwt,priv-key={},sign-method=HS256,ttl=1h", secret.display())
 }
 
-/// Waits for something that must happen.
-async fn until<F: Future<Output = bool>>(what: &str, mut holds: impl FnMut() -> F) {
-    let waiting = async {
-        while !holds().await {
-            tokio::time::sleep(Duration::from_millis(50)).await;
-        }
-    };
-    tokio::time::timeout(Duration::from_secs(120), waiting).await.unwrap_or_else(|_| panic!("never: {what}"));
-}
-
 fn counts(world: &World, name: &str) -> u64 {
-    let (_, metrics) = crate::support::http_get(world.server.endpoint(), "/metrics");
-    let line = metrics.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
-    line.unwrap_or_else(|| panic!("no {name}")).parse().expect("a number")
+    world.server.scrape().get(name).expect(name) as u64
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -133,17 +122,17 @@ async fn keys_are_read_again_when_their_files_change() {
     assert_eq!((counts(&world, RELOADS), counts(&world, FAILURES)), (0, 0));
 
     std::fs::write(&private, &second[..second.len() / 2]).expect("written");
-    until("the half is seen", || async { counts(&world, FAILURES) > 0 }).await;
+    wait_until("the half is seen", || async { counts(&world, FAILURES) > 0 }).await;
     world.put(Some(&old), "b").await.expect("the old keys are in force");
     world.put(Some(&world.log_in("part").await), "b").await.expect("for logins too");
     // One half of the pair does not fit the other.
     let failures = counts(&world, FAILURES);
     std::fs::write(&private, &second).expect("written");
-    until("the wrong pair is seen", || async { counts(&world, FAILURES) > failures }).await;
+    wait_until("the wrong pair is seen", || async { counts(&world, FAILURES) > failures }).await;
     world.put(Some(&old), "b").await.expect("the old keys are in force");
 
     std::fs::write(&public, second_public).expect("written");
-    until("the new pair is seen", || async { counts(&world, RELOADS) > 0 }).await;
+    wait_until("the new pair is seen", || async { counts(&world, RELOADS) > 0 }).await;
     let refused = world.put(Some(&old), "b").await.expect_err("a token of the old keys");
     assert_eq!((refused.code(), refused.message()), (Code::Unauthenticated, INVALID));
     let new = world.log_in("part").await;
@@ -226,7 +215,7 @@ async fn deleted_user_cannot_write() {
         };
         let deleted = async {
             // Let some writes succeed before the deletion.
-            until("a write is done", || async {
+            wait_until("a write is done", || async {
                 world.get(Some(&root), "b0").await.is_ok_and(|found| found.count == 1)
             })
             .await;

@@ -69,7 +69,7 @@ async fn members_without_the_marker_raise_no_alarm_and_restore_it() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs an earlier release: cargo xtask mixed --upgrade-from FOLDER"]
-async fn a_rolling_upgrade_under_load_raises_no_alarm() {
+async fn a_rolling_upgrade_under_load_raises_no_alarm_external() {
     let release =
         PathBuf::from(std::env::var_os("OXETCD_RELEASE").expect("a folder of programs")).join("etcd");
     for past in ["plain", "bumped", "bumped and compacted"] {

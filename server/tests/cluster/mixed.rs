@@ -43,7 +43,7 @@ async fn replace_all_by_new(cluster: &mut Cluster, load: &mut Load, by: &Path) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the official etcd: cargo xtask mixed"]
-async fn migrates_from_etcd_and_back_by_member_replacement() {
+async fn migrates_from_etcd_and_back_by_member_replacement_external() {
     let mut cluster = Cluster::start_with(&official(), SIZE, &[]).await;
     let mut load = cluster.load();
     load.more(CALLS).await;
@@ -65,14 +65,14 @@ async fn change_program(cluster: &mut Cluster, load: &mut Load, index: Index, to
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the official etcd: cargo xtask mixed"]
-async fn migrates_from_etcd_and_back_in_place() {
+async fn migrates_from_etcd_and_back_in_place_external() {
     change_and_change_back(&[]).await;
 }
 
 /// The in-place migration, with mutual TLS between peers.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the official etcd: cargo xtask mixed"]
-async fn migrates_from_etcd_and_back_in_place_with_peer_tls() {
+async fn migrates_from_etcd_and_back_in_place_with_peer_tls_external() {
     let dir = tempfile::tempdir().expect("a folder");
     let authority = Authority::new("peers").expect("an authority");
     let subject = Subject {
@@ -134,7 +134,7 @@ async fn restart_all(cluster: &mut Cluster, load: &mut Load) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the official etcd: cargo xtask mixed"]
-async fn snapshots_are_sent_both_ways() {
+async fn snapshots_are_sent_both_ways_external() {
     let mut cluster = Cluster::start_with(&official(), SIZE, &["--snapshot-count", "50"]).await;
     let mut load = cluster.load();
     load.more(5 * CALLS).await;
@@ -170,7 +170,7 @@ async fn each_writes_v2(cluster: &mut Cluster, round: &str) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the official etcd: cargo xtask mixed"]
-async fn v2_tree_migrates_from_etcd_and_back() {
+async fn v2_tree_migrates_from_etcd_and_back_external() {
     // Short logs, so that members get it in snapshots as well.
     let flags = ["--enable-v2", "--snapshot-count", "30"];
     let mut cluster = Cluster::start_with(&official(), SIZE, &flags).await;

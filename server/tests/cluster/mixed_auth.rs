@@ -199,7 +199,7 @@ async fn become_ours(cluster: &mut Cluster, index: Index) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the official etcd: cargo xtask mixed"]
-async fn users_and_roles_are_the_same_everywhere() {
+async fn users_and_roles_are_the_same_everywhere_external() {
     let version = std::process::Command::new(official()).arg("--version").output().expect("it runs").stdout;
     if (0..3).any(|patch| version.starts_with(format!("etcd Version: 3.5.{patch}\n").as_bytes())) {
         return oxetcd_testkit::not_applicable(

@@ -28,7 +28,7 @@ fn version() -> (u64, u64) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the official etcd, 3.6 or later: cargo xtask mixed --official FOLDER --only newer"]
-async fn newer_etcd_members_are_excluded_while_v2_data_exists() {
+async fn newer_etcd_members_are_excluded_while_v2_data_exists_external() {
     if version() < (3, 6) {
         return oxetcd_testkit::not_applicable("this release is older than 3.6");
     }

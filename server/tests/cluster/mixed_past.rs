@@ -166,7 +166,7 @@ impl Past {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the official etcd: cargo xtask mixed"]
-async fn hashes_match_after_random_maintenance() {
+async fn hashes_match_after_random_maintenance_external() {
     let number = |name| env::var(name).map_or(1, |text| text.parse::<u64>().expect("a number"));
     let programs = [server_in("OXETCD_CURRENT").expect("OXETCD_CURRENT names a folder"), program()];
     for seed in number("OXETCD_SEED")..number("OXETCD_SEED") + number("OXETCD_PASTS") {

@@ -2,7 +2,7 @@
 //! read and write. At the end nothing that was acknowledged may be missing, what clients were told must be
 //! linearizable, and all members must hold the same.
 //!
-//! `OXETCD_CLUSTER_PROGRAM=/path/to/etcd` runs all of it with another server, which is how the tests themselves
+//! `OXETCD_SERVER_PROGRAM=/path/to/etcd` runs all of it with another server, which is how the tests themselves
 //! are tested.
 
 mod archive;

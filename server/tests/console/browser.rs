@@ -3,10 +3,10 @@
 use crate::console::Outcome;
 use fantoccini::{Client, ClientBuilder, Locator, elements::Element};
 use hyper_util::client::legacy::connect::HttpConnector;
-use oxetcd_testkit::{Process, poll, require_program};
+use oxetcd_testkit::{Process, SLOT_COUNT, poll, require_program};
 use rustix::process::{Pid, Signal, geteuid, kill_process_group};
 use serde_json::{Value, json};
-use std::{os::unix::process::CommandExt, path::Path, process::Command, time::Duration};
+use std::{os::unix::process::CommandExt, path::Path, process::Command, sync::LazyLock, time::Duration};
 use tempfile::TempDir;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
@@ -26,7 +26,7 @@ const FLAGS: [&str; 10] = [
 /// In XPath: not behind a modal dialog.
 const REACHABLE: &str = "[not(@hidden)][not(//dialog) or ancestor::dialog[not(following::dialog)]]";
 
-static BROWSERS: Semaphore = Semaphore::const_new(2);
+static BROWSERS: LazyLock<Semaphore> = LazyLock::new(|| Semaphore::new(*SLOT_COUNT));
 
 /// Repeats `attempt` until it succeeds or patience ends.
 pub(crate) async fn eventually<T>(attempt: impl AsyncFn() -> Outcome<T>) -> Outcome<T> {

@@ -12,7 +12,6 @@ use etcd_client::{Txn, TxnOp};
 use futures::{StreamExt, TryStreamExt, stream};
 use rustix::process::setpriority_pgrp;
 use std::{
-    env,
     process::Command,
     time::{Duration, Instant},
 };
@@ -72,20 +71,19 @@ fn percentile(mut values: Vec<f64>, percent: usize) -> f64 {
 
 #[tokio::test]
 #[ignore = "a measurement for a quiet machine; see docs/console.md"]
-async fn a_million_keys() -> Outcome {
+async fn a_million_keys_external() -> Outcome {
     let page = Browser::start().await?.ok_or("no browser")?;
-    let number = |name, default: usize| env::var(name).map_or(Ok(default), |text| text.parse());
     let dir = tempfile::tempdir()?;
-    let mut command = Command::new(env::var("OXETCD_PROGRAM").map_err(|_| "set OXETCD_PROGRAM to an etcd")?);
+    let mut command = Command::new(oxetcd_testkit::server_program());
     let url = free_url();
     command.arg("--data-dir").arg(dir.path()).args(["--listen-peer-urls", &free_url()]);
     command.args(["--listen-client-urls", &url, "--advertise-client-urls", &url]);
     let member = Member::of(Server::launch(command).map_err(|refusal| refusal.output)?, dir).await?;
-    load(&member, number("OXETCD_KEYS", 1_000_000)?).await?;
+    load(&member, 1_000_000).await?;
     // A user's browser does not share the member's cores.
     setpriority_pgrp(Some(page.driver.group()), 19)?;
     let (mut trees, mut alone, mut beside) = (Vec::new(), Vec::new(), Vec::new());
-    for _ in 0..number("OXETCD_ROUNDS", 7)? {
+    for _ in 0..7 {
         page.client.goto("about:blank").await?;
         alone.push(put_p99_ms(&member).await?);
         let open = async {

@@ -44,7 +44,7 @@ pub(crate) fn launch(
         "--snapshot-count",
         "20",
     ];
-    let mut command = Command::new(program.unwrap_or(Path::new(env!("CARGO_BIN_EXE_etcd"))));
+    let mut command = Command::new(program.unwrap_or(oxetcd_testkit::server_program()));
     command.arg("--data-dir").arg(dir).args(flags).args(more);
     let server = Server::launch(command).unwrap_or_else(|refusal| panic!("{name}: {refusal:?}"));
     let address = server.endpoint().parse().expect("an address");
@@ -97,7 +97,7 @@ pub(crate) fn official() -> PathBuf {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 #[ignore = "needs the official etcd: cargo xtask mixed"]
-async fn etcd_and_oxetcd_alternate_on_one_data_dir() {
+async fn etcd_and_oxetcd_alternate_on_one_data_dir_external() {
     for engine in ENGINES {
         take_turns(&official(), true, engine).await;
     }
@@ -105,7 +105,7 @@ async fn etcd_and_oxetcd_alternate_on_one_data_dir() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 #[ignore = "needs the official etcd: cargo xtask mixed"]
-async fn etcd_can_take_over_a_new_oxetcd_data_dir() {
+async fn etcd_can_take_over_a_new_oxetcd_data_dir_external() {
     let official = official();
     if !version(&official).starts_with("3.7.") {
         return not_applicable("this release cannot open the data of a new 3.7 cluster");
@@ -117,7 +117,7 @@ async fn etcd_can_take_over_a_new_oxetcd_data_dir() {
 
 #[test]
 #[ignore = "needs the official etcd: cargo xtask mixed"]
-fn etcd_and_oxetcd_share_v2_keys_in_one_data_dir() {
+fn etcd_and_oxetcd_share_v2_keys_in_one_data_dir_external() {
     let official = official();
     if !version(&official).starts_with("3.5.") {
         return not_applicable("this release has no v2 API");

@@ -93,7 +93,7 @@ fn check_with_bbolt(official: &Path, dir: &Path, seen: &str) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the official etcd: cargo xtask mixed"]
-async fn etcd_and_oxetcd_alternate_after_kills() {
+async fn etcd_and_oxetcd_alternate_after_kills_external() {
     let number = |name, default| std::env::var(name).map_or(default, |text| text.parse().expect("a number"));
     let (turns, seed): (u64, u64) = (number("OXETCD_TURNS", 8), number("OXETCD_SEED", 1));
     let (official, dir) = (official(), tempfile::tempdir().expect("a folder"));

@@ -164,7 +164,7 @@ fn rehearsal_writes_only_to_its_scratch_directory_and_causes_no_election() {
 
 #[test]
 #[ignore = "needs the official etcd: cargo xtask mixed"]
-fn mixed_rehearsal_leaves_official_members_alone() {
+fn mixed_rehearsal_leaves_official_members_alone_external() {
     trace_under_writes(&Path::new(&std::env::var_os("OXETCD_OFFICIAL").expect("set by xtask")).join("etcd"));
 }
 

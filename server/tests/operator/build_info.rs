@@ -9,7 +9,7 @@ const RELEASE: &str = env!("CARGO_PKG_VERSION");
 
 #[test]
 fn version_output_names_the_build() {
-    let mut server = Command::new(env!("CARGO_BIN_EXE_etcd"));
+    let mut server = Command::new(oxetcd_testkit::server_program());
     server.arg("--version");
     let process = Process::spawn(server);
     assert!(process.wait().success());

@@ -24,7 +24,7 @@ fn arguments(dir: &Path, name: &str, service: &str, token: &str) -> Vec<String> 
 }
 
 fn start(arguments: Vec<String>) -> Server {
-    let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_etcd"));
+    let mut command = std::process::Command::new(oxetcd_testkit::server_program());
     command.args(arguments);
     Server::launch(command).unwrap_or_else(|refusal| panic!("not started: {refusal:?}"))
 }
@@ -100,7 +100,7 @@ async fn a_member_finds_its_cluster_by_dns() -> Outcome {
     .map(|(name, value)| format!("--{name}={value}"));
     let server = names.address().to_string();
     let launched = tokio::task::spawn_blocking(move || {
-        let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_etcd"));
+        let mut command = std::process::Command::new(oxetcd_testkit::server_program());
         command.args(arguments).env("OXETCD_NAME_SERVER", server);
         Server::launch(command)
     });

@@ -1,6 +1,6 @@
 //! Every API waits for the memory budget, and gives its memory back when its client is stuck.
 
-use crate::support::{Server, http_get};
+use crate::support::Server;
 use bytes::Bytes;
 use futures::{SinkExt, StreamExt, future::join_all, stream};
 use http_body_util::{BodyExt, Full, StreamBody};
@@ -49,14 +49,11 @@ pub(crate) async fn start(mib: usize) -> (tempfile::TempDir, Server) {
 }
 
 pub(crate) fn metric(server: &Server, series: &str) -> usize {
-    let text = http_get(server.endpoint(), "/metrics").1;
-    let value = text.lines().find_map(|line| line.strip_prefix(series));
-    value.map_or(0, |value| value.trim().parse::<f64>().unwrap() as usize)
+    server.scrape().value(series) as usize
 }
 
 pub(crate) async fn until(what: &str, mut holds: impl FnMut() -> bool) {
-    let in_time = poll::until_async(PATIENCE, Duration::from_millis(10), async || holds()).await;
-    assert!(in_time, "{what}");
+    poll::wait_until(what, async || holds()).await;
 }
 
 /// Makes a call, and leaves the body of its response unread.

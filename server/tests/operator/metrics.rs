@@ -7,15 +7,6 @@ use std::{collections::HashMap, time::Duration};
 
 type Outcome = Result<(), Box<dyn std::error::Error>>;
 
-/// The series of a scrape by name and labels.
-fn scrape(server: &Server) -> HashMap<String, f64> {
-    let (status, text) = http_get(server.endpoint(), "/metrics");
-    assert_eq!(status, 200);
-    let lines = text.lines().filter(|line| !line.starts_with('#'));
-    let series = lines.filter_map(|line| line.rsplit_once(' '));
-    series.filter_map(|(name, value)| Some((name.to_owned(), value.parse().ok()?))).collect()
-}
-
 fn check(seen: &HashMap<String, f64>, wanted: &[(&str, f64)]) {
     for (name, value) in wanted {
         assert_eq!(seen.get(*name), Some(value), "{name}");
@@ -46,7 +37,7 @@ async fn requests_are_counted_and_timed() -> Outcome {
     client.delete("a", None).await?;
     client.lease_revoke(lease).await?;
     client.compact(3, None).await?;
-    let seen = scrape(&server);
+    let seen = server.scrape().0;
     check(
         &seen,
         &[
@@ -115,7 +106,7 @@ async fn snapshots_refusals_and_leases_are_counted() -> Outcome {
     // The thread that sends a snapshot ends a moment after its last message.
     let mut seen = HashMap::<String, f64>::new();
     wait_until("the snapshot is released", async || {
-        seen = scrape(&server);
+        seen = server.scrape().0;
         seen["etcd_mvcc_db_open_read_transactions"] <= 0.0
     })
     .await;
@@ -152,7 +143,7 @@ async fn streams_are_counted_to_their_end() -> Outcome {
         let answer = watch.message().await?.ok_or("the watch ended")?;
         events += answer.events().len();
     }
-    let seen = scrape(&server);
+    let seen = server.scrape().0;
     check(
         &seen,
         &[
@@ -172,13 +163,13 @@ async fn streams_are_counted_to_their_end() -> Outcome {
     let codes =
         ["OK", "Canceled"].map(|code| rpc("handled", "Watch", "Watch", "bidi_stream").replace("OK", code));
     let ended = || {
-        let seen = scrape(&server);
+        let seen = server.scrape().0;
         codes.iter().map(|name| seen[name]).sum::<f64>() == 1.0
             && seen["etcd_debugging_mvcc_watch_stream_total"] == 0.0
     };
     wait_until("the stream ends", async || ended()).await;
     // No event is pending after the stream has ended.
-    let seen = scrape(&server);
+    let seen = server.scrape().0;
     check(
         &seen,
         &[("etcd_debugging_mvcc_pending_events_total", 0.0), ("oxetcd_watch_events_taken_total", 3.0)],
@@ -197,7 +188,7 @@ async fn a_removed_member_leaves_no_series() -> Outcome {
     let id = added.member().ok_or("no member")?.id();
     let wait_until_shown = |shown: bool| {
         let outcome = poll::retry(Duration::from_secs(60), Duration::from_millis(100), || {
-            let mut series = scrape(&server);
+            let mut series = server.scrape().0;
             series.retain(|name, _| name.contains(&format!("{id:x}")));
             if series.is_empty() != shown { Ok(()) } else { Err(series) }
         });
@@ -216,7 +207,7 @@ async fn a_removed_member_leaves_no_series() -> Outcome {
         client.member_remove(id).await?;
         ids.push(format!("\"{id:x}\""));
     }
-    let mut series = scrape(&server);
+    let mut series = server.scrape().0;
     series.retain(|name, _| ids.iter().any(|id| name.contains(id)));
     assert_eq!(series, HashMap::new());
     Ok(())
@@ -227,7 +218,7 @@ async fn commits_are_counted_whatever_causes_them() -> Outcome {
     let dir = tempfile::tempdir()?;
     let server = Server::start(dir.path(), &["--backend-batch-interval=1h"]);
     let mut client = Client::connect([server.url()], None).await?;
-    let commits = || scrape(&server)["etcd_disk_backend_commit_duration_seconds_count"];
+    let commits = || server.scrape().0["etcd_disk_backend_commit_duration_seconds_count"];
     for cause in ["hash", "defragmentation", "compaction"] {
         let before = commits();
         client.put("a", cause, None).await?;
@@ -253,7 +244,7 @@ async fn lease_revoke_counts_its_keys_as_deleted() -> Outcome {
     client.lease_revoke(lease).await?;
     // Entries are applied in order: behind this one, the revocation has been counted.
     client.put("c", "v", None).await?;
-    assert_eq!(scrape(&server)["etcd_mvcc_delete_total"], 2.0);
+    assert_eq!(server.scrape().0["etcd_mvcc_delete_total"], 2.0);
     Ok(())
 }
 

@@ -44,8 +44,7 @@ async fn get_stuck(server: &Server) -> Option<http::Response<Body>> {
 }
 
 fn metric(server: &Server, series: &str) -> Option<u64> {
-    let text = http_get(server.endpoint(), "/metrics").1;
-    text.lines().find_map(|line| line.strip_prefix(series)?.trim().parse().ok())
+    server.scrape().get(series).map(|value| value as u64)
 }
 
 fn held_back(server: &Server, client: &str, reason: &str) -> Option<u64> {

@@ -22,7 +22,7 @@ fn systemd_is_notified_on_a_path_and_on_an_abstract_socket() {
         let systemd = UnixDatagram::bind_addr(&address.unwrap()).unwrap();
         systemd.set_read_timeout(Some(Duration::from_secs(120))).unwrap();
         let data = tempfile::tempdir().unwrap();
-        let mut command = Command::new(env!("CARGO_BIN_EXE_etcd"));
+        let mut command = Command::new(oxetcd_testkit::server_program());
         command
             .args(["--listen-client-urls=http://127.0.0.1:0", "--advertise-client-urls=http://127.0.0.1:0"]);
         command.args(["--listen-peer-urls=http://127.0.0.1:0", "--data-dir=data"]);

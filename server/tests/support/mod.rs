@@ -7,21 +7,12 @@ pub mod raw;
 pub use oxetcd_testkit::{
     Exited, Server,
     http::{Answer, http, http_get, http_with},
+    poll::wait_until,
 };
 use std::{
     path::{Path, PathBuf},
     process::{Command, Stdio},
-    time::Duration,
 };
-
-/// Polls until `holds` returns true, and fails the test after two minutes.
-pub async fn wait_until(what: &str, holds: impl AsyncFnMut() -> bool) {
-    let (limit, interval) = (Duration::from_secs(120), Duration::from_millis(10));
-    assert!(
-        oxetcd_testkit::poll::until_async(limit, interval, holds).await,
-        "timed out waiting until {what}"
-    );
-}
 
 /// The persistent engines of this build.
 pub fn engines() -> Vec<&'static str> {

@@ -2,13 +2,14 @@
 
 use super::scenario::Scenario;
 use crate::{
-    build, command, process,
+    build, command,
     target::{Source, Target},
 };
 use anyhow::{Context, Result, ensure};
 use clap::Args;
 use oxetcd_api::etcdserverpb::{CompactionRequest, RangeRequest};
 use oxetcd_grpc::etcdserverpb::kv_client::KvClient;
+use oxetcd_testkit::usage;
 use std::{
     path::{Path, PathBuf},
     process::{Command, Stdio},
@@ -123,7 +124,7 @@ fn replay(programs: &Path, archive: &Path, lap: Lap) -> Result<()> {
     let (began, mut peak_kib) = (Instant::now(), 0);
     let mut child = restore.stdout(Stdio::null()).spawn()?;
     while child.try_wait()?.is_none() {
-        peak_kib = process::peak_rss_kib(child.id()).unwrap_or_default().max(peak_kib);
+        peak_kib = usage::peak_resident_kib(child.id()).unwrap_or_default().max(peak_kib);
         thread::sleep(Duration::from_millis(5));
     }
     ensure!(child.wait()?.success(), "the restore failed");

@@ -2,12 +2,7 @@
 //! start finds it out of the page cache.
 
 use super::page::table::{Figure, Table};
-use crate::{
-    build,
-    dial::connect,
-    official,
-    process::{Addresses, Plan, Server},
-};
+use crate::{build, dial::connect, official, target::LARGE_STORE_TIMEOUT};
 use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
 use clap::Args;
@@ -16,17 +11,15 @@ use oxetcd_api::etcdserverpb::{
     CompactionRequest, MemberAddRequest, MemberRemoveRequest, PutRequest, RangeRequest,
 };
 use oxetcd_grpc::etcdserverpb::{cluster_client::ClusterClient, kv_client::KvClient};
+use oxetcd_testkit::{Member, Signal, initial_cluster, usage};
 use std::{
     fs::{self, File},
     path::{Path, PathBuf},
     time::{Duration, Instant},
 };
 use tokio::time::timeout;
-use tonic::transport::Channel;
 
 const POLL: Duration = Duration::from_millis(20);
-/// Ends a wait for a server to start, become idle or stop.
-const LIMIT: Duration = Duration::from_secs(30 * 60);
 const PUTS_IN_FLIGHT: usize = 128;
 
 #[derive(Args)]
@@ -42,11 +35,10 @@ pub(crate) struct Options {
     aged: f64,
 }
 
-/// A data directory, and the program whose turn it is.
+/// A member whose program changes with each turn.
 struct Store<'a> {
-    program: &'a Path,
+    first: Member,
     dir: &'a Path,
-    at: Addresses,
     value: Bytes,
 }
 
@@ -65,11 +57,13 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         }
         let dir = tempfile::tempdir()?;
         let value = std::iter::repeat_with(|| fastrand::u8(..)).take(value_bytes).collect();
-        let mut store = Store { program: &ours, dir: dir.path(), at: Addresses::free(), value };
+        let mut first = member(&ours, "first", dir.path());
+        first.initial.0 = initial_cluster([&first]);
+        let mut store = Store { first, dir: dir.path(), value };
         runtime.block_on(store.fill(keys, rounds))?;
         let gib = dir.path().join("first/member/snap/db").metadata()?.len() as f64 / f64::from(1 << 30);
         for (column, program) in [&theirs, &ours].into_iter().enumerate() {
-            store.program = program;
+            store.first.program.clone_from(program);
             runtime.block_on(store.live(keys, &mut |event, began| {
                 let seconds = began.elapsed().as_secs_f64();
                 eprintln!("{shape}, {}: {event}: {seconds:.2} s", program.display());
@@ -82,80 +76,58 @@ pub(crate) fn run(options: &Options) -> Result<()> {
 }
 
 impl Store<'_> {
-    async fn fill(&self, keys: usize, rounds: usize) -> Result<()> {
-        let server = self.start(None).await?;
+    async fn fill(&mut self, keys: usize, rounds: usize) -> Result<()> {
+        start(&mut self.first).await?;
         self.put(0..keys).await?;
         let mut random = fastrand::Rng::with_seed(1);
         for _ in 0..rounds {
             self.put((0..keys / 3).map(|_| random.usize(..keys))).await?;
             self.compact().await?;
         }
-        stop(server).await
+        stop(&self.first).await
     }
 
-    async fn live(&self, keys: usize, record: &mut dyn FnMut(&str, Instant)) -> Result<()> {
+    async fn live(&mut self, keys: usize, record: &mut dyn FnMut(&str, Instant)) -> Result<()> {
         // Taking over from the other program is not measured.
-        stop(self.start(None).await?).await?;
+        start(&mut self.first).await?;
+        stop(&self.first).await?;
         let began = cold(self.dir)?;
-        let mut first = self.start(None).await?;
+        start(&mut self.first).await?;
         record("start", began);
         self.put((0..1000).map(|_| fastrand::usize(..keys))).await?;
-        first.kill();
+        self.first.process().kill();
         let began = cold(self.dir)?;
-        let first = self.start(None).await?;
+        start(&mut self.first).await?;
         record("start after kill -9", began);
-        timeout(LIMIT, wait_until_idle(&first)).await.context("the member does not become idle")??;
+        timeout(LARGE_STORE_TIMEOUT, wait_until_idle(&self.first))
+            .await
+            .context("the member does not become idle")??;
         record("start after kill -9, until idle", began);
         let began = Instant::now();
         self.compact().await?;
         record("compaction of 1,000 records", began);
 
-        let at = Addresses::free();
-        let mut cluster = ClusterClient::new(channel(self.at).await?);
-        let learner = MemberAddRequest { peer_ur_ls: vec![format!("http://{}", at.peer)], is_learner: true };
+        let mut second = member(&self.first.program, "second", self.dir);
+        second.initial = (initial_cluster([&self.first, &second]), "existing");
+        let mut cluster = ClusterClient::new(connect(&self.first.url()).await?);
+        let learner = MemberAddRequest { peer_ur_ls: vec![second.peer_url()], is_learner: true };
         let id = cluster.member_add(learner).await?.into_inner().member.context("no member was added")?.id;
         let began = Instant::now();
-        let second = self.start(Some(at)).await?;
+        start(&mut second).await?;
         record("new member", began);
-        stop(second).await?;
+        stop(&second).await?;
         let began = cold(&self.dir.join("second"))?;
-        let mut second = self.start(Some(at)).await?;
+        start(&mut second).await?;
         record("restart of a new member", began);
-        second.kill();
+        second.process().kill();
         cluster.member_remove(MemberRemoveRequest { id }).await?;
         drop(cluster);
-        stop(first).await?;
+        stop(&self.first).await?;
         Ok(fs::remove_dir_all(self.dir.join("second"))?)
     }
 
-    /// Starts the first member or a second one, and waits until it serves.
-    async fn start(&self, second: Option<Addresses>) -> Result<Server> {
-        let mut members = format!("first=http://{}", self.at.peer);
-        let mut extra = vec![format!("--quota-backend-bytes={}", 1u64 << 40)];
-        if let Some(at) = second {
-            members = format!("{members},second=http://{}", at.peer);
-            extra.push("--initial-cluster-state=existing".to_owned());
-        }
-        let (name, at) = second.map_or(("first", self.at), |at| ("second", at));
-        let server =
-            Server::spawn(&Plan { program: self.program, name, dir: self.dir, extra: &extra }, at, &members)?;
-        // A learner serves only serializable reads.
-        let request =
-            RangeRequest { key: "any".into(), serializable: second.is_some(), ..Default::default() };
-        let read = async || anyhow::Ok(KvClient::new(channel(at).await?).range(request.clone()).await?);
-        let serving = async {
-            while read().await.is_err() && server.ended().is_none() {
-                tokio::time::sleep(POLL).await;
-            }
-        };
-        let waited = timeout(LIMIT, serving).await;
-        ensure!(waited.is_ok(), "the {name} member does not serve: {}", server.log_tail());
-        ensure!(server.ended().is_none(), "the {name} member has ended: {}", server.log_tail());
-        Ok(server)
-    }
-
     async fn put(&self, keys: impl Iterator<Item = usize>) -> Result<()> {
-        let client = KvClient::new(channel(self.at).await?);
+        let client = KvClient::new(connect(&self.first.url()).await?);
         let put = async |key: usize| {
             let request = PutRequest {
                 key: format!("{key:032}").into(),
@@ -168,7 +140,7 @@ impl Store<'_> {
     }
 
     async fn compact(&self) -> Result<()> {
-        let mut client = KvClient::new(channel(self.at).await?);
+        let mut client = KvClient::new(connect(&self.first.url()).await?);
         let read = client.range(RangeRequest { key: "any".into(), ..Default::default() }).await?.into_inner();
         client
             .compact(CompactionRequest {
@@ -180,26 +152,42 @@ impl Store<'_> {
     }
 }
 
-async fn channel(at: Addresses) -> Result<Channel> {
-    connect(&format!("http://{}", at.client)).await
+fn member(program: &Path, name: &str, dir: &Path) -> Member {
+    let mut member = Member::new(program, name, dir).quiet();
+    member.timeout = LARGE_STORE_TIMEOUT;
+    member.with_flags([format!("--quota-backend-bytes={}", 1u64 << 40)])
 }
 
-async fn stop(mut server: Server) -> Result<()> {
-    server.terminate();
-    let began = Instant::now();
-    while server.ended().is_none() {
-        ensure!(began.elapsed() < LIMIT, "the member does not stop: {}", server.log_tail());
-        tokio::time::sleep(POLL).await;
-    }
+/// Starts a member, and waits until it serves a read.
+async fn start(member: &mut Member) -> Result<()> {
+    member.spawn()?;
+    // A learner serves only serializable reads.
+    let request =
+        RangeRequest { key: "any".into(), serializable: member.name == "second", ..Default::default() };
+    let read =
+        async || anyhow::Ok(KvClient::new(connect(&member.url()).await?).range(request.clone()).await?);
+    let serving = async {
+        while read().await.is_err() && member.is_running() {
+            tokio::time::sleep(POLL).await;
+        }
+    };
+    let serves = timeout(LARGE_STORE_TIMEOUT, serving).await.is_ok() && member.is_running();
+    ensure!(serves, "the {} member does not serve: {}", member.name, member.process().log_tail());
     Ok(())
 }
 
+async fn stop(member: &Member) -> Result<()> {
+    let process = member.process();
+    process.signal(Signal::TERM);
+    process.wait_until_async(|| process.status().map(drop)).await.context("the member does not stop")
+}
+
 /// Waits for a second in which the server uses less than 3% of a core.
-async fn wait_until_idle(server: &Server) -> Result<()> {
+async fn wait_until_idle(server: &Member) -> Result<()> {
     loop {
-        let before_us = crate::process::cpu_us(server.pid())?;
+        let before = usage::cpu_time(server.process().pid())?;
         tokio::time::sleep(Duration::from_secs(1)).await;
-        if crate::process::cpu_us(server.pid())? - before_us < 30_000 {
+        if usage::cpu_time(server.process().pid())? - before < Duration::from_millis(30) {
             return Ok(());
         }
     }

@@ -1,7 +1,8 @@
 //! `cargo xtask bench --by-thread`: a request's time by thread, from scheduler statistics and the leader's metrics.
 
-use crate::{scrape::Scrape, target::Target};
+use crate::target::Target;
 use anyhow::Result;
+use oxetcd_testkit::Scrape;
 use oxetcd_testkit::usage;
 use std::collections::BTreeMap;
 

@@ -14,11 +14,9 @@
 //! etcdutl programs see the same bytes.
 
 use super::{column::Column, identity};
-use crate::{
-    command::output_of,
-    process::{Addresses, Plan, Server},
-};
+use crate::command::output_of;
 use anyhow::{Context, Result};
+use oxetcd_testkit::Member;
 use std::{
     collections::HashMap,
     fs,
@@ -80,12 +78,11 @@ fn make(server: &Path) -> Result<TempDir> {
         "--advertise-client-urls=http://127.0.0.1:2".to_owned(),
         format!("--initial-cluster=member={PEER_URL}"),
     ];
-    let plan = Plan { program: server, name: "member", dir: dir.path(), extra: &extra };
-    let running = Server::start_at(&plan, Addresses::free())?;
+    let running = Member::new(server, "member", dir.path()).quiet().with_flags(extra).start_alone()?;
     let ctl = |args: &[&str]| call_ctl(&server.with_file_name("etcdctl"), &running, args);
     HISTORY.iter().try_for_each(|args| ctl(args))?;
     ctl(&["snapshot", "save", &path("snapshot.db").to_string_lossy()])?;
-    drop(running);
+    running.stop();
     let whole = fs::read(path("snapshot.db"))?;
     let mut broken = whole.clone();
     let value = whole.windows(DAMAGED.len()).position(|bytes| bytes == DAMAGED.as_bytes());
@@ -93,13 +90,12 @@ fn make(server: &Path) -> Result<TempDir> {
     fs::write(path("broken.db"), broken)?;
     fs::write(path("short.db"), &whole[..SHORT_BYTES])?;
     fs::write(path("text.db"), "no database\n".repeat(100))?;
-    fs::remove_file(path("member.log"))?;
     Ok(dir)
 }
 
 /// Runs etcdctl; it must succeed.
-pub(crate) fn call_ctl(program: &Path, server: &Server, args: &[&str]) -> Result<()> {
-    let endpoints = format!("--endpoints={}", server.client());
+pub(crate) fn call_ctl(program: &Path, server: &Member, args: &[&str]) -> Result<()> {
+    let endpoints = format!("--endpoints={}", server.client);
     output_of(Command::new(program).env("ETCDCTL_API", "3").arg(endpoints).args(args)).map(drop)
 }
 

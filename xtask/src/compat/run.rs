@@ -7,17 +7,13 @@ use super::{
     normalise::Normaliser,
     script::{Action, Call, Script, Tool},
 };
-use crate::{
-    process::{Addresses, Plan, Server},
-    scrape::Scrape,
-};
 use anyhow::{Context, Result};
+use oxetcd_testkit::{Member, Scrape};
 use rustix::process::{Pid, Signal, kill_process};
 use std::{
     collections::HashMap,
     fs::{self, File},
     io::Write,
-    net::SocketAddr,
     os::unix::process::ExitStatusExt,
     path::{Path, PathBuf},
     process::{Child, ChildStdin, Command, ExitStatus, Stdio},
@@ -78,9 +74,8 @@ pub(crate) fn run(script: &Script, column: &Column, files: &Files) -> Result<Rec
     } else {
         server = Some(start_server(script, column, data.path())?);
     }
-    let address = |of: fn(&Server) -> SocketAddr| server.as_ref().map(|server| of(server).to_string());
     // Without a server, the addresses are placeholders on which nothing listens.
-    let (client, peer) = (address(Server::client), address(Server::peer));
+    let (client, peer) = server.as_ref().map(|at| (at.client.to_string(), at.peer.to_string())).unzip();
     let client = client.unwrap_or_else(|| "127.0.0.1:1".to_owned());
     let (dir, data_dir) = (scratch.path().to_string_lossy(), data.path().to_string_lossy());
     let normaliser =
@@ -100,21 +95,22 @@ pub(crate) fn run(script: &Script, column: &Column, files: &Files) -> Result<Rec
     for step in &script.steps {
         records.push(runner.step(&step.action).with_context(|| format!("line {}", step.line))?);
         if let Some(server) = &mut server
-            && let Some(status) = server.ended()
+            && let Some(status) = server.process().status()
         {
-            anyhow::bail!("the server exited ({status}) at line {}: {}", step.line, server.log_tail());
+            anyhow::bail!(
+                "the server exited ({status}) at line {}: {}",
+                step.line,
+                server.process().log_tail()
+            );
         }
     }
     Ok(records)
 }
 
-fn start_server(script: &Script, column: &Column, dir: &Path) -> Result<Server> {
-    let addresses = Addresses::free();
-    let token = identity::token(&format!("http://{}", addresses.peer));
-    let mut extra = vec![format!("--initial-cluster-token={token}")];
-    extra.extend_from_slice(&script.server_args);
-    let plan = Plan { program: &column.server, name: "default", dir, extra: &extra };
-    Server::start_at(&plan, addresses)
+fn start_server(script: &Script, column: &Column, dir: &Path) -> Result<Member> {
+    let mut member = Member::new(&column.server, "default", dir).quiet();
+    member.flags.push(format!("--initial-cluster-token={}", identity::token(&member.peer_url())));
+    Ok(member.with_flags(&script.server_args).start_alone()?)
 }
 
 impl Runner<'_> {

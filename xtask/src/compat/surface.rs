@@ -1,17 +1,13 @@
 //! Compares the flags, HTTP routes and metrics of the official server and ours, after the same workload.
 
-use crate::{
-    paths,
-    process::{Plan, Server},
-    scrape::Scrape,
-};
+use crate::paths;
 use anyhow::{Context, Result, bail, ensure};
+use oxetcd_testkit::{Member, Scrape, http::Streamed};
 use regex::Regex;
 use std::{
     collections::BTreeSet,
     fs,
-    io::{BufRead, BufReader, Write},
-    net::{SocketAddr, TcpStream},
+    net::SocketAddr,
     path::Path,
     process::Command,
     thread,
@@ -53,8 +49,10 @@ const UNSTEADY: &str = "^process_|^os_|_bucket|seconds_sum|slow|pending|inflight
 pub(crate) fn compare_surface(official: &Path, ours: &Path) -> Result<()> {
     let (official, ours, dir) = (official.join("etcd"), ours.join("etcd"), tempfile::tempdir()?);
     // Our metrics must change because of the workload, not of a timer that fires during it on a slow machine.
-    let no_timer = ["--backend-batch-interval=1h".to_owned()];
-    let start = |program, name, extra| Server::start(&Plan { program, name, dir: dir.path(), extra });
+    let no_timer = ["--backend-batch-interval=1h"];
+    let start = |program, name, flags: &[&str]| {
+        Member::new(program, name, dir.path()).quiet().with_flags(flags).start_alone()
+    };
     let servers = [start(&official, "official", &[])?, start(&ours, "ours", &no_timer)?];
     let differences = [flags(&official, &ours)?, metrics(&servers)?, routes(&servers)?].concat();
     ensure!(differences.is_empty(), "the servers differ:\n{}", differences.join("\n"));
@@ -83,19 +81,12 @@ fn flags(official: &Path, ours: &Path) -> Result<Vec<String>> {
     Ok(differences)
 }
 
-/// Sends a request. Returns the status, and the connection with the rest of the response.
-fn send(to: SocketAddr, method: &str, path: &str, body: &str) -> Result<(String, BufReader<TcpStream>)> {
-    let mut socket = TcpStream::connect(to)?;
-    socket.set_read_timeout(Some(LIMIT))?;
-    let request =
-        format!("{method} {path} HTTP/1.1\r\nHost: {to}\r\nContent-Length: {}\r\n\r\n{body}", body.len());
-    socket.write_all(request.as_bytes())?;
-    let (mut answer, mut line) = (BufReader::new(socket), String::new());
-    answer.read_line(&mut line).with_context(|| format!("{method} {path}"))?;
-    Ok((line.split(' ').nth(1).unwrap_or_default().to_owned(), answer))
+fn send(to: SocketAddr, method: &str, path: &str, body: &str) -> Result<Streamed> {
+    Streamed::open(to, (method, path), &[("Connection", "keep-alive")], body, LIMIT)
+        .with_context(|| format!("{method} {path}"))
 }
 
-fn routes([official, ours]: &[Server; 2]) -> Result<Vec<String>> {
+fn routes([official, ours]: &[Member; 2]) -> Result<Vec<String>> {
     let list = fs::read_to_string(paths::root().join("xtask/compat/surface.routes"))?;
     let lines: Vec<_> = list.lines().filter(|line| !line.starts_with('#')).collect();
     println!("{} routes", lines.len());
@@ -104,8 +95,9 @@ fn routes([official, ours]: &[Server; 2]) -> Result<Vec<String>> {
         let [port, method, path, ref body @ ..] = line.split(' ').collect::<Vec<_>>()[..] else {
             bail!("no request: {line}")
         };
-        let address = if port == "peer" { Server::peer } else { Server::client };
-        let status = |server| send(address(server), method, path, &body.concat()).map(|answer| answer.0);
+        let address = |server: &Member| if port == "peer" { server.peer } else { server.client };
+        let status =
+            |server| send(address(server), method, path, &body.concat()).map(|answer| answer.head.status);
         let (expected, found) = (status(official)?, status(ours)?);
         if expected != found {
             differences.push(format!("{line}: status {found}, official {expected}"));
@@ -115,22 +107,20 @@ fn routes([official, ours]: &[Server; 2]) -> Result<Vec<String>> {
 }
 
 /// Opens a watch and waits for its confirmation: only then is it certain to see the next write.
-fn watch(server: &Server) -> Result<BufReader<TcpStream>> {
-    let (_, mut answer) = send(server.client(), "POST", "/v3/watch", r#"{"create_request":{"key":"YQ=="}}"#)?;
-    let mut text = String::new();
-    while !text.contains("\"created\"") {
-        ensure!(answer.read_line(&mut text)? > 0, "no watch was created: {text}");
-    }
+fn watch(server: &Member) -> Result<Streamed> {
+    let mut answer = send(server.client, "POST", "/v3/watch", r#"{"create_request":{"key":"YQ=="}}"#)?;
+    let text = answer.line()?;
+    ensure!(text.contains("\"created\""), "no watch was created: {text}");
     Ok(answer)
 }
 
-fn metrics(servers: &[Server; 2]) -> Result<Vec<String>> {
-    let scrape = || anyhow::Ok([Scrape::of(servers[0].client())?, Scrape::of(servers[1].client())?]);
+fn metrics(servers: &[Member; 2]) -> Result<Vec<String>> {
+    let scrape = || anyhow::Ok([Scrape::of(servers[0].client)?, Scrape::of(servers[1].client)?]);
     let (before, mut watches) = (scrape()?, Vec::new());
     for server in servers {
         watches.push(watch(server)?);
         for (path, body) in WORK {
-            send(server.client(), "POST", &format!("/v3/{path}"), body)?;
+            send(server.client, "POST", &format!("/v3/{path}"), body)?;
         }
     }
     // Both servers update some metrics after they have responded.

@@ -1,8 +1,7 @@
 //! The database of our server, and the faults that hit both between two steps. None may change any later response.
 
-use crate::process::Server;
 use anyhow::Result;
-use oxetcd_testkit::{FaultyPostgres, Postgres, Signal};
+use oxetcd_testkit::{FaultyPostgres, Member, Postgres, Signal};
 use std::{cell::RefCell, collections::BTreeMap, thread::sleep, time::Duration};
 
 /// Steps between two faults.
@@ -38,7 +37,7 @@ impl Database {
     }
 
     /// Injects the fault that is due before step `number`, and waits until `server` has recovered.
-    pub(super) fn before_step(&self, number: usize, server: &Server) -> Result<()> {
+    pub(super) fn before_step(&self, number: usize, server: &Member) -> Result<()> {
         let Database::Faulty(faulty) = self else { return Ok(()) };
         if number % FAULT_INTERVAL != FAULT_INTERVAL / 2 {
             return Ok(());
@@ -59,7 +58,7 @@ impl Database {
         *counts.entry(kind).or_default() += 1;
         let probe = |_| {
             sleep(PROBE_INTERVAL);
-            server.healthy()
+            server.is_serving()
         };
         Ok(server.process().wait_until(|| (0..PROBES).all(probe).then_some(()))?)
     }

@@ -36,8 +36,8 @@ const FARTHEST_START: usize = 2;
 const STEP_LIMIT: Duration = Duration::from_secs(300);
 
 pub(super) struct Pair<'a> {
-    official: Side<'a>,
-    ours: Side<'a>,
+    official: Side,
+    ours: Side,
     /// The highest revision seen in a response.
     revision: i64,
     last_write: Call,
@@ -66,8 +66,8 @@ impl<'a> Pair<'a> {
     pub(super) async fn run(mut self, steps: &[Step]) -> Result<Option<Difference>> {
         let mut sent = Vec::with_capacity(steps.len());
         for (number, step) in steps.iter().enumerate() {
-            if let Some((database, server)) = self.database.zip(self.ours.server.as_ref()) {
-                database.before_step(number, server)?;
+            if let Some(database) = self.database {
+                database.before_step(number, &self.ours.server)?;
             }
             let mut step = step.clone();
             let taken = timeout(STEP_LIMIT, self.take(&mut step)).await;
@@ -191,8 +191,8 @@ impl<'a> Pair<'a> {
 
 /// Both answers; `None` for a grant that only ours refuses, which etcd then does not get: see `docs/differences.md`.
 async fn call_both(
-    official: &Side<'_>,
-    ours: &Side<'_>,
+    official: &Side,
+    ours: &Side,
     user: Option<&str>,
     call: &Call,
 ) -> Result<Option<(Answer, Answer)>> {

@@ -4,10 +4,10 @@ use super::{
     call::{Answer, Call},
     watches::Watches,
 };
-use crate::process::{Addresses, Plan, Server};
 use anyhow::{Context, Result};
 use oxetcd_api::etcdserverpb::AuthenticateRequest;
 use oxetcd_grpc::etcdserverpb::auth_client::AuthClient;
+use oxetcd_testkit::Member;
 use std::path::Path;
 use tempfile::TempDir;
 use tonic::transport::{Channel, Endpoint};
@@ -15,37 +15,45 @@ use tonic::transport::{Channel, Endpoint};
 /// The password that users begin with.
 const PASSWORD: &str = "one";
 
-pub(super) struct Side<'a> {
-    program: &'a Path,
-    /// The URL of its database, if it has one.
-    datastore: Option<String>,
+pub(super) struct Side {
     // Declared before the directory, so that the server stops before its data is removed.
-    pub(super) server: Option<Server>,
-    dir: TempDir,
-    addresses: Addresses,
+    pub(super) server: Member,
+    _dir: TempDir,
     channel: Channel,
     pub(super) watches: Watches,
 }
 
-impl<'a> Side<'a> {
+impl Side {
     /// A fresh member.
-    pub(super) async fn start(program: &'a Path, datastore: Option<String>) -> Result<Side<'a>> {
+    pub(super) async fn start(program: &Path, datastore: Option<String>) -> Result<Side> {
         let dir = TempDir::with_prefix("differential-")?;
-        let addresses = Addresses::free();
-        let server = start(program, datastore.as_deref(), dir.path(), addresses)?;
-        let channel = connect(addresses).await?;
+        // Password hashes and elections are quick, snapshots are frequent, and nothing is compacted unless it is asked for.
+        let server = Member::new(program, "member", dir.path())
+            .quiet()
+            .with_flags([
+                "--bcrypt-cost=4",
+                "--snapshot-count=100",
+                "--heartbeat-interval=20",
+                "--election-timeout=200",
+            ])
+            .with_flags(datastore.map(|url| format!("--datastore-endpoint={url}")))
+            .start_alone()?;
+        let channel = connect(&server).await?;
         let watches = Watches::open(&channel, None).await?;
-        Ok(Side { program, datastore, server: Some(server), dir, addresses, channel, watches })
+        Ok(Side { server, _dir: dir, channel, watches })
     }
 
     /// Stops the member and starts it on its data. Watches end with their connection.
     pub(super) async fn restart(&mut self, kill: bool) -> Result<()> {
-        if let Some(server) = self.server.as_mut().filter(|_| kill) {
-            server.kill();
+        if kill {
+            self.server.process().kill();
+        } else {
+            self.server.stop();
         }
-        self.server = None;
-        self.server = Some(start(self.program, self.datastore.as_deref(), self.dir.path(), self.addresses)?);
-        self.channel = connect(self.addresses).await?;
+        self.server.spawn()?;
+        self.server.wait_until_serving()?;
+        self.server.wait_for_versions()?;
+        self.channel = connect(&self.server).await?;
         self.reopen_watches().await
     }
 
@@ -74,21 +82,11 @@ impl<'a> Side<'a> {
 
     /// The last lines of the server's log.
     pub(super) fn log_tail(&self) -> String {
-        let log = self.server.as_ref().map(Server::log_tail).unwrap_or_default();
-        format!("{}; its log ends with:\n{log}", self.program.display())
+        let log = self.server.process().log_tail();
+        format!("{}; its log ends with:\n{log}", self.server.program.display())
     }
 }
 
-fn start(program: &Path, datastore: Option<&str>, dir: &Path, addresses: Addresses) -> Result<Server> {
-    // Password hashes and elections are quick, snapshots are frequent, and nothing is compacted unless it is asked for.
-    let mut extra =
-        ["--bcrypt-cost=4", "--snapshot-count=100", "--heartbeat-interval=20", "--election-timeout=200"]
-            .map(str::to_owned)
-            .to_vec();
-    extra.extend(datastore.map(|url| format!("--datastore-endpoint={url}")));
-    Server::start_at(&Plan { program, name: "member", dir, extra: &extra }, addresses)
-}
-
-async fn connect(addresses: Addresses) -> Result<Channel> {
-    Ok(Endpoint::from_shared(format!("http://{}", addresses.client))?.connect().await?)
+async fn connect(server: &Member) -> Result<Channel> {
+    Ok(Endpoint::from_shared(server.url())?.connect().await?)
 }

@@ -2,13 +2,13 @@
 
 use crate::{
     dial::connect,
-    process::{Addresses, Plan, Server},
     relay::{Link, Relay},
     target,
 };
 use anyhow::Result;
 use oxetcd_api::etcdserverpb::{LeaseGrantRequest, LeaseKeepAliveRequest, PutRequest};
 use oxetcd_grpc::etcdserverpb::{kv_client::KvClient, lease_client::LeaseClient};
+use oxetcd_testkit::{Member, start_cluster};
 use std::path::{Path, PathBuf};
 use tempfile::TempDir;
 use tonic::{Status, transport::Channel};
@@ -18,7 +18,7 @@ pub(super) const KEY: &str = "key";
 pub(super) struct Members {
     pub(super) at_leader: Channel,
     pub(super) at_follower: Channel,
-    servers: Vec<Server>,
+    servers: [Member; 3],
     leader: usize,
     dir: TempDir,
 }
@@ -27,22 +27,15 @@ impl Members {
     /// Blocks its thread until they are healthy. With a `link`, they reach each other through relays.
     pub(super) async fn start(program: &Path, link: Option<Link>) -> Result<Members> {
         let dir = TempDir::with_prefix("failover-")?;
-        let addresses = [(); 3].map(|()| Addresses::free());
-        let mut peer_urls = Vec::new();
-        for at in addresses {
-            let relay = link.map(|link| Relay::start(at.peer, link)).transpose()?;
-            peer_urls.push(format!("http://{}", relay.map_or(at.peer, |relay| relay.address)));
+        let mut servers = ["m0", "m1", "m2"].map(|name| Member::new(program, name, dir.path()).quiet());
+        if let Some(link) = link {
+            for server in &mut servers {
+                server.peer_relay = Some(Relay::start(server.peer, link)?.address);
+            }
         }
-        let initial: Vec<_> = peer_urls.iter().enumerate().map(|(n, url)| format!("m{n}={url}")).collect();
-        let mut servers = Vec::new();
-        for (n, url) in peer_urls.iter().enumerate() {
-            let extra = [format!("--initial-advertise-peer-urls={url}")];
-            let plan = Plan { program, name: &format!("m{n}"), dir: dir.path(), extra: &extra };
-            servers.push(Server::spawn(&plan, addresses[n], &initial.join(","))?);
-        }
-        servers.iter_mut().try_for_each(Server::wait_healthy)?;
+        start_cluster(&mut servers)?;
         let leader = target::leader(&servers).await?;
-        let url = |n: usize| format!("http://{}", addresses[n % addresses.len()].client);
+        let url = |n: usize| servers[n % servers.len()].url();
         let at_leader = connect(&url(leader)).await?;
         // Either follower, since one of them is more likely to succeed the leader.
         let at_follower = connect(&url(leader + fastrand::usize(1..=2))).await?;
@@ -51,20 +44,13 @@ impl Members {
     }
 
     /// The first leader.
-    pub(super) fn leader(&self) -> &Server {
+    pub(super) fn leader(&self) -> &Member {
         &self.servers[self.leader]
     }
 
     /// The first file of its write-ahead log.
     pub(super) fn leader_wal(&self) -> PathBuf {
         self.dir.path().join(format!("m{}/member/wal/{:016}-{:016}.wal", self.leader, 0, 0))
-    }
-}
-
-impl Drop for Members {
-    /// A frozen member would not stop cleanly.
-    fn drop(&mut self) {
-        self.servers.iter_mut().for_each(Server::kill);
     }
 }
 

@@ -9,7 +9,7 @@ mod outage;
 mod slow_disk;
 mod table;
 
-use crate::{build, command, official};
+use crate::{build, official, selected_tests::Tests};
 use anyhow::Result;
 use clap::{Args, Subcommand};
 use std::{
@@ -54,21 +54,22 @@ enum Check {
 pub(crate) fn run(options: &Options) -> Result<()> {
     let Some(check) = &options.check else { return print_table(options) };
     let mut test = build::test("server")?;
+    test.arg("--nocapture");
     if let Some(ours) = &options.ours {
-        test.env("OXETCD_CLUSTER_PROGRAM", absolute(ours)?);
+        test.env("OXETCD_SERVER_PROGRAM", absolute(ours)?);
     }
     match check {
         Check::Kills { count, beside } => {
             test.arg("failover::repeated::kills").env("OXETCD_FAILOVERS", count.to_string());
             if let Some(beside) = beside {
-                test.arg("--ignored").env("OXETCD_BESIDE", absolute(beside)?);
+                return Tests::External.run(test.env("OXETCD_BESIDE", absolute(beside)?));
             }
         }
         Check::Links { seconds } => {
             test.arg("failover::repeated::broken_links").env("OXETCD_LINKS_S", seconds.to_string());
         }
     }
-    command::run(test.arg("--nocapture"))
+    Tests::Regular.run(&mut test)
 }
 
 /// The load is light enough for an unoptimised generator.

@@ -18,7 +18,7 @@ pub(super) const SYNC: Duration = Duration::from_millis(200);
 pub(super) fn delay_syncs(members: &Members) -> Result<Process> {
     command::output_of(Command::new("strace").arg("-V")).context("the slow disk needs strace")?;
     let mut strace = Command::new("strace");
-    strace.args(["-f", "-p", &members.leader().pid().to_string(), "-P"]).arg(members.leader_wal());
+    strace.args(["-f", "-p", &members.leader().process().pid().to_string(), "-P"]).arg(members.leader_wal());
     strace.args(["-e", "trace=fdatasync,fsync", "-e"]);
     strace.arg(format!("inject=fdatasync,fsync:delay_exit={}", SYNC.as_micros()));
     let tracer = Process::spawn(strace);

@@ -12,9 +12,10 @@ mod side;
 mod verdict;
 mod work;
 
-use crate::{build, official, process::Addresses};
+use crate::{build, official};
 use anyhow::{Context, Result, ensure};
 use clap::Args;
+use oxetcd_testkit::free_address;
 use scenario::Scenario;
 use std::{
     array,
@@ -59,7 +60,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         for _ in 0..options.jobs {
             scope.spawn(|| {
                 // Each port is reserved with an open file until the process ends, so a job keeps its own.
-                let ports = array::from_fn(|_| array::from_fn(|_| Addresses::free()));
+                let ports = array::from_fn(|_| array::from_fn(|_| [free_address(), free_address()]));
                 while let Some(seed) = next() {
                     let _ = done.send((seed, judge(seed, [&official, &ours], &ports)));
                 }
@@ -70,7 +71,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
 }
 
 /// Prints the seed's line, with remarks below it. `None` if a side could not be set up.
-fn judge(seed: u64, programs: [&Path; 2], ports: &[[Addresses; 3]; 2]) -> Option<Verdict> {
+fn judge(seed: u64, programs: [&Path; 2], ports: &[members::Ports; 2]) -> Option<Verdict> {
     let scenario = Scenario::draw(seed);
     let play = |side: usize| side::play(&scenario, programs[side], &ports[side]);
     let (official, ours) = thread::scope(|scope| {
@@ -96,6 +97,7 @@ fn judge(seed: u64, programs: [&Path; 2], ports: &[[Addresses; 3]; 2]) -> Option
 }
 
 fn summarise(results: &[(u64, Option<Verdict>)]) -> Result<()> {
+    ensure!(!results.is_empty(), "no seed ran: --seeds and --jobs must be positive");
     let mut ratios: Vec<_> =
         results.iter().filter_map(|(seed, verdict)| Some((verdict.as_ref()?.ratio?, seed))).collect();
     ratios.sort_by(|a, b| a.0.total_cmp(&b.0));

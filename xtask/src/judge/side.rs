@@ -3,11 +3,11 @@
 use super::{
     client::Client,
     data::{self, patiently},
-    members::Members,
+    members::{Members, Ports},
     scenario::{Scenario, Work},
     verdict::{Failure, Outcome},
 };
-use crate::{dial, process::Addresses};
+use crate::dial;
 use anyhow::{Context, Result, bail};
 use futures::future::try_join_all;
 use oxetcd_api::etcdserverpb::RangeRequest;
@@ -16,7 +16,7 @@ use std::{cell::Cell, net::SocketAddr, path::Path, time::Instant};
 
 /// # Errors
 /// If the members cannot be started or filled, or one of them exits.
-pub(super) fn play(scenario: &Scenario, program: &Path, ports: &[Addresses; 3]) -> Result<Outcome> {
+pub(super) fn play(scenario: &Scenario, program: &Path, ports: &Ports) -> Result<Outcome> {
     // Relays and connections run on the worker, so a client that parses a response does not stop them.
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
     runtime.block_on(async {

@@ -6,12 +6,9 @@
 //!
 //! covers: etcdutl snapshot restore --backend
 
-use crate::{
-    command::output_of,
-    compat::files::call_ctl,
-    process::{Addresses, Plan, Server},
-};
+use crate::{command::output_of, compat::files::call_ctl};
 use anyhow::{Context, Result, ensure};
+use oxetcd_testkit::Member;
 use std::{
     path::{Path, PathBuf},
     process::Command,
@@ -84,23 +81,19 @@ fn restore_and_serve(
     dir: &Path,
     mixture: &str,
 ) -> Result<String> {
-    let addresses = Addresses::free();
     let name = mixture.replace([' ', ','], "");
-    let peer = format!("http://{}", addresses.peer);
+    let mut member = Member::new(&server.program("etcd"), &name, dir).quiet();
+    let peer = member.peer_url();
     let cluster = format!("{name}={peer}");
-    let data = dir.join(&name);
     let mut restore = Command::new(restorer.dir.join("etcdutl"));
-    restore.args(["snapshot", "restore"]).arg(snapshot).arg("--data-dir").arg(&data);
+    restore.args(["snapshot", "restore"]).arg(snapshot).arg("--data-dir").arg(&member.data_dir);
     restore.args(["--name", &name, "--initial-cluster", &cluster, "--initial-advertise-peer-urls", &peer]);
-    let mut extra = Vec::new();
     if let Some(engine) = restorer.engine {
         restore.args(["--backend", engine]);
-        extra.push(format!("--backend={engine}"));
+        member.flags.push(format!("--backend={engine}"));
     }
     output_of(&mut restore)?;
-    let program = server.program("etcd");
-    let running = Server::start_at(&Plan { program: &program, name: &name, dir, extra: &extra }, addresses)?;
-    server.held(&running)
+    server.held(&member.start_alone()?)
 }
 
 impl Programs<'_> {
@@ -111,18 +104,17 @@ impl Programs<'_> {
     /// Writes the history to a server of this family and saves a snapshot. Returns the server's state.
     fn save(self, dir: &Path, snapshot: &Path) -> Result<String> {
         let (program, ctl) = (self.program("etcd"), self.program("etcdctl"));
-        let plan = Plan { program: &program, name: self.name, dir, extra: &[] };
-        let server = Server::start(&plan)?;
+        let server = Member::new(&program, self.name, dir).quiet().start_alone()?;
         HISTORY.iter().try_for_each(|args| call_ctl(&ctl, &server, args))?;
         call_ctl(&ctl, &server, &["snapshot", "save", &snapshot.to_string_lossy()])?;
         self.held(&server)
     }
 
     /// The server's state, as text.
-    fn held(self, server: &Server) -> Result<String> {
+    fn held(self, server: &Member) -> Result<String> {
         let ctl = |args: &[&str]| {
             let mut command = Command::new(self.program("etcdctl"));
-            command.env("ETCDCTL_API", "3").arg(format!("--endpoints={}", server.client())).args(args);
+            command.env("ETCDCTL_API", "3").arg(format!("--endpoints={}", server.client)).args(args);
             output_of(&mut command)
         };
         let keys = ctl(&["get", "", "--from-key", "-w", "json"])?;

@@ -7,11 +7,9 @@
 //! covers: etcdutl migrate-v2 --data-dir --wal-dir --from --from-user --endpoints --prefix --dest-prefix --dry-run
 //! covers: etcdutl migrate-v2 --overwrite --command-timeout --user
 
-use crate::{
-    command::output_of,
-    process::{Plan, Server},
-};
+use crate::command::output_of;
 use anyhow::{Context, Result, bail, ensure};
+use oxetcd_testkit::Member;
 use std::{path::Path, process::Command};
 use tempfile::TempDir;
 
@@ -40,16 +38,15 @@ fn fill(call: &dyn Fn(&[&str]) -> Result<String>) -> Result<()> {
 /// Runs the test.
 pub(super) fn run(official: &Path, ours: &Path) -> Result<()> {
     let dir = TempDir::with_prefix("mixed-v2-keys-")?;
-    let enabled = ["--enable-v2=true".to_owned(), "--snapshot-count=10".to_owned()];
-    let old = Plan { program: &official.join("etcd"), name: "old", dir: dir.path(), extra: &enabled };
-    let old = Server::start(&old)?;
-    let new = Server::start(&Plan { program: &ours.join("etcd"), name: "new", dir: dir.path(), extra: &[] })?;
-    let from = format!("http://{}", old.client());
+    let enabled = ["--enable-v2=true", "--snapshot-count=10"];
+    let old = Member::new(&official.join("etcd"), "old", dir.path()).with_flags(enabled).start_alone()?;
+    let new = Member::new(&ours.join("etcd"), "new", dir.path()).start_alone()?;
+    let from = old.url();
     fill(&|args| {
         let mut command = Command::new(official.join("etcdctl"));
         output_of(command.env("ETCDCTL_API", "2").args(["--endpoints", &from]).args(args))
     })?;
-    let target = Target { ours, endpoint: new.client().to_string() };
+    let target = Target { ours, endpoint: new.client.to_string() };
     let (old_dir, moved_wal) =
         (dir.path().join("old").to_string_lossy().into_owned(), dir.path().join("wal"));
 
@@ -67,7 +64,7 @@ pub(super) fn run(official: &Path, ours: &Path) -> Result<()> {
     ensure!(target.keys("moved")? == ["moved/deep/er", "moved/empty", "moved/name", "moved/short"], "moved");
 
     // The keys of a running server are read from its files, which are up to date by now.
-    drop(old);
+    old.stop();
     let said = target.migrate(&["--data-dir", &old_dir, "--dest-prefix", "/files"])?;
     ensure!(said.starts_with("37 keys written, 3 of them with a lease"), "{said}");
     ensure!(said.contains("1 empty directories were skipped"), "{said}");
@@ -84,18 +81,19 @@ pub(super) fn run(official: &Path, ours: &Path) -> Result<()> {
 
 /// Backs up the data dir `old` and starts our server on the copy, then backs that up for the official server.
 fn copies(official: &Path, ours: &Path, dir: &Path) -> Result<()> {
-    let extra = ["--enable-v2=true".to_owned(), "--force-new-cluster=true".to_owned()];
+    let extra = ["--enable-v2=true", "--force-new-cluster=true"];
     let mut from = "old";
     for (program, name) in [(ours, "first"), (official, "second")] {
         let mut backup = Command::new(ours.join("etcdctl"));
         backup.env("ETCDCTL_API", "2").args(["backup", "--data-dir"]).arg(dir.join(from));
         output_of(backup.arg("--backup-dir").arg(dir.join(name)).arg("--with-v3"))?;
-        let server = Server::start(&Plan { program: &program.join("etcd"), name, dir, extra: &extra })?;
-        let endpoint = format!("http://{}", server.client());
+        let server = Member::new(&program.join("etcd"), name, dir).with_flags(extra).start_alone()?;
+        let endpoint = server.url();
         let mut get = Command::new(official.join("etcdctl"));
         let value =
             output_of(get.env("ETCDCTL_API", "2").args(["--endpoints", &endpoint, "get", "/app/name"]))?;
         ensure!(value == "an app & its <value>\n", "{name} has {value:?}");
+        server.stop();
         from = name;
     }
     Ok(())

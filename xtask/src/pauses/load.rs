@@ -4,7 +4,6 @@ use super::report::Part;
 use crate::{
     dial::connect,
     paced::{Waits, pace, pace_while},
-    scrape::Scrape,
     target::{MAX_ANSWER_BYTES, Target, in_background},
 };
 use anyhow::{Context, Result};
@@ -15,6 +14,7 @@ use oxetcd_api::etcdserverpb::{
     request_op::Request,
 };
 use oxetcd_grpc::etcdserverpb::{kv_client::KvClient, maintenance_client::MaintenanceClient};
+use oxetcd_testkit::Scrape;
 use std::time::{Duration, Instant};
 use tokio_util::sync::CancellationToken;
 use tonic::transport::Channel;

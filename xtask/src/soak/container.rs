@@ -2,7 +2,7 @@
 //!
 //! The test is `server/tests/cluster/container`; this task passes it the sizes. It needs disk space for about eight times the data.
 
-use crate::{build, command};
+use crate::{build, selected_tests::Tests};
 use anyhow::Result;
 use clap::Args;
 
@@ -25,13 +25,13 @@ pub(crate) struct Options {
 pub(crate) fn run(options: &Options) -> Result<()> {
     let data_mib = options.data_mib.unwrap_or(10 * options.container_mib);
     for backend in &options.backends {
-        command::run(
+        Tests::Regular.run(
             build::test("server")?
                 .args(["container::", "--nocapture"])
                 .env("OXETCD_CONTAINER_MIB", options.container_mib.to_string())
                 .env("OXETCD_DATA_MIB", data_mib.to_string())
                 .env("OXETCD_VALUE_BYTES", options.value_bytes.to_string())
-                .env("OXETCD_BACKEND", backend),
+                .env("OXETCD_ENGINE", backend),
         )?;
     }
     Ok(())

@@ -7,14 +7,11 @@ mod container;
 mod load;
 mod verdict;
 
-use crate::{
-    build, cuts, differential, life,
-    scrape::{self, Scrape},
-    secured::Secured,
-};
-use anyhow::{Result, bail};
+use crate::{build, cuts, differential, life, secured::Secured};
+use anyhow::{Context, Result, bail};
 use clap::{Args, Subcommand};
 use load::Sent;
+use oxetcd_testkit::{Scrape, usage};
 use std::{
     path::PathBuf,
     sync::Arc,
@@ -100,7 +97,8 @@ async fn soak(options: &Options, server: &Secured) -> Result<Vec<String>> {
     let mut memory = Vec::new();
     while began.elapsed() < length && sent.first_failure().is_none() {
         tokio::time::sleep(LOOK_EVERY.min(length)).await;
-        let now = scrape::memory(server.pid())?;
+        let resident_kib = usage::resident_kib(server.pid()).context("the server has exited")?;
+        let now = verdict::Memory { resident_kib, anonymous_kib: usage::anonymous_kib(server.pid())? };
         memory.push((began.elapsed(), now));
         println!(
             "{:>6.0} s  {:>7} KiB, {} anonymous  {}",

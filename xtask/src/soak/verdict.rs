@@ -1,13 +1,22 @@
 //! The checks at the end of a soak test.
 
 use super::load::Sent;
-use crate::scrape::{Memory, Scrape};
+use oxetcd_testkit::Scrape;
 use std::time::Duration;
 
 /// The permitted growth of memory: allocator caches and mapped files make it vary a little.
 const GROWTH: f64 = 1.10;
 const RESIDENT_SLACK_KIB: f64 = 16.0 * 1024.0;
 const ANONYMOUS_SLACK_KIB: f64 = 2.0 * 1024.0;
+
+/// The memory usage of a process, in KiB.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Memory {
+    /// The resident set size.
+    pub(super) resident_kib: u64,
+    /// The anonymous part of the resident memory. The rest varies as files are mapped.
+    pub(super) anonymous_kib: u64,
+}
 
 /// Checks that memory is stable after `settled`, by comparing the peaks of the first and last quarter from then on, for
 /// both resident and anonymous memory.

@@ -15,6 +15,7 @@ mod sources;
 mod style;
 mod tables;
 mod unit_tests;
+mod variables;
 
 use crate::paths;
 use anyhow::{Context, Result, bail};
@@ -44,6 +45,10 @@ fn check(root: &Path) -> Result<Vec<String>> {
         deprecated::check(&sources),
         unit_tests::check(crates.iter().flat_map(|one| &one.untested), &sources),
         safety_rules::check(root, &sources)?,
+        variables::check(
+            &fs::read_to_string(root.join(variables::PAGE)).context(variables::PAGE)?,
+            &sources,
+        )?,
     ]
     .concat())
 }

@@ -176,7 +176,7 @@ async fn hold(
 ) -> Result<(), Failure> {
     let since = Instant::now();
     board.holds(line, number, session.lease());
-    tokio::time::sleep(super::hold_time()).await;
+    tokio::task::yield_now().await;
     let put =
         PutRequest { key: line.record().into(), value: Board::entry(fence, &key), ..Default::default() };
     let success = vec![RequestOp { request: Some(Request::RequestPut(put)) }];

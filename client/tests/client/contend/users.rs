@@ -33,7 +33,7 @@ use tonic::transport::Channel;
 
 pub(super) const TOKEN_TTL: Duration = Duration::from_secs(3);
 const USERS: [&str; 3] = ["ada", "bob", "eve"];
-const DEFAULT_CLIENTS: usize = 12;
+const CLIENTS: usize = 12;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn through_the_services() {
@@ -64,7 +64,7 @@ async fn through_the_services() {
 
     let (board, is_calm) = (Arc::new(Board::new(&root)), Arc::new(AtomicBool::new(false)));
     let mut clients = Vec::new();
-    for number in 0..setting("OXETCD_CONTEND_CLIENTS").unwrap_or(DEFAULT_CLIENTS) {
+    for number in 0..CLIENTS {
         let (user, line) = (USERS[number % USERS.len()], [Line::Lock, Line::Election][number % 2]);
         let client =
             ServiceClient { user, line, routes: routes.clone(), root: root.clone(), board: board.clone() };

@@ -1,6 +1,6 @@
 //! Every route on every port against every kind of caller: see `table.txt`.
 //!
-//! `OXETCD_ROUTES_JUDGE=/path/to/etcd` tries the table on the official server, without the routes and the rule for
+//! `OXETCD_SERVER_PROGRAM=/path/to/etcd` tries the table on the official server, without the routes and the rule for
 //! foreign origins that only we have.
 
 mod audit;
@@ -12,6 +12,7 @@ use crate::{
     access::pki::{Pki, data_dir, subject},
     support::Server,
 };
+use oxetcd_testkit::{is_ours, server_program};
 use table::{Port, Protocol, Row, Verdict};
 use wire::Client;
 
@@ -80,10 +81,6 @@ struct World {
     user_token: String,
 }
 
-fn judge() -> Option<String> {
-    std::env::var("OXETCD_ROUTES_JUDGE").ok()
-}
-
 impl World {
     async fn start(separate_http: bool, flags: &[&str]) -> World {
         World::start_with(separate_http, flags, &[]).await
@@ -96,8 +93,7 @@ impl World {
         }
         let (grpc, metrics, peer) = (Listener::new(), Listener::new(), Listener::new());
         let http = if separate_http { Listener::new() } else { grpc.clone() };
-        let mut command =
-            std::process::Command::new(judge().as_deref().unwrap_or(env!("CARGO_BIN_EXE_etcd")));
+        let mut command = std::process::Command::new(server_program());
         command.arg("--data-dir").arg(data_dir(&pki)).args(["--bcrypt-cost=4", "--unsafe-no-fsync"]);
         command.args(pki.client_flags()).args(pki.peer_flags()).args(flags).envs(env.iter().copied());
         command.args([grpc.flag("listen-client-urls"), grpc.flag("advertise-client-urls")]);
@@ -127,7 +123,7 @@ impl World {
         }
         let grant = r#"{"name":"user","perm":{"permType":"READWRITE","key":"L2s=","range_end":"L2w="}}"#;
         self.set_up(POST, "/v3/auth/role/grant", grant).await;
-        if judge().is_none() {
+        if is_ours() {
             self.set_up(PUT, "/v2/auth/users/root", r#"{"user":"root","password":"other"}"#).await;
             let user = r#"{"user":"user","password":"secret","roles":["guest"]}"#;
             self.set_up(PUT, "/v2/auth/users/user", user).await;
@@ -228,11 +224,11 @@ fn etcd_answers(row: &Row) -> bool {
 
 async fn check(mut world: World, applies: impl Fn(&Row) -> bool) {
     let mut wrong = Vec::new();
-    for row in table::rows().iter().filter(|row| applies(row) && (judge().is_none() || etcd_answers(row))) {
+    for row in table::rows().iter().filter(|row| applies(row) && (is_ours() || etcd_answers(row))) {
         assert_eq!(row.verdicts.len(), CALLERS.len(), "{row:?}");
         let path = row.path();
         for (caller, mut expected) in CALLERS.into_iter().zip(row.verdicts.iter().copied()) {
-            if caller == Caller::ForeignOriginWithCertificate && judge().is_some() {
+            if caller == Caller::ForeignOriginWithCertificate && !is_ours() {
                 continue;
             }
             let names_a_user = matches!(caller, Caller::UserCertificate | Caller::RootCertificate);
@@ -264,7 +260,7 @@ async fn route_access_matches_table() {
 async fn route_access_matches_table_with_separate_http_port() {
     let world = World::start(true, &[]).await;
     let http_at_grpc = Client::plain(&world.grpc.plain);
-    if judge().is_none() {
+    if is_ours() {
         assert!(http_at_grpc.send(POST, "/v3/kv/range", "{}").await.starts_with("HTTP/1.1 415"));
         let grpc_at_http =
             Client::plain(&world.http.plain).send(Protocol::Grpc, "/etcdserverpb.KV/Range", "{}").await;

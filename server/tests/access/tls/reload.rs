@@ -12,8 +12,7 @@ use oxetcd_tls::{Authority, TlsOptions};
 /// The value of a counter.
 async fn metric(to: &str, caller: &TlsOptions, name: &str) -> u64 {
     let (_, text) = get(to, caller, "/metrics").await.expect("let in");
-    let value = text.lines().find_map(|line| line.strip_prefix(name)?.trim().parse().ok());
-    value.unwrap_or_else(|| panic!("no {name} in {text}"))
+    oxetcd_testkit::Scrape::parse(&text).get(name).expect(name) as u64
 }
 
 const DONE: &str = "oxetcd_tls_reloads_total";

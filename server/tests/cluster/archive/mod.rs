@@ -160,8 +160,7 @@ async fn put(url: &str, value: &str) -> i64 {
 }
 
 fn metric(server: &Server, name: &str) -> f64 {
-    let (_, text) = oxetcd_testkit::http::http_get(server.endpoint(), "/metrics");
-    text.lines().find_map(|line| line.strip_prefix(name)?.trim().parse().ok()).expect("the metric exists")
+    server.scrape().get(name).expect(name)
 }
 
 async fn until(what: &str, mut holds: impl FnMut() -> bool) {

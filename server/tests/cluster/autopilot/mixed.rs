@@ -4,7 +4,7 @@ use crate::cluster::{harness::cluster::Cluster, mixed::official};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the official etcd: cargo xtask mixed"]
-async fn official_members_follow_what_autopilot_does() {
+async fn official_members_follow_what_autopilot_does_external() {
     const OURS: usize = 2;
     let mut cluster = Cluster::planned_on_autopilot(3, &[]).await;
     for index in cluster.others(&[OURS]) {

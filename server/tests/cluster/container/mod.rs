@@ -30,7 +30,7 @@ impl Size {
             container_mib: number("OXETCD_CONTAINER_MIB", 128),
             data_mib: number("OXETCD_DATA_MIB", 160),
             value_bytes: number("OXETCD_VALUE_BYTES", 50_000),
-            backend: std::env::var("OXETCD_BACKEND").unwrap_or("bolt".to_owned()),
+            backend: std::env::var("OXETCD_ENGINE").unwrap_or("bolt".to_owned()),
         }
     }
 

@@ -161,7 +161,7 @@ async fn members_on_a_database_do_not_vote() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the official etcd: cargo xtask mixed"]
-async fn official_members_and_mixed_versions() {
+async fn official_members_and_mixed_versions_external() {
     data::the_quota_fills(&official(), "etcd_mvcc_db_total_size_in_bytes").await;
     let mut cluster = Cluster::start_with(&official(), 3, &[]).await;
     members_stop(&mut cluster).await;

@@ -34,7 +34,7 @@ async fn different_values_and_a_closed_way_back() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the official etcd: cargo xtask mixed"]
-async fn mixed_members_with_older_permission_rules_are_reported() {
+async fn mixed_members_with_older_permission_rules_are_reported_external() {
     let mut cluster = Cluster::start_with(&official(), 2, &["--bcrypt-cost=4"]).await;
     let url = cluster.member(0).url();
     if ask_until(|| ask::status(&url)).await.version != "3.5.1" {

@@ -50,8 +50,11 @@ async fn start(flags: &[&str], prepare: impl Fn(&mut Member)) -> Cluster {
 /// As [`start`], with the control of each member's failure points.
 async fn start_controlled(flags: &[&str]) -> (Cluster, [Failpoints; 3]) {
     let controls = [(); 3].map(|()| Failpoints::new());
-    let cluster =
-        start(flags, |member| member.env.push(("GOFAIL_HTTP", controls[member.index].address.clone()))).await;
+    let cluster = start(flags, |member| {
+        let control = &controls[member.index];
+        member.env.push(("GOFAIL_HTTP", control.address.clone()));
+    })
+    .await;
     (cluster, controls)
 }
 

@@ -14,9 +14,11 @@ use tokio_stream::wrappers::UnboundedReceiverStream;
 /// Also returns the address that controls the leader's failure points.
 async fn start_with_failpoints() -> (Cluster, String) {
     let controls = [(); 3].map(|()| free_address().to_string());
-    let mut cluster =
-        start(&[NO_TIMEOUTS], |member| member.env.push(("GOFAIL_HTTP", controls[member.index].clone())))
-            .await;
+    let mut cluster = start(&[NO_TIMEOUTS], |member| {
+        let control = &controls[member.index];
+        member.env.push(("GOFAIL_HTTP", control.clone()));
+    })
+    .await;
     let control = controls[cluster.leader().await].clone();
     (cluster, control)
 }

@@ -117,13 +117,13 @@ async fn kill_and_freeze_beside(count: usize) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs another server: cargo xtask failover kills --beside"]
-async fn kills_and_freezes_beside_one_other_member() {
+async fn kills_and_freezes_beside_one_other_member_external() {
     kill_and_freeze_beside(1).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs another server: cargo xtask failover kills --beside"]
-async fn kills_and_freezes_beside_two_other_members() {
+async fn kills_and_freezes_beside_two_other_members_external() {
     kill_and_freeze_beside(2).await;
 }
 

@@ -76,7 +76,8 @@ async fn a_leader_that_was_moved_by_hand_stays_even_without_its_predecessor() {
 async fn a_slow_leader_stays_if_the_other_disks_are_slow_or_hang() {
     let controls = [(); 3].map(|()| Failpoints::new());
     let mut cluster = start(&[NO_TIMEOUTS], |member| {
-        member.env.push(("GOFAIL_HTTP", controls[member.index].address.clone()));
+        let control = &controls[member.index];
+        member.env.push(("GOFAIL_HTTP", control.address.clone()));
         // The proxy admits only members.
         member.bypass_proxy();
     })

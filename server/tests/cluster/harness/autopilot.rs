@@ -36,12 +36,6 @@ impl Cluster {
         cluster
     }
 
-    /// Gives all members the `--initial-cluster` that lists their current addresses.
-    pub(crate) fn same_initial_cluster(&mut self) {
-        let initial = self.initial_cluster();
-        self.members.iter_mut().for_each(|member| member.initial.0.clone_from(&initial));
-    }
-
     /// Launches a new member that `--initial-cluster` does not name.
     pub(crate) async fn launch_newcomer(&mut self) -> Index {
         let (initial, index) = (self.members[0].initial.clone(), self.prepare(&program()).await);

@@ -6,10 +6,12 @@ use super::{
     member::{LIMIT, Member},
     network::{Fault, Index, Network},
 };
-use oxetcd_testkit::poll;
+pub(crate) use oxetcd_testkit::is_ours;
+use oxetcd_testkit::{SLOT_COUNT, initial_cluster, poll, server_program};
 use std::{
     fs,
     path::{Path, PathBuf},
+    sync::LazyLock,
     time::Duration,
 };
 use tempfile::TempDir;
@@ -17,29 +19,20 @@ use tokio::sync::{Semaphore, SemaphorePermit, watch};
 
 const POLL: Duration = Duration::from_millis(50);
 
-/// Clusters that may run at once. They mostly wait for timeouts, but more would starve each other into elections.
-const CONCURRENT_CLUSTERS: u32 = 2;
-static SLOTS: Semaphore = Semaphore::const_new(CONCURRENT_CLUSTERS as usize);
+/// Each running cluster holds at least one.
+static SLOTS: LazyLock<Semaphore> = LazyLock::new(|| Semaphore::new(*SLOT_COUNT));
 
 /// An unoptimised member on a busy machine can stall for the default second. Later flags override this one.
 pub(crate) const LONG_ELECTION_TIMEOUT: &str = "--election-timeout=5000";
 
-/// Selects a server other than ours for these tests.
-const PROGRAM_VARIABLE: &str = "OXETCD_CLUSTER_PROGRAM";
-
 pub(crate) fn program() -> PathBuf {
-    std::env::var_os(PROGRAM_VARIABLE).unwrap_or_else(|| env!("CARGO_BIN_EXE_etcd").into()).into()
-}
-
-/// Whether the server under test is ours, which has features that no other has.
-pub(crate) fn is_ours() -> bool {
-    std::env::var_os(PROGRAM_VARIABLE).is_none()
+    server_program().to_owned()
 }
 
 /// [`is_ours`], and skips the calling test if not.
 pub(crate) fn require_ours() -> bool {
     if !is_ours() {
-        oxetcd_testkit::skip(&format!("{PROGRAM_VARIABLE} selects another server"));
+        oxetcd_testkit::skip("OXETCD_SERVER_PROGRAM selects another server");
     }
     is_ours()
 }
@@ -102,7 +95,7 @@ impl Cluster {
     /// [`Cluster::start_alone`], with more flags for every member.
     pub(crate) async fn start_alone_with(size: usize, flags: &[&str]) -> Cluster {
         let flags = [&[LONG_ELECTION_TIMEOUT], flags].concat();
-        Cluster::start_in_slots(CONCURRENT_CLUSTERS, &program(), &vec![&flags[..]; size]).await
+        Cluster::start_in_slots(*SLOT_COUNT as u32, &program(), &vec![&flags[..]; size]).await
     }
 
     /// Starts a cluster with lower thresholds, given as for `OXETCD_LIMITS`.
@@ -159,17 +152,20 @@ impl Cluster {
             cluster.flags_of_new_members(flags);
             cluster.prepare(program).await;
         }
-        let initial = cluster.initial_cluster();
-        for member in &mut cluster.members {
-            member.initial = (initial.clone(), "new");
-        }
+        cluster.same_initial_cluster();
         cluster.announce();
         cluster
     }
 
     /// `--initial-cluster` for the current members.
     pub(crate) fn initial_cluster(&self) -> String {
-        self.members.iter().map(|m| format!("{}={}", m.name, m.peer_url())).collect::<Vec<_>>().join(",")
+        initial_cluster(self.members.iter().map(|member| &**member))
+    }
+
+    /// Gives all members the `--initial-cluster` that lists their current addresses.
+    pub(crate) fn same_initial_cluster(&mut self) {
+        let initial = self.initial_cluster();
+        self.members.iter_mut().for_each(|member| member.initial.0.clone_from(&initial));
     }
 
     /// A member that is not started yet.
@@ -201,7 +197,7 @@ impl Cluster {
 
     /// Publishes the members' client URLs to the load.
     pub(super) fn announce(&self) {
-        self.endpoints.send_replace(self.members.iter().map(Member::url).collect());
+        self.endpoints.send_replace(self.members.iter().map(|member| member.url()).collect());
     }
 
     /// The members by number.
@@ -215,7 +211,7 @@ impl Cluster {
     }
 
     pub(crate) fn running_urls(&mut self) -> Vec<String> {
-        let running = self.members.iter().filter(|member| member.is_running()).map(Member::url);
+        let running = self.members.iter().filter(|member| member.is_running()).map(|member| member.url());
         running.collect()
     }
 

@@ -1,19 +1,16 @@
-//! One member of a test cluster: its process, data directory, addresses and peer proxy.
+//! One member of a test cluster: testkit's member behind a peer proxy.
 
 use super::{
     network::{Index, Network},
     proxy::Proxy,
 };
-use oxetcd_testkit::{
-    Process, READY, Signal, WaitError, free_address,
-    http::{is_serving, probe},
-};
+use oxetcd_testkit::{READY, Scrape, Signal, WaitError, free_address, http::probe};
 use std::{
     fs,
-    net::SocketAddr,
+    ops::{Deref, DerefMut},
     os::unix::process::ExitStatusExt,
     path::{Path, PathBuf},
-    process::{Command, ExitStatus},
+    process::ExitStatus,
     time::Duration,
 };
 
@@ -22,76 +19,45 @@ pub(crate) const LIMIT: Duration = Duration::from_secs(60);
 /// Counts the snapshots that a member received from peers.
 pub(crate) const SNAPSHOTS_RECEIVED: &str = "etcd_network_snapshot_receive_success";
 
-/// A member, running or not.
+/// A member, running or not. It dereferences to its settings and process.
 pub(crate) struct Member {
     pub(crate) index: Index,
-    pub(crate) name: String,
-    /// The program that is started next.
-    pub(crate) program: PathBuf,
-    /// `--initial-cluster` and `--initial-cluster-state`.
-    pub(crate) initial: (String, &'static str),
-    pub(crate) flags: Vec<String>,
-    pub(crate) env: Vec<(&'static str, String)>,
-    /// `--listen-metrics-urls`, which is probed instead of the client URL.
-    pub(super) metrics: Option<SocketAddr>,
-    dir: PathBuf,
+    inner: oxetcd_testkit::Member,
+    /// Lets only members through.
     proxy: Proxy,
-    bypasses_proxy: bool,
     /// Kept so that no other program binds an address that peers may still dial.
     former_proxies: Vec<Proxy>,
     network: Network,
-    client: SocketAddr,
-    /// Behind the proxy, which lets only members through.
-    pub(crate) peer: SocketAddr,
-    /// The latest process, kept after its exit for its log.
-    process: Option<Process>,
     paused: bool,
+}
+
+impl Deref for Member {
+    type Target = oxetcd_testkit::Member;
+
+    fn deref(&self) -> &Self::Target {
+        &self.inner
+    }
+}
+
+impl DerefMut for Member {
+    fn deref_mut(&mut self) -> &mut Self::Target {
+        &mut self.inner
+    }
 }
 
 impl Member {
     /// A member that has never run, with a folder of its own below `dir`.
     pub(crate) async fn new(index: Index, dir: &Path, program: &Path, network: &Network) -> Member {
-        let name = format!("m{index}");
-        Member {
-            index,
-            dir: dir.join(&name),
-            name,
-            program: program.to_owned(),
-            initial: (String::new(), "new"),
-            flags: Vec::new(),
-            env: Vec::new(),
-            metrics: None,
-            proxy: Proxy::start(index, network.clone()).await,
-            bypasses_proxy: false,
-            former_proxies: Vec::new(),
-            network: network.clone(),
-            client: free_address(),
-            peer: free_address(),
-            process: None,
-            paused: false,
-        }
-    }
-
-    /// Its client URL.
-    pub(crate) fn url(&self) -> String {
-        let scheme = if self.flags.iter().any(|flag| flag == "--cert-file") { "https" } else { "http" };
-        format!("{scheme}://{}", self.client)
-    }
-
-    /// Where it answers plain HTTP.
-    pub(super) fn probed(&self) -> SocketAddr {
-        self.metrics.unwrap_or(self.client)
-    }
-
-    /// Its advertised peer URL, which is usually its proxy's.
-    pub(crate) fn peer_url(&self) -> String {
-        let address = if self.bypasses_proxy { self.peer } else { self.proxy.address() };
-        format!("{}://{address}", self.peer_scheme())
+        let proxy = Proxy::start(index, network.clone()).await;
+        let mut inner = oxetcd_testkit::Member::new(program, &format!("m{index}"), dir);
+        inner.data_dir.push("data");
+        inner.peer_relay = Some(proxy.address());
+        Member { index, inner, proxy, former_proxies: Vec::new(), network: network.clone(), paused: false }
     }
 
     /// Advertises its own socket, which closes with its process. Its links then cannot be cut.
     pub(crate) fn bypass_proxy(&mut self) {
-        self.bypasses_proxy = true;
+        self.peer_relay = None;
     }
 
     /// Sets whether its proxy refuses the dials of all peers. Otherwise it accepts them even when the member is dead.
@@ -99,18 +65,9 @@ impl Member {
         self.proxy.refuse_dials(refuses).await;
     }
 
-    fn peer_scheme(&self) -> &'static str {
-        if self.flags.iter().any(|flag| flag == "--peer-cert-file") { "https" } else { "http" }
-    }
-
     /// Its data directory.
     pub(crate) fn data_dir(&self) -> PathBuf {
-        self.dir.join("data")
-    }
-
-    /// Whether its process is running or paused.
-    pub(crate) fn is_running(&self) -> bool {
-        self.process.as_ref().is_some_and(Process::is_running)
+        self.data_dir.clone()
     }
 
     /// Whether its process is running and not paused.
@@ -120,23 +77,9 @@ impl Member {
 
     /// Spawns the process without waiting for it to be ready.
     pub(crate) fn launch(&mut self) {
-        assert!(!self.is_running(), "{} is already running", self.name);
-        fs::create_dir_all(&self.dir).expect("a folder can be made");
-        let peer = format!("{}://{}", self.peer_scheme(), self.peer);
-        // Members on a database have none.
-        let initial = ["--initial-cluster", &self.initial.0, "--initial-cluster-state", self.initial.1];
-        let mut command = Command::new(&self.program);
-        command
-            .args(["--name", &self.name, "--data-dir"])
-            .arg(self.data_dir())
-            .args(["--listen-client-urls", &self.url(), "--advertise-client-urls", &self.url()])
-            .args(["--listen-peer-urls", &peer, "--initial-advertise-peer-urls", &self.peer_url()])
-            .args(initial.iter().filter(|_| !self.initial.0.is_empty()))
-            .args(self.metrics.map(|address| format!("--listen-metrics-urls=http://{address}")))
-            .args(&self.flags)
-            .envs(self.env.clone());
-        let process = self.process.insert(Process::spawn(command));
-        self.network.introduce(process.pid(), self.index);
+        fs::create_dir_all(self.data_dir.with_file_name("")).expect("a folder can be made");
+        self.inner.spawn().expect("the member can be spawned");
+        self.network.introduce(self.process().pid(), self.index);
         self.proxy.set_target(self.peer);
     }
 
@@ -149,7 +92,7 @@ impl Member {
 
     /// [`Member::ready`] for a member that may refuse to start.
     pub(crate) async fn ready_or_ended(&mut self) -> Result<(), ExitStatus> {
-        let is_ready = || self.log().contains(READY) && is_serving(self.probed());
+        let is_ready = || self.log().contains(READY) && self.is_serving();
         match self.process().wait_until_async(|| is_ready().then_some(())).await {
             Ok(()) => Ok(()),
             Err(WaitError::Exited(exited)) => Err(exited.status),
@@ -161,6 +104,7 @@ impl Member {
     pub(crate) async fn relocate(&mut self) {
         (self.client, self.peer) = (free_address(), free_address());
         let proxy = Proxy::start(self.index, self.network.clone()).await;
+        self.peer_relay = self.peer_relay.and(Some(proxy.address()));
         self.former_proxies.push(std::mem::replace(&mut self.proxy, proxy));
     }
 
@@ -183,14 +127,6 @@ impl Member {
         self.process().wait_async().await
     }
 
-    /// Waits until its log contains `words` at least `times` times.
-    pub(crate) async fn logs(&self, words: &str, times: usize) {
-        let check = || (self.log().matches(words).count() >= times).then_some(());
-        if let Err(error) = self.process().wait_until_async(check).await {
-            panic!("{} has not logged {words:?}: {error}", self.name);
-        }
-    }
-
     /// Sends SIGSTOP. Its connections stay open.
     pub(crate) fn pause(&mut self) {
         self.paused = true;
@@ -205,13 +141,8 @@ impl Member {
 
     /// The sum of this metric's samples whose labels contain `labels`; zero when there are none.
     pub(crate) fn metric(&self, name: &str, labels: &str) -> f64 {
-        let text = probe(self.probed(), "/metrics").unwrap_or_default();
-        let samples = text.lines().filter_map(|line| line.strip_prefix(name)?.rsplit_once(' '));
-        let samples = samples.filter(|(found, _)| found.is_empty() || found.starts_with('{'));
-        samples
-            .filter(|(found, _)| found.contains(labels))
-            .filter_map(|(_, value)| value.parse::<f64>().ok())
-            .sum()
+        let scrape = Scrape::parse(&probe(self.probed(), "/metrics").unwrap_or_default());
+        scrape.sum(|series| series.split('{').next() == Some(name) && series[name.len()..].contains(labels))
     }
 
     /// The raw response to a GET.
@@ -224,14 +155,5 @@ impl Member {
         let answer = probe(self.client, "/version").expect("a member that serves");
         let version = answer.split_once("\"etcdcluster\":\"").and_then(|(_, rest)| rest.split_once('"'));
         version.map(|(version, _)| version.to_owned()).unwrap_or_else(|| panic!("no version in {answer}"))
-    }
-
-    /// Its log since its last start.
-    pub(crate) fn log(&self) -> String {
-        self.process.as_ref().map(Process::log).unwrap_or_default()
-    }
-
-    pub(crate) fn process(&self) -> &Process {
-        self.process.as_ref().expect("the member was launched")
     }
 }

@@ -4,7 +4,7 @@
 //! covers: etcdctl doctor --scan --scan-limit-bytes
 
 use super::{Site, call, kinds, put};
-use crate::support::{Server, http};
+use crate::support::Server;
 use oxetcd_testkit::{Process, free_address, server_program};
 use serde_json::json;
 use std::{fs, path::Path, process::Command};
@@ -82,13 +82,12 @@ fn compaction_during_the_rehearsal_is_a_note() {
 }
 
 fn metric(server: &Server, name: &str) -> u64 {
-    let page = http(server.endpoint(), "GET", "/metrics", "").body;
-    page.lines().find_map(|line| line.strip_prefix(name)?.trim().parse().ok()).unwrap()
+    server.scrape().get(name).expect(name) as u64
 }
 
 #[test]
 #[ignore = "needs the official etcd: cargo xtask mixed"]
-fn mixed_rehearsal_and_move_of_a_large_compacted_store_make_no_official_member_scan() {
+fn mixed_rehearsal_and_move_of_a_large_compacted_store_make_no_official_member_scan_external() {
     let site = Site::new();
     let official = Path::new(&std::env::var_os("OXETCD_OFFICIAL").expect("set by xtask")).join("etcd");
     let mut members = site.start(&official, 3, &["--election-timeout=6000"]);

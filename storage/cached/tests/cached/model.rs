@@ -240,12 +240,11 @@ fn run(seed: u64) {
     }
 }
 
-/// `OXETCD_SEEDS` sets the number of runs, and `SIM_FIRST` the first seed.
+/// `SIM_FIRST` sets the first seed.
 #[test]
 fn members_match_a_local_engine() {
-    let seeds: u64 = std::env::var("OXETCD_SEEDS").map_or(12, |seeds| seeds.parse().expect("a number"));
     let first: u64 = std::env::var("SIM_FIRST").map_or(0, |first| first.parse().expect("a number"));
-    for seed in first..first + seeds {
+    for seed in first..first + 12 {
         eprintln!("seed {seed}");
         run(seed);
     }

@@ -2,11 +2,8 @@
 
 use super::run::Hosts;
 use anyhow::{Context, Result, bail};
-use std::{
-    io::{Read, Write},
-    net::{SocketAddr, TcpStream},
-    time::Duration,
-};
+use oxetcd_testkit::http;
+use std::{io::Read, net::SocketAddr, time::Duration};
 
 /// The response timeout.
 const PATIENCE: Duration = Duration::from_secs(30);
@@ -66,15 +63,8 @@ pub(super) fn answers(address: SocketAddr) -> bool {
 }
 
 fn exchange(address: SocketAddr, method: &str, path: &str, body: &str) -> Result<String> {
-    let mut stream = TcpStream::connect_timeout(&address, PATIENCE)?;
-    stream.set_read_timeout(Some(PATIENCE))?;
-    let length = body.len();
-    let request = format!(
-        "{method} {path} HTTP/1.1\r\nHost: {address}\r\nOrigin: http://elsewhere:80\r\nConnection: close\r\n\
-         Content-Length: {length}\r\n\r\n{body}"
-    );
-    // One write: a server that responds and closes before the body arrives would reset the connection.
-    stream.write_all(request.as_bytes())?;
+    let origin = [("Origin", "http://elsewhere:80")];
+    let mut stream = http::open(&address.to_string(), (method, path), &origin, body, PATIENCE)?;
     let mut answer = String::new();
     stream.read_to_string(&mut answer).context("a binary response, or a timeout")?;
     if answer.is_empty() {

@@ -4,7 +4,6 @@
 //! servers. Status, headers and bodies must be equal except for ids, times and addresses ([`normalise`]); there are no
 //! intended differences.
 
-mod client;
 mod matrix;
 mod normalise;
 mod python_etcd;
@@ -12,7 +11,7 @@ mod run;
 mod script;
 
 use crate::paths;
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 use script::Script;
 use std::{fs, path::Path, thread};
 
@@ -40,7 +39,10 @@ fn scripts(only: &str) -> Result<Vec<Script>> {
 /// When a response differs, or the client's checks fail.
 pub(super) fn run(official: &Path, ours: &Path, only: &str) -> Result<()> {
     let (mut requests, mut differences) = (0, 0);
-    for script in scripts(only)? {
+    let scripts = scripts(only)?;
+    let with_python = "v2/python-etcd".contains(only);
+    ensure!(with_python || !scripts.is_empty(), "no script's name contains {only:?}");
+    for script in scripts {
         let (expected, found) = thread::scope(|scope| {
             let expected = scope.spawn(|| run::run(&script, official, &["--enable-v2"]));
             let found = scope.spawn(|| run::run(&script, ours, &[]));
@@ -64,7 +66,7 @@ pub(super) fn run(official: &Path, ours: &Path, only: &str) -> Result<()> {
     if differences > 0 {
         bail!("responses of the v2 API differ");
     }
-    if "v2/python-etcd".contains(only) { python_etcd::run(ours) } else { Ok(()) }
+    if with_python { python_etcd::run(ours) } else { Ok(()) }
 }
 
 #[cfg(test)]

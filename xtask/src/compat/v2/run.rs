@@ -1,12 +1,12 @@
 //! One script, sent to one server.
 
 use super::{
-    client::{self, Answer},
     normalise::{Normaliser, Record},
     script::{Action, Request, Script},
 };
-use crate::process::{Addresses, Plan, Server};
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
+use base64::{Engine, engine::general_purpose::STANDARD};
+use oxetcd_testkit::{Member, http::Streamed};
 use regex::{Captures, Regex};
 use std::{
     collections::HashMap,
@@ -23,7 +23,7 @@ struct Runner {
     client: SocketAddr,
     id: String,
     index: u64,
-    begun: HashMap<String, Answer>,
+    begun: HashMap<String, Streamed>,
     normaliser: Normaliser,
     records: Vec<Record>,
 }
@@ -31,14 +31,11 @@ struct Runner {
 /// Runs a script on a fresh server in the folder `programs`.
 pub(super) fn run(script: &Script, programs: &Path, flags: &[&str]) -> Result<Vec<Record>> {
     let dir = tempfile::TempDir::with_prefix("compat-v2-")?;
-    let extra: Vec<String> = flags.iter().map(|flag| (*flag).to_owned()).collect();
-    let program = programs.join("etcd");
-    let plan = Plan { program: &program, name: "default", dir: dir.path(), extra: &extra };
-    let addresses = Addresses::free();
-    let server = Server::start_at(&plan, addresses)?;
-    let own = vec![(addresses.client.to_string(), "CLIENT"), (addresses.peer.to_string(), "PEER")];
+    let server =
+        Member::new(&programs.join("etcd"), "default", dir.path()).quiet().with_flags(flags).start_alone()?;
+    let own = vec![(server.client.to_string(), "CLIENT"), (server.peer.to_string(), "PEER")];
     let mut runner = Runner {
-        client: addresses.client,
+        client: server.client,
         id: String::new(),
         index: 0,
         begun: HashMap::new(),
@@ -49,15 +46,24 @@ pub(super) fn run(script: &Script, programs: &Path, flags: &[&str]) -> Result<Ve
     for step in &script.steps {
         runner.step(step.line, &step.action).with_context(|| format!("line {}", step.line))?;
     }
-    if let Some(status) = server.ended() {
-        bail!("the server exited ({status}): {}", server.log_tail());
+    if let Some(status) = server.process().status() {
+        bail!("the server exited ({status}): {}", server.process().log_tail());
     }
     Ok(runner.records)
 }
 
 impl Runner {
+    fn send(&self, Request { method, path, kind, body, user }: &Request) -> Result<Streamed> {
+        let login = user.as_ref().map(|user| format!("Basic {}", STANDARD.encode(user)));
+        let mut headers = Vec::from_iter(kind.as_deref().map(|kind| ("Content-Type", kind)));
+        headers.extend(login.as_deref().map(|login| ("Authorization", login)));
+        let answer = Streamed::open(self.client, (method, path), &headers, body, LIMIT)?;
+        ensure!(answer.head.status != 0, "a response without a status");
+        Ok(answer)
+    }
+
     fn own_id(&self) -> Result<String> {
-        let text = client::send(self.client, &Request::parse("GET /v2/members")?)?.rest()?;
+        let text = self.send(&Request::parse("GET /v2/members")?)?.rest()?;
         let members: serde_json::Value = serde_json::from_str(&text)?;
         Ok(members["members"][0]["id"].as_str().context("no member has an id")?.to_owned())
     }
@@ -67,7 +73,7 @@ impl Runner {
             Action::Send { request, times } => {
                 for n in 1..=*times {
                     let request = self.filled(request, n)?;
-                    let answer = client::send(self.client, &request)?;
+                    let answer = self.send(&request)?;
                     self.note(line, &request, answer)?;
                 }
             }
@@ -75,19 +81,19 @@ impl Runner {
                 let request = self.filled(request, 1)?;
                 let end = Instant::now() + LIMIT;
                 loop {
-                    let answer = client::send(self.client, &request)?;
-                    if answer.status == *status {
+                    let answer = self.send(&request)?;
+                    if answer.head.status == *status {
                         return self.note(line, &request, answer);
                     }
                     if Instant::now() > end {
-                        bail!("no {status} but {}", answer.status);
+                        bail!("no {status} but {}", answer.head.status);
                     }
                     thread::sleep(POLL);
                 }
             }
             Action::Begin { name, request } => {
                 let request = self.filled(request, 1)?;
-                let answer = client::send(self.client, &request)?;
+                let answer = self.send(&request)?;
                 let what = format!("{} {}", request.method, request.path);
                 self.push((line, what), &answer, "");
                 self.begun.insert(name.clone(), answer);
@@ -105,9 +111,11 @@ impl Runner {
         Ok(())
     }
 
-    fn note(&mut self, line: usize, request: &Request, mut answer: Answer) -> Result<()> {
+    fn note(&mut self, line: usize, request: &Request, mut answer: Streamed) -> Result<()> {
         let body = answer.rest()?;
-        if let Some(index) = answer.header("x-etcd-index").and_then(|index| index.parse().ok()) {
+        if let Some(index) =
+            answer.head.header_ignoring_case("x-etcd-index").and_then(|index| index.parse().ok())
+        {
             self.index = index;
         }
         let what = format!("{} {} {}", request.method, request.path, request.body);
@@ -115,8 +123,10 @@ impl Runner {
         Ok(())
     }
 
-    fn push(&mut self, at: (usize, String), answer: &Answer, body: &str) {
-        let record = self.normaliser.record(at, answer.status, &answer.headers, body);
+    fn push(&mut self, at: (usize, String), answer: &Streamed, body: &str) {
+        let headers: Vec<_> =
+            answer.head.headers.iter().map(|(name, value)| (name.to_lowercase(), value.clone())).collect();
+        let record = self.normaliser.record(at, answer.head.status, &headers, body);
         self.records.push(record);
     }
 

@@ -91,7 +91,7 @@ fn equal_hashes(cluster: &Cluster<'_>) -> Result<()> {
 
 /// Runs `check` while the members at `paused` are stopped by a signal.
 fn without<T>(cluster: &Cluster<'_>, paused: &[usize], check: impl FnOnce() -> Result<T>) -> Result<T> {
-    let processes = || paused.iter().filter_map(|at| cluster.members[*at].process.as_ref());
+    let processes = || paused.iter().map(|at| cluster.members[*at].process());
     processes().for_each(|process| process.signal(Signal::STOP));
     let result =
         processes().try_for_each(|process| until(|| has_stopped(process.pid()))).and_then(|()| check());

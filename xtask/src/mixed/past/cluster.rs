@@ -8,7 +8,7 @@ use crate::{certs, command::output_of};
 use anyhow::{Context, Result, ensure};
 use base64::{Engine, engine::general_purpose::STANDARD};
 use fastrand::Rng;
-use oxetcd_testkit::Process;
+use oxetcd_testkit::initial_cluster;
 use serde_json::json;
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -22,6 +22,13 @@ use tempfile::TempDir;
 pub(super) const SNAPSHOT_OFTEN: u32 = 8;
 pub(super) const SNAPSHOT_NEVER: u32 = 100_000;
 pub(super) const LEASE_TTL_S: u32 = 100_000;
+const FLAGS: [&str; 5] = [
+    "--heartbeat-interval=70",
+    "--election-timeout=700",
+    "--strict-reconfig-check=false",
+    "--bcrypt-cost=4",
+    "--logger=zap",
+];
 
 /// The state that has been acknowledged to clients.
 #[derive(Default)]
@@ -44,6 +51,8 @@ pub(super) struct Cluster<'a> {
     pub(super) release: Release,
     pub(super) members: Vec<Member>,
     pub(super) model: Model,
+    /// The `--initial-cluster-token` of its founding or last restore.
+    token: String,
     story: Vec<String>,
     serial: u32,
     dir: TempDir,
@@ -69,6 +78,7 @@ impl<'a> Cluster<'a> {
             members,
             model,
             story,
+            token: String::new(),
             serial: 0,
             dir,
         })
@@ -95,7 +105,7 @@ impl<'a> Cluster<'a> {
 
     pub(super) fn new_member(&mut self) -> Member {
         let name = format!("m{}", self.serial());
-        Member::new(name.clone(), self.dir.path().join(name))
+        Member::new(oxetcd_testkit::Member::new(self.releases.server(self.release), &name, self.dir.path()))
     }
 
     /// The positions of the voters in `members`.
@@ -135,32 +145,24 @@ impl<'a> Cluster<'a> {
         let log = format!("{}-{}-{release:?}.log", self.serial(), self.members[at].name);
         let member = &mut self.members[at];
         member.stop();
-        let (client, peer) = (format!("http://{}", member.client), member.peer_url());
-        let mut command = Command::new(self.releases.server(release));
-        command
-            .args(["--name", &member.name, "--data-dir"])
-            .arg(&member.data_dir)
-            .args(["--listen-client-urls", &client, "--advertise-client-urls", &client])
-            .args(["--listen-peer-urls", &peer, "--initial-advertise-peer-urls", &peer])
-            .args(["--heartbeat-interval=70", "--election-timeout=700", "--strict-reconfig-check=false"])
-            .args(["--bcrypt-cost=4", "--logger=zap", &format!("--snapshot-count={snapshot_count}")])
-            .args(
-                (self.release.has_v2() && (release.has_v2() || release == Release::Ours))
-                    .then_some("--enable-v2"),
-            )
-            .args(&member.initial)
-            .args(flags);
+        member.program = self.releases.server(release).to_owned();
+        member.log_file = Some(self.dir.path().join(log));
+        let mut flags: Vec<String> = FLAGS.iter().chain(flags).map(ToString::to_string).collect();
+        flags.push(format!("--snapshot-count={snapshot_count}"));
+        flags.push(format!("--initial-cluster-token={}", self.token));
+        if self.release.has_v2() && (release.has_v2() || release == Release::Ours) {
+            flags.push("--enable-v2".to_owned());
+        }
         if let Some(dir) = &self.certificates {
-            command.arg(format!("--listen-client-urls={client},https://{}", member.secure));
+            flags.push(format!("--listen-client-urls={},https://{}", member.url(), member.secure));
             for (flag, file) in
                 [("--cert-file", "server.crt"), ("--key-file", "server.key"), ("--trusted-ca-file", "ca.crt")]
             {
-                command.arg(flag).arg(dir.join(file));
+                flags.push(format!("{flag}={}", dir.join(file).display()));
             }
         }
-        member.flags = command.get_args().map(Into::into).collect();
-        member.process = Some(Process::spawn_with_log(command, &self.dir.path().join(log))?);
-        Ok(())
+        member.flags = flags;
+        Ok(member.spawn()?)
     }
 
     /// Restarts a member, and waits until it serves.
@@ -205,15 +207,12 @@ impl<'a> Cluster<'a> {
 
     /// Makes `members` the founders of a cluster with this token.
     pub(super) fn set_founders(&mut self, mut members: Vec<Member>, token: &str) {
-        let all: Vec<String> =
-            members.iter().map(|member| format!("{}={}", member.name, member.peer_url())).collect();
+        let all = initial_cluster(members.iter().map(|member| &**member));
         for member in &mut members {
             member.is_learner = false;
-            member.initial = vec![
-                format!("--initial-cluster={}", all.join(",")),
-                format!("--initial-cluster-token={token}"),
-            ];
+            member.initial = (all.clone(), "new");
         }
+        self.token = token.to_owned();
         self.members = members;
     }
 
@@ -231,14 +230,13 @@ impl<'a> Cluster<'a> {
         self.wait_for(self.voters()[0])?;
         until(|| self.first().call("maintenance/hash", &json!({})))?;
         until(|| self.etcdctl(self.release, self.first(), &["snapshot", "save", &file.to_string_lossy()]))?;
-        self.members.iter_mut().for_each(Member::stop);
+        self.members.iter().for_each(|member| member.stop());
         let mut old = std::mem::take(&mut self.members).into_iter().filter(|_| keeps_addresses);
         let new = |_| {
             let new = self.new_member();
-            match old.next() {
-                Some(old) => Member { data_dir: new.data_dir, ..old },
-                None => new,
-            }
+            let Some(mut old) = old.next() else { return new };
+            old.data_dir.clone_from(&new.data_dir);
+            old
         };
         let members = (0..size).map(new).collect();
         self.set_founders(members, token);
@@ -248,7 +246,12 @@ impl<'a> Cluster<'a> {
             );
             restore.args(["snapshot", "restore"]).arg(&file).arg("--data-dir").arg(&member.data_dir);
             restore.args(["--name", &member.name, "--initial-advertise-peer-urls", &member.peer_url()]);
-            output_of(restore.args(&member.initial))?;
+            output_of(restore.args([
+                "--initial-cluster",
+                &member.initial.0,
+                "--initial-cluster-token",
+                token,
+            ]))?;
         }
         self.model.v2_keys.clear();
         self.start_all()
@@ -261,7 +264,8 @@ impl<'a> Cluster<'a> {
 
     /// Adds a member that runs `release`.
     pub(super) fn add(&mut self, release: Release, is_learner: bool) -> Result<()> {
-        let (member, at) = (Member { is_learner, ..self.new_member() }, self.members.len());
+        let (mut member, at) = (self.new_member(), self.members.len());
+        member.is_learner = is_learner;
         let request = json!({ "peerURLs": [member.peer_url()], "isLearner": is_learner });
         self.members.push(member);
         until(|| {
@@ -284,10 +288,7 @@ impl<'a> Cluster<'a> {
         };
         let all: Vec<String> =
             list.iter().map(|listed| format!("{}={}", name(listed), listed.peer_urls[0])).collect();
-        self.members[at].initial = vec![
-            format!("--initial-cluster={}", all.join(",")),
-            "--initial-cluster-state=existing".to_owned(),
-        ];
+        self.members[at].initial = (all.join(","), "existing");
         let count = self.any_snapshot_count();
         self.restart(at, release, count)
     }

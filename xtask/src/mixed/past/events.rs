@@ -3,7 +3,7 @@
 use super::{
     checks,
     cluster::{Cluster, LEASE_TTL_S, SNAPSHOT_NEVER, SNAPSHOT_OFTEN},
-    member::{Member, or_already, until},
+    member::{or_already, until},
     releases::Release,
 };
 use anyhow::{Result, bail};
@@ -140,7 +140,7 @@ fn force_new_cluster(cluster: &mut Cluster<'_>) -> Result<()> {
     cluster.tell("--force-new-cluster");
     let at = cluster.any_voter();
     cluster.wait_for(at)?;
-    cluster.members.iter_mut().for_each(Member::stop);
+    cluster.members.iter().for_each(|member| member.stop());
     cluster.members = vec![cluster.members.swap_remove(at)];
     let count = cluster.any_snapshot_count();
     cluster.launch(0, cluster.release, count, &["--force-new-cluster"])?;
@@ -216,7 +216,7 @@ fn relocate(cluster: &mut Cluster<'_>, at: usize) -> Result<()> {
     let member = &mut cluster.members[at];
     member.stop();
     (member.peer, member.client) = (peer, free_address());
-    member.initial = vec![format!("--initial-cluster={}={}", member.name, member.peer_url())];
+    member.initial = (format!("{}={}", member.name, member.peer_url()), "new");
     cluster.restart(at, cluster.release, SNAPSHOT_NEVER)
 }
 

@@ -1,15 +1,13 @@
 //! One member's process, and requests to it. They go through the JSON gateway, which all releases have.
 
 use anyhow::{Context, Result, bail, ensure};
-use oxetcd_testkit::{Process, free_address, http::try_http};
+use oxetcd_testkit::{free_address, http::try_http, poll};
 use serde::Deserialize;
 use serde_json::Value;
 use std::{
-    ffi::OsString,
     net::SocketAddr,
-    path::PathBuf,
-    thread,
-    time::{Duration, Instant},
+    ops::{Deref, DerefMut},
+    time::Duration,
 };
 
 /// How long a cluster may take to reach an expected state on a busy machine.
@@ -19,15 +17,10 @@ const REQUEST_TIMEOUT: Duration = Duration::from_millis(2500);
 
 /// Repeats `attempt` until it succeeds.
 pub(super) fn until<T>(mut attempt: impl FnMut() -> Result<T>) -> Result<T> {
-    let end = Instant::now() + LIMIT;
-    loop {
-        match attempt() {
-            Err(error) if Instant::now() < end && !error.is::<Ended>() => {
-                thread::sleep(Duration::from_millis(100))
-            }
-            done => return done,
-        }
-    }
+    poll::retry(LIMIT, Duration::from_millis(100), || match attempt() {
+        Err(error) if !error.is::<Ended>() => Err(error),
+        done => Ok(done),
+    })?
 }
 
 /// The error for a member that has exited, with its last log line. It is not retried.
@@ -56,45 +49,31 @@ pub(super) struct Listed {
     pub(super) client_urls: Vec<String>,
 }
 
+/// It dereferences to its settings and process.
 pub(super) struct Member {
-    pub(super) name: String,
-    pub(super) data_dir: PathBuf,
-    pub(super) client: SocketAddr,
+    inner: oxetcd_testkit::Member,
     /// A further client address, for a cluster with certificates.
     pub(super) secure: SocketAddr,
-    pub(super) peer: SocketAddr,
     pub(super) is_learner: bool,
-    /// `--initial-cluster` and the flags that go with it.
-    pub(super) initial: Vec<String>,
-    /// All flags of its last start.
-    pub(super) flags: Vec<OsString>,
-    pub(super) process: Option<Process>,
+}
+
+impl Deref for Member {
+    type Target = oxetcd_testkit::Member;
+
+    fn deref(&self) -> &Self::Target {
+        &self.inner
+    }
+}
+
+impl DerefMut for Member {
+    fn deref_mut(&mut self) -> &mut Self::Target {
+        &mut self.inner
+    }
 }
 
 impl Member {
-    pub(super) fn new(name: String, data_dir: PathBuf) -> Self {
-        let (client, peer) = (free_address(), free_address());
-        Member {
-            name,
-            data_dir,
-            client,
-            secure: free_address(),
-            peer,
-            flags: Vec::new(),
-            is_learner: false,
-            initial: Vec::new(),
-            process: None,
-        }
-    }
-
-    pub(super) fn peer_url(&self) -> String {
-        format!("http://{}", self.peer)
-    }
-
-    pub(super) fn stop(&mut self) {
-        if let Some(process) = self.process.take() {
-            process.stop(LIMIT);
-        }
+    pub(super) fn new(inner: oxetcd_testkit::Member) -> Self {
+        Member { inner, secure: free_address(), is_learner: false }
     }
 
     fn request(
@@ -105,8 +84,8 @@ impl Member {
         body: &str,
     ) -> Result<String> {
         let exchange = || {
-            if let Some(process) = self.process.as_ref().filter(|process| !process.is_running()) {
-                let log = process.log();
+            if !self.is_running() {
+                let log = self.log();
                 let mut lines = log.lines().rev();
                 let cause = lines.clone().find(|line| {
                     ["\"error\"", "\"fatal\"", "\"panic\""]

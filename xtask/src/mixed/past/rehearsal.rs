@@ -24,7 +24,7 @@ impl Prediction {
         let has_users = cluster.seed % 4 >= 2 && !cluster.members[0].is_learner;
         let member = &cluster.members[0];
         let mut command = Command::new(cluster.releases.server(Release::Ours));
-        command.args(["check-move", "--write-out=json", "--dial-timeout=45s"]).args(&member.flags);
+        command.args(["check-move", "--write-out=json", "--dial-timeout=45s"]).args(member.args());
         if let Some(dir) = &cluster.certificates {
             command.arg(format!("--endpoints=https://{}", member.secure));
             for (flag, file) in

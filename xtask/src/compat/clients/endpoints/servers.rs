@@ -1,12 +1,10 @@
 //! A member that listens on every kind of address, and a gRPC proxy in front of it.
 
-use crate::{
-    certs,
-    process::{Addresses, Plan, Server},
-};
+use crate::certs;
 use anyhow::{Context, Result};
+use oxetcd_testkit::{Member, Process};
 use std::{
-    net::{Ipv6Addr, TcpListener},
+    net::{Ipv6Addr, TcpListener, TcpStream},
     path::{Path, PathBuf},
     process::Command,
 };
@@ -32,8 +30,8 @@ impl Listener {
 }
 
 pub(super) struct Servers {
-    proxy: Server,
-    member: Server,
+    proxy: Process,
+    member: Member,
     /// The member's and the proxy's.
     ports: [u16; 2],
     has_ipv6: bool,
@@ -56,25 +54,24 @@ impl Servers {
         }
 
         // Health checks and the proxy use a plain address beside those under test.
-        let (plain, ports) = (Addresses::free(), [(); 2].map(|()| oxetcd_testkit::free_port()));
+        let mut member = Member::new(program, "member", dir.path()).quiet().with_flags(tls);
+        let ports = [(); 2].map(|()| oxetcd_testkit::free_port());
         let mut urls = vec![
-            format!("http://{}", plain.client),
+            format!("http://{}", member.client),
             format!("http{s}://127.0.0.1:{}", ports[0]),
             format!("unix{s}://{}", file(SOCKET)),
         ];
         urls.extend(has_ipv6.then(|| format!("http{s}://[::1]:{}", ports[0])));
-        let extra = [tls, &[format!("--listen-client-urls={}", urls.join(","))]].concat();
-        let plan = Plan { program, name: "member", dir: dir.path(), extra: &extra };
-        let member = Server::start_at(&plan, plain).context("the member")?;
+        member.flags.push(format!("--listen-client-urls={}", urls.join(",")));
+        let member = member.start_alone().context("the member")?;
 
         let mut proxy = Command::new(program);
         proxy.args(["grpc-proxy", "start", "--data-dir", &file("proxy")]).args(tls);
         proxy
-            .arg(format!("--endpoints={}", plain.client))
+            .arg(format!("--endpoints={}", member.client))
             .arg(format!("--listen-addr=127.0.0.1:{}", ports[1]));
-        let addresses = Addresses { client: ([127, 0, 0, 1], ports[1]).into(), ..plain };
-        let mut proxy = Server::run(proxy, addresses, dir.path().join("proxy.log"))?;
-        proxy.wait_listening().context("the proxy")?;
+        let proxy = Process::spawn_with_log(proxy, &dir.path().join("proxy.log"))?;
+        proxy.wait_until(|| TcpStream::connect(("127.0.0.1", ports[1])).ok()).context("the proxy")?;
         Ok(Servers { proxy, member, ports, has_ipv6, with_tls, dir })
     }
 
@@ -94,6 +91,6 @@ impl Servers {
     }
 
     pub(super) fn log_tails(&self) -> String {
-        format!("{}\n{}", self.member.log_tail(), self.proxy.log_tail())
+        format!("{}\n{}", self.member.process().log_tail(), self.proxy.log_tail())
     }
 }
