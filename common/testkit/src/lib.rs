@@ -25,6 +25,7 @@ mod server;
 mod skip;
 mod slots;
 mod spawn;
+mod stale;
 pub mod usage;
 
 pub use member::{Member, initial_cluster, set_initial_cluster, start_cluster};

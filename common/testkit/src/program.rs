@@ -1,14 +1,16 @@
 //! Locates the programs under test in cargo's target directory.
 
+use crate::stale;
 use std::{
+    collections::BTreeSet,
     env,
     path::{Path, PathBuf},
     process::Command,
     sync::{Mutex, OnceLock},
 };
 
-/// Keeps concurrent tests from building the same program twice.
-static BUILD: Mutex<()> = Mutex::new(());
+/// The programs that were found to be current. The lock keeps concurrent tests from building one twice.
+static CURRENT: Mutex<BTreeSet<PathBuf>> = Mutex::new(BTreeSet::new());
 
 const SERVER_PROGRAM: &str = "OXETCD_SERVER_PROGRAM";
 
@@ -31,31 +33,39 @@ pub fn is_ours() -> bool {
 ///
 /// # Panics
 ///
-/// If the caller is no test or program of the workspace, or the program cannot be built.
+/// If the program is older than its sources or cannot be built, or the caller is no test or program of the workspace.
 pub fn beside(package: &str, name: &str) -> PathBuf {
     let this = env::current_exe().expect("a test is a program");
     let folder = this.parent().expect("a program is in a folder");
     let folder =
         if folder.ends_with("deps") { folder.parent().expect("target/PROFILE/deps") } else { folder };
     let program = folder.join(name);
-    let _lock = BUILD.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
-    if !program.exists() {
-        build(package, name, folder);
+    let mut current = CURRENT.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
+    if current.contains(&program) {
+        return program;
     }
-    assert!(program.exists(), "{} is missing", program.display());
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).expect("common/testkit");
+    let options = cargo_options(root, folder);
+    if !program.exists() {
+        let mut build = Command::new(env!("CARGO"));
+        build.current_dir(root).args(["build", "-p", package, "--bin", name]).args(&options);
+        assert!(build.status().expect("cargo can be started").success(), "{name} cannot be built");
+        assert!(program.exists(), "{} is missing", program.display());
+    }
+    if let Some(input) = stale::changed_input(root, &program) {
+        // Selecting a test gives the programs the features of `cargo test --workspace`.
+        let rebuild = format!("cargo build --workspace --bins --test cli {}", options.join(" "));
+        panic!("{} is stale: {input} has changed. Run `{}`", program.display(), rebuild.trim_end());
+    }
+    current.insert(program.clone());
     program
 }
 
-fn build(package: &str, name: &str, folder: &Path) {
-    let profile = match folder.file_name().and_then(|name| name.to_str()) {
-        Some("debug") | None => "dev",
-        Some(other) => other,
-    };
-    let status = Command::new(env!("CARGO"))
-        .current_dir(env!("CARGO_MANIFEST_DIR"))
-        .args(["build", "-p", package, "--bin", name, "--profile", profile, "--target-dir"])
-        .arg(folder.parent().expect("below the target folder"))
-        .status()
-        .expect("cargo can be started");
-    assert!(status.success(), "{name} cannot be built");
+/// The options with which Cargo builds into `folder`.
+fn cargo_options(root: &Path, folder: &Path) -> Vec<String> {
+    let profile = folder.file_name().filter(|name| *name != "debug");
+    let target = folder.parent().filter(|dir| *dir != root.join("target"));
+    let mut options = Vec::from_iter(profile.map(|name| format!("--profile={}", name.display())));
+    options.extend(target.map(|dir| format!("--target-dir={}", dir.display())));
+    options
 }
