@@ -49,6 +49,11 @@ async fn cve_2021_28235_no_password_in_log_or_files() {
     for (name, bytes) in
         texts.into_iter().map(|(name, text)| (name.to_owned(), text)).chain(files(dir.path()))
     {
+        // Most of a WAL file is preallocated zeros, which are slow to search.
+        let mut bytes = &bytes[..];
+        while let Some(rest) = bytes.strip_suffix(&[0; 4096]) {
+            bytes = rest;
+        }
         let count =
             |what: &str| bytes.windows(what.len()).filter(|window| *window == what.as_bytes()).count();
         for secret in secrets {

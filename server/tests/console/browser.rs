@@ -11,9 +11,12 @@ use tempfile::TempDir;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 const PATIENCE: Duration = Duration::from_secs(60);
-const FLAGS: [&str; 10] = [
+const FLAGS: [&str; 12] = [
     "--headless",
     "--disable-gpu",
+    "--disable-software-rasterizer",
+    // Each of these loads a page or a process that no test uses.
+    "--disable-features=WebUIOmniboxPopup,WebUIOmniboxAimPopup,SpareRendererForSitePerProcess",
     "--disable-quic",
     "--disable-background-networking",
     "--disable-component-update",

@@ -78,20 +78,24 @@ async fn etcdctl_reads_the_samples() -> Outcome {
 #[tokio::test]
 async fn console_parses_sample_import_files() -> Outcome {
     const READ: &str = r#"
-        const [bytes, base64, done] = arguments;
+        const [json, base64, done] = arguments;
         const codes = (text) => Array.from(text, (byte) => byte.charCodeAt(0));
-        import(new URL("folders/reader.js", location))
+        const read = (bytes) => import(new URL("folders/reader.js", location))
           .then(({ readFile }) => readFile(new Uint8Array(bytes), base64, 100))
-          .then(({ records, remark }) => done([records.map(({ key, value }) => [codes(key), codes(value)]), remark]))
-          .catch((error) => done([null, error.message]));"#;
+          .then(({ records, remark }) => [records.map(({ key, value }) => [codes(key), codes(value)]), remark])
+          .catch((error) => [null, error.message]);
+        Promise.all(JSON.parse(json).map(read)).then((readings) => done(JSON.stringify(readings)));"#;
     type Pairs = Vec<(Vec<u8>, Vec<u8>)>;
     let Some(page) = Browser::start().await? else { return Ok(()) };
     let member = Member::start(&[]).await?;
     page.open(&member.url, "keys").await?;
     for sample in samples::all() {
-        for (way, file) in saved(&sample.text).iter().enumerate() {
-            let result = page.client.execute_async(READ, vec![json!(file), json!(sample.base64)]).await?;
-            let (records, message): (Option<Pairs>, String) = serde_json::from_value(result)?;
+        // One call, and JSON in strings: WebDriver is slow to pass long arrays.
+        let files = serde_json::to_string(&saved(&sample.text))?;
+        let result = page.client.execute_async(READ, vec![json!(files), json!(sample.base64)]).await?;
+        let readings: [(Option<Pairs>, String); 4] =
+            serde_json::from_str(result.as_str().ok_or("no string")?)?;
+        for (way, (records, message)) in readings.into_iter().enumerate() {
             let pairs = records.map(|mut records| {
                 records.sort();
                 records.iter().map(|(key, value)| pair(key, value)).collect()
