@@ -1,6 +1,6 @@
 //! The limits, and their small values.
 
-use crate::{IS_ENABLED, settings};
+use crate::{IS_ENABLED, settings, timer};
 use std::sync::LazyLock;
 
 macro_rules! limits {
@@ -12,7 +12,7 @@ macro_rules! limits {
             $($(#[$doc])* $name,)*
         }
 
-        const SMALL: &[(&str, u64)] = &[$((stringify!($name), $small),)*];
+        pub(crate) const SMALL: &[(&str, u64)] = &[$((stringify!($name), $small),)*];
     };
 }
 
@@ -91,10 +91,10 @@ limits! {
     DatastorePageRecords = 16,
 }
 
-/// The values of this process, in the order of [`Limit`]. A mistake ends the process, or a test would pass without its limits.
+/// The values of this process, for each [`Limit`] and then each timer. A mistake ends the process, or a test would pass without its limits.
 pub(crate) static CAPS: LazyLock<Vec<Option<u64>>> = LazyLock::new(|| {
     let text = std::env::var_os("OXETCD_LIMITS").unwrap_or_default();
-    settings::parse(&text.to_string_lossy(), SMALL).unwrap_or_else(|settings::BadItem(item)| {
+    settings::parse(&text.to_string_lossy(), SMALL, timer::NAMES).unwrap_or_else(|settings::BadItem(item)| {
         eprintln!("OXETCD_LIMITS: {item:?} is not `small`, a seed, or a limit's name with `=default` or a positive number");
         std::process::exit(2)
     })

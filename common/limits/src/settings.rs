@@ -6,25 +6,32 @@ use std::num::NonZeroU64;
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct BadItem<'a>(pub(crate) &'a str);
 
-/// Returns a value for each of `limits`, which are names in camel case with their small values. `None` stands for the default.
-pub(crate) fn parse<'a>(text: &'a str, limits: &[(&str, u64)]) -> Result<Vec<Option<u64>>, BadItem<'a>> {
-    let mut caps = vec![None; limits.len()];
+/// Returns a value for each of `limits`, which are names in camel case with their small values, and then for each of `timers`.
+/// `None` stands for the default.
+pub(crate) fn parse<'a>(
+    text: &'a str,
+    limits: &[(&str, u64)],
+    timers: &[&str],
+) -> Result<Vec<Option<u64>>, BadItem<'a>> {
+    let mut caps = vec![None; limits.len() + timers.len()];
     for item in text.split(',').filter(|item| !item.is_empty()) {
         if let Some((name, value)) = item.split_once('=') {
             let name = name.replace('_', "");
             let at = limits
                 .iter()
-                .position(|(known, _)| known.eq_ignore_ascii_case(&name))
+                .map(|(known, _)| known)
+                .chain(timers)
+                .position(|known| known.eq_ignore_ascii_case(&name))
                 .ok_or(BadItem(item))?;
             caps[at] = match value {
                 "default" => None,
                 _ => Some(value.parse::<NonZeroU64>().map_err(|_| BadItem(item))?.get()),
             };
         } else if item == "small" {
-            caps = limits.iter().map(|(_, small)| Some(*small)).collect();
+            caps.iter_mut().zip(limits).for_each(|(cap, (_, small))| *cap = Some(*small));
         } else {
             let seed = item.parse().map_err(|_| BadItem(item))?;
-            caps = limits.iter().map(|(name, small)| draw(seed, name, *small)).collect();
+            caps.iter_mut().zip(limits).for_each(|(cap, (name, small))| *cap = draw(seed, name, *small));
         }
     }
     Ok(caps)
@@ -46,21 +53,30 @@ mod tests {
 
     #[test]
     fn later_items_override_earlier_ones() {
-        assert_eq!(parse("", LIMITS), Ok(vec![None, None]));
-        assert_eq!(parse("turn_bytes=7", LIMITS), Ok(vec![Some(7), None]));
-        assert_eq!(parse("small,turn_bytes=default", LIMITS), Ok(vec![None, Some(2)]));
+        assert_eq!(parse("", LIMITS, &[]), Ok(vec![None, None]));
+        assert_eq!(parse("turn_bytes=7", LIMITS, &[]), Ok(vec![Some(7), None]));
+        assert_eq!(parse("small,turn_bytes=default", LIMITS, &[]), Ok(vec![None, Some(2)]));
+    }
+
+    #[test]
+    fn timers_are_set_only_by_name() {
+        for (text, expected) in
+            [("small", None), ("7", None), ("wait_ms=5", Some(5)), ("wait_ms=5,small,7", Some(5))]
+        {
+            assert_eq!(parse(text, LIMITS, &["WaitMs"]).map(|caps| caps[2]), Ok(expected), "{text}");
+        }
     }
 
     #[test]
     fn mistakes_are_refused() {
         for item in ["tiny", "-1", "turn=1", "turn_bytes=0", "turn_bytes="] {
-            assert_eq!(parse(item, LIMITS), Err(BadItem(item)));
+            assert_eq!(parse(item, LIMITS, &[]), Err(BadItem(item)));
         }
     }
 
     #[test]
     fn seeds_draw_every_combination() {
-        let drawn: BTreeSet<_> = (0..1000).map(|seed| parse(&seed.to_string(), LIMITS).ok()).collect();
+        let drawn: BTreeSet<_> = (0..1000).map(|seed| parse(&seed.to_string(), LIMITS, &[]).ok()).collect();
         assert_eq!(drawn.len(), 6 * 6);
     }
 }

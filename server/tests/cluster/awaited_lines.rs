@@ -30,7 +30,7 @@ async fn members_log_whether_they_belong_to_the_cluster() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_removed_member_does_not_claim_to_serve() {
-    let mut cluster = Cluster::start(3).await;
+    let mut cluster = Cluster::start_with_short_timers(3, &[]).await;
     // Removed while it is down, so that it hears of it from the others.
     cluster.member(2).terminate().await;
     let log = cluster.remove(2).await.comes_back_and_is_told().await;

@@ -18,7 +18,7 @@ pub(crate) const WAY_OUT: &str = "has lost acknowledged log entries, so it must 
 
 /// Three members, and one of them that does not lead.
 async fn cluster_and_victim() -> (Cluster, Index) {
-    let mut cluster = Cluster::start(3).await;
+    let mut cluster = Cluster::start_with_short_timers(3, &[]).await;
     let leader = cluster.leader().await;
     let victim = cluster.others(&[leader])[0];
     (cluster, victim)

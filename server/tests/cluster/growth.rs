@@ -2,7 +2,7 @@
 
 use crate::cluster::harness::{
     ask,
-    cluster::{Cluster, program},
+    cluster::{Cluster, LONG_ELECTION_TIMEOUT, program},
     network::Fault,
 };
 use oxetcd_api::etcdserverpb::{MemberAddRequest, MemberRemoveRequest};
@@ -11,7 +11,7 @@ const CALLS: u64 = 50;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn cluster_grows_to_five_and_shrinks_to_three() {
-    let mut cluster = Cluster::start(1).await;
+    let mut cluster = Cluster::start_with_short_timers(1, &[]).await;
     let mut load = cluster.load();
     load.more(CALLS).await;
     for _ in 0..4 {
@@ -33,7 +33,7 @@ async fn cluster_grows_to_five_and_shrinks_to_three() {
 /// A sole leader needs no quorum check before a read; once it has peers, it does.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_that_was_alone_asks_the_others_before_it_answers_a_read() {
-    let mut cluster = Cluster::start_steady(1, &[]).await;
+    let mut cluster = Cluster::start_with_short_timers(1, &[LONG_ELECTION_TIMEOUT]).await;
     let founder = cluster.leader().await;
     let url = cluster.member(founder).url();
     // As the sole voter, the founder serves reads without a quorum check.
@@ -54,7 +54,7 @@ async fn a_leader_that_was_alone_asks_the_others_before_it_answers_a_read() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_dead_member_is_replaced_by_a_new_one() {
-    let mut cluster = Cluster::start(3).await;
+    let mut cluster = Cluster::start_with_short_timers(3, &[]).await;
     let mut load = cluster.load();
     load.more(CALLS).await;
     for _ in 0..2 {
@@ -72,7 +72,7 @@ async fn a_dead_member_is_replaced_by_a_new_one() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_learner_catches_up_and_gets_a_vote() {
-    let mut cluster = Cluster::start(3).await;
+    let mut cluster = Cluster::start_with_short_timers(3, &[]).await;
     let mut load = cluster.load();
     load.more(CALLS).await;
     let learner = cluster.add_learner(&program()).await;

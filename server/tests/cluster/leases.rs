@@ -203,6 +203,7 @@ async fn regranted_lease_id_ignores_old_expiry() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_removed_leader_renews_nothing() {
+    let began = Instant::now();
     let mut cluster = Cluster::start_steady(3, &[]).await;
     let leader = cluster.leader().await;
     let url = cluster.member(leader).url();
@@ -214,6 +215,7 @@ async fn a_removed_leader_renews_nothing() {
     // Refused until the others have been connected for a while.
     let remove = async || members.member_remove(MemberRemoveRequest { id }).await;
     poll::retry_async(LIMIT, PAUSE, remove).await.expect("it is not removed");
+    assert!(began.elapsed() > Duration::from_secs(5), "removed before its peers counted as healthy");
     let requests = tokio_stream::iter([LeaseKeepAliveRequest { id: ID }]);
     let renewed = match tokio::time::timeout(ANSWER_LIMIT, leases.lease_keep_alive(requests)).await {
         Ok(Ok(answers)) => answers.into_inner().message().await.ok().flatten(),

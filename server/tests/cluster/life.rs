@@ -29,7 +29,7 @@ use std::{
 const MIN_SIZE: usize = 3;
 /// Calls that must be answered during and after every event.
 const CALLS: u64 = 40;
-/// Changes of members wait seconds for healthy connections; a light load keeps the history short.
+/// Changes of members wait for healthy connections; a light load keeps the history short.
 const THINK: Duration = Duration::from_millis(40);
 const SHORT_LOG: &str = "--snapshot-count=50";
 /// Members that were away get snapshots. etcd 3.5 lacks this flag.
@@ -100,7 +100,11 @@ struct Life {
 impl Life {
     /// The other program founds the cluster, which then has a version that both speak.
     async fn begin(seed: u64, other: &Path) -> Life {
-        let cluster = Cluster::start_with(other, MIN_SIZE, &[SHORT_LOG]).await;
+        let cluster = if other == program() {
+            Cluster::start_with_short_timers(MIN_SIZE, &[SHORT_LOG]).await
+        } else {
+            Cluster::start_with(other, MIN_SIZE, &[SHORT_LOG]).await
+        };
         let load = cluster.paced_load(THINK);
         let mut life = Life { cluster, load, rng: Rng::with_seed(seed), other: other.to_owned() };
         life.load.more(CALLS).await;

@@ -10,6 +10,7 @@
 
 use super::{Action, Limits, Round, health::Health};
 use crate::{Answer, Hold, Listed, Report};
+use oxetcd_limits::Timer;
 use std::time::Duration;
 
 /// How long a member must be healthy to be promoted, or to count towards the cluster's size.
@@ -206,7 +207,7 @@ impl<'a> Planner<'a> {
     }
 
     fn is_stable(&self, member: &Listed) -> bool {
-        self.health.of(member).healthy.has_held_for(STABLE, self.round.now)
+        self.health.of(member).healthy.has_held_for(Timer::AutopilotStable.cap(STABLE), self.round.now)
     }
 
     fn expects_promotion(&self, learner: &Listed) -> bool {

@@ -12,6 +12,7 @@ use crate::{
 use futures::future::join_all;
 use oxetcd_autopilot::{Action, Answer, Limits, NoPlace, Progress, Report, Round, Running, Steward};
 use oxetcd_config::{Config, Url};
+use oxetcd_limits::Timer;
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::{Arc, atomic::Ordering},
@@ -67,7 +68,7 @@ impl Pilot {
         let mut warned_at = None;
         let (mut term, mut steward, mut log) = (0, Steward::new(limits), WaitLog::default());
         loop {
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(Timer::AutopilotRound.cap(PAUSE)).await;
             let (seen, own) = (shared.leadership().seen(), self.state(shared));
             let mut urls = BTreeSet::from_iter(self.callers.lock().urls());
             self.announce_move(shared, &own).await;

@@ -17,6 +17,7 @@ use crate::{
 use http::{HeaderValue, StatusCode, header};
 use oxetcd_api::limits;
 use oxetcd_config::Url;
+use oxetcd_limits::Timer;
 use oxetcd_machine::{Member, MemberChange, Response};
 use parking_lot::Mutex;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
@@ -225,7 +226,7 @@ fn quorum(of: usize) -> usize {
 /// How many of `members` this one has been connected to for a while, itself included.
 fn healthy(shared: &Shared, members: &[Member]) -> usize {
     let me = shared.header().member_id;
-    let long = |since: Instant| since.elapsed() > HEALTHY_AFTER;
+    let long = |since: Instant| since.elapsed() > Timer::PeerHealthy.cap(HEALTHY_AFTER);
     let healthy = |member: &&Member| member.id == me || shared.connected_since(member.id).is_some_and(long);
     members.iter().filter(healthy).count()
 }

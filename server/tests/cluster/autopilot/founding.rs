@@ -65,7 +65,7 @@ async fn a_sole_founder_grows_by_dns_and_rejoins_after_a_wipe() {
     let names = NameServer::start([0, 1, 2].map(record));
     for index in cluster.indices() {
         cluster.member(index).initial.0.clear();
-        cluster.member(index).env = vec![("OXETCD_NAME_SERVER", names.address().to_string())];
+        cluster.member(index).env.push(("OXETCD_NAME_SERVER", names.address().to_string()));
     }
     cluster.member(1).launch();
     cluster.member(1).waits_because("this member only joins one").await;

@@ -5,6 +5,7 @@ use crate::cluster::harness::{
     cluster::{Cluster, program, require_ours},
     failpoints::Failpoints,
     network::Index,
+    timers,
 };
 use oxetcd_testkit::{free_address, http::http, poll};
 use std::time::Duration;
@@ -16,6 +17,7 @@ async fn leader_with_slow_disk_steps_down_despite_priority() {
         return;
     }
     let mut cluster = Cluster::planned_on_autopilot(3, &["--election-timeout=4000"]).await;
+    cluster.set_timers(timers::REAL);
     for index in cluster.indices() {
         cluster.member(index).flags.push(format!("--leader-priority={index}"));
     }

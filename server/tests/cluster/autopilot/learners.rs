@@ -39,7 +39,7 @@ async fn a_learner_serves_only_probes_until_it_is_promoted() {
         return;
     }
     let (mut cluster, voter, learner) = with_waiting_learner(&[]).await;
-    assert_only_examined(&mut cluster, voter, learner, &[]).await;
+    assert_only_examined(&mut cluster, voter, learner, &["--sample-time=1s".to_owned()]).await;
     let member = cluster.member(learner);
     assert!(member.get("/livez").starts_with("HTTP/1.1 200"));
     assert!(member.get("/readyz").contains("[-]non_learner failed"));

@@ -1,12 +1,16 @@
 //! Autopilot beside official members. `cargo xtask mixed` runs this, like [`crate::cluster::mixed`].
 
-use crate::cluster::{harness::cluster::Cluster, mixed::official};
+use crate::cluster::{
+    harness::{cluster::Cluster, timers},
+    mixed::official,
+};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the official etcd: cargo xtask mixed"]
 async fn official_members_follow_what_autopilot_does_external() {
     const OURS: usize = 2;
     let mut cluster = Cluster::planned_on_autopilot(3, &[]).await;
+    cluster.set_timers(timers::REAL);
     for index in cluster.others(&[OURS]) {
         cluster.member(index).program = official();
         cluster.member(index).flags.clear();

@@ -8,6 +8,7 @@ use crate::cluster::{
         autopilot::until,
         cluster::{Cluster, copy_dir, require_ours},
         network::Index,
+        timers,
     },
     rollback::{AHEAD, assert_refused, rolled_back, term},
 };
@@ -115,6 +116,7 @@ async fn damaged_member_with_separate_wal_dir_is_replaced() {
         return;
     }
     let mut cluster = Cluster::planned_on_autopilot(3, &[]).await;
+    cluster.set_timers(timers::REAL);
     for index in cluster.indices() {
         let member = cluster.member(index);
         member.env = vec![("ETCD_WAL_DIR", member.data_dir().with_file_name("log").display().to_string())];

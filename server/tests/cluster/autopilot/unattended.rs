@@ -14,6 +14,7 @@ use crate::cluster::harness::{
     cluster::{Cluster, require_ours},
     load::Endpoints,
     network::{Fault, Index},
+    timers,
     tls::Pki,
     verdict::ask_until,
 };
@@ -52,7 +53,16 @@ async fn unattended_churn_and_repairs_lose_no_data() {
     let pki = Pki::shared();
     let tls = pki.flags();
     let mut cluster =
-        Cluster::on_autopilot(&tls.iter().map(String::as_str).chain(FLAGS).collect::<Vec<_>>()).await;
+        Cluster::planned_on_autopilot(3, &tls.iter().map(String::as_str).chain(FLAGS).collect::<Vec<_>>())
+            .await;
+    // The long form spreads its interruptions over the real duration of a repair.
+    cluster.set_timers(if number("OXETCD_AUTOPILOT_S").is_some() {
+        timers::REAL
+    } else {
+        timers::SHORT_UNDER_LOAD
+    });
+    cluster.launch_stopped();
+    cluster.whole().await;
     let url = cluster.member(0).url();
     enable_auth(&url).await;
     let renewals = tokio::spawn(renew(lease_with_key(&url).await, cluster.endpoints()));

@@ -80,8 +80,12 @@ async fn a_frozen_member_and_one_that_is_cut_off() {
     report.assert_shows("member-down", "warning", "no response within --command-timeout");
     cluster.isolate(2, Fault::Refused);
     cluster.member(2).resume();
-    let report = doctor.finds(&["fragile-quorum", "no-leader"]).await;
-    assert_eq!(report.lines("no-leader", "evidence"), "m2 had no leader in both samples\n");
+    // It begins to redirect after three election timeouts, which may be before the first report.
+    let report = doctor.awaiting("redirects its clients").finds(&["fragile-quorum", "no-leader"]).await;
+    assert_eq!(
+        report.lines("no-leader", "evidence"),
+        "m2 had no leader in both samples; it redirects its clients\n"
+    );
     assert!(
         !report.lines("no-leader", "remedy").contains("once with --force-new-cluster"),
         "the others have a quorum"
@@ -105,7 +109,7 @@ async fn two_followers_that_cannot_reach_each_other() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_missing_voter_is_replaced_by_the_learner() {
-    let mut cluster = Cluster::start(2).await;
+    let mut cluster = Cluster::start_with_short_timers(2, &[]).await;
     let doctor = Doctor::at(&cluster.member(0).url());
     let learner = cluster.register(&program(), true).await;
     cluster.restart(learner).await;
@@ -118,7 +122,7 @@ async fn a_missing_voter_is_replaced_by_the_learner() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn reports_unstarted_learner_forgotten_learner_and_even_voters() {
-    let mut cluster = Cluster::start(1).await;
+    let mut cluster = Cluster::start_with_short_timers(1, &[]).await;
     let doctor = Doctor::at(&cluster.member(0).url());
     let learner = cluster.register(&program(), true).await;
     doctor.finds(&["member-down"]).await.assert_shows("member-down", "warning", "has never started");

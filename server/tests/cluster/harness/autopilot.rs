@@ -5,6 +5,7 @@ use super::{
     cluster::{Cluster, program},
     member::{LIMIT, Member},
     network::Index,
+    timers,
 };
 use oxetcd_testkit::{free_address, http::probe, poll};
 use std::{collections::BTreeMap, fs, time::Duration};
@@ -17,9 +18,10 @@ pub(crate) async fn until<T>(check: impl AsyncFnMut() -> Result<T, String>) -> T
 }
 
 impl Cluster {
-    /// Members with `--autopilot` and `flags`, not launched yet.
+    /// Members with `--autopilot`, short timers and `flags`, not launched yet.
     pub(crate) async fn planned_on_autopilot(size: usize, flags: &[&str]) -> Cluster {
         let mut cluster = Cluster::planned(size).await;
+        cluster.set_timers(timers::SHORT);
         cluster.flags_of_new_members(&[&["--autopilot"], flags].concat());
         for member in &mut cluster.members {
             (member.flags, member.metrics) = (cluster.flags.clone(), Some(free_address()));

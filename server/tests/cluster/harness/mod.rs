@@ -12,6 +12,7 @@ pub(crate) mod network;
 mod owner;
 mod proxy;
 pub(crate) mod recovery;
+pub(crate) mod timers;
 pub(crate) mod tls;
 pub(crate) mod v2;
 pub(crate) mod verdict;
