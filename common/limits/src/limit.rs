@@ -1,6 +1,6 @@
 //! The limits, and their small values.
 
-use crate::{IS_ENABLED, settings, timer};
+use crate::{IS_ENABLED, settings};
 use std::sync::LazyLock;
 
 macro_rules! limits {
@@ -91,10 +91,13 @@ limits! {
     DatastorePageRecords = 16,
 }
 
+/// The names of the timers, in the order of their enum.
+const TIMERS: &[&str] = &["PeerHealthyMs", "AutopilotRoundMs", "AutopilotStableMs"];
+
 /// The values of this process, for each [`Limit`] and then each timer. A mistake ends the process, or a test would pass without its limits.
 pub(crate) static CAPS: LazyLock<Vec<Option<u64>>> = LazyLock::new(|| {
     let text = std::env::var_os("OXETCD_LIMITS").unwrap_or_default();
-    settings::parse(&text.to_string_lossy(), SMALL, timer::NAMES).unwrap_or_else(|settings::BadItem(item)| {
+    settings::parse(&text.to_string_lossy(), SMALL, TIMERS).unwrap_or_else(|settings::BadItem(item)| {
         eprintln!("OXETCD_LIMITS: {item:?} is not `small`, a seed, or a limit's name with `=default` or a positive number");
         std::process::exit(2)
     })

@@ -17,9 +17,6 @@ pub enum Timer {
     AutopilotStable,
 }
 
-/// In the order of [`Timer`].
-pub(crate) const NAMES: &[&str] = &["PeerHealthyMs", "AutopilotRoundMs", "AutopilotStableMs"];
-
 impl Timer {
     /// Returns `default`, or the shorter time that a test has set.
     #[inline]
