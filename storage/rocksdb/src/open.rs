@@ -39,6 +39,8 @@ fn settings(path: &Path, options: &Options) -> Result<(rocksdb::Options, [Column
     config.set_max_write_buffer_number(2);
     config.set_max_total_wal_size(2 * options.write_buffer_bytes as u64);
     config.set_max_open_files(OPEN_FILES);
+    // The limit is divided among the shards. With the default 64, two files of one shard would keep closing each other.
+    config.set_table_cache_num_shard_bits(0);
     config.set_max_compaction_bytes(COMPACTION_BYTES);
     config.set_log_level(LogLevel::Warn);
     config.set_stats_dump_period_sec(0);

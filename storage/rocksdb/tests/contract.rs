@@ -89,3 +89,29 @@ fn files_of_another_engine_block_creation() -> Result<()> {
     assert!(OnRocksDb.open(new.path()).is_err_and(|error| error.to_string().contains("of lmdb")));
     OnRocksDb.open(existing.path()).map(drop)
 }
+
+/// The number of SST files that stay open after a read from each of `files`.
+#[cfg(target_os = "linux")]
+fn open_after_reading(files: u8) -> usize {
+    let dir = tempfile::tempdir().expect("a folder");
+    drop(OnRocksDb.open(dir.path()).expect("it opens"));
+    let db = rocksdb::DB::open_default(dir.path().join("db")).expect("it opens");
+    // Files that do not overlap are moved between levels, and never merged.
+    for key in 0..files {
+        db.put([Table::Key as u8, key], "value").and_then(|()| db.flush()).expect("written");
+    }
+    assert_eq!(db.live_files().expect("listed").len(), usize::from(files));
+    drop(db);
+    let engine = OnRocksDb.open(dir.path()).expect("it opens");
+    (0..files).for_each(|key| assert!(engine.get(Table::Key, &[key]).expect("read").is_some()));
+    let descriptors = fs::read_dir("/proc/self/fd").expect("listed").flatten();
+    let open = descriptors.flat_map(|descriptor| fs::read_link(descriptor.path()));
+    open.filter(|path| path.starts_with(dir.path()) && path.extension() == Some("sst".as_ref())).count()
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn files_stay_open_up_to_the_limit() {
+    assert_eq!(open_after_reading(50), 50);
+    assert_eq!(open_after_reading(80), 54, "RocksDB keeps 10 of the 64 for other files");
+}
