@@ -187,7 +187,9 @@ fn open_sled(path: &Path, _: EngineOptions, cache_limit_bytes: usize) -> Result<
 #[cfg(feature = "rocksdb")]
 fn open_rocksdb(path: &Path, _: EngineOptions, cache_limit_bytes: usize) -> Result<Arc<dyn Engine>> {
     let mut options = oxetcd_storage_rocksdb::Options::default();
-    options.cache_bytes = options.cache_bytes.min(cache_limit_bytes);
+    // A quarter each for the block cache, two memtables, and the buffers of compactions.
+    options.cache_bytes = options.cache_bytes.min(cache_limit_bytes / 4);
+    options.write_buffer_bytes = options.write_buffer_bytes.min(cache_limit_bytes / 4);
     Ok(Arc::new(oxetcd_storage_rocksdb::RocksDb::open(path, options)?))
 }
 
