@@ -1,9 +1,9 @@
 # Sourced by the scripts beside it, which set $programs and $out.
 
-# wrap_programs [FLAG ...]: points $programs at wrappers that add the flags to etcd's, and set OXETCD_LIMITS.
-# etcd's harness removes that variable from the environment of the programs that it starts.
+# wrap_programs [FLAG ...]: points $programs at wrappers that add the flags to etcd's, and set OXETCD_LIMITS and ETCD_BACKEND.
+# etcd's harness removes those variables from the environment of the programs that it starts.
 wrap_programs() {
-    [ -n "${OXETCD_LIMITS:-}$*" ] || return 0
+    [ -n "${OXETCD_LIMITS:-}${ETCD_BACKEND:-}$*" ] || return 0
     local name flags
     wrapped=$(mktemp -d)
     trap 'rm -rf "$wrapped"' EXIT
@@ -12,8 +12,8 @@ wrap_programs() {
     for name in etcd etcdctl etcdutl; do
         if [ $name = etcd ]; then flags=$*; else flags=; fi
         rm -f "$wrapped/$name"
-        printf '#!%s\nOXETCD_LIMITS=%q OXETCD_PATHS=%q exec %q "$@" %s\n' \
-            "$BASH" "${OXETCD_LIMITS:-}" "$out/paths" "$programs/$name" "$flags" >"$wrapped/$name"
+        printf '#!%s\n%s OXETCD_LIMITS=%q OXETCD_PATHS=%q exec %q "$@" %s\n' \
+            "$BASH" "${ETCD_BACKEND:+ETCD_BACKEND=${ETCD_BACKEND@Q}}" "${OXETCD_LIMITS:-}" "$out/paths" "$programs/$name" "$flags" >"$wrapped/$name"
         chmod +x "$wrapped/$name"
     done
     programs=$wrapped
