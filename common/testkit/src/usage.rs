@@ -70,6 +70,11 @@ from_proc! {
         Ok(process.io()?.syscw)
     }
 
+    /// The bytes that a process has caused to be written to disks.
+    pub fn written_bytes(process) -> u64 {
+        Ok(process.io()?.write_bytes)
+    }
+
     /// The times of each thread. Threads that exit during the call are left out.
     pub fn thread_times(process) -> Vec<ThreadTimes> {
         let times = process.tasks()?.flatten().filter_map(|task| {

@@ -100,7 +100,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     if let Some(path) = &options.page {
         let path = paths::root().join(path);
         page::write(&path, &sources, options)?;
-        return chart::write(&path);
+        return chart::PERFORMANCE.write(&path);
     }
     let mut report = Report::new(sources.iter().map(|source| source.name.clone()).collect());
     for round in 1..=options.rounds.max(1) {

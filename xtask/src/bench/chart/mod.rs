@@ -1,26 +1,62 @@
-//! `cargo xtask bench-chart`: writes the chart of docs/performance.md beside that page.
+//! `cargo xtask bench-chart`: draws the charts of the manual from their pages' tables.
 
 mod svg;
 
 use crate::paths;
 use anyhow::{Context, Result};
-use std::{fs, path::Path};
+use std::{
+    fs,
+    path::{Path, PathBuf},
+};
+use svg::Layout;
 
-const PAGE: &str = "docs/performance.md";
+/// A page with a chart, which is the SVG file of the same name.
+pub(super) struct Charted {
+    page: &'static str,
+    layout: Layout,
+}
+
+pub(super) const PERFORMANCE: Charted = Charted {
+    page: "docs/performance.md",
+    layout: Layout {
+        title: "Requests per second on one member (more is better)",
+        marker: "<!-- One member -->",
+        column_prefix: "Requests/s, ",
+        shows_row: |_| true,
+        has_common_scale: true,
+    },
+};
+
+pub(super) const ENGINES: Charted = Charted {
+    page: "docs/engines.md",
+    layout: Layout {
+        title: "Engines beside etcd (for rates more is better, otherwise less)",
+        marker: "<!-- Within memory -->",
+        column_prefix: "",
+        shows_row: |name| !name.contains("p99"),
+        has_common_scale: false,
+    },
+};
 
 pub(crate) fn run() -> Result<()> {
-    write(&paths::root().join(PAGE))
+    [PERFORMANCE, ENGINES].iter().try_for_each(|charted| charted.write(&charted.page()))
 }
 
-/// Draws the chart of `page` into the SVG file of the same name.
-pub(super) fn write(page: &Path) -> Result<()> {
-    let path = page.with_extension("svg");
-    fs::write(&path, draw(page)?).with_context(|| format!("cannot write {}", path.display()))
-}
+impl Charted {
+    pub(super) fn page(&self) -> PathBuf {
+        paths::root().join(self.page)
+    }
 
-fn draw(page: &Path) -> Result<String> {
-    let chart = fs::read_to_string(page).and_then(|text| svg::draw(&text));
-    chart.with_context(|| format!("cannot draw the chart of {}", page.display()))
+    /// Draws the chart beside `page`, which is [`Charted::page`] or a copy of it.
+    pub(super) fn write(&self, page: &Path) -> Result<()> {
+        let path = page.with_extension("svg");
+        fs::write(&path, self.draw(page)?).with_context(|| format!("cannot write {}", path.display()))
+    }
+
+    fn draw(&self, page: &Path) -> Result<String> {
+        let chart = fs::read_to_string(page).and_then(|text| svg::draw(&text, &self.layout));
+        chart.with_context(|| format!("cannot draw the chart of {}", page.display()))
+    }
 }
 
 #[cfg(test)]
@@ -29,8 +65,13 @@ mod tests {
 
     #[test]
     fn committed_chart_matches_the_table() {
-        let page = paths::root().join(PAGE);
-        let committed = fs::read_to_string(page.with_extension("svg")).unwrap();
-        assert!(committed == draw(&page).unwrap(), "the chart is stale: run `cargo xtask bench-chart`");
+        for charted in [PERFORMANCE, ENGINES] {
+            let page = charted.page();
+            let committed = fs::read_to_string(page.with_extension("svg")).unwrap();
+            assert!(
+                committed == charted.draw(&page).unwrap(),
+                "a chart is stale: run `cargo xtask bench-chart`"
+            );
+        }
     }
 }

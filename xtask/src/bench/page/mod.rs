@@ -35,7 +35,7 @@ pub(super) fn write(path: &Path, sources: &[Source], options: &Options) -> Resul
     let previous = Source::program(&format!("etcd {PREVIOUS}"), official::release(PREVIOUS)?.join("etcd"));
     let (sources, mut worse): (Vec<&Source>, _) = (sources.iter().collect(), String::new());
     let with_previous = [&[&previous], &sources[..]].concat();
-    replace(path, "conditions", &conditions(options)?)?;
+    replace(path, "conditions", &conditions(options.rounds)?)?;
     let parts: [(&str, &str, &[&Source], Measure); 4] = [
         ("One member", "Load", &sources, one_member),
         ("Three members", "Load", &with_previous, three_members),
@@ -56,7 +56,8 @@ pub(super) fn write(path: &Path, sources: &[Source], options: &Options) -> Resul
     replace(path, "worse", &worse)
 }
 
-fn replace(path: &Path, marker: &str, text: &str) -> Result<()> {
+/// Replaces the lines between `<!-- marker -->` and `<!-- end -->`.
+pub(super) fn replace(path: &Path, marker: &str, text: &str) -> Result<()> {
     let (begin, end) = (format!("<!-- {marker} -->\n"), "<!-- end -->");
     let page = fs::read_to_string(path).with_context(|| format!("cannot read {}", path.display()))?;
     let unmarked = || format!("{} needs the lines {} and {end}", path.display(), begin.trim());
@@ -154,7 +155,7 @@ fn maintenance(source: &Source, options: &Options, record: Record<'_>) -> Result
 }
 
 /// Where and how the figures are taken.
-fn conditions(options: &Options) -> Result<String> {
+pub(super) fn conditions(rounds: usize) -> Result<String> {
     let commit = command::output_of(
         Command::new("git").args(["describe", "--always", "--dirty"]).current_dir(paths::root()),
     )?;
@@ -167,7 +168,7 @@ fn conditions(options: &Options) -> Result<String> {
         cores = thread::available_parallelism()?,
         model = model.as_deref().unwrap_or(env::consts::ARCH),
         load = pauses::machine_load(),
-        rounds = if options.rounds > 1 { "as medians of all rounds" } else { "in one round" },
+        rounds = if rounds > 1 { "as medians of all rounds" } else { "in one round" },
         arguments = shlex::try_join(arguments.iter().map(String::as_str))?,
     ))
 }
