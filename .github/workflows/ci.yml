@@ -4,6 +4,12 @@ on:
   push:
     branches: [main]
   pull_request:
+  # For the release and weekly workflows.
+  workflow_call:
+    inputs:
+      fresh-seeds:
+        type: boolean
+        default: false
 
 permissions:
   contents: read
@@ -11,7 +17,7 @@ permissions:
 jobs:
   ci:
     runs-on: ubuntu-latest
-    timeout-minutes: 150
+    timeout-minutes: ${{ inputs.fresh-seeds && 300 || 150 }}
     container:
       # `.ci/run` installs Debian's packages. Its tests make network namespaces and loop devices.
       # The compiler is pinned because warnings are errors, and each release adds lints.
@@ -43,6 +49,11 @@ jobs:
             /var/cache/oxetcd
           key: ci-${{ hashFiles('Cargo.lock', '.ci/run', '.github/workflows/ci.yml') }}
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      # Each run has 10,000 seeds of its own for every simulation.
+      - if: inputs.fresh-seeds
+        run: >
+          printf '%s\n' "PROPTEST_RNG_SEED=$GITHUB_RUN_ID" "OXETCD_FUZZ_SEED=$GITHUB_RUN_ID" "OXETCD_SEED=$GITHUB_RUN_ID"
+          "SIM_FIRST=${GITHUB_RUN_NUMBER}0000" SIM_SEEDS=10000 | tee -a "$GITHUB_ENV" "$GITHUB_STEP_SUMMARY"
       - run: .ci/run
 
   semver:

@@ -8,6 +8,9 @@ permissions:
   contents: read
 
 jobs:
+  ci:
+    uses: ./.github/workflows/ci.yml
+
   packages:
     strategy:
       # A failure on one architecture must not discard the other's build.
@@ -41,7 +44,7 @@ jobs:
           if-no-files-found: error
 
   publish:
-    needs: packages
+    needs: [ci, packages]
     runs-on: ubuntu-24.04
     timeout-minutes: 45
     permissions:

@@ -28,24 +28,19 @@ jobs:
       - uses: actions/checkout@v4
       - run: cargo check --locked --workspace --all-targets
 
-  fresh-seed:
+  # With the tools and privileges of CI, where a skipped test fails.
+  fresh-seeds:
+    uses: ./.github/workflows/ci.yml
+    with:
+      fresh-seeds: true
+
+  features:
     runs-on: ubuntu-latest
-    timeout-minutes: 240
-    container:
-      image: rust:1.95.0-bookworm
-      options: --init
-    env:
-      PROPTEST_RNG_SEED: ${{ github.run_id }}
-      OXETCD_FUZZ_SEED: ${{ github.run_id }}
-      OXETCD_SEED: ${{ github.run_id }}
-      # Each run has 10,000 seeds of its own for every simulation.
-      SIM_FIRST: ${{ github.run_number }}0000
-      SIM_SEEDS: "10000"
+    timeout-minutes: 90
+    container: rust:1.95.0-bookworm
     steps:
       - uses: actions/checkout@v4
-      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - run: env | grep -E '^(SIM_|[A-Z_]+_SEED=)' | tee -a "$GITHUB_STEP_SUMMARY"
-      - run: cargo test --locked --workspace --no-fail-fast
+      - run: .ci/features
 
   # Lists the changes of a core that its tests do not notice. Many are harmless, so they do not fail the job.
   mutants:
