@@ -13,6 +13,7 @@ mod deadline;
 mod directories;
 mod discovery;
 mod elsewhere;
+mod everyday;
 mod export;
 mod files;
 mod hidden;
